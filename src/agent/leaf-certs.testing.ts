@@ -4,7 +4,7 @@ import { Registry } from '../base/metrics.ts'
 import { seededRandom } from '../base/random.ts'
 import { TimerQueue } from '../base/timer-queue.ts'
 import type { CertSigner } from '../host/x509/signer.ts'
-import { ConsulError } from '../model/errors.ts'
+import { ConsulError, refused } from '../model/errors.ts'
 import type { CancelSignal } from '../model/rpc.ts'
 import { timeOf } from '../model/time.ts'
 import type { LeafRequest } from '../serve/backend.ts'
@@ -71,7 +71,7 @@ export function setUpLeafCerts() {
     caller: {
       async call(_: string, { CSR, Token }: { CSR: string; Token: string }) {
         if (unreachable) throw new ConsulError('no-servers')
-        if (limited) throw new ConsulError('refused', 'Rate limit reached, try again later')
+        if (limited) throw refused('Rate limit reached, try again later', 'signing-rate-limited')
         signed.push(CSR)
         tokens.push(Token)
         const facts = { signerId: root.id, notBefore: now, notAfter: now + LIFE_MS }

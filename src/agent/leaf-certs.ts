@@ -16,7 +16,6 @@ import { ConsulError, isAclError } from '../model/errors.ts'
 import type { IndexedCaRoots, IssuedCert } from '../model/mesh/connect-ca.ts'
 import type { Caller, CancelSignal } from '../model/rpc.ts'
 import type { LeafRequest } from '../serve/backend.ts'
-import { RATE_LIMITED } from './ca/sign-limiter.ts'
 import type { AgentCache } from './cache.ts'
 import type { FailureReason, LeafObserver } from './telemetry/leaf-expiry.ts'
 
@@ -234,6 +233,6 @@ function isInUse({ service, waiters, renewing }: Entry): boolean {
 
 function failureReason(error: unknown): FailureReason {
   if (!(error instanceof ConsulError)) return 'signing_failed'
-  if (error.message.includes(RATE_LIMITED)) return 'rate_limited'
+  if (error.kind === 'signing-rate-limited') return 'rate_limited'
   return isAclError(error.code) ? 'permission_denied' : 'signing_failed'
 }

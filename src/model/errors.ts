@@ -56,15 +56,65 @@ export const ERRORS = {
 
 export type ErrorCode = keyof typeof ERRORS
 
+/**
+ * The refusals that some caller handles specially, with the text by which each is recognized in the response of another
+ * agent. The first match counts. A kind changes neither the message nor the status.
+ */
+const KINDS = {
+  /** A server on the request's path runs a version without the RPC method. */
+  'unknown-method': /rpc: can't find (method|service) |runs a version without \w+\.\w+: /,
+  'unknown-config-kind': /invalid config entry kind/,
+  'peering-disabled': /peering must be enabled/,
+  'mesh-disabled': /Connect must be enabled/,
+  'invalid-identity': /SPIFFE ID|CSR SAN/,
+  'signing-rate-limited': /Rate limit reached/,
+  'ca-uninitialized': /CA is uninitialized/,
+  'ca-state-read-only': /CA Provider State is read-only/,
+  'intention-not-found': /Intention not found$/,
+  'invalid-intention-id': /failed intention lookup: index error/,
+  'no-local-tokens': /Token replication is required/,
+  /** A login or logout failed through no fault of the caller. */
+  'server-failure': /could not be initialized|Failed to apply|cannot compute|rpc error getting client/,
+  'unprivileged-token': /Token has no privileges/,
+  'invalid-check': /^Failed to register check/,
+  'unknown-service': /Unknown service/,
+  'unknown-check': /Unknown check/,
+  /** The store, unlike the ACL check before it, did not find the service of a check. */
+  'missing-service': /Missing service registration/,
+} as const
+
+export type ErrorKind = keyof typeof KINDS
+
 export class ConsulError extends Error {
   override name = 'ConsulError'
   readonly code: ErrorCode
-  constructor(code: ErrorCode, message: string = ERRORS[code].text, options?: ErrorOptions) {
+  /** Defaults to the kind of the cause, so it survives wrapping. */
+  readonly kind: ErrorKind | undefined
+  constructor(
+    code: ErrorCode,
+    message: string = ERRORS[code].text,
+    options?: ErrorOptions & { kind?: ErrorKind | undefined },
+  ) {
     super(message, options)
     this.code = code
+    this.kind = options?.kind ?? kindOf(options?.cause)
   }
 }
 brand(ConsulError, 'ConsulError')
+
+/** An error for invalid arguments. The message is returned to the caller. */
+export function refused(message: string, kind?: ErrorKind): ConsulError {
+  return new ConsulError('refused', message, { kind })
+}
+
+export function kindOf(error: unknown): ErrorKind | undefined {
+  return error instanceof ConsulError ? error.kind : undefined
+}
+
+/** Classifies an error that exists only as text: in an RPC response, or in the result of a state machine. */
+export function kindFromText(text: string): ErrorKind | undefined {
+  return (Object.keys(KINDS) as ErrorKind[]).find((kind) => KINDS[kind].test(text))
+}
 
 /** Whether this agent or the server is shutting down, which is expected and not worth logging. */
 export const isShuttingDown = (error: unknown): boolean =>
@@ -78,7 +128,7 @@ const KNOWN_TEXTS = (Object.entries(ERRORS) as [ErrorCode, { text: string }][]).
  */
 export function errorFromText(text: string, options?: ErrorOptions): ConsulError {
   const code = KNOWN_TEXTS.find(([, known]) => text.includes(known.text))?.[0] ?? 'refused'
-  return new ConsulError(code, text, options)
+  return new ConsulError(code, text, { ...options, kind: kindFromText(text) })
 }
 
 /** The token is unknown or lacks a permission. */

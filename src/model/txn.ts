@@ -125,6 +125,8 @@ export interface TxnOutcome {
   response: TxnResponse
   /** If there are deferred reads: they and the other results, in the order of their operations. */
   parts?: TxnPart[]
+  /** If it failed: whether only conditions were unmet, such as the index of a check-and-set. */
+  isUnmet?: boolean
 }
 
 export function releaseReads(parts: readonly TxnPart[] = []): void {

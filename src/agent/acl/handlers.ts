@@ -17,7 +17,7 @@ import type { Disk, Host } from '../../host/host.ts'
 import { type AclPolicy, type AclToken, MANAGEMENT_POLICY_ID } from '../../model/acl/acl.ts'
 import { tokenHash } from '../../model/acl/hash.ts'
 import type { AclMethods, AclReplicationStatus } from '../../model/acl/methods.ts'
-import { ConsulError, ERRORS, errorFromText } from '../../model/errors.ts'
+import { ConsulError, ERRORS, errorFromText, refused } from '../../model/errors.ts'
 import type { CallContext } from '../../model/rpc.ts'
 import { timeOf } from '../../model/time.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -53,7 +53,6 @@ export interface AclHandlersDeps {
   log: Log
 }
 
-const refused = (message: string) => new ConsulError('refused', message)
 const NO_META = { Index: 0, LastContact: 0, KnownLeader: true }
 
 export function aclHandlers({

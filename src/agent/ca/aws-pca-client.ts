@@ -159,8 +159,9 @@ export function privateCaClient({ host, env }: PrivateCaDeps) {
         ...(SubjectAlternativeNames && { ApiPassthrough: { Extensions: { SubjectAlternativeNames } } }),
       }).catch((error: unknown) => {
         const isLimited = causeOf(error)?.kind === 'throttled' || isAwsError(error, 'LimitExceededException')
-        const message = isLimited ? RATE_LIMITED : `error issuing certificate from PCA: ${messageOf(error)}`
-        throw refused(message, causeOf(error))
+        const cause = causeOf(error)
+        if (isLimited) throw new ConsulError('refused', RATE_LIMITED, { cause, kind: 'signing-rate-limited' })
+        throw refused(`error issuing certificate from PCA: ${messageOf(error)}`, cause)
       })
       const CertificateArn = textOf(output, 'CertificateArn')
       // A certificate is never ready at once, and calls are rate-limited.

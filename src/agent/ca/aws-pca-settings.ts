@@ -4,7 +4,7 @@ import { parseGoBool } from '../../base/go-flags.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import { type CaSettings, caSettings } from '../../core/leader/ca-settings.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { refused } from '../../model/errors.ts'
 import type { CaConfiguration } from '../../model/mesh/connect-ca.ts'
 
 export interface Algorithms {
@@ -59,8 +59,4 @@ export function parseCaArn(arn: string): { partition: string; region: string } {
   throw refused(
     `${quoteGo(arn)} is not the ARN of a private CA (arn:aws:acm-pca:REGION:ACCOUNT:certificate-authority/ID)`,
   )
-}
-
-function refused(message: string): ConsulError {
-  return new ConsulError('refused', message)
 }

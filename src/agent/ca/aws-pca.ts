@@ -11,7 +11,7 @@ import { parseMeshId } from '../../core/mesh/ids.ts'
 import type { AlternativeName } from '../../host/x509/certificate.ts'
 import type { CertificateInfo } from '../../host/x509/mesh.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { refused } from '../../model/errors.ts'
 import type { CaConfiguration } from '../../model/mesh/connect-ca.ts'
 import { type Authority, isAwsError, type PrivateCaDeps, privateCaClient, type Template } from './aws-pca-client.ts'
 import { awsPcaSettings, DAY_MS } from './aws-pca-settings.ts'
@@ -40,8 +40,6 @@ const STATE_KEY = 'CA_ARN'
 
 const STATE_LOST =
   'the CA configuration has no ARN, and AWS lists no private CA with the active root certificate: set ExistingARN'
-
-const refused = (message: string) => new ConsulError('refused', message)
 
 export function awsPcaProvider(deps: AwsPcaDeps, configuration: CaConfiguration): Provider {
   return new AwsPcaProvider(deps, configuration)
@@ -250,7 +248,7 @@ class AwsPcaProvider implements Provider {
       },
     )
     if (isAgent || new X509Certificate(pem).subjectAltName?.split(', ').includes(`URI:${uri}`)) return pem
-    throw refused(`AWS issued a certificate without the SPIFFE ID ${uri}`)
+    throw refused(`AWS issued a certificate without the SPIFFE ID ${uri}`, 'invalid-identity')
   }
 }
 

@@ -17,7 +17,7 @@ import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
 import type { Command, Result } from '../../model/command.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { ConsulError, refused } from '../../model/errors.ts'
 import type { CaConfiguration, CaRoot } from '../../model/mesh/connect-ca.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
@@ -276,7 +276,7 @@ export function makeCaManager(deps: CaManagerDeps): CaManager {
         const before = rows.configuration() ?? initialConfiguration(connect.clusterId || uuid(host.random))
         // `State` is read-only, but a caller doing a read-modify-write may send it back unchanged.
         const isStateUnchanged = isEmpty(requested.State) || isDeepStrictEqual(requested.State, before.State)
-        if (!isStateUnchanged) throw new ConsulError('refused', 'CA Provider State is read-only')
+        if (!isStateUnchanged) throw refused('CA Provider State is read-only', 'ca-state-read-only')
         if (isSameConfiguration(requested, before)) return syncRoot(startedTerm)
         // The cluster ID is immutable, and callers need not send it.
         const ClusterID = primaryRoot?.ExternalTrustDomain ?? before.ClusterID

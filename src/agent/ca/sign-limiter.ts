@@ -6,7 +6,7 @@ import { IGNORE_LIMITS, type Limit } from '../../base/limits.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
 import { sleep } from '../../host/sleep.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { refused } from '../../model/errors.ts'
 
 /** Agents match this text, and keep their current certificate until they retry. */
 export const RATE_LIMITED = 'Rate limit reached, try again later'
@@ -38,7 +38,7 @@ export function makeSignLimiter(host: Pick<Host, 'now' | 'wake'>, reportLimit = 
 
   const tooMany = () => {
     reportLimit(SIGNING)
-    return new ConsulError('refused', RATE_LIMITED)
+    return refused(RATE_LIMITED, 'signing-rate-limited')
   }
 
   async function acquire(atOnceMax: number): Promise<void> {

@@ -10,7 +10,7 @@ import { trustDomainOf } from '../../core/mesh/ids.ts'
 import type { Host } from '../../host/host.ts'
 import type { CertificateInfo } from '../../host/x509/mesh.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { ConsulError, refused } from '../../model/errors.ts'
 import type { CaConfiguration, CaRoot, IssuedCert } from '../../model/mesh/connect-ca.ts'
 import { msOf, timeOf } from '../../model/time.ts'
 import type { Provider } from './provider.ts'
@@ -110,7 +110,7 @@ export function makeLeafSigner({
 }
 
 function uninitializedError(reason: string): ConsulError {
-  return new ConsulError('refused', `CA is uninitialized and unable to sign certificates yet: ${reason}`)
+  return refused(`CA is uninitialized and unable to sign certificates yet: ${reason}`, 'ca-uninitialized')
 }
 
 function issued(leaf: CertificateInfo, root: CaRoot, id: LeafId, uri: string, index: number): IssuedCert {

@@ -10,7 +10,7 @@ import { textOfFile } from '../../base/file-text.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { ConsulError, refused } from '../../model/errors.ts'
 import { credentialFiles, usesServerIdentity } from './vault-login.ts'
 import type { VaultSettings } from './vault-settings.ts'
 
@@ -73,10 +73,7 @@ function checkServerIdentity(settings: VaultSettings, { allowedDirs, local, stor
   )
   if (isInherited) return
   const advice = 'set the same address and auth method in connect.ca_config on every server'
-  throw new ConsulError(
-    'refused',
-    `the login may not use this server's AWS credentials while ${SETTING} is empty: ${advice}`,
-  )
+  throw refused(`the login may not use this server's AWS credentials while ${SETTING} is empty: ${advice}`)
 }
 
 /** The paths that the settings cause to be read, by field name. */
@@ -160,8 +157,5 @@ async function readRegularFile(path: string): Promise<string> {
 
 function notAllowed(path: string, detail = ''): ConsulError {
   const advice = `move it, or add its directory to ${SETTING} on every server${detail}`
-  return new ConsulError(
-    'refused',
-    `${quoteGo(path)} is outside the directories allowed for Vault credentials: ${advice}`,
-  )
+  return refused(`${quoteGo(path)} is outside the directories allowed for Vault credentials: ${advice}`)
 }

@@ -2,7 +2,7 @@
  * Builds the login request for a Vault auth method. Credential files are read for each login, since other programs
  * rotate them. Source: Consul's agent/connect/ca/provider_vault_auth*.go.
  */
-import { ConsulError } from '../../model/errors.ts'
+import { refused } from '../../model/errors.ts'
 import { type AwsLoginDeps, awsLoginData } from './vault-aws.ts'
 import type { VaultLogin } from './vault-settings.ts'
 
@@ -93,8 +93,4 @@ export async function loginRequest(login: VaultLogin, deps: AwsLoginDeps): Promi
 function textOf(params: VaultLogin['params'], name: string): string {
   const value = params[name]
   return typeof value === 'string' ? value.trim() : ''
-}
-
-function refused(reason: string): ConsulError {
-  return new ConsulError('refused', reason)
 }

@@ -10,7 +10,7 @@ import { parseMeshId, trustDomainOf } from '../../core/mesh/ids.ts'
 import type { AlternativeName } from '../../host/x509/certificate.ts'
 import type { CertificateInfo } from '../../host/x509/mesh.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { ConsulError, refused } from '../../model/errors.ts'
 import type { CaConfiguration } from '../../model/mesh/connect-ca.ts'
 import { commonName } from './common-name.ts'
 import type { Provider } from './provider.ts'
@@ -206,7 +206,7 @@ async function issuerPath({ vault, root, signer }: Pki, certificate: string): Pr
 function checkSpelling(requested: readonly AlternativeName[], granted: readonly AlternativeName[]): void {
   const [asked, id] = [requested, granted].map((names) => names.find(({ type }) => type === 'url')!.value)
   if (asked !== id && parseMeshId(id!).kind !== 'agent')
-    throw new ConsulError('refused', `Vault cannot correct the SPIFFE ID in a CSR: spell it ${id}`)
+    throw refused(`Vault cannot correct the SPIFFE ID in a CSR: spell it ${id}`, 'invalid-identity')
 }
 
 function textOf(data: VaultData, name: string): string {

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { makeLog } from '../../base/log.ts'
 import type { AclChanges } from '../../model/acl/methods.ts'
-import { errorFromText } from '../../model/errors.ts'
+import type { Method } from '../../model/rpc.ts'
+import { responseError } from '../rpc/pool.ts'
 import { type ChangeWatcherDeps, watchAclChanges } from './acl-watcher.ts'
 
 test('skips Consul, falls back silently from an older Proconsul, and starts over after a lost call', async () => {
@@ -32,9 +33,9 @@ test('skips Consul, falls back silently from an older Proconsul, and starts over
       },
     },
     pool: {
-      async call(address: string, method: string, { After }: { After: number }) {
+      async call(address: string, method: Method, { After }: { After: number }) {
         calls.push(`${address} ${After}`)
-        if (address === 'older') throw errorFromText(`rpc: can't find method ${method}`)
+        if (address === 'older') throw responseError(address, method, `rpc: can't find method ${method}`)
         pending = Promise.withResolvers()
         return pending.promise
       },

@@ -83,5 +83,5 @@ export function watchAclChanges(deps: ChangeWatcherDeps, onChanges: AclChangeLis
 }
 
 function isUnsupported(error: unknown): boolean {
-  return error instanceof ConsulError && (error.code === 'acl-disabled' || error.message.includes("can't find method"))
+  return error instanceof ConsulError && (error.code === 'acl-disabled' || error.kind === 'unknown-method')
 }

@@ -26,7 +26,7 @@ import type {
   AutoConfigTls,
 } from '../../model/cluster/auto-config.ts'
 import type { AutoEncryptMethods } from '../../model/cluster/auto-encrypt.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { ConsulError, refused } from '../../model/errors.ts'
 import type { IndexedCaRoots } from '../../model/mesh/connect-ca.ts'
 import type { Args, Caller, Method } from '../../model/rpc.ts'
 import type { Authorize } from '../acl/resolved-token.ts'
@@ -172,10 +172,6 @@ const METHOD_DEFAULTS = {
 
 function denied(reason: string, cause?: unknown): ConsulError {
   return new ConsulError('permission-denied', `Permission denied: ${reason}`, { cause })
-}
-
-function refused(reason: string): ConsulError {
-  return new ConsulError('refused', reason)
 }
 
 /**

@@ -9,7 +9,7 @@ import { PendingWork } from '../../core/methods/pending-work.ts'
 import type { Env, Write } from '../../core/methods/table.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { ConsulError, kindFromText, refused } from '../../model/errors.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
 import type { ResolveToken } from '../acl/resolved-token.ts'
@@ -88,7 +88,10 @@ export function makeLocalWrites(deps: LocalWritesDeps, leader: Pick<LeaderCalls,
     const outcome = replica.propose(proposal.command, authorizer.accessor)
     proposal.onProposed?.(outcome)
     const { index, result } = await outcome
-    if (result.kind === 'failed') throw new ConsulError('refused', (definition.errorPrefix ?? '') + result.message)
+    if (result.kind === 'failed') {
+      const message = (definition.errorPrefix ?? '') + result.message
+      throw refused(message, kindFromText(message))
+    }
     const reply = proposal.done ?? definition.reply(result, proposal.command, index, authorizer, store, args)
     return reply instanceof PendingWork ? finishWork(host, reply) : reply
   }

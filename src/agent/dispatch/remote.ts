@@ -67,7 +67,8 @@ export function forwarded(error: unknown): unknown {
   const prefix = 'rpc error making call: '
   if (error instanceof ConsulError) return new ConsulError(error.code, prefix + error.message, { cause: error })
   if (!(error instanceof ConnectionLost)) return error
-  return new ConsulError('refused', error.sent ? prefix + error.message : error.message, { cause: error })
+  if (error.sent) return new ConsulError('refused', prefix + error.message, { cause: error })
+  return new ConsulError('refused', error.message, { cause: error, kind: 'server-failure' })
 }
 
 /** Fills in the datacenter. Consul servers treat a request without one as meant for another datacenter. */

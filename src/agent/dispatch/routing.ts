@@ -7,7 +7,7 @@ import type { Env } from '../../core/methods/table.ts'
 import { tokenByAccessor } from '../../core/store/acl/acl.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import { ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { ConsulError, refused } from '../../model/errors.ts'
 import type { ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
 
@@ -140,7 +140,7 @@ export function routeArgs<M extends Method>(method: M, args: Args<M>, context: R
   if (rule === 'primary') return { ...args, Datacenter }
   if (tokens !== 'none') return args
   if (rule === 'logins') {
-    throw new ConsulError('refused', 'Token replication is required for auth methods to function')
+    throw refused('Token replication is required for auth methods to function', 'no-local-tokens')
   }
   const targetsPrimary = (args as ToDatacenter).Datacenter === Datacenter
   // List only the primary's global tokens: its local ones are not valid here.

@@ -10,8 +10,7 @@ import type { StreamMessage } from '../../core/gossip/messages.ts'
 import type { GossipAddress, SerfEffect, SerfInput } from '../../core/gossip/serf.ts'
 import type { Conn, Host } from '../../host/host.ts'
 import { dialErrorMessage } from '../../host/net/dial-error.ts'
-import { encodeStream, type StreamOptions, StreamReader } from '../../wire/gossip/stream.ts'
-import { GossipError } from '../../wire/gossip/structs.ts'
+import { encodeStream, InvalidMessageType, type StreamOptions, StreamReader } from '../../wire/gossip/stream.ts'
 import type { PoolMeters } from '../telemetry/pool-meters.ts'
 import type { GossipTunnel } from './pool.ts'
 
@@ -159,6 +158,6 @@ export function makeStreams(deps: StreamsDeps): Streams {
  * given.
  */
 function protocolHint(error: unknown, { type }: StreamMessage, { host, port }: GossipAddress): string {
-  const isOther = error instanceof GossipError && error.message.startsWith('received invalid msgType')
+  const isOther = error instanceof InvalidMessageType
   return isOther && type === 'pushPull' ? `, expected pushPullMsg (6) from=${joinHostPort(host, port)}` : ''
 }

@@ -11,10 +11,6 @@ import { type ServiceDeps, waitUntil } from './service-deps.ts'
 /** How long a login waits for its token to be replicated to this server, where the client will use it next. */
 const REPLICATION_WAIT_MS: Millis = 2_000
 
-// The leader's errors arrive as text.
-const NO_LOCAL_TOKENS = /Token replication is required/
-const SERVER_FAILURE = /could not be initialized|Failed to apply|cannot compute|rpc error getting client/
-
 export function aclMethods({ config, host, store, dispatch, admit, log }: ServiceDeps): GrpcMethods {
   function admitWrite(call: ServerCall): void {
     admit(call.path, 'write')
@@ -24,10 +20,10 @@ export function aclMethods({ config, host, store, dispatch, admit, log }: Servic
   /** @param otherwise the status of a refusal that is not the server's failure */
   function refusal(error: unknown, action: 'create' | 'delete', otherwise: number): unknown {
     if (!(error instanceof ConsulError) || error.code !== 'refused') return error
-    if (NO_LOCAL_TOKENS.test(error.message)) {
+    if (error.kind === 'no-local-tokens') {
       return new GrpcError(GRPC.failedPrecondition, 'token replication is required for auth methods to function')
     }
-    if (!SERVER_FAILURE.test(error.message)) return new GrpcError(otherwise, error.message)
+    if (error.kind !== 'server-failure') return new GrpcError(otherwise, error.message)
     log.error(`failed to ${action} token`, { error: error.message })
     return new GrpcError(GRPC.internal, `failed to ${action} token`)
   }

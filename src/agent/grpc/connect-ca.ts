@@ -3,7 +3,7 @@ import { guarded } from '../../base/containment.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { trustDomainOf } from '../../core/mesh/ids.ts'
 import { rootsAndConfig } from '../../core/store/mesh/connect-ca.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { ConsulError, kindOf } from '../../model/errors.ts'
 import type { GrpcMethods } from '../../serve/grpc/call.ts'
 import { serverStream, unary } from '../../serve/grpc/methods.ts'
 import { statusOf } from '../../serve/grpc/status.ts'
@@ -14,20 +14,16 @@ import { admitRead, type ServiceDeps, stayAuthenticated } from './service-deps.t
 const DISABLED = new GrpcError(GRPC.failedPrecondition, 'Connect must be enabled in order to use this endpoint')
 const UNINITIALIZED = new GrpcError(GRPC.failedPrecondition, 'Connect CA is not yet initialized')
 
-// The leader's errors arrive as text.
-const INVALID_NAMES = /SPIFFE ID|CSR SAN/
-const RATE_LIMITED = /limit reached/
-const INITIALIZING = /CA is uninitialized/
-
 export function connectCaMethods(deps: ServiceDeps): GrpcMethods {
   const { config, store, dispatch, admit, signer, log } = deps
 
   async function signingError(error: unknown, request: string): Promise<unknown> {
     if (error instanceof ConsulError && error.code !== 'refused') return error
     const message = messageOf(error)
-    if (INVALID_NAMES.test(message)) return new GrpcError(GRPC.invalidArgument, message)
-    if (RATE_LIMITED.test(message)) return new GrpcError(GRPC.resourceExhausted, message)
-    if (INITIALIZING.test(message)) return new GrpcError(GRPC.unavailable, message)
+    const kind = kindOf(error)
+    if (kind === 'invalid-identity') return new GrpcError(GRPC.invalidArgument, message)
+    if (kind === 'signing-rate-limited') return new GrpcError(GRPC.resourceExhausted, message)
+    if (kind === 'ca-uninitialized') return new GrpcError(GRPC.unavailable, message)
     try {
       await signer.run('readNames', { request })
     } catch (parseError) {

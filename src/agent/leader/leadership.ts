@@ -10,7 +10,7 @@ import { effectiveEntry } from '../../core/store/mesh/config-entry.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { type ConfigEntry, FIRST_KINDS } from '../../model/config-entries/config-entry.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { ConsulError, refused } from '../../model/errors.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Dispatch } from '../dispatch/dispatch.ts'
 import type { Replica, RoleChange } from '../raft/replica.ts'
@@ -189,10 +189,7 @@ async function writeEntries(deps: LeadershipDeps, entries: readonly ConfigEntry[
       body: { Datacenter, Op: 'upsert-cas', Entry },
     })
     if (result.kind === 'failed') {
-      throw new ConsulError(
-        'refused',
-        `Failed to apply configuration entry "${entry.Kind}" / "${entry.Name}": ${result.message}`,
-      )
+      throw refused(`Failed to apply configuration entry "${entry.Kind}" / "${entry.Name}": ${result.message}`)
     }
   }
 }

@@ -18,7 +18,7 @@ import type { Host } from '../../host/host.ts'
 import { runInSlices } from '../../host/run-slices.ts'
 import type { AclAuthMethod, AclToken } from '../../model/acl/acl.ts'
 import type { AclMethods } from '../../model/acl/methods.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { ConsulError, kindFromText } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { jsonTextMap } from '../../wire/json/json.ts'
 import type { Replica } from '../raft/replica.ts'
@@ -70,8 +70,8 @@ export function loginHandlers({
     const command = store.read((txn) => loginCommand(txn, method, identity, rules, description, env))
     const { result } = await replica.propose(command)
     if (result.kind !== 'failed') return writtenToken(store, command)
-    if (result.message.includes('Token has no privileges')) throw new ConsulError('permission-denied')
-    throw refused(`Failed to apply token write request: ${result.message}`)
+    if (kindFromText(result.message) === 'unprivileged-token') throw new ConsulError('permission-denied')
+    throw refused(`Failed to apply token write request: ${result.message}`, 'server-failure')
   }
 
   async function flowOf(method: AclAuthMethod): Promise<CodeFlow> {
@@ -106,7 +106,8 @@ export function loginHandlers({
         type: 'ACLTokenDelete',
         body: { TokenIDs: [token.AccessorID] },
       })
-      if (result.kind === 'failed') throw refused(`Failed to apply token delete request: ${result.message}`)
+      if (result.kind === 'failed')
+        throw refused(`Failed to apply token delete request: ${result.message}`, 'server-failure')
       return true
     },
 

@@ -147,7 +147,10 @@ export function makeValidators(host: Pick<Host, 'fetch' | 'date' | 'now' | 'wake
       } catch (error) {
         // Failures are not cached: the server may be reachable at the next login.
         cache.delete(cacheKey)
-        throw refused(`auth method validator for ${quoteGo(Name)} could not be initialized: ${messageOf(error)}`)
+        throw refused(
+          `auth method validator for ${quoteGo(Name)} could not be initialized: ${messageOf(error)}`,
+          'server-failure',
+        )
       }
     },
   }

@@ -57,7 +57,7 @@ export function openPeeringControl(
   let keeper: CertificateKeeper | undefined
 
   async function run<T>({ PeerName, Token = '' }: { PeerName: string; Token?: string }, task: () => Promise<T>) {
-    if (!peering.enabled) throw refused(PEERING_DISABLED)
+    if (!peering.enabled) throw refused(PEERING_DISABLED, 'peering-disabled')
     requirePermission(await acls.authorize(Token), 'peering', 'write', '')
     const result = Promise.resolve(queues.get(PeerName)).then(task)
     const tail: Promise<unknown> = result

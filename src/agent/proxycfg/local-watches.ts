@@ -52,7 +52,7 @@ export function watchLeaf(
   })
 }
 
-/** Unlike an outage of the CA, which must not take services from a gateway. The leader's errors arrive as text. */
+/** Unlike an outage of the CA, which must not take services from a gateway. */
 function isRefusedForService(error: unknown): boolean {
-  return error instanceof ConsulError && (error.code === 'permission-denied' || /SPIFFE ID|CSR SAN/.test(error.message))
+  return error instanceof ConsulError && (error.code === 'permission-denied' || error.kind === 'invalid-identity')
 }

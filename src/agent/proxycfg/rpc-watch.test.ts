@@ -4,8 +4,9 @@ import { setImmediate as settle } from 'node:timers/promises'
 import { silentLog } from '../../base/log.ts'
 import { seededRandom } from '../../base/random.ts'
 import { Cancellation } from '../../model/cancellation.ts'
-import { ConsulError, type ErrorCode } from '../../model/errors.ts'
+import { ConsulError, type ErrorCode, errorFromText } from '../../model/errors.ts'
 import type { CallContext } from '../../model/rpc.ts'
+import { responseError } from '../rpc/pool.ts'
 import { RPC_QUERIES, type Rpc } from './queries.ts'
 import { ProxyWatches, SETTLE_MS } from './rpc-watch.ts'
 import { CatalogScope, type Scope } from './scopes.ts'
@@ -76,8 +77,8 @@ function setUp() {
         await settle()
       },
       /** Fails the call, and lets the backoff pass. */
-      async fail(code: ErrorCode, message?: string, ms = 1_000) {
-        take().reject(new ConsulError(code, message))
+      async fail(error: ErrorCode | ConsulError, message?: string, ms = 1_000) {
+        take().reject(typeof error === 'string' ? new ConsulError(error, message) : error)
         await advance(ms)
       },
     }
@@ -130,6 +131,20 @@ test('the last result stays through errors that last', async () => {
   assert.deepEqual(api.published, ['a'])
 })
 
+test('a query that the servers do not support counts as empty at once', async () => {
+  const rpc = instancesIn('dc1')
+  for (const text of [
+    `rpc: can't find method ${rpc.method}`,
+    `rpc error making call: rpc: can't find method ${rpc.method}`,
+    'invalid config entry kind: mesh',
+    'peering must be enabled to use this endpoint',
+  ]) {
+    const api = setUp().watch(rpc)
+    await api.fail(responseError('older', rpc.method, text))
+    assert.deepEqual(api.published, [''], text)
+  }
+})
+
 test('an unreachable datacenter counts as empty only once the local servers have been up for a while', async () => {
   const { watch, advance } = setUp()
   const [remote, roots] = [watch(instancesIn('dc2')), watch(RPC_QUERIES.trustDomain({}))]
@@ -151,7 +166,7 @@ test('a refusal yields the fallback at once, but never an empty list of intentio
   const mesh = watch(RPC_QUERIES.meshConfig({}))
   const intentions = watch(RPC_QUERIES.intentions({ destination: 'web' }))
   await chain.fail('permission-denied')
-  await mesh.fail('refused', 'invalid config entry kind: mesh', SETTLE_MS)
+  await mesh.fail(errorFromText('invalid config entry kind: mesh'), undefined, SETTLE_MS)
   await intentions.fail('permission-denied')
   assert.deepEqual([chain.published, mesh.published, intentions.published], [[null], [null], []])
 })

@@ -10,7 +10,7 @@ import type { Policy } from '../../core/live/query.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { runInSlices } from '../../host/run-slices.ts'
 import type { IndexedCheckServiceNodes } from '../../model/catalog/health-methods.ts'
-import { ConsulError, type ErrorCode, isAclError, isShuttingDown } from '../../model/errors.ts'
+import { ConsulError, type ErrorCode, type ErrorKind, isAclError, isShuttingDown, kindOf } from '../../model/errors.ts'
 import type { Caller, CancelSignal } from '../../model/rpc.ts'
 import { type Watch, type Watcher, watchQuery } from '../live/watch.ts'
 import { patternValidation } from './patterns.ts'
@@ -27,7 +27,7 @@ export const SETTLE_MS = 10_000
 /** Errors after which a fallback is the true result. */
 const FINAL: readonly (ErrorCode | undefined)[] = ['permission-denied', 'query-not-found']
 /** Errors of servers that are older than the query, such as Consul 1.8's, or that have peering disabled. */
-const UNSUPPORTED = /invalid config entry kind|can't find method|peering must be enabled/
+const UNSUPPORTED: readonly (ErrorKind | undefined)[] = ['unknown-config-kind', 'unknown-method', 'peering-disabled']
 /** Errors that say nothing about the query. */
 const TRANSIENT: readonly (ErrorCode | undefined)[] = [
   ...(['no-servers', 'shutting-down', 'acl-not-found'] as const),
@@ -101,7 +101,7 @@ export class ProxyWatches {
         if (rpc.fallback === undefined || TRANSIENT.includes(code) || (hasResult && !askedLeader)) return
         const isSettled = !this.#isDown && host.now() - this.#unsettledAt >= SETTLE_MS
         const isLasting = isSettled && !hasResult && code !== 'no-leader'
-        if (FINAL.includes(code) || UNSUPPORTED.test(String(error)) || isLasting) publish(rpc.fallback)
+        if (FINAL.includes(code) || UNSUPPORTED.includes(kindOf(error)) || isLasting) publish(rpc.fallback)
       },
     }
     return this.start(() => `${rpc.method} ${JSON.stringify(rpc.args)}`, policy, watcher, catalog)

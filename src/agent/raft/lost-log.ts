@@ -10,7 +10,7 @@ import { endsBefore } from '../../core/raft/log.ts'
 import { type Entry, type HardState, type SnapshotMeta, UNKNOWN_INDEX } from '../../core/raft/messages.ts'
 import { REPLACE_DATA_DIR } from '../../host/disk/error.ts'
 import type { LoadedLog, LogDisk } from '../../host/host.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { refused } from '../../model/errors.ts'
 import { decodeConfiguration } from '../../wire/raft/log.ts'
 
 /** What the agent's configuration says about this server. */
@@ -53,7 +53,7 @@ export async function recoverLostEntries({
   const { known } = lost
   const summary = `${lost.reason}. Entries from ${last.index + 1} on are lost`
   if (accepted && last.index === 0) {
-    throw new ConsulError('refused', `${summary}, so raft/peers.json has no state to recover. ${REPLACE_DATA_DIR}`)
+    throw refused(`${summary}, so raft/peers.json has no state to recover. ${REPLACE_DATA_DIR}`)
   }
   if (!accepted) {
     if (!hasPeers(entries, snapshot, self)) {
@@ -61,13 +61,10 @@ export async function recoverLostEntries({
         last.index === 0
           ? 'If the cluster has other servers, start this one without bootstrap mode instead'
           : 'Or, to continue without the lost entries, write raft/peers.json as raft/peers.info describes'
-      throw new ConsulError(
-        'refused',
-        `${summary}, and no other server is known to have them. ${REPLACE_DATA_DIR}. ${alternative}`,
-      )
+      throw refused(`${summary}, and no other server is known to have them. ${REPLACE_DATA_DIR}. ${alternative}`)
     }
     if (known === undefined) {
-      throw new ConsulError('refused', `${lost.reason}, and the end of the log is unknown. ${REPLACE_DATA_DIR}`)
+      throw refused(`${lost.reason}, and the end of the log is unknown. ${REPLACE_DATA_DIR}`)
     }
   }
   const term = Math.max(hardState.term, known?.term ?? 0, last.term)

@@ -71,7 +71,8 @@ async function call<M extends GrpcMethod>(
     const byText = errorFromText(error.message)
     // Consul's rate limiter uses the status UNAVAILABLE too.
     if (!hasPeerStatus(method) || byText.code === 'retry-later') throw byText
-    throw new ConsulError(PEER_STATUSES.find(([status]) => status === error.status)?.[1] ?? byText.code, error.message)
+    const code = PEER_STATUSES.find(([status]) => status === error.status)?.[1] ?? byText.code
+    throw new ConsulError(code, error.message, { kind: byText.kind })
   }
 }
 

@@ -295,7 +295,7 @@ class CallStream implements DuplexHandler {
 }
 
 /** Parses an error response, replacing net/rpc's "can't find method" with a message that names the outdated server. */
-function responseError(address: string, method: Method, text: string): ConsulError {
+export function responseError(address: string, method: Method, text: string): ConsulError {
   if (!text.startsWith("rpc: can't find ")) return errorFromText(text)
   const reason = `the server at ${address} runs a version without ${method}: upgrade the servers`
   return new UnknownMethod('refused', reason, { cause: errorFromText(text) })

@@ -156,6 +156,7 @@ suite('calls over the pool', { timeout: 120_000 }, () => {
     await until(() => fixture.calls.length === 1)
     fixture.calls[0]!.reject(new ConsulError('refused', "rpc: can't find method Operator.Usage"))
     await assert.rejects(pending, {
+      kind: 'unknown-method',
       message: `the server at ${fixture.address} runs a version without Operator.Usage: upgrade the servers`,
     })
   })

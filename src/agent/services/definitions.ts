@@ -8,7 +8,7 @@ import type { LocalDefinitions } from '../../core/local/local.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import { checkRunError, taggedAddressError } from '../../model/catalog/registration-rules.ts'
 import { withDefaultPort } from '../../model/catalog/service-ports.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { ConsulError, refused } from '../../model/errors.ts'
 import { sidecarId } from '../../model/mesh/sidecar.ts'
 import type { ServiceRegistration } from '../../serve/backend.ts'
 import { ownRegistration, sidecarRegistration, standaloneRegistration } from '../../serve/http/decode/definitions.ts'
@@ -52,7 +52,7 @@ export function localDefinitions(config: DefinitionsConfig, others: Iterable<Nod
   const checks = config.checks.map((check) => {
     const id = check.id || check.name
     const error = id === '' ? 'CheckID missing' : standaloneCheckError(check, config.enableLocalScriptChecks)
-    if (error !== undefined) throw new ConsulError('refused', `Failed to register check '${check.name}': ${error}`)
+    if (error !== undefined) throw refused(`Failed to register check '${check.name}': ${error}`, 'invalid-check')
     return standaloneRegistration(check, check.token)
   })
   return { services, checks, meta: config.nodeMeta, discardCheckOutput: config.discardCheckOutput }

@@ -23,7 +23,7 @@ import { drive } from '../../host/drive.ts'
 import { guardedCore } from '../../host/guards.ts'
 import type { Disk, Host } from '../../host/host.ts'
 import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
-import { ConsulError, isAclError } from '../../model/errors.ts'
+import { ConsulError, isAclError, kindFromText, kindOf } from '../../model/errors.ts'
 import type { FeatureUse } from '../../model/features.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { Self } from '../../serve/backend.ts'
@@ -229,7 +229,9 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
         return
       }
       case 'refused':
-        settle(effect.ticket)?.refused(new ConsulError('refused', effect.message))
+        settle(effect.ticket)?.refused(
+          new ConsulError('refused', effect.message, { kind: kindFromText(effect.message) }),
+        )
         return
       case 'log':
         ;(effect.part === '' ? host.log : host.log.named(effect.part))[effect.level](effect.message, effect.fields)
@@ -253,7 +255,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
         const code = error instanceof ConsulError ? error.code : 'refused'
         if (isAclError(code)) host.metrics.counter(`acl.blocked.${operationName(method, args)}`).add(1)
         const accessor = code === 'permission-denied' ? await accessorOf(deps.resolveToken, args.Token ?? '') : ''
-        driven.send({ kind: 'failed', id, code, message: messageOf(error), accessor })
+        driven.send({ kind: 'failed', id, code, errorKind: kindOf(error), message: messageOf(error), accessor })
       },
     )
   }
@@ -362,9 +364,8 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
         checkNewPorts(fresh)
         await load(fresh)
       } catch (error) {
-        const message = messageOf(error)
-        const what = message.startsWith('Failed to register check') ? 'checks' : 'services'
-        throw new ConsulError('refused', `Failed reloading ${what}: ${message}`)
+        const what = kindOf(error) === 'invalid-check' ? 'checks' : 'services'
+        throw new ConsulError('refused', `Failed reloading ${what}: ${messageOf(error)}`)
       }
     },
     start() {

@@ -1,16 +1,16 @@
 /** Builds and caches the response of `/v1/agent/metrics/certificates`. */
+
 import type { X509Certificate } from 'node:crypto'
-import { messageOf } from '../../base/message-of.ts'
 import type { Instant, WallMs } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
 import type { CertificateReport, CertificateStatus, RenewalFailure } from '../../model/cluster/certificates.ts'
+import { kindOf } from '../../model/errors.ts'
 import type { CaRoot, IndexedCaRoots } from '../../model/mesh/connect-ca.ts'
 import type { CertificateTelemetry } from '../config/telemetry.ts'
 import { caCertificates } from './ca-expiry.ts'
 import { DAY_MS, severityOf } from './expiry-levels.ts'
 import type { LeafExpiry, LeafState } from './leaf-expiry.ts'
 
-const NO_MESH = 'Connect must be enabled'
 const RATINGS = {
   CRITICAL: { severity_score: 90, color: 'red' },
   WARNING: { severity_score: 50, color: 'yellow' },
@@ -46,9 +46,7 @@ export function certificateReporter(deps: CertificateReportDeps): () => Promise<
     if (!config.enabled) return undefined
     if (cached !== undefined && host.now() < cached.until) return { ...cached.report, cached: true }
     // An expired certificate may be why no server responds, so the local ones are reported anyway, but not cached.
-    const roots = await deps
-      .roots()
-      .catch((error) => (messageOf(error).includes(NO_MESH) ? { Roots: null } : undefined))
+    const roots = await deps.roots().catch((error) => (kindOf(error) === 'mesh-disabled' ? { Roots: null } : undefined))
     const cacheMs = roots === undefined ? 0 : config.cacheMs
     const date = host.date()
     const certificates = [...authorities(roots?.Roots?.find(({ Active }) => Active)), ...local(deps)]

@@ -13,7 +13,7 @@ import {
   parseHclInSlices,
 } from '../../base/hcl/hcl.ts'
 import { drain, Pace, type Slices } from '../../base/slices.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { type ConsulError, refused } from '../../model/errors.ts'
 import type { Resource } from './authorizer.ts'
 
 export const LEVELS = ['read', 'list', 'write', 'deny'] as const
@@ -174,8 +174,4 @@ function levelOf(configured: HclValue, block: string, name: string | undefined):
 
 function malformedBlock(block: string): ConsulError {
   return refused(`Failed to parse ACL rules: ${block} must be a block with a name and a policy`)
-}
-
-function refused(message: string): ConsulError {
-  return new ConsulError('refused', message)
 }

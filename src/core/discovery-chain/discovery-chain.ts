@@ -15,7 +15,7 @@ import {
 } from '../../model/config-entries/config-entry.ts'
 import { type ServiceRoute, serviceRoute } from '../../model/config-entries/routing.ts'
 import { isHashBased } from '../../model/config-entries/rules-routing.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { refused } from '../../model/errors.ts'
 import { type DeepPartial, withDefaults } from '../../model/fields.ts'
 import {
   type CompiledDiscoveryChain,
@@ -70,7 +70,7 @@ export function compileChain(
   entries: ChainEntries,
   budget?: ChainBudget,
 ): CompiledDiscoveryChain {
-  if (request.service === '') throw graphError('serviceName is required')
+  if (request.service === '') throw refused('serviceName is required')
   return new Compiler(request, entries, budget).compile()
 }
 
@@ -89,10 +89,6 @@ function nodeName(service: string): string {
 
 function nodeKeyOf({ Type, Name }: DiscoveryNode): string {
   return `${Type}:${Name}`
-}
-
-function graphError(message: string): ConsulError {
-  return new ConsulError('refused', message)
 }
 
 class Compiler {
@@ -137,7 +133,7 @@ class Compiler {
     dropUnused(this.nodes, start)
     for (const id of [...this.targets.keys()]) if (!this.retained.has(id)) this.targets.delete(id)
     if (this.advanced && !ADVANCED_PROTOCOLS.has(this.protocol)) {
-      throw graphError(
+      throw refused(
         `discovery chain "${request.service}" uses a protocol "${this.protocol}" that does not permit advanced routing or splitting behavior`,
       )
     }
@@ -234,7 +230,7 @@ class Compiler {
     const protocol = configured === '' ? DEFAULT_PROTOCOL : configured.toLowerCase()
     if (this.protocol === '') this.protocol = protocol
     else if (this.protocol !== protocol) {
-      throw graphError(
+      throw refused(
         `discovery chain "${this.request.service}" uses inconsistent protocols; service "${service}" has "${protocol}" which is not "${this.protocol}"`,
       )
     }
@@ -289,7 +285,7 @@ class Compiler {
       return undefined
     }
     if (this.splitterNodes.size >= SPLITTERS_MAX) {
-      throw graphError(`discovery chain "${this.request.service}" has more than ${SPLITTERS_MAX} splitters`)
+      throw refused(`discovery chain "${this.request.service}" has more than ${SPLITTERS_MAX} splitters`)
     }
     const Splits: DiscoverySplit[] = []
     const node = withDefaults(discoveryNode, { Type: 'splitter', Name: name })
@@ -328,7 +324,7 @@ class Compiler {
       }
       const isCycle = seen.includes(target.ID)
       seen.push(target.ID)
-      if (isCycle) throw graphError(`detected circular resolver redirect: [${seen.join(' -> ')}]`)
+      if (isCycle) throw refused(`detected circular resolver redirect: [${seen.join(' -> ')}]`)
       const { Redirect: redirect } = entry
       if (redirect !== null) {
         const to = this.rewritten(target, redirect)
@@ -350,7 +346,7 @@ class Compiler {
   private resolved(target: DiscoveryTarget, entry: ServiceResolver, forFailover: boolean): DiscoveryNode {
     const subset = entry.Subsets !== null ? ownValue(entry.Subsets, target.ServiceSubset) : undefined
     if (target.ServiceSubset !== '' && subset === undefined) {
-      throw graphError(`service "${target.Service}" does not have a subset named "${target.ServiceSubset}"`)
+      throw refused(`service "${target.Service}" does not have a subset named "${target.ServiceSubset}"`)
     }
     const ConnectTimeout = this.connectTimeout(entry)
     target.ConnectTimeout = ConnectTimeout
@@ -434,7 +430,7 @@ function validateExternalTarget(target: DiscoveryTarget, entry: ServiceResolver)
           ? 'failover'
           : undefined
   if (what === undefined) return
-  throw graphError(`service "${target.Service}" has an external SNI set; cannot define ${what} for external services`)
+  throw refused(`service "${target.Service}" has an external SNI set; cannot define ${what} for external services`)
 }
 
 function isDefault(entry: ServiceResolver): boolean {

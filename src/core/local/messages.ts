@@ -7,7 +7,7 @@ import type { CheckSettings, Probe, ProbeResult } from '../../model/catalog/chec
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { Locality } from '../../model/catalog/node.ts'
 import type { CentralConfigRequest, CentralDefaults } from '../../model/config-entries/central-config.ts'
-import type { ErrorCode } from '../../model/errors.ts'
+import type { ErrorCode, ErrorKind } from '../../model/errors.ts'
 import type { PortRange } from '../../model/mesh/sidecar.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
 
@@ -136,7 +136,14 @@ export type LocalInput =
   | { kind: 'cluster-size'; nodes: number }
   | { kind: 'reply'; id: number; reply: Reply<SyncMethod> }
   /** `accessor` is the accessor ID of a denied token, if known. */
-  | { kind: 'failed'; id: number; code: ErrorCode; message: string; accessor?: string }
+  | {
+      kind: 'failed'
+      id: number
+      code: ErrorCode
+      errorKind?: ErrorKind | undefined
+      message: string
+      accessor?: string
+    }
   | { kind: 'probed'; attempt: number; result: ProbeResult }
   | { kind: 'alias-answer'; request: number; health: NodeHealth }
   /** The central defaults of a watched service. */

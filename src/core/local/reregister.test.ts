@@ -88,7 +88,13 @@ suite('local: tags set in the catalog under EnableTagOverride', () => {
     const agent = overridden()
     agent.catalog.services.delete('web')
     const { id } = agent.request(pass).calls.shift()!
-    agent.step({ kind: 'failed', id, code: 'refused', message: "Unknown service ID 'web' for check ID 'app'" })
+    agent.step({
+      kind: 'failed',
+      id,
+      code: 'refused',
+      errorKind: 'unknown-service',
+      message: "Unknown service ID 'web' for check ID 'app'",
+    })
     assert.deepEqual(tags(agent), ['replica'])
     assert.equal(agent.catalog.checks.get('app')?.Status, 'passing')
   })

@@ -21,8 +21,6 @@ import { registrationToken } from './tokens.ts'
 const CALLS_MAX = 16
 /** Maximum staleness of a follower's response, in nanoseconds. */
 const READ_STALE_MAX = 2e9
-/** The errors for a check whose service is not in the catalog, with and without ACLs. */
-const MISSING_SERVICE = /Unknown service|Missing service registration/
 /** The errors that may concern only the request's content. After any other, the next request would fail too. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set(['refused', 'bad-request', 'not-found', 'too-large', 'memory-full'])
 
@@ -116,16 +114,17 @@ export class SyncRun {
     }
   }
 
-  onFailure({ id, code, message: error, accessor = '' }: LocalInput & { kind: 'failed' }): void {
+  onFailure({ id, code, errorKind, message: error, accessor = '' }: LocalInput & { kind: 'failed' }): void {
     const { log } = this.#deps
     const sent = this.#pending.get(id)
     this.#pending.delete(id)
     if (sent === undefined || (sent.kind === 'read-restored' && isAclError(code))) return
+    const lacksService = errorKind === 'unknown-service' || errorKind === 'missing-service'
     if (sent.kind === 'read' || sent.kind === 'read-restored') this.failure ??= error
     else if (sent.kind === 'evict') log('warn', 'Deregistering outdated entry failed.', { id: sent.id, error })
-    else if (sent.kind === 'delete-service' && error.includes('Unknown service')) this.#onWritten(sent)
-    else if (sent.kind === 'delete-check' && error.includes('Unknown check')) this.#onWritten(sent)
-    else if (sent.kind === 'check' && sent.alone !== undefined && MISSING_SERVICE.test(error)) {
+    else if (sent.kind === 'delete-service' && errorKind === 'unknown-service') this.#onWritten(sent)
+    else if (sent.kind === 'delete-check' && errorKind === 'unknown-check') this.#onWritten(sent)
+    else if (sent.kind === 'check' && sent.alone !== undefined && lacksService) {
       if (sent.alone === 'refused') this.#markClean(sent)
       else this.#syncCheck(sent.id, true)
     } else if (isAclError(code)) this.#onDenied(sent, { accessorID: accessor, error })

@@ -13,7 +13,7 @@ import type {
   AclServiceIdentity,
   AclTemplatedPolicy,
 } from '../../model/acl/acl.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { refused } from '../../model/errors.ts'
 import { IDENTITY_NAME, POLICY_NAME, ROLE_NAME } from '../acl/names.ts'
 import { templatedPolicyError } from '../acl/templated.ts'
 import { filterValidationError, matchesStored } from '../filter/filter.ts'
@@ -88,7 +88,7 @@ export function bindingsFor(
     const { BindType, BindName } = rule
     if (BindType === TEMPLATED) {
       const bound = boundTemplate(rule, names)
-      if (typeof bound === 'string') throw new ConsulError('refused', `cannot compute the templated policy: ${bound}`)
+      if (typeof bound === 'string') throw refused(`cannot compute the templated policy: ${bound}`, 'server-failure')
       bindings.TemplatedPolicies.push(bound)
       continue
     }
@@ -137,13 +137,13 @@ function boundTemplate(
 
 function boundName(type: string, template: string, names: Record<string, string>): string {
   const target = `${quoteGo(type)} bind name for bind target`
-  const refused = (reason: string) => new ConsulError('refused', reason)
-  if (!isBindType(type)) throw refused(`cannot compute ${target}: unknown binding rule bind type: ${type}`)
+  if (!isBindType(type))
+    throw refused(`cannot compute ${target}: unknown binding rule bind type: ${type}`, 'server-failure')
   let name: string
   try {
     name = interpolate(template, names)
   } catch (error) {
-    if (error instanceof TemplateError) throw refused(`cannot compute ${target}: ${error.message}`)
+    if (error instanceof TemplateError) throw refused(`cannot compute ${target}: ${error.message}`, 'server-failure')
     throw error
   }
   if (!NAMES[type].test(name)) throw refused(`computed ${target} is invalid: ${quoteGo(name)}`)

@@ -5,7 +5,7 @@
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import { NANOS_PER_SECOND } from '../../base/units.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { refused } from '../../model/errors.ts'
 import type { TokenConfig } from './config.ts'
 import { goText, goType } from './config-reader.ts'
 import type { Claims } from './identity.ts'
@@ -21,7 +21,7 @@ export interface RegisteredClaims {
   issuedAt: number
 }
 
-export const refused = (reason: string) => new ConsulError('refused', reason)
+export { refused }
 
 /** @throws Error with go-jose's text if a claim has the wrong type */
 export function registeredOf({ iss = '', aud = [], exp, nbf, iat }: Payload): RegisteredClaims {

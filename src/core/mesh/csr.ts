@@ -1,5 +1,5 @@
 /** Authorizes the names in a CSR. Source: Consul's agent/consul/leader_connect_ca.go (AuthorizeAndSignCertificate). */
-import { ConsulError } from '../../model/errors.ts'
+import { refused } from '../../model/errors.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { requirePermission } from '../acl/denied.ts'
 import { type MeshId, meshIdText, parseMeshId } from './ids.ts'
@@ -17,11 +17,12 @@ export type LeafId = Exclude<MeshId, { kind: 'authority' }>
  */
 export function authorizeCsr(names: readonly Name[], authorizer: Authorizer, datacenter: string): LeafId {
   const ids = names.filter(({ type }) => type === 'url')
-  if (ids.length !== 1) throw refused(`CSR SAN contains an invalid number of URIs: ${ids.length}`)
-  if (names.some(({ type }) => type === 'email')) throw refused('CSR SAN does not allow specifying email addresses')
+  if (ids.length !== 1) throw refused(`CSR SAN contains an invalid number of URIs: ${ids.length}`, 'invalid-identity')
+  if (names.some(({ type }) => type === 'email'))
+    throw refused('CSR SAN does not allow specifying email addresses', 'invalid-identity')
   // Envoy also matches intentions against DNS names.
   if (names.some(({ type, value }) => type === 'dns' && value.startsWith('spiffe://'))) {
-    throw refused('CSR SAN does not allow a SPIFFE ID as a DNS name')
+    throw refused('CSR SAN does not allow a SPIFFE ID as a DNS name', 'invalid-identity')
   }
   const id = parseMeshId(ids[0]!.value)
   switch (id.kind) {
@@ -38,10 +39,13 @@ export function authorizeCsr(names: readonly Name[], authorizer: Authorizer, dat
       requirePermission(authorizer, 'acl', 'write', '')
       break
     case 'authority':
-      throw refused('SPIFFE ID in CSR must be a service, mesh-gateway, or agent ID')
+      throw refused('SPIFFE ID in CSR must be a service, mesh-gateway, or agent ID', 'invalid-identity')
   }
   if (id.datacenter === datacenter) return id
-  throw refused(`SPIFFE ID in CSR from a different datacenter: ${id.datacenter}, we are ${datacenter}`)
+  throw refused(
+    `SPIFFE ID in CSR from a different datacenter: ${id.datacenter}, we are ${datacenter}`,
+    'invalid-identity',
+  )
 }
 
 /**
@@ -51,18 +55,17 @@ export function authorizeCsr(names: readonly Name[], authorizer: Authorizer, dat
  */
 export function grantedNames(names: readonly Name[], id: LeafId, trustDomain: string): Name[] {
   if (id.kind !== 'agent' && id.host.toLowerCase() !== trustDomain) {
-    throw refused(`SPIFFE ID in CSR from a different trust domain: ${id.host}, we are ${trustDomain}`)
+    throw refused(
+      `SPIFFE ID in CSR from a different trust domain: ${id.host}, we are ${trustDomain}`,
+      'invalid-identity',
+    )
   }
   // Dialers send their secrets to any server with a certificate of this CA for the servers' peering name.
   const isForPeers = ({ type, value }: Name) =>
     type === 'dns' && value.toLowerCase().replace(/\.$/, '').endsWith(`.peering.${trustDomain}`)
   if (id.kind !== 'server' && names.some(isForPeers)) {
-    throw refused(`CSR SAN allows a DNS name below peering.${trustDomain} only for a server`)
+    throw refused(`CSR SAN allows a DNS name below peering.${trustDomain} only for a server`, 'invalid-identity')
   }
   const value = meshIdText({ ...id, host: trustDomain, ...(id.kind === 'service' && { partition: 'default' }) })
   return names.map((name) => (name.type === 'url' ? { type: 'url', value } : name))
-}
-
-function refused(text: string): ConsulError {
-  return new ConsulError('refused', text)
 }

@@ -1,5 +1,5 @@
 /** SPIFFE IDs, the mesh identities in certificates. Source: Consul's agent/connect/uri*.go. */
-import { ConsulError } from '../../model/errors.ts'
+import { refused } from '../../model/errors.ts'
 
 /** `host` is the trust domain, which starts with the cluster ID. */
 export type MeshId =
@@ -26,7 +26,7 @@ export function trustDomainOf(clusterId: string): string {
 /** @throws ConsulError */
 export function parseMeshId(text: string): MeshId {
   const [, scheme, host = '', path = ''] = /^([a-z][a-z0-9+.-]*):\/\/([^/?#]*)(\/[^?#]*)?$/i.exec(text) ?? []
-  if (scheme?.toLowerCase() !== 'spiffe') throw new ConsulError('refused', "SPIFFE ID must have 'spiffe' scheme")
+  if (scheme?.toLowerCase() !== 'spiffe') throw refused("SPIFFE ID must have 'spiffe' scheme", 'invalid-identity')
   for (const [kind, pattern] of PATHS) {
     const parts = pattern.exec(path)?.groups
     if (parts === undefined) continue
@@ -34,14 +34,14 @@ export function parseMeshId(text: string): MeshId {
     return { kind, host, ...Object.fromEntries(fields) } as MeshId
   }
   if (path === '' && host.indexOf('.') > 0) return { kind: 'authority', host }
-  throw new ConsulError('refused', `SPIFFE ID is not in the expected format: ${text}`)
+  throw refused(`SPIFFE ID is not in the expected format: ${text}`, 'invalid-identity')
 }
 
 function unescaped(part: string): string {
   try {
     return decodeURIComponent(part)
   } catch {
-    throw new ConsulError('refused', `SPIFFE ID has an invalid escape: ${part}`)
+    throw refused(`SPIFFE ID has an invalid escape: ${part}`, 'invalid-identity')
   }
 }
 

@@ -1,16 +1,12 @@
 /** Helpers for rejecting a request. */
 
-import { ConsulError } from '../../model/errors.ts'
+import { refused } from '../../model/errors.ts'
 import type { FeatureUse } from '../../model/features.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import type { Env } from './table.ts'
 
+export { refused } from '../../model/errors.ts'
 export { denied, requirePermission } from '../acl/denied.ts'
-
-/** An error for invalid arguments. The message is returned to the caller. */
-export function refused(message: string): ConsulError {
-  return new ConsulError('refused', message)
-}
 
 /**
  * Guards commands that an older server would crash on or misinterpret when it applies the log.

@@ -52,6 +52,8 @@ class OpError {
   }
 }
 
+class UnmetCondition extends OpError {}
+
 export function applyTxn(txn: WriteTxn, index: Index, body: TxnRequest): Result {
   if (body.ExpiryClock !== undefined) setExpiryClock(txn, body.ExpiryClock)
   const pins = body.awaited && {}
@@ -83,19 +85,23 @@ function readOnly(read: ReadTxn): TxnContext {
 }
 
 function runAll(context: TxnContext, ops: readonly TxnOp[]): TxnOutcome {
-  const { parts, errors } = runOps(context, ops)
+  const { parts, errors, isUnmet } = runOps(context, ops)
   if (errors.length > 0) {
     releaseReads(parts)
-    return { response: { Results: null, Errors: errors } }
+    return { response: { Results: null, Errors: errors }, isUnmet }
   }
   const Results = parts.filter((part): part is TxnResult => !('entries' in part))
   const response = { Results, Errors: null }
   return Results.length === parts.length ? { response } : { response, parts }
 }
 
-function runOps(context: TxnContext, ops: readonly TxnOp[]): { parts: TxnPart[]; errors: TxnError[] } {
+function runOps(
+  context: TxnContext,
+  ops: readonly TxnOp[],
+): { parts: TxnPart[]; errors: TxnError[]; isUnmet: boolean } {
   const parts: TxnPart[] = []
   const errors: TxnError[] = []
+  let isUnmet = true
   // A touch and the put after it are one operation of the request.
   let at = 0
   for (const op of ops) {
@@ -106,10 +112,11 @@ function runOps(context: TxnContext, ops: readonly TxnOp[]): { parts: TxnPart[];
     } catch (error) {
       if (!(error instanceof OpError)) throw error
       errors.push({ OpIndex: at, What: error.what })
+      isUnmet &&= error instanceof UnmetCondition
     }
     if (!isTouch) at += 1
   }
-  return { parts, errors }
+  return { parts, errors, isUnmet }
 }
 
 const NO_RESULTS: TxnResult[] = []
@@ -140,7 +147,7 @@ function writer({ write, pins }: TxnContext): WriteTxn {
 }
 
 function requireThat(condition: boolean, what: string): void {
-  if (!condition) throw new OpError(what)
+  if (!condition) throw new UnmetCondition(what)
 }
 
 function throwIfError(error: string | undefined): void {

@@ -31,11 +31,11 @@ test('calls and notifications are handled in order, also across batches and time
   assert.deepEqual(seen, [...seen.keys()])
 })
 
-test('an error keeps its code', async (t) => {
+test('an error keeps its code and kind', async (t) => {
   const { client } = pair(t, async (input) => {
-    throw input === 0 ? new ConsulError('not-found', 'gone') : new TypeError('bug')
+    throw input === 0 ? new ConsulError('not-found', 'gone', { kind: 'unknown-check' }) : new TypeError('bug')
   })
-  await assert.rejects(client.call('run', 0), { code: 'not-found', message: 'gone' })
+  await assert.rejects(client.call('run', 0), { code: 'not-found', kind: 'unknown-check', message: 'gone' })
   await assert.rejects(
     client.call('run', 1),
     (error: Error) => !(error instanceof ConsulError) && error.message === 'bug',

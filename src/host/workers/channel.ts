@@ -6,7 +6,7 @@
 import type { MessagePort } from 'node:worker_threads'
 import { messageOf } from '../../base/message-of.ts'
 import { Cancellation } from '../../model/cancellation.ts'
-import { ConsulError, type ErrorCode } from '../../model/errors.ts'
+import { ConsulError, type ErrorCode, type ErrorKind, kindOf } from '../../model/errors.ts'
 import type { CancelSignal } from '../../model/rpc.ts'
 import { threadScheduler } from '../scheduler.ts'
 
@@ -33,7 +33,7 @@ type Message =
   | [kind: 'next', id: number, stream: StreamId]
   | [kind: 'close', stream: StreamId]
   | [kind: 'result', id: number, value: unknown]
-  | [kind: 'error', id: number, message: string, code: ErrorCode | undefined]
+  | [kind: 'error', id: number, message: string, code: ErrorCode | undefined, errorKind: ErrorKind | undefined]
 
 /** Bounds the time that cloning one batch takes. */
 const BATCH_MAX = 256
@@ -169,8 +169,8 @@ export class Channel<Local extends Api<Local>, Remote extends Api<Remote>> {
         this.#pending.get(id)?.resolve(message[2])
         return void this.#pending.delete(id)
       case 'error': {
-        const [, , text, code] = message
-        this.#pending.get(id)?.reject(code === undefined ? new Error(text) : new ConsulError(code, text))
+        const [, , text, code, kind] = message
+        this.#pending.get(id)?.reject(code === undefined ? new Error(text) : new ConsulError(code, text, { kind }))
         return void this.#pending.delete(id)
       }
     }
@@ -183,7 +183,7 @@ export class Channel<Local extends Api<Local>, Remote extends Api<Remote>> {
     }
     const fail = (error: unknown) => {
       this.#running.delete(id)
-      this.#send(['error', id, messageOf(error), error instanceof ConsulError ? error.code : undefined])
+      this.#send(['error', id, messageOf(error), error instanceof ConsulError ? error.code : undefined, kindOf(error)])
     }
     try {
       const result = run()

@@ -10,7 +10,7 @@ import { isSea } from 'node:sea'
 import { fileURLToPath } from 'node:url'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { ConsulError, refused } from '../../model/errors.ts'
 import { isLinux } from '../process/platform/os.ts'
 import * as quick from './fast-path.ts'
 import type * as mesh from './mesh.ts'
@@ -67,7 +67,6 @@ export function makeCertSigner(): CertSigner {
     }
     started.on('message', (response) => settle(response as TaskResponse))
     // An operational error, such as too many open files, which is not logged as a bug.
-    const refused = (message: string) => new ConsulError('refused', message)
     started.on('error', (error) => onExit(`failed to start the certificate signing process: ${error.message}`, refused))
     started.on('exit', () => onExit('the certificate signing process exited unexpectedly'))
     return started

@@ -21,6 +21,9 @@ import {
 } from './gossip.ts'
 import { ack, GossipError, nodeState, ping, pushPullHeader, streamError, userHeader } from './structs.ts'
 
+/** The peer probably speaks another protocol. */
+export class InvalidMessageType extends GossipError {}
+
 /** Maximum size on the wire; memberlist's own limit for encrypted streams. */
 const RECEIVED_BYTES_MAX = 20 * 1024 * 1024
 /** Maximum size after decompression. */
@@ -177,7 +180,7 @@ class PlainScan {
 
   constructor(type: number, at: number) {
     if (![PING, ACK, PUSH_PULL, USER, COMPRESS, ERR].includes(type)) {
-      throw new GossipError(`received invalid msgType (${type})`)
+      throw new InvalidMessageType(`received invalid msgType (${type})`)
     }
     this.#type = type
     this.#start = at
@@ -236,7 +239,7 @@ function decodeComplete(bytes: Uint8Array): StreamMessage {
       return { type: 'pushPull', Join, nodes, userState: raw(plain, r.at, UserStateLen) }
     }
     default:
-      throw new GossipError(`received invalid msgType (${plain[0]})`)
+      throw new InvalidMessageType(`received invalid msgType (${plain[0]})`)
   }
 }
 

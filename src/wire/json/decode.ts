@@ -25,6 +25,9 @@ export { type Json, JsonNumber, type JsonObject } from './values.ts'
 /** A type mismatch. An enclosing struct decoder may still rewrite the location in its message. */
 class TypeMismatchError extends JsonError {}
 
+/** The unknown field is `Namespace`, which only Consul Enterprise has. */
+export class NamespaceFieldError extends JsonError {}
+
 /** The location of a value: the name of the innermost struct and the path of field names. */
 export interface FieldLocation {
   struct: string | null
@@ -217,10 +220,6 @@ export const textMap: Decode<Record<string, string> | null> = map(
   (value, at) => text(value, at) ?? '',
   'map[string]string',
 )
-export const textsMap: Decode<Record<string, string[]> | null> = map(
-  (value, at) => texts(value, at) ?? [],
-  'map[string][]string',
-)
 
 /** Any JSON as plain values; numbers become floating point, as in Go. */
 export const untyped: Decode<unknown> = (value) => plainValue(value)
@@ -296,7 +295,8 @@ export function struct<T extends object>(fields: Fields<T>, options: StructOptio
         }
         const nearest = nearestName(given, Object.keys(fields))
         const suggestion = nearest === undefined ? '' : `: did you mean ${JSON.stringify(nearest)}?`
-        throw new JsonError(`json: unknown field ${JSON.stringify(given)}${suggestion}`)
+        const message = `json: unknown field ${JSON.stringify(given)}${suggestion}`
+        throw given === 'Namespace' && nearest === undefined ? new NamespaceFieldError(message) : new JsonError(message)
       }
       const [name, decode] = field
       const path = at.path === '' || options.customUnmarshaler ? name : `${at.path}.${name}`

@@ -25,6 +25,7 @@ export class JsonError extends Error {
 
 /** The input decodes to too many values, however short its text. */
 export class JsonTooLarge extends JsonError {}
+class JsonTruncated extends JsonError {}
 
 /**
  * The parser decodes its input to text in windows of this many bytes, one or more per time slice. Parsing a window of
@@ -92,7 +93,7 @@ export function parseWholeJson(bytes: Uint8Array): Json {
     parser.expectEnd()
     return parser.value
   } catch (error) {
-    if (error instanceof JsonError && /EOF$/.test(error.message)) throw new JsonError('unexpected end of JSON input')
+    if (error instanceof JsonTruncated) throw new JsonError('unexpected end of JSON input')
     throw error
   }
 }
@@ -194,7 +195,7 @@ export class JsonParser {
   /** @returns whether the top-level value is complete */
   #value(char: number): boolean {
     // Input with only whitespace is a plain EOF, not a truncated value.
-    if (char === END && !this.#begun) throw new JsonError('EOF')
+    if (char === END && !this.#begun) throw new JsonTruncated('EOF')
     this.#begun = true
     switch (char) {
       case OPEN_OBJECT:
@@ -407,7 +408,7 @@ export class JsonParser {
   #syntaxError(where: string): JsonError {
     this.#ensure(1)
     const char = this.#text.codePointAt(this.#at)
-    if (char === undefined) return new JsonError('unexpected EOF')
+    if (char === undefined) return new JsonTruncated('unexpected EOF')
     return new JsonError(`invalid character ${nameOf(char)} ${where}`, this.#at)
   }
 }

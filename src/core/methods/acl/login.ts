@@ -155,7 +155,7 @@ function allowsUiLogin(method: AclAuthMethod): boolean {
 
 /** A login creates a token in the local datacenter, so that datacenter must store tokens. */
 export function requireLocalTokens({ tokens = 'all' }: Pick<Env, 'tokens'>): void {
-  if (tokens === 'none') throw refused('Token replication is required for auth methods to function')
+  if (tokens === 'none') throw refused('Token replication is required for auth methods to function', 'no-local-tokens')
 }
 
 function normalizeRule(txn: ReadTxn, requested: AclBindingRule, env: Env): AclBindingRule {
@@ -172,7 +172,10 @@ function normalizeRule(txn: ReadTxn, requested: AclBindingRule, env: Env): AclBi
   if (authMethod === undefined) throw refused(`cannot find auth method with name ${quoteGo(AuthMethod)}`)
   const config = configOf(authMethod)
   if (typeof config === 'string') {
-    throw refused(`auth method validator for ${quoteGo(authMethod.Name)} could not be initialized: ${config}`)
+    throw refused(
+      `auth method validator for ${quoteGo(authMethod.Name)} could not be initialized: ${config}`,
+      'server-failure',
+    )
   }
   const problem = bindingRuleError(requested, blankIdentity(config))
   if (problem !== undefined) throw refused(problem)

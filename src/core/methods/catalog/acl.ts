@@ -48,7 +48,8 @@ function rejectForeignCheck(txn: ReadTxn, body: RegisterRequest, { Node, CheckID
   }
   if (ServiceID === '' || ServiceID === body.Service?.ID) return
   const row = txn.get('services', serviceKey(body.Node, ServiceID))
-  if (row?.Service.ID !== ServiceID) throw refused(`Unknown service ID '${ServiceID}' for check ID '${CheckID}'`)
+  if (row?.Service.ID !== ServiceID)
+    throw refused(`Unknown service ID '${ServiceID}' for check ID '${CheckID}'`, 'unknown-service')
 }
 
 /**
@@ -61,11 +62,11 @@ export function vetDeregistration(txn: ReadTxn, authorizer: Authorizer, body: De
   if (authorizer.allowed('node', 'write', storedNodeName(txn, body.Node))) return
   if (body.ServiceID) {
     const row = txn.get('services', serviceKey(body.Node, body.ServiceID))
-    if (row === undefined) throw refused(`Unknown service ID '${body.ServiceID}'`)
+    if (row === undefined) throw refused(`Unknown service ID '${body.ServiceID}'`, 'unknown-service')
     requirePermission(authorizer, 'service', 'write', row.Service.Service)
   } else if (body.CheckID) {
     const check = txn.get('checks', checkKey(body.Node, body.CheckID))
-    if (check === undefined) throw refused(`Unknown check ID '${body.CheckID}'`)
+    if (check === undefined) throw refused(`Unknown check ID '${body.CheckID}'`, 'unknown-check')
     requirePermission(authorizer, ...checkOwner(txn, check))
   } else {
     requirePermission(authorizer, 'node', 'write', storedNodeName(txn, body.Node))

@@ -6,7 +6,7 @@
 import type { Result } from '../../../model/command.ts'
 import { isPut } from '../../../model/kv/expiry.ts'
 import type { KVOp } from '../../../model/kv/kv.ts'
-import { NO_TXN_OP, type TxnResponse } from '../../../model/txn.ts'
+import { NO_TXN_OP, type TxnOutcome } from '../../../model/txn.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { kvGet, kvKeysSlices, kvListSlices } from '../../store/kv/kv.ts'
 import { refused, requirePermission } from '../errors.ts'
@@ -43,7 +43,7 @@ export const kvMethods = {
       return { command: { type: 'KVS', body: { Datacenter, Token, Op, DirEnt: withoutExpiry(DirEnt) } } }
     },
     reply(applied, _command, index, _authorizer, _state, { Op, WantIndex }) {
-      const result = applied.kind === 'txn' ? resultOfPut(Op, applied.response) : applied
+      const result = applied.kind === 'txn' ? resultOfPut(Op, applied) : applied
       if (result.kind !== 'bool') return WantIndex === true && index
       return result.value && (WantIndex === true ? index : true)
     },
@@ -77,12 +77,10 @@ export const keyListPolicyMethods: Pick<MethodTable, 'KVS.List' | 'KVS.ListKeys'
 }
 
 /** Converts the result of a put that was logged as a transaction to that of the KVS command. */
-function resultOfPut(op: KVOp, { Errors }: TxnResponse): Result {
+function resultOfPut(op: KVOp, { response: { Errors }, isUnmet }: TxnOutcome): Result {
   if (Errors === null) return op === 'set' ? { kind: 'done' } : { kind: 'bool', value: true }
-  const { What } = Errors[0]!
-  // Unmet conditions, unlike a missing or invalid session.
-  if (What.startsWith('failed to ')) return { kind: 'bool', value: false }
-  throw refused(APPLY_FAILED + What)
+  if (isUnmet) return { kind: 'bool', value: false }
+  throw refused(APPLY_FAILED + Errors[0]!.What)
 }
 
 export function readable(authorizer: Authorizer): ((key: string) => boolean) | undefined {

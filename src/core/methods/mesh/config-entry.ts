@@ -239,7 +239,7 @@ const NO_OP = { KV: null, Node: null, Service: null, Check: null, Session: null 
 /** A kind from a newer version is accepted if entries of that kind are stored. */
 function rejectUnknownKind(txn: ReadTxn, kind: string): void {
   if (!isConfigKind(kind) && kind !== SAMENESS_GROUP && !hasEntries(txn, kind))
-    throw refused(`invalid config entry kind: ${kind}`)
+    throw refused(`invalid config entry kind: ${kind}`, 'unknown-config-kind')
 }
 
 const JWT_PROVIDER = 'jwt-provider'

@@ -47,7 +47,7 @@ export const connectDisabledMethods: Pick<MethodTable, 'ConnectCA.Roots' | 'Conn
 }
 
 export function throwConnectDisabled(): never {
-  throw refused('Connect must be enabled in order to use this endpoint')
+  throw refused('Connect must be enabled in order to use this endpoint', 'mesh-disabled')
 }
 
 function withoutKeys(root: CaRoot): CaRoot {

@@ -83,7 +83,7 @@ export const intentionMethods = {
     kind: 'read',
     run(txn, args, authorizer) {
       const { Index, Intention: found } = lookUp(txn, args.IntentionID ?? '', args.Exact ?? null)
-      if (found === undefined) throw refused('Intention not found')
+      if (found === undefined) throw refused('Intention not found', 'intention-not-found')
       // The error names no service, because the request may have contained only an ID.
       if (!mayReadIntention(authorizer, found)) throw new ConsulError('permission-denied')
       return { Index, Intentions: [found] }
@@ -175,7 +175,7 @@ function allowed(txn: ReadTxn, check: IntentionQueryCheck, defaultAllow: boolean
 function lookUp(txn: ReadTxn, id: string, names: IntentionQueryExact | null) {
   if (id === '' && names !== null) return intentionBetween(txn, withNamespaces(names))
   const problem = id === '' ? undefined : idError(id)
-  if (problem !== undefined) throw refused(problem)
+  if (problem !== undefined) throw refused(problem, 'invalid-intention-id')
   return intentionById(txn, id)
 }
 

@@ -25,7 +25,7 @@ import {
 import { tokenHash } from '../../../model/acl/hash.ts'
 import { BUILTIN_POLICIES, OLDER_MANAGEMENT_RULES } from '../../../model/acl/policies.ts'
 import type { Result } from '../../../model/command.ts'
-import { ConsulError, ERRORS } from '../../../model/errors.ts'
+import { ConsulError, ERRORS, refused } from '../../../model/errors.ts'
 import { ZERO_TIME } from '../../../model/time.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { raiseTableIndex, setTableIndex } from '../engine/table-indexes.ts'
@@ -47,10 +47,6 @@ const BUILTIN_RULES = new Map(
     return [ID, { name: Name, texts: ID === MANAGEMENT_POLICY_ID ? [Rules, OLDER_MANAGEMENT_RULES] : [Rules] }]
   }),
 )
-
-function refused(message: string): ConsulError {
-  return new ConsulError('refused', message)
-}
 
 interface TokenOptions {
   cas?: boolean

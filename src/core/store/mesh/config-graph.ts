@@ -13,7 +13,7 @@ import {
   type ServiceIntentions,
   WILDCARD,
 } from '../../../model/config-entries/config-entry.ts'
-import { ConsulError } from '../../../model/errors.ts'
+import { refused } from '../../../model/errors.ts'
 import { DEFAULT_PROTOCOL, isHttpLike } from '../../discovery-chain/discovery-chain.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { configKey } from '../engine/tables.ts'
@@ -122,17 +122,13 @@ function checkServices(txn: ReadTxn, proposal: Proposal): void {
   for (const { Name } of withL7) {
     const { protocol } = compiled.get(Name)!
     if (isHttpLike(protocol)) continue
-    throw new ConsulError(
-      'refused',
-      `service "${Name}" has protocol "${protocol}", which is incompatible with L7 intentions permissions`,
-    )
+    throw refused(`service "${Name}" has protocol "${protocol}", which is incompatible with L7 intentions permissions`)
   }
 }
 
 function rejectNameClash(txn: ReadTxn, name: string, kind: ConfigKind, other: ConfigKind): void {
   if (txn.get('config-entries', configKey(other, name)) === undefined) return
-  throw new ConsulError(
-    'refused',
+  throw refused(
     `cannot create a "${kind}" config entry with name "${name}", a "${other}" config entry with that name already exists`,
   )
 }
@@ -144,8 +140,7 @@ function checkListeners(gateway: IngressGateway, compiled: Map<string, ChainSumm
       const { protocol, top } = compiled.get(Name)!
       if (protocol === listener.Protocol) continue
       if (!strict && listener.Protocol === DEFAULT_PROTOCOL && top === 'resolver') continue
-      throw new ConsulError(
-        'refused',
+      throw refused(
         `service "${Name}" has protocol "${protocol}", which does not match defined listener protocol "${listener.Protocol}"`,
       )
     }

@@ -11,7 +11,7 @@ import {
   type ServiceIntentions,
   WILDCARD,
 } from '../../../model/config-entries/config-entry.ts'
-import { ConsulError } from '../../../model/errors.ts'
+import { refused } from '../../../model/errors.ts'
 import type { CompiledDiscoveryChain } from '../../../model/mesh/discovery-chain.ts'
 import { type ChainEntries, compileChain } from '../../discovery-chain/discovery-chain.ts'
 import type { ReadTxn } from '../engine/rows.ts'
@@ -24,10 +24,7 @@ export function validatePermissiveMode(txn: ReadTxn, next: ServiceDefaults | Pro
   const before = txn.get('config-entries', configKey(next.Kind, next.Name)) as typeof next | undefined
   const mesh = txn.get('config-entries', configKey('mesh', MESH_NAME)) as Mesh | undefined
   if (before?.MutualTLSMode === 'permissive' || mesh?.AllowEnablingPermissiveMutualTLS) return
-  throw new ConsulError(
-    'refused',
-    'MutualTLSMode=permissive needs AllowEnablingPermissiveMutualTLS=true in the mesh config entry',
-  )
+  throw refused('MutualTLSMode=permissive needs AllowEnablingPermissiveMutualTLS=true in the mesh config entry')
 }
 
 function providersOf({ JWT, Sources }: ServiceIntentions): Set<string> {
@@ -38,7 +35,7 @@ function providersOf({ JWT, Sources }: ServiceIntentions): Set<string> {
 export function validateProvidersExist(txn: ReadTxn, entry: ServiceIntentions): void {
   for (const name of providersOf(entry)) {
     if (txn.get('config-entries', configKey('jwt-provider', name)) !== undefined) continue
-    throw new ConsulError('refused', `Referenced JWT Provider does not exist. Provider Name: ${name}`)
+    throw refused(`Referenced JWT Provider does not exist. Provider Name: ${name}`)
   }
 }
 
@@ -46,7 +43,7 @@ export function validateProviderUnused(txn: ReadTxn, name: string): void {
   for (const entry of entriesOf(txn, 'service-intentions')) {
     if (!providersOf(entry).has(name)) continue
     const where = `Provider name: ${name}, intention name: ${entry.Name}`
-    throw new ConsulError('refused', `cannot delete jwt provider config entry referenced by an intention. ${where}`)
+    throw refused(`cannot delete jwt provider config entry referenced by an intention. ${where}`)
   }
 }
 
@@ -81,7 +78,7 @@ export function checkExported(txn: ReadTxn, entry: ExportedServices): void {
 /** The chain of an exported service must stay within this datacenter. */
 export function validateChainIsLocal(service: string, entries: ChainEntries): void {
   const what = crossingOf(entries)
-  if (what !== undefined) throw new ConsulError('refused', `peer exported service "${service}" contains ${what}`)
+  if (what !== undefined) throw refused(`peer exported service "${service}" contains ${what}`)
 }
 
 /** Describes how a chain leaves this datacenter, if it does. */
@@ -103,8 +100,7 @@ export function validateNoNewTargets(txn: ReadTxn, service: string, entries: Cha
   const before = identities(compileChain(validationRequest(service), chainEntries(txn, service)))
   for (const [identity, target] of identities(chain)) {
     if (before.has(identity)) continue
-    throw new ConsulError(
-      'refused',
+    throw refused(
       `peer exported service "${service}" uses protocol="${chain.Protocol}" and cannot introduce new discovery chain targets like "${target}"`,
     )
   }

@@ -4,6 +4,7 @@
  * ignored; the other keys still apply.
  */
 import { parseGoDuration } from '../../../base/go-duration.ts'
+import { parseGoBool } from '../../../base/go-flags.ts'
 import type { Nanos } from '../../../base/units.ts'
 import { settingName } from '../../../model/config-entries/central-config.ts'
 import { UINT32_MAX } from './values.ts'
@@ -42,8 +43,7 @@ export class Settings {
   boolean(key: string): boolean | undefined {
     return this.#read(key, 'a boolean', (value) => {
       if (typeof value !== 'string') return typeof value === 'object' ? undefined : Boolean(value)
-      if (/^(1|t|true)$/i.test(value)) return true
-      return /^(0|f|false|)$/i.test(value) ? false : undefined
+      return value !== '' && parseGoBool(value.toLowerCase())
     })
   }
 

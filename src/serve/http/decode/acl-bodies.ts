@@ -17,9 +17,8 @@ import { type BodyLimits, DOCUMENT_LIMITS, LONG_TEXT_LIMITS } from '../../../mod
 import { type GoTime, isZeroTime } from '../../../model/time.ts'
 import { type Decode, list, struct, text, time } from '../../../wire/json/decode.ts'
 import { decoderOf } from '../../../wire/json/decode-fields.ts'
-import { HttpError } from '../framework/errors.ts'
 import type { Exchange } from '../framework/exchange.ts'
-import { readJson } from './json-body.ts'
+import { readNamespaced } from './json-body.ts'
 
 /** Accepts and ignores `Hash`, which clients send back after a read but only servers set. */
 const hash: Decode<null> = (value, at) => {
@@ -82,16 +81,7 @@ export function reader<T>(
   errorPrefix: string,
   limits?: BodyLimits,
 ): (exchange: Exchange) => Promise<T> {
-  return async (exchange) => {
-    const makeError = (reason: string) => {
-      const enterpriseNote = reason.endsWith('unknown field "Namespace"')
-        ? ' - Namespaces are a Consul Enterprise feature'
-        : ''
-      return new HttpError(400, `${errorPrefix}: ${reason}${enterpriseNote}`)
-    }
-    const decoded = await readJson(exchange, decode, makeError, limits)
-    return decoded ?? blank
-  }
+  return async (exchange) => (await readNamespaced(exchange, decode, errorPrefix, limits)) ?? blank
 }
 
 const blank = <T>(decode: Decode<T>): T => decode(new Map(), { struct: null, path: '' }) as T

@@ -29,22 +29,14 @@ import {
 import { decoderOf } from '../../../wire/json/decode-fields.ts'
 import { HttpError } from '../framework/errors.ts'
 import type { RpcExchange } from '../framework/exchange.ts'
-import { readJson } from './json-body.ts'
+import { readJson, readNamespaced } from './json-body.ts'
 import { proxy } from './proxy-bodies.ts'
+
+const DECODE_FAILED = 'Request decode failed'
 
 /** @throws HttpError 400, or 413 if the body is too large */
 export function decodeBody<T>(exchange: RpcExchange, decode: Decode<T>, limits?: BodyLimits): Promise<T | undefined> {
-  return readJson(exchange, decode, (reason) => new HttpError(400, `Request decode failed: ${reason}`), limits)
-}
-
-/** Like Consul, adds a note about Enterprise to the error for a `Namespace` field. */
-async function decodeNamespaced<T>(exchange: RpcExchange, decode: Decode<T>): Promise<T | undefined> {
-  try {
-    return await decodeBody(exchange, decode)
-  } catch (error) {
-    if (!(error instanceof HttpError) || !error.message.endsWith('json: unknown field "Namespace"')) throw error
-    throw new HttpError(400, `${error.message} - Namespaces are a Consul Enterprise feature`)
-  }
+  return readJson(exchange, decode, (reason) => new HttpError(400, `${DECODE_FAILED}: ${reason}`), limits)
 }
 
 const RAFT_INDEX = { CreateIndex: uint64, ModifyIndex: uint64 }
@@ -105,7 +97,7 @@ export async function decodeRegister(exchange: RpcExchange): Promise<RegisterReq
     Check: null,
     Checks: null,
     SkipNodeUpdate: false,
-    ...(await decodeNamespaced(exchange, registerRequest)),
+    ...(await readNamespaced(exchange, registerRequest, DECODE_FAILED)),
   }
 }
 
@@ -124,7 +116,7 @@ const deregisterRequest = struct<DeregisterRequest & { Address: string }>(
 )
 
 export async function decodeDeregister(exchange: RpcExchange): Promise<DeregisterRequest> {
-  const { Address: _, ...decoded } = (await decodeNamespaced(exchange, deregisterRequest)) ?? {}
+  const { Address: _, ...decoded } = (await readNamespaced(exchange, deregisterRequest, DECODE_FAILED)) ?? {}
   return { Node: '', ServiceID: '', CheckID: '', ...decoded }
 }
 
@@ -163,7 +155,7 @@ const session = struct<Session>(
 export async function decodeSession(exchange: RpcExchange): Promise<Session> {
   const { request, backend } = exchange
   const empty = request.body.byteLength === 0
-  const decoded = empty ? {} : ((await decodeNamespaced(exchange, session)) ?? {})
+  const decoded = empty ? {} : ((await readNamespaced(exchange, session, DECODE_FAILED)) ?? {})
   const result: Session = {
     ID: '',
     Name: '',

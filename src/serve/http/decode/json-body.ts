@@ -4,8 +4,15 @@
  * one at a time, because a decoded body takes many times the memory of its text.
  */
 import { Resumable } from '../../../base/resumable.ts'
-import { REQUEST_LIMITS } from '../../../model/request-limits.ts'
-import { type Decode, decodeJson, decodeJsonInSlices, JsonError, JsonTooLarge } from '../../../wire/json/decode.ts'
+import { type BodyLimits, REQUEST_LIMITS } from '../../../model/request-limits.ts'
+import {
+  type Decode,
+  decodeJson,
+  decodeJsonInSlices,
+  JsonError,
+  JsonTooLarge,
+  NamespaceFieldError,
+} from '../../../wire/json/decode.ts'
 import { HttpError } from '../framework/errors.ts'
 import type { RpcExchange } from '../framework/exchange.ts'
 import { runSlices, type Slices } from '../framework/slicer.ts'
@@ -23,7 +30,7 @@ const SLICE_ITERATIONS = 2000
 export async function readJson<T>(
   exchange: RpcExchange,
   decode: Decode<T>,
-  makeError: (reason: string) => Error,
+  makeError: (reason: string, error: JsonError) => Error,
   limits = REQUEST_LIMITS,
 ): Promise<T | undefined> {
   const { request } = exchange
@@ -33,9 +40,18 @@ export async function readJson<T>(
     return await exchange.context.slicer.run(exchange, slices)
   } catch (error) {
     if (error instanceof JsonTooLarge) throw new HttpError(413, `Request body too large: it has ${error.message}`)
-    if (error instanceof JsonError) throw makeError(error.message)
+    if (error instanceof JsonError) throw makeError(error.message, error)
     throw error
   }
+}
+
+/** Like `readJson`, but adds Consul's note about Enterprise to the error for a `Namespace` field. */
+export function readNamespaced<T>(exchange: RpcExchange, decode: Decode<T>, prefix: string, limits?: BodyLimits) {
+  const makeError = (reason: string, error: JsonError) => {
+    const note = error instanceof NamespaceFieldError ? ' - Namespaces are a Consul Enterprise feature' : ''
+    return new HttpError(400, `${prefix}: ${reason}${note}`)
+  }
+  return readJson(exchange, decode, makeError, limits)
 }
 
 /**

@@ -1,19 +1,11 @@
 /** `?cas=INDEX` on the writes of tokens, policies, roles, binding rules and auth methods: a Proconsul extension. */
 import type { HttpResponse } from '../../../../host/host.ts'
 import { ACL_CAS_RESULTS, type AclCasMethod } from '../../../../model/acl/cas.ts'
-import { ConsulError } from '../../../../model/errors.ts'
+import { kindOf } from '../../../../model/errors.ts'
 import type { Args, Reply } from '../../../../model/rpc.ts'
 import { confirmFeature } from '../../framework/confirm.ts'
 import { badRequest, HttpError } from '../../framework/errors.ts'
 import { type Exchange, jsonCompact } from '../../framework/exchange.ts'
-
-/** Whether a server on the request's path lacks the RPC method. Forwarded errors arrive as text only. */
-export function isUnknownMethod(error: unknown, method: string): boolean {
-  if (!(error instanceof ConsulError)) return false
-  return [`can't find method ${method}`, `runs a version without ${method}`].some((text) =>
-    error.message.includes(text),
-  )
-}
 
 /**
  * Makes an ACL write, conditionally if the request has `cas`.
@@ -34,7 +26,7 @@ export async function writeAcl<M extends AclCasMethod>(
     const field = ACL_CAS_RESULTS[method as AclCasMethod]
     return confirmFeature(jsonCompact(exchange, encode((field && reply[field]) as Reply<M>)), 'acl-cas')
   } catch (error) {
-    if (!isUnknownMethod(error, 'ACL.CheckAndSet')) throw error
+    if (kindOf(error) !== 'unknown-method') throw error
     throw new HttpError(
       501,
       'conditional ACL writes cannot be used yet: a server runs Consul or an earlier release of Proconsul. Nothing was written. Upgrade the servers, or omit cas',

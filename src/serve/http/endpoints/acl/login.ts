@@ -2,7 +2,9 @@
  * `/v1/acl/login`, `/v1/acl/logout` and `/v1/acl/oidc/…`, which issue and revoke tokens through auth methods. Logging
  * in requires no token (agent/acl_endpoint.go; the OIDC types are those of api/acl.go).
  */
+
 import type { AclLoginRequest, AclOidcAuthUrlRequest, AclOidcCallbackRequest } from '../../../../model/acl/methods.ts'
+import { kindOf } from '../../../../model/errors.ts'
 import { aclTokenJson } from '../../../../wire/json/acl.ts'
 import { type Decode, struct, text, textMap } from '../../../../wire/json/decode.ts'
 import { jsonText } from '../../../../wire/json/json.ts'
@@ -11,7 +13,6 @@ import { HttpError } from '../../framework/errors.ts'
 import { jsonCompact } from '../../framework/exchange.ts'
 import { datacenter, token } from '../../framework/options.ts'
 import { requireAcls } from './acl.ts'
-import { isUnknownMethod } from './cas.ts'
 
 type Login = NonNullable<AclLoginRequest['Auth']>
 type Begin = AclOidcAuthUrlRequest['Auth']
@@ -62,7 +63,7 @@ export const oidcMethods = requireAcls(async (exchange) => {
       JSON.stringify((AuthMethods ?? []).map(({ Name, DisplayName }) => ({ Name, DisplayName }))),
     )
   } catch (error) {
-    if (isUnknownMethod(error, 'ACL.OIDCAuthMethods')) return jsonCompact(exchange, '[]')
+    if (kindOf(error) === 'unknown-method') return jsonCompact(exchange, '[]')
     throw error
   }
 })

@@ -190,9 +190,7 @@ function rethrowAs500(error: unknown): never {
 
 function orNotFound(run: () => HttpResponse | Promise<HttpResponse>): HttpResponse | Promise<HttpResponse> {
   const rethrow = (error: unknown): never => {
-    if (error instanceof Error && error.message.includes('Query not found')) {
-      throw new HttpError(404, error.message)
-    }
+    if (error instanceof ConsulError && error.code === 'query-not-found') throw new HttpError(404, error.message)
     throw error
   }
   try {

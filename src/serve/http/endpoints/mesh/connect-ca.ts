@@ -4,7 +4,7 @@
  */
 import { parseGoBool } from '../../../../base/go-flags.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import { ConsulError } from '../../../../model/errors.ts'
+import { kindOf } from '../../../../model/errors.ts'
 import type { CaConfiguration, IndexedCaRoots } from '../../../../model/mesh/connect-ca.ts'
 import { caConfigurationJson, caRootsJson } from '../../../../wire/json/connect-ca.ts'
 import { bool, map, struct, text, textMap, uint64, untyped } from '../../../../wire/json/decode.ts'
@@ -73,13 +73,11 @@ async function configure(exchange: RpcExchange): Promise<HttpResponse> {
   try {
     await exchange.backend.call('ConnectCA.ConfigurationSet', args)
   } catch (error) {
-    if (!(error instanceof ConsulError && error.message.includes(STATE_READ_ONLY))) throw error
+    if (kindOf(error) !== 'ca-state-read-only') throw error
     throw badRequest('Provider State is read-only. It must be omitted or identical to the current value')
   }
   return done()
 }
-
-const STATE_READ_ONLY = 'CA Provider State is read-only'
 
 function rootsResponse(exchange: RpcExchange, reply: IndexedCaRoots): HttpResponse {
   return jsonWithMeta(exchange, reply, caRootsJson(reply, exchange.depth))

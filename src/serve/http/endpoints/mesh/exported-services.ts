@@ -2,7 +2,7 @@
 
 import { compileFilter, EXPORTED_SERVICE_FIELDS } from '../../../../core/filter/filter.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import { ConsulError } from '../../../../model/errors.ts'
+import { kindOf } from '../../../../model/errors.ts'
 import {
   exportsWildcard,
   type IndexedResolvedExports,
@@ -17,8 +17,6 @@ import { permit } from '../../framework/permit.ts'
 import { contextOf } from '../../framework/read.ts'
 import { runSlices } from '../../framework/slicer.ts'
 
-const UNKNOWN_METHOD = /runs a version without ConfigEntry\.ResolveExports/
-
 export async function exportedServices(exchange: Exchange): Promise<HttpResponse> {
   refusePartition(exchange)
   const options = readOptions(exchange)
@@ -26,7 +24,7 @@ export async function exportedServices(exchange: Exchange): Promise<HttpResponse
   const reply = await exchange.backend
     .call('ConfigEntry.ResolveExports', options, contextOf(exchange))
     .catch((error: unknown) => {
-      if (error instanceof ConsulError && UNKNOWN_METHOD.test(error.message)) return resolveHere(exchange, options)
+      if (kindOf(error) === 'unknown-method') return resolveHere(exchange, options)
       throw error
     })
   const all = (reply.Services ?? []).map(({ Service, Peers }) => ({ Service, Consumers: { Peers } }))

@@ -101,8 +101,8 @@ async function getIntention(exchange: Exchange, args: IntentionQueryRequest): Pr
     })
   } catch (error) {
     if (!(error instanceof ConsulError)) throw error
-    if (error.message.endsWith('Intention not found')) throw new HttpError(404, error.message)
-    if (error.message.includes('UUID')) throw badRequest(error.message)
+    if (error.kind === 'intention-not-found') throw new HttpError(404, error.message)
+    if (error.kind === 'invalid-intention-id') throw badRequest(error.message)
     throw error
   }
 }

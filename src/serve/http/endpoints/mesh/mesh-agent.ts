@@ -8,6 +8,7 @@ import { requirePermission } from '../../../../core/acl/denied.ts'
 import { parseMeshId } from '../../../../core/mesh/ids.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import { WILDCARD } from '../../../../model/config-entries/config-entry.ts'
+import { kindOf } from '../../../../model/errors.ts'
 import { describeIntention, type Intention } from '../../../../model/mesh/intention.ts'
 import type { Reply } from '../../../../model/rpc.ts'
 import { issuedCertJson } from '../../../../wire/json/connect-ca.ts'
@@ -93,9 +94,6 @@ function serviceOf(uri: string) {
   return id
 }
 
-/** The errors of servers that have peering disabled, or are older than it. */
-const NO_PEERING = /peering must be enabled|can't find method/
-
 type Source = ReturnType<typeof serviceOf>
 
 /**
@@ -126,7 +124,7 @@ async function peersOf(exchange: Exchange, source: Source, target: string): Prom
     await backend.call('Internal.PeeredUpstreams', args, context)
     if ((await bundles('mesh-gateway')).length === 0) return undefined
   } catch (error) {
-    if (NO_PEERING.test(String(error))) return undefined
+    if (kindOf(error) === 'peering-disabled' || kindOf(error) === 'unknown-method') return undefined
     throw error
   }
   return (await bundles(''))
