@@ -47,15 +47,19 @@ type Sent = Write | { kind: 'read' } | { kind: 'read-restored' } | { kind: 'evic
 
 /** How Consul's log names each write: when it succeeds, when it fails, and when ACLs block it. */
 const WORDING: Record<Write['kind'], { done: string; failed: string; blocked: string }> = {
-  node: { done: 'Synced node info', failed: 'Syncing node info', blocked: 'Node info update' },
-  service: { done: 'Synced service', failed: 'Syncing service', blocked: 'Service registration' },
-  check: { done: 'Synced check', failed: 'Syncing check', blocked: 'Check registration' },
+  node: { done: 'Synced node info', failed: 'Syncing node info', blocked: 'Node info update blocked by ACLs' },
+  service: { done: 'Synced service', failed: 'Syncing service', blocked: 'Service registration blocked by ACLs' },
+  check: { done: 'Synced check', failed: 'Syncing check', blocked: 'Check registration blocked by ACLs' },
   'delete-service': {
     done: 'Deregistered service',
     failed: 'Deregistering service',
-    blocked: 'Service deregistration',
+    blocked: 'Service deregistration blocked by ACLs',
   },
-  'delete-check': { done: 'Deregistered check', failed: 'Deregistering check', blocked: 'Check deregistration' },
+  'delete-check': {
+    done: 'Deregistered check',
+    failed: 'Deregistering check',
+    blocked: 'Check deregistration blocked by ACLs',
+  },
 }
 
 export class SyncRun {
@@ -285,7 +289,7 @@ export class SyncRun {
     if (this.#evict(sent)) return
     this.#markClean(sent)
     const subject = sent.kind === 'node' ? { node: this.#deps.settings.nodeId } : subjectOf(sent)
-    this.#deps.log('warn', `${WORDING[sent.kind].blocked} blocked by ACLs`, { ...subject, ...fields })
+    this.#deps.log('warn', WORDING[sent.kind].blocked, { ...subject, ...fields })
   }
 
   /**
