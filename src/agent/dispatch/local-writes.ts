@@ -88,10 +88,8 @@ export function makeLocalWrites(deps: LocalWritesDeps, leader: Pick<LeaderCalls,
     const outcome = replica.propose(proposal.command, authorizer.accessor)
     proposal.onProposed?.(outcome)
     const { index, result } = await outcome
-    if (result.kind === 'failed') {
-      const message = (definition.errorPrefix ?? '') + result.message
-      throw refused(message, kindFromText(message))
-    }
+    if (result.kind === 'failed')
+      throw refused((definition.errorPrefix ?? '') + result.message, kindFromText(result.message))
     const reply = proposal.done ?? definition.reply(result, proposal.command, index, authorizer, store, args)
     return reply instanceof PendingWork ? finishWork(host, reply) : reply
   }

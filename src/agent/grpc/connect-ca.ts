@@ -19,8 +19,7 @@ export function connectCaMethods(deps: ServiceDeps): GrpcMethods {
 
   async function signingError(error: unknown, request: string): Promise<unknown> {
     if (error instanceof ConsulError && error.code !== 'refused') return error
-    const message = messageOf(error)
-    const kind = kindOf(error)
+    const [message, kind] = [messageOf(error), kindOf(error)]
     if (kind === 'invalid-identity') return new GrpcError(GRPC.invalidArgument, message)
     if (kind === 'signing-rate-limited') return new GrpcError(GRPC.resourceExhausted, message)
     if (kind === 'ca-uninitialized') return new GrpcError(GRPC.unavailable, message)
