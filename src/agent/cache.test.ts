@@ -352,6 +352,21 @@ suite('after a restore', () => {
     assert.equal(await cached(), 'restored')
   })
 
+  test('a blocking query that ends early without a change, as in Consul, is followed by a plain read', async () => {
+    const { cache, calls, answer, turn } = setUp()
+    void cache.get('ConnectCA.Roots', after(0))
+    await answer(roots(9, 'a'))
+    await turn(600_000)
+    await answer(roots(9, 'a'))
+    assert.equal(calls[0]!.args.MinQueryIndex, 9, 'a timeout needs none')
+    await turn(5_000)
+    await answer(roots(9, 'a'))
+    assert.equal(calls[0]!.args.MinQueryIndex, 0)
+    await answer(roots(4, 'restored'))
+    await answer(roots(4, 'restored'))
+    assert.equal((await cache.get('ConnectCA.Roots', after(0))).reply.ActiveRootID, 'restored')
+  })
+
   test('a refresh that follows a failure does not block on the old index', async () => {
     const { cache, calls, answer, fail, turn } = setUp()
     void cache.get('ConnectCA.Roots', after(0))

@@ -107,7 +107,7 @@ export class Watch {
     try {
       const reply = await this.#read(signal)
       if (signal.aborted) return
-      const verdict = query.onReply(reply, watcher.doubts?.(reply))
+      const verdict = query.onReply(reply, watcher.doubts?.(reply), this.#host.now() - startedAt)
       if (verdict === 'confirm') pauseMs = 0
       else if (verdict !== 'end') {
         const applying = watcher.onReply(reply, verdict === 'replace', signal)

@@ -118,13 +118,17 @@ export class LiveQuery {
     return { ...consistency, MinQueryIndex: this.#after, MaxQueryTime: waitMs * NANOS_PER_MS }
   }
 
-  /** @param doubtful whether the consumer has a reason of its own to have a stale read confirmed */
-  onReply(reply: Partial<QueryMeta>, doubtful = false): Verdict {
+  /**
+   * @param doubtful whether the consumer has a reason of its own to have a stale read confirmed
+   * @param lastedMs how long the read took
+   */
+  onReply(reply: Partial<QueryMeta>, doubtful = false, lastedMs = Number.POSITIVE_INFINITY): Verdict {
     const { source, waitMs } = this.#policy
     const held = this.#index
     const index = waitMs === undefined ? 1 : Math.max(1, reply.Index ?? held)
     // A timeout, an ACL change or a restore. After a restore, Consul returns the result from before it.
     const stalled = index <= this.#after
+    const endedEarly = !this.#asksLeader && lastedMs < (waitMs ?? 0)
     if (source === 'one-server') {
       if (stalled) return 'end'
     } else if (source !== 'leader' && !this.#asksLeader) {
@@ -140,7 +144,7 @@ export class LiveQuery {
     this.#revoked = false
     this.#asksLeader = false
     this.#index = index
-    this.#after = source === 'leader' && stalled ? 0 : index
+    this.#after = stalled && (source === 'leader' || endedEarly) ? 0 : index
     return replaces ? 'replace' : 'adopt'
   }
 
