@@ -124,8 +124,12 @@ export abstract class SharedResult<R> implements Retained {
     for (const waiter of this.#waiters ?? []) waiter.settle(outcome)
   }
 
+  /** Even a few wait for their turn, because one commit can change thousands of results. */
   #wake(waiters: Waiter[], outcome: Outcome): void {
-    for (const waiter of waiters.splice(0, WAKE_SLICE)) waiter.settle(outcome)
-    if (waiters.length > 0) schedulerOf(this.host).defer('watches', () => this.#wake(waiters, outcome))
+    if (waiters.length === 0) return
+    schedulerOf(this.host).defer('watches', () => {
+      for (const waiter of waiters.splice(0, WAKE_SLICE)) waiter.settle(outcome)
+      this.#wake(waiters, outcome)
+    })
   }
 }
