@@ -1,6 +1,7 @@
 /** The bind and advertise addresses for cluster traffic. Source: agent/config/builder.go (build). */
+import { multiErrorText } from '../../base/multi-error.ts'
 import { type AddressReader, type Interface, isAnyAddress, privateIpv4, publicIpv6 } from './addresses.ts'
-import { ConfigError, listProblems } from './error.ts'
+import { ConfigError } from './error.ts'
 import type { Reader } from './reader.ts'
 import type { RuntimeConfig } from './runtime.ts'
 
@@ -15,7 +16,7 @@ export function clusterAddresses(
 ): ClusterAddresses {
   const before = problems.length
   const binds = reader.all('bind_addr', read.string('bind_addr'))
-  if (problems.length > before) throw new ConfigError(listProblems(problems.slice(before)))
+  if (problems.length > before) throw new ConfigError(multiErrorText(problems.slice(before)))
   const bind = binds[0]
   if (bind === undefined) throw new ConfigError('bind_addr cannot be empty')
   if (binds.length > 1) {

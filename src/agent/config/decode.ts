@@ -5,8 +5,10 @@
  */
 import { quoteGo } from '../../base/go-flags.ts'
 import { HclBlocks, positionOf } from '../../base/hcl/hcl.ts'
+import { isMap } from '../../base/is-map.ts'
+import { multiErrorText } from '../../base/multi-error.ts'
 import { NESTING_MAX, nestsDeeperThan } from '../../model/request-limits.ts'
-import { ConfigError, listProblems } from './error.ts'
+import { ConfigError } from './error.ts'
 import { CONFIG_SHAPE } from './keys.ts'
 import type { Setting, Settings } from './settings.ts'
 import type { Leaf, Shape, StructShape } from './shapes.ts'
@@ -30,7 +32,7 @@ export interface Decoded {
 export function decodeSettings(source: string, raw: unknown, shape: StructShape = CONFIG_SHAPE): Decoded {
   const state: DecodeState = { typeErrors: [], unknown: [], given: [], warnings: [] }
   if (raw === null) return { settings: {}, setKeys: [], warnings: [] }
-  if (!isObject(raw)) {
+  if (!isMap(raw)) {
     throw new ConfigError(
       `failed to parse ${source}: json: cannot unmarshal ${jsonName(raw)} into Go value of type map[string]interface {}`,
     )
@@ -42,7 +44,7 @@ export function decodeSettings(source: string, raw: unknown, shape: StructShape 
   }
   if (state.unknown.length > 0) {
     throw new ConfigError(
-      `failed to parse ${source}: ${listProblems(state.unknown.map((key) => unknownKeyText(key, shape)))}`,
+      `failed to parse ${source}: ${multiErrorText(state.unknown.map((key) => unknownKeyText(key, shape)))}`,
     )
   }
   gatherSingle(settings, 'check', 'checks')
@@ -81,7 +83,7 @@ function decode(state: DecodeState, raw: unknown, shape: Shape, path: string, in
   if (!inside && (typeof shape === 'string' || shape.kind !== 'struct')) state.given.push(path)
   if (typeof shape === 'string') {
     if (shape !== 'object') return decodeLeaf(state, raw, shape, path)
-    if (!isObject(raw)) state.typeErrors.push(`'${path}' expected a map, got '${goKind(raw)}'`)
+    if (!isMap(raw)) state.typeErrors.push(`'${path}' expected a map, got '${goKind(raw)}'`)
     else if (!nestsDeeperThan(raw, NESTING_MAX)) return plainObject(raw)
     else state.typeErrors.push(`'${path}' is nested more than ${NESTING_MAX} levels deep`)
     return undefined
@@ -97,7 +99,7 @@ function decode(state: DecodeState, raw: unknown, shape: Shape, path: string, in
     )
     return items
   }
-  if (!isObject(raw)) {
+  if (!isMap(raw)) {
     state.typeErrors.push(`'${path}' expected a map, got '${goKind(raw)}'${secondBlock(raw, path)}`)
     return undefined
   }
@@ -177,10 +179,6 @@ function gatherSingle(settings: Settings, single: string, list: string): void {
   delete settings[single]
 }
 
-function isObject(raw: unknown): raw is Record<string, unknown> {
-  return typeof raw === 'object' && raw !== null && !Array.isArray(raw)
-}
-
 /** Converts a free-form object, recursively unwrapping the single-element lists that HCL blocks produce. */
 function plainObject(raw: Record<string, unknown>): Settings {
   return Object.fromEntries(
@@ -194,7 +192,7 @@ function plainObject(raw: Record<string, unknown>): Settings {
 function plainValue(raw: unknown): Setting {
   if (typeof raw === 'bigint') return Number(raw)
   if (Array.isArray(raw)) return [...raw].map(plainValue)
-  return isObject(raw) ? plainObject(raw) : (raw as Setting)
+  return isMap(raw) ? plainObject(raw) : (raw as Setting)
 }
 
 function goType(raw: unknown): string {

@@ -17,9 +17,3 @@ export class ConfigError extends Error {
     this.code = code
   }
 }
-
-/** Formats several errors as go-multierror does. */
-export function listProblems(problems: readonly string[]): string {
-  const head = problems.length === 1 ? '1 error occurred:' : `${problems.length} errors occurred:`
-  return `${head}\n${problems.map((problem) => `\t* ${problem}`).join('\n')}\n\n`
-}

@@ -2,7 +2,9 @@
  * Builds the gossip configuration: each pool's bind address, timing and join addresses, and the encryption key. The
  * defaults are in core/gossip/config.ts; -dev shortens the intervals.
  */
+
 import { isIP } from 'node:net'
+import { multiErrorText } from '../../base/multi-error.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
 import { DEV, LAN, type MemberlistConfig, SERF, WAN } from '../../core/gossip/config.ts'
 import { isKeySize } from '../../wire/gossip/crypto.ts'
@@ -78,11 +80,8 @@ function readKey(text: string): Uint8Array | undefined {
 /** @throws ConfigError that lists the invalid CIDRs */
 function readCidrs(key: string, read: Pick<GossipReader, 'list'>): string[] {
   const cidrs = read.list(key).map((text) => text.trim())
-  const invalid = cidrs.filter((text) => !isCidr(text))
-  if (invalid.length > 0) {
-    const lines = invalid.map((text) => `\t* invalid cidr: ${text}`).join('\n')
-    throw new ConfigError(`${key}: ${invalid.length} error${invalid.length === 1 ? '' : 's'} occurred:\n${lines}\n\n`)
-  }
+  const invalid = cidrs.filter((text) => !isCidr(text)).map((text) => `invalid cidr: ${text}`)
+  if (invalid.length > 0) throw new ConfigError(`${key}: ${multiErrorText(invalid)}`)
   return cidrs
 }
 

@@ -6,11 +6,12 @@
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-flags.ts'
 import { joinHostPort } from '../../base/host-port.ts'
+import { multiErrorText } from '../../base/multi-error.ts'
 import { bytesFromText } from '../../base/text.ts'
 import { trimTrailing } from '../../base/trim.ts'
 import { uuidError } from '../../base/uuid.ts'
 import { isAnyAddress } from './addresses.ts'
-import { ConfigError, listProblems } from './error.ts'
+import { ConfigError } from './error.ts'
 import { type ConfigDisk, reasonOf } from './files.ts'
 import { firstRuleError, lateRuleError, ruleWarnings } from './rules.ts'
 import type { RuntimeConfig } from './runtime.ts'
@@ -42,10 +43,10 @@ export function validateConfig(validation: Validation): void {
   checkKeys(validation)
   checkLegacyData(validation)
   checkAddressConflicts(validation.config)
-  if (validation.problems.length > 0) throw new ConfigError(listProblems([...new Set(validation.problems)]))
+  if (validation.problems.length > 0) throw new ConfigError(multiErrorText([...new Set(validation.problems)]))
   throwIfError(lateRuleError(validation))
   checkNodeId(validation.config.nodeId)
-  if (validation.certificateProblems.length > 0) throw new ConfigError(listProblems(validation.certificateProblems))
+  if (validation.certificateProblems.length > 0) throw new ConfigError(multiErrorText(validation.certificateProblems))
   warnBootstrap(validation)
   validation.warnings.push(...ruleWarnings(validation))
 }

@@ -2,13 +2,14 @@
 import { type BackupSettings, buildBackup } from '../../agent/config/backup.ts'
 import { decodeSettings, mergeSettings } from '../../agent/config/decode.ts'
 import { readDuration } from '../../agent/config/duration.ts'
-import { ConfigError, listProblems } from '../../agent/config/error.ts'
+import { ConfigError } from '../../agent/config/error.ts'
 import { type ConfigDisk, nodeConfigDisk, parseSource, readSources } from '../../agent/config/files.ts'
 import { AWS_STORAGE, BACKUP_DESTINATIONS, LOCAL_STORAGE } from '../../agent/config/keys/backup.ts'
 import { type Setting, type Settings, settingAt, settingOf } from '../../agent/config/settings.ts'
 import { struct, TEXT_MAP } from '../../agent/config/shapes.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { LEVELS, type Level } from '../../base/log.ts'
+import { multiErrorText } from '../../base/multi-error.ts'
 import type { ConnectOptions } from '../../client/index.ts'
 import { SNAPSHOT_LOCK_KEY } from '../../model/cluster/backup.ts'
 import { FLAG_KEYS } from './flags.ts'
@@ -66,7 +67,7 @@ export function loadSnapshotAgentConfig(
   }
   const problems: string[] = []
   const config = buildConfig(block, problems)
-  if (problems.length > 0) throw new ConfigError(listProblems(problems))
+  if (problems.length > 0) throw new ConfigError(multiErrorText(problems))
   return config
 }
 
