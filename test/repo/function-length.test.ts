@@ -11,6 +11,7 @@ const BIOME = join(ROOT, 'node_modules/@biomejs/biome/bin/biome')
 
 const LONG_LINES = 100
 const LONG_FUNCTIONS_MAX = 20
+const LINES_MAX = 200
 
 const RULE = { level: 'error', options: { maxLines: LONG_LINES, skipBlankLines: false } }
 const CONFIG = { linter: { rules: { preset: 'none', complexity: { noExcessiveLinesPerFunction: RULE } } } }
@@ -18,7 +19,7 @@ const REPORTED = /file=([^,]*),line=(\d+).*too many lines \((\d+)\)/g
 /** Must be reported, or else Biome did not run or has changed its message. */
 const SAMPLE = `export function sample() {\n${'  sample()\n'.repeat(LONG_LINES + 1)}}\n`
 
-test(`at most ${LONG_FUNCTIONS_MAX} functions exceed ${LONG_LINES} lines`, (t) => {
+test(`at most ${LONG_FUNCTIONS_MAX} functions exceed ${LONG_LINES} lines, and none ${LINES_MAX}`, (t) => {
   // A copy, because Biome takes its rules from the configuration beside the files.
   const cwd = mkdtempSync(join(tmpdir(), 'function-length-'))
   t.after(() => rmSync(cwd, { recursive: true }))
@@ -38,5 +39,9 @@ test(`at most ${LONG_FUNCTIONS_MAX} functions exceed ${LONG_LINES} lines`, (t) =
   const long = reported.filter(({ at }) => !at.endsWith('sample.ts:1'))
   assert.equal(reported.length - long.length, 1, `Biome did not report the sample: ${stderr}`)
 
+  assert.deepEqual(
+    long.filter(({ lines }) => lines > LINES_MAX),
+    [],
+  )
   assert.ok(long.length <= LONG_FUNCTIONS_MAX, `too many long functions:\n${long.map(({ at }) => at).join('\n')}`)
 })

@@ -61,6 +61,8 @@ export interface RequestOptions {
 
 export interface TestHttpApiOptions extends HttpOptions {
   dev?: boolean
+  /** Default: a clock that only waiting advances. */
+  now?: Backend['now']
   authorize?: Backend['authorize']
   profiler?: Backend['profiler']
 }
@@ -136,7 +138,7 @@ export function makeTestHttpApi(overrides: TestHttpApiOptions = {}): TestHttpApi
     snapshot: () => Promise.reject(new Error('no state here')),
     leaf: () => Promise.reject(new Error('no certificates here')),
     self: makeSelf(dev, advance),
-    now: () => clock,
+    now: overrides.now ?? (() => clock),
     date: () => 0,
     stopping: stopping.signal,
     soon: (run) => void setImmediate(run),

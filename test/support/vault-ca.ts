@@ -1,7 +1,7 @@
 /** Runs a leader's CA in this process. It talks to Vault over real HTTP, while the test fires its timers. */
 
 import { X509Certificate } from 'node:crypto'
-import { type CaManager, makeCaManager } from '../../src/agent/ca/manager.ts'
+import { CaManager } from '../../src/agent/ca/manager.ts'
 import { makeLog } from '../../src/base/log.ts'
 import { NO_METRICS } from '../../src/base/metrics.ts'
 import { seededRandom } from '../../src/base/random.ts'
@@ -123,7 +123,7 @@ export function makeCaServer(primary?: PrimaryCa) {
       authority?.stop()
       const provider = { caProvider: local ? 'vault' : 'consul', caConfig: local ?? { CSRMaxPerSecond: 0 } }
       const connect = { enabled: true, clusterId: '', vaultCredentialDirs: dirs, ...provider }
-      authority = makeCaManager({
+      authority = new CaManager({
         host,
         env: { ...awsEnvironment(), ...env },
         store: cluster.store,

@@ -2,6 +2,7 @@
  * ACL RPC handlers that need more than the state store: bootstrap, resolution of a token's policies and roles,
  * authorization and replication status. Source: Consul's agent/consul/acl_endpoint.go.
  */
+
 import { textOfFile } from '../../base/file-text.ts'
 import type { Log } from '../../base/log.ts'
 import { uuid } from '../../base/random.ts'
@@ -15,6 +16,7 @@ import { fold } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Disk, Host } from '../../host/host.ts'
 import { type AclPolicy, type AclToken, MANAGEMENT_POLICY_ID } from '../../model/acl/acl.ts'
+import { EMPTY_TOKEN } from '../../model/acl/empty-token.ts'
 import { tokenHash } from '../../model/acl/hash.ts'
 import type { AclMethods, AclReplicationStatus } from '../../model/acl/methods.ts'
 import { ConsulError, ERRORS, errorFromText, refused } from '../../model/errors.ts'
@@ -105,23 +107,12 @@ export function aclHandlers({
         throw refused('Provided token cannot be used because a token with that secret already exists.')
       }
       const blank: AclToken = {
+        ...EMPTY_TOKEN,
         AccessorID: newId(),
         SecretID: secret === '' ? newId() : secret,
         Description: 'Bootstrap Token (Global Management)',
         Policies: [{ ID: MANAGEMENT_POLICY_ID, Name: '' }],
-        Roles: null,
-        ServiceIdentities: null,
-        NodeIdentities: null,
-        Type: '',
-        Rules: '',
-        Local: false,
-        AuthMethod: '',
-        ExpirationTime: null,
-        ExpirationTTL: 0,
         CreateTime: timeOf(host.date()),
-        Hash: null,
-        CreateIndex: 0,
-        ModifyIndex: 0,
       }
       const Token = { ...blank, Hash: tokenHash(blank) }
       const { result } = await replica.propose({ type: 'ACLBootstrap', body: { Token, ResetIndex } })

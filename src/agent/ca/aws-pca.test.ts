@@ -16,7 +16,7 @@ import { rootsAndConfig } from '../../core/store/mesh/connect-ca.ts'
 import { sendRequest } from '../../host/http-client/outbound-request.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { awsPcaSettings } from './aws-pca-settings.ts'
-import { type CaManager, makeCaManager } from './manager.ts'
+import { CaManager } from './manager.ts'
 
 type Config = Record<string, unknown>
 type Aws = Awaited<ReturnType<typeof startPrivateCa>>
@@ -86,7 +86,7 @@ function datacenter(t: TestContext, aws: Aws, caProvider = 'aws-pca', caConfig: 
     async lead(outcome = /^initialized primary/) {
       manager?.stop()
       const connect = { enabled: true, clusterId: '', vaultCredentialDirs: [], caProvider, caConfig }
-      manager = makeCaManager({
+      manager = new CaManager({
         host,
         store: cluster.store,
         signer: inProcessSigner,

@@ -16,7 +16,7 @@ import type { Command } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { CaConfiguration, IndexedCaRoots } from '../../model/mesh/connect-ca.ts'
 import type { Caller } from '../../model/rpc.ts'
-import { type CaManagerDeps, makeCaManager } from './manager.ts'
+import { CaManager, type CaManagerDeps } from './manager.ts'
 
 const CONNECT = { enabled: true, caProvider: 'consul', caConfig: {}, clusterId: '', vaultCredentialDirs: [] }
 
@@ -43,7 +43,7 @@ function setup(
     return primary
   }
   const newManager = () =>
-    makeCaManager({
+    new CaManager({
       config: { datacenter: 'dc1', primaryDatacenter: 'dc1', connect: CONNECT, ...overrides },
       host,
       store: cluster.store,
@@ -129,7 +129,7 @@ suite('the root certificate', { timeout: 60_000 }, () => {
     ca.start()
     await primary.next()
     const primaryRoots = { ...primary.roots(), LastContact: 0, KnownLeader: true }
-    const other = setup({ datacenter: 'dc2' }, primaryRoots, ca.signIntermediate)
+    const other = setup({ datacenter: 'dc2' }, primaryRoots, (csr) => ca.signIntermediate(csr))
     const secondaryCa = other.newManager()
     secondaryCa.start()
     assert.match(await other.next(), /^received new intermediate certificate/)

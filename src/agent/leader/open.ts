@@ -14,7 +14,7 @@ import type { Host } from '../../host/host.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
 import type { AclToken } from '../../model/acl/acl.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
-import { makeCaManager } from '../ca/manager.ts'
+import { CaManager } from '../ca/manager.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Dispatch } from '../dispatch/dispatch.ts'
@@ -94,7 +94,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   const upgrade = adopt(openUpgrade(agent, components, replication))
   const expired = adopt(expiredTokensDuty({ host, store, replica, mayDelete, log: log.named('acl') }))
   const peerings = adopt(endedPeeringsDuty({ host, store, replica, log: log.named('peering') }))
-  const ca = adopt(makeCaManager({ config, host, store, caller, tokens, signer, propose, log: log.named('connect') }))
+  const ca = adopt(new CaManager({ config, host, store, caller, tokens, signer, propose, log: log.named('connect') }))
   const apiGateways = adopt(
     apiGatewayDuty({ config, host, store, propose, olderServer, log: log.named('api_gateway_controller') }),
   )

@@ -15,7 +15,7 @@ import { tokenBySecret } from '../../core/store/acl/acl-reads.ts'
 import { fold } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
-import { runInSlices } from '../../host/run-slices.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import type { AclAuthMethod, AclToken } from '../../model/acl/acl.ts'
 import type { AclMethods } from '../../model/acl/methods.ts'
 import { ConsulError, kindFromText } from '../../model/errors.ts'
@@ -63,10 +63,7 @@ export function loginHandlers({
   }
 
   async function tokenFor(method: AclAuthMethod, identity: Identity, description: string): Promise<AclToken> {
-    const rules = await runInSlices(
-      host,
-      store.read((txn) => loginRules(txn, method, identity)),
-    )
+    const rules = await schedulerOf(host).run(store.read((txn) => loginRules(txn, method, identity)))
     const command = store.read((txn) => loginCommand(txn, method, identity, rules, description, env))
     const { result } = await replica.propose(command)
     if (result.kind !== 'failed') return writtenToken(store, command)

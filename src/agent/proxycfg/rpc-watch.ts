@@ -8,7 +8,7 @@ import type { Instant } from '../../base/units.ts'
 import { POLICIES } from '../../core/live/policies.ts'
 import type { Policy } from '../../core/live/query.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import { runInSlices } from '../../host/run-slices.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import type { IndexedCheckServiceNodes } from '../../model/catalog/health-methods.ts'
 import { ConsulError, type ErrorCode, type ErrorKind, isAclError, isShuttingDown, kindOf } from '../../model/errors.ts'
 import type { Caller, CancelSignal } from '../../model/rpc.ts'
@@ -87,7 +87,7 @@ export class ProxyWatches {
         if (probesServers) this.#onServersUp()
         const result = rpc.result(reply as never)
         const patterns = rpc.patterns?.(result) ?? []
-        if (patterns.length > 0) await runInSlices(host, patternValidation(patterns), signal)
+        if (patterns.length > 0) await schedulerOf(host).run(patternValidation(patterns), signal)
         if (signal.aborted) return
         hasResult = true
         instances = reply.Nodes?.length ?? 0

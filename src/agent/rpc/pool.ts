@@ -7,7 +7,7 @@ import type { Slices } from '../../base/slices.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Address, Cancel, Host } from '../../host/host.ts'
 import { dialErrorMessage } from '../../host/net/dial-error.ts'
-import { runInSlices } from '../../host/run-slices.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import { ConsulError, errorFromText } from '../../model/errors.ts'
 import type { Args, CancelSignal, Method, Reply } from '../../model/rpc.ts'
 import { decodeInSlices, MsgpackError } from '../../wire/msgpack/msgpack.ts'
@@ -285,7 +285,10 @@ class CallStream implements DuplexHandler {
     this.#current = undefined
     this.#release()
     if (first.done === true) call.resolve(first.value)
-    else runInSlices(this.#host, slices).then(call.resolve, (error: Error) => call.reject(undecodable(error)))
+    else
+      schedulerOf(this.#host)
+        .run(slices)
+        .then(call.resolve, (error: Error) => call.reject(undecodable(error)))
   }
 
   #release(): void {

@@ -22,11 +22,11 @@ import {
   type LegacyAclRequest,
   MANAGEMENT_POLICY_ID,
 } from '../../../model/acl/acl.ts'
+import { EMPTY_TOKEN } from '../../../model/acl/empty-token.ts'
 import { tokenHash } from '../../../model/acl/hash.ts'
 import { BUILTIN_POLICIES, OLDER_MANAGEMENT_RULES } from '../../../model/acl/policies.ts'
 import type { Result } from '../../../model/command.ts'
 import { ConsulError, ERRORS, refused } from '../../../model/errors.ts'
-import { ZERO_TIME } from '../../../model/time.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { raiseTableIndex, setTableIndex } from '../engine/table-indexes.ts'
 import { aclNamePrefix, authMethodTokensPrefix, exactKey, fold } from '../engine/tables.ts'
@@ -116,25 +116,7 @@ export function applyLegacyAcl(txn: WriteTxn, index: Index, { Op, ACL }: LegacyA
 }
 
 export function tokenOfLegacy({ ID, Name, Type, Rules, CreateIndex, ModifyIndex }: LegacyAcl): AclToken {
-  return withHash({
-    AccessorID: '',
-    SecretID: ID,
-    Description: Name,
-    Policies: null,
-    Roles: null,
-    ServiceIdentities: null,
-    NodeIdentities: null,
-    Type,
-    Rules,
-    Local: false,
-    AuthMethod: '',
-    ExpirationTime: null,
-    ExpirationTTL: 0,
-    CreateTime: ZERO_TIME,
-    Hash: null,
-    CreateIndex,
-    ModifyIndex,
-  })
+  return withHash({ ...EMPTY_TOKEN, SecretID: ID, Description: Name, Type, Rules, CreateIndex, ModifyIndex })
 }
 
 function setToken(txn: WriteTxn, index: Index, requested: AclToken, options: TokenOptions): void {

@@ -1,7 +1,9 @@
 /** Large bodies that are decoded in time slices: fairness, ordering and client disconnects. */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeTestHttpApi, type TestHttpApi } from '../../../../test/support/http-api.ts'
+import { SLICE_MS } from '../../../host/scheduler.ts'
 
 const VALUES = 10_000
 
@@ -20,7 +22,9 @@ const put = (api: TestHttpApi, text: string, onGone?: (run: () => void) => void)
 
 suite('large bodies', () => {
   test('other requests are served between the slices of a large body', async () => {
-    const api = makeTestHttpApi()
+    // Each step fills a time slice.
+    let now = 0
+    const api = makeTestHttpApi({ now: () => (now += SLICE_MS) })
     const large = put(api, body('large'))
     for (let i = 0; i < 5; i++) {
       const small = await put(api, JSON.stringify({ Node: `small ${i}`, Address: '10.0.0.2' }))
