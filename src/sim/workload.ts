@@ -3,11 +3,13 @@
  * compare-and-set, locks, and reads in all three consistency modes. Failed requests are retried, usually on another
  * server. Results are recorded in the history for the checkers.
  */
+
 import { ConnectionLost } from '../agent/rpc/pool.ts'
 import type { Random } from '../base/random.ts'
 import type { Millis } from '../base/units.ts'
 import { ConsulError } from '../model/errors.ts'
 import type { DirEntry, KVOp } from '../model/kv/kv.ts'
+import { NO_SESSION } from '../model/kv/session.ts'
 import type { Args, Method, Reply } from '../model/rpc.ts'
 import type { Cluster } from './cluster.ts'
 import { type Action, type History, type Seen, textOf } from './history.ts'
@@ -106,19 +108,7 @@ export class Client {
     if (registered.kind !== 'ok') return
     const session = await this.call(this.anyServer(), 'Session.Apply', {
       Op: 'create',
-      Session: {
-        ID: '',
-        Name: '',
-        Node,
-        LockDelay: 0,
-        Behavior: 'release',
-        TTL: '',
-        NodeChecks: null,
-        ServiceChecks: null,
-        Checks: null,
-        CreateIndex: 0,
-        ModifyIndex: 0,
-      },
+      Session: { ...NO_SESSION, Node, Behavior: 'release' },
     })
     if (session.kind === 'ok') this.session = session.value
   }

@@ -10,7 +10,7 @@ import { GATEWAY_VIRTUAL_IPS, VIRTUAL_IPS } from '../../model/cluster/system-met
 import type { Command } from '../../model/command.ts'
 import { completeEntry } from '../../model/config-entries/config-entry.ts'
 import { type DeepPartial, withDefaults } from '../../model/fields.ts'
-import { DELETING, PENDING, type Peering } from '../../model/peering/peering.ts'
+import { DELETING, NO_PEERING, PENDING, type Peering } from '../../model/peering/peering.ts'
 
 export const uuidOf = (n: number): string => `00000000-0000-4000-8000-${String(n).padStart(12, '0')}`
 
@@ -72,23 +72,7 @@ export function setExports(byPeer: Record<string, readonly string[]>): Command {
 
 /** @param PeerServerAddresses makes it the dialing side */
 export function peeringRow(Name: string, ID: string, PeerServerAddresses: string[] | null = null): Peering {
-  return {
-    ID,
-    Name,
-    Partition: '',
-    DeletedAt: null,
-    Meta: null,
-    State: PENDING,
-    PeerID: '',
-    PeerCAPems: null,
-    PeerServerName: '',
-    PeerServerAddresses,
-    StreamStatus: null,
-    Remote: null,
-    ManualServerAddresses: null,
-    CreateIndex: 0,
-    ModifyIndex: 0,
-  }
+  return { ...NO_PEERING, ID, Name, State: PENDING, PeerServerAddresses }
 }
 
 export function writePeering(Peering: Peering): Command {

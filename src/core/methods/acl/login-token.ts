@@ -4,9 +4,9 @@
  */
 
 import type { AclAuthMethod, AclBindingRule, AclToken } from '../../../model/acl/acl.ts'
+import { EMPTY_TOKEN } from '../../../model/acl/empty-token.ts'
 import type { Command } from '../../../model/command.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import { ZERO_TIME } from '../../../model/time.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { bindingsFor, matchingRules } from '../../login/bindings.ts'
 import type { Identity } from '../../login/identity.ts'
@@ -46,20 +46,12 @@ export function loginCommand(
   )
   if (Object.values(bindings).every(({ length }) => length === 0)) throw new ConsulError('permission-denied')
   const draft: AclToken = {
-    AccessorID: '',
-    SecretID: '',
+    ...EMPTY_TOKEN,
     Description,
     ...bindings,
-    Type: '',
-    Rules: '',
     Local: method.TokenLocality !== 'global',
     AuthMethod: method.Name,
-    ExpirationTime: null,
     ExpirationTTL: method.MaxTokenTTL,
-    CreateTime: ZERO_TIME,
-    Hash: null,
-    CreateIndex: 0,
-    ModifyIndex: 0,
   }
   requireFeature(env, tokenUse(draft), NO_PERMISSIONS)
   // A role or policy may be deleted before the command is applied. A token left without any permission is rejected.

@@ -3,10 +3,12 @@
  * were removed. The cost is proportional to the changed rows, not to the size of the catalog. Source: Consul's
  * agent/consul/state/catalog_events.go.
  */
+
 import type { Index } from '../../../base/units.ts'
 import type { Node, NodeService, ServiceRow } from '../../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
+import { node as nodeFields } from '../../../model/catalog/node.ts'
 import {
   DEREGISTER,
   type HealthTopic,
@@ -15,6 +17,7 @@ import {
   SERVICE_HEALTH_CONNECT,
   type ServiceHealthUpdate,
 } from '../../../model/catalog/subscribe.ts'
+import { zeroOf } from '../../../model/fields.ts'
 import type { GatewayService } from '../../../model/mesh/gateway.ts'
 import type { Imported } from '../../../model/query.ts'
 import type { ReadTxn, TableName } from '../engine/rows.ts'
@@ -304,13 +307,4 @@ function isTerminating(mapping: GatewayService | undefined): boolean {
   return mapping?.GatewayKind === 'terminating-gateway'
 }
 
-const NO_NODE: Node = {
-  ID: '',
-  Node: '',
-  Address: '',
-  Datacenter: '',
-  TaggedAddresses: null,
-  Meta: null,
-  CreateIndex: 0,
-  ModifyIndex: 0,
-}
+const NO_NODE: Node = zeroOf(nodeFields)

@@ -8,7 +8,7 @@ import type { DeregisterRequest, RegisterRequest } from '../../../model/catalog/
 import { healthCheckDefinition, healthCheck as healthCheckStruct, SERF_HEALTH } from '../../../model/catalog/health.ts'
 import { locality as localityStruct } from '../../../model/catalog/node.ts'
 import { nodeService as nodeServiceStruct, serviceConnect } from '../../../model/catalog/service.ts'
-import type { Session } from '../../../model/kv/session.ts'
+import { NO_SESSION, type Session } from '../../../model/kv/session.ts'
 import type { RaftIndex } from '../../../model/query.ts'
 import type { BodyLimits } from '../../../model/request-limits.ts'
 import {
@@ -157,17 +157,12 @@ export async function decodeSession(exchange: RpcExchange): Promise<Session> {
   const empty = request.body.byteLength === 0
   const decoded = empty ? {} : ((await readNamespaced(exchange, session, DECODE_FAILED)) ?? {})
   const result: Session = {
-    ID: '',
-    Name: '',
+    ...NO_SESSION,
     Node: backend.self.nodeName,
     LockDelay: LOCK_DELAY_DEFAULT,
     Behavior: 'release',
-    TTL: '',
     NodeChecks: [SERF_HEALTH],
-    ServiceChecks: null,
     Checks: [SERF_HEALTH],
-    CreateIndex: 0,
-    ModifyIndex: 0,
     ...decoded,
   }
   if (decoded.LockDelay !== undefined && decoded.LockDelay < LOCK_DELAY_NANOS_MIN) result.LockDelay *= NANOS_PER_SECOND
