@@ -3,7 +3,7 @@
  * to each. No write may fail.
  */
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { makeTestCa, serverNames, writeAll } from './certificates.ts'
@@ -31,7 +31,8 @@ export async function switchOver(kinds: Kind[], network: string, real?: string):
     // An election fails writes, so a stall of a busy machine must not cost the leader its lease. This is Consul's default.
     settings: { performance: { raft_multiplier: 5 } },
     within(host, command, args) {
-      write(host, {})
+      // Also called for a restart, which keeps the settings.
+      if (!existsSync(pathOf(host))) write(host, {})
       return { command: command === CONSUL ? command : real!, args: [...args, `-config-file=${pathOf(host)}`] }
     },
   })
