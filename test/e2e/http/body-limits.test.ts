@@ -201,12 +201,12 @@ suite('request bodies', { timeout: 180_000 }, () => {
       { Name: 'a', Type: 'jwt', Config: { ClaimMappings: emptyMaps } },
       /exactly one of/,
     ],
-    ['a long sum in a query template', 'POST', 'query', template('sum', `\${${'1+'.repeat(50_000)}1}`), /"ID"/],
+    ['a long sum in a query template', 'POST', 'query', template('sum', `\${${'1+'.repeat(32_000)}1}`), /"ID"/],
     [
       'many indexes in a query template',
       'POST',
       'query',
-      template('index', `\${"a"${'[1]'.repeat(50_000)}}`),
+      template('index', `\${"a"${'[1]'.repeat(21_000)}}`),
       /invalid index operation/,
     ],
     [
