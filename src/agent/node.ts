@@ -117,7 +117,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   const { onReload } = agent.reloads
   const { pools, caller, resolveToken, features, clusterSize } = role
   const { datacenter } = config
-  const members = () => pools.lanMembers().length
+  const members = () => pools.lan.serf.roster.size
   const stopping = new AbortController()
   const local = await runLocal({
     config,

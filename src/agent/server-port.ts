@@ -51,6 +51,7 @@ interface Served {
 export function servePort({ config, host, tls, disposables }: NodeDeps, served: Served): Subscriptions {
   const { port, raft, pools, forwarding, acls, features, rpc, snapshots, services } = served
   const { store, replica } = raft
+  const servers = () => (pools.wan?.serf.members() ?? []).concat(pools.lanServers())
   const log = host.log.named('server')
   const subscriptions = serveSubscriptions({
     config,
@@ -90,7 +91,7 @@ export function servePort({ config, host, tls, disposables }: NodeDeps, served: 
     raft: raft.accept,
     snapshot: snapshots.call,
     grpc: subscriptions.accept,
-    isServer: serverPeers(config, tls, () => (pools.wan?.serf.members() ?? []).concat(pools.lanMembers())),
+    isServer: serverPeers(config, tls, servers),
   })
   // Closed here as well as where it was bound, before the components above stop.
   disposables.adopt(port, close)

@@ -116,7 +116,7 @@ function environment(
     get tokens() {
       return forwarding.writableTokens()
     },
-    olderServer: () => olderServer(pools.lanMembers()),
+    olderServer: () => olderServer(pools.lanServers()),
     featureRefusal: features.refusal,
     envoyOverridesUnrestricted: config.acl.envoyOverridesUnrestricted === true,
     validateKeyPair,

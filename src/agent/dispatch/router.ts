@@ -52,11 +52,11 @@ export function runRouter({ host, pools, area, pool, gateways, log }: RouterDeps
       },
     )
   })
-  const members = () => pools[area]?.serf.members() ?? []
-  for (const member of members()) driven.send({ kind: 'member', event: 'join', member: addressed(member) })
+  for (const member of pools[area]?.serf.members() ?? [])
+    driven.send({ kind: 'member', event: 'join', member: addressed(member) })
   pools.onMember(area, (event, member) => {
     driven.send({ kind: 'member', event, member: addressed(member) })
-    driven.send({ kind: 'cluster-size', nodes: members().length })
+    driven.send({ kind: 'cluster-size', nodes: pools[area]?.serf.roster.size ?? 0 })
   })
   for (const each of ['lan', 'wan'] as const) {
     pools.onMember(each, (event, member) => {

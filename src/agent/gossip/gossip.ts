@@ -152,7 +152,7 @@ export class GossipPool {
     this.#measureQueues()
   }
 
-  get serf(): Pick<Serf, 'members' | 'member' | 'coordinate' | 'coordinateOf' | 'isRejoining' | 'stats'> {
+  get serf(): Pick<Serf, 'members' | 'roster' | 'member' | 'coordinate' | 'coordinateOf' | 'isRejoining' | 'stats'> {
     return this.#serf
   }
 

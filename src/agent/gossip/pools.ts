@@ -29,6 +29,8 @@ export interface Pools extends PoolSubscriptions {
   readonly ports: { serfLan: number; serfWan: number }
   members(pool: PoolName): Member[]
   lanMembers(): SerfMember[]
+  /** The servers among them, at a cost that does not grow with the number of client agents. */
+  lanServers(): SerfMember[]
   /** The pools themselves. A client agent has no WAN. */
   readonly lan: Pick<GossipPool, 'serf' | 'key'>
   readonly wan: Pick<GossipPool, 'serf' | 'receivePacket' | 'acceptStream'> | undefined
@@ -131,6 +133,7 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
     ports: { serfLan: lan.port, serfWan: wan?.port ?? -1 },
     members: (pool) => (pool === 'lan' ? lan : wan)?.members() ?? [],
     lanMembers: () => lan.serf.members(),
+    lanServers: () => lan.serf.roster.servers(),
     lan,
     wan,
     stats: (pool) => (pool === 'lan' ? lan : wan)?.serf.stats() ?? {},

@@ -69,7 +69,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   const { id: nodeId, store, replica } = raft
   const { pool } = forwarding
   const { propose } = replica
-  const members = pools.lanMembers
+  const members = pools.lanServers
   const isRejoining = () => pools.lan.serf.isRejoining()
   const log = host.log.named('server')
   const adopt = <T extends { stop(): void; end?(): void }>(duty: T) =>
@@ -88,7 +88,18 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
     })
 
   const timers = adopt(leaderDuties(config, host, store, replica))
-  const catalog = adopt(reconcileDuty({ config, host, store, members, isRejoining, propose, log }))
+  const catalog = adopt(
+    reconcileDuty({
+      config,
+      host,
+      store,
+      members: pools.lanMembers,
+      named: (name) => pools.lan.serf.roster.named(name),
+      isRejoining,
+      propose,
+      log,
+    }),
+  )
   const { replication, federation, aclReplication } = openReplication(agent, components)
   const aclInit = new AclInitDuty({ config, host, store, replica, olderServer, newerServer, log: log.named('acl') })
   const upgrade = adopt(openUpgrade(agent, components, replication))
@@ -146,7 +157,7 @@ function openReplication({ config, host, tokens, disposables }: LeaderDeps, comp
   const { propose } = replica
   const log = host.log.named('server').named('replication')
   const token = () => tokens.get('replication')
-  const olderServer = () => findOlderServer(pools.lanMembers())
+  const olderServer = () => findOlderServer(pools.lanServers())
   const replication = replicationDuty({ config, host, store, caller, propose, token, olderServer, log })
   const federation = federationDuty({ config, host, store, caller, propose, token, internalToken, log })
   const aclLog = host.log.named('server').named('acl')
@@ -174,7 +185,7 @@ function openUpgrade({ config, host }: LeaderDeps, components: Components, repli
       // A lone datacenter also waits for older servers that left recently. A federated one cannot: secondaries expect
       // intentions to be in config entries as soon as the gossip tags announce support.
       const isAlone = wanMembers().every(({ tags }) => tags.dc === config.datacenter)
-      return isAlone ? recentOlderServer(pools.lanMembers()) : findOlderServer(pools.lanMembers())
+      return isAlone ? recentOlderServer(pools.lanServers()) : findOlderServer(pools.lanServers())
     },
     primaryMigrated: () =>
       replication.allInEntries() && supportsIntentionEntries(wanMembers(), config.primaryDatacenter),

@@ -31,6 +31,7 @@ async function restartedLeader() {
     store,
     log: silentLog,
     members: () => [],
+    named: () => [],
     isRejoining: () => state.rejoining,
     async propose(command: Command) {
       state.proposed.push(command.type)

@@ -14,7 +14,6 @@ import {
   unknownMembers,
 } from '../../core/leader/reconcile.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
-import { nodeKey } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { Command, Result } from '../../model/command.ts'
@@ -30,6 +29,8 @@ export interface ReconcileDeps {
   host: Host
   store: Store
   members(): SerfMember[]
+  /** The members that are one node of the catalog, whose names ignore case. */
+  named(name: string): SerfMember[]
   /** Whether `members` is still incomplete after a restart. */
   isRejoining(): boolean
   propose(command: Command): Promise<{ result: Result }>
@@ -48,7 +49,8 @@ export interface CatalogDuty extends Duty {
  */
 const TRIES = 3
 
-export function reconcileDuty({ config, host, store, members, isRejoining, propose, log }: ReconcileDeps): CatalogDuty {
+export function reconcileDuty(deps: ReconcileDeps): CatalogDuty {
+  const { config, host, store, members, named, isRejoining, propose, log } = deps
   const rejoinDeadline = host.now() + EVERY_MS
   const duration = host.metrics.sample('leader.reconcileMember')
   let leading = false
@@ -72,24 +74,18 @@ export function reconcileDuty({ config, host, store, members, isRejoining, propo
    */
   async function reconcileName(name: string, event?: MemberEvent): Promise<void> {
     const startedAt = host.now()
-    const key = nodeKey(name)
-    await writeWithRetry((txn) => {
-      const named = members().filter((member) => nodeKey(member.name) === key)
-      return reconcileNode(txn, name, named.map(gossipMember), config, event === 'join' ? name : undefined)
-    })
+    await writeWithRetry((txn) =>
+      reconcileNode(txn, name, named(name).map(gossipMember), config, event === 'join' ? name : undefined),
+    )
     duration.add(host.now() - startedAt)
   }
 
   async function all(): Promise<void> {
-    const byNode = new Map<string, GossipMember[]>()
-    for (const member of members()) {
-      const key = nodeKey(member.name)
-      byNode.set(key, [...(byNode.get(key) ?? []), gossipMember(member)])
-    }
-    for (const named of byNode.values()) {
-      const { name } = named[0]!
-      // Most nodes need no write, so check first: `reconcileName` scans all members.
-      if (store.read((txn) => reconcileNode(txn, name, named, config)) !== undefined) await reconcileName(name)
+    for (const { name } of members()) {
+      const same = named(name).map(gossipMember)
+      // Most nodes need no write, and are not measured.
+      const isDue = same[0]?.name === name && store.read((txn) => reconcileNode(txn, name, same, config)) !== undefined
+      if (isDue) await reconcileName(name)
     }
     await reapUnknown()
   }

@@ -3,7 +3,9 @@
  * retained long afterwards. Join and leave intents are ordered by Lamport time, regardless of their order of arrival.
  * Source: docs/internals/serf.md.
  */
+
 import type { Instrument } from '../../base/metrics.ts'
+import { fold } from '../../base/text.ts'
 import type { Instant } from '../../base/units.ts'
 import type { SerfConfig } from './config.ts'
 import type { LamportClock } from './lamport.ts'
@@ -62,6 +64,9 @@ const INTENTS_MAX = 16_384
 export class Roster {
   readonly #options: RosterOptions
   readonly #members = new Map<string, Entry>()
+  /** The members' names by their folded form, and those of Consul servers. They spare each event a scan of all members. */
+  readonly #spellings = new Map<string, string[]>()
+  readonly #servers = new Set<string>()
   readonly #intents = new Map<string, Intent>()
   #gone = 0
   #reapTimer: TimerCallback | undefined
@@ -80,6 +85,16 @@ export class Roster {
 
   all(): SerfMember[] {
     return [...this.#members.values()]
+  }
+
+  /** The members with the role of a server, whatever their status. */
+  servers(): SerfMember[] {
+    return Array.from(this.#servers, (name) => this.#members.get(name)!)
+  }
+
+  /** The members whose names equal this one but for case. */
+  named(name: string): SerfMember[] {
+    return (this.#spellings.get(fold(name)) ?? []).map((each) => this.#members.get(each)!)
   }
 
   count(status: MemberStatus): number {
@@ -120,6 +135,8 @@ export class Roster {
       returning: false,
     }
     if (known === undefined) {
+      const key = fold(node.name)
+      this.#spellings.set(key, [...(this.#spellings.get(key) ?? []), node.name])
       const intent = this.#intents.get(node.name)
       if (intent !== undefined) {
         entry.statusTime = intent.time
@@ -128,6 +145,7 @@ export class Roster {
       }
     } else if (isGone(known)) this.#gone -= 1
     this.#members.set(node.name, entry)
+    this.#indexRole(entry)
     this.#options.notify('join', entry, '')
   }
 
@@ -150,6 +168,7 @@ export class Roster {
     entry.port = node.address.port
     entry.tags = this.#options.decodeTags(node.meta)
     entry.vsn = node.vsn
+    this.#indexRole(entry)
     this.#options.notify('update', entry, '')
   }
 
@@ -209,6 +228,11 @@ export class Roster {
     return this.#gone > 0
   }
 
+  #indexRole({ name, tags }: Entry): void {
+    if (tags.role === 'consul') this.#servers.add(name)
+    else this.#servers.delete(name)
+  }
+
   #depart(entry: Entry, status: 'left' | 'failed'): void {
     entry.status = status
     entry.goneSince = this.#options.timers.now
@@ -231,6 +255,11 @@ export class Roster {
   #erase(entry: Entry): void {
     if (isGone(entry)) this.#gone -= 1
     this.#members.delete(entry.name)
+    this.#servers.delete(entry.name)
+    const key = fold(entry.name)
+    const others = (this.#spellings.get(key) ?? []).filter((name) => name !== entry.name)
+    if (others.length > 0) this.#spellings.set(key, others)
+    else this.#spellings.delete(key)
     this.#options.notify('reap', entry, '')
   }
 

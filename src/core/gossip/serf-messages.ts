@@ -11,7 +11,7 @@ import type { GossipKeyring } from './keyring.ts'
 import type { GossipCodec, PacketMessage, Query, StreamMessage } from './messages.ts'
 import type { GossipAddress } from './nodes.ts'
 import type { QueryParams } from './queries.ts'
-import type { MemberEventKind, SerfMember } from './roster.ts'
+import type { MemberEventKind, Roster, SerfMember } from './roster.ts'
 import type { BroadcastKind } from './serf-broadcasts.ts'
 import type { Clocks } from './snapshot.ts'
 
@@ -98,7 +98,9 @@ export type SerfEffect =
   | { kind: 'give-way' }
 
 export interface Serf extends Core<SerfInput, SerfEffect> {
+  /** A copy of the whole list. What runs for each event or request uses `roster`. */
   members(): SerfMember[]
+  readonly roster: Pick<Roster, 'size' | 'servers' | 'named'>
   /** Whether it is still contacting the members that it knew before a restart, so that `members` is incomplete. */
   isRejoining(): boolean
   member(name: string): SerfMember | undefined

@@ -219,6 +219,10 @@ export class Pool implements Serf, Delegate {
     return this.#roster.all()
   }
 
+  get roster(): Serf['roster'] {
+    return this.#roster
+  }
+
   member(name: string): SerfMember | undefined {
     return this.#roster.get(name)
   }

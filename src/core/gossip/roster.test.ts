@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '../../base/random.ts'
+import { Roster, type RosterOptions } from './roster.ts'
+
+test('the servers, and the members of a name, are those that a scan finds', () => {
+  const random = seededRandom(1)
+  const names = ['a', 'A', 'b', 'web', 'Web', 'WEB']
+  const roster = new Roster({
+    self: 'self',
+    timers: { now: 0, after: (_: number, run: () => void) => run },
+    clock: { isPlausible: () => true, witness() {} },
+    config: {},
+    flaps: { add() {} },
+    decodeTags: (meta: Uint8Array) => ({ role: meta[0] === 1 ? 'consul' : 'node' }),
+    notify() {},
+    warn() {},
+  } as unknown as RosterOptions)
+  const sorted = (members: { name: string }[]) => members.toSorted((a, b) => (a.name < b.name ? -1 : 1))
+  let removals = 0
+  for (let LTime = 1; LTime < 2000; LTime++) {
+    const name = names[random.int(names.length)]!
+    const node = { name, address: { host: '10.0.0.1', port: 1 }, meta: Uint8Array.of(random.int(2)) } as never
+    const size = roster.size
+    const steps = [
+      () => roster.nodeJoined(node),
+      () => roster.nodeUpdated(node),
+      () => roster.nodeLeft(node),
+      () => roster.leaveIntent({ LTime, Node: name, Prune: true }),
+    ]
+    steps[random.int(steps.length)]!()
+    if (roster.size < size) removals++
+    const all = sorted(roster.all()) as ReturnType<Roster['all']>
+    assert.deepEqual(
+      sorted(roster.servers()),
+      all.filter(({ tags }) => tags.role === 'consul'),
+    )
+    assert.deepEqual(
+      sorted(roster.named(name)),
+      all.filter((each) => each.name.toLowerCase() === name.toLowerCase()),
+    )
+  }
+  assert.ok(removals > 10)
+})
