@@ -5,6 +5,7 @@ import { storedNesting } from '../core/store/catalog/stored-nesting.ts'
 import { withListenError } from '../host/net/listen-error.ts'
 import { schedulerOf } from '../host/scheduler.ts'
 import { servingOlderAgents } from './acl/older-agents.ts'
+import type { RuntimeConfig } from './config/runtime.ts'
 import { bootstrapCaller } from './dispatch/bootstrap-handlers.ts'
 import type { FeatureGate } from './dispatch/feature-gate.ts'
 import type { Forwarding } from './dispatch/forwarding.ts'
@@ -16,19 +17,22 @@ import type { GrpcServices } from './grpc/open.ts'
 import type { NodeDeps } from './node.ts'
 import type { RaftState } from './raft/open.ts'
 import type { ServerPort } from './rpc/accept.ts'
-import { bindServerPort } from './rpc/accept.ts'
+import { bindServerPort, connsMaxOf } from './rpc/accept.ts'
 import { serverPeers } from './server-peers.ts'
 import type { Subscriptions } from './subscribe/serve.ts'
 import { serveSubscriptions } from './subscribe/serve.ts'
+import { memoryLimitBytes } from './telemetry/memory.ts'
 import { trustMesh } from './tls/mesh-roots.ts'
 
 /** Connections wait until `servePort`. */
 export async function bindPort({ config, host, tls, reloads, disposables }: NodeDeps): Promise<ServerPort> {
   const bind = { host: config.bindAddr, port: config.ports.server }
-  const limits = { connsPerClientMax: config.rpcMaxConnsPerClient, handshakeMs: config.rpcHandshakeTimeout }
-  reloads.onReload((fresh) => {
-    limits.connsPerClientMax = fresh.rpcMaxConnsPerClient
+  const connsOf = (settings: Pick<RuntimeConfig, 'rpcMaxConnsPerClient' | 'memoryLimitMb'>) => ({
+    connsPerClientMax: settings.rpcMaxConnsPerClient,
+    connsMax: connsMaxOf(memoryLimitBytes(host, settings.memoryLimitMb)),
   })
+  const limits = { ...connsOf(config), handshakeMs: config.rpcHandshakeTimeout }
+  reloads.onReload((fresh) => void Object.assign(limits, connsOf(fresh)))
   const binding = bindServerPort({ host, bind, limits, tls: tls.port, log: host.log.named('server').named('rpc') })
   const port = await withListenError('tcp', bind, binding).catch((error: Error) => {
     throw new Error(`Failed to start Consul server: Failed to start RPC layer: ${error.message}`, { cause: error })
@@ -92,6 +96,7 @@ export function servePort({ config, host, tls, disposables }: NodeDeps, served: 
     snapshot: snapshots.call,
     grpc: subscriptions.accept,
     isServer: serverPeers(config, tls, servers),
+    isServerAddress: (address) => servers().some(({ addr }) => addr === address),
   })
   // Closed here as well as where it was bound, before the components above stop.
   disposables.adopt(port, close)

@@ -255,6 +255,8 @@ export interface StreamLimits {
   connectionsMax?: number
   /** How reaching `connectionsMax` is reported. */
   connectionsLimit?: Limit
+  /** For `listen`: whether an address is that of a server, which `connectionsMax` does not keep out. */
+  isServer?(address: string): boolean
   /** Who connects. Only other agents, the default, may use reserved file descriptors. */
   peers?: 'agent' | 'client'
   /** For `messages`: the budgets for requests and for unread responses. By default they follow the memory limit. */

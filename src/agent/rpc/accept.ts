@@ -36,6 +36,10 @@ const GRPC = 8
 /** Highest protocol byte of Consul. A native TLS handshake starts with a higher one. */
 const BYTE_MAX = 9
 
+const CONNS_MIN = 8_192
+/** About twice what a connection with TLS takes. */
+const MEMORY_PER_CONN = 128 << 10
+
 /** Timeout of a bootstrap connection; long enough to outlast an election. */
 const BOOTSTRAP_TIMEOUT_MS: Millis = 120_000
 
@@ -50,7 +54,7 @@ const NAMES: Record<number, string> = {
 
 const CONNECTIONS: Limit = {
   name: 'rpc_max_conns',
-  message: 'rejected RPC connection: too many are open; check what connects to the server port',
+  message: 'rejected RPC connection: too many are open; check what connects to the server port, or add memory',
 }
 const CLIENT_CONNECTIONS: Limit = {
   name: 'rpc_max_conns_per_client',
@@ -61,9 +65,15 @@ const HANDSHAKE_TIMEOUT: Limit = {
   message: 'closed RPC connection: the client sent nothing in time; check it or raise limits.rpc_handshake_timeout',
 }
 
+export function connsMaxOf(memoryLimitBytes: number): number {
+  return Math.max(CONNS_MIN, Math.floor(memoryLimitBytes / MEMORY_PER_CONN))
+}
+
 export interface PortLimits {
   /** Maximum connections per client address; 0 for no limit. May change at runtime. */
   connsPerClientMax: number
+  /** Maximum connections of all but other servers. May change at runtime. */
+  connsMax?: number
   /** Timeout for the first byte; 0 for none. */
   handshakeMs: Millis
   /** The budgets for requests and for unread responses. By default they follow the memory limit. */
@@ -102,6 +112,8 @@ export interface ServerPortDeps {
   grpc(conn: Conn, isFromServer: boolean): ConnHandler | undefined
   /** Whether the peer is another server. Its calls are exempt from the budgets, which have counted them where they entered. */
   isServer?(conn: Conn, secured: SecureConn | undefined): boolean
+  /** Whether a server has this IP address. Raft must get through while client agents fill the port. */
+  isServerAddress?(address: string): boolean
   /** Takes over a connection, not yet opened, that carries WAN gossip through mesh gateways. */
   gossip?(conn: SecureConn): void
   log: Log
@@ -115,7 +127,7 @@ const requestsOf = ({ requests }: Transfers, { remote }: Conn) => ({ budget: req
 /** The protocol handlers. */
 type ProtocolHandlers = Pick<
   ServerPortDeps,
-  'caller' | 'bootstrap' | 'raft' | 'snapshot' | 'grpc' | 'gossip' | 'isServer'
+  'caller' | 'bootstrap' | 'raft' | 'snapshot' | 'grpc' | 'gossip' | 'isServer' | 'isServerAddress'
 >
 
 export interface ServerPort extends Listener {
@@ -130,6 +142,7 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
   const perClient = new Map<string, number>()
   const early: Conn[] = []
   let protocols: ProtocolSwitch | undefined
+  let isServerAddress: ProtocolHandlers['isServerAddress']
 
   function accept(conn: Conn): void {
     const { host: client } = conn.remote
@@ -150,11 +163,19 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
     else perClient.delete(remote.host)
   }
 
-  const listener = await host.listen(bind, accept, { connectionsLimit: CONNECTIONS, reportLimit })
+  const listener = await host.listen(bind, accept, {
+    get connectionsMax() {
+      return deps.limits.connsMax ?? CONNS_MIN
+    },
+    connectionsLimit: CONNECTIONS,
+    isServer: (address) => isServerAddress?.(address) === true,
+    reportLimit,
+  })
   return {
     address: listener.address,
     close: () => listener.close(),
     open(handlers) {
+      isServerAddress = handlers.isServerAddress
       protocols = new ProtocolSwitch({ ...deps, ...handlers, reportLimit, release })
       for (const conn of early.splice(0)) protocols.serve(conn)
     },

@@ -14,7 +14,7 @@ import { ConsulError } from '../../model/errors.ts'
 import type { Caller, CancelSignal, Method } from '../../model/rpc.ts'
 import { METHOD_CODECS } from '../../wire/rpc/methods.ts'
 import { encodeCall, ResponseReader } from '../../wire/rpc/rpc.ts'
-import { bindServerPort, type ServerPort } from './accept.ts'
+import { bindServerPort, type PortLimits, type ServerPort } from './accept.ts'
 import { ConnectionLost, makePool, type Pool } from './pool.ts'
 
 interface Fixture {
@@ -37,7 +37,8 @@ interface Fixture {
 
 async function openFixture({
   peek = (): unknown => undefined,
-  limits = { connsPerClientMax: 100, handshakeMs: 60_000 },
+  limits = { connsPerClientMax: 100, handshakeMs: 60_000 } as PortLimits,
+  isServerAddress = (_: string): boolean => false,
 } = {}): Promise<Fixture> {
   const log: LogRecord[] = []
   const host = nodeHost(
@@ -71,6 +72,7 @@ async function openFixture({
   }
   port.open({
     caller,
+    isServerAddress,
     snapshot: () => Promise.reject(new Error('no state here')),
     raft(conn) {
       fixture.raft++
@@ -264,6 +266,24 @@ suite('the protocol byte', { timeout: 120_000 }, () => {
     socket.on('error', () => {})
     socket.resume()
     await once(socket, 'close')
+  })
+
+  test('a full port admits only servers', async () => {
+    let server = ''
+    const limits = { connsMax: 2, connsPerClientMax: 100, handshakeMs: 60_000 }
+    const full = await openFixture({ limits, isServerAddress: (address) => address === server })
+    try {
+      await Promise.all([dial(full, [1]), dial(full, [1])])
+      await until(() => full.raft === 2)
+      const tooMany = (await dial(full, [1])).on('error', () => {})
+      await new Promise((closed) => tooMany.on('close', closed))
+      assert.ok(full.log.some(({ fields }) => fields.limit === 'rpc_max_conns'))
+      server = '127.0.0.1'
+      await dial(full, [1])
+      await until(() => full.raft === 3)
+    } finally {
+      await full.close()
+    }
   })
 
   test('connections per client are limited', async () => {

@@ -80,7 +80,7 @@ export function watchMemory(deps: MemoryWatchDeps): MemoryWatch {
   if (memory === undefined)
     return { pressure: () => 'normal', logBytesMax: () => Number.POSITIVE_INFINITY, watchRaftLog() {}, stop() {} }
   const heapLimit = memory.heapLimitBytes()
-  const limitOf = (mb: number) => (mb > 0 ? mb * MB : Math.floor(memory.totalBytes() * MEMORY_SHARE))
+  const limitOf = (mb: number) => memoryLimitBytes(host, mb)
   let limit = limitOf(config.memoryLimitMb)
   let live: MemoryUsage = { heapBytes: 0, bufferBytes: 0 }
   let pressure: Pressure = 'normal'
@@ -209,4 +209,9 @@ function without({ heapBytes, bufferBytes }: MemoryUsage, freedBytes: number): M
  */
 function lowerOf(a: MemoryUsage, b: MemoryUsage): MemoryUsage {
   return { heapBytes: Math.min(a.heapBytes, b.heapBytes), bufferBytes: Math.min(a.bufferBytes, b.bufferBytes) }
+}
+
+/** @param configuredMb `memory_limit_mb`; 0 for a share of the machine's or container's memory */
+export function memoryLimitBytes({ memory }: Pick<Host, 'memory'>, configuredMb: number): number {
+  return configuredMb > 0 ? configuredMb * MB : Math.floor((memory?.totalBytes() ?? 0) * MEMORY_SHARE)
 }

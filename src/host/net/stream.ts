@@ -23,19 +23,25 @@ const TIMER_MS_MAX = 2 ** 31 - 1
 export async function listenStream(
   bind: Address,
   onConnection: (conn: Conn) => void,
-  limits?: StreamLimits,
+  limits: StreamLimits = {},
 ): Promise<Listener> {
   const conns = new Set<Conn>()
   const server = createServer({ allowHalfOpen: true, ...SOCKET_OPTIONS }, (socket) => {
-    if (shedConnection(socket, limits?.peers ?? 'agent', limits?.reportLimit)) return
+    const { connectionsMax: max = CONNECTIONS_MAX, connectionsLimit, peers = 'agent', reportLimit } = limits
+    const client = plainIp(socket.remoteAddress ?? '')
+    const isServer = limits.isServer?.(client) === true
+    if (conns.size >= max && !isServer) {
+      if (connectionsLimit !== undefined) reportLimit?.(connectionsLimit, { client, max })
+      return void socket.destroy()
+    }
+    if (shedConnection(socket, isServer ? 'server' : peers, reportLimit)) return
     const conn = makeConn(socket)
     conns.add(conn)
     socket.on('close', () => conns.delete(conn))
     onConnection(conn)
   })
-  limitConnections(server, limits ?? {})
   return {
-    address: await bindServer(server, bind, limits?.socket),
+    address: await bindServer(server, bind, limits.socket),
     async close() {
       if (!server.listening) return
       const closed = once(server, 'close')

@@ -16,6 +16,9 @@ const DESCRIPTORS: Limit = {
 /** The reserve is a sixteenth of the limit, within these bounds. */
 const RESERVE_MIN = 32
 const RESERVE_MAX = 256
+/** The share of the reserve that each kind of peer cannot take. */
+const DENIED_SHARES = { client: 1, agent: 1 / 2, server: 1 / 4 }
+type Peer = keyof typeof DENIED_SHARES
 /** How often the limit is reread, since `prlimit` can change it for a running process. */
 const REREAD_MS: Millis = 1_000
 
@@ -24,15 +27,10 @@ let readAt = Number.NEGATIVE_INFINITY
 
 /**
  * Closes and reports a connection that was just accepted if it took a reserved descriptor.
- * @param kind who connects. Connections from other agents may use half of the reserved descriptors, so that API clients
- *   cannot lock agents out
+ * @param kind who connects. API clients cannot lock agents out, nor client agents servers
  * @returns whether the connection was closed
  */
-export function shedConnection(
-  socket: Socket,
-  kind: 'client' | 'agent',
-  reportLimit: ReportLimit | undefined,
-): boolean {
+export function shedConnection(socket: Socket, kind: Peer, reportLimit: ReportLimit | undefined): boolean {
   if (!isReserved(descriptorOfSocket(socket) ?? 0, kind)) return false
   reportLimit?.(DESCRIPTORS, { client: socket.remoteAddress, max: descriptorLimit() })
   socket.destroy()
@@ -40,9 +38,9 @@ export function shedConnection(
 }
 
 /** For a new descriptor: POSIX allocates the lowest free one, so all below it are in use. */
-export function isReserved(fd: number, kind: 'client' | 'agent'): boolean {
+export function isReserved(fd: number, kind: Peer): boolean {
   const max = descriptorLimit()
-  return fd >= max - Math.min(RESERVE_MAX, Math.max(RESERVE_MIN, max / 16)) / (kind === 'agent' ? 2 : 1)
+  return fd >= max - Math.min(RESERVE_MAX, Math.max(RESERVE_MIN, max / 16)) * DENIED_SHARES[kind]
 }
 
 export function descriptorOfSocket(socket: Socket): number | undefined {
