@@ -64,17 +64,15 @@ function send(
   sent.push('Connection', 'close')
   const origin = proxy === undefined ? '' : `${url.scheme}://${url.host}`
   return new Promise((resolve, reject) => {
-    const request = process
-      .getBuiltinModule('node:http')
-      .request({
-        method: 'GET',
-        path: origin + requestTarget(url),
-        headers: sent,
-        setHost: false,
-        signal,
-        createConnection: () => socket,
-        maxHeaderSize: HEAD_BYTES_MAX,
-      })
+    const request = process.getBuiltinModule('node:http').request({
+      method: 'GET',
+      path: origin + requestTarget(url),
+      headers: sent,
+      setHost: false,
+      signal,
+      createConnection: () => socket,
+      maxHeaderSize: HEAD_BYTES_MAX,
+    })
     request.once('response', resolve).on('error', reject).end()
   })
 }

@@ -209,16 +209,14 @@ function world(): Request[] {
     { Service: 'door', ID: 'door', Port: 6, Kind: 'terminating-gateway', Tags: ['t'], Meta: { m: 'v' } },
   ]
   const instances = services.flatMap((Service, i) =>
-    ['n-a', 'n-b']
-      .slice(i % 2)
-      .map((Node) =>
-        put('/v1/catalog/register', {
-          Node,
-          Address: `10.0.0.${Node.length}`,
-          Service,
-          Check: { CheckID: `c-${Service.ID}`, Name: 'c', Status: 'passing', ServiceID: Service.ID },
-        }),
-      ),
+    ['n-a', 'n-b'].slice(i % 2).map((Node) =>
+      put('/v1/catalog/register', {
+        Node,
+        Address: `10.0.0.${Node.length}`,
+        Service,
+        Check: { CheckID: `c-${Service.ID}`, Name: 'c', Status: 'passing', ServiceID: Service.ID },
+      }),
+    ),
   )
   const nodeCheck = { CheckID: 'c-node', Name: 'c', Status: 'warning' }
   const names = ['api', 'web', 'api-db']
