@@ -41,6 +41,26 @@ const SHUTDOWN_ACK_MS: Millis = 2_000
 /** How long a client gets to read the GOAWAY after a connection error. */
 const ERROR_LINGER_MS: Millis = 500
 
+/** The connections that each listener has to flush. They share a task, which is cheaper than one each. */
+const unflushed = new Map<ListenerState, Http2Connection[]>()
+
+function flushDue(listener: ListenerState): void {
+  const due = unflushed.get(listener)!
+  let done = 0
+  // Those that flushing schedules again wait for the next task.
+  for (const count = due.length; done === 0 || (done < count && listener.scheduler.hasTime()); ) {
+    const connection = due[done++]!
+    try {
+      connection.flush()
+    } catch (error) {
+      connection.fail(error)
+    }
+  }
+  due.splice(0, done)
+  if (due.length > 0) listener.scheduler.defer('http', () => flushDue(listener))
+  else unflushed.delete(listener)
+}
+
 export class Http2Connection implements ServerConnection, SessionHandler<Exchange>, ExchangeOwner {
   readonly listener: ListenerState
   readonly session: ServerSession<Exchange>
@@ -159,13 +179,12 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
   scheduleFlush(): void {
     if (this.#scheduled) return
     this.#scheduled = true
-    this.listener.scheduler.defer('http', this.#guardedFlush)
+    const { listener } = this
+    const due = unflushed.get(listener)
+    if (due !== undefined) return void due.push(this)
+    unflushed.set(listener, [this])
+    listener.scheduler.defer('http', () => flushDue(listener))
   }
-
-  readonly #guardedFlush = guarded(
-    () => this.flush(),
-    (error) => this.fail(error),
-  )
 
   /** Writes the output of this tick, and continues with the frames that had to wait. */
   flush(): void {
