@@ -25,7 +25,8 @@ export const blocking = (parameters: string) => async (consumer: Consumer) => {
       index = Number(response.header('x-consul-index'))
       continue
     }
-    if (!token.isFixed) index = 0
+    // A restarted server refuses a valid token until it has replayed its log. The refusal has replaced the result.
+    if (!token.isFixed || view === 'unknown token') index = 0
     await cluster.sleep(RETRY_MS)
   }
 }
