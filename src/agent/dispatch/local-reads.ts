@@ -17,7 +17,7 @@ import {
 } from '../../core/methods/table.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
-import type { QueryMeta, QueryOptions } from '../../model/query.ts'
+import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
 import { type ResolvedToken, type ResolveToken, staticToken } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -103,13 +103,15 @@ export class LocalReads {
       meters.readTimer(method)?.add(host.now() - start)
       return freshness.withContact<M>(found)
     }
+    // Most blocking queries do block, and their group may know that without running them.
+    if ((args as QueryOptions).MinQueryIndex) return undefined
     const requestToken = this.#resolveRequestToken(args, definition)
     if (requestToken instanceof Promise) return undefined
     meters.query.add(1)
     const timer = meters.readTimer(method)
     const start = timer === undefined ? 0 : host.now()
     const found = this.#reads.peek(definition, args, requestToken.authorizer)
-    if (found === undefined || !exceedsMinIndex(found, args as QueryOptions)) return undefined
+    if (found === undefined) return undefined
     meters.lookup(method)?.(args, found)
     timer?.add(host.now() - start)
     return freshness.withMeta<M>(found)
@@ -153,8 +155,7 @@ export class LocalReads {
     const maxWait = Math.min(options.MaxQueryTime || config.defaultQueryTime, config.maxQueryTime)
     const jitter = Math.floor(host.random.float() * WAIT_JITTER_STEPS) / WAIT_JITTER_STEPS
     const waitMs = Math.ceil((maxWait / NANOS_PER_MS) * (1 + jitter * WAIT_JITTER_FRACTION))
-    const isNewer = (found: unknown) => exceedsMinIndex(found, options)
-    const wait = { exceedsMinIndex: isNewer, until: host.now() + waitMs, signal: context.signal }
+    const wait = { minIndex: options.MinQueryIndex, until: host.now() + waitMs, signal: context.signal }
     const unblock = meters.startBlocking()
     const { lastRestore } = store
     try {
@@ -170,7 +171,7 @@ export class LocalReads {
         requestToken = await this.#resolveRequestToken(args, definition)
         // The ACLs changed, or a restore revoked the token: return although the index has not advanced.
         if (requestToken.authorizer.rules !== before.authorizer.rules || store.lastRestore !== lastRestore)
-          wait.exceedsMinIndex = () => true
+          wait.minIndex = 0
       }
     } finally {
       unblock()
@@ -231,11 +232,6 @@ export class LocalReads {
     const result = (await this.#deps.failOver(found, method, args, context)) as FoundOnce<M> & object
     return 'KnownLeader' in result ? (result as Reply<M>) : this.#deps.freshness.withContact<M>(result)
   }
-}
-
-function exceedsMinIndex(found: unknown, args: QueryOptions): boolean {
-  const index = args.MinQueryIndex ?? 0
-  return index === 0 || Math.max(1, (found as QueryMeta).Index) > index
 }
 
 /** Deny-all token for methods that skip token resolution. */

@@ -7,12 +7,11 @@ import { memoryRows } from '../../core/store/engine/memory.ts'
 import { kvListSlices } from '../../core/store/kv/kv.ts'
 import { makeStore, type Store } from '../../core/store/store.ts'
 import { kvKeys, kvList, sampleEntry } from '../../core/store/testing/samples.ts'
-import type { IndexedDirEntries } from '../../model/kv/kv.ts'
-import type { Found, QueryOptions } from '../../model/query.ts'
+import type { QueryOptions } from '../../model/query.ts'
 import type { Args, Method } from '../../model/rpc.ts'
 import { UNRESTRICTED } from '../acl/resolved-token.ts'
-import type { Wait } from './blocking-queries.ts'
 import { makeReads, type Reads } from './reads.ts'
+import type { Wait } from './waiting-read.ts'
 
 const KEYS = 20_000
 const LIST = kvMethods['KVS.List']
@@ -61,7 +60,7 @@ async function blockingRead<M extends Method>(
   reads: Reads,
   definition: Read<M>,
   args: Args<M>,
-  wait: Wait<FoundOf<M>>,
+  wait: Wait,
 ): Promise<FoundOf<M>> {
   return (await reads.blockingRead(definition, args, UNRESTRICTED, wait)) as FoundOf<M>
 }
@@ -131,7 +130,7 @@ suite('a large read', () => {
         return { Index: txn.tableIndex('nodes'), Entries: null }
       })
       const register = () => store.apply(store.applied + 1, { type: 'Register', body: { Node: 'n', Address: '::1' } })
-      const wait = { exceedsMinIndex: ({ Index }: { Index: number }) => Index > 0, until: 1e9 }
+      const wait = { minIndex: 1, until: 1e9 }
       const found = blockingRead(makeReads(turns.host, store), definition, all, wait)
       if (moment === 'after') {
         await assert.rejects(turns.until(found), /still blocked/)
@@ -161,9 +160,8 @@ suite('a large read', () => {
     const turns = makeLoop()
     const reads = makeReads(turns.host, store)
     const index = listed(store).Index
-    const exceedsMinIndex = (found: Found<IndexedDirEntries>) => found.Index > index
     const { value } = await turns.until(
-      blockingRead(reads, LIST, all, { exceedsMinIndex, until: 1e9 }),
+      blockingRead(reads, LIST, all, { minIndex: index, until: 1e9 }),
       (tick) => void (tick === 5 && set(store, 'k/0', 7n)),
     )
     assert.deepEqual(value, listed(store))
@@ -176,8 +174,7 @@ suite('a large read', () => {
     const turns = makeLoop()
     const reads = makeReads(turns.host, store)
     const index = listed(store).Index
-    const exceedsMinIndex = (found: Found<IndexedDirEntries>) => found.Index > index
-    const wait = (until: number) => blockingRead(reads, LIST, all, { exceedsMinIndex, until })
+    const wait = (until: number) => blockingRead(reads, LIST, all, { minIndex: index, until })
 
     const late = wait(1e6)
     await assert.rejects(turns.until(late), /still blocked/)
@@ -190,7 +187,7 @@ suite('a large read', () => {
     set(store, 'k/0', 1n)
     assert.equal((await turns.until(woken)).value.Index, index + 1)
 
-    const freed = blockingRead(reads, LIST, all, { exceedsMinIndex: () => false, until: 1e6 })
+    const freed = blockingRead(reads, LIST, all, { minIndex: 1e9, until: 1e6 })
     await assert.rejects(turns.until(freed), /still blocked/)
     reads.stop()
     await assert.rejects(freed, { code: 'shutting-down' })
@@ -211,7 +208,7 @@ suite('blocking queries on one key', () => {
     const signal = new AbortController()
     const wait = (until = 1e9, beyond = index, abort?: AbortSignal) =>
       blockingRead(reads, GET, args, {
-        exceedsMinIndex: ({ Index }) => Index > beyond,
+        minIndex: beyond,
         until,
         ...(abort && { signal: abort }),
       })
@@ -251,7 +248,7 @@ suite('blocking queries on one key', () => {
     const reads = makeReads(turns.host, counted)
     const { applied } = store
     const query = (asked: QueryOptions & { Key: string }) =>
-      blockingRead(reads, GET, asked, { exceedsMinIndex: ({ Index }) => Index > applied, until: 1e9 })
+      blockingRead(reads, GET, asked, { minIndex: applied, until: 1e9 })
     const asked = ['k/0', 'k/0', 'k/0', 'k/1', 'k/1'].map((Key, i) => query({ Key, MinQueryIndex: i + 1 }))
     const stale = query({ Key: 'k/1', AllowStale: true })
     runs = 0
@@ -300,5 +297,93 @@ suite('blocking queries on one key', () => {
     store.restore(1, () => {})
     assert.equal((await turns.until(found)).value.Entries, null)
     assert.equal(turns.timers.size, 0)
+  })
+})
+
+suite('identical large reads', () => {
+  const MANY = 50
+
+  function counting() {
+    const { store, snapshots } = fill(5_000)
+    const turns = makeLoop(1)
+    const counts = { runs: 0 }
+    const definition = sliced<'KVS.List'>(function* (txn, args, authorizer) {
+      const found = yield* LIST.slices!(txn, args, authorizer)
+      counts.runs += 1
+      return found
+    })
+    const reads = makeReads(turns.host, store)
+    let deadline = 1e9
+    const watch = (minIndex: number, signal?: AbortSignal) =>
+      blockingRead(reads, definition, { ...all, MinQueryIndex: minIndex }, { minIndex, until: ++deadline, signal })
+    const read = (signal?: AbortSignal) => reads.read(definition, { ...all }, allowAll, signal)
+    return { store, snapshots, turns, counts, reads, definition, watch, read }
+  }
+
+  test('run once per change, however many block, also when they come back one by one', async () => {
+    const { store, turns, counts, watch } = counting()
+    for (let change = 1; change <= 3; change++) {
+      const watchers = []
+      for (let i = 0; i < MANY; i++) {
+        watchers.push(watch(store.applied))
+        await assert.rejects(turns.until(watchers[0]!), /still blocked/)
+      }
+      set(store, 'k/0', BigInt(change))
+      const { value } = await turns.until(Promise.all(watchers))
+      assert.deepEqual(new Set(value.map(({ Entries }) => Entries![0]!.Flags)), new Set([BigInt(change)]))
+      assert.equal(counts.runs, 1 + change)
+    }
+  })
+
+  test('share a run without blocking, but never one that began before a write that they must see', async () => {
+    const { store, snapshots, turns, counts, read } = counting()
+    const early = Array.from({ length: MANY }, () => read())
+    let late: ReturnType<typeof read>[] = []
+    const first = await turns.until(Promise.all(early), (tick) => {
+      if (tick !== 1) return
+      set(store, 'k/0', 9n)
+      late = Array.from({ length: MANY }, () => read())
+    })
+    const second = await turns.until(Promise.all(late))
+    assert.deepEqual(new Set(first.value.map(({ Entries }) => Entries![0]!.Flags)), new Set([0n]))
+    assert.deepEqual(new Set(second.value.map(({ Entries }) => Entries![0]!.Flags)), new Set([9n]))
+    assert.deepEqual([counts.runs, snapshots()], [2, 0])
+  })
+
+  test('go on when the one that started the run is canceled', async () => {
+    const { store, turns, counts, read } = counting()
+    const abort = new AbortController()
+    const canceled = assert.rejects(read(abort.signal), { code: 'shutting-down' })
+    const { value } = await turns.until(read(), (tick) => tick === 1 && abort.abort())
+    await canceled
+    assert.deepEqual([value, counts.runs], [listed(store), 1])
+  })
+
+  test('are not shared between different permissions', async () => {
+    const { turns, reads, definition } = counting()
+    const allowing = (digit: string) => ({
+      all: false,
+      rules: {},
+      allowed: (_: string, __: string, key: string) => key.endsWith(digit) || key === 'k/',
+    })
+    const both = ['1', '2'].map((digit) => reads.read(definition, all, allowing(digit)))
+    const { value } = await turns.until(Promise.all(both))
+    assert.deepEqual(
+      value.map(({ Entries }) => [...new Set(Entries!.map(({ Key }) => Key.at(-1)))]),
+      [['1'], ['2']],
+    )
+  })
+
+  test('do not share an error, which names the token', async () => {
+    const { turns, reads } = counting()
+    const rules = {}
+    const definition = sliced<'KVS.List'>(function* (txn, _, authorizer) {
+      yield* kvListSlices(txn, 'k/')
+      throw new Error(authorizer.accessor)
+    })
+    const errors = ['a', 'b'].map((accessor) =>
+      reads.read(definition, all, { ...allowAll, rules, accessor }).catch(({ message }: Error) => message),
+    )
+    assert.deepEqual((await turns.until(Promise.all(errors))).value, ['a', 'b'])
   })
 })

@@ -5,8 +5,9 @@ import type { FoundOf, Read } from '../../core/methods/table.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
 import type { Args, CancelSignal, Method } from '../../model/rpc.ts'
+import { staticToken } from '../acl/resolved-token.ts'
 import { BlockingQueries } from './blocking-queries.ts'
-import { readInSlices, readNow } from './run-read.ts'
+import { readNow } from './run-read.ts'
 
 export interface Reads {
   /** Runs the read synchronously; undefined if it needs more than one slice. */
@@ -43,7 +44,8 @@ export function makeReads(
   return {
     peek,
     read: async (definition, args, authorizer, signal) =>
-      peek(definition, args, authorizer) ?? (await readInSlices(queries, definition, args, authorizer, signal)),
+      peek(definition, args, authorizer) ??
+      (await queries.read(definition, args, staticToken(authorizer), { minIndex: 0, signal }))!,
     blockingRead: (...params) => queries.read(...params),
     stop: () => queries.stop(),
   }

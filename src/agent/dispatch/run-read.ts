@@ -34,13 +34,13 @@ export async function readInSlices<M extends Method>(
   { slices }: Read<M>,
   args: Args<M>,
   authorizer: Authorizer,
-  signal: CancelSignal | undefined,
+  signal: Pick<CancelSignal, 'aborted'>,
   onTraced?: (watchSet: WatchSet, snapshot: ReadTxn) => void,
 ): Promise<FoundOf<M>> {
   const activity = currentActivity()
   const end = {
     get aborted() {
-      return server.stopped || signal?.aborted === true
+      return server.stopped || signal.aborted
     },
   }
   // The caller may be inside a write batch, where no snapshot can be taken.
