@@ -2,12 +2,14 @@
  * Golden files for the generator of Envoy's configuration. A case is written as a user would: config entries and
  * registrations, sent to a real agent, whose state the generator then reads. `RECORD=1` rewrites the files.
  */
+
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { stringify } from 'yaml'
 import { RPC_QUERIES, type Rpc, type RpcQueries } from '../../src/agent/proxycfg/queries.ts'
+import { drain } from '../../src/base/slices.ts'
 import { generate } from '../../src/core/xds/generate.ts'
 import type { ProxyConfig, ProxyInput } from '../../src/core/xds/proxy.ts'
 import type { Derivation, ProxyReader } from '../../src/core/xds/reader.ts'
@@ -88,16 +90,18 @@ export async function generateFor(meshCase: MeshCase): Promise<Generated> {
           secrets,
           upstreams: _,
           ...config
-        } = generate(reader, {
-          service,
-          nodeName: NODE,
-          datacenter: 'dc1',
-          domain: 'consul.',
-          defaultAllow: false,
-          ipv6: false,
-          envoyVersion: '1.36.2',
-          ...meshCase.input,
-        })
+        } = drain(
+          generate(reader, {
+            service,
+            nodeName: NODE,
+            datacenter: 'dc1',
+            domain: 'consul.',
+            defaultAllow: false,
+            ipv6: false,
+            envoyVersion: '1.36.2',
+            ...meshCase.input,
+          }),
+        )
         const resolve = (derivations: Map<string, Derivation<ProxyReader, object>>) =>
           [...derivations.values()].map(({ compute, args }) => compute(reader, args as never))
         return { ...config, endpoints: resolve(endpoints), secrets: resolve(secrets), warnings: [...warnings] }

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
+import { eachInSteps } from '../../core/xds/steps.ts'
 import { SLICE_MS } from '../../host/scheduler.ts'
-import { type Cell, Graph, type Source } from './graph.ts'
+import { type Cell, Graph, type Source, STEPS_PER_TASK } from './graph.ts'
 
 function setUp(tickMs = 0) {
   const pending: (() => void)[] = []
@@ -102,16 +103,67 @@ test('an observer that throws is reported, does not affect others, and recovers'
 test('observers are updated in time slices', () => {
   const { graph, tick, settle } = setUp(1)
   let updated = 0
-  for (let i = 0; i < 10; i++) {
+  for (let i = 0; i < 200; i++) {
     graph.observe(
       () => i,
       () => updated++,
     )
   }
   tick()
-  assert.equal(updated, SLICE_MS)
+  assert.equal(updated, SLICE_MS * STEPS_PER_TASK)
   settle()
-  assert.equal(updated, 10)
+  assert.equal(updated, 200)
+})
+
+/** An observer of the sum of many cells, each of which adds the source `base` to a source of its own. */
+function observeSum(count: number) {
+  const world = setUp(SLICE_MS)
+  const { graph, source } = world
+  const state = { runs: 0, sums: [] as number[] }
+  const term = (n: number): Cell<number> => ({
+    key: `term ${n}`,
+    compute() {
+      state.runs++
+      return graph.get(source('base', () => 1)) + graph.get(source(`${n}`, () => 0))
+    },
+  })
+  const stop = graph.observeInSteps(
+    () => eachInSteps(Array(count).keys(), (n) => graph.get(term(n))),
+    (terms) => state.sums.push(terms.reduce((a, b) => a + b)),
+  )
+  return { ...world, state, stop }
+}
+
+test('one observer starts, updates and stops its cells in steps', () => {
+  const { graph, running, tick, settle, state, stop } = observeSum(1000)
+  tick()
+  assert.equal(state.runs, STEPS_PER_TASK)
+  settle()
+  running.get('base')!(2)
+  tick()
+  assert.ok(state.runs - 1000 <= STEPS_PER_TASK)
+  settle()
+  assert.deepEqual(state, { runs: 2000, sums: [1000, 2000] })
+  stop()
+  assert.ok(running.size > 500)
+  settle()
+  assert.deepEqual([graph.size, running.size], [0, 0])
+})
+
+test('what is published during a suspended run takes effect after it', () => {
+  const { running, tick, settle, state } = observeSum(100)
+  tick()
+  running.get('base')!(2)
+  settle()
+  assert.deepEqual(state.sums, [100, 200])
+})
+
+test('an observer that is stopped while it is suspended gets nothing, and leaks nothing', () => {
+  const { graph, running, tick, settle, state, stop } = observeSum(100)
+  tick()
+  stop()
+  settle()
+  assert.deepEqual([state.sums, graph.size, running.size], [[], 0, 0])
 })
 
 test('random graphs with changing dependencies agree with direct evaluation, and leak nothing', () => {

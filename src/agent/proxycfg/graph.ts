@@ -2,15 +2,25 @@
  * An incremental computation graph. A *source* publishes values from outside; a *computation* is a function of other
  * cells, whose dependencies are recorded as it reads them. Cells with equal keys share one node, which lives as long as
  * an observer depends on it. After a change only the affected computations run again, and one whose result is unchanged
- * stops the propagation. Observers are updated in time slices.
+ * stops the propagation.
+ *
+ * Observers are updated one after another, in time slices. What sources publish while an update is suspended takes
+ * effect after it, so that a computation sees one value of each cell.
  */
 
 import { assert } from '../../base/assert.ts'
+import { drain, type Slices } from '../../base/slices.ts'
+import { PENDING } from '../../core/xds/steps.ts'
 import { type EventLoop, type Scheduler, schedulerOf } from '../../host/scheduler.ts'
 import { sameValue } from './same-value.ts'
 
-/** Thrown by `get` while a source has not published yet. Not an `Error`, since a stack trace would be wasted. */
-export const PENDING = Symbol('pending')
+/** Thrown by `get` while a source has not published yet. */
+export { PENDING }
+
+/** Steps between two looks at the clock. A step takes some microseconds, and up to a few hundred. */
+export const STEPS_PER_TASK = 16
+/** How many nodes are released before a stopped observer's function returns. The rest follow in steps. */
+const RELEASED_AT_ONCE = 256
 
 export interface Source<T> {
   readonly key: string
@@ -23,7 +33,13 @@ export interface Computation<T> {
   compute(): T
 }
 
-export type Cell<T> = Source<T> | Computation<T>
+/** A computation that can be suspended. It reads other long ones with `getInSteps`. */
+export interface LongComputation<T> {
+  readonly key: string
+  steps(): Slices<T>
+}
+
+export type Cell<T> = Source<T> | Computation<T> | LongComputation<T>
 
 class Node {
   readonly cell: Cell<unknown>
@@ -48,7 +64,15 @@ export class Graph {
   readonly #onError: (error: unknown) => void
   readonly #nodes = new Map<string, Node>()
   readonly #queue = new Set<Node>()
-  #scheduled = false
+  /** Nodes that have lost their last dependent. They stay linked, so that one can be read again until it is released. */
+  readonly #unused = new Set<Node>()
+  /** What sources have published while `#work` was suspended. */
+  readonly #published = new Map<Node, unknown>()
+  #work: Slices<void> | undefined
+  /** Whether `#work` is in the middle of an update, and waits for its next task. */
+  #isSuspended = false
+  /** The observer that is being updated. */
+  #current: Node | undefined
   /** The running computation, and what it has read so far. */
   #reader: Node | undefined
   #read = new Set<Node>()
@@ -71,17 +95,16 @@ export class Graph {
 
   /** Reads a cell, and makes the running computation depend on it. @throws PENDING, or what the cell threw */
   get<T>(cell: Cell<T>): T {
-    assert(this.#reader !== undefined, 'cells can be read only by computations')
-    let node = this.#nodes.get(cell.key)
-    if (node === undefined) {
-      node = new Node(cell)
-      this.#nodes.set(cell.key, node)
-    }
-    node.dependents.add(this.#reader)
-    this.#read.add(node)
-    this.#update(node)
-    if (node.thrown) throw node.result
-    return node.result as T
+    const node = this.#dependOn(cell)
+    if (node.state !== 'clean') drain(this.#update(node))
+    return resultOf(node) as T
+  }
+
+  /** Like `get`, but passes on the steps of bringing the cell up to date. */
+  *getInSteps<T>(cell: Cell<T>): Slices<T> {
+    const node = this.#dependOn(cell)
+    if (node.state !== 'clean') yield* this.#update(node)
+    return resultOf(node) as T
   }
 
   /** Like `items.map(fn)`, but a pending item does not keep the others from starting their sources. */
@@ -105,21 +128,50 @@ export class Graph {
    * @returns a function that stops the observer, and with it all that only it depends on
    */
   observe<T>(compute: () => T, onValue: (value: T) => void): () => void {
-    const node = new Node({ key: '', compute })
+    return this.#observe({ key: '', compute }, onValue)
+  }
+
+  /** `observe` for a long computation. */
+  observeInSteps<T>(steps: () => Slices<T>, onValue: (value: T) => void): () => void {
+    return this.#observe({ key: '', steps }, onValue)
+  }
+
+  #observe<T>(cell: Cell<T>, onValue: (value: T) => void): () => void {
+    const node = new Node(cell)
     node.onValue = onValue
     this.#enqueue(node)
     return () => {
+      if (node.onValue === undefined) return
+      node.onValue = undefined
       this.#queue.delete(node)
-      for (const dependency of node.dependencies.splice(0)) this.#release(dependency, node)
+      this.#unused.add(node)
+      if (this.#current !== undefined) return
+      const releasing = this.#releaseUnused()
+      for (let n = 0; n < RELEASED_AT_ONCE; n++) if (releasing.next().done === true) return
+      this.#schedule()
     }
   }
 
+  #dependOn(cell: Cell<unknown>): Node {
+    assert(this.#reader !== undefined, 'cells can be read only by computations')
+    let node = this.#nodes.get(cell.key)
+    if (node === undefined) {
+      node = new Node(cell)
+      this.#nodes.set(cell.key, node)
+    }
+    node.dependents.add(this.#reader)
+    this.#read.add(node)
+    return node
+  }
+
   /** @returns whether the node's result has changed */
-  #update(node: Node): boolean {
+  *#update(node: Node): Slices<boolean> {
     if (node.state === 'stale') {
       for (const dependency of node.dependencies) {
-        this.#update(dependency)
+        if (dependency.state === 'clean') continue
+        yield* this.#update(dependency)
         if (node.state !== 'stale') break
+        yield
       }
     }
     const { cell, state } = node
@@ -127,13 +179,13 @@ export class Graph {
       node.state = 'clean'
       return false
     }
-    if ('compute' in cell) return this.#compute(node, cell)
+    if (!('start' in cell)) return yield* this.#compute(node, cell)
     node.state = 'clean'
-    node.stop = cell.start((value) => this.#set(node, value, false))
+    node.stop = cell.start((value) => this.#publish(node, value))
     return true
   }
 
-  #compute(node: Node, cell: Computation<unknown>): boolean {
+  *#compute(node: Node, cell: Computation<unknown> | LongComputation<unknown>): Slices<boolean> {
     const [outer, outerRead] = [this.#reader, this.#read]
     const read = new Set<Node>()
     this.#reader = node
@@ -141,7 +193,7 @@ export class Graph {
     let result: unknown
     let thrown = false
     try {
-      result = cell.compute()
+      result = 'steps' in cell ? yield* cell.steps() : cell.compute()
     } catch (error) {
       result = error
       thrown = true
@@ -151,11 +203,19 @@ export class Graph {
     for (const old of node.dependencies) {
       // A run that was cut short says nothing about what is no longer needed.
       if (result === PENDING) read.add(old)
-      else if (!read.has(old)) this.#release(old, node)
+      else if (!read.has(old)) this.#unlink(old, node)
     }
     node.dependencies = [...read]
     node.state = 'clean'
     return this.#set(node, result, thrown)
+  }
+
+  #publish(source: Node, value: unknown): void {
+    if (this.#isSuspended) this.#published.set(source, value)
+    else {
+      this.#published.delete(source)
+      this.#set(source, value, false)
+    }
   }
 
   #set(node: Node, result: unknown, thrown: boolean): boolean {
@@ -174,11 +234,20 @@ export class Graph {
     for (const dependent of node.dependents) this.#invalidate(dependent, 'stale')
   }
 
-  #release(node: Node, dependent: Node): void {
-    if (!node.dependents.delete(dependent) || node.dependents.size > 0) return
-    this.#nodes.delete(node.cell.key)
-    node.stop?.()
-    for (const dependency of node.dependencies) this.#release(dependency, node)
+  #unlink(node: Node, dependent: Node): void {
+    if (node.dependents.delete(dependent) && node.dependents.size === 0) this.#unused.add(node)
+  }
+
+  /** It may be abandoned at any step. */
+  *#releaseUnused(): Slices<void> {
+    for (const node of this.#unused) {
+      this.#unused.delete(node)
+      if (node.dependents.size > 0) continue
+      this.#nodes.delete(node.cell.key)
+      for (const dependency of node.dependencies) this.#unlink(dependency, node)
+      node.stop?.()
+      yield
+    }
   }
 
   #enqueue(observer: Node): void {
@@ -187,27 +256,52 @@ export class Graph {
   }
 
   #schedule(): void {
-    if (this.#scheduled || this.#queue.size === 0) return
-    this.#scheduled = true
-    this.#scheduler.defer('xds', () => this.#runSlice())
+    if (this.#work !== undefined) return
+    this.#work = this.#updateAll()
+    this.#scheduler.defer('xds', this.#runTask)
   }
 
-  #runSlice(): void {
+  /** Tasks are short, so that the promise jobs of the sources that they start count towards the time slice. */
+  readonly #runTask = (): void => {
+    this.#isSuspended = false
+    let isDone = false
+    try {
+      for (let n = 0; n < STEPS_PER_TASK && !isDone; n++) isDone = this.#work!.next().done === true
+    } catch (error) {
+      this.#current = undefined
+      this.#work = this.#updateAll()
+      this.#onError(error)
+    }
+    this.#isSuspended = this.#current !== undefined
+    if (isDone) this.#work = undefined
+    else this.#scheduler.defer('xds', this.#runTask)
+  };
+
+  /** @throws what an observer throws, after which it must be started again */
+  *#updateAll(): Slices<void> {
+    yield* this.#tidy()
     for (const observer of this.#queue) {
       this.#queue.delete(observer)
-      try {
-        if (this.#update(observer)) this.#notify(observer)
-      } catch (error) {
-        this.#onError(error)
-      }
-      if (!this.#scheduler.hasTime()) break
+      this.#current = observer
+      const hasChanged = yield* this.#update(observer)
+      this.#current = undefined
+      if (hasChanged && observer.result !== PENDING) observer.onValue?.(resultOf(observer) as never)
+      yield
+      yield* this.#tidy()
     }
-    this.#scheduled = false
-    this.#schedule()
   }
 
-  #notify({ thrown, result, onValue }: Node): void {
-    if (!thrown) onValue!(result as never)
-    else if (result !== PENDING) throw result
+  /** Does what had to wait for the end of an update. */
+  *#tidy(): Slices<void> {
+    for (const [source, value] of this.#published) {
+      this.#publish(source, value)
+      yield
+    }
+    if (this.#unused.size > 0) yield* this.#releaseUnused()
   }
+}
+
+function resultOf({ thrown, result }: Node): unknown {
+  if (thrown) throw result
+  return result
 }

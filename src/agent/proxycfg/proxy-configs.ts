@@ -2,9 +2,11 @@
  * Keeps the configuration of connected proxies current. It finds a proxy's registration, in the local state or the
  * catalog, and runs the generator on a graph of watches that all proxies share (graph.ts).
  */
+
 import { containment } from '../../base/containment.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
+import type { Slices } from '../../base/slices.ts'
 import type { ProxyInput } from '../../core/xds/proxy.ts'
 import type { ProxyReader } from '../../core/xds/reader.ts'
 import type { Host } from '../../host/host.ts'
@@ -37,7 +39,7 @@ export interface ProxyConfigsDeps {
 interface Generated {
   plan: Plan
   /** Repeats the run with the current intentions (replay.ts). @throws PENDING */
-  withCurrentIntentions(): Plan
+  withCurrentIntentions(): Slices<Plan>
 }
 
 const UNKNOWN_TOKEN = 'unknown token'
@@ -100,7 +102,7 @@ export function makeProxyConfigs(deps: ProxyConfigsDeps): ProxyConfigs {
       readers.cell(
         `${id} ${scope.id}`,
         scope,
-        (reader): Generated => {
+        function* (reader): Slices<Generated> {
           const input: ProxyInput = {
             service: mergedService(graph.get(registration)),
             nodeName: request.nodeName || self.nodeName,
@@ -114,10 +116,10 @@ export function makeProxyConfigs(deps: ProxyConfigsDeps): ProxyConfigs {
           }
           const reads: Recording = []
           const recorder = recorded(request.nodeName === '' ? reader : withoutLocalChecks(reader), reads)
-          const plan = makePlan(readers, recorder, scope, input)
+          const plan = yield* makePlan(readers, recorder, scope, input)
           const key = `run ${++count}`
           const withCurrentIntentions = () =>
-            graph.get(
+            graph.getInSteps(
               readers.cell(
                 key,
                 scope,
@@ -143,10 +145,10 @@ export function makeProxyConfigs(deps: ProxyConfigsDeps): ProxyConfigs {
       })
     }
 
-    function compute(): ResourceSet {
+    function* compute(): Slices<ResourceSet> {
       try {
-        const latest = graph.get(generateIn(selectScope(graph.get(registration), request.token)))
-        resources = resolvePlan(graph, latest.plan, resources)
+        const latest = yield* graph.getInSteps(generateIn(selectScope(graph.get(registration), request.token)))
+        resources = yield* resolvePlan(latest.plan, resources)
         current = latest
         lastError = ''
         return resources
@@ -156,16 +158,16 @@ export function makeProxyConfigs(deps: ProxyConfigsDeps): ProxyConfigs {
       if (current === undefined) throw PENDING
       // Intentions, health changes and certificate renewals must not wait for the new plan.
       try {
-        current = { ...current, plan: current.withCurrentIntentions() }
+        current = { ...current, plan: yield* current.withCurrentIntentions() }
       } catch (error) {
         report(error)
       }
-      resources = resolvePlan(graph, current.plan, resources)
+      resources = yield* resolvePlan(current.plan, resources)
       return resources
     }
 
     return {
-      stop: graph.observe(compute, (value) => listener.resources(value)),
+      stop: graph.observeInSteps(compute, (value) => listener.resources(value)),
       update(next: LocalService) {
         registered = next
         publish?.(next)

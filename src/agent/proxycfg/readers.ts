@@ -2,7 +2,9 @@
  * The readers that generators use (core/xds/reader.ts), on the graph. A query or derivation is tried in the catalog
  * scope first, where all proxies share it, and falls back to the token's own scope if it needs anything from there.
  */
+
 import type { Log } from '../../base/log.ts'
+import { drain, type Slices } from '../../base/slices.ts'
 import type { Derivation, ProxyQueries, ProxyReader } from '../../core/xds/reader.ts'
 import type { IssuedCert } from '../../model/mesh/connect-ca.ts'
 import type { Backend } from '../../serve/backend.ts'
@@ -19,14 +21,23 @@ const NEEDS_TOKEN = Symbol('needs token')
 export interface ScopedCell<T> {
   /** Equal for equal derivations in the same scope. */
   readonly key: string
-  get(): T
+  get(): Slices<T>
 }
 
 export interface Readers {
   /** A computation that gets a reader. Its warnings are logged when they first appear. */
-  cell<T>(key: string, scope: TokenScope, compute: (reader: ProxyReader) => T, fields: Record<string, string>): Cell<T>
+  cell<T>(
+    key: string,
+    scope: TokenScope,
+    steps: (reader: ProxyReader) => Slices<T>,
+    fields: Record<string, string>,
+  ): Cell<T>
   /** A derivation whose result is passed through `finish`, which must be a long-lived function. */
-  derived<T, U>(scope: TokenScope, derivation: Derivation<ProxyReader, T>, finish: (value: T) => U): ScopedCell<U>
+  derived<T, U>(
+    scope: TokenScope,
+    derivation: Derivation<ProxyReader, T>,
+    finish: (value: T) => Slices<U>,
+  ): ScopedCell<U>
   query<K extends keyof RpcQueries>(scope: TokenScope, query: K, args: RpcQueries[K]['args']): RpcQueries[K]['result']
 }
 
@@ -93,23 +104,29 @@ export function makeReaders(deps: ReadersDeps): Readers {
   function cell<T>(
     key: string,
     own: TokenScope | undefined,
-    compute: (reader: ProxyReader) => T,
+    steps: (reader: ProxyReader) => Slices<T>,
     fields?: Record<string, string>,
   ): Cell<T> {
-    let logged: readonly string[] | undefined
+    let logged: ReadonlySet<string> | undefined
     return {
       key,
-      compute() {
-        const warnings: string[] = []
-        const result = compute({
+      *steps() {
+        let warnings: Set<string> | undefined
+        const result = yield* steps({
           read: (name, args) => read(own, name, args) as never,
           entry: (kind, name) => query(own, 'entry', { kind, name }) as never,
           each: (items, fn) => graph.each(items, fn),
-          derive: (fn, args) => derived(own, { compute: fn, args }, identity).get(),
-          warn: (message) => void warnings.push(message),
+          derive: (fn, args) => drain(derived(own, { compute: fn, args }, unchanged).get()),
+          warn(message) {
+            warnings ??= new Set()
+            warnings.add(message)
+          },
         })
-        for (const message of new Set(warnings)) if (!logged?.includes(message)) log.warn(message, fields)
-        logged = warnings.length > 0 ? warnings : undefined
+        for (const message of warnings ?? []) {
+          if (!logged?.has(message)) log.warn(message, fields)
+          yield
+        }
+        logged = warnings
         return result
       },
     }
@@ -118,7 +135,7 @@ export function makeReaders(deps: ReadersDeps): Readers {
   function derived<T, U>(
     own: TokenScope | undefined,
     { compute, args }: Derivation<ProxyReader, T>,
-    finish: (value: T) => U,
+    finish: (value: T) => Slices<U>,
   ): ScopedCell<U> {
     const name = `${idOf(compute)} ${idOf(finish)} ${keyOf(args)}`
     const inScope = (scope: TokenScope | undefined) =>
@@ -126,13 +143,13 @@ export function makeReaders(deps: ReadersDeps): Readers {
     let current = inScope(own?.readsCatalog === false ? own : undefined)
     return {
       key: current.key,
-      get() {
+      *get() {
         try {
-          return graph.get(current)
+          return yield* graph.getInSteps(current)
         } catch (error) {
           if (error !== NEEDS_TOKEN || own === undefined) throw error
           current = inScope(own)
-          return graph.get(current)
+          return yield* graph.getInSteps(current)
         }
       },
     }
@@ -141,7 +158,10 @@ export function makeReaders(deps: ReadersDeps): Readers {
   return { cell, derived, query: query as Readers['query'] }
 }
 
-const identity = <T>(value: T): T => value
+function* unchanged<T>(value: T): Slices<T> {
+  yield
+  return value
+}
 
 function keyOf(args: unknown): string {
   try {

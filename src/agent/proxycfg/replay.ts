@@ -4,7 +4,9 @@
  *
  * Results are recorded by position, which takes little memory. So no other read may depend on those two.
  */
+
 import { assert } from '../../base/assert.ts'
+import type { Slices } from '../../base/slices.ts'
 import type { ProxyReader } from '../../core/xds/reader.ts'
 import { PENDING } from './graph.ts'
 
@@ -43,10 +45,14 @@ export function recorded(reader: ProxyReader, recording: Recording): ProxyReader
 }
 
 /** Repeats a recorded run. @throws PENDING */
-export function replay<T>(reader: ProxyReader, recording: Recording, run: (reader: ProxyReader) => T): T {
+export function* replay<T>(
+  reader: ProxyReader,
+  recording: Recording,
+  run: (reader: ProxyReader) => Slices<T>,
+): Slices<T> {
   let position = 0
   let isPending = false
-  const result = run(
+  const result = yield* run(
     intercepted(
       // The recorded run has logged its warnings.
       { ...reader, warn() {} },

@@ -1,10 +1,11 @@
 /** Runs the generator for one proxy, and turns its output into encoded resources. */
+import type { Slices } from '../../base/slices.ts'
 import { generate } from '../../core/xds/generate.ts'
 import type { ProxyInput } from '../../core/xds/proxy.ts'
 import type { Derivation, ProxyReader } from '../../core/xds/reader.ts'
+import { eachInSteps, eachWithSteps } from '../../core/xds/steps.ts'
 import type { EncodedResource, ResourceSet, ResourceType } from '../../model/envoy/resources.ts'
-import { encodeResource } from '../../wire/envoy/resources.ts'
-import type { Graph } from './graph.ts'
+import { encodeResourceInSteps } from '../../wire/envoy/resources.ts'
 import type { Readers, ScopedCell } from './readers.ts'
 import type { TokenScope } from './scopes.ts'
 
@@ -19,34 +20,35 @@ export interface Plan extends Omit<ResourceSet, 'endpoints' | 'secrets'> {
 /** Objects that a shared derivation returns are encoded once for all proxies. */
 const encoded = new WeakMap<object, EncodedResource>()
 
-function encodeAll(type: ResourceType, resources: readonly object[]): Resources {
+function* encodeAll(type: ResourceType, resources: readonly object[]): Slices<Resources> {
   const byName = new Map<string, EncodedResource>()
   for (const json of resources) {
     let resource = encoded.get(json)
     if (resource === undefined) {
-      resource = encodeResource(type, json as never)
+      resource = yield* encodeResourceInSteps(type, json as never)
       encoded.set(json, resource)
     }
     byName.set(resource.name, resource)
+    yield
   }
   return byName
 }
 
-const encodeEndpoints = (json: object) => encodeResource('endpoints', json as never)
-const encodeSecret = (json: object) => encodeResource('secrets', json as never)
+const encodeEndpoints = (json: object) => encodeResourceInSteps('endpoints', json as never)
+const encodeSecret = (json: object) => encodeResourceInSteps('secrets', json as never)
 
 /** @throws PENDING, or an Error if the proxy cannot be configured */
-export function makePlan(readers: Readers, reader: ProxyReader, scope: TokenScope, input: ProxyInput): Plan {
-  const config = generate(reader, input)
+export function* makePlan(readers: Readers, reader: ProxyReader, scope: TokenScope, input: ProxyInput): Slices<Plan> {
+  const config = yield* generate(reader, input)
   const cells = (derivations: Iterable<Derivation<ProxyReader, object>>, encode: typeof encodeSecret) =>
-    Array.from(derivations, (derivation) => readers.derived(scope, derivation, encode))
+    eachInSteps(derivations, (derivation) => readers.derived(scope, derivation, encode))
   return {
-    clusters: encodeAll('clusters', config.clusters),
-    listeners: encodeAll('listeners', config.listeners),
-    routes: encodeAll('routes', config.routes),
-    filters: encodeAll('filters', config.filters),
-    endpoints: cells(config.endpoints.values(), encodeEndpoints),
-    secrets: cells(config.secrets.values(), encodeSecret),
+    clusters: yield* encodeAll('clusters', config.clusters),
+    listeners: yield* encodeAll('listeners', config.listeners),
+    routes: yield* encodeAll('routes', config.routes),
+    filters: yield* encodeAll('filters', config.filters),
+    endpoints: yield* cells(config.endpoints.values(), encodeEndpoints),
+    secrets: yield* cells(config.secrets.values(), encodeSecret),
   }
 }
 
@@ -55,9 +57,9 @@ export function makePlan(readers: Readers, reader: ProxyReader, scope: TokenScop
  * @param before the previous result, whose maps are kept where nothing has changed
  * @throws PENDING
  */
-export function resolvePlan(graph: Graph, plan: Plan, before: ResourceSet | undefined): ResourceSet {
-  const [endpoints, secrets] = graph.each([plan.endpoints, plan.secrets], (cells) =>
-    graph.each(cells, (cell) => cell.get()),
+export function* resolvePlan(plan: Plan, before: ResourceSet | undefined): Slices<ResourceSet> {
+  const [endpoints, secrets] = yield* eachWithSteps([plan.endpoints, plan.secrets], (cells) =>
+    eachWithSteps(cells, (cell) => cell.get()),
   )
   const keep = (type: ResourceType, next: Resources) =>
     before && sameVersions(before[type], next) ? before[type] : next

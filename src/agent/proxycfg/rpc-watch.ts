@@ -125,7 +125,7 @@ export class ProxyWatches {
       },
     })
     this.#watches.add(watch)
-    const unsubscribe = catalog?.onTokenChange(() => watch.restart())
+    const unsubscribe = catalog?.onTokenChange(() => this.#inTurn(watch, () => watch.restart()))
     return () => {
       unsubscribe?.()
       this.#watches.delete(watch)
@@ -148,6 +148,13 @@ export class ProxyWatches {
   #onServersUp(): void {
     if (!this.#isDown) return
     this.#isDown = false
-    for (const watch of this.#watches) watch.readNow()
+    for (const watch of this.#watches) this.#inTurn(watch, () => watch.readNow())
+  }
+
+  /** For what all watches do at once. */
+  #inTurn(watch: Watch, run: () => void): void {
+    schedulerOf(this.#deps.host).defer('xds', () => {
+      if (this.#watches.has(watch)) run()
+    })
   }
 }

@@ -1,4 +1,5 @@
 /** Generates the configuration of an Envoy proxy of any kind. */
+import type { Slices } from '../../base/slices.ts'
 import type { ServiceKind } from '../../model/catalog/catalog.ts'
 import { applyExtensions } from './extensions/apply.ts'
 import { generateApiGateway } from './gateways/api.ts'
@@ -19,10 +20,10 @@ const GENERATORS: Partial<Record<ServiceKind, Generator>> = {
 }
 
 /** @throws Error if the proxy cannot be configured safely */
-export function generate(reader: ProxyReader, proxy: ProxyInput): ProxyConfig {
+export function* generate(reader: ProxyReader, proxy: ProxyInput): Slices<ProxyConfig> {
   const { Kind, ID } = proxy.service
   const generator = GENERATORS[Kind]
   if (generator === undefined) throw new Error(`service "${ID}" is not a proxy or gateway`)
-  const config = applyExtensions(reader, proxy, generator(reader, proxy))
-  return { ...config, routes: routesFor(proxy.envoyVersion, config.routes) }
+  const config = applyExtensions(reader, proxy, yield* generator(reader, proxy))
+  return { ...config, routes: yield* routesFor(proxy.envoyVersion, config.routes) }
 }

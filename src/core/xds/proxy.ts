@@ -1,4 +1,5 @@
 /** The input and output of the generator of a proxy's configuration. */
+import type { Slices } from '../../base/slices.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import type { EnvoyExtension } from '../../model/config-entries/common.ts'
 import type {
@@ -58,7 +59,7 @@ export interface ProxyUpstream {
 }
 
 /** @throws Error if the proxy cannot be configured safely; it then keeps its current configuration */
-export type Generator = (reader: ProxyReader, proxy: ProxyInput) => ProxyConfig
+export type Generator = (reader: ProxyReader, proxy: ProxyInput) => Slices<ProxyConfig>
 
 export function emptyConfig(): ProxyConfig {
   return {

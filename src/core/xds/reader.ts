@@ -146,7 +146,7 @@ export function derivation<R, A, T>(compute: (reader: R, args: A) => T, args: A)
 
 interface Reader<Queries extends Record<keyof Queries, Query<unknown, unknown>>> {
   read<K extends keyof Queries>(query: K, args: Queries[K]['args']): Queries[K]['result']
-  /** Like `items.map(fn)`, but starts the reads of all items at once. Use it for every loop that reads. */
+  /** Like `items.map(fn)`, but starts the reads of all items at once. Every loop that reads uses it, or one of steps.ts. */
   each<T, U>(items: Iterable<T>, fn: (item: T) => U): U[]
   /**
    * Calls a top-level function once for all proxies with equal arguments, which must be plain JSON. The caller runs

@@ -2,6 +2,7 @@
  * Encodes Envoy's messages from their JSON form to protobuf. Equal messages give equal bytes: fields are ordered by
  * number, map entries by key, and default values are omitted. Like its `Writer`, the encoder works back to front.
  */
+import type { Slices } from '../../base/slices.ts'
 import { TYPE_URL_PREFIX, typeNameOf } from '../../model/envoy/any.ts'
 import {
   type Field,
@@ -31,6 +32,10 @@ import type { Writer } from '../protobuf/writer.ts'
 
 const TYPED_STRUCT = `${TYPE_URL_PREFIX}xds.type.v3.TypedStruct`
 const JSON_VALUE: ValueType = { kind: 'value' }
+/** The kinds of values that are split into steps. */
+const NESTING: readonly ValueType['kind'][] = ['message', 'any']
+/** About a quarter of a millisecond of encoding. */
+const STEP_VALUES_MAX = 512
 
 /** Its methods throw `SchemaError`, with the path of the invalid field. */
 export class Encoder {
@@ -45,18 +50,7 @@ export class Encoder {
 
   /** Writes the fields of a message. */
   message(type: MessageType, json: Struct, depth = 0): void {
-    checkDepth(depth)
-    const fields: Field[] = []
-    for (const name in json) {
-      const field = type.fields.get(name)
-      if (field === undefined) throw new SchemaError(`unknown field ${quote(name)} in ${type.name}`)
-      if (isUnset(field, json[name])) continue
-      checkOneof(field, fields)
-      let at = fields.length
-      for (; at > 0 && fields[at - 1]!.number < field.number; at--) fields[at] = fields[at - 1]!
-      fields[at] = field
-    }
-    for (const field of fields) {
+    for (const field of fieldsOf(type, json, depth)) {
       try {
         this.#field(field, json[field.name], depth + 1)
       } catch (error) {
@@ -64,6 +58,65 @@ export class Encoder {
       }
     }
     this.#onMessage(type, json)
+  }
+
+  /** Writes the same as `message`, but yields between the parts of a large one. Nothing else may use the writer meanwhile. */
+  *messageInSteps(type: MessageType, json: Struct, depth = 0): Slices<void> {
+    for (const field of fieldsOf(type, json, depth)) {
+      const value = json[field.name]
+      try {
+        if (!NESTING.includes(field.type.kind) || !isLarge(value)) this.#field(field, value, depth + 1)
+        else if (field.repeated) yield* this.#listInSteps(field, asList(value), depth + 1)
+        else if (field.mapKey !== undefined) yield* this.#mapInSteps(field, field.mapKey, asObject(value), depth + 1)
+        else yield* this.#valueInSteps(field.number, field.type, value, depth + 1)
+      } catch (error) {
+        throw SchemaError.within(field.name, error)
+      }
+    }
+    this.#onMessage(type, json)
+  }
+
+  *#listInSteps({ number, type }: Field, items: readonly unknown[], depth: number): Slices<void> {
+    for (let i = items.length - 1; i >= 0; i--) {
+      try {
+        yield* this.#valueInSteps(number, type, items[i], depth)
+      } catch (error) {
+        throw SchemaError.within(`[${i}]`, error)
+      }
+    }
+  }
+
+  *#mapInSteps({ number, type }: Field, keyType: ScalarName, entries: Struct, depth: number): Slices<void> {
+    for (const key of Object.keys(entries).sort().reverse()) {
+      if (entries[key] === undefined) continue
+      const start = this.#w.length
+      try {
+        yield* this.#valueInSteps(2, type, entries[key], depth)
+        this.#scalar(1, keyType, key, false)
+      } catch (error) {
+        throw SchemaError.within(`[${quote(key)}]`, error)
+      }
+      this.#w.delimit(number, start)
+    }
+  }
+
+  *#valueInSteps(number: number, type: ValueType, value: unknown, depth: number): Slices<void> {
+    const w = this.#w
+    const start = w.length
+    if (!isLarge(value)) this.#content(type, value, depth)
+    else if (type.kind === 'message') yield* this.messageInSteps(type, asObject(value), depth)
+    else {
+      const any = asAny(value)
+      const packed = any && findPackedType(typeNameOf(any.typeUrl))
+      if (any === undefined || packed?.kind !== 'message') this.#any(value, depth)
+      else {
+        yield* this.messageInSteps(packed, any.content, depth + 1)
+        if (w.length > start) w.delimit(2, start)
+        w.textField(1, any.typeUrl)
+      }
+    }
+    w.delimit(number, start)
+    yield
   }
 
   #field(field: Field, value: unknown, depth: number): void {
@@ -191,6 +244,37 @@ export class Encoder {
       this.#w.delimit(6, start)
     }
   }
+}
+
+/** The fields that are set, the highest number first. */
+function fieldsOf(type: MessageType, json: Struct, depth: number): Field[] {
+  checkDepth(depth)
+  const fields: Field[] = []
+  for (const name in json) {
+    const field = type.fields.get(name)
+    if (field === undefined) throw new SchemaError(`unknown field ${quote(name)} in ${type.name}`)
+    if (isUnset(field, json[name])) continue
+    checkOneof(field, fields)
+    let at = fields.length
+    for (; at > 0 && fields[at - 1]!.number < field.number; at--) fields[at] = fields[at - 1]!
+    fields[at] = field
+  }
+  return fields
+}
+
+/** Whether encoding the value is too much for one step. */
+export function isLarge(json: unknown): boolean {
+  return valuesLeft(json, STEP_VALUES_MAX) < 0
+}
+
+function valuesLeft(json: unknown, allowed: number): number {
+  let left = allowed - 1
+  if (typeof json !== 'object' || json === null) return left
+  for (const item of Array.isArray(json) ? json : Object.values(json)) {
+    if (left < 0) break
+    left = valuesLeft(item, left)
+  }
+  return left
 }
 
 function wireTypeOf(scalar: ScalarName): number {

@@ -1,6 +1,8 @@
 /** Encodes an xDS resource once, for any number of streams. */
+
 import { hash } from 'node:crypto'
 import { messageOf } from '../../base/message-of.ts'
+import { drain, type Slices } from '../../base/slices.ts'
 import { typeNameOf } from '../../model/envoy/any.ts'
 import { TYPE_URLS } from '../../model/envoy/discovery.ts'
 import type { EncodedResource, ResourceType } from '../../model/envoy/resources.ts'
@@ -19,7 +21,7 @@ import type {
   TypedExtensionConfig,
 } from '../../model/envoy/types.ts'
 import { Writer } from '../protobuf/writer.ts'
-import { Encoder } from './encoder.ts'
+import { Encoder, isLarge } from './encoder.ts'
 
 /** The message of each type of resource. */
 export interface ResourceJson {
@@ -37,11 +39,21 @@ type Child = EncodedResource['children'][number]
 const VERSION_LENGTH = 32
 const NO_CHILDREN: readonly Child[] = []
 
-const writer = new Writer()
+const sharedWriter = new Writer()
 
 /** @throws Error that names the resource and the path of its invalid field */
 export function encodeResource<Type extends ResourceType>(type: Type, json: ResourceJson[Type]): EncodedResource {
+  return drain(encodeResourceInSteps(type, json))
+}
+
+/** Like `encodeResource`. It yields only within a large resource. */
+export function* encodeResourceInSteps<Type extends ResourceType>(
+  type: Type,
+  json: ResourceJson[Type],
+): Slices<EncodedResource> {
   const fields: Struct = json
+  const inSteps = isLarge(fields)
+  const writer = inSteps ? new Writer() : sharedWriter
   const name = fields[type === 'endpoints' ? 'cluster_name' : 'name']
   const message = findMessage(typeNameOf(TYPE_URLS[type]))!
   if (typeof name !== 'string' || name === '') throw new Error(`invalid ${message.name}: it has no name`)
@@ -55,7 +67,8 @@ export function encodeResource<Type extends ResourceType>(type: Type, json: Reso
   writer.textField(3, name)
   const start = writer.length
   try {
-    encoder.message(message, fields)
+    if (inSteps) yield* encoder.messageInSteps(message, fields)
+    else encoder.message(message, fields)
   } catch (cause) {
     throw new Error(`invalid ${message.name} "${name}": ${messageOf(cause)}`, { cause })
   }

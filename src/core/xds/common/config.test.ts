@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '../../../base/random.ts'
+import { drain } from '../../../base/slices.ts'
 import { normalize } from '../../../model/envoy/normalize.ts'
 import { routesFor } from '../older-envoys.ts'
 import { circuitBreakers, outlierDetection } from './clusters.ts'
@@ -101,8 +102,8 @@ test('Envoy 1.23 gets the total weight and the older way to replace a header', (
   const headers = headerMutations({ RequestHeaders: { Add: null, Set: { a: 'b' }, Remove: null } }, unexpected)
   const clusters = [{ weight: 9000 }, { weight: 999, ...headers }]
   const routes = [{ virtual_hosts: [{ routes: [{ route: { weighted_clusters: { clusters } } }] }] }]
-  assert.equal(routesFor('1.36.2', routes), routes)
-  assert.deepEqual(routesFor('1.23.12', routes)[0]?.virtual_hosts?.[0]?.routes?.[0]?.route?.weighted_clusters, {
+  assert.equal(drain(routesFor('1.36.2', routes)), routes)
+  assert.deepEqual(drain(routesFor('1.23.12', routes))[0]?.virtual_hosts?.[0]?.routes?.[0]?.route?.weighted_clusters, {
     clusters: [
       { weight: 9000 },
       { weight: 999, request_headers_to_add: [{ append: false, header: { key: 'a', value: 'b' } }] },

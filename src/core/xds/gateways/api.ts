@@ -1,4 +1,5 @@
 /** Generates an API gateway from its config entry and the routes that the leader has bound to its listeners. */
+import type { Slices } from '../../../base/slices.ts'
 import type { BoundApiGateway } from '../../../model/config-entries/config-entry.ts'
 import type { ApiListener } from '../../../model/config-entries/gateway-routes.ts'
 import type { Filter, Listener, Secret } from '../../../model/envoy/types.ts'
@@ -9,6 +10,7 @@ import { upstreamStatPrefix } from '../common/names.ts'
 import { addMeshSecrets, certificateSecret, LEAF_SECRET, secretRef } from '../common/tls.ts'
 import type { ProxyConfig, ProxyInput } from '../proxy.ts'
 import { derivation, type InlineKeyPair, type ProxyReader } from '../reader.ts'
+import { eachInSteps, eachWithSteps } from '../steps.ts'
 import { EntryPoints, serverTls } from './entry-points.ts'
 import { matchBySni } from './hosts.ts'
 import { apiVirtualHosts } from './http-routes.ts'
@@ -19,12 +21,12 @@ type PortListeners = [ApiListener, ...ApiListener[]]
 /** @param statName the name of the filter chain's certificate, if it has an inline one */
 type MakeFilter = (statName?: string) => Filter
 
-export function generateApiGateway(reader: ProxyReader, proxy: ProxyInput): ProxyConfig {
+export function* generateApiGateway(reader: ProxyReader, proxy: ProxyInput): Slices<ProxyConfig> {
   const gateway = new EntryPoints(reader, proxy)
   const name = proxy.service.Service
   const ports = Map.groupBy(reader.entry('api-gateway', name)?.Listeners ?? [], ({ Port }) => Port)
   const bound = reader.entry('bound-api-gateway', name)
-  reader.each(ports.values() as Iterable<PortListeners>, (listeners) =>
+  yield* eachWithSteps(ports.values() as Iterable<PortListeners>, (listeners) =>
     (listeners[0].Protocol === 'tcp' ? addTcpListener : addHttpListener)(gateway, listeners, bound),
   )
   addMeshSecrets(gateway.config, name)
@@ -32,19 +34,19 @@ export function generateApiGateway(reader: ProxyReader, proxy: ProxyInput): Prox
 }
 
 /** A listener without routes responds with 404, so that replacing a route does not close the port. */
-function addHttpListener(gateway: EntryPoints, listeners: PortListeners, bound: BoundApiGateway | null): void {
+function* addHttpListener(gateway: EntryPoints, listeners: PortListeners, bound: BoundApiGateway | null): Slices<void> {
   const [listener] = listeners
   const name = String(listener.Port)
-  const routes = boundRoutes(gateway.reader, 'http-route', listeners, bound)
-  const chains = filterChains(gateway, listeners, (statName) => gateway.httpFilter('http', name, statName))
+  const routes = yield* boundRoutes(gateway.reader, 'http-route', listeners, bound)
+  const chains = yield* filterChains(gateway, listeners, (statName) => gateway.httpFilter('http', name, statName))
   if (chains === undefined) return
-  gateway.config.routes.push(routeConfiguration(name, apiVirtualHosts(gateway, listener, routes)))
+  gateway.config.routes.push(routeConfiguration(name, yield* apiVirtualHosts(gateway, listener, routes)))
   gateway.listen('http', listener.Port, chains)
 }
 
-function addTcpListener(gateway: EntryPoints, listeners: PortListeners, bound: BoundApiGateway | null): void {
+function* addTcpListener(gateway: EntryPoints, listeners: PortListeners, bound: BoundApiGateway | null): Slices<void> {
   const [{ Port }] = listeners
-  const [route, conflicting] = boundRoutes(gateway.reader, 'tcp-route', listeners, bound)
+  const [route, conflicting] = yield* boundRoutes(gateway.reader, 'tcp-route', listeners, bound)
   if (conflicting !== undefined) {
     gateway.reader.warn(`not listening on port ${Port}: more than one tcp-route is bound to it`)
     return
@@ -52,7 +54,7 @@ function addTcpListener(gateway: EntryPoints, listeners: PortListeners, bound: B
   const service = route?.Services?.[0]?.Name
   const chain = service === undefined ? null : gateway.upstream(service, 'tcp')
   if (chain === null) return
-  const chains = filterChains(gateway, listeners, (statName) =>
+  const chains = yield* filterChains(gateway, listeners, (statName) =>
     tcpProxy({
       statPrefix: statName ? `ingress_upstream_${statName}` : upstreamStatPrefix(chain.ServiceName, chain.Datacenter),
       cluster: resolverClusterName(chain),
@@ -63,7 +65,7 @@ function addTcpListener(gateway: EntryPoints, listeners: PortListeners, bound: B
 }
 
 /** The routes of one kind that are bound to any of the listeners, sorted by name. */
-function boundRoutes<K extends 'http-route' | 'tcp-route'>(
+function* boundRoutes<K extends 'http-route' | 'tcp-route'>(
   reader: ProxyReader,
   kind: K,
   listeners: PortListeners,
@@ -74,14 +76,13 @@ function boundRoutes<K extends 'http-route' | 'tcp-route'>(
     .flatMap(({ Routes }) => Routes ?? [])
     .filter(({ Kind }) => Kind === kind)
     .map(({ Name }) => Name)
-  return reader
-    .each([...new Set(names)].sort(), (name) => {
-      const route = reader.entry(kind, name)
-      if (route === null)
-        reader.warn(`skipping ${kind} "${name}": it was deleted, or the gateway's token lacks mesh:read`)
-      return route
-    })
-    .filter((route) => route !== null)
+  const routes = yield* eachInSteps([...new Set(names)].sort(), (name) => {
+    const route = reader.entry(kind, name)
+    if (route === null)
+      reader.warn(`skipping ${kind} "${name}": it was deleted, or the gateway's token lacks mesh:read`)
+    return route
+  })
+  return routes.filter((route) => route !== null)
 }
 
 /**
@@ -89,11 +90,11 @@ function boundRoutes<K extends 'http-route' | 'tcp-route'>(
  * fallback. That one also serves a listener that has TLS settings but no certificate.
  * @returns undefined if none of the listener's certificates is available: it must not serve plaintext instead
  */
-function filterChains(
+function* filterChains(
   { reader, config }: EntryPoints,
   listeners: PortListeners,
   filter: MakeFilter,
-): Pick<Listener, 'listener_filters' | 'filter_chains'> | undefined {
+): Slices<Pick<Listener, 'listener_filters' | 'filter_chains'> | undefined> {
   const [{ Port, Protocol }] = listeners
   const settings = listeners.map(({ TLS }) => TLS)
   const versions = {
@@ -109,23 +110,22 @@ function filterChains(
   if (names.size === 0)
     return { filter_chains: [Object.values(versions).some(Boolean) ? tlsChain(LEAF_SECRET) : { filters: [filter()] }] }
 
-  const candidates = reader
-    .each(names, (name) => {
-      const owner = `inline-certificate "${name}" on port ${Port}`
-      const pair = reader.read('inlineCertificate', { name })
-      if (pair === null) {
-        reader.warn(`skipping ${owner}: it does not exist, or the gateway's token lacks mesh:read`)
-        return []
-      }
-      const secret = `inline-certificate:${name}`
-      config.secrets.set(secret, derivation(inlineSecret, { secret, pair }))
-      return [{ owner, serverNames: names.size === 1 ? ['*'] : pair.hosts, chain: tlsChain(secret, name) }]
-    })
-    .flat()
+  const found = yield* eachInSteps(names, (name) => {
+    const owner = `inline-certificate "${name}" on port ${Port}`
+    const pair = reader.read('inlineCertificate', { name })
+    if (pair === null) {
+      reader.warn(`skipping ${owner}: it does not exist, or the gateway's token lacks mesh:read`)
+      return []
+    }
+    const secret = `inline-certificate:${name}`
+    config.secrets.set(secret, derivation(inlineSecret, { secret, pair }))
+    return [{ owner, serverNames: names.size === 1 ? ['*'] : pair.hosts, chain: tlsChain(secret, name) }]
+  })
+  const candidates = found.flat()
   if (candidates.length === 0) return undefined
   if (names.size > 1)
     candidates.push({ owner: "the gateway's certificate", serverNames: ['*'], chain: tlsChain(LEAF_SECRET, 'default') })
-  return { listener_filters: [TLS_INSPECTOR], filter_chains: matchBySni(candidates, reader.warn) }
+  return { listener_filters: [TLS_INSPECTOR], filter_chains: yield* matchBySni(candidates, reader.warn) }
 }
 
 function inlineSecret(_reader: ProxyReader, { secret, pair }: { secret: string; pair: InlineKeyPair }): Secret {

@@ -2,9 +2,11 @@
  * Selects virtual hosts by the Host header, and filter chains by SNI. Envoy rejects a whole resource if a name appears
  * twice in it, in any case, so each name goes to the first that claims it.
  */
+import type { Slices } from '../../../base/slices.ts'
 import type { FilterChain, VirtualHost } from '../../../model/envoy/types.ts'
 import { isHeaderText } from '../common/headers.ts'
 import type { Warn } from '../common/settings.ts'
+import { eachInSteps } from '../steps.ts'
 
 const PORT_SUFFIX = /:\d*$/
 /** Envoy allows a wildcard only as the whole first label. */
@@ -18,21 +20,22 @@ export function withoutPort(host: string): string {
  * Gives each virtual host its domains both without and with the listener's port, since clients send either. A domain
  * that is configured with the port takes precedence. Virtual hosts that are left without domains are dropped.
  */
-export function withDistinctDomains(hosts: readonly VirtualHost[], port: number, warn: Warn): VirtualHost[] {
+export function* withDistinctDomains(hosts: readonly VirtualHost[], port: number, warn: Warn): Slices<VirtualHost[]> {
   const claimed = new Set<string>()
   const claim = (domain: string) => !claimed.has(domain.toLowerCase()) && Boolean(claimed.add(domain.toLowerCase()))
-  const configured = hosts.map(({ name, domains = [] }) =>
+  const configured = yield* eachInSteps(hosts, ({ name, domains = [] }) =>
     [...new Set(domains)].filter((domain) => {
       if (isHeaderText(domain) && claim(domain)) return true
       warn(`ignoring host ${JSON.stringify(domain)} of "${name}" on port ${port}: it is invalid or already in use`)
       return false
     }),
   )
-  return hosts.flatMap((host, position) => {
+  const distinct = yield* eachInSteps(hosts.entries(), ([position, host]) => {
     const domains = configured[position]!
     const withPort = domains.filter((domain) => !PORT_SUFFIX.test(domain)).map((domain) => `${domain}:${port}`)
     return domains.length === 0 ? [] : [{ ...host, domains: [...domains, ...withPort.filter(claim)] }]
   })
+  return distinct.flat()
 }
 
 export interface SniChain {
@@ -44,9 +47,9 @@ export interface SniChain {
 }
 
 /** Adds the SNI matches. Chains that are left without names are dropped. */
-export function matchBySni(candidates: readonly SniChain[], warn: Warn): FilterChain[] {
+export function* matchBySni(candidates: readonly SniChain[], warn: Warn): Slices<FilterChain[]> {
   const claimed = new Set<string>()
-  return candidates.flatMap(({ owner, serverNames, chain }): FilterChain[] => {
+  const chains = yield* eachInSteps(candidates, ({ owner, serverNames, chain }): FilterChain[] => {
     if (serverNames.includes('*') && !claimed.has('*')) {
       claimed.add('*')
       return [chain]
@@ -59,4 +62,5 @@ export function matchBySni(candidates: readonly SniChain[], warn: Warn): FilterC
     warn(`${owner} is never selected: its server names are invalid or already in use`)
     return []
   })
+  return chains.flat()
 }

@@ -1,4 +1,5 @@
 /** Converts the `http-route` entries on a port of an API gateway to virtual hosts. */
+import type { Slices } from '../../../base/slices.ts'
 import type { HeaderModifiers } from '../../../model/config-entries/common.ts'
 import type { HttpRoute } from '../../../model/config-entries/config-entry.ts'
 import { type ApiListener, routeHostnames } from '../../../model/config-entries/gateway-routes.ts'
@@ -8,6 +9,7 @@ import { defaultAction, matchProblem, routeMatch } from '../common/chain-routes.
 import { headerMutations, isHeaderText } from '../common/headers.ts'
 import type { Warn } from '../common/settings.ts'
 import { listField } from '../common/values.ts'
+import { eachInSteps, eachWithSteps } from '../steps.ts'
 import type { EntryPoints } from './entry-points.ts'
 import { withDistinctDomains } from './hosts.ts'
 
@@ -26,21 +28,22 @@ const EVERY_REQUEST: RuleMatch = { Path: { Match: 'prefix', Value: '/' }, Method
 const WEIGHT_TOTAL = 10_000
 
 /** One virtual host per hostname, with the rules of all routes that serve it. */
-export function apiVirtualHosts(
+export function* apiVirtualHosts(
   gateway: EntryPoints,
   listener: ApiListener,
   routes: readonly HttpRoute[],
-): VirtualHost[] {
+): Slices<VirtualHost[]> {
   const { reader, proxy } = gateway
-  const converted = reader.each(routes, (route) => rankedRoutes(gateway, route))
+  const converted = yield* eachWithSteps(routes, (route) => rankedRoutes(gateway, route))
   const byHostname = new Map<string, RankedRoute[][]>()
   for (const [position, route] of routes.entries()) {
     for (const hostname of new Set(routeHostnames(route, listener).map((name) => name.toLowerCase()))) {
       if (!byHostname.has(hostname)) byHostname.set(hostname, [])
       byHostname.get(hostname)!.push(converted[position]!)
+      yield
     }
   }
-  const hosts = [...byHostname.keys()].sort().map((hostname) => ({
+  const hosts = yield* eachInSteps([...byHostname.keys()].sort(), (hostname) => ({
     name: `${proxy.service.Service}-${listener.Name}-${crc32(hostname).toString(16)}`,
     domains: [hostname],
     routes: byHostname
@@ -49,7 +52,7 @@ export function apiVirtualHosts(
       .sort((a, b) => byPrecedence(a.source, b.source))
       .map(({ route }) => route),
   }))
-  return withDistinctDomains(hosts, listener.Port, reader.warn)
+  return yield* withDistinctDomains(hosts, listener.Port, reader.warn)
 }
 
 /** The longest path comes first, then the most headers, then the most query parameters. Ties keep their order. */
@@ -61,17 +64,17 @@ function byPrecedence(a: RuleMatch, b: RuleMatch): number {
   )
 }
 
-function rankedRoutes(gateway: EntryPoints, { Name, Rules }: HttpRoute): RankedRoute[] {
+function* rankedRoutes(gateway: EntryPoints, { Name, Rules }: HttpRoute): Slices<RankedRoute[]> {
   const warn: Warn = (message) => gateway.reader.warn(`http-route "${Name}": ${message}`)
   const rules = (Rules ?? []).filter(({ Services }) => Services?.length)
-  const ofRule = (rule: Rule) => {
+  const ranked = yield* eachWithSteps(rules, function* (rule) {
     const action = ruleAction(gateway, rule, warn)
-    return (rule.Matches?.length ? rule.Matches : [EVERY_REQUEST]).flatMap((source) => {
+    return yield* eachInSteps(rule.Matches?.length ? rule.Matches : [EVERY_REQUEST], (source) => {
       const match = convertMatch(source, warn)
       return match === undefined ? [] : withoutDoubleSlash({ match, ...action }).map((route) => ({ source, route }))
     })
-  }
-  return gateway.reader.each(rules, ofRule).flat()
+  })
+  return ranked.flat(2)
 }
 
 function convertMatch({ Path, Method, Headers, Query }: RuleMatch, warn: Warn): RouteMatch | undefined {

@@ -1,4 +1,5 @@
 /** Generates an ingress gateway: a listener per port of its config entry, and a virtual host per HTTP service. */
+import type { Slices } from '../../../base/slices.ts'
 import type { IngressGateway, IngressListener, IngressService } from '../../../model/config-entries/config-entry.ts'
 import { WILDCARD } from '../../../model/config-entries/config-entry.ts'
 import type { FilterChain, SdsSecretConfig, VirtualHost } from '../../../model/envoy/types.ts'
@@ -11,19 +12,21 @@ import { upstreamStatPrefix } from '../common/names.ts'
 import { addMeshSecrets, LEAF_SECRET, secretRef } from '../common/tls.ts'
 import type { ProxyConfig, ProxyInput } from '../proxy.ts'
 import type { ProxyReader } from '../reader.ts'
+import { eachInSteps, eachWithSteps } from '../steps.ts'
 import { EntryPoints, serverTls } from './entry-points.ts'
 import { matchBySni, type SniChain, withDistinctDomains, withoutPort } from './hosts.ts'
 
 /** Hosts that a certificate can name. */
 const DNS_NAME = /^(\*\.)?[\w.-]+$/
 
-export function generateIngressGateway(reader: ProxyReader, proxy: ProxyInput): ProxyConfig {
+export function* generateIngressGateway(reader: ProxyReader, proxy: ProxyInput): Slices<ProxyConfig> {
   const gateway = new EntryPoints(reader, proxy)
   const entry = reader.entry('ingress-gateway', proxy.service.Service)
   if (entry !== null) {
-    reader.each(entry.Listeners ?? [], (listener) =>
-      (listener.Protocol === 'tcp' ? addTcpListener : addHttpListener)(gateway, entry, listener),
-    )
+    yield* eachWithSteps(entry.Listeners ?? [], function* (listener) {
+      if (listener.Protocol === 'tcp') addTcpListener(gateway, entry, listener)
+      else yield* addHttpListener(gateway, entry, listener)
+    })
   }
   addMeshSecrets(gateway.config, proxy.service.Service, LEAF_SECRET, entry === null ? [] : leafNames(entry, proxy))
   return gateway.finish()
@@ -45,17 +48,17 @@ function addTcpListener(gateway: EntryPoints, entry: IngressGateway, listener: I
  * A service with a certificate of its own gets a filter chain and routes of its own; all others share one. The chains
  * depend only on the entry, so services that come and go behind a wildcard do not drain the listener.
  */
-function addHttpListener(gateway: EntryPoints, entry: IngressGateway, listener: IngressListener): void {
+function* addHttpListener(gateway: EntryPoints, entry: IngressGateway, listener: IngressListener): Slices<void> {
   const { reader, config } = gateway
   const { Port, Protocol } = listener
   const shared = String(Port)
   const groups = Map.groupBy(listener.Services ?? [], ({ Name, TLS }) =>
     TLS?.SDS?.CertResource ? `${Port}_${Name}` : shared,
   )
-  const chains = reader.each(groups, ([name, services]): SniChain => {
+  const chains = yield* eachWithSteps(groups, function* ([name, services]): Slices<SniChain> {
     const exposed = services.flatMap((service) => expandWildcard(gateway, listener, service))
-    const hosts = reader.each(exposed, (service) => virtualHost(gateway, entry, listener, service)).flat()
-    config.routes.push(routeConfiguration(name, withDistinctDomains(hosts, Port, reader.warn)))
+    const hosts = yield* eachInSteps(exposed, (service) => virtualHost(gateway, entry, listener, service))
+    config.routes.push(routeConfiguration(name, yield* withDistinctDomains(hosts.flat(), Port, reader.warn)))
     const own = name === shared ? undefined : services[0]
     return {
       owner: `the certificate of ${own === undefined ? 'the listener' : `service "${own.Name}"`} on port ${Port}`,
@@ -66,7 +69,7 @@ function addHttpListener(gateway: EntryPoints, entry: IngressGateway, listener: 
   const inspects = groups.size > 1 || !groups.has(shared)
   gateway.listen(Protocol, Port, {
     ...(inspects && { listener_filters: [TLS_INSPECTOR] }),
-    filter_chains: matchBySni(chains, reader.warn),
+    filter_chains: yield* matchBySni(chains, reader.warn),
   })
 }
 

@@ -1,4 +1,5 @@
 /** The clusters of a mesh gateway. Each is named after the SNI that leads to it. */
+import type { Slices } from '../../../base/slices.ts'
 import type { Cluster, ClusterLoadAssignment } from '../../../model/envoy/types.ts'
 import { edsDiscovery, hostnameDiscovery, keepalive, loadBalancing, NO_PANIC } from '../common/clusters.ts'
 import type { GatewaySettings } from '../common/config.ts'
@@ -7,6 +8,7 @@ import { type Scope, serviceSni } from '../common/names.ts'
 import { duration, durationMs } from '../common/values.ts'
 import type { ProxyConfig } from '../proxy.ts'
 import { type CatalogReader, type Derivation, derivation, type ProxyReader } from '../reader.ts'
+import { eachInSteps } from '../steps.ts'
 import { gatewayEndpoints, gatewayHostname, isInMesh, serverEndpoints } from './mesh-endpoints.ts'
 
 /** Starts the names of the clusters that peers' traffic goes to, in place of a chain's customization hash. */
@@ -48,11 +50,11 @@ export function addServerCluster(context: MeshContext, sni: string, node: string
 }
 
 /** The local services that have mesh instances, and their subsets. */
-export function addServiceClusters(context: MeshContext): void {
+export function* addServiceClusters(context: MeshContext): Slices<void> {
   const { reader, scope } = context
   const { datacenter } = scope
   const resolvers = new Map(reader.read('resolvers', {}).map((resolver) => [resolver.Name.toLowerCase(), resolver]))
-  const services = reader.each(reader.read('serviceNames', {}), (service) =>
+  const services = yield* eachInSteps(reader.read('serviceNames', {}), (service) =>
     reader.derive(isInMesh, { service, datacenter }) ? [service] : [],
   )
   for (const service of services.flat()) {
@@ -77,6 +79,7 @@ export function addServiceClusters(context: MeshContext): void {
       const source = { service, datacenter, localDatacenter: datacenter, connect: true, gatewayMode: '' }
       const endpoints = derivation(serviceEndpoints, { name, ...source, filter, onlyPassing: OnlyPassing })
       addEdsCluster(context, name, endpoints, fields)
+      yield
     }
   }
 }

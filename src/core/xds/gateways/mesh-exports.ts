@@ -4,6 +4,7 @@
  * tells the service's proxy who called in `x-forwarded-client-cert`.
  */
 
+import type { Slices } from '../../../base/slices.ts'
 import type { FilterChain, RouteConfiguration } from '../../../model/envoy/types.ts'
 import type { CompiledDiscoveryChain, DiscoveryNode } from '../../../model/mesh/discovery-chain.ts'
 import { isHttpLike } from '../../discovery-chain/discovery-chain.ts'
@@ -15,6 +16,7 @@ import { addGatewaySecrets, downstreamTls, LEAF_SECRET } from '../common/tls.ts'
 import { addPeerCallersSecret, peerCallersSecret } from '../peering/trust.ts'
 import type { ProxyInput } from '../proxy.ts'
 import type { CatalogReader, PeerBundle } from '../reader.ts'
+import { eachInSteps } from '../steps.ts'
 import { claimName, EXPORT_PREFIX, type MeshContext } from './mesh-clusters.ts'
 import { isInMesh } from './mesh-endpoints.ts'
 
@@ -32,11 +34,15 @@ interface Export {
 }
 
 /** @returns the filter chains for each of the gateway's listeners */
-export function addExports(context: MeshContext, proxy: ProxyInput, peers: readonly PeerBundle[]): FilterChain[] {
+export function* addExports(
+  context: MeshContext,
+  proxy: ProxyInput,
+  peers: readonly PeerBundle[],
+): Slices<FilterChain[]> {
   const { reader, config, settings, scope } = context
   const { fetchTimeoutMs } = settings
   const bundles = new Map(peers.map((bundle) => [bundle.peer.toLowerCase(), bundle]))
-  const found = reader.each(reader.read('exportedServices', {}), ({ service, peers: names }) => {
+  const found = yield* eachInSteps(reader.read('exportedServices', {}), ({ service, peers: names }) => {
     const consumers = names.flatMap((name) => bundles.get(name.toLowerCase()) ?? [])
     const request = { service, datacenter: scope.datacenter, fetchTimeoutMs }
     const resources = consumers.length === 0 ? null : reader.derive(exportResources, request)
@@ -49,7 +55,7 @@ export function addExports(context: MeshContext, proxy: ProxyInput, peers: reado
   addChainClusters(config, clusters)
 
   const accessLogs = proxy.service.Proxy.AccessLogs
-  const chains = served.flatMap(({ service, consumers, protocol, to }) => {
+  const chains = yield* eachInSteps(served, ({ service, consumers, protocol, to }) => {
     const statPrefix = `mesh_gateway_local_peered.${service}.default.default.${scope.datacenter}`
     if (typeof to !== 'string') config.routes.push(to)
     return consumers.flatMap((bundle): FilterChain[] => {
@@ -73,7 +79,7 @@ export function addExports(context: MeshContext, proxy: ProxyInput, peers: reado
       return [{ filter_chain_match, filters: [manager], transport_socket }]
     })
   })
-  return [...chains, ...closedRoutes(context, clusters)]
+  return [...chains.flat(), ...closedRoutes(context, clusters)]
 }
 
 function addCertificate({ reader, config }: MeshContext): boolean {

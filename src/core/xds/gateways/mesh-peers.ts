@@ -2,6 +2,7 @@
  * A mesh gateway's routes to peers: to the services that they export, for proxies in mode `local`, and with
  * `PeerThroughMeshGateways` between the servers of both clusters.
  */
+import type { Slices } from '../../../base/slices.ts'
 import type { Address, ClusterLoadAssignment } from '../../../model/envoy/types.ts'
 import { bestAddress } from '../../mesh/best-address.ts'
 import { hostnameDiscovery, keepalive, NO_PANIC } from '../common/clusters.ts'
@@ -11,6 +12,7 @@ import { isHostname, isIp, socketAddress } from '../common/values.ts'
 import { importedEndpoints, importedService } from '../peering/imports.ts'
 import { trustedPeers } from '../peering/trust.ts'
 import { type CatalogReader, derivation, type PeerBundle } from '../reader.ts'
+import { eachInSteps } from '../steps.ts'
 import { addEdsCluster, baseCluster, claimName, type MeshContext } from './mesh-clusters.ts'
 
 const isPeerServerName = (name: string) =>
@@ -23,15 +25,16 @@ export function gatewayPeers({ reader }: MeshContext, gateway: string): PeerBund
 }
 
 /** One cluster per imported service, named after the SNI that its callers send. */
-export function addImportClusters(context: MeshContext, peers: readonly PeerBundle[]): void {
+export function* addImportClusters(context: MeshContext, peers: readonly PeerBundle[]): Slices<void> {
   const { reader, config, settings, scope } = context
   const domains = new Map(peers.map(({ peer, trustDomain }) => [peer.toLowerCase(), trustDomain]))
-  const imports = reader.each(reader.read('importedServices', {}), (source) => {
+  const imports = yield* eachInSteps(reader.read('importedServices', {}), (source) => {
     const trustDomain = domains.get(source.peer.toLowerCase())
     const imported = trustDomain === undefined ? null : reader.derive(importedService, { ...source, trustDomain })
     return imported === null ? [] : [{ source, ...imported }]
   })
   for (const { source, sni, hostname } of imports.flat()) {
+    yield
     const name = claimName(context, sni)
     if (name === undefined) continue
     if (hostname === null) {

@@ -2,6 +2,7 @@
  * A mesh gateway. It routes TLS connections by their SNI: to the local services, to the gateways of other datacenters
  * and peers, and to servers. It decrypts only the HTTP traffic that peers send to exported services.
  */
+import type { Slices } from '../../../base/slices.ts'
 import type { Filter, FilterChain, Listener } from '../../../model/envoy/types.ts'
 import { exposesServers } from '../../mesh/gateway-routes.ts'
 import { serverSni } from '../../mesh/server-names.ts'
@@ -32,7 +33,7 @@ interface SniRoute {
   datacenter?: string
 }
 
-export function generateMeshGateway(reader: ProxyReader, proxy: ProxyInput): ProxyConfig {
+export function* generateMeshGateway(reader: ProxyReader, proxy: ProxyInput): Slices<ProxyConfig> {
   const { service, datacenter, domain } = proxy
   const settings = parseGatewayConfig(service.Proxy.Config, reader.warn)
   const federates = exposesServers(service)
@@ -61,17 +62,17 @@ export function generateMeshGateway(reader: ProxyReader, proxy: ProxyInput): Pro
       if (cluster !== undefined) routes.push({ serverName: cluster, cluster, kind: 'local_server', datacenter })
     }
   }
-  addServiceClusters(context)
+  yield* addServiceClusters(context)
   const throughGateways = reader.read('meshConfig', {})?.Peering?.PeerThroughMeshGateways === true
   const servers = throughGateways ? addPeeringServerCluster(context) : undefined
   if (servers !== undefined)
     routes.push({ serverName: servers, cluster: servers, kind: 'local_peering_server', datacenter })
   const peers = gatewayPeers(context, service.Service)
-  const exported = addExports(context, proxy, peers)
+  const exported = yield* addExports(context, proxy, peers)
   // Names that peers choose come last, so that they cannot displace this cluster's.
   for (const cluster of throughGateways ? addPeerServerClusters(context) : [])
     routes.push({ serverName: cluster, cluster, kind: 'remote_peering_servers' })
-  addImportClusters(context, peers)
+  yield* addImportClusters(context, peers)
 
   const accessLogs = service.Proxy.AccessLogs
   const listeners = bindAddresses(service, settings, reader.warn).map(({ name, ...bind }): Listener => {

@@ -2,6 +2,7 @@
  * Generates a terminating gateway. For each linked service, subset and destination address it has a filter chain that is
  * selected by SNI, presents that service's certificate and enforces its intentions, and a cluster outside the mesh.
  */
+import type { Slices } from '../../../base/slices.ts'
 import { NANOS_PER_MS } from '../../../base/units.ts'
 import type { ServiceResolver } from '../../../model/config-entries/config-entry.ts'
 import type { Cluster, FilterChain, LbEndpoint, RouteAction, TransportSocket } from '../../../model/envoy/types.ts'
@@ -27,6 +28,7 @@ import { duration, isIp, listField, socketAddress } from '../common/values.ts'
 import { addPeerCallersSecret, callingPeers, peerCallersSecret } from '../peering/trust.ts'
 import { emptyConfig, type ProxyConfig, type ProxyInput } from '../proxy.ts'
 import { type CatalogReader, derivation, type PeerBundle, type ProxyReader } from '../reader.ts'
+import { eachInSteps } from '../steps.ts'
 import { bindAddresses } from './bind-addresses.ts'
 import { matchBySni, type SniChain } from './hosts.ts'
 
@@ -49,7 +51,7 @@ interface Target {
   source: { subset: string } | { address: string; port: number }
 }
 
-export function generateTerminatingGateway(reader: ProxyReader, proxy: ProxyInput): ProxyConfig {
+export function* generateTerminatingGateway(reader: ProxyReader, proxy: ProxyInput): Slices<ProxyConfig> {
   const { service, datacenter } = proxy
   const config = emptyConfig()
   const settings = parseGatewayConfig(service.Proxy.Config, reader.warn)
@@ -57,14 +59,14 @@ export function generateTerminatingGateway(reader: ProxyReader, proxy: ProxyInpu
   const tracing = parseTracing(parseProxyConfig(service.Proxy.Config, reader.warn).listenerTracingJson, reader.warn)
   const context: Context = { reader, proxy, config, settings, scope, tracing }
   const links = reader.read('gatewayServices', { gateway: service.Service })
-  const targets = reader.each(links, (link) => targetsOf(context, link)).flat()
+  const targets = (yield* eachInSteps(links, (link) => targetsOf(context, link))).flat()
   // Names can collide, such as those of service `v1.web` and of subset `v1` of `web`.
   const distinct = Array.from(Map.groupBy(targets, ({ name }) => name).values(), ([first]) => first!)
-  const candidates = reader.each(distinct, (target) => {
+  const candidates = yield* eachInSteps(distinct, (target) => {
     config.clusters.push(targetCluster(context, target))
     return targetChains(context, target)
   })
-  const chains = matchBySni(candidates.flat(), reader.warn)
+  const chains = yield* matchBySni(candidates.flat(), reader.warn)
   for (const { name, ...bind } of bindAddresses(service, settings, reader.warn)) {
     config.listeners.push({
       ...baseListener({ name, bind, direction: 'INBOUND', accessLogs: service.Proxy.AccessLogs }),

@@ -1,4 +1,5 @@
 /** Destinations outside the mesh (`Destination` in `service-defaults`), reached through terminating gateways. */
+import type { Slices } from '../../../base/slices.ts'
 import type { Cluster, ClusterLoadAssignment, FilterChain, VirtualHost } from '../../../model/envoy/types.ts'
 import { isHttpLike } from '../../discovery-chain/discovery-chain.ts'
 import { routeConfiguration } from '../common/chain-routes.ts'
@@ -10,6 +11,7 @@ import { destinationSni, serviceIdentity } from '../common/names.ts'
 import { upstreamTls } from '../common/tls.ts'
 import { canonicalIp, durationMs, hostRange } from '../common/values.ts'
 import { type CatalogReader, derivation } from '../reader.ts'
+import { eachInSteps } from '../steps.ts'
 import type { SharedSettings, Sidecar } from './context.ts'
 
 /** One address of a destination. */
@@ -24,12 +26,14 @@ interface External {
 }
 
 /** Adds the clusters and routes of the destinations that intentions allow, and returns their filter chains. */
-export function addDestinations(sidecar: Sidecar): FilterChain[] {
+export function* addDestinations(sidecar: Sidecar): Slices<FilterChain[]> {
   const { reader, proxy, config, shared } = sidecar
   const source = proxy.service.Proxy.DestinationServiceName
   const services = reader.read('intentionUpstreams', { source, destinations: true })
   const externals = new Map<string, External>()
-  for (const external of reader.each(services, (service) => reader.derive(externalsOf, { service, shared })).flat()) {
+  const found = yield* eachInSteps(services, (service) => reader.derive(externalsOf, { service, shared }))
+  for (const external of found.flat()) {
+    yield
     const { service, host, port, cluster } = external
     const owner = externals.get(`${host}:${port}`)?.service
     if (owner !== undefined || config.endpoints.has(cluster.name)) {
@@ -44,7 +48,7 @@ export function addDestinations(sidecar: Sidecar): FilterChain[] {
     isHttpLike(protocol) ? 'http' : 'tcp',
   )
   return [
-    ...tcp.map((external) => tcpChain(external, shared)),
+    ...(yield* eachInSteps(tcp, (external) => tcpChain(external, shared))),
     ...[...Map.groupBy(http, ({ port }) => port)].map(([port, group]) => httpChain(sidecar, port, group)),
   ]
 }

@@ -1,4 +1,5 @@
 /** Generates the configuration of a sidecar (`connect-proxy`). */
+import type { Slices } from '../../../base/slices.ts'
 import type { Listener } from '../../../model/envoy/types.ts'
 import { addChainClusters } from '../common/chain-clusters.ts'
 import { parseProxyConfig } from '../common/config.ts'
@@ -6,13 +7,14 @@ import { parseTracing } from '../common/overrides.ts'
 import { addMeshSecrets } from '../common/tls.ts'
 import { emptyConfig, type ProxyConfig, type ProxyInput } from '../proxy.ts'
 import type { ProxyReader } from '../reader.ts'
+import { eachInSteps } from '../steps.ts'
 import type { Sidecar } from './context.ts'
 import { addExposedPaths } from './exposed.ts'
 import { addInbound } from './inbound.ts'
 import { addOutboundListener } from './transparent.ts'
 import { addQueryEndpoints, listUpstreams, upstreamResources } from './upstreams.ts'
 
-export function generateSidecar(reader: ProxyReader, proxy: ProxyInput): ProxyConfig {
+export function* generateSidecar(reader: ProxyReader, proxy: ProxyInput): Slices<ProxyConfig> {
   const own = proxy.service.Proxy
   const warn = (message: string) => reader.warn(message)
   const settings = parseProxyConfig(own.Config, warn)
@@ -32,7 +34,10 @@ export function generateSidecar(reader: ProxyReader, proxy: ProxyInput): ProxyCo
   addMeshSecrets(config, own.DestinationServiceName)
   const localCluster = addInbound(sidecar)
 
-  const upstreams = reader.each(listUpstreams(sidecar), (spec) => ({ spec, ...reader.derive(upstreamResources, spec) }))
+  const upstreams = yield* eachInSteps(yield* listUpstreams(sidecar), (spec) => ({
+    spec,
+    ...reader.derive(upstreamResources, spec),
+  }))
   // A cluster that several upstreams reach gets the settings of the upstream that names its service.
   addChainClusters(config, [
     ...upstreams.flatMap(({ spec, clusters }) =>
@@ -45,17 +50,18 @@ export function generateSidecar(reader: ProxyReader, proxy: ProxyInput): ProxyCo
     if (routes !== null) config.routes.push(routes)
     if (listener !== null) config.listeners.push(listener)
     if (query !== null) addQueryEndpoints(config, query)
+    yield
   }
 
-  if (own.Mode === 'transparent') addOutboundListener(sidecar, upstreams)
+  if (own.Mode === 'transparent') yield* addOutboundListener(sidecar, upstreams)
   addExposedPaths(sidecar, localCluster)
-  return { ...config, listeners: withoutConflicts(config.listeners, reader) }
+  return { ...config, listeners: yield* withoutConflicts(config.listeners, reader) }
 }
 
 /** Envoy rejects a second listener with the same name or address. The earlier one takes precedence. */
-function withoutConflicts(listeners: Listener[], reader: ProxyReader): Listener[] {
+function* withoutConflicts(listeners: Listener[], reader: ProxyReader): Slices<Listener[]> {
   const owners = new Map<string, string | undefined>()
-  return listeners.filter(({ name, address }) => {
+  const isFirst = yield* eachInSteps(listeners, ({ name, address }) => {
     const socket = address?.socket_address
     const keys = [`name ${name}`]
     if (address?.pipe) keys.push(`path ${address.pipe.path}`)
@@ -65,4 +71,5 @@ function withoutConflicts(listeners: Listener[], reader: ProxyReader): Listener[
     else for (const key of keys) owners.set(key, name)
     return taken === undefined
   })
+  return listeners.filter((_, position) => isFirst[position])
 }

@@ -1,5 +1,6 @@
 /** The outbound listener of a transparent proxy, which finds a connection's upstream by its original destination. */
 
+import type { Slices } from '../../../base/slices.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import type { Cluster, Filter, FilterChain, ListenerFilter } from '../../../model/envoy/types.ts'
 import { bestAddress } from '../../mesh/best-address.ts'
@@ -17,6 +18,7 @@ import { upstreamTls } from '../common/tls.ts'
 import { canonicalIp, duration, durationMs, hostRange, listField } from '../common/values.ts'
 import { importedVirtualIps } from '../peering/imports.ts'
 import type { CatalogReader, ChainRequest } from '../reader.ts'
+import { eachInSteps } from '../steps.ts'
 import type { Sidecar } from './context.ts'
 import { addDestinations } from './destinations.ts'
 import { chainRequest, type UpstreamSpec } from './upstreams.ts'
@@ -29,19 +31,19 @@ interface Addresses {
   direct: { service: string; cluster: Cluster; addresses: Record<string, number> }[]
 }
 
-export function addOutboundListener(
+export function* addOutboundListener(
   sidecar: Sidecar,
   upstreams: { spec: UpstreamSpec; filter: Filter | null }[],
-): void {
+): Slices<void> {
   const { reader, proxy, config, shared } = sidecar
   const { accessLogs, localDatacenter } = shared
   const local = upstreams.filter(({ spec }) => !spec.isQuery && spec.peer === '' && spec.datacenter === localDatacenter)
-  const found = reader.each(local, ({ spec, filter }) => ({
+  const found = yield* eachInSteps(local, ({ spec, filter }) => ({
     // As in Consul, an upstream with a listener of its own is not reached by its virtual IP.
     filter: spec.bind === null ? filter : null,
     ...reader.derive(upstreamAddresses, chainRequest(spec)),
   }))
-  const imported = reader.each(
+  const imported = yield* eachInSteps(
     upstreams.filter(({ spec }) => spec.peer !== '' && spec.bind === null),
     ({ spec, filter }) => ({
       filter,
@@ -67,8 +69,8 @@ export function addOutboundListener(
     [...direct.values()].map(({ cluster }) => ({ cluster, endpoints: null })),
   )
 
-  const destinations = addDestinations(sidecar)
-  const chains = [...meshChains(owners, destinations), ...destinations]
+  const destinations = yield* addDestinations(sidecar)
+  const chains = [...(yield* meshChains(owners, destinations)), ...destinations]
   const meshOnly = reader.read('meshConfig', {})?.TransparentProxy.MeshDestinationsOnly
   if (meshOnly && chains.length === 0) return
   const cluster = ORIGINAL_DESTINATION_CLUSTER
@@ -97,20 +99,23 @@ function portsOf(chains: FilterChain[]): number[] {
  * Envoy selects by port before address and never backtracks, so a destination's port would capture the mesh's traffic
  * to that port. The mesh's chains are therefore repeated for each such port.
  */
-function meshChains(owners: Map<string, Filter>, destinations: FilterChain[]): FilterChain[] {
+function* meshChains(owners: Map<string, Filter>, destinations: FilterChain[]): Slices<FilterChain[]> {
   const keyOf = (address = '', port = 0) => `${address} ${port}`
   const taken = new Set(
     destinations.map(({ filter_chain_match: match }) =>
       keyOf(match?.prefix_ranges?.[0]?.address_prefix, match?.destination_port),
     ),
   )
-  return [0, ...portsOf(destinations)].flatMap((port) => {
+  const chains: FilterChain[] = []
+  for (const port of [0, ...portsOf(destinations)]) {
     const addresses = [...owners.keys()].filter((address) => !taken.has(keyOf(address, port))).sort()
-    return [...Map.groupBy(addresses, (address) => owners.get(address) as Filter)].map(([filter, own]) => ({
-      filter_chain_match: { ...(port > 0 && { destination_port: port }), prefix_ranges: own.map(hostRange) },
-      filters: [filter],
-    }))
-  })
+    for (const [filter, own] of Map.groupBy(addresses, (address) => owners.get(address) as Filter)) {
+      const filter_chain_match = { ...(port > 0 && { destination_port: port }), prefix_ranges: own.map(hostRange) }
+      chains.push({ filter_chain_match, filters: [filter] })
+      yield
+    }
+  }
+  return chains
 }
 
 /** The inspector waits for the client's first bytes, which stalls protocols such as MySQL: it runs only where needed. */

@@ -2,7 +2,9 @@
  * A sidecar's upstreams: services, prepared queries and the services of peers. Their resources are derived from arguments that do not name the
  * proxy, so all proxies with the same upstream share the same objects, and their encoding.
  */
+
 import { messageOf } from '../../../base/message-of.ts'
+import type { Slices } from '../../../base/slices.ts'
 import { NANOS_PER_MS } from '../../../base/units.ts'
 import type { Upstream } from '../../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
@@ -79,7 +81,7 @@ const NO_TRAFFIC: Traffic = { clusters: [], routes: null, filter: null, query: n
  * The upstreams that are registered with a port or socket. In transparent mode also those that intentions allow, and all
  * imported services, whose intentions only their own cluster knows.
  */
-export function listUpstreams(sidecar: Sidecar): UpstreamSpec[] {
+export function* listUpstreams(sidecar: Sidecar): Slices<UpstreamSpec[]> {
   const { reader, proxy } = sidecar
   const { Upstreams, Mode, MeshGateway, DestinationServiceName } = proxy.service.Proxy
   const configured = new Map<string, Upstream>()
@@ -89,6 +91,7 @@ export function listUpstreams(sidecar: Sidecar): UpstreamSpec[] {
     configured.set(id, upstream)
     const bind = bindOf(upstream, reader)
     if (bind !== null && upstream.DestinationName !== '*') specs.set(id, specOf(sidecar, upstream, bind))
+    yield
   }
   if (sidecar.settings.collectorSocketDir !== '') specs.set(TELEMETRY_COLLECTOR, collectorSpec(sidecar))
   if (Mode !== 'transparent') return [...specs.values()]
@@ -102,6 +105,7 @@ export function listUpstreams(sidecar: Sidecar): UpstreamSpec[] {
     if (specs.has(id)) continue
     const defaults = configured.get(id) ?? configured.get('*') ?? { Config: null, MeshGateway }
     specs.set(id, specOf(sidecar, { ...defaults, ...names }, null))
+    yield
   }
   return [...specs.values()]
 }
