@@ -24,6 +24,7 @@ import { bindGrpcPorts } from './grpc/ports.ts'
 import { openDns, openHttp } from './listeners.ts'
 import type { NodeDeps, RunningNode } from './node.ts'
 import { findNodeId } from './node-id.ts'
+import { recordCallers } from './telemetry/callers.ts'
 import { logStalls } from './telemetry/stalls.ts'
 import { startTelemetry } from './telemetry/telemetry.ts'
 import { watchExpiry } from './tls/expiry.ts'
@@ -94,7 +95,8 @@ export async function startAgentOn(
     const telemetry = await startTelemetry(config.telemetry, baseHost, { nodeId, dataDir, server }, disposables)
     const registry = telemetry.registry
     options.measuring?.(() => registry.latest())
-    const host = { ...baseHost, metrics: registry }
+    const callers = recordCallers(baseHost, disposables)
+    const host = { ...baseHost, metrics: registry, callers }
     options.identified?.(nodeId)
     const stopAgent = (failure?: Error) => void stop(failure).catch(() => {})
     const tls = await openTls(config, makeHandshakeLog(host))
@@ -133,6 +135,7 @@ export async function startAgentOn(
       stopAgent,
       reloads,
       registry,
+      callers,
       disposables,
       expiry,
       bootstrap,

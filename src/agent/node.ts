@@ -4,6 +4,7 @@
  */
 
 import { arch, cpus } from 'node:os'
+import type { RecentCallers } from '../base/callers.ts'
 import { type Disposables, stop } from '../base/disposables.ts'
 import type { Registry } from '../base/metrics.ts'
 import type { Disk, Host } from '../host/host.ts'
@@ -61,6 +62,8 @@ export interface NodeDeps {
   bootstrap?: Bootstrap
   /** The registry behind `host.metrics`. */
   registry: Registry
+  /** The record behind `host.callers`. */
+  callers: RecentCallers
   /** Each component registers its cleanup here as soon as it has started. */
   disposables: Disposables
 }
@@ -216,6 +219,7 @@ function makeBackend(
     random: host.random,
     log: host.log,
     registry,
+    callers: host.callers,
     profiler: host.profiler,
     authorize: authorizeWith(resolveToken),
     resolveToken,

@@ -1,19 +1,20 @@
 /**
- * Tells what this thread is working on, so that a pause of the event loop can be attributed (host/process/stalls.ts).
- * The state belongs to the thread, like the event loop, and not to an agent.
+ * Tells what this thread is working on, so that its time can be attributed: a pause of the event loop to an operation
+ * (host/process/stalls.ts), and every request to its caller (callers.ts). The state belongs to the thread, like the event
+ * loop, and not to an agent.
  */
+import type { Millis } from './units.ts'
 
-export interface ActivityDetails {
+export interface Activity {
   /** An endpoint, an RPC method or a command. It has nothing that a client has chosen. */
-  name: string
+  readonly method: string
   /** The secret of the caller's token. */
-  token?: string | undefined
+  readonly token?: string | null
   /** The caller's address. */
-  from?: string | undefined
+  readonly from?: string
+  /** Called each time that the activity ends. */
+  addTime?(ms: Millis): void
 }
-
-/** Only called after a pause, so a request pays nothing for its description. */
-export type Activity = () => ActivityDetails
 
 let current: Activity | undefined
 let observer: ((ended: Activity | undefined) => void) | undefined

@@ -4,6 +4,7 @@
  */
 
 import type { Socket } from 'node:net'
+import type { Callers } from '../base/callers.ts'
 import type { Contain } from '../base/containment.ts'
 import type { Limit, ReportLimit } from '../base/limits.ts'
 import type { Log } from '../base/log.ts'
@@ -394,6 +395,8 @@ export interface Host {
   threads?: Threads
   /** Reports long pauses of this thread's event loop. Absent in virtual time. */
   watchStalls?(listener: (stall: Stall) => void): Cancel
+  /** Where requests are charged. Absent outside an agent. */
+  callers?: Callers | undefined
   log: Log
   /** The metrics registry of this host. */
   metrics: Metrics

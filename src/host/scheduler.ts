@@ -73,9 +73,10 @@ export class Scheduler {
     this.#schedule()
   }
 
-  /** `defer` for an async function. */
+  /** `defer` for an async function. The work of a request continues as its activity. */
   turn(lane: Lane): Promise<void> {
-    return new Promise((resolve) => this.defer(lane, resolve))
+    const activity = lane === 'requests' || lane === 'replies' ? currentActivity() : undefined
+    return new Promise((resolve) => this.defer(lane, () => resolve(startActivity(activity))))
   }
 
   /** Runs all steps, each as a task. */

@@ -3,6 +3,7 @@
  * synchronously) and the agent's local operations. Servers and client agents implement it identically.
  */
 
+import type { Callers } from '../base/callers.ts'
 import type { Log } from '../base/log.ts'
 import type { Metrics, Registry } from '../base/metrics.ts'
 import type { Random } from '../base/random.ts'
@@ -191,6 +192,8 @@ export interface RpcBackend extends Caller {
   random: Random
   log: Log
   registry: Metrics
+  /** Where requests are charged. */
+  callers?: Callers | undefined
   /** Reads through the agent cache. Rejects like `call`. */
   cached<M extends CachedMethod>(method: M, args: Args<M>, context?: CallContext): Promise<CachedReply<M>>
   /** Returns the token's authorizer. Rejects with a `ConsulError` for an unknown token. */

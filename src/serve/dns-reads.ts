@@ -1,10 +1,13 @@
 /** Performs the reads that the DNS resolver yields: from the backend, its cache or the recursors. */
+
+import { currentActivity, startActivity } from '../base/activity.ts'
 import type { Limit, ReportLimit } from '../base/limits.ts'
 import type { Instrument } from '../base/metrics.ts'
 import { NANOS_PER_MS, type Nanos } from '../base/units.ts'
 import { FLAG, type Question, RCODE, type Resource, rcodeOf, typeNumber } from '../core/dns/message.ts'
 import type { Answer, DnsReply, DnsRequest, Zone } from '../core/dns/resolve.ts'
 import { ConsulError } from '../model/errors.ts'
+import type { CallContext } from '../model/rpc.ts'
 import { decodeMessage, encodeMessage } from '../wire/dns/dns.ts'
 import type { CachedMethod, RpcBackend } from './backend.ts'
 
@@ -82,17 +85,19 @@ export class DnsReads {
   }
 
   async #runLater(resolution: Resolution, first: DnsRequest): Promise<Answer> {
+    const activity = currentActivity()
     this.#waiting += 1
     try {
       for (let rpc = first; ; ) {
         let reply: DnsReply | undefined
         let failure: unknown
         try {
-          reply = await this.#fetchReply(rpc)
+          reply = await this.#fetchReply(rpc, { activity })
           this.#countStale(rpc, reply)
         } catch (error) {
           failure = error
         }
+        startActivity(activity)
         const step = reply === undefined ? resolution.throw(failure) : resolution.next(reply)
         if (step.done === true) return step.value
         rpc = step.value
@@ -102,12 +107,12 @@ export class DnsReads {
     }
   }
 
-  async #fetchReply(rpc: DnsRequest): Promise<DnsReply> {
+  async #fetchReply(rpc: DnsRequest, context: CallContext): Promise<DnsReply> {
     if (rpc.method === 'Recurse') return this.#recurse(rpc.question, rpc.otherwise)
     const { cache, zone } = this.#options
     // Bypass the cache when retrying a result that was too stale, since it would return the same one.
     const isRetry = zone.allowStale && rpc.args.AllowStale !== true
-    if (cache === undefined || isRetry || !isCached(rpc)) return this.#backend.call(rpc.method, rpc.args)
+    if (cache === undefined || isRetry || !isCached(rpc)) return this.#backend.call(rpc.method, rpc.args, context)
     return (await this.#backend.cached(rpc.method, { ...rpc.args, ...cache })).reply
   }
 

@@ -4,7 +4,8 @@
  * SERVFAIL. It responds synchronously if the backend can serve all reads without waiting (`RpcBackend.peek`).
  */
 
-import { startActivity } from '../base/activity.ts'
+import { currentActivity, startActivity } from '../base/activity.ts'
+import { CallerActivity } from '../base/callers.ts'
 import { containment } from '../base/containment.ts'
 import {
   type ClientSubnet,
@@ -50,10 +51,20 @@ export function makeDns(backend: RpcBackend, options: DnsOptions): Dns {
   const names = backend.registry.sample('dns.domain_query', { node: backend.self.nodeName })
   const addresses = backend.registry.sample('dns.ptr_query', { node: backend.self.nodeName })
 
+  function handle(bytes: Uint8Array, network: Network, clientIp: string): DnsReply {
+    const activity = new CallerActivity(backend.callers, 'DNS query', clientIp, 0)
+    startActivity(activity)
+    activity.identify(options.zone.token)
+    activity.addReceived(bytes.length)
+    const response = handleOrFail(bytes, network, clientIp)
+    return response instanceof Promise
+      ? response.then((later) => charged(activity, later))
+      : charged(activity, response)
+  }
+
   /** Never throws or rejects. */
   function handleOrFail(bytes: Uint8Array, network: Network, clientIp: string): DnsReply {
     try {
-      startActivity(() => ({ name: 'DNS query', from: clientIp }))
       const request = decodeQuery(bytes)
       if (request === undefined || request instanceof Uint8Array) return request
       const response = answer(request, bytes, network, clientIp)
@@ -82,8 +93,10 @@ export function makeDns(backend: RpcBackend, options: DnsOptions): Dns {
     try {
       const found = reads.run(resolution)
       if (found instanceof Promise) {
+        const activity = currentActivity()
         return found.then(
           (later) => {
+            startActivity(activity)
             meter.add(backend.now() - startedAt)
             return finish(request, later, bytes, network)
           },
@@ -128,9 +141,14 @@ export function makeDns(backend: RpcBackend, options: DnsOptions): Dns {
   }
 
   return {
-    udp: (message, clientIp = '') => handleOrFail(message, 'udp', clientIp),
-    tcp: (message, clientIp = '') => handleOrFail(message, 'tcp', clientIp),
+    udp: (message, clientIp = '') => handle(message, 'udp', clientIp),
+    tcp: (message, clientIp = '') => handle(message, 'tcp', clientIp),
   }
+}
+
+function charged(activity: CallerActivity, response: Uint8Array | undefined): Uint8Array | undefined {
+  activity.addSent(response?.length ?? 0)
+  return response
 }
 
 /** @returns the query, or the response that rejects it; undefined if the message is not a query */

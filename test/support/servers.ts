@@ -12,6 +12,7 @@ import { makeReloads } from '../../src/agent/config/reload.ts'
 import type { RunningNode } from '../../src/agent/node.ts'
 import { startServer } from '../../src/agent/server.ts'
 import { openTls } from '../../src/agent/tls/tls.ts'
+import { RecentCallers } from '../../src/base/callers.ts'
 import { close, Disposables } from '../../src/base/disposables.ts'
 import { type LogRecord, makeLog } from '../../src/base/log.ts'
 import { type MetricsNaming, Registry } from '../../src/base/metrics.ts'
@@ -187,6 +188,7 @@ function makeMember(
         disposables,
         reloads: makeReloads(host.log, undefined),
         registry,
+        callers: new RecentCallers(host.date()),
         stopAgent: () => {},
       })
       running.opened()

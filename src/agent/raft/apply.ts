@@ -2,7 +2,7 @@
  * Applies a log entry to the state store: reassembles chunks, decodes the command and applies it. An unknown command
  * stops the state machine unless it is marked ignorable, because skipping it would make the state diverge silently.
  */
-import { startActivity } from '../../base/activity.ts'
+import { type Activity, startActivity } from '../../base/activity.ts'
 import type { Index, Instant, Millis } from '../../base/units.ts'
 import type { Entry } from '../../core/raft/messages.ts'
 import { drain, type Slices } from '../../core/store/engine/slices.ts'
@@ -68,6 +68,21 @@ export function startEntry(
   return outcome
 }
 
+/** Its description is built only after a pause. */
+class Applying implements Activity {
+  readonly #type: string
+  readonly #index: number
+
+  constructor(type: string, index: number) {
+    this.#type = type
+    this.#index = index
+  }
+
+  get method(): string {
+    return `apply ${this.#type} at index ${this.#index}`
+  }
+}
+
 function startCommand(
   store: Store,
   chunks: ChunkAssembler,
@@ -80,7 +95,7 @@ function startCommand(
   if ((info !== undefined && pieces === undefined) || entry.index <= store.applied) return undefined
   const command = decodeOrSkip(pieces ?? entry.data, entry.index, decoder)
   if (command === undefined) return undefined
-  startActivity(() => ({ name: `apply ${command.type} at index ${entry.index}` }))
+  startActivity(new Applying(command.type, entry.index))
   const isLarge = command.type !== 'KVS' && (pieces !== undefined || entry.data.length > LARGE_COMMAND_BYTES)
   const slices =
     store.applyInSlices(entry.index, command) ?? (isLarge ? applyNextTick(store, entry.index, command) : undefined)

@@ -97,7 +97,7 @@ export interface PortTls {
 }
 
 export interface ServerPortDeps {
-  host: Pick<Host, 'now' | 'wake' | 'soon' | 'listen' | 'metrics'>
+  host: Pick<Host, 'now' | 'wake' | 'soon' | 'listen' | 'metrics' | 'callers'>
   bind: Address
   caller: PortCaller
   /** Serves agents that have no certificate yet. If absent, they are rejected. */
@@ -192,7 +192,7 @@ interface SwitchDeps extends ServerPortDeps {
 class ProtocolSwitch {
   readonly #deps: SwitchDeps
   /** What the calls of all connections share. */
-  readonly #calls: Pick<CallsDeps, 'log' | 'meters' | 'contain' | 'encoder'>
+  readonly #calls: Pick<CallsDeps, 'log' | 'meters' | 'contain' | 'encoder' | 'callers'>
   readonly #validators = new Validators()
   readonly #transfers: Transfers
 
@@ -200,7 +200,13 @@ class ProtocolSwitch {
     const { host, log, limits, reportLimit } = deps
     this.#deps = deps
     const encoder = new ReplyEncoder(host)
-    this.#calls = { log, meters: portMeters(host.metrics), contain: containment(host, log), encoder }
+    this.#calls = {
+      log,
+      meters: portMeters(host.metrics),
+      contain: containment(host, log),
+      encoder,
+      callers: host.callers,
+    }
     this.#transfers = makeTransfers('RPC', reportLimit, afterOn(host), limits.transfers)
   }
 

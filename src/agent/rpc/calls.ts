@@ -3,7 +3,8 @@
  * the response. Closing the stream aborts the call in progress.
  */
 
-import { type Activity, startActivity } from '../../base/activity.ts'
+import { startActivity } from '../../base/activity.ts'
+import { CallerActivity, type Callers } from '../../base/callers.ts'
 import type { Contain } from '../../base/containment.ts'
 import type { ReportLimit } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
@@ -43,6 +44,8 @@ const BOOTSTRAP_BYTES_MAX = 1 << 18
 /** Maximum unsent response bytes. Beyond this, no further request is served until the peer reads. */
 const UNSENT_BYTES_MAX = 1 << 20
 
+const HOST_AND_PORT = /^\[?(.*?)\]?:(\d+)$/
+
 export interface PortCaller extends Caller {
   largeWrites?: LargeWrites
   /** The configured limit of KV values and transactions. */
@@ -57,6 +60,7 @@ export interface CallsDeps {
   methods: 'bootstrap' | 'all'
   contain: Contain
   encoder: ReplyEncoder
+  callers?: Callers | undefined
   reportLimit?: ReportLimit
   /** If absent, conditional reads are answered in full. */
   validators?: Validators
@@ -79,11 +83,18 @@ export class CallServer implements DuplexHandler {
   /** Whether the call in progress may be aborted, since its client can repeat it. */
   #isRepeatable = false
   readonly #requests: StreamRequests | undefined
+  /** The call in progress. */
+  #activity: CallerActivity | undefined
+  readonly #address: string
+  readonly #port: number
 
   constructor(duplex: Duplex, deps: CallsDeps) {
     const { caller, methods } = deps
     this.#duplex = duplex
     this.#deps = deps
+    const [, address = duplex.from, port = 0] = HOST_AND_PORT.exec(duplex.from) ?? []
+    this.#address = address
+    this.#port = Number(port)
     this.#reader = new CallReader(methods === 'bootstrap' ? BOOTSTRAP_BYTES_MAX : undefined, (header) =>
       argumentBytesMax(header, caller.valueBytesMax),
     )
@@ -118,6 +129,7 @@ export class CallServer implements DuplexHandler {
   }
 
   close(): void {
+    this.#activity?.endWatch()
     this.#closed = true
     this.#waiting.length = 0
     this.#requests?.close()
@@ -147,6 +159,7 @@ export class CallServer implements DuplexHandler {
 
   #run(): void {
     while (!this.#busy && !this.#closed && !this.#blocked) {
+      this.#activity = undefined
       this.#requests?.onServed()
       if (this.#duplex.unsent > UNSENT_BYTES_MAX) {
         this.#blocked = true
@@ -164,7 +177,7 @@ export class CallServer implements DuplexHandler {
     }
   }
 
-  #serve({ header, body, exceededBytesMax, isDiscarded }: Received<CallHeader>): void {
+  #serve({ header, body, bytes, exceededBytesMax, isDiscarded }: Received<CallHeader>): void {
     const { meters, methods, reportLimit, caller } = this.#deps
     const name = header.ServiceMethod
     meters.requests.add(1)
@@ -174,6 +187,9 @@ export class CallServer implements DuplexHandler {
       const text = unknownMethod(name, (service) => isServed(`${service}.`) && isService(service))
       return this.#failStream(header, text)
     }
+    this.#activity = new CallerActivity(this.#deps.callers, activityName(name), this.#address, this.#port)
+    startActivity(this.#activity)
+    this.#activity.addReceived(bytes)
     if (exceededBytesMax !== undefined) {
       reportLimit?.(ARGUMENT_SIZE, { method: name, client: this.#duplex.from, max: exceededBytesMax })
       const text = `RPC request too large: the arguments of ${name} are limited to ${exceededBytesMax} bytes`
@@ -181,7 +197,6 @@ export class CallServer implements DuplexHandler {
     }
     // Agents retry after this error, writes too.
     if (isDiscarded) return this.#fail(header, ERRORS['retry-elsewhere'].text)
-    startActivity(() => ({ name: `RPC ${name}`, from: this.#duplex.from }))
     try {
       const args = readArguments(name as Method, codec.args, body, caller.largeWrites)
       if (args instanceof Promise) void this.#performLater(header, codec, args)
@@ -214,16 +229,18 @@ export class CallServer implements DuplexHandler {
   /** Responds synchronously if possible, so that a fast read allocates no promise. */
   #perform(header: CallHeader, codec: MethodCodec<Method>, args: Args<Method>): void {
     const method = header.ServiceMethod as Method
-    const { from } = this.#duplex
-    const activity = () => ({ name: `RPC ${method}`, token: (args as QueryOptions).Token ?? '', from })
+    const { Token = '', MinQueryIndex } = args as QueryOptions
+    const activity = this.#activity!
     startActivity(activity)
+    activity.identify(Token)
     const peeked = this.#deps.caller.peek(method, args)
-    if (peeked !== undefined && this.#respond(header, codec, peeked, activity)) return
+    if (peeked !== undefined && this.#respond(header, codec, peeked)) return
     this.#busy = true
     this.#isRepeatable = isIdempotent(method)
     if (peeked !== undefined) return
+    if (MinQueryIndex) activity.beginWatch()
     this.#deps.caller.call(method, args, { signal: this.#signal(), activity }).then(
-      (reply) => this.#deliver(header, codec, reply, activity),
+      (reply) => this.#deliver(header, codec, reply),
       (error: unknown) => this.#failCall(header, error),
     )
   }
@@ -234,13 +251,13 @@ export class CallServer implements DuplexHandler {
   }
 
   /** Responds to the call in progress. */
-  #deliver(header: CallHeader, codec: MethodCodec<Method>, reply: unknown, activity: Activity): void {
+  #deliver(header: CallHeader, codec: MethodCodec<Method>, reply: unknown): void {
     // One change can wake all queries of a connection. Their replies share the rows until they are encoded.
     if (this.#isRepeatable && !this.#closed && this.#duplex.unsent > UNSENT_BYTES_MAX)
-      return this.#duplex.whenSent(() => this.#deliver(header, codec, reply, activity))
-    startActivity(activity)
+      return this.#duplex.whenSent(() => this.#deliver(header, codec, reply))
+    startActivity(this.#activity)
     try {
-      if (!this.#respond(header, codec, reply, activity)) return
+      if (!this.#respond(header, codec, reply)) return
     } catch (error) {
       return this.#failCall(header, error)
     }
@@ -253,6 +270,7 @@ export class CallServer implements DuplexHandler {
   }
 
   #serveNext(): void {
+    this.#activity?.endWatch()
     this.#busy = false
     this.#isRepeatable = false
     this.#cancellation = undefined
@@ -266,12 +284,12 @@ export class CallServer implements DuplexHandler {
   }
 
   /** @returns false if the reply is large; it is then sent later, and `serveNext` follows */
-  #respond(header: CallHeader, codec: MethodCodec<Method>, reply: unknown, activity: Activity): boolean {
+  #respond(header: CallHeader, codec: MethodCodec<Method>, reply: unknown): boolean {
     const { encoder, validators } = this.#deps
     if (this.#closed) return true
     const parts = encoder.encode(encodeReply(header, codec, reply, validators), this.#signal)
     if (Array.isArray(parts)) this.#send(parts)
-    else if (parts === undefined) encoder.whenFree(() => this.#deliver(header, codec, reply, activity))
+    else if (parts === undefined) encoder.whenFree(() => this.#deliver(header, codec, reply))
     else {
       const sent = parts.then((encoded) => this.#send(encoded))
       sent.then(
@@ -283,11 +301,17 @@ export class CallServer implements DuplexHandler {
   }
 
   #send(parts: Uint8Array[]): void {
-    if (!this.#closed) for (const part of parts) this.#duplex.write(part)
+    if (this.#closed) return
+    for (const part of parts) {
+      this.#activity?.addSent(part.length)
+      this.#duplex.write(part)
+    }
   }
 
   #fail({ Seq, ServiceMethod }: CallHeader, text: string): void {
     this.#deps.meters.failures.add(1)
+    // The arguments may not have been read.
+    this.#activity?.identify(null)
     if (!this.#closed) this.#duplex.write(encodeErrorResponse(Seq, ServiceMethod, text))
   }
 
@@ -296,6 +320,18 @@ export class CallServer implements DuplexHandler {
     this.#deps.contain('rpc', error, { conn: `from=${this.#duplex.from}` })
     return messageOf(error)
   }
+}
+
+const activityNames = new Map<string, string>()
+
+/** @param method a known method */
+function activityName(method: string): string {
+  let name = activityNames.get(method)
+  if (name === undefined) {
+    name = `RPC ${method}`
+    activityNames.set(method, name)
+  }
+  return name
 }
 
 function* encodeReply(

@@ -25,7 +25,9 @@ export function unaryMethodAt(path: string, caller: Caller): GrpcMethod | undefi
   const { args, reply } = GRPC_METHODS[method]
   return rawUnary(REQUEST_BYTES_MAX, async (call, message, signal) => {
     const request = { ...decode(args as Message<object>, message), ...optionsOf(call.metadata) }
-    const result = await caller.call(method, request as never, { signal }).catch((error: Error) => {
+    const { activity } = call
+    activity?.identify(request.Token ?? '')
+    const result = await caller.call(method, request as never, { signal, activity }).catch((error: Error) => {
       // As in Consul, whose agents go by the text of most errors.
       const isPeerError = error instanceof ConsulError && hasPeerStatus(method)
       throw new GrpcError(

@@ -34,7 +34,7 @@ async function reportOf(t: TestContext, stall: () => void, resolveToken: (token:
   return { fields: await logged.promise, counted }
 }
 
-const request = () => ({ name: 'GET /v1/kv/', token: 'secret', from: '10.0.0.7:4000' })
+const request = { method: 'GET /v1/kv/', token: 'secret', from: '10.0.0.7:4000' }
 
 test('a stall names the request, its accessor and its address, also in a promise job', async (t) => {
   const stall = () => {
@@ -69,7 +69,7 @@ test('an activity ends with its callback, so a later stall is not attributed to 
 test('an HTTP request is described by its route, without what the client chose', async (t) => {
   t.after(watchStalls(() => {}))
   const response = makeTestHttpApi().request('GET', '/v1/kv/private?token=secret')
-  const { name, token } = currentActivity()!()
-  assert.deepEqual([name, token], ['GET /v1/kv/', 'secret'])
+  const { method, token } = currentActivity()!
+  assert.deepEqual([method, token], ['GET /v1/kv/', 'secret'])
   await response
 })

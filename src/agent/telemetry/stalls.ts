@@ -36,9 +36,9 @@ export function logStalls(host: StallHost, { resolveToken }: Pick<Backend, 'reso
     stalls.add(1)
     const fields: Fields = { duration: duration(pauseMs), cpu_time: duration(cpuMs), operations: activities }
     if (longest !== undefined && longest.tookMs >= pauseMs * BLAMED_SHARE) {
-      const { name, token, from } = longest.activity()
-      const accessor = await accessorOf(token)
-      Object.assign(fields, { running: name, running_for: duration(longest.tookMs) })
+      const { method, token, from } = longest.activity
+      const accessor = await accessorOf(token ?? undefined)
+      Object.assign(fields, { running: method, running_for: duration(longest.tookMs) })
       if (accessor) fields.accessor = accessor
       if (from) fields.from = from
     }

@@ -50,6 +50,11 @@ export function watchStalls(listener: (stall: Stall) => void): () => void {
   }
 }
 
+/** Times the activities of a thread whose pauses nobody watches. */
+export function timeActivities(): void {
+  observeActivities(onSwitch)
+}
+
 function tick(): void {
   const ended = period
   period = new Period()
@@ -66,6 +71,7 @@ function onSwitch(ended: Activity | undefined): void {
   const tookMs = now - switchedAt
   switchedAt = now
   if (ended !== undefined) {
+    ended.addTime?.(tookMs)
     period.activities += 1
     if (tookMs > (period.longest?.tookMs ?? 0)) period.longest = { activity: ended, tookMs }
   }

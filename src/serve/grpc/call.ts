@@ -1,4 +1,5 @@
 /** The interface between the gRPC server and its methods. Messages are encoded protobuf, without the frame prefix. */
+import type { CallerActivity } from '../../base/callers.ts'
 import type { GrpcError } from '../../wire/grpc/frames.ts'
 
 /** An incoming call, unary or streaming. */
@@ -11,6 +12,8 @@ export interface ServerCall {
   readonly token: string
   /** The client's IP address and port; `:0` on a Unix socket. */
   readonly remoteAddress: string
+  /** Work for the call outside its events starts this, to be charged to the caller. */
+  readonly activity?: CallerActivity | undefined
   /**
    * Sends one message, which may be given in parts. The bytes must not change afterwards.
    * @param metadata response metadata; only with the first message

@@ -25,7 +25,7 @@ const STOP_GRACE_MS: Millis = 500
 const STOPPING = new GrpcError(GRPC.unavailable, 'this agent is shutting down')
 
 export interface GrpcServerOptions {
-  host: Pick<Host, 'now' | 'wake' | 'soon' | 'metrics'>
+  host: Pick<Host, 'now' | 'wake' | 'soon' | 'metrics' | 'callers'>
   /** @returns undefined for an unknown method */
   methodAt(path: string): GrpcMethod<FramedCall> | undefined
   limits: GrpcLimits

@@ -1,7 +1,9 @@
 /** One gRPC call on an HTTP/2 stream: message framing, flow control, the deadline and the final status. */
 
-import { type Activity, startActivity } from '../../base/activity.ts'
+import { startActivity } from '../../base/activity.ts'
+import { CallerActivity } from '../../base/callers.ts'
 import type { Contain } from '../../base/containment.ts'
+import { detached } from '../../base/heap-size.ts'
 import type { ReportLimit } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import type { ArrivingRequest } from '../../base/request-budget.ts'
@@ -44,7 +46,7 @@ export type CallObserver = (call: ServerCall) => ((status: number) => void) | un
 
 /** What the connections and calls of one server share. */
 export interface ServerState {
-  readonly host: Pick<Host, 'now' | 'wake' | 'soon'>
+  readonly host: Pick<Host, 'now' | 'wake' | 'soon' | 'callers'>
   readonly limits: GrpcLimits
   readonly meters: GrpcMeters
   readonly observe: CallObserver | undefined
@@ -72,7 +74,8 @@ export class StreamCall implements FramedCall, StreamHandler, ArrivingRequest {
   readonly #owner: CallOwner
   readonly #stream: Stream
   readonly #head: RequestHead
-  readonly #activity: Activity = () => ({ name: `gRPC ${this.path}`, token: this.token, from: this.remoteAddress })
+  /** Undefined unless the method is served. */
+  activity: CallerActivity | undefined
   #metadata: Record<string, string> | undefined
   #reader: MessageReader | undefined
   /** Undefined while the method is opening, and after `close` was delivered. */
@@ -135,7 +138,7 @@ export class StreamCall implements FramedCall, StreamHandler, ArrivingRequest {
     if (this.#ended) return
     try {
       const method = server.methodAt(this.path)
-      startActivity(this.#activity)
+      this.#beginActivity(method.unary !== true)
       this.#stopMeter = server.meters.call(method.unary !== true)
       this.#onStatus = server.observe?.(this)
       const timeout = this.#head.header('grpc-timeout')
@@ -168,6 +171,7 @@ export class StreamCall implements FramedCall, StreamHandler, ArrivingRequest {
     if (this.#ended) return false
     this.#sendHead(undefined)
     this.#writtenBytes += bytes.length
+    this.activity?.addSent(bytes.length)
     this.#owner.session.write(this.#stream, bytes)
     this.#owner.scheduleFlush()
     this.#needsDrain ||= this.#stream.queuedBytes >= HIGH_WATER_BYTES
@@ -253,6 +257,7 @@ export class StreamCall implements FramedCall, StreamHandler, ArrivingRequest {
     if (messages.length > 0) this.#requestDueSince = undefined
     if (reader.isWithinMessage) this.#requestDueSince ??= server.host.now()
     this.#receivedBytes += data.length
+    this.activity?.addReceived(data.length)
     this.#holdRequest(reader.heldBytes)
     if (this.#ended) return
     this.#listener?.progress?.()
@@ -280,6 +285,16 @@ export class StreamCall implements FramedCall, StreamHandler, ArrivingRequest {
     this.#owner.onCancelled()
   }
 
+  /** Without a token in the metadata, the method has until its first response to name one from the request. */
+  #beginActivity(isStream: boolean): void {
+    const { server, client, remoteAddress } = this.#owner
+    const port = Number(remoteAddress.slice(remoteAddress.lastIndexOf(':') + 1))
+    this.activity = new CallerActivity(server.host.callers, detached(`gRPC ${this.path}`), client, port)
+    startActivity(this.activity)
+    if (this.token !== '') this.activity.identify(this.token)
+    if (isStream) this.activity.beginWatch()
+  }
+
   #onOpened(listener: CallListener): void {
     this.#listener = listener
     if (this.#ended) return this.#closeListener()
@@ -292,7 +307,7 @@ export class StreamCall implements FramedCall, StreamHandler, ArrivingRequest {
 
   #deliver(event: (listener: CallListener) => void): void {
     if (this.#ended || this.#listener === undefined) return
-    startActivity(this.#activity)
+    startActivity(this.activity)
     try {
       event(this.#listener)
     } catch (error) {
@@ -313,6 +328,7 @@ export class StreamCall implements FramedCall, StreamHandler, ArrivingRequest {
   #sendHead(metadata: Record<string, string> | undefined): void {
     if (this.#sentHead) return
     this.#sentHead = true
+    this.activity?.identify(this.token)
     const fields = metadata === undefined ? RESPONSE_HEAD : [...RESPONSE_HEAD, ...Object.entries(metadata).flat()]
     this.#owner.session.sendHeaders(this.#stream, fields, false)
   }
@@ -342,6 +358,8 @@ export class StreamCall implements FramedCall, StreamHandler, ArrivingRequest {
     this.#owner.transfers?.requests.hold(this, 0)
     this.#cancelDeadline?.()
     this.#stopMeter?.()
+    this.activity?.identify(this.token)
+    this.activity?.endWatch()
     this.#onStatus?.(status)
     // Deferred, so that a method that calls `end` is not re-entered.
     queueMicrotask(() => this.#closeListener())

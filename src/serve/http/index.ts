@@ -6,12 +6,13 @@
 
 import { startActivity } from '../../base/activity.ts'
 import { assert } from '../../base/assert.ts'
+import { CallerActivity } from '../../base/callers.ts'
 import type { OnException } from '../../base/containment.ts'
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { canonicalHeaderName } from '../../base/go-header.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import type { Log } from '../../base/log.ts'
-import { both, type Instrument, type Metrics } from '../../base/metrics.ts'
+import type { Instrument } from '../../base/metrics.ts'
 import { type Instant, NANOS_PER_MS, type Nanos } from '../../base/units.ts'
 import type { Host, HttpHandler, HttpRequest, HttpResponse } from '../../host/host.ts'
 import { isShuttingDown } from '../../model/errors.ts'
@@ -21,10 +22,12 @@ import type { MetricsProxyConfig } from './endpoints/ui/metrics-target.ts'
 import type { WebUi } from './endpoints/ui/web-ui.ts'
 import { bodyLimit, bodyTooLarge, type ConfiguredLimits } from './framework/body-limits.ts'
 import { compressedBody } from './framework/cached-body.ts'
+import { chargeResponse, isBlocking } from './framework/charging.ts'
 import type { Route } from './framework/endpoint.ts'
 import { failureOf, HttpError } from './framework/errors.ts'
 import { exceptionReporter, reportingChunks } from './framework/exceptions.ts'
 import { Exchange, type HttpContext, NO_META, plain, pushMeta, type RpcExchange } from './framework/exchange.ts'
+import { makeOperations, type Operation } from './framework/operations.ts'
 import { requestToken } from './framework/options.ts'
 import {
   cleanPath,
@@ -33,7 +36,6 @@ import {
   hasTooManyParameters,
   NO_PARAMS,
   PARAMETERS_MAX,
-  type Params,
   parseQuery,
   pathOf,
 } from './framework/params.ts'
@@ -171,6 +173,13 @@ function httpContext<B extends RpcBackend>(backend: B, options: HttpOptions, sub
 type Responding = HttpResponse | Promise<HttpResponse>
 type Invoke<B extends RpcBackend> = (exchange: Exchange<B>, route: Route) => Responding
 
+/** A request that has found its route. */
+interface Served {
+  start: Instant
+  timer: Instrument
+  activity: CallerActivity
+}
+
 class HttpApi<B extends RpcBackend> {
   readonly #backend: B
   readonly #invoke: Invoke<B>
@@ -178,7 +187,7 @@ class HttpApi<B extends RpcBackend> {
   readonly #log: Log
   readonly #reportException: OnException
   readonly #router = makeRouter(ROUTES)
-  readonly #timer: (route: Route, method: string) => Instrument
+  readonly #operation: (route: Route, method: string) => Operation
   readonly #context: HttpContext<B>
 
   constructor(backend: B, options: HttpOptions, invoke: Invoke<B>) {
@@ -187,7 +196,7 @@ class HttpApi<B extends RpcBackend> {
     this.#options = options
     this.#log = backend.log.named('http')
     this.#reportException = exceptionReporter(backend)
-    this.#timer = makeTimers(backend.registry)
+    this.#operation = makeOperations(backend.registry)
     this.#context = httpContext(backend, options, options.subRequests ?? this.handle)
   }
 
@@ -271,14 +280,16 @@ class HttpApi<B extends RpcBackend> {
 
   #respond(request: HttpRequest, route: Route, path: string, query: string): Responding {
     const start = this.#backend.now()
-    let params: Params | undefined = NO_PARAMS
-    startActivity(() => ({
-      name: `${methodLabel(request.method)} ${route.pattern}`,
-      token: requestToken({ request, params: params ?? NO_PARAMS }) || (this.#backend.tokens?.get('default') ?? ''),
-      from: addressOf(request),
-    }))
-    if (query !== '') params = parseQuery(query)
-    if (params === undefined) return this.#complete(request, route, start, this.#refuseQuery(request, query))
+    const { name, timer } = this.#operation(route, request.method)
+    const { remote } = request
+    const activity = new CallerActivity(this.#backend.callers, name, remote.host, remote.port)
+    const served = { start, timer, activity }
+    startActivity(activity)
+    const params = query === '' ? NO_PARAMS : parseQuery(query)
+    const token = requestToken({ request, params: params ?? NO_PARAMS })
+    activity.identify(token || (this.#backend.tokens?.get('default') ?? ''))
+    activity.addReceived(request.body.length)
+    if (params === undefined) return this.#complete(request, served, this.#refuseQuery(request, query))
     const { pattern } = route
     const rest = pattern.endsWith('/') ? path.slice(pattern.length) : ''
     const exchange = new Exchange(this.#context, request, path, params, rest)
@@ -288,13 +299,15 @@ class HttpApi<B extends RpcBackend> {
     } catch (error) {
       result = this.#fail(exchange, error)
     }
-    if (result instanceof Promise) {
-      return result.then(
-        (settled) => this.#complete(request, route, start, settled),
-        (error: unknown) => this.#complete(request, route, start, this.#fail(exchange, error)),
-      )
+    if (!(result instanceof Promise)) return this.#complete(request, served, result)
+    const isWatch = isBlocking(params)
+    if (isWatch) activity.beginWatch()
+    const settle = (response: HttpResponse) => {
+      if (isWatch) activity.endWatch()
+      startActivity(activity)
+      return this.#complete(request, served, response)
     }
-    return this.#complete(request, route, start, result)
+    return result.then(settle, (error: unknown) => settle(this.#fail(exchange, error)))
   }
 
   #refuseQuery(request: HttpRequest, query: string): HttpResponse {
@@ -365,11 +378,11 @@ class HttpApi<B extends RpcBackend> {
     return compressed.then((bytes) => ({ ...response, body: bytes }))
   }
 
-  /** Finalizes the response to a request that began at `start`. */
-  #complete(request: HttpRequest, route: Route, start: Instant, response: HttpResponse): Responding {
+  #complete(request: HttpRequest, served: Served, response: HttpResponse): Responding {
     const { body } = response
     if (typeof body === 'object' && !(body instanceof Uint8Array) && Symbol.iterator in body)
       response.body = reportingChunks(body, this.#reportException)
+    chargeResponse(served.activity, request, response)
     let result: Responding
     try {
       result = this.#finalize(request, response)
@@ -377,15 +390,15 @@ class HttpApi<B extends RpcBackend> {
       result = this.#internalError(error)
     }
     if (result instanceof Promise)
-      return result.catch((error) => this.#internalError(error)).finally(() => this.#record(request, route, start))
-    this.#record(request, route, start)
+      return result.catch((error) => this.#internalError(error)).finally(() => this.#record(request, served))
+    this.#record(request, served)
     return result
   }
 
   /** Records the latency, and logs the request at debug level. */
-  #record(request: HttpRequest, route: Route, start: Instant): void {
+  #record(request: HttpRequest, { start, timer }: Served): void {
     const tookMs = this.#backend.now() - start
-    this.#timer(route, request.method).add(tookMs)
+    timer.add(tookMs)
     if (!this.#log.on('debug')) return
     const latency = formatGoDuration(Math.round(tookMs * NANOS_PER_MS))
     this.#log.debug('Request finished', { method: request.method, url: request.url, from: addressOf(request), latency })
@@ -401,32 +414,6 @@ function isShort(body: HttpResponse['body'] & {}): boolean {
   if (typeof body !== 'string') return body instanceof Uint8Array && body.length < GZIP_BYTES_MIN
   // A UTF-16 code unit takes one to three bytes.
   return body.length * 3 < GZIP_BYTES_MIN || (body.length < GZIP_BYTES_MIN && Buffer.byteLength(body) < GZIP_BYTES_MIN)
-}
-
-/** HTTP methods with their own metric label. All others share one, so that clients cannot create arbitrary series. */
-const METHODS = new Set(['GET', 'PUT', 'POST', 'DELETE', 'HEAD', 'OPTIONS', 'PATCH'])
-
-const methodLabel = (method: string) => (METHODS.has(method) ? method : '_')
-
-/**
- * Latency instruments by route and method: `api.http` with both as labels, and the name used before Consul 1.10, such
- * as `http.GET.v1.kv._`, where the underscore stands for the path parameter.
- */
-function makeTimers(metrics: Metrics): (route: Route, method: string) => Instrument {
-  const timers = new Map<Route, Map<string, Instrument>>()
-  return (route, requestMethod) => {
-    const method = methodLabel(requestMethod)
-    const cached = timers.get(route)?.get(method)
-    if (cached !== undefined) return cached
-    const parts = route.pattern.slice(1).split('/')
-    const timer = both(
-      metrics.sample('api.http', { method, path: parts.join('_') }),
-      metrics.sample(['http', method, ...parts.map((part) => part || '_')].join('.')),
-    )
-    const ofRoute = timers.get(route) ?? new Map<string, Instrument>()
-    timers.set(route, ofRoute.set(method, timer))
-    return timer
-  }
 }
 
 const UI_DISABLED = 'the web UI is disabled on this agent: start it with -ui, or set ui_config { enabled = true }'
