@@ -74,7 +74,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
     args: Args<M>,
     context: CallContext = {},
   ): Promise<Reply<M>> {
-    const hold = new Hold(host.now(), config.rpcHoldTimeout)
+    const hold = new Hold(host.now(), config.rpcHoldTimeout, args)
     const request = inDatacenter(args, config.datacenter)
     const use = requestUse(method, args)
     const transport = isRevalidated(method) ? sharedReads : pool

@@ -52,8 +52,8 @@ function setUp(failure: (address: string, attempt: number) => Error | undefined)
   const leader = makeLeaderCalls({ host, config, replica, pool } as unknown as LeaderCallsDeps)
   return {
     tried,
-    onClient: () => caller.call('KVS.Get', {} as never),
-    onFollower: () => leader.call('KVS.Get', {} as never, {}, () => assert.fail('not the leader')),
+    onClient: (args = {}) => caller.call('KVS.Get', args as never),
+    onFollower: (args = {}) => leader.call('KVS.Get', args as never, {}, () => assert.fail('not the leader')),
   }
 }
 
@@ -71,8 +71,19 @@ test('a client agent reaches the last server, although the other dials outlast t
   assert.equal(await setUp((address) => (address === 'c' ? undefined : dialTimeout())).onClient(), 'reply')
 })
 
-test('a read that had waited long is retried each time its connection is lost', async () => {
-  const lost = (_: string, attempt: number) => (attempt <= 6 ? new ConnectionLost('EOF', true) : undefined)
-  assert.equal(await setUp(lost).onClient(), 'reply')
-  assert.equal(await setUp(lost).onFollower(), 'reply')
-})
+const lostUntil = (last: number) => (_: string, attempt: number) =>
+  attempt <= last ? new ConnectionLost('EOF', true) : undefined
+
+for (const where of ['onClient', 'onFollower'] as const) {
+  test(`${where}: a blocking query that had waited long is retried each time its connection is lost`, async () => {
+    const blocking = { MinQueryIndex: 7, MaxQueryTime: 300e9 }
+    assert.equal(await setUp(lostUntil(6))[where](blocking), 'reply')
+  })
+
+  test(`${where}: a slow read that does not block is tried on only one more server`, async () => {
+    assert.equal(await setUp(lostUntil(1))[where](), 'reply')
+    const calls = setUp(lostUntil(6))
+    await assert.rejects(calls[where]())
+    assert.equal(calls.tried.length, 2)
+  })
+}

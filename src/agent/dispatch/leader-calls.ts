@@ -76,7 +76,7 @@ export function makeLeaderCalls({ host, config, replica, pool }: LeaderCallsDeps
     runLocal: () => Reply<M> | Promise<Reply<M>>,
     holdMs = config.rpcHoldTimeout,
   ): Promise<Reply<M>> {
-    const hold = new Hold(host.now(), holdMs)
+    const hold = new Hold(host.now(), holdMs, args)
     for (;;) {
       if (stopped) throw new ConsulError('shutting-down')
       const target = leaderTarget()

@@ -5,7 +5,7 @@
 import type { Instant, Millis } from '../../base/units.ts'
 import { isIdempotent } from '../../core/methods/idempotent.ts'
 import { ConsulError, type ErrorCode } from '../../model/errors.ts'
-import type { ToDatacenter } from '../../model/query.ts'
+import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
 import { ConnectionLost, type Pool } from '../rpc/pool.ts'
 import type { Router } from './router.ts'
@@ -41,15 +41,19 @@ export class Hold {
   readonly #holdMs: Millis
   /** The servers to which a dial has stalled. */
   #stalled: Set<string> | undefined
+  /** How many more times an attempt that reached a server may restart the timeout. */
+  #renewals: number
 
-  constructor(now: Instant, holdMs: Millis) {
+  constructor(now: Instant, holdMs: Millis, args: unknown) {
     this.until = now + holdMs
     this.#holdMs = holdMs
+    this.#renewals = (args as QueryOptions).MinQueryIndex ? Number.POSITIVE_INFINITY : 1
   }
 
   /**
    * Restarts the timeout after a long attempt: a blocking query was not waiting for a server all that time, and a dial
    * that stalled left no time for other servers. A dial does so once per server, or a firewall would hold the call forever.
+   * A read that does not block does so once: its server may have been frozen, but the read may also be what overloaded it.
    */
   lost({ sent }: ConnectionLost, address: string, start: Instant, now: Instant): void {
     if (now - start <= this.#holdMs / 2) return
@@ -57,7 +61,7 @@ export class Hold {
       this.#stalled ??= new Set()
       if (this.#stalled.has(address)) return
       this.#stalled.add(address)
-    }
+    } else if (this.#renewals-- <= 0) return
     this.until = now + this.#holdMs
   }
 }
