@@ -61,7 +61,8 @@ function noteTables(txn: ReadTxn, tables: Set<TableName>): ReadTxn {
       return note(table === 'index' ? 'nodes' : table, get.call(txn, table, key))
     },
     prefix: (table: TableName, start: string, after?: string) => note(table, prefix.call(txn, table, start, after)),
-    by: (index: IndexName, start: string) => note(INDEX_TABLES[index], by.call(txn, index, start)),
+    by: (index: IndexName, start: string, after?: string) =>
+      note(INDEX_TABLES[index], by.call(txn, index, start, after)),
     history: () => note('kvs', history.call(txn)),
   })
 }

@@ -74,8 +74,8 @@ class Reader<H extends HistoryView> implements ReadTxn {
     return this.tables.kvs as RowMapViews['kvs'] & EntriesView
   }
 
-  by<I extends IndexName>(index: I, prefix: string): Iterable<Tables[Indexes[I]]> {
-    return this.indexes[index].under(prefix)
+  by<I extends IndexName>(index: I, prefix: string, after?: string): Iterable<Tables[Indexes[I]]> {
+    return this.indexes[index].under(prefix, after)
   }
 
   tableIndex(name: string): number {

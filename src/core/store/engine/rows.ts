@@ -158,8 +158,8 @@ export interface ReadTxn {
   highestUnder(prefix: string, known: number, table?: 'kvs' | 'tombstones'): number | undefined
   /** The KV table, for reads that need no values or that outlast this transaction. They are not watched. */
   entries(): EntriesView
-  /** Rows whose index key starts with `prefix`, in index order. */
-  by<I extends IndexName>(index: I, prefix: string): Iterable<Tables[Indexes[I]]>
+  /** Rows whose index key starts with `prefix`, in index order. @param after as for `prefix` */
+  by<I extends IndexName>(index: I, prefix: string, after?: string): Iterable<Tables[Indexes[I]]>
   /** Returns an entry of the index table, or 0 if it does not exist. */
   tableIndex(name: string): number
   /** The KV history. It is not a table: it has no watches, and its changes are neither listed nor rolled back. */

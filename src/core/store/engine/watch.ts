@@ -55,8 +55,8 @@ export class TracingTxn implements ReadTxn {
     return this.txn.entries()
   }
 
-  by<I extends IndexName>(index: I, prefix: string): Iterable<Tables[Indexes[I]]> {
-    return this.txn.by(index, prefix)
+  by<I extends IndexName>(index: I, prefix: string, after?: string): Iterable<Tables[Indexes[I]]> {
+    return this.txn.by(index, prefix, after)
   }
 
   /** See the exported `watchNearestPrefix`. */

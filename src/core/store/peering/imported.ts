@@ -77,10 +77,11 @@ class PeerRead<Txn extends ReadTxn> implements ReadTxn {
     return this.txn.entries()
   }
 
-  by<I extends IndexName>(index: I, prefix: string): Iterable<Tables[Indexes[I]]> {
+  by<I extends IndexName>(index: I, prefix: string, after?: string): Iterable<Tables[Indexes[I]]> {
     if (this.hidden.has(index)) return []
     const own = INDEX_OF[index]
-    return own === undefined ? this.txn.by(index, prefix) : this.txn.by(own as I, this.keyPrefix + prefix)
+    if (own === undefined) return this.txn.by(index, prefix, after)
+    return this.txn.by(own as I, this.keyPrefix + prefix, after === undefined ? undefined : this.keyPrefix + after)
   }
 
   tableIndex(name: string): number {
