@@ -20,6 +20,7 @@ ${COMMON_HELP}
   --alone              measure only Proconsul, and print the CPU time of each process
   --profile DIR        run each row once more under the profiler, and write a .cpuprofile and a .txt summary per thread
   --build              only build the command; the build is cached until a source file changes
+  --only mixed         the same as --rows mixed
   --only PART          run another benchmark instead: ${PARTS.join(', ')}
 
 ${ROWS_HELP}
@@ -39,6 +40,9 @@ const { values } = parseArgs({
     only: { type: 'string' },
   },
 })
+
+const part = values.only === 'mixed' ? undefined : values.only
+if (values.only === 'mixed') values.rows ??= 'mixed'
 
 const firstLineOf = (command: string, flag: string) =>
   execFileSync(command, [flag], { encoding: 'utf8' }).split('\n')[0]!
@@ -90,6 +94,6 @@ async function runAgainstConsul(): Promise<void> {
 
 if (values.help) console.log(HELP)
 else if (values.build) console.log(await stageCheckout())
-else if (values.only !== undefined) await runPart(values.only, { ...values, pairs: values.pairs ?? '3' })
+else if (part !== undefined) await runPart(part, { ...values, pairs: values.pairs ?? '3' })
 else if (values.alone) await runAlone()
 else await runAgainstConsul()

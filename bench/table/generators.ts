@@ -1,33 +1,56 @@
 /** Runs a workload with `wrk` (HTTP/1.1), `h2load` (HTTP/2) or `dnsperf`, each with one request in flight per connection. */
 import { spawn } from 'node:child_process'
+import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { percentile } from './statistics.ts'
 import {
+  countDnsperf,
+  countWrk,
   parseDnsperf,
   parseDnsperfLatencies,
   parseH2load,
   parseH2loadLog,
   parseWrk,
-  type Throughput,
 } from './tool-output.ts'
-import { CONNECTIONS, type DnsWorkload, type HttpWorkload, type Workload } from './workload.ts'
+import {
+  CONNECTIONS,
+  type DnsWorkload,
+  type HttpWorkload,
+  type Loadable,
+  type LoadOutcome,
+  type Subject,
+  type Workload,
+} from './workload.ts'
 
 export const GENERATORS: Record<Workload['protocol'], string> = { 'http/1.1': 'wrk', h2: 'h2load', dns: 'dnsperf' }
 
-export interface LoadResult extends Throughput {
-  /** Absent for DNS: see `dnsP99Ms`. */
-  p99Ms?: number
-}
+/** Length of the random sequence of names that `dnsperf` repeats. */
+const QUESTIONS = 200_000
 
 /** Throws if any request fails. */
-export function generateLoad(workload: Workload, seconds: number): Promise<LoadResult> {
+export function generateLoad(workload: Workload, seconds: number): Promise<LoadOutcome> {
   return inTemporaryFolder(async (folder) => {
     if (workload.protocol === 'dns') return parseDnsperf(await dnsperf(folder, workload, seconds))
-    return workload.protocol === 'h2' ? h2load(folder, workload, seconds) : wrk(folder, workload, seconds)
+    return workload.protocol === 'h2'
+      ? h2load(folder, workload, seconds)
+      : parseWrk(await wrk(folder, workload, seconds))
   })
+}
+
+export function loadableOf({ workload, processes, loaded }: Subject): Loadable {
+  return { processes, loaded, generate: (seconds) => generateLoad(workload, seconds) }
+}
+
+/** Like `generateLoad`, for DNS and HTTP/1.1, but counts the requests that fail. */
+export function generateCountedLoad(workload: Workload, seconds: number): Promise<LoadOutcome> {
+  return inTemporaryFolder(async (folder) =>
+    workload.protocol === 'dns'
+      ? countDnsperf(await dnsperf(folder, workload, seconds))
+      : countWrk(await wrk(folder, workload, seconds)),
+  )
 }
 
 /** dnsperf reports percentiles only by printing each response, which lowers the rate. So latency has a run of its own. */
@@ -39,23 +62,25 @@ export function dnsP99Ms(workload: DnsWorkload, seconds: number): Promise<number
   })
 }
 
-async function wrk(folder: string, workload: HttpWorkload, seconds: number): Promise<LoadResult> {
-  const { origin, method, paths, headers, body } = workload
+function wrk(folder: string, workload: HttpWorkload, seconds: number): Promise<string> {
+  const { origin, method, paths, random, headers, body } = workload
   const script = [`wrk.method = "${method}"`]
-  if (body !== undefined) script.push(`wrk.body = string.char(${body.join(', ')})`)
+  if (body !== undefined) script.push(`wrk.body = io.open([[${write(folder, 'body', body)}]], "rb"):read("*a")`)
   if (paths.length > 1) {
+    const file = write(folder, 'paths', paths.join('\n'))
     script.push(
-      `local requests, n = {${paths.map((path) => `"${path}"`).join(', ')}}, 0`,
-      'init = function() for i, path in ipairs(requests) do requests[i] = wrk.format(nil, path) end end',
-      'request = function() n = n % #requests + 1; return requests[n] end',
+      `math.randomseed(${randomInt(2 ** 31)})`,
+      'local requests, n = {}, 0',
+      `init = function() for path in io.lines([[${file}]]) do requests[#requests + 1] = wrk.format(nil, path) end end`,
+      `request = function() n = ${random ? 'math.random(#requests)' : 'n % #requests + 1'}; return requests[n] end`,
     )
   }
   const args = ['-t1', `-c${CONNECTIONS}`, `-d${seconds}`, '--timeout=20s', '--latency', ...headerFlags(headers)]
   args.push('-s', write(folder, 'script.lua', script.join('\n')), origin + paths[0])
-  return parseWrk(await run(folder, 'wrk', args))
+  return run(folder, 'wrk', args)
 }
 
-async function h2load(folder: string, workload: HttpWorkload, seconds: number): Promise<LoadResult> {
+async function h2load(folder: string, workload: HttpWorkload, seconds: number): Promise<LoadOutcome> {
   const { origin, method, paths, headers, body } = workload
   const log = join(folder, 'requests.tsv')
   const args = ['-t1', `-c${CONNECTIONS}`, '-m1', `-D${seconds}`, `--log-file=${log}`]
@@ -66,9 +91,11 @@ async function h2load(folder: string, workload: HttpWorkload, seconds: number): 
   return { ...throughput, p99Ms: percentile(parseH2loadLog(readFileSync(log, 'utf8')), 0.99) }
 }
 
-function dnsperf(folder: string, { port, name }: DnsWorkload, seconds: number, ...flags: string[]): Promise<string> {
+function dnsperf(folder: string, { port, names }: DnsWorkload, seconds: number, ...flags: string[]): Promise<string> {
   const args = ['-s127.0.0.1', `-p${port}`, `-c${CONNECTIONS}`, `-q${CONNECTIONS}`, `-l${seconds}`, ...flags]
-  return run(folder, 'dnsperf', [...args, '-d', write(folder, 'questions', `${name} A\n`)])
+  const length = names.length === 1 ? 1 : QUESTIONS
+  const questions = Array.from({ length }, () => `${names[randomInt(names.length)]} A\n`)
+  return run(folder, 'dnsperf', [...args, '-d', write(folder, 'questions', questions.join(''))])
 }
 
 function headerFlags(headers: Record<string, string>): string[] {

@@ -4,44 +4,17 @@
  */
 import { mkdirSync } from 'node:fs'
 import { CACHE, requireTool } from '../load.ts'
-import type { Product } from './agents.ts'
 import { type EtcdCluster, etcdSubjectOf, hasEtcdEquivalent, startEtcd } from './etcd.ts'
-import { dnsP99Ms, GENERATORS, generateLoad } from './generators.ts'
+import { dnsP99Ms, GENERATORS, generateLoad, loadableOf } from './generators.ts'
 import { measureMemory } from './memory.ts'
+import { measureMixed } from './mixed/measure.ts'
+import type { LoadResult, Plan, Result } from './plan.ts'
 import { profile } from './profile.ts'
-import { type LoadRow, type MemoryRow, type Row, subjectOf } from './rows.ts'
-import { type Sample, takeSample } from './sample.ts'
+import { type LoadRow, subjectOf } from './rows.ts'
+import { inPairs, type Sample, takeSample } from './sample.ts'
 import { scoped } from './scoped.ts'
 import { type Cluster, TOPOLOGIES } from './topologies.ts'
 import type { Subject } from './workload.ts'
-
-export interface Plan {
-  rows: Row[]
-  /** The baseline first, if there is one. */
-  products: Product[]
-  pairs: number
-  seconds: number
-  warmUpSeconds: number
-  /** Where to write CPU profiles of the products that have the hook. */
-  profileFolder?: string
-  /** Path of etcd, to measure it in the KV rows. */
-  etcd?: string
-}
-
-export interface LoadResult {
-  row: LoadRow
-  /** For each product, one sample per pair. */
-  samples: Sample[][]
-  etcd?: Sample[]
-}
-
-export interface MemoryResult {
-  row: MemoryRow
-  /** For each product, one figure per pair. */
-  megabytes: number[][]
-}
-
-export type Result = LoadResult | MemoryResult
 
 type Schedule = Pick<Plan, 'pairs' | 'seconds' | 'warmUpSeconds'>
 
@@ -74,7 +47,7 @@ export async function measureRows(plan: Plan): Promise<Result[]> {
     console.error(`measuring ${row.id}`)
     results.push({ row, megabytes: await measureMemory(row, plan.products, plan.pairs) })
   }
-  return results
+  return [...results, ...(await measureMixed(plan))]
 }
 
 async function measureLoad(plan: Plan, row: LoadRow, clusters: Cluster[], etcd?: EtcdCluster): Promise<LoadResult> {
@@ -82,7 +55,8 @@ async function measureLoad(plan: Plan, row: LoadRow, clusters: Cluster[], etcd?:
   const subjects = clusters.map((cluster) => subjectOf(row, cluster))
   const samples = await alternate(subjects, plan)
   for (const [i, { profiled }] of plan.products.entries()) {
-    if (profiled && plan.profileFolder) await profile(subjects[i]!, plan.seconds, plan.profileFolder, row.id)
+    if (profiled && plan.profileFolder)
+      await profile(loadableOf(subjects[i]!), plan.seconds, plan.profileFolder, row.id)
   }
   const result: LoadResult = { row, samples }
   const reference = async (subject: Subject) => (await alternate([subject], referenceSchedule(plan)))[0]
@@ -100,14 +74,11 @@ async function alternate(subjects: Subject[], { pairs, seconds, warmUpSeconds }:
       await verify()
     }
   }
-  const samples = subjects.map((): Sample[] => [])
-  for (let pair = 0; pair < pairs; pair++) {
-    const order = [...subjects.entries()]
-    for (const [i, subject] of pair % 2 === 0 ? order : order.reverse()) {
-      samples[i]!.push(await takeSample(subject, seconds))
-      await subject.verify()
-    }
-  }
+  const samples = await inPairs(subjects, pairs, async (subject) => {
+    const sample = await takeSample(loadableOf(subject), seconds)
+    await subject.verify()
+    return sample
+  })
   for (const [i, { workload }] of subjects.entries()) {
     if (workload.protocol === 'dns') samples[i]![0]!.p99Ms = await dnsP99Ms(workload, DNS_LATENCY_SECONDS)
   }

@@ -1,6 +1,6 @@
 /** The command line options that `npm run bench` and `npm run bench:compare` share. */
 import type { Product } from './agents.ts'
-import type { Plan } from './measure.ts'
+import type { Plan } from './plan.ts'
 import { ROWS, selectRows } from './rows.ts'
 
 export const COMMON_OPTIONS = {

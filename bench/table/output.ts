@@ -3,9 +3,10 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { availableParallelism, cpus } from 'node:os'
 import { dirname, join } from 'node:path'
 import { CACHE } from '../load.ts'
-import type { Plan, Result } from './measure.ts'
 import { SETTLE_SECONDS } from './memory.ts'
-import { formatTable, type Table } from './report.ts'
+import { MIXED_METHOD } from './mixed/measure.ts'
+import type { Plan, Result } from './plan.ts'
+import { formatTable, mixedTable, summaryOf, type Table } from './report.ts'
 import { CONNECTIONS } from './workload.ts'
 
 export interface Run {
@@ -29,12 +30,29 @@ export function printRun({ plan, results, tables, notes }: Run, options: { markd
       `Memory is the sum of VmRSS of the agent and its child processes, ${SETTLE_SECONDS} s after the last request.`,
     )
   }
-  for (const table of tables) if (table.length > 1) console.log(`${formatTable(table, options.markdown)}\n`)
+  if (rows.some(({ id }) => id.startsWith('mixed-'))) method.push(...MIXED_METHOD)
+  const mixed = mixedTable(
+    results,
+    products.map(({ name }) => name),
+  )
+  for (const table of [...tables, mixed]) if (table.length > 1) console.log(`${formatTable(table, options.markdown)}\n`)
   console.log(method.map((line) => (options.markdown ? `- ${line}` : line)).join('\n'))
 
   const date = new Date().toISOString()
   const file = options.json ?? join(CACHE, 'results', `${date.replaceAll(':', '-')}.json`)
-  const record = { date, machine, products, pairs, seconds, warmUpSeconds, connections: CONNECTIONS, notes, results }
+  const summary = results.map(summaryOf)
+  const record = {
+    date,
+    machine,
+    products,
+    pairs,
+    seconds,
+    warmUpSeconds,
+    connections: CONNECTIONS,
+    notes,
+    summary,
+    results,
+  }
   mkdirSync(dirname(file), { recursive: true })
   writeFileSync(file, `${JSON.stringify(record, undefined, 2)}\n`)
   console.error(`all samples: ${file}`)

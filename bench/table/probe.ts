@@ -58,7 +58,7 @@ function checked(status: unknown, fields: object, bytes: Buffer): Response {
   return { headers: Object.fromEntries(headers.map(([name, value]) => [name, String(value)])), bytes }
 }
 
-async function probeDns({ port, name }: DnsWorkload): Promise<Response> {
+async function probeDns({ port, names: [name = ''] }: DnsWorkload): Promise<Response> {
   const socket = createSocket('udp4')
   try {
     const query = dnsPacket.encode({ id: 1, flags: dnsPacket.RECURSION_DESIRED, questions: [{ type: 'A', name }] })

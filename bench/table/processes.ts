@@ -59,6 +59,13 @@ export function treeResidentMb(pid: number): number {
   return sumOverTree(pid, (member) => residentMb(member).all)
 }
 
+/** Sum of VmHWM, the highest VmRSS since the start, of the process and its descendants. */
+export function treePeakMb(pid: number): number {
+  const peakKb = (member: number) =>
+    Number(/^VmHWM:\s+(\d+)/m.exec(readFileSync(`/proc/${member}/status`, 'utf8'))?.[1] ?? 0)
+  return sumOverTree(pid, peakKb) / 1024
+}
+
 function sumOverTree(pid: number, measure: (pid: number) => number): number {
   const children = readdirSync(`/proc/${pid}/task`)
     .flatMap(

@@ -3,9 +3,8 @@ import { once } from 'node:events'
 import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import type { Profiler } from 'node:inspector'
 import { join, resolve } from 'node:path'
-import { generateLoad } from './generators.ts'
 import type { ProfilerCommand } from './profile-hook.ts'
-import type { Subject } from './workload.ts'
+import type { Loadable } from './workload.ts'
 
 const SUMMARY_LINES = 50
 
@@ -22,7 +21,7 @@ export function withProfilerHook(command: string): string {
 }
 
 /** Runs the load once more, and writes `NAME.ROLE.THREAD.cpuprofile` and `.txt` for each thread. */
-export async function profile(subject: Subject, seconds: number, folder: string, name: string): Promise<void> {
+export async function profile(subject: Loadable, seconds: number, folder: string, name: string): Promise<void> {
   const base = resolve(folder, name)
   mkdirSync(folder, { recursive: true })
   for (const old of globSync(`${base}.*.{cpuprofile,txt}`)) rmSync(old)
@@ -34,7 +33,7 @@ export async function profile(subject: Subject, seconds: number, folder: string,
     await Promise.all(acknowledged)
   }
   await sendToAll(() => ({ kind: 'start' }))
-  const { requests } = await generateLoad(subject.workload, seconds)
+  const { requests } = await subject.generate(seconds)
   await sendToAll((role) => ({ kind: 'stop', prefix: `${base}.${role}` }))
   for (const file of globSync(`${base}.*.cpuprofile`)) {
     const summary = file.replace(/cpuprofile$/, 'txt')

@@ -1,5 +1,5 @@
 /** Formats results as tables, in plain text or Markdown. */
-import type { Result } from './measure.ts'
+import type { Result } from './plan.ts'
 import type { Sample } from './sample.ts'
 import { median } from './statistics.ts'
 
@@ -9,26 +9,72 @@ export type Table = string[][]
 /** Proconsul alone, with the CPU time of each process. */
 export function aloneTable(results: Result[]): Table {
   const lines = results.map((result) => {
-    if ('megabytes' in result) return [result.row.id, megabytes(result.megabytes[0]!)]
+    if ('megabytes' in result) return [result.row.id, ...formatFigures(result)]
     const samples = result.samples[0]!
     const roles = Object.keys(samples[0]!.cpuUs)
     const byRole = roles.map((role) => `${role} ${round(median(samples.map(({ cpuUs }) => cpuUs[role]!)))}`)
-    return [result.row.id, rate(samples), p99(samples), cpu(samples), mainThread(samples), byRole.join(', ')]
+    return [result.row.id, ...formatFigures(result), p99(samples), cpu(samples), mainThread(samples), byRole.join(', ')]
   })
   return [['', 'result', 'p99, ms', 'CPU, µs', 'main thread, µs', 'CPU by process, µs'], ...lines]
 }
 
-/** Rates and memory against Consul, with the targets. */
+/** One row's result, as a chart needs it. */
+export interface Summary {
+  id: string
+  title: string
+  unit: '/s' | 'µs' | 'MB'
+  /** The median of each product. */
+  values: number[]
+  /** The second product divided by the first. */
+  ratio?: number
+  /** For the ratio to Consul. */
+  target: number
+  better: 'higher' | 'lower'
+}
+
+export function summaryOf(result: Result): Summary {
+  const { id, title, target } = result.row
+  const unit = unitOf(result)
+  const figures = figuresOf(result)
+  const ratio = figures.length > 1 ? median(pairRatios(figures)) : undefined
+  return { id, title, unit, values: figures.map(median), ratio, target, better: unit === '/s' ? 'higher' : 'lower' }
+}
+
+/** Each row's figure against Consul, with the targets. */
 export function targetTable(results: Result[]): Table {
   const lines = results.map((result) => {
-    const { title, target, kind } = result.row
-    const ratio = median(ratiosOf(result))
-    const met = kind === 'memory' ? ratio <= target : ratio >= target
-    const verdict = [ratio.toFixed(2), `${kind === 'memory' ? '≤' : '≥'} ${target}${met ? '' : ', missed'}`]
-    if ('megabytes' in result) return [title, ...result.megabytes.map(megabytes), ...verdict]
-    return [title, ...result.samples.map(rate), ...verdict, ...formatEach([result.etcd], rate)]
+    const { title, target, better, ratio = Number.NaN } = summaryOf(result)
+    const met = better === 'lower' ? ratio <= target : ratio >= target
+    const verdict = [ratio.toFixed(2), `${better === 'lower' ? '≤' : '≥'} ${target}${met ? '' : ', missed'}`]
+    return [
+      title,
+      ...formatFigures(result),
+      ...verdict,
+      ...formatEach(['etcd' in result ? result.etcd : undefined], rate),
+    ]
   })
   return [['', 'Consul', 'Proconsul', 'ratio', 'target', 'etcd'], ...lines]
+}
+
+/** For the mixed load: where the CPU time goes, and the requests that failed or got a wrong response. */
+export function mixedTable(results: Result[], products: string[]): Table {
+  const lines = results.flatMap((result) => {
+    if (result.row.kind !== 'mixed-load' || !('samples' in result)) return []
+    return result.samples.map((samples, i) => {
+      const total = (count: (sample: Sample) => number | undefined) =>
+        samples.reduce((sum, sample) => sum + (count(sample) ?? 0), 0).toLocaleString('en-US')
+      return [
+        `${result.row.id}: ${products[i]}`,
+        round(median(samples.map(({ cpuUs }) => cpuUs.client!))),
+        round(median(samples.map((sample) => totalCpuUs(sample) - sample.cpuUs.client!))),
+        total(({ requests }) => requests),
+        total(({ failed }) => failed),
+        total(({ verified }) => verified),
+        total(({ wrong }) => wrong?.length),
+      ]
+    })
+  })
+  return [['', 'CPU, µs: client agent', 'servers', 'succeeded', 'failed', 'verified', 'wrong'], ...lines]
 }
 
 /** CPU time per request and latency against Consul. */
@@ -49,12 +95,12 @@ export function costTable(results: Result[]): Table {
 /** Two builds of Proconsul. */
 export function comparisonTable(results: Result[], first: string, second: string): Table {
   const lines = results.map((result) => {
-    const ratio = withSpread(ratiosOf(result))
-    if ('megabytes' in result) return [result.row.title, ...result.megabytes.map(megabytes), ratio]
+    const ratio = withSpread(pairRatios(figuresOf(result)))
+    if ('megabytes' in result) return [result.row.title, ...formatFigures(result), ratio]
     const { row, samples } = result
     const both = (format: (samples: Sample[]) => string) => samples.map(format).join(' → ')
     const cpuRatio = withSpread(pairRatios(samples.map((ofBuild) => ofBuild.map(totalCpuUs))))
-    return [row.title, ...samples.map(rate), ratio, both(cpu), cpuRatio, both(mainThread), both(p99)]
+    return [row.title, ...formatFigures(result), ratio, both(cpu), cpuRatio, both(mainThread), both(p99)]
   })
   return [['', first, second, 'ratio', 'CPU, µs', 'ratio of CPU', 'main thread, µs', 'p99, ms'], ...lines]
 }
@@ -74,9 +120,20 @@ export function formatTable(sparse: Table, markdown: boolean): string {
   return table.map((cells) => cells.map(pad).join('  ').trimEnd()).join('\n')
 }
 
-/** The second product's figure divided by the first's, for each pair. */
-function ratiosOf(result: Result): number[] {
-  return pairRatios('megabytes' in result ? result.megabytes : result.samples.map((of) => of.map(({ rate }) => rate)))
+/** The rate of changes is fixed, so the figure of their row is CPU time. */
+function unitOf(result: Result): Summary['unit'] {
+  if ('megabytes' in result) return 'MB'
+  return result.row.operation === 'watch' ? 'µs' : '/s'
+}
+
+/** For each product, the row's figure in each pair. */
+function figuresOf(result: Result): number[][] {
+  if ('megabytes' in result) return result.megabytes
+  return result.samples.map((samples) => samples.map(unitOf(result) === 'µs' ? totalCpuUs : ({ rate }) => rate))
+}
+
+function formatFigures(result: Result): string[] {
+  return figuresOf(result).map((figures) => `${round(median(figures))} ${unitOf(result)}`)
 }
 
 function pairRatios([baseline, measured]: number[][]): number[] {
@@ -95,8 +152,11 @@ const totalCpuUs = ({ cpuUs }: Sample) => Object.values(cpuUs).reduce((sum, us) 
 const rate = (samples: Sample[]) => `${round(median(samples.map((sample) => sample.rate)))} /s`
 const cpu = (samples: Sample[]) => round(median(samples.map(totalCpuUs)))
 const mainThread = (samples: Sample[]) => round(median(samples.map((sample) => sample.mainThreadUs)))
-const p99 = (samples: Sample[]) => round(median(samples.flatMap((sample) => sample.p99Ms ?? [])))
-const megabytes = (values: number[]) => `${round(median(values))} MB`
+
+function p99(samples: Sample[]): string {
+  const measured = samples.flatMap((sample) => sample.p99Ms ?? [])
+  return measured.length === 0 ? '' : round(median(measured))
+}
 
 /** Three significant digits, and at most one decimal. */
 function round(value: number): string {

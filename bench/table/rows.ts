@@ -1,6 +1,7 @@
 /** The rows of the benchmark table: what each requests from whom, how its response is verified, and its target. */
 import assert from 'node:assert/strict'
 import { INSTANCES, KEY, nodeAddress, nodeName, PUT_KEYS, SERVICE, VALUE } from './data.ts'
+import { MIXED_ROWS, type MixedRow } from './mixed/rows.ts'
 import { addressesOf, jsonOf, probe } from './probe.ts'
 import type { Cluster, Topology } from './topologies.ts'
 import type { HttpWorkload, Response, Subject, Workload } from './workload.ts'
@@ -27,7 +28,7 @@ export interface MemoryRow extends RowBase {
   of: 'catalog' | 'idle-client'
 }
 
-export type Row = LoadRow | MemoryRow
+export type Row = LoadRow | MemoryRow | MixedRow
 
 const CLIENT = { kind: 'load', topology: 'secured', at: 'client' } as const
 const SERVER = { kind: 'load', topology: 'secured', at: 'server' } as const
@@ -49,13 +50,15 @@ export const ROWS: Row[] = [
   { ...THREE, id: 'three-get', title: 'three servers: KV get at a follower', at: 'follower-1', operation: 'get', target: 4 },
   { kind: 'memory', id: 'memory-catalog', title: 'memory of a server with 10,000 instances', of: 'catalog', target: 0.45 },
   { kind: 'memory', id: 'memory-client', title: 'memory of an idle client agent', of: 'idle-client', target: 1 },
+  ...MIXED_ROWS,
 ]
 
-/** @param list comma-separated IDs, or their first words: "client" selects all `client-` rows */
+/** @param list comma-separated IDs, or the first words of several: "client" selects all `client-` rows */
 export function selectRows(list: string | undefined): Row[] {
   if (list === undefined) return ROWS
   const names = list.split(',')
-  const matches = ({ id }: Row, name: string) => id === name || id.startsWith(`${name}-`)
+  const isGroup = (name: string) => !ROWS.some(({ id }) => id === name)
+  const matches = ({ id }: Row, name: string) => (isGroup(name) ? id.startsWith(`${name}-`) : id === name)
   const unknown = names.find((name) => !ROWS.some((row) => matches(row, name)))
   if (unknown !== undefined) throw new Error(`no row is named "${unknown}": --help lists the rows`)
   return ROWS.filter((row) => names.some((name) => matches(row, name)))
@@ -95,7 +98,7 @@ export function subjectOf(row: LoadRow, { agents, token }: Cluster): Subject {
   const { ports } = loaded
   const workload: Workload =
     row.protocol === 'dns'
-      ? { protocol: 'dns', port: ports.dns, name: NAMES[row.operation] }
+      ? { protocol: 'dns', port: ports.dns, names: [NAMES[row.operation]] }
       : {
           protocol: row.protocol,
           origin: token === undefined ? `http://127.0.0.1:${ports.http}` : `https://127.0.0.1:${ports.https}`,

@@ -4,6 +4,8 @@ import { test } from 'node:test'
 import { parseStat } from './processes.ts'
 import { percentile } from './statistics.ts'
 import {
+  countDnsperf,
+  countWrk,
   parseDnsperf,
   parseDnsperfLatencies,
   parseGrpcFailures,
@@ -53,6 +55,15 @@ test('wrk', () => {
   assert.throws(() => parseWrk(`${WRK}  Non-2xx or 3xx responses: 1\n`), /failed/)
   assert.throws(() => parseWrk(`${WRK}  Socket errors: connect 0, read 1, write 0, timeout 0\n`), /failed/)
   assert.throws(() => parseWrk(WRK.replace('28442', '0')), /no request completed/)
+})
+
+test('counted failures are not part of the rate', () => {
+  const errors = '  Socket errors: connect 0, read 1, write 0, timeout 2\n  Non-2xx or 3xx responses: 14221\n'
+  assert.deepEqual(countWrk(WRK + errors), { requests: 14_221, rate: 28_401.17 / 2, failed: 14_224, p99Ms: 6.25 })
+  assert.equal(countWrk(WRK).failed, 0)
+  const halved = DNSPERF.replace('NOERROR 3480 (100.00%)', 'NOERROR 1740 (50.00%), SERVFAIL 1740 (50.00%)')
+  const { requests, rate, failed } = countDnsperf(halved.replace('lost:         0', 'lost:         2'))
+  assert.deepEqual([requests, Math.round(rate), failed], [1740, 870, 1742])
 })
 
 test('h2load', () => {

@@ -1,9 +1,11 @@
-/** Parses the output of `wrk`, `h2load` and `dnsperf`, and throws if a single request failed. */
+/** Parses the output of `wrk`, `h2load` and `dnsperf`. A `parse` function throws if a single request failed; a `count` function counts. */
 
 export interface Throughput {
   requests: number
   /** Requests per second. */
   rate: number
+  /** Requests that got an error or no response. They are not part of `requests` and `rate`. */
+  failed?: number
 }
 
 const MS_PER_UNIT: Record<string, number> = { us: 0.001, ms: 1, s: 1000, m: 60_000 }
@@ -17,6 +19,19 @@ export function parseWrk(output: string): Throughput & { p99Ms: number } {
     rate: positive(output, /Requests\/sec:\s+([\d.]+)/),
     p99Ms: Number(p99) * MS_PER_UNIT[unit!]!,
   }
+}
+
+export function countWrk(output: string): Throughput & { p99Ms: number } {
+  const errors = /^.*(?:Non-2xx|Socket errors).*$/gm
+  const sum = (pattern: RegExp) => (pattern.exec(output)?.slice(1) ?? []).reduce((all, each) => all + Number(each), 0)
+  const refused = sum(/Non-2xx or 3xx responses: (\d+)/)
+  const lost = sum(/Socket errors: connect (\d+), read (\d+), write (\d+), timeout (\d+)/)
+  const { p99Ms, ...all } = parseWrk(output.replace(errors, ''))
+  return { ...successesOf(all, all.requests - refused), failed: refused + lost, p99Ms }
+}
+
+function successesOf({ requests, rate }: Throughput, successes: number): Throughput {
+  return { requests: successes, rate: (rate * successes) / requests }
 }
 
 /** Parses the report of `h2load`, which exits with 0 even if connections failed. */
@@ -53,6 +68,17 @@ export function parseDnsperf(output: string): Throughput {
   if (lost !== '0' || !/Response codes:\s+NOERROR \d+ \(100\.00%\)\s*$/m.test(output)) {
     throw new Error(`dnsperf: queries failed:\n${output.slice(-1000)}`)
   }
+  return completedQueries(output)
+}
+
+export function countDnsperf(output: string): Throughput {
+  const all = completedQueries(output)
+  const successes = positive(output, /Response codes:.*NOERROR (\d+)/)
+  const [lost] = capture(output, /Queries lost:\s+(\d+)/)
+  return { ...successesOf(all, successes), failed: Number(lost) + all.requests - successes }
+}
+
+function completedQueries(output: string): Throughput {
   return {
     requests: positive(output, /Queries completed:\s+(\d+)/),
     rate: positive(output, /Queries per second:\s+([\d.]+)/),

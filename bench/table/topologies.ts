@@ -19,16 +19,28 @@ const APPLICATION_RULES = `
   key_prefix "bench/" { policy = "write" }
   service_prefix "" { policy = "read" }
   node_prefix "" { policy = "read" }`
+const AGENT_RULES = `
+  node_prefix "client" { policy = "write" }
+  service_prefix "" { policy = "read" }`
 
-/** One server and one client agent, with mutual TLS on RPC, HTTPS, gossip encryption and default deny. */
-async function startSecured(disposables: Disposables, product: Product, extra: object = {}): Promise<Cluster> {
+/** The settings and tokens of a cluster with mutual TLS on RPC, HTTPS, gossip encryption and default deny. */
+export interface Security {
+  managementToken: string
+  /** The application's. */
+  token: string
+  server: object
+  /** For a client agent whose name starts with "client". */
+  client: object
+  createTokens(server: Agent): Promise<void>
+}
+
+export async function makeSecurity(disposables: Disposables): Promise<Security> {
   const [managementToken, agentToken, token] = [randomUUID(), randomUUID(), randomUUID()]
   const ca = await makeTestCa()
   const encrypt = randomBytes(32).toString('base64')
-  const security = ({ cert, key }: Pair, tokens: object) => {
+  const settings = ({ cert, key }: Pair, tokens: object) => {
     const files = writeAll(makeDataFolder(disposables), { ca_file: ca.cert, cert_file: cert, key_file: key })
     return {
-      ...extra,
       encrypt,
       tls: {
         defaults: { ...files, verify_outgoing: true },
@@ -37,20 +49,37 @@ async function startSecured(disposables: Disposables, product: Product, extra: o
       acl: { enabled: true, default_policy: 'deny', tokens },
     }
   }
+  const clientCertificate = await ca.issue({ names: ['client.dc1.consul', 'localhost'], ips: ['127.0.0.1'] })
+  return {
+    managementToken,
+    token,
+    server: settings(await ca.issue(serverNames()), { initial_management: managementToken, agent: managementToken }),
+    // DNS queries carry no token, and use the agent's default one.
+    client: settings(clientCertificate, { agent: agentToken, default: token }),
+    async createTokens(server) {
+      await server.api('PUT', '/v1/acl/policy', { Name: 'application', Rules: APPLICATION_RULES })
+      await server.api('PUT', '/v1/acl/token', { SecretID: token, Policies: [{ Name: 'application' }] })
+      await server.api('PUT', '/v1/acl/policy', { Name: 'agent', Rules: AGENT_RULES })
+      await server.api('PUT', '/v1/acl/token', { SecretID: agentToken, Policies: [{ Name: 'agent' }] })
+    },
+  }
+}
 
-  const serverTokens = { initial_management: managementToken, agent: managementToken }
-  const serverSettings = security(await ca.issue(serverNames()), serverTokens)
-  const server = await startServer(disposables, product, serverSettings, managementToken)
-  await server.api('PUT', '/v1/acl/policy', { Name: 'application', Rules: APPLICATION_RULES })
-  await server.api('PUT', '/v1/acl/token', { SecretID: token, Policies: [{ Name: 'application' }] })
-  const NodeIdentities = [{ NodeName: 'client', Datacenter: 'dc1' }]
-  await server.api('PUT', '/v1/acl/token', { SecretID: agentToken, NodeIdentities })
+/** One server and one client agent, secured. */
+async function startSecured(disposables: Disposables, product: Product, extra: object = {}): Promise<Cluster> {
+  const security = await makeSecurity(disposables)
+  const { managementToken, token } = security
+  const server = await startServer(disposables, product, { ...extra, ...security.server }, managementToken)
+  await security.createTokens(server)
   await storeSmallData(server)
-
-  const certificate = await ca.issue({ names: ['client.dc1.consul', 'localhost'], ips: ['127.0.0.1'] })
-  // DNS queries carry no token, and use the agent's default one.
-  const settings = security(certificate, { agent: agentToken, default: token })
-  const client = await startClient(disposables, product, server, 'client', settings, managementToken)
+  const client = await startClient(
+    disposables,
+    product,
+    server,
+    'client',
+    { ...extra, ...security.client },
+    managementToken,
+  )
   return { agents: [server, client], token }
 }
 
@@ -63,20 +92,29 @@ async function startPlain(disposables: Disposables, product: Product): Promise<C
 
 /** Three voters, without TLS and ACLs. */
 async function startThree(disposables: Disposables, product: Product): Promise<Cluster> {
+  const agents = await startServers(disposables, product)
+  await storeSmallData(agents[0]!)
+  return { agents }
+}
+
+/** Starts three voters. @returns the leader first */
+export async function startServers(
+  disposables: Disposables,
+  product: Product,
+  extra: object = {},
+  managementToken?: string,
+): Promise<Agent[]> {
   const servers: Agent[] = []
   for (const role of ['server-1', 'server-2', 'server-3']) {
-    const settings = { bootstrap_expect: 3, retry_join: servers.map(gossipAddress) }
-    servers.push(await startAgent(disposables, product, { role, server: true, settings }))
+    const settings = { bootstrap_expect: 3, retry_join: servers.map(gossipAddress), ...extra }
+    servers.push(await startAgent(disposables, product, { role, server: true, settings, managementToken }))
   }
   for (const server of servers) await server.until('three servers in the catalog', () => hasNodes(server, 3))
   const address = await servers[0]!.api<string>('GET', '/v1/status/leader')
   const leader = servers.find(({ ports }) => address.endsWith(`:${ports.server}`))
   if (leader === undefined) throw new Error(`${product.name}: the cluster lost its leader`)
-  await storeSmallData(leader)
   const followers = servers.filter((server) => server !== leader)
-  return {
-    agents: [{ ...leader, role: 'leader' }, ...followers.map((agent, i) => ({ ...agent, role: `follower-${i + 1}` }))],
-  }
+  return [{ ...leader, role: 'leader' }, ...followers.map((agent, i) => ({ ...agent, role: `follower-${i + 1}` }))]
 }
 
 /** Starts a single server, and resolves once it leads. */

@@ -1,5 +1,6 @@
 /** Describes a load independently of the tool that generates it. */
 import type { Process } from './processes.ts'
+import type { Throughput } from './tool-output.ts'
 
 export const CONNECTIONS = 32
 
@@ -8,8 +9,10 @@ export interface HttpWorkload {
   /** Scheme, host and port. */
   origin: string
   method: 'GET' | 'PUT' | 'POST'
-  /** Requested in turn. */
+  /** Requested in turn, unless `random`. */
   paths: string[]
+  /** Only with HTTP/1.1: all of `h2load`'s connections request the paths in the same order. */
+  random?: boolean
   headers: Record<string, string>
   body?: Buffer
 }
@@ -17,8 +20,8 @@ export interface HttpWorkload {
 export interface DnsWorkload {
   protocol: 'dns'
   port: number
-  /** The name of an A query. */
-  name: string
+  /** Each A query is for a random one of these. */
+  names: string[]
 }
 
 export type Workload = HttpWorkload | DnsWorkload
@@ -30,12 +33,25 @@ export interface Response {
   bytes: Buffer
 }
 
+export interface LoadOutcome extends Throughput {
+  /** Absent for DNS: see `dnsP99Ms`. */
+  p99Ms?: number
+  /** Only where responses are verified during the load: how many were, and what was wrong with them. */
+  verified?: number
+  wrong?: string[]
+}
+
 /** A running system and the load to put on it. */
-export interface Subject {
-  workload: Workload
+export interface Loadable {
+  generate(seconds: number): Promise<LoadOutcome>
   processes: Process[]
   /** The process that receives the load. */
   loaded: Process
+}
+
+/** A load that repeats one request, which must never fail. */
+export interface Subject extends Omit<Loadable, 'generate'> {
+  workload: Workload
   /** Sends one request of the workload, and throws unless the response is correct. */
   verify(): Promise<Response>
 }

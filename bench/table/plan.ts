@@ -1,0 +1,33 @@
+/** What a run measures, and its results. */
+import type { Product } from './agents.ts'
+import type { MixedLoadRow, MixedMemoryRow } from './mixed/rows.ts'
+import type { LoadRow, MemoryRow, Row } from './rows.ts'
+import type { Sample } from './sample.ts'
+
+export interface Plan {
+  rows: Row[]
+  /** The baseline first, if there is one. */
+  products: Product[]
+  pairs: number
+  seconds: number
+  warmUpSeconds: number
+  /** Where to write CPU profiles of the products that have the hook. */
+  profileFolder?: string
+  /** Path of etcd, to measure it in the KV rows. */
+  etcd?: string
+}
+
+export interface LoadResult {
+  row: LoadRow | MixedLoadRow
+  /** For each product, one sample per pair. */
+  samples: Sample[][]
+  etcd?: Sample[]
+}
+
+export interface MemoryResult {
+  row: MemoryRow | MixedMemoryRow
+  /** For each product, one figure per pair; a single one for peak memory. */
+  megabytes: number[][]
+}
+
+export type Result = LoadResult | MemoryResult
