@@ -22,6 +22,7 @@ export type Lane =
   | 'replies'
   | 'watches'
   | 'streams'
+  | 'admission'
   | 'xds'
   | 'peering'
   | 'workers'

@@ -1,5 +1,5 @@
 /** A resolved token: the permissions of a secret, valid until the token, its roles or its policies change. */
-import type { WallMs } from '../../base/units.ts'
+import type { Index, WallMs } from '../../base/units.ts'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { AclToken } from '../../model/acl/acl.ts'
@@ -9,6 +9,8 @@ export interface ResolvedToken {
   readonly authorizer: Authorizer
   /** Undefined if the secret has no stored token. */
   readonly token: AclToken | undefined
+  /** The index of the last write to the token, its roles or its policies, if they come from this server's state. */
+  readonly changedAt?: Index | undefined
   /** Calls back once when this resolution is revoked. The secret must then be resolved again. */
   onRevoke(run: () => void): Cancel
 }
@@ -47,6 +49,7 @@ export const isDownPolicy = ({ authorizer }: ResolvedToken): boolean => authoriz
 export class RevocableToken implements ResolvedToken {
   readonly authorizer: Authorizer
   readonly token: AclToken | undefined
+  changedAt: Index | undefined
   readonly #listeners = new Set<() => void>()
   readonly #onWatched: (watched: boolean) => void
   #revoked = false

@@ -3,7 +3,7 @@
  * so a request costs one map lookup and a revocation takes effect with its commit.
  */
 import { BoundedCache } from '../../base/bounded-cache.ts'
-import type { WallMs } from '../../base/units.ts'
+import type { Index, WallMs } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import type { Compile } from '../../core/acl/compile.ts'
 import type { Directory } from '../../core/acl/grants.ts'
@@ -92,13 +92,14 @@ export function stateResolver({ store, datacenter, compile, host, hide }: StateR
     return keep(secret, found, authorizer)
   }
 
-  function keep(secret: string, { token, rows }: TokenRows, authorizer: Authorizer): RevocableToken {
+  function keep(secret: string, { token, rows, changedAt }: TokenRows, authorizer: Authorizer): RevocableToken {
     const expires = expiryOf(token)
     let cancelExpiry: Cancel | undefined
     const resolved = new RevocableToken(authorizer, token, (watched) => {
       cancelExpiry?.()
       cancelExpiry = watched ? onExpiry(host, expires, () => evict(secret)) : undefined
     })
+    resolved.changedAt = changedAt
     const unwatch = store.watch({ keys: rows, prefixes: new Set() }, () => evict(secret))
     cache.set(secret, { resolved, expires, unwatch }, TOKEN_BYTES + WATCH_BYTES * rows.size)
     return resolved
@@ -118,6 +119,7 @@ interface TokenRows {
   directory: Directory
   /** The `WatchSet` keys of all rows read, including missing ones, which may be created later. */
   rows: Set<string>
+  changedAt: Index
 }
 
 function readToken(txn: ReadTxn, secret: string): TokenRows | undefined {
@@ -125,12 +127,15 @@ function readToken(txn: ReadTxn, secret: string): TokenRows | undefined {
   const token: AclToken | undefined = txn.get('acl-tokens', key)
   if (token === undefined) return undefined
   const rows = new Set([`acl-tokens\0${key}`])
+  let changedAt = token.ModifyIndex
   const row = <T extends 'acl-policies' | 'acl-roles'>(table: T, id: string) => {
     rows.add(`${table}\0${fold(id)}`)
-    return txn.get(table, fold(id))
+    const found = txn.get(table, fold(id))
+    changedAt = Math.max(changedAt, found?.ModifyIndex ?? txn.tableIndex(table))
+    return found
   }
   const roles = new Map(token.Roles?.map(({ ID }) => [ID, row('acl-roles', ID)]))
   const links = [token, ...roles.values()].flatMap((holder) => holder?.Policies ?? [])
   const policies = new Map(links.map(({ ID }) => [ID, row('acl-policies', ID)]))
-  return { token, directory: { policy: (id) => policies.get(id), role: (id) => roles.get(id) }, rows }
+  return { token, directory: { policy: (id) => policies.get(id), role: (id) => roles.get(id) }, rows, changedAt }
 }

@@ -59,9 +59,9 @@ function setup(random: Random) {
     let subscriber = self()
     peer.leave = publisher.subscribe(
       { topic: SERVICE_HEALTH, service },
-      { authorizer: allowAll, since: 0 },
+      { authorizer: allowAll, since: 0, unchangedSince: 0 },
       subscriber,
-      false,
+      0,
     )
     return {
       service,
@@ -73,9 +73,9 @@ function setup(random: Random) {
         subscriber = self()
         peer.leave = publisher.subscribe(
           { topic: SERVICE_HEALTH, service },
-          { authorizer: allowAll, since: 0 },
+          { authorizer: allowAll, since: 0, unchangedSince: 0 },
           subscriber,
-          true,
+          Math.max(1, peer.view.index),
         )
       },
       setWritable(writable: boolean) {

@@ -69,7 +69,7 @@ suite('service health subscribers', () => {
     register('a')
     register('b')
     const peer = makePeer()
-    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'WEB' }, { authorizer: allowAll, since: 0 }, peer.self, false)
+    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'WEB' }, { authorizer: allowAll, since: 0 }, peer.self, 0)
     settle()
     assert.deepEqual(summarize(peer.events()), ['2 +a', '2 +b', '2 end'])
     cluster.call('Catalog.Register', aRegistration({ Node: 'a', Service: aService({ ID: 'second', Service: 'web' }) }))
@@ -86,7 +86,7 @@ suite('service health subscribers', () => {
     const { publisher, register, settle } = setup()
     const peers = Array.from({ length: 100 }, () => makePeer())
     for (const { self } of peers)
-      publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, self, false)
+      publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, self, 0)
     register('a')
     settle()
     const [first] = peers
@@ -97,16 +97,12 @@ suite('service health subscribers', () => {
   test('do not go back in time when they join between a commit and its publication', () => {
     const { publisher, register, settle } = setup()
     const early = makePeer()
-    publisher.subscribe(
-      { topic: SERVICE_HEALTH, service: 'web' },
-      { authorizer: allowAll, since: 0 },
-      early.self,
-      false,
-    )
+    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, early.self, 0)
+    settle()
     register('a', 'web', 1)
     register('a', 'web', 2)
     const late = makePeer()
-    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, late.self, true)
+    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, late.self, 1)
     settle()
     assert.deepEqual(summarize(early.events()), ['1 end', '2 +a'])
     assert.deepEqual(summarize(late.events()), ['0 reset', '2 +a', '2 end'])
@@ -116,7 +112,7 @@ suite('service health subscribers', () => {
     const { publisher, register, settle } = setup()
     for (let i = 0; i < 200; i++) register(`n${i}`)
     const peer = makePeer()
-    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, peer.self, false)
+    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, peer.self, 0)
     register('n0', 'web', 7)
     settle()
     const events = summarize(peer.events())
@@ -128,21 +124,11 @@ suite('service health subscribers', () => {
     const { publisher, register, settle } = setup()
     for (let i = 0; i < 100; i++) register(`n${i}`)
     const [first, second] = [makePeer(), makePeer()]
-    publisher.subscribe(
-      { topic: SERVICE_HEALTH, service: 'web' },
-      { authorizer: allowAll, since: 0 },
-      first.self,
-      false,
-    )
+    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, first.self, 0)
     settle()
     register('n0', 'web', 2)
     settle()
-    publisher.subscribe(
-      { topic: SERVICE_HEALTH, service: 'web' },
-      { authorizer: allowAll, since: 0 },
-      second.self,
-      false,
-    )
+    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, second.self, 0)
     settle()
     assert.equal(second.frames[0], first.frames[0])
     const events = summarize(second.events())
@@ -152,12 +138,7 @@ suite('service health subscribers', () => {
   test('receive nothing more from a replaced state', () => {
     const { publisher, register, settle } = setup()
     const [before, after] = [makePeer(), makePeer()]
-    publisher.subscribe(
-      { topic: SERVICE_HEALTH, service: 'web' },
-      { authorizer: allowAll, since: 0 },
-      before.self,
-      false,
-    )
+    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, before.self, 0)
     settle()
     register('old')
     publisher.endAll(new GrpcError(10, 'replaced'))
@@ -165,7 +146,7 @@ suite('service health subscribers', () => {
       { topic: SERVICE_HEALTH, service: 'db' },
       { authorizer: allowAll, since: 0 },
       after.self,
-      true,
+      1,
     )
     settle()
     assert.equal(before.ended, '10')
@@ -178,7 +159,7 @@ suite('service health subscribers', () => {
     const { publisher, register, settle } = setup()
     const [slow, quick] = [makePeer(false), makePeer()]
     for (const { self } of [slow, quick])
-      publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, self, false)
+      publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, self, 0)
     let rounds = 0
     for (; slow.ended === undefined; rounds++) {
       register('a', 'web', rounds, ['x'.repeat(60_000)])
@@ -192,7 +173,7 @@ suite('service health subscribers', () => {
   test('resume when the stream drains', () => {
     const { publisher, register, settle } = setup()
     const peer = makePeer(false)
-    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, peer.self, false)
+    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, peer.self, 0)
     settle()
     for (const node of ['a', 'b']) {
       register(node)
@@ -212,7 +193,7 @@ suite('service health subscribers', () => {
     const authorizer: Authorizer = { all: false, allowed: (_resource, _access, name) => name !== 'secret' }
     register('secret')
     const peer = makePeer()
-    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer, since: 0 }, peer.self, false)
+    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer, since: 0 }, peer.self, 0)
     settle()
     register('a')
     settle()
@@ -233,7 +214,7 @@ suite('service health subscribers', () => {
     share('lent')
     const peer = makePeer()
     const subject = { topic: SERVICE_HEALTH, service: 'web', peer: 'west' } as const
-    publisher.subscribe(subject, { authorizer: allowAll, since: 0 }, peer.self, false)
+    publisher.subscribe(subject, { authorizer: allowAll, since: 0 }, peer.self, 0)
     settle()
     share('late')
     register('other')
@@ -251,7 +232,7 @@ suite('service health subscribers', () => {
       [7, '7 end'],
     ] as const) {
       const peer = makePeer()
-      publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since }, peer.self, false)
+      publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since }, peer.self, 0)
       settle()
       assert.deepEqual(summarize(peer.events()), ['1 +a', end])
     }
@@ -268,12 +249,12 @@ suite('an exception', () => {
   const subject = { topic: SERVICE_HEALTH, service: 'web' } as const
 
   for (const during of ['a snapshot', 'a change']) {
-    test(`while encoding ${during} ends only that group's subscriptions`, () => {
+    test(`while filtering ${during} ends only that subscription`, () => {
       const { publisher, register, settle } = setup()
       if (during === 'a snapshot') register('a')
       const [failing, other] = [makePeer(), makePeer()]
-      publisher.subscribe(subject, { authorizer: broken, since: 0 }, failing.self, false)
-      publisher.subscribe(subject, { authorizer: allowAll, since: 0 }, other.self, false)
+      publisher.subscribe(subject, { authorizer: broken, since: 0 }, failing.self, 0)
+      publisher.subscribe(subject, { authorizer: allowAll, since: 0 }, other.self, 0)
       settle()
       register('b')
       settle()
@@ -285,13 +266,14 @@ suite('an exception', () => {
   test('in the commit listener ends the subscriptions, but not the commit', (t) => {
     const { cluster, publisher, settle } = setup()
     const peer = makePeer()
-    publisher.subscribe(subject, { authorizer: allowAll, since: 0 }, peer.self, false)
+    publisher.subscribe(subject, { authorizer: allowAll, since: 0 }, peer.self, 0)
     settle()
     t.mock.method(cluster.store, 'read', () => broken.allowed('key', 'read', ''))
     const { result } = cluster.store.apply(cluster.store.applied + 1, {
       type: 'Register',
       body: aRegistration({ Node: 'a' }),
     })
+    settle()
     assert.deepEqual([result.kind, peer.ended], ['done', '2'])
   })
 })

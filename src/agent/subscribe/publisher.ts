@@ -2,10 +2,10 @@
  * Publishes service health changes to subscribers, derived from the stream of commits. Services without subscribers
  * cost nothing, and the cost of a commit is proportional to what it changed.
  */
+import { BoundedCache } from '../../base/bounded-cache.ts'
 import { guarded } from '../../base/containment.ts'
 import type { Index, Millis } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
-import { importedAuthorizer } from '../../core/methods/catalog/imported.ts'
 import {
   type DeferredNode,
   type HealthSubject,
@@ -16,87 +16,137 @@ import {
   nodeUpdates,
 } from '../../core/store/catalog/health-updates.ts'
 import type { Commit, Store } from '../../core/store/store.ts'
+import { Admission, type AdmissionLimits } from '../../host/admission.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { Scheduler } from '../../host/scheduler.ts'
 import { statusOf } from '../../serve/grpc/status.ts'
+import { eventFrame } from '../../wire/grpc/event-frames.ts'
 import type { GrpcError } from '../../wire/grpc/frames.ts'
-import { eventFrame } from './snapshot.ts'
+import { Feed, type View } from './feed.ts'
+import { Reader } from './reader.ts'
 import type { Subscriber } from './subscriber.ts'
-import { SubscriberGroup, type View } from './subscriber-group.ts'
+import { seesAllByRules, visibilityOf } from './visibility.ts'
 
-/** How long an encoded snapshot is cached for later subscribers. */
+/** How long a snapshot is cached for later subscribers. */
 const SNAPSHOT_CACHE_MS: Millis = 10_000
+/** How long changes are kept for subscribers that come from another server. */
+const RESUME_MS: Millis = 60_000
+/** Large snapshots being sent at a time. Each may hold about 200 KiB in the buffers of its connection. */
+export const SNAPSHOTS: AdmissionLimits = { slots: 64, leaseMs: 500 }
+
+const NEW_SNAPSHOT = eventFrame({ Index: 0, NewSnapshotToFollow: true })
 
 export interface Access {
   authorizer: Authorizer
+  /** The least index of a snapshot, so that blocking queries return after a change of the permissions. */
   since: Index
+  /** The permissions have been the same since this index. Without it, no view is resumed. */
+  unchangedSince?: Index | undefined
 }
 
 export class Publisher {
   readonly #host: Pick<Host, 'now' | 'wake'>
   readonly #store: Store
   readonly #scheduler: Scheduler
-  readonly #subjects = new Map<string, Map<object, SubscriberGroup>>()
+  readonly #admission: Admission
+  readonly #subjects = new Map<string, Feed>()
+  /** Counts what the feeds hold for later subscribers. */
+  readonly #cached = new BoundedCache<Feed>({}, { onEvict: (feed) => feed.dropCaches(Number.POSITIVE_INFINITY) })
   /** Tasks that must finish before later commits are published. The first one is running. */
   readonly #tasks: (() => Iterable<void>)[] = []
+  /** Subscribers that get no further event, and wait for their error. */
+  readonly #ending = new Map<Subscriber, GrpcError>()
   /** Incremented by `endAll`, which invalidates running tasks. */
   #epoch = 0
   #offCommit: Cancel | undefined
   #cancelEviction: Cancel | undefined
 
-  constructor(host: Pick<Host, 'now' | 'wake'>, store: Store, scheduler: Scheduler) {
+  constructor(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Store, scheduler: Scheduler) {
     this.#host = host
     this.#store = store
     this.#scheduler = scheduler
+    this.#admission = new Admission(host, SNAPSHOTS)
+  }
+
+  /** The memory of the snapshots and changes that are kept for later subscribers. */
+  get cachedBytes(): number {
+    return this.#cached.bytes
   }
 
   /**
-   * @param authorizer subscribers with the same permissions share a group
-   * @param since the index of the token's last ACL change; the snapshot has at least this index, so that blocking
-   *   queries return
-   * @param resubscribed the subscriber has an earlier view and must discard it
+   * @param index of the subscriber's view; 0 if it has none
    * @returns a function that unsubscribes
    */
-  subscribe(
-    subject: HealthSubject,
-    { authorizer, since }: Access,
-    subscriber: Subscriber,
-    resubscribed: boolean,
-  ): Cancel {
-    const key = healthSubject(subject)
-    let group: SubscriberGroup | undefined
+  subscribe(subject: HealthSubject, access: Access, subscriber: Subscriber, index: Index): Cancel {
+    let leave: Cancel | undefined
     let unsubscribed = false
-    if (resubscribed) subscriber.sendSnapshot(eventFrame({ Index: 0, NewSnapshotToFollow: true }))
-    const joinGroup = () => {
-      group = this.#groupOf(
-        key,
-        subject.peer ? importedAuthorizer(authorizer) : authorizer,
-        permissionsKeyOf(authorizer),
-      )
-      this.#scheduleEviction()
-      this.#beginFor(
-        group,
-        group.join(subscriber, () => this.#view(subject), since),
-      )
-    }
-    const join = guarded(joinGroup, (error) => subscriber.end(statusOf(error)))
+    const join = guarded(
+      () => {
+        if (!unsubscribed) leave = this.#join(subject, access, subscriber, index)
+      },
+      (error) => subscriber.end(statusOf(error)),
+    )
     if (this.#tasks.length === 0) join()
     else
-      this.#serialize(() => {
-        if (!unsubscribed) join()
-        return []
+      this.#serialize(function* () {
+        yield join()
       })
     return () => {
       unsubscribed = true
-      group?.leave(subscriber)
-      if (group?.empty) this.#drop(key, permissionsKeyOf(authorizer))
+      leave?.()
     }
   }
 
-  /** Ends all subscriptions with this error. */
+  /** Ends all subscriptions with this error, in time slices. None gets another event. */
   endAll(reason: GrpcError): void {
     this.#epoch += 1
-    for (const groups of this.#subjects.values()) for (const group of groups.values()) group.end(reason)
+    for (const feed of this.#subjects.values()) this.#end(feed, reason)
+  }
+
+  /** Like `endAll`, at once. */
+  stop(reason: GrpcError): void {
+    this.endAll(reason)
+    for (const _ of this.#sendErrors());
+  }
+
+  #join(subject: HealthSubject, access: Access, subscriber: Subscriber, index: Index): Cancel {
+    const visibility = visibilityOf(access.authorizer, subject)
+    const feed = this.#feedOf(subject)
+    const reader = new Reader(feed, subscriber, visibility)
+    try {
+      if (!this.#mayResume(access, index) || !feed.resume(reader, index)) {
+        if (index > 0) subscriber.sendShared(NEW_SNAPSHOT)
+        feed.load(reader, access.since)
+      }
+    } finally {
+      if (feed.readers.size === 0) this.#drop(feed)
+    }
+    return () => {
+      feed.remove(reader)
+      if (feed.readers.size === 0) this.#drop(feed)
+    }
+  }
+
+  /** An index identifies a view only if that was complete, and the state was not replaced. Index 1 stands for 0 too. */
+  #mayResume({ authorizer, unchangedSince = Number.POSITIVE_INFINITY }: Access, index: Index): boolean {
+    return index >= Math.max(2, unchangedSince, this.#store.lastRestore?.at ?? 0) && seesAllByRules(authorizer)
+  }
+
+  #end(feed: Feed, reason: GrpcError): void {
+    if (this.#ending.size === 0) this.#scheduler.start('streams', this.#sendErrors(), (error) => this.#failAll(error))
+    for (const reader of feed.readers) {
+      this.#ending.set(reader.subscriber, reason)
+      feed.remove(reader)
+    }
+    this.#drop(feed)
+  }
+
+  *#sendErrors(): Generator<void> {
+    for (const [subscriber, reason] of this.#ending) {
+      this.#ending.delete(subscriber)
+      subscriber.end(reason)
+      yield
+    }
   }
 
   /** For work that all subjects share: any subscriber may have missed a change. */
@@ -110,10 +160,6 @@ export class Publisher {
     if (this.#tasks.length > 0) this.#scheduler.start('streams', this.#runTasks(), (error) => this.#failTasks(error))
   }
 
-  #beginFor(group: SubscriberGroup, task: Iterator<unknown>): void {
-    this.#scheduler.start('streams', task, (error) => group.end(statusOf(error)))
-  }
-
   #onCommit({ index, changes }: Commit): void {
     const crowded: DeferredNode[] = []
     const updates = this.#store.read((txn) => healthUpdates(txn, changes, this.#subjects, crowded))
@@ -122,12 +168,8 @@ export class Publisher {
   }
 
   #enqueue(index: Index, updates: HealthUpdates): void {
-    for (const [key, changed] of updates) {
-      // The subscribers may have left meanwhile.
-      for (const group of this.#subjects.get(key)?.values() ?? []) {
-        if (group.enqueue(index, changed)) this.#beginFor(group, group.publish())
-      }
-    }
+    // The subscribers may have left meanwhile.
+    for (const [key, changed] of updates) this.#subjects.get(key)?.enqueue(index, changed, this.#host.now())
   }
 
   /** Runs tasks in order, so that an index is published only after all earlier changes. */
@@ -159,11 +201,11 @@ export class Publisher {
   }
 
   #view(subject: HealthSubject): View {
-    const { rows } = this.#store.snapshot()
+    const { applied, rows } = this.#store.snapshot()
     try {
       const { index, instances } = healthSnapshot(rows, subject)
       // Index 0 is reserved for subscribers without a view.
-      return { index: Math.max(1, index), instances, release: () => rows.release() }
+      return { index: Math.max(1, index), applied, instances, release: () => rows.release() }
     } catch (error) {
       rows.release()
       throw error
@@ -171,45 +213,55 @@ export class Publisher {
   }
 
   #scheduleEviction(): void {
+    if (this.#cached.size === 0) return
     this.#cancelEviction ??= this.#host.wake(this.#host.now() + SNAPSHOT_CACHE_MS, () => {
       this.#cancelEviction = undefined
-      for (const groups of this.#subjects.values()) for (const group of groups.values()) group.dropSnapshot()
+      for (const [, feed] of this.#cached.entries()) {
+        feed.dropCaches(this.#host.now() - RESUME_MS)
+        this.#count(feed)
+      }
     })
   }
 
-  #groupOf(key: string, authorizer: Authorizer, permissionsKey: object): SubscriberGroup {
-    let groups = this.#subjects.get(key)
-    if (groups === undefined) {
-      groups = new Map()
-      this.#subjects.set(key, groups)
-      this.#offCommit ??= this.#store.onCommit(
-        guarded(
-          (arg0) => this.#onCommit(arg0),
-          (error) => this.#failAll(error),
-        ),
-      )
-    }
-    let group = groups.get(permissionsKey)
-    if (group === undefined) {
-      group = new SubscriberGroup(authorizer, this.#store.applied)
-      groups.set(permissionsKey, group)
-    }
-    return group
+  #count(feed: Feed): void {
+    if (this.#subjects.get(feed.key) !== feed) return
+    const bytes = feed.cachedBytes
+    if (bytes === 0) this.#cached.delete(feed.key)
+    else this.#cached.set(feed.key, feed, bytes)
+    this.#scheduleEviction()
   }
 
-  #drop(key: string, permissionsKey: object): void {
-    const groups = this.#subjects.get(key)!
-    groups.delete(permissionsKey)
-    if (groups.size === 0) this.#subjects.delete(key)
+  #feedOf(subject: HealthSubject): Feed {
+    const key = healthSubject(subject)
+    const existing = this.#subjects.get(key)
+    if (existing !== undefined) return existing
+    const start = this.#view(subject)
+    start.release()
+    const feed: Feed = new Feed(key, start, {
+      scheduler: this.#scheduler,
+      admission: this.#admission,
+      openView: () => this.#view(subject),
+      onResize: () => this.#count(feed),
+      onException: (error) => this.#end(feed, statusOf(error)),
+    })
+    this.#subjects.set(key, feed)
+    this.#offCommit ??= this.#store.onCommit(
+      guarded(
+        (commit) => this.#onCommit(commit),
+        (error) => this.#failAll(error),
+      ),
+    )
+    return feed
+  }
+
+  #drop(feed: Feed): void {
+    if (this.#subjects.get(feed.key) !== feed) return
+    this.#subjects.delete(feed.key)
+    this.#cached.delete(feed.key)
     if (this.#subjects.size > 0) return
     this.#offCommit?.()
     this.#offCommit = undefined
     this.#cancelEviction?.()
     this.#cancelEviction = undefined
   }
-}
-
-/** Identifies a set of permissions. Tokens with the same policies share it. */
-function permissionsKeyOf(authorizer: Authorizer): object {
-  return authorizer.rules ?? authorizer
 }

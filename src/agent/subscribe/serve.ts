@@ -7,6 +7,7 @@ import { limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Index, Millis } from '../../base/units.ts'
+import type { Authorizer } from '../../core/acl/authorizer.ts'
 import type { HealthSubject } from '../../core/store/catalog/health-updates.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Conn, ConnHandler, Host } from '../../host/host.ts'
@@ -27,7 +28,7 @@ import { oneRequest, type ResponseListener } from '../../serve/grpc/methods.ts'
 import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
 import { SUBSCRIBE_PATH, subscribeRequest } from '../../wire/grpc/subscribe.ts'
 import { decode, encode } from '../../wire/protobuf/protobuf.ts'
-import type { ResolvedToken, ResolveToken } from '../acl/resolved-token.ts'
+import { type ResolvedToken, type ResolveToken, UNRESTRICTED } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { LocalTokens } from '../dispatch/local-tokens.ts'
 import type { Router } from '../dispatch/router.ts'
@@ -35,10 +36,12 @@ import type { Replica } from '../raft/replica.ts'
 import type { Pool } from '../rpc/pool.ts'
 import { grpcMeters } from '../telemetry/meters.ts'
 import { makeForwarding } from './forward.ts'
+import { guardPermissions } from './permission-guard.ts'
 import { type Access, Publisher } from './publisher.ts'
 import { Subscriber } from './subscriber.ts'
 import type { TopicPublisher } from './topic-publisher.ts'
 import { unaryMethodAt } from './unary.ts'
+import { seesSame } from './visibility.ts'
 
 /** Maximum request size. A request holds only a name and a token. */
 const REQUEST_BYTES_MAX = 64 << 10
@@ -54,7 +57,7 @@ const LIMITS: GrpcLimits = {
 const POLL_MS: Millis = 20
 
 /** Maximum number of tokens whose last ACL change is tracked. */
-const ACL_CHANGES_MAX = 1_024
+const ACL_CHANGES_MAX = 65_536
 
 const RESET = new GrpcError(GRPC.aborted, 'subscription reset: a snapshot restore replaced the state, subscribe again')
 const ACL_CHANGED = new GrpcError(
@@ -66,7 +69,11 @@ const BEHIND = new GrpcError(GRPC.unavailable, 'this server has not caught up wi
 const STREAMING_OFF = new GrpcError(GRPC.unimplemented, 'streaming is disabled on this server: rpc.enable_streaming')
 const NO_LEADER = new GrpcError(GRPC.unknown, ERRORS['no-leader'].text)
 
-type Subscribe = (access: Access, subscriber: Subscriber, resubscribed: boolean) => Cancel
+interface Source {
+  subscribe(access: Access, subscriber: Subscriber, index: Index): Cancel
+  /** Whether a subscription may continue with the second permissions in place of the first. */
+  seesSame(one: Authorizer, other: Authorizer): boolean
+}
 
 export interface SubscribeDeps {
   host: Pick<Host, 'now' | 'wake' | 'soon' | 'dial' | 'metrics'>
@@ -115,16 +122,22 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
   }
 
   /** @throws GrpcError if the topic or subject is invalid */
-  async function sourceOf(request: SubscribeRequest): Promise<Subscribe> {
+  async function sourceOf(request: SubscribeRequest): Promise<Source> {
     if (request.Topic === SERVICE_HEALTH || request.Topic === SERVICE_HEALTH_CONNECT) {
       const subject = healthSubjectOf(request.Topic, request)
-      return (...rest) => publisher.subscribe(subject, ...rest)
+      return {
+        subscribe: (...rest) => publisher.subscribe(subject, ...rest),
+        seesSame: (one, other) => seesSame(one, other, subject),
+      }
     }
     const { makeTopicPublisher } = await import('./topic-publisher.ts')
     topics ??= makeTopicPublisher(store, scheduler)
     const { subjectOf, subscribe } = topics
     const subject = subjectOf(request)
-    return (...rest) => subscribe(subject, ...rest)
+    return {
+      subscribe: (access, subscriber, index) => subscribe(subject, access, subscriber, index > 0),
+      seesSame: () => false,
+    }
   }
 
   /**
@@ -155,20 +168,30 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
       const outgoing = Token === token ? message : encode(subscribeRequest, { ...request, Token })
       return forwarding.forward(call, datacenter, outgoing)
     }
-    const subscribeTo = await sourceOf(request)
+    const source = await sourceOf(request)
     await catchUp(deps, clientIndex, () => stopped)
     log.trace('new subscription', {
       topic: request.Topic,
       key: request.NamedSubject?.Key || request.Key,
       index: clientIndex,
     })
+    // Thousands arrive at once after the failure of a server, each with a token to compile.
+    await scheduler.turn('admission')
     const resolved = await resolveToken(token)
+    if (stopped) throw STOPPING
+    if (replica.stalled() !== undefined) throw BEHIND
     const subscriber = new Subscriber(call, scheduler, reportLimit)
-    const access = { authorizer: resolved.authorizer, since: aclChanges.get(token) ?? 0 }
-    const unsubscribe = subscribeTo(access, subscriber, clientIndex > 0)
-    const stopWatchingToken = resolved.onRevoke(() => {
-      recordAclChange(token)
-      subscriber.end(ACL_CHANGED)
+    const since = aclChanges.get(token) ?? 0
+    const access = { authorizer: resolved.authorizer, since, unchangedSince: unchangedSince(resolved, store) }
+    const unsubscribe = source.subscribe(access, subscriber, clientIndex)
+    const stopWatchingToken = guardPermissions(resolved, subscriber, {
+      scheduler,
+      resolve: () => deps.resolveToken(token),
+      seesSame: source.seesSame,
+      onChange() {
+        recordAclChange(token)
+        subscriber.end(ACL_CHANGED)
+      },
     })
     return {
       drain: () => subscriber.drained(),
@@ -189,11 +212,18 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
     accept: server.accept,
     stop() {
       stopped = true
-      endAll(STOPPING)
+      publisher.stop(STOPPING)
+      topics?.endAll(STOPPING)
       forwarding.stop()
       return server.stop()
     },
   }
+}
+
+/** With ACLs disabled, a view may still have been filtered, unless they were never in use. */
+function unchangedSince(resolved: ResolvedToken, store: Store): Index | undefined {
+  if (resolved !== UNRESTRICTED) return resolved.changedAt
+  return store.read((txn) => txn.tableIndex('acl-tokens')) === 0 ? 0 : undefined
 }
 
 /** @throws GrpcError if this server cannot serve the subscription now */

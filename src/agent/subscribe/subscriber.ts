@@ -18,6 +18,8 @@ const BACKLOG: Limit = {
 const TOO_SLOW = new GrpcError(GRPC.aborted, 'subscription closed by server: the subscriber is too far behind')
 
 export class Subscriber {
+  /** Called when `isWritable` has become true again. */
+  onWritable: (() => void) | undefined
   readonly #call: Pick<FramedCall, 'write' | 'end'>
   readonly #scheduler: Scheduler
   readonly #reportLimit: ReportLimit
@@ -25,6 +27,7 @@ export class Subscriber {
   #queue: { frame: Uint8Array; bytes: number }[] = []
   #bytes = 0
   #writable = true
+  #suspended = false
   #closed = false
 
   constructor(call: Pick<FramedCall, 'write' | 'end'>, scheduler: Scheduler, reportLimit = IGNORE_LIMITS) {
@@ -33,16 +36,29 @@ export class Subscriber {
     this.#scheduler = scheduler
   }
 
-  /**
-   * Sends a snapshot frame. It does not count against the limit, because it is sent once and shared among subscribers.
-   */
-  sendSnapshot(frame: Uint8Array): void {
+  /** Whether a frame would be sent without being queued. */
+  get isWritable(): boolean {
+    return this.#writable && !this.#suspended && !this.#closed && this.#queue.length === 0
+  }
+
+  /** Sends a frame that does not count against the limit, because the caller bounds them. */
+  sendShared(frame: Uint8Array): void {
     this.#send(frame, 0)
   }
 
   sendChange(frame: Uint8Array): void {
     this.#send(frame, frame.length)
-    if (this.#bytes <= QUEUE_BYTES_MAX) return
+    if (this.#bytes > QUEUE_BYTES_MAX) this.endTooSlow()
+  }
+
+  /** Holds back all frames while the token's permissions are in doubt. */
+  setSuspended(suspended: boolean): void {
+    this.#suspended = suspended
+    if (!suspended) this.#continue()
+  }
+
+  endTooSlow(): void {
+    if (this.#closed) return
     this.#reportLimit(BACKLOG, { max: QUEUE_BYTES_MAX })
     this.end(TOO_SLOW)
   }
@@ -50,7 +66,7 @@ export class Subscriber {
   /** Flushes as a time-sliced task, because many subscribers may drain at once after receiving the same snapshot. */
   drained(): void {
     this.#writable = true
-    if (this.#queue.length > 0) this.#scheduler.start('streams', this.#flush(), (error) => this.end(statusOf(error)))
+    this.#continue()
   }
 
   end(reason: GrpcError): void {
@@ -65,18 +81,24 @@ export class Subscriber {
     this.#bytes = 0
   }
 
+  #continue(): void {
+    if (this.#queue.length > 0) this.#scheduler.start('streams', this.#flush(), (error) => this.end(statusOf(error)))
+    else if (this.isWritable) this.onWritable?.()
+  }
+
   *#flush(): Generator<void> {
-    while (this.#writable && this.#queue.length > 0) {
+    while (this.#writable && !this.#suspended && this.#queue.length > 0) {
       const { frame, bytes } = this.#queue.shift()!
       this.#bytes -= bytes
       this.#writable = this.#call.write(frame)
       yield
     }
+    if (this.isWritable) this.onWritable?.()
   }
 
   #send(frame: Uint8Array, bytes: number): void {
     if (this.#closed) return
-    if (this.#writable && this.#queue.length === 0) this.#writable = this.#call.write(frame)
+    if (this.isWritable) this.#writable = this.#call.write(frame)
     else {
       this.#queue.push({ frame, bytes })
       this.#bytes += bytes

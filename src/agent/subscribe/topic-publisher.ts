@@ -6,10 +6,10 @@ import type { Commit, Store } from '../../core/store/store.ts'
 import type { Cancel } from '../../host/host.ts'
 import type { Scheduler } from '../../host/scheduler.ts'
 import { statusOf } from '../../serve/grpc/status.ts'
+import { eventFrame } from '../../wire/grpc/event-frames.ts'
 import { frame, type GrpcError } from '../../wire/grpc/frames.ts'
 import { topicEvent } from '../../wire/grpc/topic-events.ts'
 import type { Access } from './publisher.ts'
-import { eventFrame } from './snapshot.ts'
 import type { Subscriber } from './subscriber.ts'
 import { type Item, type Subject, type Topic, topicSubject } from './topics.ts'
 
@@ -18,7 +18,7 @@ const SKIPS_PER_STEP = 256
 
 export interface TopicPublisher {
   subjectOf: typeof topicSubject
-  /** Like `Publisher.subscribe`. */
+  /** Like `Publisher.subscribe`, but never resumes. @param resubscribed the subscriber has a view, and must discard it */
   subscribe(subject: Subject, access: Access, subscriber: Subscriber, resubscribed: boolean): Cancel
   endAll(reason: GrpcError): void
 }
@@ -97,11 +97,11 @@ export function makeTopicPublisher(store: Store, scheduler: Scheduler): TopicPub
         if (!isActive(subscription)) return
         if (item !== undefined && isVisible(subscription, item)) {
           const event = framed(Index, [item])
-          subscriber.sendSnapshot(event)
+          subscriber.sendShared(event)
           yield
         } else if (++skipped % SKIPS_PER_STEP === 0) yield
       }
-      subscriber.sendSnapshot(eventFrame({ Index, EndOfSnapshot: true }))
+      subscriber.sendShared(eventFrame({ Index, EndOfSnapshot: true }))
     } finally {
       rows.release()
     }
@@ -124,7 +124,7 @@ export function makeTopicPublisher(store: Store, scheduler: Scheduler): TopicPub
       byTopic.set(subject.topic, (byTopic.get(subject.topic) ?? new Set()).add(subscription))
       offCommit ??= store.onCommit(onCommit)
       // An equal index does not prove an equal view: a restore or an ACL change may lie in between.
-      if (resubscribed) subscriber.sendSnapshot(eventFrame({ Index: 0, NewSnapshotToFollow: true }))
+      if (resubscribed) subscriber.sendShared(eventFrame({ Index: 0, NewSnapshotToFollow: true }))
       scheduler.start('streams', sendSnapshot(subscription, since), (error) => fail(subscription, error))
       return () => remove(subscription)
     },

@@ -4,7 +4,7 @@
  */
 import { brand } from '../../base/brand.ts'
 
-const PREFIX_BYTES = 5
+export const PREFIX_BYTES = 5
 /** Smaller parts of a message are copied. */
 const SHARED_BYTES_MIN = 2048
 const EMPTY = Buffer.alloc(0)

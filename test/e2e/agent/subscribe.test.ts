@@ -33,7 +33,7 @@ suite('subscriptions', { timeout: 120_000 }, () => {
     for (const each of all) each.stop()
   })
 
-  test('a resumed subscription gets a new snapshot, never an older one', async () => {
+  test('a view resumes on a server that was behind, without a snapshot', async () => {
     const leader = await cluster.leader()
     const follower = cluster.members.find((member) => member !== leader)!
     await follower.stop()
@@ -43,9 +43,11 @@ suite('subscriptions', { timeout: 120_000 }, () => {
     known.stop()
     await follower.start()
     const again = await subscribeHealth(addressOf(follower), 'web', { Index: known.index })
-    await again.until('the snapshot', ({ view }) => view !== undefined)
-    assert.equal(again.events[0]?.NewSnapshotToFollow, true)
-    assert.deepEqual([...again.view!.keys()].sort(), [...known.view!.keys()].sort())
+    await again.until('the confirmation', ({ events }) => events.length > 0)
+    await register('later')
+    await again.until('the change', ({ index }) => index > known.index)
+    assert.deepEqual([again.events.length, again.events[0]?.Index], [2, known.index])
+    assert.deepEqual([...again.view!.keys()], ['later/web'])
     again.stop()
   })
 

@@ -123,7 +123,7 @@ export class Subscriptions {
     const view = new View()
     const args = { ServiceName: name, Connect: topic === SERVICE_HEALTH_CONNECT, PeerName: peer }
     return {
-      subscribe: (access, to) => this.#health.subscribe({ topic, service: name, peer }, access, to, false),
+      subscribe: (access, to) => this.#health.subscribe({ topic, service: name, peer }, access, to, 0),
       receive: (event) => view.apply(decode(subscribeEvent, event)),
       index: () => view.index,
       received: () => view.instances.map(lineOf),

@@ -1,0 +1,211 @@
+/**
+ * The subscribers of one subject, whatever their tokens, with the snapshot and the change log that they share. The
+ * snapshot stays usable while the service changes: after an outage, thousands of agents subscribe to it at once.
+ */
+import type { Index, Instant } from '../../base/units.ts'
+import type { Admission } from '../../host/admission.ts'
+import type { Scheduler } from '../../host/scheduler.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
+import { REGISTER, type ServiceHealthUpdate } from '../../model/catalog/subscribe.ts'
+import { eventFrame, resumedFrame } from '../../wire/grpc/event-frames.ts'
+import { ChangeLog, type Link } from './change-log.ts'
+import { EventList } from './event-list.ts'
+import type { Reader, ReaderOwner, Snapshot } from './reader.ts'
+
+/** A point-in-time view of the instances. It is iterated incrementally and must be released afterwards. */
+export interface View {
+  index: Index
+  applied: Index
+  instances: Iterable<CheckServiceNode>
+  release(): void
+}
+
+export interface FeedDeps {
+  scheduler: Scheduler
+  admission: Admission
+  openView(): View
+  /** The memory that it holds for later subscribers has changed. */
+  onResize(): void
+  onException(error: unknown): void
+}
+
+/** A snapshot is replaced when the changes since have outgrown it, within these bounds. */
+const STALE_BYTES_MIN = 128 << 10
+const STALE_BYTES_MAX = 2 << 20
+
+export class Feed implements ReaderOwner {
+  readonly key: string
+  readonly readers = new Set<Reader>()
+  readonly #deps: FeedDeps
+  readonly #log: ChangeLog
+  /** Commits up to this index precede the feed. */
+  readonly #since: Index
+  /** The readers that every batch wakes: all but the idle ones in `#byNode`. */
+  readonly #awake = new Set<Reader>()
+  /** The readers that see only listed nodes. */
+  readonly #byNode = new Map<string, Set<Reader>>()
+  /** Unpublished changes, coalesced to one update per instance across commits. */
+  #changes: Map<string, ServiceHealthUpdate> | undefined
+  #isPublishing = false
+  #snapshot: Snapshot | undefined
+  #snapshotBytes = 0
+  #end: { index: Index; frame: Uint8Array } | undefined
+
+  /** @param start the state in which the feed begins */
+  constructor(key: string, start: Pick<View, 'index' | 'applied'>, deps: FeedDeps) {
+    this.key = key
+    this.#deps = deps
+    this.#log = new ChangeLog(start.index)
+    this.#since = start.applied
+  }
+
+  get scheduler(): Scheduler {
+    return this.#deps.scheduler
+  }
+
+  get admission(): Admission {
+    return this.#deps.admission
+  }
+
+  get cachedBytes(): number {
+    const snapshot = this.#snapshot
+    const ofSnapshot = snapshot === undefined ? 0 : (snapshot.events?.bytes ?? 0) + this.#bytesAfter(snapshot.link)
+    return ofSnapshot + this.#log.bytes
+  }
+
+  /** Adds a reader that continues the view with this index. @returns false if the changes since are not known */
+  resume(reader: Reader, index: Index): boolean {
+    const link = this.#log.resumeAt(index)
+    if (link === undefined) return false
+    this.#add(reader)
+    reader.subscriber.sendShared(resumedFrame(index))
+    reader.resume(link, index)
+    return true
+  }
+
+  /** Adds a reader that begins with a snapshot. */
+  load(reader: Reader, indexMin: Index): void {
+    this.#snapshot ??= this.#takeSnapshot()
+    this.#add(reader)
+    reader.load(this.#snapshot, this.#isPublishing ? this.#log.lastIndex : 0, indexMin)
+  }
+
+  remove(reader: Reader): void {
+    reader.stop()
+    this.readers.delete(reader)
+    this.#awake.delete(reader)
+    for (const node of reader.visibility.nodes ?? []) {
+      const readers = this.#byNode.get(node)
+      if (readers?.delete(reader) && readers.size === 0) this.#byNode.delete(node)
+    }
+  }
+
+  enqueue(index: Index, updates: ReadonlyMap<string, ServiceHealthUpdate>, now: Instant): void {
+    if (index <= this.#since) return
+    this.#log.expect(index, now)
+    this.#changes ??= new Map()
+    for (const [instance, update] of updates) {
+      // Moves it to the end.
+      this.#changes.delete(instance)
+      this.#changes.set(instance, update)
+    }
+    if (this.#isPublishing) return
+    this.#isPublishing = true
+    this.scheduler.start('streams', this.#publish(), this.#deps.onException)
+  }
+
+  /** Drops the cached snapshot and older resume points. Readers keep what they still need. */
+  dropCaches(before: Instant): void {
+    this.#snapshot = undefined
+    this.#log.forget(before)
+  }
+
+  endOfSnapshot(index: Index): Uint8Array {
+    if (this.#end?.index !== index) this.#end = { index, frame: eventFrame({ Index: index, EndOfSnapshot: true }) }
+    return this.#end.frame
+  }
+
+  onProgress(reader: Reader, isIdle: boolean): void {
+    // Its events are encoded as readers need them.
+    const bytes = this.#snapshot?.events?.bytes ?? 0
+    if (bytes > this.#snapshotBytes) {
+      this.#snapshotBytes = bytes
+      this.#deps.onResize()
+    }
+    if (reader.visibility.nodes === undefined) return
+    if (isIdle) this.#awake.delete(reader)
+    else this.#awake.add(reader)
+  }
+
+  #add(reader: Reader): void {
+    this.readers.add(reader)
+    this.#awake.add(reader)
+    for (const node of reader.visibility.nodes ?? []) {
+      this.#byNode.set(node, (this.#byNode.get(node) ?? new Set()).add(reader))
+    }
+  }
+
+  #bytesAfter(link: Link): number {
+    return this.#log.end.offset - link.offset
+  }
+
+  #takeSnapshot(): Snapshot {
+    const view = this.#deps.openView()
+    const snapshot = { events: undefined, applied: view.applied, link: this.#log.end }
+    this.#snapshotBytes = 0
+    this.scheduler.start('streams', this.#collect(snapshot, view), this.#deps.onException)
+    return snapshot
+  }
+
+  *#collect(snapshot: Snapshot, view: View): Generator<void> {
+    const events = new EventList(view.index)
+    try {
+      for (const CheckServiceNode of view.instances) {
+        if (this.readers.size === 0) return
+        events.add({ Op: REGISTER, CheckServiceNode })
+        if (!this.scheduler.hasTime()) yield
+      }
+    } finally {
+      view.release()
+    }
+    snapshot.events = events
+    for (const reader of this.#awake) if (reader.awaits(snapshot)) reader.schedule()
+  }
+
+  *#publish(): Generator<void> {
+    const { scheduler } = this
+    for (let changes = this.#changes; changes !== undefined && this.readers.size > 0; changes = this.#changes) {
+      this.#changes = undefined
+      const batch = new EventList(this.#log.lastIndex)
+      for (const update of changes.values()) {
+        batch.add(update)
+        if (!scheduler.hasTime()) yield
+      }
+      for (const _ of batch.encode()) if (!scheduler.hasTime()) yield
+      const link = this.#append(batch)
+      for (const reader of this.#awake) {
+        reader.wake(link)
+        if (!scheduler.hasTime()) yield
+      }
+      if (this.#byNode.size === 0) continue
+      for (const node of batch.nodes()) {
+        for (const reader of this.#byNode.get(node) ?? []) {
+          reader.wake(link)
+          if (!scheduler.hasTime()) yield
+        }
+      }
+    }
+    this.#isPublishing = false
+  }
+
+  /** @returns the position of the batch */
+  #append(batch: EventList): Link {
+    const link = this.#log.end
+    this.#log.append(batch)
+    const snapshot = this.#snapshot
+    const staleBytes = Math.min(Math.max(snapshot?.events?.bytes ?? 0, STALE_BYTES_MIN), STALE_BYTES_MAX)
+    if (snapshot !== undefined && this.#bytesAfter(snapshot.link) > staleBytes) this.#snapshot = undefined
+    this.#deps.onResize()
+    return link
+  }
+}

@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict'
+import { suite, test } from 'node:test'
+import { Admission } from './admission.ts'
+
+function setup(count: number) {
+  const tasks: (() => void)[] = []
+  const timers = new Set<{ at: number; run(): void }>()
+  let now = 0
+  const wake = (at: number, run: () => void) => {
+    const timer = { at, run }
+    timers.add(timer)
+    return () => void timers.delete(timer)
+  }
+  const host = { now: () => now, wake, soon: (run: () => void) => void tasks.push(run) }
+  const admission = new Admission(host, { slots: 2, leaseMs: 100 })
+  const started: number[] = []
+  const leave = Array.from({ length: count }, (_, i) => admission.enter(() => started.push(i)))
+  function startedAt(time: number): number[] {
+    now = time
+    for (const timer of [...timers]) if (timer.at <= now && timers.delete(timer)) timer.run()
+    while (tasks.length > 0) tasks.shift()!()
+    return started.splice(0)
+  }
+  return { leave, startedAt, timers }
+}
+
+suite('admission', () => {
+  test('a freed slot goes to the next that still waits', () => {
+    const { leave, startedAt } = setup(5)
+    assert.deepEqual(startedAt(0), [0, 1])
+    leave[2]!()
+    leave[0]!()
+    leave[0]!()
+    assert.deepEqual(startedAt(1), [3])
+  })
+
+  test('holders that stall lose their slots, and free none later', () => {
+    const { leave, startedAt } = setup(5)
+    assert.deepEqual([startedAt(0), startedAt(99), startedAt(100)], [[0, 1], [], [2, 3]])
+    leave[0]!()
+    assert.deepEqual(startedAt(101), [])
+  })
+
+  test('no timer remains when nobody waits', () => {
+    const { leave, startedAt, timers } = setup(3)
+    startedAt(0)
+    leave[2]!()
+    assert.equal(timers.size, 0)
+  })
+})
