@@ -16,7 +16,7 @@ const WINDOW_BYTES = 2 ** 31 - 1
 const WINDOW_BYTES_DEFAULT = 65_535
 const INITIAL_WINDOW_SIZE = 4
 
-function http2Frame(type: number, flags: number, stream: number, body: Uint8Array): Buffer {
+export function http2Frame(type: number, flags: number, stream: number, body: Uint8Array): Buffer {
   const head = Buffer.alloc(HEAD_BYTES)
   head.writeUIntBE(body.length, 0, 3)
   head[3] = type
@@ -25,7 +25,7 @@ function http2Frame(type: number, flags: number, stream: number, body: Uint8Arra
   return Buffer.concat([head, body])
 }
 
-function numbers(...values: [bytes: number, value: number][]): Buffer {
+export function numbers(...values: [bytes: number, value: number][]): Buffer {
   return Buffer.concat(
     values.map(([bytes, value]) => {
       const out = Buffer.alloc(bytes)
@@ -36,7 +36,7 @@ function numbers(...values: [bytes: number, value: number][]): Buffer {
 }
 
 /** Encodes an HPACK literal header field without indexing. */
-function header(name: string, value: string): Buffer {
+export function header(name: string, value: string): Buffer {
   return Buffer.from(
     `\0${String.fromCharCode(name.length)}${name}${String.fromCharCode(value.length)}${value}`,
     'latin1',

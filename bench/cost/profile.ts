@@ -19,6 +19,11 @@ export async function startProfile(): Promise<void> {
 export async function stopProfile(pause: { fromMs: number; toMs: number }): Promise<string[]> {
   const { profile } = await session!.post('Profiler.stop')
   session!.disconnect()
+  return pauseStacks(profile, pause)
+}
+
+/** The call stacks that take most of the pause, each with its share. */
+export function pauseStacks(profile: Profiler.Profile, pause: { fromMs: number; toMs: number }): string[] {
   const nodes = new Map(profile.nodes.map((node) => [node.id, node]))
   const parents = new Map(profile.nodes.flatMap((node) => (node.children ?? []).map((id) => [id, node] as const)))
   const stackOf = (node: Profiler.ProfileNode | undefined): Profiler.ProfileNode[] =>

@@ -50,7 +50,7 @@ export function proconsulProduct(name: string, command: string, values: CommonVa
   return { name, command, config: values.config ?? [], serverConfig: values['server-config'] ?? [] }
 }
 
-function positiveInteger(name: string, text: string): number {
+export function positiveInteger(name: string, text: string): number {
   if (!/^[1-9]\d*$/.test(text)) throw new Error(`--${name} takes a positive integer, not "${text}"`)
   return Number(text)
 }

@@ -8,16 +8,20 @@ import type { Loadable } from './workload.ts'
 
 const SUMMARY_LINES = 50
 
-/**
- * Copies the launcher script with the profiler hook added; the launcher ignores NODE_OPTIONS.
- * @returns the path of the copy
- */
 export function withProfilerHook(command: string): string {
+  return withHook(command, join(import.meta.dirname, 'profile-hook.ts'), 'profiled')
+}
+
+/**
+ * Copies the launcher script with a preloaded module added; the launcher ignores NODE_OPTIONS.
+ * @returns the path of the copy, which ends in `suffix`
+ */
+export function withHook(command: string, hook: string, suffix: string): string {
   const launcher = readFileSync(command, 'utf8')
-  const hooked = launcher.replaceAll('exec "$node"', `$& --require '${join(import.meta.dirname, 'profile-hook.ts')}'`)
-  if (hooked === launcher) throw new Error(`cannot add the profiler hook to ${command}`)
-  writeFileSync(`${command}-profiled`, hooked, { mode: 0o755 })
-  return `${command}-profiled`
+  const hooked = launcher.replaceAll('exec "$node"', `$& --require '${hook}'`)
+  if (hooked === launcher) throw new Error(`cannot add a hook to ${command}`)
+  writeFileSync(`${command}-${suffix}`, hooked, { mode: 0o755 })
+  return `${command}-${suffix}`
 }
 
 /** Runs the load once more, and writes `NAME.ROLE.THREAD.cpuprofile` and `.txt` for each thread. */
@@ -43,7 +47,11 @@ export async function profile(subject: Loadable, seconds: number, folder: string
 }
 
 /** Lists the functions with the most time per request, without and with their callees. */
-export function summarize({ nodes, samples = [], timeDeltas = [] }: Profiler.Profile, requests: number): string {
+export function summarize(
+  { nodes, samples = [], timeDeltas = [] }: Profiler.Profile,
+  requests: number,
+  unit = 'request',
+): string {
   const ownUs = new Map<number, number>()
   for (const [i, id] of samples.entries()) ownUs.set(id, (ownUs.get(id) ?? 0) + timeDeltas[i]!)
   const byId = new Map(nodes.map((node) => [node.id, node]))
@@ -68,5 +76,5 @@ export function summarize({ nodes, samples = [], timeDeltas = [] }: Profiler.Pro
       .slice(0, SUMMARY_LINES)
       .map(([name, us]) => `${(us / requests).toFixed(2).padStart(9)}  ${name}\n`)
       .join('')
-  return `µs of elapsed time per request, ${requests} requests\n\nself\n${top(self)}\nwith callees\n${top(total)}`
+  return `µs of elapsed time per ${unit}, ${requests} ${unit}s\n\nself\n${top(self)}\nwith callees\n${top(total)}`
 }

@@ -1,0 +1,150 @@
+/** A minimal HTTP/2 client for server-streaming gRPC calls. A session of `node:http2` would cost more than the server's side. */
+import type { TLSSocket } from 'node:tls'
+import { frame, GRPC } from '../../../src/wire/grpc/frames.ts'
+import {
+  DEFAULT_WINDOW_BYTES,
+  FLAG,
+  FRAME,
+  FRAME_HEADER_BYTES,
+  PREFACE,
+  SETTING,
+} from '../../../src/wire/http2/frames.ts'
+import { HpackDecoder } from '../../../src/wire/http2/hpack-decoder.ts'
+import { header, http2Frame, numbers } from '../../stream-reader.ts'
+
+export interface CallHandler {
+  message(bytes: Buffer): void
+  end(status: number): void
+}
+
+interface Call {
+  handler: CallHandler
+  /** The start of an incomplete message. */
+  rest: Buffer
+  /** Received, and not yet returned to the window. */
+  unacknowledged: number
+}
+
+/** Go's client starts with less, and grows its windows with the traffic. */
+const WINDOW_BYTES = 1 << 20
+const KEEPALIVE_MS = 30_000
+const MESSAGE_PREFIX_BYTES = 5
+const EMPTY: Buffer = Buffer.alloc(0)
+
+const windowUpdate = (stream: number, bytes: number) => http2Frame(FRAME.windowUpdate, 0, stream, numbers([4, bytes]))
+const joined = (rest: Buffer, chunk: Buffer) => (rest.length === 0 ? chunk : Buffer.concat([rest, chunk]))
+/** An empty view would keep its whole buffer alive. */
+const restOf = (bytes: Buffer, at: number) => (at === bytes.length ? EMPTY : bytes.subarray(at))
+
+export class GrpcConnection {
+  readonly #socket: TLSSocket
+  readonly #calls = new Map<number, Call>()
+  readonly #hpack = new HpackDecoder()
+  readonly #window = { unacknowledged: 0 }
+  #rest = EMPTY
+  #nextStream = 1
+  #isRetired = false
+  #isIdle = false
+
+  constructor(socket: TLSSocket) {
+    this.#socket = socket
+    const settings = http2Frame(FRAME.settings, 0, 0, numbers([2, SETTING.initialWindowSize], [4, WINDOW_BYTES]))
+    socket.write(Buffer.concat([PREFACE, settings, windowUpdate(0, WINDOW_BYTES - DEFAULT_WINDOW_BYTES)]))
+    const keepalive = setInterval(() => {
+      if (this.#isIdle) socket.write(http2Frame(FRAME.ping, 0, 0, new Uint8Array(8)))
+      this.#isIdle = !this.#isIdle
+    }, KEEPALIVE_MS)
+    socket.on('data', (chunk: Buffer) => this.#receive(chunk))
+    socket.on('close', () => {
+      clearInterval(keepalive)
+      for (const stream of this.#calls.keys()) this.#end(stream, GRPC.unavailable)
+    })
+  }
+
+  get isOpen(): boolean {
+    return !this.#socket.destroyed && !this.#isRetired
+  }
+
+  call(path: string, request: Uint8Array, handler: CallHandler): void {
+    if (!this.isOpen) return handler.end(GRPC.unavailable)
+    const stream = this.#nextStream
+    this.#nextStream += 2
+    this.#calls.set(stream, { handler, rest: EMPTY, unacknowledged: 0 })
+    const headers = Buffer.concat([
+      header(':method', 'POST'),
+      header(':scheme', 'http'),
+      header(':path', path),
+      header(':authority', 'server.dc1'),
+      header('content-type', 'application/grpc'),
+      header('te', 'trailers'),
+    ])
+    const body = http2Frame(FRAME.data, FLAG.endStream, stream, frame(request))
+    this.#socket.write(Buffer.concat([http2Frame(FRAME.headers, FLAG.endHeaders, stream, headers), body]))
+  }
+
+  /** Closes the connection once its calls have ended. */
+  retire(): void {
+    this.#isRetired = true
+    if (this.#calls.size === 0) this.close()
+  }
+
+  close(): void {
+    this.#socket.destroy()
+  }
+
+  #receive(chunk: Buffer): void {
+    const bytes = joined(this.#rest, chunk)
+    let at = 0
+    while (at + FRAME_HEADER_BYTES <= bytes.length) {
+      const end = at + FRAME_HEADER_BYTES + bytes.readUIntBE(at, 3)
+      if (end > bytes.length) break
+      const payload = bytes.subarray(at + FRAME_HEADER_BYTES, end)
+      this.#onFrame(bytes[at + 3]!, bytes[at + 4]!, bytes.readUInt32BE(at + 5), payload)
+      at = end
+    }
+    this.#rest = restOf(bytes, at)
+  }
+
+  #onFrame(type: number, flags: number, stream: number, payload: Buffer): void {
+    if (type === FRAME.data) this.#onData(stream, payload)
+    else if (type === FRAME.headers) {
+      const status = this.#hpack.decode(payload).find(({ name }) => name === 'grpc-status')
+      if (flags & FLAG.endStream) this.#end(stream, Number(status?.value ?? GRPC.unknown))
+    } else if (type === FRAME.rstStream) this.#end(stream, GRPC.unavailable)
+    else if (type === FRAME.goaway) this.retire()
+    else if ((type === FRAME.ping || type === FRAME.settings) && (flags & FLAG.ack) === 0) {
+      this.#socket.write(http2Frame(type, FLAG.ack, 0, type === FRAME.ping ? payload : EMPTY))
+    }
+  }
+
+  #onData(stream: number, payload: Buffer): void {
+    this.#isIdle = false
+    this.#acknowledge(0, this.#window, payload.length)
+    const call = this.#calls.get(stream)
+    if (call === undefined) return
+    this.#acknowledge(stream, call, payload.length)
+    const bytes = joined(call.rest, payload)
+    let at = 0
+    while (at + MESSAGE_PREFIX_BYTES <= bytes.length) {
+      const end = at + MESSAGE_PREFIX_BYTES + bytes.readUInt32BE(at + 1)
+      if (end > bytes.length) break
+      call.handler.message(bytes.subarray(at + MESSAGE_PREFIX_BYTES, end))
+      at = end
+    }
+    call.rest = restOf(bytes, at)
+  }
+
+  #acknowledge(stream: number, window: { unacknowledged: number }, bytes: number): void {
+    window.unacknowledged += bytes
+    if (window.unacknowledged < WINDOW_BYTES / 4) return
+    this.#socket.write(windowUpdate(stream, window.unacknowledged))
+    window.unacknowledged = 0
+  }
+
+  #end(stream: number, status: number): void {
+    const call = this.#calls.get(stream)
+    this.#calls.delete(stream)
+    call?.handler.end(status)
+    if (this.#isRetired) this.retire()
+  }
+}

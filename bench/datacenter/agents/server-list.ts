@@ -1,0 +1,59 @@
+/** An agent's order of servers, and its TLS connections to them. It uses the first server until that fails. */
+import { connect } from 'node:net'
+import { connect as connectTls, type SecureContext, type TLSSocket } from 'node:tls'
+import { jitter } from './timing.ts'
+
+const TLS_BYTE = 3
+const DIAL_TIMEOUT_MS = 10_000
+
+export class ServerList {
+  readonly #ports: number[]
+  readonly #localAddress: string
+  readonly #secureContext: SecureContext
+
+  constructor(ports: number[], localAddress: string, secureContext: SecureContext) {
+    this.#ports = [...ports]
+    this.#localAddress = localAddress
+    this.#secureContext = secureContext
+    this.shuffle()
+  }
+
+  get first(): number {
+    return this.#ports[0]!
+  }
+
+  shuffle(): void {
+    const left = this.#ports.splice(0)
+    while (left.length > 0) this.#ports.push(...left.splice(Math.floor(jitter(left.length)), 1))
+  }
+
+  failed(port: number): void {
+    if (port === this.first) this.#ports.push(this.#ports.shift()!)
+  }
+
+  /**
+   * Connects to the first server, without session resumption, as Consul does.
+   * @param protocol the byte that selects the protocol inside TLS
+   */
+  dial(protocol: number): Promise<TLSSocket> {
+    return new Promise((resolve, reject) => {
+      const socket = connect({ host: '127.0.0.1', port: this.first, localAddress: this.#localAddress, noDelay: true })
+      const timer = setTimeout(() => socket.destroy(new Error('dial timeout')), DIAL_TIMEOUT_MS)
+      socket.on('error', reject)
+      socket.once('close', () => {
+        clearTimeout(timer)
+        reject(new Error('connection closed during the TLS handshake'))
+      })
+      socket.write(Uint8Array.of(TLS_BYTE), (error) => {
+        if (error) return
+        const secured = connectTls({ socket, secureContext: this.#secureContext, servername: 'server.dc1.consul' })
+        secured.on('error', reject)
+        secured.once('secureConnect', () => {
+          clearTimeout(timer)
+          secured.write(Uint8Array.of(protocol))
+          resolve(secured)
+        })
+      })
+    })
+  }
+}

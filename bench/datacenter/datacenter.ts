@@ -1,0 +1,188 @@
+/** Three durable servers with mutual TLS, gossip encryption and default deny, a real client agent, and the simulated agents. */
+import { randomBytes } from 'node:crypto'
+import type { Disposables } from '../../src/base/disposables.ts'
+import { makeTestCa, type Pair, serverNames, writeAll } from '../../test/support/certificates.ts'
+import { freePorts, pickPorts } from '../../test/support/ports.ts'
+import { makeDataFolder, type Product } from '../table/agents.ts'
+import type { Deadline } from './deadline.ts'
+import { Fleet } from './fleet.ts'
+import { MANAGEMENT_TOKEN, RealAgent } from './real-agent.ts'
+import type { ShardStatus } from './shard-messages.ts'
+import {
+  agentRules,
+  agentToken,
+  FIRST_STAGE,
+  HIDDEN_NODE,
+  instanceId,
+  MARKER_NODE,
+  nodeName,
+  SHARED_SERVICE,
+  type Size,
+  type Stage,
+  Workload,
+} from './workload.ts'
+
+const SERVERS = 3
+const POLICY = 'agents'
+const TOKENS_IN_FLIGHT = 64
+
+export interface DatacenterOptions {
+  product: Product
+  size: Size
+  raftMultiplier: number
+  /** The number of generator processes. */
+  shards?: number
+}
+
+export class Datacenter {
+  readonly workload: Workload
+  readonly servers: RealAgent[]
+  /** Started by a scenario. */
+  readonly client: RealAgent
+  readonly fleet: Fleet
+  #stage = FIRST_STAGE
+  #policyId = ''
+
+  constructor(workload: Workload, servers: RealAgent[], client: RealAgent, fleet: Fleet) {
+    this.workload = workload
+    this.servers = servers
+    this.client = client
+    this.fleet = fleet
+  }
+
+  get stage(): Stage {
+    return this.#stage
+  }
+
+  /** Tells the simulated agents what to do and to expect. */
+  async enter(change: Partial<Stage>): Promise<void> {
+    this.#stage = { ...this.#stage, ...change }
+    await this.fleet.command({ kind: 'stage', stage: this.#stage })
+  }
+
+  leader(deadline: Deadline): Promise<RealAgent> {
+    return deadline.until('a leader', async () => {
+      const stats = await Promise.all(this.servers.map((server) => server.stats().catch(() => undefined)))
+      return this.servers.find((_, n) => stats[n]?.isLeader) ?? false
+    })
+  }
+
+  /** Waits until all instances are registered and all views are right. */
+  converged(deadline: Deadline): Promise<ShardStatus> {
+    return deadline.until('the agents', async () => {
+      const status = await this.fleet.status()
+      const { unsynced, wrongViews, lastError = 'none' } = status
+      if (unsynced + wrongViews === 0) return status
+      throw new Error(`${unsynced} are not in sync, ${wrongViews} views are wrong; last error: ${lastError}`)
+    })
+  }
+
+  /** Waits until each real agent that runs has all members, and counts exactly the vanished ones as failed. */
+  async allMembersKnown(deadline: Deadline): Promise<void> {
+    const running = [...this.servers, this.client].filter(({ isRunning }) => isRunning)
+    const alive = running.length + this.workload.agents - (this.#stage.isThirdGone ? this.workload.lostAgents : 0)
+    for (const agent of running) {
+      await deadline.until(`the members of ${agent.name}`, async () => {
+        const { members, failed } = await agent.stats()
+        if (members - failed !== alive) throw new Error(`${members - failed} are alive, not ${alive}`)
+      })
+    }
+  }
+
+  async healthy(deadline: Deadline): Promise<void> {
+    await deadline.until('three healthy voters', async () => {
+      const path = '/v1/operator/autopilot/health'
+      return (await this.servers[0]!.api<{ FailureTolerance: number }>('GET', path)).FailureTolerance === 1
+    })
+  }
+
+  /** Registers or removes the marker instance, as the stage says. */
+  async writeMarker(through: RealAgent): Promise<void> {
+    const { markerInstance } = this.workload
+    if (this.#stage.hasMarker) await registerExternal(through, MARKER_NODE, markerInstance)
+    else
+      await through.api('PUT', '/v1/catalog/deregister', { Node: MARKER_NODE, ServiceID: instanceId(markerInstance) })
+  }
+
+  /** Creates or updates the agents' policy, as the stage says. */
+  async writePolicy(through: RealAgent): Promise<void> {
+    const path = this.#policyId === '' ? '/v1/acl/policy' : `/v1/acl/policy/${this.#policyId}`
+    const policy = { Name: POLICY, Rules: agentRules(this.#stage) }
+    this.#policyId = (await through.api<{ ID: string }>('PUT', path, policy)).ID
+  }
+}
+
+/** Resolves once the servers have the agents' tokens. No agent has joined yet. */
+export async function startDatacenter(
+  disposables: Disposables,
+  { product, size, raftMultiplier, shards }: DatacenterOptions,
+  deadline: Deadline,
+): Promise<Datacenter> {
+  const ca = await makeTestCa()
+  const gossipKey = randomBytes(32).toString('base64')
+  const serverPair = await ca.issue(serverNames())
+  const clientPair = await ca.issue({ names: ['client.dc1.consul', 'localhost'], ips: ['127.0.0.1'] })
+  const serverPorts = await Promise.all(Array.from({ length: SERVERS }, freePorts))
+  const settingsOf = ({ cert, key }: Pair, tokens: object) => {
+    const files = writeAll(makeDataFolder(disposables), { ca_file: ca.cert, cert_file: cert, key_file: key })
+    const verification = { verify_incoming: true, verify_outgoing: true, verify_server_hostname: true }
+    return {
+      encrypt: gossipKey,
+      tls: { defaults: files, internal_rpc: verification },
+      acl: { enabled: true, default_policy: 'deny', tokens },
+      performance: { raft_multiplier: raftMultiplier },
+      retry_join: serverPorts.map(({ serfLan }) => `127.0.0.1:${serfLan}`),
+      retry_interval: '1s',
+    }
+  }
+  const serverSettings = {
+    bootstrap_expect: SERVERS,
+    autopilot: { min_quorum: SERVERS, server_stabilization_time: '1s' },
+    ...settingsOf(serverPair, { initial_management: MANAGEMENT_TOKEN, agent: MANAGEMENT_TOKEN }),
+  }
+  const servers = serverPorts.map((ports, n) => {
+    const options = { name: `server-${n + 1}`, server: true, ports, settings: serverSettings }
+    return new RealAgent(disposables, product, options)
+  })
+  for (const server of servers) server.start()
+  const settings = settingsOf(clientPair, { agent: MANAGEMENT_TOKEN })
+  const client = new RealAgent(disposables, product, {
+    name: 'client',
+    server: false,
+    ports: await freePorts(),
+    settings,
+  })
+  const shardSettings = {
+    size,
+    servers: serverPorts.map(({ server, serfLan }) => ({ rpc: server, gossip: serfLan })),
+    gossipPort: (await pickPorts(1))[0]!,
+    gossipKey,
+    tls: { ca: ca.cert, cert: clientPair.cert, key: clientPair.key },
+  }
+  const fleet = await Fleet.start(disposables, shardSettings, shards)
+  const datacenter = new Datacenter(new Workload(size), servers, client, fleet)
+  await populate(datacenter, deadline)
+  return datacenter
+}
+
+async function populate(datacenter: Datacenter, deadline: Deadline): Promise<void> {
+  const { agents, hiddenInstance } = datacenter.workload
+  const leader = await datacenter.leader(deadline)
+  await deadline.until("the agents' policy", () => datacenter.writePolicy(leader))
+  await registerExternal(leader, HIDDEN_NODE, hiddenInstance)
+  await datacenter.writeMarker(leader)
+  const createTokens = async (_: unknown, first: number) => {
+    for (let agent = first; agent < agents; agent += TOKENS_IN_FLIGHT) {
+      const NodeIdentities = [{ NodeName: nodeName(agent), Datacenter: 'dc1' }]
+      const token = { SecretID: agentToken(agent), NodeIdentities, Policies: [{ Name: POLICY }] }
+      await leader.api('PUT', '/v1/acl/token', token)
+    }
+  }
+  await Promise.all(Array.from({ length: TOKENS_IN_FLIGHT }, createTokens))
+  await datacenter.healthy(deadline)
+}
+
+function registerExternal(through: RealAgent, Node: string, instance: number): Promise<unknown> {
+  const Service = { ID: instanceId(instance), Service: SHARED_SERVICE, Port: 80 }
+  return through.api('PUT', '/v1/catalog/register', { Node, Address: '127.0.0.1', Service })
+}

@@ -1,0 +1,145 @@
+/** Measures the real agents during one scenario, across their restarts. */
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import type { Profiler } from 'node:inspector'
+import { dirname } from 'node:path'
+import { pauseStacks } from '../cost/profile.ts'
+import { summarize } from '../table/profile.ts'
+import { clockMs } from './clock.ts'
+import type { Datacenter } from './datacenter.ts'
+import type { Pause } from './probe-hook.ts'
+import type { RealAgent } from './real-agent.ts'
+
+export interface LongestPause {
+  cpuMs: number
+  /** The agent, and the request that was running. */
+  where: string
+}
+
+export interface Figures {
+  seconds: number
+  /** Of the three servers together. */
+  cpuSeconds: number
+  /** The highest resident memory of any server. */
+  peakMb: number
+  /** Of any server, and of the client agent. Only Proconsul has them. */
+  pause?: LongestPause
+  clientPause?: LongestPause
+  /** By how much Raft's term rose. */
+  terms: number
+  /** Views that are wrong at the end. */
+  wrongViews: number
+  /** Views that were wrong in between. */
+  strayViews: number
+  /** Gossip probes that a real agent did not answer in time, also while it was down. */
+  missedProbes: number
+  generatorCpuSeconds: number
+  generatorMb: number
+}
+
+const MEMORY_SAMPLE_MS = 250
+
+export class Meter {
+  readonly #datacenter: Datacenter
+  readonly #profilePrefix: string | undefined
+  readonly #labels: { text: string; atMs: number }[] = []
+  readonly #pauses: Pick<Figures, 'pause' | 'clientPause'> = {}
+  #before = { atMs: 0, cpuMs: 0, generatorCpuMs: 0, term: 0, missedProbes: 0 }
+  #sampler: NodeJS.Timeout | undefined
+  #peakMb = 0
+  #strayViews = 0
+
+  /** @param profilePrefix if set, `PREFIX.AGENT.cpuprofile` and `.txt` are written for each agent */
+  constructor(datacenter: Datacenter, profilePrefix?: string) {
+    this.#datacenter = datacenter
+    this.#profilePrefix = profilePrefix
+    if (profilePrefix !== undefined) mkdirSync(dirname(profilePrefix), { recursive: true })
+  }
+
+  async begin(): Promise<void> {
+    const { servers, client, fleet } = this.#datacenter
+    const [term, { missedProbes }] = [await this.#term(), await fleet.status()]
+    await this.#datacenter.enter({})
+    await Promise.all([...servers, client].map((agent) => this.#watch(agent)))
+    this.#before = { atMs: clockMs(), cpuMs: this.#cpuMs(), generatorCpuMs: fleet.cpuMs(), term, missedProbes }
+    this.#sampler = setInterval(() => this.#sampleMemory(), MEMORY_SAMPLE_MS).unref()
+  }
+
+  async end(): Promise<Figures> {
+    const { servers, client, fleet } = this.#datacenter
+    const before = this.#before
+    clearInterval(this.#sampler)
+    this.#sampleMemory()
+    const seconds = (clockMs() - before.atMs) / 1000
+    const cpuSeconds = (this.#cpuMs() - before.cpuMs) / 1000
+    await Promise.all([...servers, client].map((agent) => this.#collect(agent)))
+    const { wrongViews, strayViews, missedProbes } = await fleet.status()
+    return {
+      seconds,
+      cpuSeconds,
+      peakMb: this.#peakMb,
+      ...this.#pauses,
+      terms: Math.max(0, (await this.#term()) - before.term),
+      wrongViews,
+      strayViews: Math.max(strayViews, this.#strayViews),
+      missedProbes: missedProbes - before.missedProbes,
+      generatorCpuSeconds: (fleet.cpuMs() - before.generatorCpuMs) / 1000,
+      generatorMb: fleet.residentMb(),
+    }
+  }
+
+  /** Names what happens from now on, for the report of a pause. */
+  label(text: string): void {
+    this.#labels.push({ text, atMs: clockMs() })
+  }
+
+  /** Must precede each further stage of a scenario, since that restarts the count. */
+  async countStrays(): Promise<void> {
+    this.#strayViews = Math.max(this.#strayViews, (await this.#datacenter.fleet.status()).strayViews)
+  }
+
+  async start(agent: RealAgent): Promise<void> {
+    agent.start()
+    await this.#watch(agent)
+  }
+
+  async kill(agent: RealAgent): Promise<void> {
+    await agent.probe({ kind: 'stop' })
+    await agent.kill()
+  }
+
+  async #watch(agent: RealAgent): Promise<void> {
+    await agent.probe({ kind: 'start', profiles: this.#profilePrefix !== undefined })
+  }
+
+  async #collect(agent: RealAgent): Promise<void> {
+    const base = this.#profilePrefix && `${this.#profilePrefix}.${agent.name}`
+    const pause = await agent.probe({ kind: 'stop', profileFile: base && `${base}.cpuprofile` })
+    if (pause === undefined) return
+    if (base !== undefined) writeSummary(base, pause, this.#datacenter.workload.agents)
+    const key = agent === this.#datacenter.client ? 'clientPause' : 'pause'
+    if (pause.cpuMs <= (this.#pauses[key]?.cpuMs ?? 0)) return
+    const label = this.#labels.findLast(({ atMs }) => atMs <= (pause.fromMs + pause.toMs) / 2)
+    this.#pauses[key] = { cpuMs: pause.cpuMs, where: label ? `${agent.name}, ${label.text}` : agent.name }
+  }
+
+  #sampleMemory(): void {
+    this.#peakMb = Math.max(this.#peakMb, ...this.#datacenter.servers.map((server) => server.residentMb()))
+  }
+
+  #cpuMs(): number {
+    return this.#datacenter.servers.reduce((sum, server) => sum + server.cpuMs(), 0)
+  }
+
+  async #term(): Promise<number> {
+    const stats = await Promise.all(this.#datacenter.servers.map((server) => server.stats().catch(() => undefined)))
+    return Math.max(...stats.map((each) => each?.term ?? 0))
+  }
+}
+
+function writeSummary(base: string, pause: Pause, agents: number): void {
+  if (!existsSync(`${base}.cpuprofile`)) return
+  const profile = JSON.parse(readFileSync(`${base}.cpuprofile`, 'utf8')) as Profiler.Profile
+  const stacks = pauseStacks(profile, pause).join('\n')
+  const summary = summarize(profile, agents, 'agent')
+  writeFileSync(`${base}.txt`, `longest pause: ${pause.cpuMs.toFixed(0)} ms\n${stacks}\n\n${summary}`)
+}

@@ -1,0 +1,62 @@
+/**
+ * Preloaded into Proconsul's agents (products.ts). It records the main thread's longest pause, as the CPU time between two
+ * firings of a timer, and runs V8's profiler on request. The benchmark asks over IPC.
+ */
+import { writeFileSync } from 'node:fs'
+import type { Session } from 'node:inspector/promises'
+import { isMainThread } from 'node:worker_threads'
+
+export interface Pause {
+  /** On the monotonic clock that all processes share. */
+  fromMs: number
+  toMs: number
+  cpuMs: number
+}
+
+/** Each is answered with the longest pause since the previous one. `stop` writes the profile, if one was started. */
+export type ProbeCommand = { kind: 'start'; profiles: boolean } | { kind: 'stop'; profileFile?: string }
+
+/** A pause is overstated by up to this much. A shorter interval would add noticeably to an idle server's CPU time. */
+const TICK_MS = 10
+const NO_PAUSE: Pause = { fromMs: 0, toMs: 0, cpuMs: 0 }
+
+let longest = NO_PAUSE
+/** Unset until the event loop runs, so that loading the program is no pause. */
+let last: { clockMs: number; cpuMs: number } | undefined
+let session: Session | undefined
+
+function tick(): void {
+  const { user, system } = process.threadCpuUsage()
+  const now = { clockMs: Number(process.hrtime.bigint()) / 1e6, cpuMs: (user + system) / 1000 }
+  if (last !== undefined && now.cpuMs - last.cpuMs > longest.cpuMs) {
+    longest = { fromMs: last.clockMs, toMs: now.clockMs, cpuMs: now.cpuMs - last.cpuMs }
+  }
+  last = now
+}
+
+async function handle(command: ProbeCommand): Promise<Pause> {
+  tick()
+  const pause = longest
+  if (command.kind === 'start' && command.profiles) {
+    session = new (await import('node:inspector/promises')).Session()
+    session.connect()
+    await session.post('Profiler.enable')
+    await session.post('Profiler.start')
+  } else if (command.kind === 'stop' && session !== undefined) {
+    const { profile } = await session.post('Profiler.stop')
+    if (command.profileFile !== undefined) writeFileSync(command.profileFile, JSON.stringify(profile))
+    session.disconnect()
+    session = undefined
+  }
+  // The profiler's own pauses do not count.
+  tick()
+  longest = NO_PAUSE
+  return pause
+}
+
+// Threads and child processes may inherit the hook.
+if (isMainThread && process.argv.includes('agent') && process.send !== undefined) {
+  setInterval(tick, TICK_MS).unref()
+  process.on('message', async (command: ProbeCommand) => process.send?.(await handle(command)))
+  process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
+}
