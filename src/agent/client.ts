@@ -9,7 +9,7 @@
  * 3. the connection pool sends it (rpc/pool.ts; rpc/grpc-calls.ts for the methods that Consul has only over gRPC).
  *
  * Writes cross nothing else. Between 1 and 2, a blocking or cached read passes subscribe/streamed-health.ts and
- * acl/revocable-reads.ts. Between 2 and 3, identical reads are merged (rpc/shared-reads.ts).
+ * acl/revocable-reads.ts. Between 2 and 3, identical reads are merged (rpc/shared-*.ts).
  */
 import { stop } from '../base/disposables.ts'
 import { hasConsulServer } from '../core/gossip/older-server.ts'
@@ -30,6 +30,7 @@ import { type NodeDeps, type RunningNode, runCommon, withPorts } from './node.ts
 import { withGrpcMethods } from './rpc/grpc-calls.ts'
 import { CLIENT_POOL, makePool } from './rpc/pool.ts'
 import { withSharedReads } from './rpc/shared-reads.ts'
+import { withSharedWatches } from './rpc/shared-watches.ts'
 import { HealthStreams } from './subscribe/health-streams.ts'
 import { makePeers } from './subscribe/peers.ts'
 import { StreamedHealth } from './subscribe/streamed-health.ts'
@@ -50,7 +51,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   const router = disposables.adopt(runRouter({ host, pools, area: 'lan', pool, log: log.named('manager') }), stop)
   disposables.adopt(watchMemory({ host, config, onReload, log }), stop)
   const limit = reloadableLimit(config, host, onReload)
-  const sharedReads = withSharedReads(pool, host)
+  const sharedReads = withSharedWatches(withSharedReads(pool, host), { host, config })
   const dispatch = disposables.adopt(
     clientDispatch({ config, host, pool, sharedReads, router, limit, onReload, log }),
     stop,

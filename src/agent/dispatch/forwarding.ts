@@ -14,6 +14,7 @@ import type { Pool } from '../rpc/pool.ts'
 import { makePool } from '../rpc/pool.ts'
 import type { RpcTunnel } from '../rpc/protocols.ts'
 import { withSharedReads } from '../rpc/shared-reads.ts'
+import { withSharedWatches } from '../rpc/shared-watches.ts'
 import { withBootstrapCalls } from '../tls/bootstrap-call.ts'
 import { peersHost } from '../tls/dial.ts'
 import type { AgentTls } from '../tls/tls.ts'
@@ -38,7 +39,7 @@ export interface Forwarding {
 }
 
 export interface ForwardingDeps {
-  config: Pick<RuntimeConfig, 'acl' | 'datacenter' | 'primaryDatacenter'>
+  config: Pick<RuntimeConfig, 'acl' | 'datacenter' | 'primaryDatacenter' | 'defaultQueryTime' | 'maxQueryTime'>
   host: Host
   tls: Pick<AgentTls, 'secure' | 'secureBootstrap' | 'clientSettings'>
   tokens: Pick<AgentTokens, 'get'>
@@ -63,7 +64,10 @@ export function openForwarding(
   const pool = disposables.adopt(withGrpcMethods(makePool(dialer), dialer), stop)
   const log = host.log.named('server').named('manager')
   const router = disposables.adopt(runRouter({ host, pools, area: 'wan', pool, gateways, log }), stop)
-  const calls = withSharedReads(withBootstrapCalls(pool, { host, tls, datacenter }), host)
+  const calls = withSharedWatches(withSharedReads(withBootstrapCalls(pool, { host, tls, datacenter }), host), {
+    host,
+    config,
+  })
 
   function writableTokens() {
     if (datacenter === primaryDatacenter) return 'all'
