@@ -205,14 +205,14 @@ class LargePool {
       user: () => {},
       broadcasts: () => [],
       localState: () => new Uint8Array(0),
-      mergeState: () => {},
+      mergeState: noWork,
       joined: () => {},
       left: (about) => this.verdicts.push({ at: this.now, by: node.name, about: about.name }),
       updated: () => {},
       conflict: () => {},
       ackPayload: () => null,
       acked: () => {},
-      rejectionReason: () => undefined,
+      rejectionReason: noWork,
       sameAgent: () => false,
     }
     member.list = new Memberlist(
@@ -407,3 +407,5 @@ else {
   console.error('usage: node bench/gossip-simulated.ts large|lifeguard')
   process.exitCode = 1
 }
+
+function* noWork(): Generator<void, undefined> {}

@@ -3,13 +3,18 @@ import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { connect } from 'node:net'
+import { buffer } from 'node:stream/consumers'
 import { after, suite, test } from 'node:test'
 import { freePorts } from '../../../test/support/process.ts'
 import { type LogRecord, makeLog } from '../../base/log.ts'
 import { type Metrics, NO_METRICS, Registry } from '../../base/metrics.ts'
 import { DEV, LAN } from '../../core/gossip/config.ts'
+import type { NodeState, PushPull } from '../../core/gossip/messages.ts'
+import { OUR_VSN } from '../../core/gossip/nodes.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { nodeHost } from '../../host/node.ts'
+import { encodeTags } from '../../wire/gossip/serf.ts'
+import { encodeStream, StreamReader } from '../../wire/gossip/stream.ts'
 import { parseJoin } from './addresses.ts'
 import { type GossipPool, openPool, type PoolDeps } from './gossip.ts'
 import type { PoolKeys } from './keyring.ts'
@@ -276,4 +281,72 @@ test('parses join addresses', () => {
   ] as const)
     assert.deepEqual(parseJoin(text, 8301), { host, port })
   assert.equal(parseJoin('10.0.0.1', 25_003).port, 25_003)
+})
+
+suite('a pool of thousands', () => {
+  const MEMBERS = 3000
+  /** It neither probes nor gossips, since the other members do not exist. */
+  const memberlist = {
+    ...LAN,
+    probeIntervalMs: 3_600_000,
+    gossipIntervalMs: 0,
+    pushPullIntervalMs: 0,
+    tcpTimeoutMs: 60_000,
+  }
+
+  function memberOf(Name: string, Port: number): NodeState {
+    return { Name, Addr: '127.0.0.1', Port, Meta: encodeTags({ id: Name }), Incarnation: 1, State: 0, Vsn: OUR_VSN }
+  }
+
+  async function join({ pool }: TestPool, names: string[]): Promise<NodeState[]> {
+    const nodes = names.map((name) => memberOf(name, pool.port))
+    const request: PushPull = { type: 'pushPull', Join: true, nodes, userState: new Uint8Array() }
+    const socket = connect(pool.port, '127.0.0.1').end(encodeStream(request, true))
+    const reply = new StreamReader().feed(await buffer(socket))
+    assert.equal(reply?.type, 'pushPull')
+    return reply.nodes
+  }
+
+  async function startLarge(): Promise<TestPool> {
+    const seed = await start('seed', { memberlist })
+    await join(
+      seed,
+      Array.from({ length: MEMBERS }, (_, n) => `member-${n}`),
+    )
+    await seed.waitFor(`join member-${MEMBERS - 1}`)
+    return seed
+  }
+
+  test('a join adds the members over many ticks, and resolves when it has all', async () => {
+    const seed = await startLarge()
+    const batches: number[] = []
+    let batch = 0
+    const onMember = () => {
+      if (batch++ > 0) return
+      queueMicrotask(() => {
+        batches.push(batch)
+        batch = 0
+      })
+    }
+    const { pool } = await start('joiner', { memberlist, onMember })
+    assert.equal(await pool.join([seed.address]), 1)
+    assert.equal(pool.serf.roster.size, MEMBERS + 2)
+    assert.ok(Math.max(...batches) <= MEMBERS / 10, `events per tick: ${batches}`)
+  })
+
+  test('the last member of a large state can still have the join rejected, and none is added', async () => {
+    const seed = await startLarge()
+    const rejectionReason = (all: readonly unknown[]) => (all.length > MEMBERS ? 'too many' : undefined)
+    const { pool } = await start('joiner', { memberlist, rejectionReason })
+    await assert.rejects(pool.join([seed.address]), /too many/)
+    assert.equal(pool.serf.roster.size, 1)
+  })
+
+  test('a crowd of joining nodes gets the whole pool, and is added to it', async () => {
+    const seed = await startLarge()
+    const names = Array.from({ length: 20 }, (_, n) => `late-${n}`)
+    const replies = await Promise.all(names.map((name) => join(seed, [name])))
+    for (const nodes of replies) assert.ok(nodes.length > MEMBERS)
+    assert.equal(seed.pool.serf.roster.size, 1 + MEMBERS + names.length)
+  })
 })

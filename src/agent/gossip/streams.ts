@@ -10,12 +10,13 @@ import type { StreamMessage } from '../../core/gossip/messages.ts'
 import type { GossipAddress, SerfEffect, SerfInput } from '../../core/gossip/serf.ts'
 import type { Conn, Host } from '../../host/host.ts'
 import { dialErrorMessage } from '../../host/net/dial-error.ts'
-import { encodeStream, InvalidMessageType, type StreamOptions, StreamReader } from '../../wire/gossip/stream.ts'
+import { InvalidMessageType, type StreamOptions, StreamReader, sealStream } from '../../wire/gossip/stream.ts'
 import type { PoolMeters } from '../telemetry/pool-meters.ts'
 import type { GossipTunnel } from './pool.ts'
+import { StreamCodec, type Waiting } from './stream-codec.ts'
 
 export interface StreamsDeps {
-  host: Pick<Host, 'now' | 'dial' | 'random'>
+  host: Pick<Host, 'now' | 'soon' | 'dial' | 'random'>
   tunnel?: GossipTunnel | undefined
   options: StreamOptions
   /** The key for outgoing messages; undefined to send plaintext. */
@@ -45,18 +46,47 @@ export function makeStreams(deps: StreamsDeps): Streams {
   const { host, options, dispatch, meters, log } = deps
   const responders = new Map<number, (message: StreamMessage | null) => void>()
   const conns = new Set<Conn>()
+  const codec = new StreamCodec(host)
   let stopped = false
 
-  function toBytes(message: StreamMessage): Uint8Array {
-    const key = deps.sealingKey()
-    const bytes = encodeStream(message, true, key && { key, nonce: host.random.bytes(12) })
-    meters.streamBytesOut.add(bytes.length)
-    if (message.type === 'pushPull') meters.stateBytes = bytes.length
-    return bytes
+  function send(conn: Conn, message: StreamMessage, sent: () => void): void {
+    codec.encode(message, {
+      isLate: () => !conns.has(conn),
+      done(encoded) {
+        const key = deps.sealingKey()
+        const bytes = sealStream(encoded, key && { key, nonce: host.random.bytes(12) })
+        meters.streamBytesOut.add(bytes.length)
+        if (message.type === 'pushPull') meters.stateBytes = bytes.length
+        conn.write(bytes)
+        sent()
+      },
+      fail: (error) => conn.destroy(new Error(messageOf(error))),
+    })
+  }
+
+  /** Reads the one message of a connection. It is decoded even if the peer closes the connection meanwhile. */
+  function receiver({ done, fail }: Pick<Waiting<StreamMessage>, 'done' | 'fail'>) {
+    const reader = new StreamReader(options)
+    const state = {
+      hasReceived: false,
+      data(chunk: Uint8Array) {
+        if (state.hasReceived) return
+        try {
+          const decrypted = reader.collect(chunk)
+          if (decrypted === undefined) return
+          state.hasReceived = true
+          const deadline = host.now() + deps.timeoutMs
+          codec.decode(decrypted, { isLate: () => stopped || host.now() > deadline, done, fail })
+        } catch (error) {
+          state.hasReceived = true
+          fail(error)
+        }
+      },
+    }
+    return state
   }
 
   function request({ id, to, message, timeoutMs }: Extract<SerfEffect, { kind: 'open-stream' }>): void {
-    const bytes = toBytes(message)
     const deadline = host.now() + timeoutMs
     let finished = false
     const finish = (input: SerfInput, conn?: Conn) => {
@@ -76,23 +106,21 @@ export function makeStreams(deps: StreamsDeps): Streams {
       conns.add(conn)
       meters.streamOut.add(1)
       conn.deadline(deadline)
-      const reader = new StreamReader(options)
+      const reply = receiver({
+        done: (received) => finish({ kind: 'stream-reply', id, message: received }, conn),
+        fail: (error) => fail(error, conn),
+      })
       conn.open({
-        data(chunk) {
-          try {
-            const reply = reader.feed(chunk)
-            if (reply !== undefined) finish({ kind: 'stream-reply', id, message: reply }, conn)
-          } catch (error) {
-            fail(error, conn)
-          }
+        data: reply.data,
+        end() {
+          if (!reply.hasReceived) fail(new Error('EOF'), conn)
         },
-        end: () => fail(new Error('EOF'), conn),
         close(error) {
           conns.delete(conn)
-          fail(error ?? new Error('EOF'))
+          if (!reply.hasReceived) fail(error ?? new Error('EOF'))
         },
       })
-      conn.write(bytes)
+      send(conn, message, () => {})
     }, fail)
   }
 
@@ -106,31 +134,27 @@ export function makeStreams(deps: StreamsDeps): Streams {
     conns.add(conn)
     meters.streamIn.add(1)
     conn.deadline(host.now() + deps.timeoutMs)
-    const reader = new StreamReader(options)
     const id = deps.nextId()
-    let received = false
     const respond = (message: StreamMessage | null) => {
-      if (message !== null) conn.write(toBytes(message))
-      conn.end()
+      if (message === null) conn.end()
+      else send(conn, message, () => conn.end())
     }
-    conn.open({
-      data(chunk) {
-        if (received) return
-        try {
-          const message = reader.feed(chunk)
-          if (message === undefined) return
-          received = true
-          responders.set(id, respond)
-          deps.dispatchNow({ kind: 'stream-request', id, from: remote, message })
-        } catch (error) {
-          received = true
-          meters.decodeError.add(1)
-          log.error(`memberlist: failed to receive: ${messageOf(error)} from=${remote.host}:${remote.port}`)
-          respond({ type: 'err', Error: messageOf(error) })
-        }
+    const request = receiver({
+      done(message) {
+        if (conns.has(conn)) responders.set(id, respond)
+        deps.dispatchNow({ kind: 'stream-request', id, from: remote, message })
       },
+      fail(error) {
+        if (stopped) return
+        meters.decodeError.add(1)
+        log.error(`memberlist: failed to receive: ${messageOf(error)} from=${remote.host}:${remote.port}`)
+        respond({ type: 'err', Error: messageOf(error) })
+      },
+    })
+    conn.open({
+      data: request.data,
       end() {
-        if (!received) conn.destroy()
+        if (!request.hasReceived) conn.destroy()
       },
       close() {
         conns.delete(conn)

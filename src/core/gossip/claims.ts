@@ -5,6 +5,7 @@
  * Source: SWIM (Das, Gupta, Motivala 2002), Lifeguard (2018), docs/internals/memberlist.md.
  */
 import { joinHostPort } from '../../base/host-port.ts'
+import { drain } from '../../base/slices.ts'
 import type { Delegate, MemberlistContext } from './memberlist-context.ts'
 import type { Alive, Dead, Suspect } from './messages.ts'
 import { NODE_ALIVE } from './messages.ts'
@@ -55,7 +56,7 @@ export class Claims {
     if (vsn === null || vsn.length < 6 || vsn[0] === 0 || vsn[1] === 0 || vsn[0]! > vsn[1]!) return
     if (claim.Node === '' || claim.Addr === '') return
     if (!own) {
-      const rejection = this.#delegate.rejectionReason([{ ...claim, Name: claim.Node, State: NODE_ALIVE }])
+      const rejection = drain(this.#delegate.rejectionReason([{ ...claim, Name: claim.Node, State: NODE_ALIVE }]))
       if (rejection !== undefined) {
         this.#list.log('warn', `memberlist: ignoring alive message for '${claim.Node}': ${rejection}`)
         return

@@ -1,6 +1,7 @@
 /** Types shared by the components of memberlist: its delegate, options and common operations. */
 import type { Metrics } from '../../base/metrics.ts'
 import type { Random } from '../../base/random.ts'
+import type { Slices } from '../../base/slices.ts'
 import type { Instant } from '../../base/units.ts'
 import type { Awareness } from './awareness.ts'
 import type { MemberlistConfig } from './config.ts'
@@ -18,7 +19,7 @@ export interface Delegate {
   /** Returns the Serf messages to piggyback, without the type byte that marks them as memberlist user messages. */
   broadcasts(cost: number, budget: number): Uint8Array[]
   localState(join: boolean): Uint8Array
-  mergeState(state: Uint8Array, join: boolean): void
+  mergeState(state: Uint8Array, join: boolean): Slices<void>
   joined(node: Node): void
   left(node: Node): void
   updated(node: Node): void
@@ -29,7 +30,7 @@ export interface Delegate {
   /** Called for an ack of a direct ping. */
   acked(node: Node, rttMs: number, payload: Uint8Array | null): void
   /** Returns a reason to reject an alive message or a join, or undefined to accept it. */
-  rejectionReason(nodes: readonly NodeState[]): string | undefined
+  rejectionReason(nodes: readonly NodeState[]): Slices<string | undefined>
 }
 
 export interface MemberlistOptions {

@@ -98,6 +98,11 @@ export class Memberlist implements MemberlistContext {
     return this.#queue.size
   }
 
+  /** Whether a peer's state is only partly merged. */
+  get isMerging(): boolean {
+    return this.#exchanges.isMerging
+  }
+
   get leaving(): boolean {
     return this.#leaving
   }
@@ -163,11 +168,11 @@ export class Memberlist implements MemberlistContext {
     const respond = (response: StreamMessage | null) => this.#out.push({ kind: 'answer-stream', id, message: response })
     switch (message.type) {
       case 'pushPull': {
-        respond(this.#exchanges.localState(message.Join))
-        const error = this.#exchanges.merge(message)
-        if (error !== '') {
+        respond(this.#exchanges.replyTo(message))
+        this.#exchanges.merge(message, (error) => {
+          if (error === '') return
           this.log('error', 'memberlist: Failed push/pull merge', { error, from: `${from.host}:${from.port}` })
-        }
+        })
         return
       }
       case 'ping':

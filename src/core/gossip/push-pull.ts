@@ -2,6 +2,8 @@
  * Push/pull: two nodes exchange their full state over a stream, periodically and on join. This file picks the peer and
  * the interval and validates the remote state; claims.ts applies it. Source: docs/internals/memberlist.md.
  */
+import { drain, Pace, type Slices } from '../../base/slices.ts'
+import type { Millis } from '../../base/units.ts'
 import type { Claims } from './claims.ts'
 import type { Delegate, MemberlistContext } from './memberlist-context.ts'
 import { NODE_ALIVE, NODE_LEFT, type NodeState, type PushPull } from './messages.ts'
@@ -9,16 +11,32 @@ import { type GossipTarget, OUR_VSN, targetOf, wireState } from './nodes.ts'
 
 /** Pool size above which the interval grows with the logarithm of the size. */
 const SCALE_FROM = 32
+/** In a pool of at least this size, the nodes that join within `SHARED_REPLY_MS` get one reply, which is encoded once. */
+const SHARED_REPLY_NODES_MIN = 256
+const SHARED_REPLY_MS: Millis = 500
+/** The time between two steps of a merge, in which packets and other timers are handled. */
+const MERGE_PAUSE_MS: Millis = 1
+/** Unfinished merges, each of which holds a peer's state. One more is finished at once. */
+const MERGES_MAX = 16
+/** Adding a member takes this many times as long as comparing a known one. */
+const NEW_NODE_UNITS = 8
 
 export class PushPullExchanger {
   readonly #list: MemberlistContext
   readonly #claims: Claims
   readonly #delegate: Delegate
+  /** Oldest first. */
+  readonly #merges: Slices<void>[] = []
+  #sharedReply: PushPull | undefined
 
   constructor(list: MemberlistContext, claims: Claims, delegate: Delegate) {
     this.#list = list
     this.#claims = claims
     this.#delegate = delegate
+  }
+
+  get isMerging(): boolean {
+    return this.#merges.length > 0
   }
 
   start(): void {
@@ -31,45 +49,77 @@ export class PushPullExchanger {
     const { incarnation } = this.#claims
     const { timers, meters } = this.#list
     const startedAt = timers.now
-    this.#list.openStream(to, this.localState(join), this.#list.options.config.tcpTimeoutMs, (reply, error) => {
+    this.#list.openStream(to, this.#localState(join), this.#list.options.config.tcpTimeoutMs, (reply, error) => {
       meters.pushPull.add(timers.now - startedAt)
       if (reply === null) done(error)
       else if (reply.type === 'err') done(`remote error: ${reply.Error}`)
       else if (reply.type !== 'pushPull') done(`received invalid message: ${reply.type}`)
       else {
-        const mergeError = this.merge({ ...reply, Join: join })
-        // If the merge made this node refute its own death, the peer considers it dead and has ignored the alive state
-        // just sent. The refutation goes by gossip, which the peer may miss, so exchange once more. HashiCorp's
-        // memberlist has no second exchange: only the next node that it joins gets the refutation directly.
-        if (join && mergeError === '' && this.#claims.incarnation > incarnation && !this.#list.leaving) {
-          this.exchange(to, false, () => {})
-        }
-        done(mergeError)
+        this.merge({ ...reply, Join: join }, (mergeError) => {
+          // If the merge made this node refute its own death, the peer considers it dead and has ignored the alive state
+          // just sent. The refutation goes by gossip, which the peer may miss, so exchange once more. HashiCorp's
+          // memberlist has no second exchange: only the next node that it joins gets the refutation directly.
+          if (join && mergeError === '' && this.#claims.incarnation > incarnation && !this.#list.leaving) {
+            this.exchange(to, false, () => {})
+          }
+          done(mergeError)
+        })
       }
     })
   }
 
-  localState(join: boolean): PushPull {
+  replyTo({ Join }: PushPull): PushPull {
+    if (!Join || this.#list.nodes.size < SHARED_REPLY_NODES_MIN) return this.#localState(Join)
+    if (this.#sharedReply === undefined) {
+      this.#sharedReply = this.#localState(true)
+      this.#list.timers.after(SHARED_REPLY_MS, () => {
+        this.#sharedReply = undefined
+      })
+    }
+    return this.#sharedReply
+  }
+
+  /**
+   * Merges a small state at once, and a large one in steps.
+   * @param done receives an error message, or "" on success
+   */
+  merge(remote: PushPull, done: (error: string) => void): void {
+    const steps = reporting(this.#merge(remote), done)
+    if (steps.next().done === true) return
+    if (this.#merges.length >= MERGES_MAX) drain(steps)
+    else if (this.#merges.push(steps) === 1) this.#continueMerges()
+  }
+
+  #continueMerges(): void {
+    this.#list.timers.after(MERGE_PAUSE_MS, () => {
+      if (this.#merges[0]!.next().done === true) this.#merges.shift()
+      if (this.isMerging) this.#continueMerges()
+    })
+  }
+
+  #localState(join: boolean): PushPull {
     const nodes = this.#list.nodes.all().map(wireState)
     return { type: 'pushPull', Join: join, nodes, userState: this.#delegate.localState(join) }
   }
 
   /** @returns an error message, or "" on success */
-  merge(remote: PushPull): string {
+  *#merge(remote: PushPull): Slices<string> {
     const versionError = this.#verifyVersions(remote.nodes)
     if (versionError !== '') return versionError
     if (remote.Join) {
-      const rejection = this.#delegate.rejectionReason(remote.nodes)
+      const rejection = yield* this.#delegate.rejectionReason(remote.nodes)
       if (rejection !== undefined) return rejection
     }
+    const pace = new Pace()
     for (const node of remote.nodes) {
       const { Name: Node, Incarnation } = node
+      if (pace.due(this.#list.nodes.get(Node) === undefined ? NEW_NODE_UNITS : 1)) yield
       if (node.State === NODE_ALIVE) this.#claims.alive({ type: 'alive', ...node, Node }, false)
       else if (node.State === NODE_LEFT) this.#claims.dead({ type: 'dead', Incarnation, Node, From: Node })
       // A remote dead state only raises a suspicion, so that the node can still refute it.
       else this.#claims.suspect({ type: 'suspect', Incarnation, Node, From: this.#list.options.name })
     }
-    if (remote.userState.length > 0) this.#delegate.mergeState(remote.userState, remote.Join)
+    if (remote.userState.length > 0) yield* this.#delegate.mergeState(remote.userState, remote.Join)
     return ''
   }
 
@@ -114,4 +164,8 @@ export class PushPullExchanger {
     }
     return ''
   }
+}
+
+function* reporting<T>(work: Slices<T>, done: (result: T) => void): Slices<void> {
+  done(yield* work)
 }

@@ -101,7 +101,7 @@ export interface Serf extends Core<SerfInput, SerfEffect> {
   /** A copy of the whole list. What runs for each event or request uses `roster`. */
   members(): SerfMember[]
   readonly roster: Pick<Roster, 'size' | 'servers' | 'named'>
-  /** Whether it is still contacting the members that it knew before a restart, so that `members` is incomplete. */
+  /** Whether `members` may be incomplete: it is contacting those that it knew before a restart, or merging a peer's. */
   isRejoining(): boolean
   member(name: string): SerfMember | undefined
   /** This node's network coordinate. */

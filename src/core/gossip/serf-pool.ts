@@ -8,6 +8,7 @@ import type { Tick } from '../../base/core.ts'
 import type { Level } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { NO_METRICS } from '../../base/metrics.ts'
+import type { Slices } from '../../base/slices.ts'
 import type { Instant } from '../../base/units.ts'
 import type { Coordinate } from '../../model/catalog/coordinate.ts'
 import { retransmitLimit } from './broadcasts.ts'
@@ -27,13 +28,15 @@ import type { GossipAddress, Node } from './nodes.ts'
 import { Queries, type QueryParams } from './queries.ts'
 import { type MemberEventKind, Roster, type SerfMember } from './roster.ts'
 import { type BroadcastKind, SerfBroadcasts } from './serf-broadcasts.ts'
-import type { Serf, SerfEffect, SerfInput, SerfOptions } from './serf-messages.ts'
+import type { Candidate, Serf, SerfEffect, SerfInput, SerfOptions } from './serf-messages.ts'
+import { SerfState } from './serf-state.ts'
 import type { Clocks } from './snapshot.ts'
 import { GossipTimers } from './timers.ts'
 
 /** Maximum size of memberlist's node metadata. */
 const META_BYTES_MAX = 512
 const HARD_EVENT_BYTES_MAX = 9 * 1024
+const CANDIDATES_PER_SLICE = 512
 
 export class Pool implements Serf, Delegate {
   readonly #options: SerfOptions
@@ -51,6 +54,7 @@ export class Pool implements Serf, Delegate {
   readonly #broadcasts: SerfBroadcasts
   readonly #coordinates: CoordinateTracker
   readonly #meters: SerfMeters
+  readonly #state: SerfState
   #tags: Record<string, string>
 
   constructor(options: SerfOptions) {
@@ -151,7 +155,24 @@ export class Pool implements Serf, Delegate {
       announce: () => this.#broadcastJoin(),
       log: (level, message) => this.#log(level, message),
     })
+    this.#state = this.#makeState()
     this.#list.start()
+  }
+
+  #makeState(): SerfState {
+    return new SerfState({
+      name: this.#options.name,
+      codec: this.#options.codec,
+      clock: this.#clock,
+      queryClock: this.#queries.ring.clock,
+      events: this.#events,
+      roster: this.#roster,
+      onOwnIntent: () => {
+        if (this.#departures.isAlive) this.#broadcastJoin()
+      },
+      onEvent: (event) => this.#handleEvent(event),
+      logError: (message) => this.#log('error', message),
+    })
   }
 
   step(now: Instant, input: SerfInput | Tick): void {
@@ -212,7 +233,7 @@ export class Pool implements Serf, Delegate {
   }
 
   isRejoining(): boolean {
-    return this.#joiner.isRejoining
+    return this.#joiner.isRejoining || this.#list.isMerging
   }
 
   members(): SerfMember[] {
@@ -370,44 +391,11 @@ export class Pool implements Serf, Delegate {
   }
 
   localState(_join: boolean): Uint8Array {
-    return this.#options.codec.encodeSerf({
-      type: 'pushPull',
-      LTime: this.#clock.time,
-      ...this.#roster.times(),
-      EventLTime: this.#events.clock.time,
-      Events: [...this.#events.slots()],
-      QueryLTime: this.#queries.ring.clock.time,
-    })
+    return this.#state.encode()
   }
 
-  mergeState(state: Uint8Array, join: boolean): void {
-    let remote: SerfMessage
-    try {
-      remote = this.#options.codec.decodeSerf(state)
-    } catch (error) {
-      this.#log('error', `serf: Failed to decode push/pull state: ${error instanceof Error ? error.message : error}`)
-      return
-    }
-    if (remote.type !== 'pushPull') {
-      this.#log('error', `serf: Remote state has bad type prefix: ${remote.type}`)
-      return
-    }
-    if (remote.LTime > 0) this.#clock.witness(remote.LTime - 1)
-    if (remote.EventLTime > 0) this.#events.clock.witness(remote.EventLTime - 1)
-    if (remote.QueryLTime > 0) this.#queries.ring.clock.witness(remote.QueryLTime - 1)
-    const left = new Set(remote.LeftMembers)
-    for (const Node of left) {
-      this.#roster.leaveIntent({ LTime: (remote.StatusLTimes[Node] ?? 0) + 1, Node, Prune: false })
-    }
-    for (const [Node, LTime] of Object.entries(remote.StatusLTimes)) {
-      if (left.has(Node) || !this.#roster.joinIntent({ LTime, Node })) continue
-      // The pool has a newer intent about this node, possibly a leave, which only a new join intent can override.
-      if (Node === this.#options.name && this.#departures.isAlive) this.#broadcastJoin()
-    }
-    if (join && this.#joiner.ignoresOldEvents) this.#events.ignoreBefore(remote.EventLTime)
-    for (const slot of remote.Events) {
-      for (const { Name, Payload } of slot?.Events ?? []) this.#handleEvent({ LTime: slot!.LTime, Name, Payload })
-    }
+  mergeState(state: Uint8Array, join: boolean): Slices<void> {
+    return this.#state.merge(state, join && this.#joiner.ignoresOldEvents)
   }
 
   joined(node: Node): void {
@@ -441,18 +429,15 @@ export class Pool implements Serf, Delegate {
     return id !== '' && id === codec.decodeTags(b).id
   }
 
-  rejectionReason(nodes: readonly NodeState[]): string | undefined {
+  *rejectionReason(nodes: readonly NodeState[]): Slices<string | undefined> {
     const { rejectionReason, codec } = this.#options
     if (rejectionReason === undefined) return undefined
-    return rejectionReason(
-      nodes.map(({ Name, Addr, Port, Meta, State }) => ({
-        name: Name,
-        addr: Addr,
-        port: Port,
-        tags: codec.decodeTags(Meta),
-        left: State === NODE_LEFT,
-      })),
-    )
+    const candidates: Candidate[] = []
+    for (const { Name: name, Addr: addr, Port: port, Meta, State } of nodes) {
+      candidates.push({ name, addr, port, tags: codec.decodeTags(Meta), left: State === NODE_LEFT })
+      if (candidates.length % CANDIDATES_PER_SLICE === 0) yield
+    }
+    return rejectionReason(candidates)
   }
 
   // ---- helpers

@@ -105,7 +105,11 @@ function compound(parts: readonly Uint8Array[]): Uint8Array {
 }
 
 export function compressMessage(message: Uint8Array): Uint8Array {
-  const Buf = compressLzw(message)
+  return compressedMessage(compressLzw(message))
+}
+
+/** @param Buf a message in LZW */
+export function compressedMessage(Buf: Uint8Array): Uint8Array {
   return encodeWith((w) => {
     w.byte(COMPRESS)
     compressed.write(w, { Algo: 0, Buf })
@@ -190,7 +194,7 @@ function unpack(
       unpackCompound(bytes, at, end, out, budget, depth)
       return
     case COMPRESS: {
-      const plain = asBuffer(decompressMessage(bytes.subarray(at + 1, end), budget.bytesLeft))
+      const plain = asBuffer(decompressLzw(compressedData(bytes.subarray(at + 1, end)), budget.bytesLeft))
       budget.bytesLeft -= plain.length
       unpack(plain, 0, plain.length, out, budget, depth + 1)
       return
@@ -234,11 +238,11 @@ function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
-/** @param body the bytes after the type byte */
-export function decompressMessage(body: Uint8Array, bytesMax: number): Uint8Array {
+/** The LZW data of a compressed message. @param body the bytes after the type byte */
+export function compressedData(body: Uint8Array): Uint8Array {
   const { Algo, Buf } = compressed.read(new Reader(body, 0, body.length, true))
   if (Algo !== 0) throw new GossipError(`Cannot decompress unknown algorithm ${Algo}`)
-  return decompressLzw(Buf ?? new Uint8Array(0), bytesMax)
+  return Buf ?? new Uint8Array(0)
 }
 
 function decodeMessage(bytes: Buffer, at: number, end: number): PacketMessage {

@@ -3,9 +3,10 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { suite, test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
+import type { Slices } from '../../base/slices.ts'
 import { Reader } from '../msgpack/msgpack.ts'
 import { vectorFile } from '../testdata/vectors.ts'
-import { compressLzw, decompressLzw, LzwError } from './lzw.ts'
+import { compressLzw, compressLzwInSlices, decompressLzw, decompressLzwInSlices, LzwError } from './lzw.ts'
 
 /** A sequence that fills the code table several times. */
 function pseudoRandom(length: number): Uint8Array {
@@ -71,4 +72,24 @@ suite('lzw', () => {
       { numRuns: 2000 },
     )
   })
+})
+
+test('work in slices is not disturbed by the packets that are handled in between', () => {
+  const packet = pseudoRandom(1400).reverse()
+  function interrupted(work: Slices<Uint8Array>): Uint8Array {
+    for (let pauses = 0; ; pauses++) {
+      const step = work.next()
+      if (step.done === true) {
+        assert.ok(pauses > 0)
+        return step.value
+      }
+      assert.deepEqual(decompressLzw(compressLzw(packet), packet.length), packet)
+    }
+  }
+  // The first fits the shared output buffer, and the second does not.
+  for (const input of [pseudoRandom(9000), pseudoRandom(300_000)]) {
+    const compressed = interrupted(compressLzwInSlices(input))
+    assert.deepEqual(compressed, compressLzw(input))
+    assert.deepEqual(interrupted(decompressLzwInSlices(compressed, input.length)), input)
+  }
 })

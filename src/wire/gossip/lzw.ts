@@ -5,6 +5,7 @@
  * byte. Newer Go starts with a clear code, which makes no difference to decoders.
  */
 import { Buffer } from 'node:buffer'
+import { drain, type Slices } from '../../base/slices.ts'
 
 const CLEAR = 256
 const END = 257
@@ -13,6 +14,7 @@ const CODES_MAX = 4096
 /** Bounds on the size of the encoder's hash table. */
 const HASH_SLOTS_MAX = 16_384
 const HASH_SLOTS_MIN = 256
+const SCRATCH_BYTES = 16_384
 
 export class LzwError extends Error {
   override name = 'LzwError'
@@ -22,12 +24,17 @@ export class LzwError extends Error {
 let hashKeys: Int32Array | undefined
 let hashCodes: Uint16Array | undefined
 /** Output buffer shared by encoder and decoder; results are copied out. It is large enough for any packet. */
-let scratch = new Uint8Array(16_384)
+let scratch = new Uint8Array(SCRATCH_BYTES)
 /** Maximum size of the retained `scratch` buffer; larger buffers are used only once. */
 const SCRATCH_KEEP_MAX = 1 << 18
 
 /** @param clearFirst starts with a clear code, as newer Go does */
 export function compressLzw(input: Uint8Array, clearFirst = false): Uint8Array {
+  return drain(compressLzwInSlices(input, clearFirst))
+}
+
+/** Yields after each clear code, when the shared table holds nothing. */
+export function* compressLzwInSlices(input: Uint8Array, clearFirst = false): Slices<Uint8Array> {
   const slots = slotsFor(input.length)
   hashKeys ??= new Int32Array(HASH_SLOTS_MAX)
   hashCodes ??= new Uint16Array(HASH_SLOTS_MAX)
@@ -75,6 +82,8 @@ export function compressLzw(input: Uint8Array, clearFirst = false): Uint8Array {
     if (newest === 1 << width) width += 1
     if (newest === CODES_MAX - 1) {
       emit(CLEAR)
+      unshare(out)
+      yield
       keys.fill(-1, 0, slots)
       newest = END
       width = CODE_BITS_MIN
@@ -104,6 +113,11 @@ function scratchOf(bytesMin: number): Uint8Array<ArrayBuffer> {
   return grown
 }
 
+/** Lets work that pauses keep its output buffer. */
+function unshare(out: Uint8Array): void {
+  if (out === scratch) scratch = new Uint8Array(SCRATCH_BYTES)
+}
+
 function copyOf(bytes: Uint8Array, length: number): Uint8Array {
   // Short buffers come from Node's pool, which is ten times faster than a new allocation. The result is short-lived.
   const { buffer, byteOffset } = Buffer.allocUnsafe(length)
@@ -128,6 +142,11 @@ let lengths: Uint16Array | undefined
  * @throws LzwError on an invalid code, truncated input or too much output
  */
 export function decompressLzw(input: Uint8Array, bytesMax: number): Uint8Array {
+  return drain(decompressLzwInSlices(input, bytesMax))
+}
+
+/** Yields at the clear code of a full table. */
+export function* decompressLzwInSlices(input: Uint8Array, bytesMax: number): Slices<Uint8Array> {
   prefixes ??= new Uint16Array(CODES_MAX)
   suffixes ??= new Uint8Array(CODES_MAX)
   lengths ??= new Uint16Array(CODES_MAX)
@@ -153,6 +172,10 @@ export function decompressLzw(input: Uint8Array, bytesMax: number): Uint8Array {
     bitBuffer >>>= width
     bits -= width
     if (code === CLEAR) {
+      if (newest >= CODES_MAX / 2) {
+        unshare(out)
+        yield
+      }
       width = CODE_BITS_MIN
       newest = END
       last = -1

@@ -3,6 +3,7 @@
  * error), usually compressed, and encrypted if keys are set. The reader takes chunks until the message is complete, and
  * checks every length against a limit before buffering. Source: docs/internals/memberlist.md.
  */
+import { drain, type Slices } from '../../base/slices.ts'
 import type { NodeState, StreamMessage } from '../../core/gossip/messages.ts'
 import { encodeWith, Reader } from '../msgpack/msgpack.ts'
 import { ValueScanner } from '../msgpack/stream.ts'
@@ -10,8 +11,8 @@ import { type Keyring, seal, sealedLength, unseal } from './crypto.ts'
 import {
   ACK,
   COMPRESS,
-  compressMessage,
-  decompressMessage,
+  compressedData,
+  compressedMessage,
   ENCRYPT,
   ERR,
   HAS_LABEL,
@@ -19,6 +20,7 @@ import {
   PUSH_PULL,
   USER,
 } from './gossip.ts'
+import { compressLzwInSlices, decompressLzwInSlices } from './lzw.ts'
 import { ack, GossipError, nodeState, ping, pushPullHeader, streamError, userHeader } from './structs.ts'
 
 /** The peer probably speaks another protocol. */
@@ -29,6 +31,8 @@ const RECEIVED_BYTES_MAX = 20 * 1024 * 1024
 /** Maximum size after decompression. */
 const PLAIN_BYTES_MAX = 40 * 1024 * 1024
 const HEADER_BYTES = 5
+/** About a millisecond of encoding or decoding. */
+const NODES_PER_SLICE = 512
 
 export interface SealWith {
   key: Uint8Array
@@ -37,8 +41,29 @@ export interface SealWith {
 
 /** @param sealWith key and nonce to encrypt with */
 export function encodeStream(message: StreamMessage, compress: boolean, sealWith?: SealWith): Uint8Array {
-  let out = encodePlain(message)
-  if (compress) out = compressMessage(out)
+  return sealStream(drain(encodeUnsealed(message, compress)), sealWith)
+}
+
+/** The first half of `encodeStream`. Its result can be sent to any number of peers. */
+export function* encodeUnsealed(message: StreamMessage, compress: boolean): Slices<Uint8Array> {
+  const parts = [encodeHead(message)]
+  if (message.type === 'pushPull') {
+    for (let from = 0; from < message.nodes.length; from += NODES_PER_SLICE) {
+      if (from > 0) yield
+      const nodes = message.nodes.slice(from, from + NODES_PER_SLICE)
+      parts.push(
+        encodeWith((w) => {
+          for (const node of nodes) nodeState.write(w, node)
+        }),
+      )
+    }
+    parts.push(message.userState)
+  }
+  const plain = parts.length === 1 ? parts[0]! : Buffer.concat(parts)
+  return compress ? compressedMessage(yield* compressLzwInSlices(plain)) : plain
+}
+
+export function sealStream(out: Uint8Array, sealWith?: SealWith): Uint8Array {
   if (sealWith === undefined) return out
   const framed = Buffer.allocUnsafe(HEADER_BYTES + sealedLength(out.length))
   framed[0] = ENCRYPT
@@ -47,7 +72,8 @@ export function encodeStream(message: StreamMessage, compress: boolean, sealWith
   return framed
 }
 
-function encodePlain(message: StreamMessage): Uint8Array {
+/** The whole message, but only the header of a push/pull. */
+function encodeHead(message: StreamMessage): Uint8Array {
   return encodeWith((w) => {
     switch (message.type) {
       case 'pushPull':
@@ -57,8 +83,6 @@ function encodePlain(message: StreamMessage): Uint8Array {
           Nodes: message.nodes.length,
           UserStateLen: message.userState.length,
         })
-        for (const node of message.nodes) nodeState.write(w, node)
-        w.append(message.userState)
         return
       case 'ping':
         w.byte(PING)
@@ -107,6 +131,12 @@ export class StreamReader {
    * @throws GossipError, MsgpackError or LzwError on malformed input, after which the reader is unusable
    */
   feed(chunk: Uint8Array): StreamMessage | undefined {
+    const plain = this.collect(chunk)
+    return plain && drain(decodeUnsealed(plain))
+  }
+
+  /** Like `feed`, but returns the decrypted message for `decodeUnsealed`. */
+  collect(chunk: Uint8Array): Uint8Array | undefined {
     this.#append(chunk)
     const bytes = this.#bytes.subarray(0, this.#filled)
     if (this.#label === 0 && bytes[0] === HAS_LABEL) {
@@ -119,7 +149,7 @@ export class StreamReader {
     return bytes[at] === ENCRYPT ? this.#encrypted(bytes, at) : this.#plain(bytes, at)
   }
 
-  #encrypted(bytes: Uint8Array, at: number): StreamMessage | undefined {
+  #encrypted(bytes: Uint8Array, at: number): Uint8Array | undefined {
     const { keyring } = this.#options
     if (keyring === undefined || keyring.keys.length === 0) {
       throw new GossipError('Remote state is encrypted and encryption is not configured')
@@ -135,17 +165,17 @@ export class StreamReader {
       at === 0
         ? bytes.subarray(0, HEADER_BYTES)
         : Buffer.concat([bytes.subarray(at, at + HEADER_BYTES), bytes.subarray(2, at)])
-    return decodeComplete(unseal(keyring, bytes.subarray(at + HEADER_BYTES, this.#end), data))
+    return unseal(keyring, bytes.subarray(at + HEADER_BYTES, this.#end), data)
   }
 
-  #plain(bytes: Uint8Array, at: number): StreamMessage | undefined {
+  #plain(bytes: Uint8Array, at: number): Uint8Array | undefined {
     const { keyring, verifyIncoming } = this.#options
     if (keyring !== undefined && keyring.keys.length > 0 && verifyIncoming !== false) {
       throw new GossipError('Encryption is configured but remote state is not encrypted')
     }
     this.#scan ??= new PlainScan(bytes[at]!, at + 1)
     const end = this.#scan.findEnd(bytes)
-    return end === -1 ? undefined : decodeComplete(bytes.subarray(at, end))
+    return end === -1 ? undefined : bytes.subarray(at, end)
   }
 
   #append(chunk: Uint8Array): void {
@@ -218,8 +248,9 @@ function bounded(count: number): number {
 }
 
 /** @param bytes one complete message */
-function decodeComplete(bytes: Uint8Array): StreamMessage {
-  const plain = bytes[0] === COMPRESS ? decompressMessage(bytes.subarray(1), PLAIN_BYTES_MAX) : bytes
+export function* decodeUnsealed(bytes: Uint8Array): Slices<StreamMessage> {
+  const plain =
+    bytes[0] === COMPRESS ? yield* decompressLzwInSlices(compressedData(bytes.subarray(1)), PLAIN_BYTES_MAX) : bytes
   const r = new Reader(plain, 1)
   switch (plain[0]) {
     case PING:
@@ -235,7 +266,9 @@ function decodeComplete(bytes: Uint8Array): StreamMessage {
     case PUSH_PULL: {
       const { Join, Nodes, UserStateLen } = pushPullHeader.read(r)
       const nodes: NodeState[] = []
-      for (let i = 0; i < Nodes; i++) nodes.push(nodeState.read(r))
+      while (nodes.length < Nodes) {
+        if (nodes.push(nodeState.read(r)) % NODES_PER_SLICE === 0) yield
+      }
       return { type: 'pushPull', Join, nodes, userState: raw(plain, r.at, UserStateLen) }
     }
     default:
