@@ -40,7 +40,7 @@ export function makeFlood({ host, nodeName, lan, wan, log }: FloodDeps): Flood {
         .map(({ name }) => name),
     )
     let others = false
-    for (const { name, addr, status, tags } of lan.serf.members()) {
+    for (const { name, addr, status, tags } of lan.serf.roster.servers()) {
       if (name === nodeName || status !== 'alive' || !isServer(tags)) continue
       others = true
       const port = Number(tags.wan_join_port ?? 0)

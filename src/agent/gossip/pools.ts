@@ -106,8 +106,8 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
     // Log this server's own WAN join once both pools are open.
     events.logWanEvent('join', wanSelf.Name)
     const flood = disposables.adopt(makeFlood({ host, nodeName, lan, wan, log }), stop)
-    events.subscriptions.onMember('lan', (event, { name }) => {
-      if (event === 'join' && name !== nodeName) flood.trigger()
+    events.subscriptions.onMember('lan', (event, { name, tags }) => {
+      if (event === 'join' && name !== nodeName && tags.role === 'consul') flood.trigger()
     })
   }
   const joins = disposables.adopt(
@@ -118,7 +118,7 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
       configs: { lan: gossip.lan.join, wan: wanTunnel === undefined ? gossip.wan.join : joinThroughGateways(config) },
       isCutOff(pool) {
         const expectsPeers = config.bootstrapExpect > 1
-        if (pool === 'lan') return isCutOff(lan.serf.members(), { name: nodeName, server, expectsPeers })
+        if (pool === 'lan') return isCutOff(lan.serf.roster.servers(), { name: nodeName, server, expectsPeers })
         return isCutOff(wan?.serf.members() ?? [], { name: wanSelf.Name, server, datacenter })
       },
       stopAgent,

@@ -16,6 +16,7 @@ import {
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import type { Command, Result } from '../../model/command.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { MemberEvent } from '../gossip/pool.ts'
@@ -23,6 +24,8 @@ import type { Duty } from './leadership.ts'
 
 const EVERY_MS = 60_000
 const REJOIN_POLL_MS = 1000
+/** About two milliseconds of comparing members with the catalog. */
+const MEMBERS_PER_SLICE = 256
 
 export interface ReconcileDeps {
   config: RuntimeConfig
@@ -81,7 +84,8 @@ export function reconcileDuty(deps: ReconcileDeps): CatalogDuty {
   }
 
   async function all(): Promise<void> {
-    for (const { name } of members()) {
+    for (const [position, { name }] of members().entries()) {
+      if (position > 0 && position % MEMBERS_PER_SLICE === 0) await schedulerOf(host).turn('background')
       const same = named(name).map(gossipMember)
       // Most nodes need no write, and are not measured.
       const isDue = same[0]?.name === name && store.read((txn) => reconcileNode(txn, name, same, config)) !== undefined

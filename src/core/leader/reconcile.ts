@@ -104,8 +104,9 @@ export function unknownMembers(txn: ReadTxn, known: ReadonlySet<string>): string
   const keys = new Set(Array.from(known, nodeKey))
   const names: string[] = []
   for (const node of txn.prefix('nodes', '')) {
+    if (keys.has(nodeKey(node.Node))) continue
     const check = txn.get('checks', checkKey(node.Node, SERF_HEALTH))
-    if (check !== undefined && !keys.has(nodeKey(check.Node))) names.push(check.Node)
+    if (check !== undefined) names.push(check.Node)
   }
   return names
 }
