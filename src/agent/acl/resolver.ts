@@ -14,7 +14,7 @@ import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
 import { ANONYMOUS_SECRET, ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
 import { SERVER_TOKEN } from '../../model/cluster/system-metadata.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { ConsulError, ERRORS } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { type LocalAcls, RemoteResolver, type WatchChanges } from './remote-resolver.ts'
@@ -53,11 +53,19 @@ export function clientResolver(deps: ResolverDeps): ResolveToken {
   )
 }
 
-/**
- * Token resolver of a server.
- * @param serverSecret the secret that this server uses for its internal requests; it never leaves the process
- */
-export function serverResolver(deps: ResolverDeps & { store: Store; serverSecret: string }): ResolveToken {
+export interface ServerResolverDeps extends ResolverDeps {
+  store: Store
+  /** The secret that this server uses for its internal requests; it never leaves the process. */
+  serverSecret: string
+  /** Whether the state has all that was committed before this server started. Absent if it is used only then. */
+  isCaughtUp?(): boolean
+}
+
+/** Clients discard a token that is not found, and agents cache that answer. After this one they retry. */
+const NOT_CAUGHT_UP = `${ERRORS['no-leader'].text}: this server cannot resolve the token until it has caught up with one`
+
+/** Token resolver of a server. */
+export function serverResolver(deps: ServerResolverDeps): ResolveToken {
   const { config, host, store } = deps
   const { acl, datacenter, primaryDatacenter } = config
   if (!acl.enabled) return () => UNRESTRICTED
@@ -85,7 +93,7 @@ export function serverResolver(deps: ResolverDeps & { store: Store; serverSecret
       return SERVER_ACCESS
     if (resolveRemote !== undefined && !isAuthoritative()) return resolveRemote(secret)
     if (secret === ANONYMOUS_SECRET) return staticToken(compile([], ANONYMOUS_TOKEN_ID))
-    throw unknownToken(store)
+    throw deps.isCaughtUp?.() === false ? new ConsulError('no-leader', NOT_CAUGHT_UP) : unknownToken(store)
   }
   return withAgentTokens(deps, (secret) => {
     const resolved = storesTokens ? resolveLocal(secret) : undefined

@@ -30,7 +30,11 @@ export function openServerAcls(
     tokens,
     disposables,
   }: Pick<ResolverDeps, 'config' | 'host' | 'tokens'> & { disposables: Disposables },
-  { raft: { store }, pools, forwarding }: { raft: Pick<RaftState, 'store'>; pools: Pools; forwarding: Forwarding },
+  {
+    raft: { store, replica },
+    pools,
+    forwarding,
+  }: { raft: Pick<RaftState, 'store' | 'replica'>; pools: Pools; forwarding: Forwarding },
 ): ServerAcls {
   const { primaryDatacenter: datacenter } = config
   const { pool, router, callRemote } = forwarding
@@ -49,6 +53,17 @@ export function openServerAcls(
   const caller: ResolverDeps['caller'] = {
     call: (method, args, context) => callRemote(datacenter, method, args, context),
   }
-  const resolveToken = serverResolver({ serverSecret, config, host, tokens, caller, store, watchChanges, log })
+  const { isCaughtUp } = replica
+  const resolveToken = serverResolver({
+    serverSecret,
+    isCaughtUp,
+    config,
+    host,
+    tokens,
+    caller,
+    store,
+    watchChanges,
+    log,
+  })
   return { resolveToken, authorize: authorizeWith(resolveToken), feed, internalToken: serverSecret }
 }

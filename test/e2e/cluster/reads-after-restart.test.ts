@@ -1,6 +1,8 @@
 /** A restarted server must not report existing data as missing before it has caught up. */
+
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
+import { EMPTY_TOKEN } from '../../../src/model/acl/empty-token.ts'
 import { UNKNOWN_AGE } from '../../../src/model/query.ts'
 import { type Cluster, type Member, startCluster } from '../../support/servers.ts'
 
@@ -82,4 +84,47 @@ test('a restarted server without a snapshot or a leader refuses stale reads', { 
   } finally {
     await cluster.stop()
   }
+})
+
+test('a restarted server does not call a token unknown before it has caught up', { timeout: 120_000 }, async (t) => {
+  const [management, later, madeUp] = [1, 2, 3].map((n) => `0000000${n}-0000-4000-8000-000000000000`) as [
+    string,
+    string,
+    string,
+  ]
+  const cluster = await startCluster(2, {
+    settings: {
+      performance: { raft_multiplier: 2, rpc_hold_timeout: '200ms' },
+      raft_snapshot_threshold: 100,
+      raft_snapshot_interval: '50ms',
+      acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: management } },
+    },
+  })
+  t.after(() => cluster.stop())
+  const [alone, other] = cluster.members as [Member, Member]
+  const read = (Token: string) => alone.call('KVS.ListKeys', { Prefix: '', Seperator: '', AllowStale: true, Token })
+  const works = (token: string) =>
+    read(token).then(
+      () => true,
+      () => false,
+    )
+  await cluster.until('the ACLs are bootstrapped', () => works(management))
+  const leader = await cluster.leader()
+  const createToken = (SecretID = '') =>
+    leader.call('ACL.TokenSet', { Token: management, Create: true, ACLToken: { ...EMPTY_TOKEN, SecretID } })
+  await Promise.all(Array.from({ length: 100 }, () => createToken()))
+  await cluster.until('it has a snapshot', () =>
+    alone.log.some(({ message }) => message.startsWith('snapshot complete')),
+  )
+  await createToken(later)
+  await cluster.until('it has the later token', () => works(later))
+  await Promise.all([alone.stop(), other.stop()])
+
+  await alone.start()
+  assert.equal((await read(management)).KnownLeader, false)
+  await assert.rejects(read(later), NO_LEADER)
+  await assert.rejects(async () => alone.running!.backend.authorize(later), NO_LEADER)
+  await other.start()
+  await cluster.until('it has caught up', () => works(later))
+  await assert.rejects(read(madeUp), { code: 'acl-not-found' })
 })
