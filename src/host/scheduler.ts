@@ -3,7 +3,7 @@
  * However many tasks wait, together they run for one time slice per tick, so Raft, gossip and new input never wait for
  * longer. Raft's apply loop does not queue here: it has a slice of its own in every tick.
  */
-import { currentActivity, startActivity } from '../base/activity.ts'
+import { type Activity, currentActivity, startActivity } from '../base/activity.ts'
 import type { OnException } from '../base/containment.ts'
 import type { Slices } from '../base/slices.ts'
 import type { Instant, Millis } from '../base/units.ts'
@@ -80,9 +80,10 @@ export class Scheduler {
     return new Promise((resolve) => this.defer(lane, () => resolve(startActivity(activity))))
   }
 
-  /** Runs all steps, each as a task. */
-  start(lane: Lane, steps: Iterator<unknown>, onException: OnException): void {
+  /** Runs all steps, each as a task. @param activity the request that they serve, unless they are shared */
+  start(lane: Lane, steps: Iterator<unknown>, onException: OnException, activity?: Activity): void {
     const step = () => {
+      startActivity(activity)
       try {
         if (steps.next().done !== true) this.defer(lane, step)
       } catch (error) {

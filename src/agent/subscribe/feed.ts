@@ -85,7 +85,7 @@ export class Feed implements ReaderOwner {
 
   /** Adds a reader that begins with a snapshot. */
   load(reader: Reader, indexMin: Index): void {
-    this.#snapshot ??= this.#takeSnapshot()
+    this.#snapshot ??= this.#takeSnapshot(reader)
     this.#add(reader)
     reader.load(this.#snapshot, this.#isPublishing ? this.#log.lastIndex : 0, indexMin)
   }
@@ -149,11 +149,12 @@ export class Feed implements ReaderOwner {
     return this.#log.end.offset - link.offset
   }
 
-  #takeSnapshot(): Snapshot {
+  /** @param reader is charged for it, although later ones share it */
+  #takeSnapshot(reader: Reader): Snapshot {
     const view = this.#deps.openView()
     const snapshot = { events: undefined, applied: view.applied, link: this.#log.end }
     this.#snapshotBytes = 0
-    this.scheduler.start('streams', this.#collect(snapshot, view), this.#deps.onException)
+    this.scheduler.start('streams', this.#collect(snapshot, view), this.#deps.onException, reader.subscriber.activity)
     return snapshot
   }
 

@@ -2,6 +2,7 @@
  * One subscriber's position in the snapshot and the change log of a subject. It holds no events of its own: it takes the
  * next ones when the subscriber can receive them.
  */
+import { currentActivity, startActivity } from '../../base/activity.ts'
 import type { Index } from '../../base/units.ts'
 import type { Admission } from '../../host/admission.ts'
 import type { Cancel } from '../../host/host.ts'
@@ -111,6 +112,8 @@ export class Reader {
 
   #run(): void {
     this.#isScheduled = false
+    const outer = currentActivity()
+    startActivity(this.subscriber.activity)
     try {
       while (this.subscriber.isWritable && this.#step()) {
         if (this.#owner.scheduler.hasTime()) continue
@@ -121,6 +124,7 @@ export class Reader {
       this.subscriber.end(statusOf(error))
     }
     if (this.subscriber.onWritable !== undefined) this.#owner.onProgress(this, this.#link === undefined)
+    startActivity(outer)
   }
 
   /** @returns false if it has to wait */

@@ -3,6 +3,7 @@
  * health (docs/internals/consul-versions.md) and to read peerings (unary.ts); the other topics are in topics.ts. Each
  * server responds from its own state, after catching up with the subscriber's index.
  */
+import { startActivity } from '../../base/activity.ts'
 import { limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -163,6 +164,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
     if (!config.streaming) throw STREAMING_OFF
     const request = decode(subscribeRequest, message)
     const { Datacenter: datacenter, Index: clientIndex, Token: token } = request
+    call.activity?.identify(token)
     if (datacenter !== '' && datacenter !== config.datacenter) {
       const Token = await deps.localTokens.outgoingToken(token)
       const outgoing = Token === token ? message : encode(subscribeRequest, { ...request, Token })
@@ -177,6 +179,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
     })
     // Thousands arrive at once after the failure of a server, each with a token to compile.
     await scheduler.turn('admission')
+    startActivity(call.activity)
     const resolved = await resolveToken(token)
     if (stopped) throw STOPPING
     if (replica.stalled() !== undefined) throw BEHIND

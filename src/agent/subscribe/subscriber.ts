@@ -2,6 +2,7 @@
  * The server side of one subscription. Its frames are shared with other subscribers and are queued here under
  * backpressure. A subscriber that falls too far behind is reset instead of buffered without bound.
  */
+import type { Activity } from '../../base/activity.ts'
 import { IGNORE_LIMITS, type Limit, type ReportLimit } from '../../base/limits.ts'
 import type { Scheduler } from '../../host/scheduler.ts'
 import type { FramedCall } from '../../serve/grpc/call.ts'
@@ -20,6 +21,7 @@ const TOO_SLOW = new GrpcError(GRPC.aborted, 'subscription closed by server: the
 export class Subscriber {
   /** Called when `isWritable` has become true again. */
   onWritable: (() => void) | undefined
+  readonly activity: Activity | undefined
   readonly #call: Pick<FramedCall, 'write' | 'end'>
   readonly #scheduler: Scheduler
   readonly #reportLimit: ReportLimit
@@ -30,9 +32,10 @@ export class Subscriber {
   #suspended = false
   #closed = false
 
-  constructor(call: Pick<FramedCall, 'write' | 'end'>, scheduler: Scheduler, reportLimit = IGNORE_LIMITS) {
+  constructor(call: Pick<FramedCall, 'write' | 'end' | 'activity'>, scheduler: Scheduler, reportLimit = IGNORE_LIMITS) {
     this.#reportLimit = reportLimit
     this.#call = call
+    this.activity = call.activity
     this.#scheduler = scheduler
   }
 
@@ -82,7 +85,8 @@ export class Subscriber {
   }
 
   #continue(): void {
-    if (this.#queue.length > 0) this.#scheduler.start('streams', this.#flush(), (error) => this.end(statusOf(error)))
+    if (this.#queue.length > 0)
+      this.#scheduler.start('streams', this.#flush(), (error) => this.end(statusOf(error)), this.activity)
     else if (this.isWritable) this.onWritable?.()
   }
 

@@ -125,7 +125,12 @@ export function makeTopicPublisher(store: Store, scheduler: Scheduler): TopicPub
       offCommit ??= store.onCommit(onCommit)
       // An equal index does not prove an equal view: a restore or an ACL change may lie in between.
       if (resubscribed) subscriber.sendShared(eventFrame({ Index: 0, NewSnapshotToFollow: true }))
-      scheduler.start('streams', sendSnapshot(subscription, since), (error) => fail(subscription, error))
+      scheduler.start(
+        'streams',
+        sendSnapshot(subscription, since),
+        (error) => fail(subscription, error),
+        subscriber.activity,
+      )
       return () => remove(subscription)
     },
     endAll(reason) {
