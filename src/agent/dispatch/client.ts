@@ -20,6 +20,7 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import { ConnectionLost, type Pool } from '../rpc/pool.ts'
 import { requestSnapshot } from '../rpc/snapshot-stream.ts'
 import type { FeatureGate } from './feature-gate.ts'
+import { LeaderRoute } from './leader-route.ts'
 import { rateReporter } from './rate-limit.ts'
 import { forwarded, Hold, inDatacenter, mayRetry, RETRY_FRACTION } from './remote.ts'
 import type { Router } from './router.ts'
@@ -56,6 +57,7 @@ export interface ClientDispatch {
 export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
   const { config, host, pool, sharedReads, router, limit, log } = deps
   const reportExceeded = rateReporter({ now: () => host.now(), metrics: host.metrics, log })
+  const leaderRoute = new LeaderRoute({ host, datacenter: config.datacenter, pool })
   let stopped = false
   let { rpcClientTimeout } = config
   deps.onReload((reloaded) => {
@@ -81,7 +83,8 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
     for (let tries = 1; ; tries++) {
       if (stopped) throw new ConsulError('shutting-down')
       const servers = router.of(config.datacenter)
-      const server = servers[0]
+      const leader = tries === 1 ? leaderRoute.serverFor(method, request as QueryOptions, servers) : undefined
+      const server = leader ?? servers[0]
       if (server === undefined) throw new ConsulError('no-servers')
       const refusal = use && features?.check(use, request as ToDatacenter)
       if (refusal !== undefined) return refusal
@@ -98,7 +101,10 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
         // An ACL denial is not a server failure, and the caller reports it.
         const level = error instanceof ConsulError && isAclError(error.code) ? 'debug' : 'error'
         log[level]('RPC failed to server', { method, server: server.address, error: failure.message })
-        if (error instanceof ConnectionLost || mayRetry(method, error, 'retry-elsewhere')) router.failed(server)
+        if (error instanceof ConnectionLost || mayRetry(method, error, 'retry-elsewhere')) {
+          router.failed(server)
+          leaderRoute.failed(server)
+        }
         // Gossip has marked all servers as failed. Each was tried once in case gossip is behind; do not wait for them.
         if (server.failed && tries >= servers.length && error instanceof ConnectionLost && !error.sent) {
           throw new ConsulError('no-servers', undefined, { cause: error })

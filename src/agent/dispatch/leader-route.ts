@@ -1,0 +1,84 @@
+/**
+ * Lets a busy client agent send the calls that only the leader can serve straight to it, which spares a follower the
+ * decoding and encoding of each. The route is only a hint: a server that no longer leads forwards the call as usual.
+ * Other agents stay with their one server, so that a large datacenter does not connect to the leader as a whole.
+ */
+import type { Instant, Millis } from '../../base/units.ts'
+import type { ServerInfo } from '../../core/gossip/servers.ts'
+import type { Host } from '../../host/host.ts'
+import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
+import type { Method } from '../../model/rpc.ts'
+import { isRevalidated } from '../../wire/rpc/revalidation.ts'
+import type { Pool } from '../rpc/pool.ts'
+
+/** An agent is busy if it makes this many calls for the leader within one window. It then looks the leader up. */
+export const BUSY_CALLS = 50
+export const WINDOW_MS: Millis = 1_000
+/** A route expires unless it is looked up again. */
+export const ROUTE_MS: Millis = 3 * WINDOW_MS
+const LOOKUP_TIMEOUT_MS: Millis = 1_000
+
+export interface LeaderRouteDeps {
+  host: Pick<Host, 'now'>
+  datacenter: string
+  pool: Pick<Pool, 'call'>
+}
+
+export class LeaderRoute {
+  readonly #deps: LeaderRouteDeps
+  #address: string | undefined
+  #expiresAt: Instant = 0
+  #windowEnd: Instant = 0
+  #calls = 0
+  #isLookingUp = false
+
+  constructor(deps: LeaderRouteDeps) {
+    this.#deps = deps
+  }
+
+  /**
+   * Counts the call.
+   * @param servers in the router's order
+   * @returns the leader, if the call should go there
+   */
+  serverFor(method: Method, args: QueryOptions & ToDatacenter, servers: readonly ServerInfo[]): ServerInfo | undefined {
+    if (servers.length < 2 || args.Datacenter !== this.#deps.datacenter || !isForLeader(method, args)) return undefined
+    const now = this.#deps.host.now()
+    if (now >= this.#windowEnd) {
+      this.#windowEnd = now + WINDOW_MS
+      this.#calls = 0
+    }
+    if (++this.#calls === BUSY_CALLS && !this.#isLookingUp) void this.#lookUp(servers)
+    return now < this.#expiresAt ? aliveAt(this.#address, servers) : undefined
+  }
+
+  /** Reports a failed call. */
+  failed({ address }: ServerInfo): void {
+    if (address === this.#address) this.#address = undefined
+  }
+
+  /** The leader must confirm the address itself, which also shows that this agent can reach it. */
+  async #lookUp(servers: readonly ServerInfo[]): Promise<void> {
+    const { host, pool } = this.#deps
+    const leaderOf = (address: string) => pool.call(address, 'Status.Leader', {}, { timeoutMs: LOOKUP_TIMEOUT_MS })
+    this.#isLookingUp = true
+    try {
+      const address = aliveAt(await leaderOf(servers[0]!.address), servers)?.address
+      this.#address = address !== undefined && (await leaderOf(address)) === address ? address : undefined
+      this.#expiresAt = host.now() + ROUTE_MS
+    } catch {
+      this.#address = undefined
+    } finally {
+      this.#isLookingUp = false
+    }
+  }
+}
+
+/** Blocking queries stay with the agent's server, since they would keep a connection to the leader open. */
+function isForLeader(method: Method, { AllowStale, MinQueryIndex }: QueryOptions): boolean {
+  return method === 'KVS.Apply' || (isRevalidated(method) && !AllowStale && !MinQueryIndex)
+}
+
+function aliveAt(address: string | undefined, servers: readonly ServerInfo[]): ServerInfo | undefined {
+  return servers.find((server) => server.address === address && !server.failed)
+}
