@@ -4,6 +4,7 @@
  * field occurs twice, the last one wins. Non-nullable submessages are written even when empty, as Go does.
  */
 import { assert } from '../../base/assert.ts'
+import { declareShape } from '../../base/fast-shape.ts'
 import { NANOS_PER_SECOND } from '../../base/units.ts'
 import type { WithOthers, WithUnknown } from '../../model/fields.ts'
 import { setEntry } from '../msgpack/msgpack.ts'
@@ -164,8 +165,10 @@ function makeMessage<T extends object>(
   slots.sort((a, b) => b.number - a.number)
   const byNumber = new Map(slots.map((slot) => [slot.number, slot]))
   assert(byNumber.size === slots.length, 'two fields of a protobuf message have the same number')
+  const names = Object.keys(fields)
 
   function zero(): T {
+    declareShape(names)
     const out = {} as T
     for (const [name, field] of named) out[name] = field.zero() as T[keyof T]
     for (const [, type] of embedded) Object.assign(out, type.zero())
