@@ -34,6 +34,7 @@ import { withSharedWatches } from './rpc/shared-watches.ts'
 import { HealthStreams } from './subscribe/health-streams.ts'
 import { makePeers } from './subscribe/peers.ts'
 import { StreamedHealth } from './subscribe/streamed-health.ts'
+import { limitHeapGrowth } from './telemetry/heap-growth.ts'
 import { watchMemory } from './telemetry/memory.ts'
 import { peersHost } from './tls/dial.ts'
 import { Views } from './views/views.ts'
@@ -50,6 +51,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   const pool = disposables.adopt(withGrpcMethods(makePool(host, CLIENT_POOL), host), stop)
   const router = disposables.adopt(runRouter({ host, pools, area: 'lan', pool, log: log.named('manager') }), stop)
   disposables.adopt(watchMemory({ host, config, onReload, log }), stop)
+  disposables.defer(limitHeapGrowth(host))
   const limit = reloadableLimit(config, host, onReload)
   const sharedReads = withSharedWatches(withSharedReads(pool, host), { host, config })
   const dispatch = disposables.adopt(
