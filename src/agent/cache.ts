@@ -255,8 +255,10 @@ const NOT_KEYS = new Set([
 ])
 
 function keyOf(method: string, args: object): string {
-  const fields = Object.entries(args)
-    .filter(([name, value]) => !NOT_KEYS.has(name) && value !== undefined)
-    .sort(([a], [b]) => (a < b ? -1 : 1))
-  return `${method} ${JSON.stringify(fields)}`
+  const fields: unknown[] = [method]
+  for (const name of Object.keys(args).sort()) {
+    const value = (args as Record<string, unknown>)[name]
+    if (value !== undefined && !NOT_KEYS.has(name)) fields.push(name, value)
+  }
+  return JSON.stringify(fields)
 }

@@ -5,20 +5,29 @@
  */
 import { RETENTIONS } from '../../core/live/policies.ts'
 import { Results, type Retention } from '../../core/live/results.ts'
+import type { IndexedCheckServiceNodes } from '../../model/catalog/health-methods.ts'
 import { NO_VALIDATOR } from '../../wire/rpc/revalidation.ts'
+import type { ResponseHeader } from '../../wire/rpc/rpc.ts'
+import { SharedInstances } from '../subscribe/shared-instances.ts'
 import type { Condition } from './pool.ts'
 
 /** Number of recent reads that the admission filter remembers; a power of two. */
 const RECENT_SLOTS = 4096
+/** The instances of a larger result are kept as they were decoded, since sharing them would take over a millisecond. */
+const SHARED_BYTES_MAX = 128 << 10
 
 interface CachedResult {
   key: string
   validator: string
   data: object
+  close(): void
 }
 
 export class ResultCache {
   readonly #results: Results<CachedResult>
+  /** Reads that differ in token or arguments often have equal results, and then share one copy. */
+  readonly #byValidator = new Map<string, CachedResult>()
+  readonly #instances = new SharedInstances()
   /** Hashes of recent keys, each in the slot of its low bits. */
   readonly #recent = new Int32Array(RECENT_SLOTS)
 
@@ -38,14 +47,36 @@ export class ResultCache {
       validator: cached?.validator ?? NO_VALIDATOR,
       unchangedReply: ({ Validator, Meta }) =>
         cached !== undefined && Validator === cached.validator ? { ...cached.data, ...Meta } : undefined,
-      replyOf: ({ Validator: validator = NO_VALIDATOR, Meta }, data, bytes) => {
-        const stored =
-          validator !== NO_VALIDATOR &&
-          this.#results.set({ key, validator, data: freezeFields(data) }, key.length + bytes)
-        if (!stored && cached !== undefined) this.#results.drop(cached)
-        return { ...data, ...Meta }
-      },
+      replyOf: (header, decoded, bytes) => ({ ...this.#store(key, header, decoded, bytes), ...header.Meta }),
     }
+  }
+
+  /** @returns the data that the cache holds, or `decoded` if it holds none */
+  #store(
+    key: string,
+    { ServiceMethod, Validator: validator = NO_VALIDATOR }: ResponseHeader,
+    decoded: object,
+    bytes: number,
+  ): object {
+    const before = this.#results.get(key)
+    if (before !== undefined) this.#results.drop(before)
+    if (validator === NO_VALIDATOR) return decoded
+    const data = this.#byValidator.get(validator)?.data ?? this.#retained(ServiceMethod, decoded, bytes)
+    const result: CachedResult = { key, validator, data, close: () => this.#onClose(result) }
+    if (this.#results.set(result, key.length + bytes)) this.#byValidator.set(validator, result)
+    return data
+  }
+
+  #onClose(result: CachedResult): void {
+    if (this.#byValidator.get(result.validator) === result) this.#byValidator.delete(result.validator)
+  }
+
+  #retained(method: string, decoded: object, bytes: number): object {
+    if (method === 'Health.ServiceNodes' && bytes <= SHARED_BYTES_MAX) {
+      const reply = decoded as IndexedCheckServiceNodes
+      reply.Nodes &&= reply.Nodes.map((instance) => this.#instances.share(instance))
+    }
+    return freezeFields(decoded)
   }
 
   /** Admits a key the second time that it is seen, so that one-time keys cost neither side any memory or hashing. */

@@ -200,3 +200,25 @@ test('one-time keys are not admitted, and displace nothing', () => {
   for (let n = 0; n < 100_000; n++) if (cache.conditionFor(`key/${n}`) !== undefined) assert.fail(`admitted ${n}`)
   assert.equal(cache.conditionFor('hot')!.validator, 'v')
 })
+
+test('equal results of different reads share their data, until the last one is replaced', () => {
+  const cache = new ResultCache()
+  const read = (key: string, Validator: string) => {
+    const condition = cache.conditionFor(key) ?? cache.conditionFor(key)!
+    const header = { Error: '', Seq: 1, ServiceMethod: 'KVS.ListKeys', Validator }
+    return (condition.replyOf(header, { Keys: [Validator] }, 1) as { Keys: string[] }).Keys
+  }
+  const first = read('one token', 'v')
+  assert.equal(read('another token', 'v'), first)
+  for (const key of ['one token', 'another token']) assert.deepEqual(read(key, 'w'), ['w'])
+  assert.notEqual(read('one token', 'v'), first)
+})
+
+test('the value of a small key is not worth a validator', () => {
+  const validatorFor = (bytes: number) => {
+    const reply = { Index: 1, LastContact: 0, KnownLeader: true, Entries: [{ Key: 'k', Value: new Uint8Array(bytes) }] }
+    return drain(new Validators().check('KVS.Get', reply, NO_VALIDATOR)).validator
+  }
+  assert.equal(validatorFor(100), NO_VALIDATOR)
+  assert.notEqual(validatorFor(2000), NO_VALIDATOR)
+})

@@ -17,12 +17,13 @@ import { ResultCache } from './result-cache.ts'
 export function withSharedReads(pool: Pick<Pool, 'call'>, host: Pick<Host, 'soon'>): Pick<Pool, 'call'> {
   const cache = new ResultCache()
   /** The reads that may still be joined, by method and arguments, which include the token. */
-  const unsent = new Map<string, SharedRead>()
+  let unsent = new Map<string, SharedRead>()
 
   function sendAll(): void {
-    const reads = [...unsent.values()]
-    // The freshness rule: a read that arrives from now on gets a later RPC.
-    unsent.clear()
+    const reads = unsent.values()
+    // The freshness rule: a read that arrives from now on gets a later RPC. `clear` would link each discarded table to
+    // the next, and so carry every read into V8's old generation.
+    unsent = new Map()
     for (const read of reads) {
       const { key, address, method, args, timeoutMs, abandoned: signal } = read
       if (signal.aborted) continue

@@ -15,7 +15,9 @@ import { methodCodec } from '../../wire/rpc/methods.ts'
 import { NO_VALIDATOR, validatorOf, withoutMeta } from '../../wire/rpc/revalidation.ts'
 
 /** Bytes are those of the encoded results. A forgotten result costs one more encoding, and is still not sent. */
-const LIMITS: CacheLimits = { entriesMax: 1024, bytesMax: 8 << 20 }
+const LIMITS: CacheLimits = { entriesMax: 8192, bytesMax: 32 << 20 }
+/** Sending a smaller key costs less than hashing and caching it, and there can be far more keys than cache entries. */
+const KEY_BYTES_MIN = 1024
 
 export interface Validated {
   validator: string
@@ -39,7 +41,7 @@ export class Validators {
       return { validator: cached, body: undefined }
     }
     const body = yield* encodeInSlices((w) => methodCodec(method)!.reply.write(w, data as never))
-    const validator = validatorOf(method, body)
+    const validator = method === 'KVS.Get' && body.length < KEY_BYTES_MIN ? NO_VALIDATOR : validatorOf(method, body)
     if (validator === NO_VALIDATOR) return { validator, body }
     this.#results.set(validator, { method, data }, body.length)
     return { validator, body: validator === cached ? undefined : body }

@@ -8,6 +8,9 @@ import type { Index } from '../../base/units.ts'
 import { serviceKey } from '../../core/store/engine/tables.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { DEREGISTER, type ServiceHealthUpdate, type SubscribeEvent } from '../../model/catalog/subscribe.ts'
+import { SharedInstances } from './shared-instances.ts'
+
+const SHARED = new SharedInstances()
 
 export class View {
   /** Index of the view; 0 until the snapshot is complete. */
@@ -42,7 +45,8 @@ export class View {
     return true
   }
 
-  #put({ Op, CheckServiceNode: instance }: ServiceHealthUpdate): void {
+  #put({ Op, CheckServiceNode: decoded }: ServiceHealthUpdate): void {
+    const instance = Op === DEREGISTER ? decoded : SHARED.share(decoded)
     const { Node, Service } = instance
     // The catalog's sort key, followed by the case-sensitive names that identify the instance.
     const key = `${serviceKey(Node.Node, Service.ID)}\0${Node.Node}\0${Service.ID}`

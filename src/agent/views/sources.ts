@@ -18,9 +18,9 @@ import { filterOf } from '../subscribe/streamed-health.ts'
 import { Heartbeat } from './heartbeat.ts'
 import type { Query, Result } from './queries.ts'
 
-/** Rate and burst of new subscriptions. Each costs a server a snapshot. */
-const SUBSCRIPTIONS_PER_SECOND = 20
-const SUBSCRIPTIONS_BURST = 100
+/** Rate and burst of new subscriptions. Each costs a server a snapshot, about as much as two of the reads that it saves. */
+const SUBSCRIPTIONS_PER_SECOND = 500
+const SUBSCRIPTIONS_BURST = 500
 /** Timeout of a probe, and of a blocking query beyond its wait. */
 const TIMEOUT_MS: Millis = 15_000
 

@@ -64,5 +64,5 @@ export const RETENTIONS = {
   /** A view in use is never evicted for a new one. */
   views: { bytesMax: 64 << 20, entryBytes: 4 << 10, whenFull: 'refuse', sweepMs: 10_000 },
   /** Bytes are those of the keys and the encoded results. */
-  conditional: { entriesMax: 2_048, bytesMax: 8 << 20, entryBytes: 0, whenFull: 'evict' },
+  conditional: { entriesMax: 8_192, bytesMax: 32 << 20, entryBytes: 0, whenFull: 'evict' },
 } as const satisfies Record<string, Retention>
