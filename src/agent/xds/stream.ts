@@ -2,15 +2,18 @@
  * One proxy's ADS stream. It identifies and authorizes the proxy, follows its configuration, and connects the protocol's
  * state machine to the gRPC call. Envoy keeps its configuration while the stream is silent and after it has ended.
  */
+
 import { guarded } from '../../base/containment.ts'
 import type { Log } from '../../base/log.ts'
 import type { Instrument } from '../../base/metrics.ts'
+import type { Slices } from '../../base/slices.ts'
 import type { Instant } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { denied } from '../../core/acl/denied.ts'
 import { DeltaSession } from '../../core/xds/delta/session.ts'
 import { SubscriptionLimitError } from '../../core/xds/delta/subscription.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import { type ProxyNode, TYPE_URLS } from '../../model/envoy/discovery.ts'
 import { RESOURCE_TYPES, type ResourceSet } from '../../model/envoy/resources.ts'
@@ -38,7 +41,7 @@ const OVERLOADED = new GrpcError(
 )
 
 export interface StreamDeps {
-  host: Pick<Host, 'now' | 'wake' | 'random' | 'metrics'>
+  host: Pick<Host, 'now' | 'soon' | 'wake' | 'random' | 'metrics'>
   log: Log
   resolveToken: ResolveToken
   configs: ProxyConfigs
@@ -68,6 +71,8 @@ export class AdsStream implements CallListener {
   #identity: string | undefined
   #writable = true
   #ended = false
+  /** The first is being handled in steps, and the call is paused meanwhile. */
+  readonly #requests: Slices<void>[] = []
   #latest: ResourceSet | undefined
   #slot: LimitedStream | undefined
   readonly #stopToken: Cancel
@@ -93,11 +98,31 @@ export class AdsStream implements CallListener {
 
   message(bytes: Uint8Array): void {
     if (this.#ended) return
+    if (this.#requests.push(this.#handle(bytes)) === 1) this.#continueRequests()
+  }
+
+  #continueRequests(): void {
+    if (this.#ended) return
+    const isDone = this.#requests[0]!.next().done === true
+    if (isDone) this.#requests.shift()
+    if (this.#ended) return
+    this.#call.setPaused(this.#requests.length > 0)
+    if (this.#requests.length > 0) {
+      return schedulerOf(this.#deps.host).defer(
+        'xds',
+        guarded(() => this.#continueRequests(), this.#fail),
+      )
+    }
+    this.#watch()
+    this.#flush()
+  }
+
+  *#handle(bytes: Uint8Array): Slices<void> {
     try {
-      const request = decodeRequest(bytes)
+      const request = yield* decodeRequest(bytes)
       if (request.typeUrl === '') throw new GrpcError(GRPC.invalidArgument, 'type URL is required for ADS')
       this.#proxy ??= this.#identify(decodeNode(bytes))
-      const rejection = this.#session.receive(request)
+      const rejection = yield* this.#session.receive(request)
       if (rejection !== undefined) {
         const { type, name, reason } = rejection
         this.#deps.log.error(
@@ -110,8 +135,6 @@ export class AdsStream implements CallListener {
       if (!(error instanceof ProtobufError || error instanceof SubscriptionLimitError)) throw error
       return this.#refuse(new GrpcError(GRPC.invalidArgument, error.message))
     }
-    this.#watch()
-    this.#flush()
   }
 
   halfClose(): void {
@@ -229,7 +252,7 @@ export class AdsStream implements CallListener {
   }, this.#fail)
 
   #flush(): void {
-    while (this.#writable && !this.#suspended && !this.#ended) {
+    while (this.#writable && !this.#suspended && !this.#ended && this.#requests.length === 0) {
       const response = this.#session.next()
       if (response === undefined) return
       const { type, nonce, resources, removed } = response

@@ -1,4 +1,5 @@
 /** Decodes `DeltaDiscoveryRequest` and encodes `DeltaDiscoveryResponse`. Decoders throw `ProtobufError`. */
+import { Pace, type Slices } from '../../base/slices.ts'
 import { type DeltaRequest, type DeltaResponse, type ProxyNode, TYPE_URLS } from '../../model/envoy/discovery.ts'
 import { BYTES, ProtobufError, Reader, VARINT } from '../protobuf/reader.ts'
 import { Writer } from '../protobuf/writer.ts'
@@ -33,7 +34,7 @@ const strings = (r: Reader | undefined, ...numbers: number[]) => pick(r, numbers
 const submessage = (r: Reader | undefined, number: number) => pick(r, [delimited(number)], (r) => r.message())[0]
 
 /** Skips the node, which is tens of kilobytes that Envoy may repeat in every request. */
-export function decodeRequest(bytes: Uint8Array): DeltaRequest {
+export function* decodeRequest(bytes: Uint8Array): Slices<DeltaRequest> {
   const request: DeltaRequest = {
     typeUrl: '',
     subscribe: [],
@@ -43,9 +44,10 @@ export function decodeRequest(bytes: Uint8Array): DeltaRequest {
     error: undefined,
   }
   const r = new Reader(bytes)
-  let fields = 0
-  readFields(r, (tag) => {
-    if (++fields > REQUEST_NAMES_MAX) throw new ProtobufError(`more than ${REQUEST_NAMES_MAX} resource names`)
+  const pace = new Pace()
+  for (let fields = 1; !r.done; fields++) {
+    const tag = r.tag()
+    if (fields > REQUEST_NAMES_MAX) throw new ProtobufError(`more than ${REQUEST_NAMES_MAX} resource names`)
     if (tag === delimited(2)) request.typeUrl = r.text()
     else if (tag === delimited(3)) request.subscribe.push(r.text())
     else if (tag === delimited(4)) request.unsubscribe.push(r.text())
@@ -53,9 +55,9 @@ export function decodeRequest(bytes: Uint8Array): DeltaRequest {
       readVersion(r.message(), request.initialVersions)
     } else if (tag === delimited(6)) request.nonce = r.text()
     else if (tag === delimited(7)) request.error = strings(r.message(), 2)[0] ?? ''
-    else return false
-    return true
-  })
+    else r.skip(tag & 7)
+    if (pace.due()) yield
+  }
   return request
 }
 

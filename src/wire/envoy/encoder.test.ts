@@ -5,6 +5,7 @@ import protobuf from 'protobufjs'
 import { generateSchema, loadProtos } from '../../../scripts/envoy-schema.ts'
 import fc from '../../../test/support/fast-check.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
+import { drain } from '../../base/slices.ts'
 import { pack, typeNameOf } from '../../model/envoy/any.ts'
 import { TYPE_URLS } from '../../model/envoy/discovery.ts'
 import { normalize } from '../../model/envoy/normalize.ts'
@@ -14,9 +15,11 @@ import type { Cluster, Listener, Struct } from '../../model/envoy/types.ts'
 import { SchemaError } from '../../model/envoy/values.ts'
 import { ProtobufError } from '../protobuf/reader.ts'
 import { Writer } from '../protobuf/writer.ts'
-import { decodeNode, decodeRequest, encodeResponse, REQUEST_NAMES_MAX } from './discovery.ts'
+import { decodeNode, decodeRequest as decodeRequestInSteps, encodeResponse, REQUEST_NAMES_MAX } from './discovery.ts'
 import { Encoder } from './encoder.ts'
-import { encodeResource } from './resources.ts'
+import { encodeResource, encodeResourceInSteps } from './resources.ts'
+
+const decodeRequest = (bytes: Uint8Array) => drain(decodeRequestInSteps(bytes))
 
 const protos = loadProtos()
 const MESSAGES = [...SCHEMA_TABLE.matchAll(/^message \S+ (\S+)/gm)].map(([, name]) => name!)
@@ -256,6 +259,24 @@ describe('resources', () => {
       'routes/web',
       'secrets/leaf',
     ])
+  })
+
+  test('a large resource is encoded in steps, to the same bytes', () => {
+    const many = <T>(make: (name: string) => T) => Array.from({ length: 300 }, (_, n) => make(`n${n}`))
+    const rbac = {
+      '@type': 'type.googleapis.com/envoy.extensions.filters.network.rbac.v3.RBAC',
+      rules: { policies: Object.fromEntries(many((name) => [name, { principals: [{ any: true }] }])) },
+    }
+    const listener = {
+      name: 'in',
+      filter_chains: [...many((name) => ({ name })), { filters: [{ typed_config: rbac }] }],
+    } as Listener
+    const writer = new Writer()
+    new Encoder(writer).message(findMessage('envoy.config.listener.v3.Listener')!, listener)
+    assert.ok(Buffer.from(encodeResource('listeners', listener).bytes).includes(Buffer.from(writer.take())))
+    assert.ok([...encodeResourceInSteps('listeners', listener)].length >= 600)
+    listener.filter_chains![7] = { name: 1 as never }
+    assert.throws(() => encodeResource('listeners', listener), /filter_chains\[7\]\.name/)
   })
 
   test('an invalid resource is named, and leaves nothing behind in the next', () => {
