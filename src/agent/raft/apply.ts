@@ -9,7 +9,7 @@ import { drain, type Slices } from '../../core/store/engine/slices.ts'
 import type { Commit, Store } from '../../core/store/store.ts'
 import { type Command, IGNORABLE, type Result } from '../../model/command.ts'
 import { type ChunkAssembler, concat, decodeChunkInfo } from '../../wire/raft/chunking.ts'
-import { decodeCommand, isKnownCommand } from '../../wire/raft/command.ts'
+import { decodeCommand, decodeDocumentCommand, isKnownCommand } from '../../wire/raft/command.ts'
 import { decodeRestore, isRestore } from '../../wire/raft/restore.ts'
 
 /** A larger command takes milliseconds to decode, unless it is one KV value, so it is applied in a tick of its own. */
@@ -93,6 +93,9 @@ function startCommand(
   const info = entry.extensions === null ? undefined : decodeChunkInfo(entry.extensions)
   const pieces = info && chunks.addPiece(entry.term, info, entry.data)
   if ((info !== undefined && pieces === undefined) || entry.index <= store.applied) return undefined
+  const isLong = info === undefined && entry.data.length > LARGE_COMMAND_BYTES && decoder.knows(entry.data[0]!)
+  const decoding = isLong ? decodeDocumentCommand(entry.data) : undefined
+  if (decoding !== undefined) return decodeAndApply(store, entry, decoding, meter)
   const command = decodeOrSkip(pieces ?? entry.data, entry.index, decoder)
   if (command === undefined) return undefined
   startActivity(new Applying(command.type, entry.index))
@@ -106,6 +109,28 @@ function startCommand(
   const { result } = store.apply(entry.index, command)
   meter.applied(command, meter.now() - startedAt)
   return result
+}
+
+function* decodeAndApply(
+  store: Store,
+  { index, data }: Entry,
+  decoding: Slices<Command>,
+  meter: ApplyMeter | undefined,
+): Slices<Result> {
+  let command: Command
+  try {
+    command = yield* decoding
+  } catch (error) {
+    throw unreadable(index, data, error)
+  }
+  yield
+  startActivity(new Applying(command.type, index))
+  const slices = store.applyInSlices(index, command) ?? applyNextTick(store, index, command)
+  return yield* timedSlices(slices, command, meter, () => undefined)
+}
+
+function unreadable(index: Index, data: Uint8Array, cause: unknown): UnreadableEntry {
+  return new UnreadableEntry(index, `a command of type ${data[0]! & ~IGNORABLE} that cannot be read`, cause)
 }
 
 function* applyNextTick(store: Store, index: Index, command: Command): Slices<Commit> {
@@ -138,7 +163,7 @@ function decodeOrSkip(data: Uint8Array | Uint8Array[], index: Index, { decode }:
     if (!Array.isArray(data)) command = decode(data)
     else command = isRestore(first) ? decodeRestore(data) : decode(concat(data))
   } catch (error) {
-    throw new UnreadableEntry(index, `a command of type ${first[0]! & ~IGNORABLE} that cannot be read`, error)
+    throw unreadable(index, first, error)
   }
   if (command.type !== 'Opaque') return command
   if (command.ignorable) return undefined

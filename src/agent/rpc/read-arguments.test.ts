@@ -134,3 +134,15 @@ test('every list of every method is bounded for a caller without permissions, an
   }
   assert.ok(lists > 100)
 })
+
+test('a large config entry is decoded over many ticks', async () => {
+  const Routes = Array(8000).fill({ Match: { HTTP: { PathExact: '/a' } } })
+  const { args: codec } = methodCodec('ConfigEntry.Apply')!
+  const Entry = { ...emptyEntry('service-router', 'web'), Routes }
+  const bytes = encodeWith((w) => codec.write(w, { Op: 'upsert', Token: 'writer', Entry }))
+  let ticks = 0
+  const largeWrites = { authorize, nextTick: async () => void ticks++, storedNesting: () => 0 }
+  const args = await readArguments('ConfigEntry.Apply', codec as never, new Reader(bytes), largeWrites)
+  assert.deepEqual(args, codec.read(new Reader(bytes)))
+  assert.ok(ticks >= 10, `${ticks} ticks`)
+})

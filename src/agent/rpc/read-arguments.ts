@@ -19,7 +19,7 @@ import {
 } from '../../model/request-limits.ts'
 import type { Args, Method } from '../../model/rpc.ts'
 import { type ExceededLimit, isExceededLimit } from '../../wire/msgpack/format.ts'
-import { type Allowance, MsgpackError, type Reader, ReadLimits } from '../../wire/msgpack/msgpack.ts'
+import { type Allowance, decodeInSlices, MsgpackError, type Reader, ReadLimits } from '../../wire/msgpack/msgpack.ts'
 import { type Codec, struct, text } from '../../wire/schema.ts'
 
 const ANY_CALLER: Allowance = {
@@ -107,7 +107,7 @@ function readDeepRegistration(
   }
 }
 
-/** Each pass over the arguments, and the handling that follows, gets a tick of its own. */
+/** The token is read in one step, and the arguments in many. */
 async function readLargeWrite(
   method: Method,
   codec: Codec<Args<Method>>,
@@ -127,9 +127,12 @@ async function readLargeWrite(
     if (!resources.some((resource) => authorizer.allowed(resource, 'write-any', '')))
       throw denied(authorizer, resources[0]!, 'write', '')
     await nextTick()
-    const args = codec.read(limited(allowance))
-    await nextTick()
-    return args
+    const slices = decodeInSlices(limited(allowance), (r) => codec.read(r))
+    for (;;) {
+      const step = slices.next()
+      await nextTick()
+      if (step.done === true) return step.value
+    }
   } catch (error) {
     throw refusal(error, method, allowance)
   }

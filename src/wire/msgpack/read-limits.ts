@@ -12,6 +12,9 @@ export interface Allowance {
   readonly extraKeys: number
 }
 
+/** More than any message has, and still a small integer to V8. */
+const UNCOUNTED = 2 ** 30 - 1
+
 /** Limits for decoding one request. They are used up, also by the readers of values that it embeds as bytes. */
 export class ReadLimits {
   readonly allowance: Allowance
@@ -28,5 +31,13 @@ export class ReadLimits {
     this.fields = allowance.values
     this.allTextBytes = allowance.allTextBytes
     this.extraKeys = allowance.extraKeys
+  }
+
+  /** Stops counting, for input that is read a second time. @returns a function that continues the count */
+  suspend(): () => void {
+    const { elements, fields, allTextBytes, extraKeys } = this
+    const all = UNCOUNTED
+    Object.assign(this, { elements: all, fields: all, allTextBytes: all, extraKeys: all })
+    return () => void Object.assign(this, { elements, fields, allTextBytes, extraKeys })
   }
 }

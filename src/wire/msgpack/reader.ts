@@ -43,6 +43,8 @@ export class Reader {
   onOther: ((field: string) => void) | undefined = undefined
   limits: ReadLimits | undefined = undefined
   loops: Loops | undefined = undefined
+  /** The position of an embedded value in the outermost input. */
+  origin = 0
   readonly #bytes: Buffer
   readonly #end: number
   #fieldsLeft: number
@@ -82,11 +84,13 @@ export class Reader {
     return new Reader(this.#bytes, at, this.#end, this.#shared)
   }
 
-  /** A reader for a value that this input embeds as bytes. */
+  /** A reader for a value that this input embeds as bytes, which it has just read. */
   embedded(bytes: Uint8Array): Reader {
     const inner = new Reader(bytes)
     inner.onOther = this.onOther
     inner.limits = this.limits
+    inner.loops = this.loops
+    inner.origin = this.origin + this.at - bytes.length
     return inner
   }
 

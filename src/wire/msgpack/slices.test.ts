@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
 import { drain } from '../../base/slices.ts'
-import { int, list, map, struct, text } from '../schema.ts'
-import { decodeInSlices, encodeInSlices, encodeWith, Reader, type Writer } from './msgpack.ts'
+import { type Codec, int, list, map, struct, text } from '../schema.ts'
+import { decodeInSlices, encodeInSlices, encodeWith, Reader, ReadLimits, Writer } from './msgpack.ts'
 
 const row = struct({ A: list(list(int)), B: text, C: map(list(text)) })
 const reply = struct({ First: list(row), Index: int, Second: list(row) })
@@ -63,4 +63,39 @@ test('decoding in slices reads each element about once, also with two long lists
   assert.deepEqual(step.value, value)
   assert.ok(count > 50, `${count} slices`)
   assert.equal(reads, 3000)
+})
+
+/** As the requests of config entries are. */
+const embedded = <T>(codec: Codec<T>): Codec<T> => ({
+  ...codec,
+  write(w, value) {
+    const inner = new Writer()
+    codec.write(inner, value)
+    w.bytes(inner.take())
+  },
+  read: (r) => codec.read(r.embedded(r.bytes()!)),
+})
+
+test('embedded values are sliced too, and limits are charged as in one step', () => {
+  const codec = embedded(struct({ A: text, B: embedded(list(row)), C: list(row) }))
+  const allowance = { nesting: 9, values: 1e6, textBytes: 1e6, allTextBytes: 1e6, freeKeys: 1, extraKeys: 1e6 }
+  const values = fc.record({ A: fc.string(), B: rows, C: rows })
+  fc.assert(
+    fc.property(values, fc.integer({ min: 1, max: 300 }), (value, sliceBytes) => {
+      const bytes = encodeWith((w) => codec.write(w, value))
+      const limited = () => Object.assign(new Reader(bytes), { limits: new ReadLimits(allowance) })
+      const [sliced, whole] = [limited(), limited()]
+      assert.deepEqual(drain(decodeInSlices(sliced, codec.read, sliceBytes)), codec.read(whole))
+      assert.deepEqual(sliced.limits, whole.limits)
+    }),
+  )
+  const long = embedded(list(int))
+  const bytes = encodeWith((w) => long.write(w, Array(1000).fill(1)))
+  assert.ok([...decodeInSlices(new Reader(bytes), long.read, 100)].length >= 10)
+})
+
+test('a long string before a long list is not decoded for every slice', () => {
+  const codec = struct({ A: text, B: list(text) })
+  const bytes = encodeWith((w) => codec.write(w, { A: 'a'.repeat(1e6), B: Array(1000).fill('b'.repeat(1000)) }))
+  assert.ok([...decodeInSlices(new Reader(bytes), codec.read, 1000)].length <= 3)
 })

@@ -4,9 +4,10 @@
  * cluster may write them.
  */
 
+import type { Slices } from '../../base/slices.ts'
 import type { NodeCoordinate } from '../../model/catalog/coordinate.ts'
 import { COMMAND_NUMBERS, type Command, IGNORABLE } from '../../model/command.ts'
-import { MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
+import { decodeInSlices, MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
 import { type Codec, filled, list } from '../schema.ts'
 import {
   authMethodBatchDelete,
@@ -153,7 +154,21 @@ export function decodeCommand(data: Uint8Array): Command | OpaqueCommand {
   if (type === undefined)
     return { type: 'Opaque', number, ignorable: (data[0]! & IGNORABLE) !== 0, data: data.subarray(1) }
   const reader = new Reader(data, 1, data.length, true)
-  const body = BODIES[type].read(reader)
+  return withStamp(type, BODIES[type].read(reader), data, reader)
+}
+
+/** Like `decodeCommand`, for the commands with a document that can have very many values. Undefined for the others. */
+export function decodeDocumentCommand(data: Uint8Array): Slices<Command> | undefined {
+  const type = TYPES.get(data[0]!)
+  return type === 'ConfigEntry' || type === 'Register' ? decodeInSteps(type, data) : undefined
+}
+
+function* decodeInSteps(type: NumberedType, data: Uint8Array): Slices<Command> {
+  const reader = new Reader(data, 1, data.length, true)
+  return withStamp(type, yield* decodeInSlices<unknown>(reader, BODIES[type].read), data, reader)
+}
+
+function withStamp(type: NumberedType, body: unknown, data: Uint8Array, reader: Reader): Command {
   const stamp = readStamp(data, reader.at)
   return (stamp === undefined ? { type, body } : { type, body, stamp }) as Command
 }
