@@ -69,8 +69,13 @@ export function textFromByteKey(key: string): string {
 
 function fromCodeUnits(units: Uint8Array | Uint16Array): string {
   let out = ''
+  // A plain array becomes a call's arguments several times as fast as a typed one.
+  const codes: number[] = []
   for (let at = 0; at < units.length; at += ARGUMENTS_MAX) {
-    out += Reflect.apply(String.fromCharCode, undefined, units.subarray(at, at + ARGUMENTS_MAX))
+    const count = Math.min(ARGUMENTS_MAX, units.length - at)
+    for (let i = 0; i < count; i++) codes[i] = units[at + i]!
+    codes.length = count
+    out += String.fromCharCode(...codes)
   }
   return out
 }

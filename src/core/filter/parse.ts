@@ -8,7 +8,7 @@
  * generated parser, whose time doubles with each parenthesis, this one memoizes groups.
  */
 import { unquoteGo } from '../../base/go-quote.ts'
-import { Reader } from './reader.ts'
+import { asciiSet, Reader } from './reader.ts'
 
 export type Operator = 'Equal' | 'Not Equal' | 'In' | 'Not In' | 'Is Empty' | 'Is Not Empty' | 'Matches' | 'Not Matches'
 
@@ -305,7 +305,7 @@ class Parser {
   #integerOrFloat(): boolean {
     return this.#read.rule('IntegerOrFloat', () => {
       if (!this.#read.literal('0')) {
-        if (!this.#read.oneOf('[1-9]', /[1-9]/)) return false
+        if (!this.#read.oneOf('[1-9]', NONZERO_DIGIT)) return false
         while (this.#read.oneOf('[0-9]', DIGIT));
       }
       const point = this.#read.at
@@ -358,10 +358,11 @@ class Parser {
   }
 }
 
-const LETTER = /^[a-zA-Z]$/
-const WORD = /^[a-zA-Z0-9_]$/
-const DIGIT = /^[0-9]$/
-const SPACE = /^[ \t\r\n]$/
+const LETTER = asciiSet(/[a-zA-Z]/)
+const WORD = asciiSet(/[a-zA-Z0-9_]/)
+const DIGIT = asciiSet(/[0-9]/)
+const NONZERO_DIGIT = asciiSet(/[1-9]/)
+const SPACE = asciiSet(/[ \t\r\n]/)
 const QUOTES = ['`', '"']
 
 interface OperatorForm {

@@ -21,11 +21,12 @@ export const JSON_DEPTH_MAX = STORED_NESTING_MAX + NESTING_MAX
 /** Characters that Go may escape: quotes, backslashes, control characters, `<`, `>`, `&`, U+2028/9 and surrogates. */
 const NEEDS_ESCAPE = /["\\<>&\0-\x1f\u2028\u2029\ud800-\udfff]/
 const ESCAPES = /["\\<>&\0-\x1f\u2028\u2029]|\p{Surrogate}/gu
-const ASCII_ESCAPES = Array.from({ length: 0x80 }, (_, code) => String.fromCharCode(code)).map((char) =>
-  NEEDS_ESCAPE.test(char) ? escapeChar(char) : undefined,
-)
+/** The row of `ESCAPE_TABLE` for a lone surrogate. */
+const INVALID = 0x80
+/** The first four bytes of the escapes of U+2028 and U+2029. */
+const SEPARATOR_ESCAPE = 0x5c75_3230
 const ESCAPE_CHARS_MAX = 6
-const LONG_TEXT_CHARS = 32 << 10
+const LONG_TEXT_CHARS = 4 << 10
 
 /** A line break and `depth` levels of indentation. */
 export function lineBreak(depth: Depth): string {
@@ -35,27 +36,61 @@ export function lineBreak(depth: Depth): string {
 /** A JSON string. Invalid UTF-8 bytes (base/text.ts) become the escape `\ufffd`, as in Go. */
 export function jsonText(text: string): string {
   if (!NEEDS_ESCAPE.test(text)) return `"${text}"`
-  return `"${text.length > LONG_TEXT_CHARS ? escapeLong(text) : text.replace(ESCAPES, escapeChar)}"`
+  return text.length > LONG_TEXT_CHARS ? escapeLong(text) : `"${text.replace(ESCAPES, escapeChar)}"`
 }
 
-/** Several times as fast as a callback for each character, if most of them need an escape. */
+/** For each ASCII character, and `INVALID`, what is written for it: up to six bytes, and in the eighth their number. */
+const ESCAPE_TABLE = Buffer.alloc(8 * (INVALID + 1))
+for (let code = 0; code <= INVALID; code++) {
+  const char = String.fromCharCode(code === INVALID ? 0xd800 : code)
+  ESCAPE_TABLE[8 * code + 7] = ESCAPE_TABLE.write(NEEDS_ESCAPE.test(char) ? escapeChar(char) : char, 8 * code)
+}
+const PIECE_BYTES = 32 << 10
+/** A piece, and one more row of the table. */
+const ESCAPED = Buffer.allocUnsafeSlow(PIECE_BYTES + 8)
+const ESCAPE_WORDS = new DataView(ESCAPE_TABLE.buffer, ESCAPE_TABLE.byteOffset, ESCAPE_TABLE.length)
+
+/** Ten times as fast as a callback for each character, if most of them need an escape. The result has its quotes. */
 function escapeLong(text: string): string {
-  const units = new Uint16Array(LONG_TEXT_CHARS + ESCAPE_CHARS_MAX)
-  let escaped = ''
-  for (let at = 0; at < text.length; ) {
-    let length = 0
-    for (; at < text.length && length < LONG_TEXT_CHARS; at++) {
-      const code = text.codePointAt(at)!
-      const sequence = code < 0x80 ? ASCII_ESCAPES[code] : escapeNonAscii(code)
-      if (sequence !== undefined) for (let i = 0; i < sequence.length; i++) units[length++] = sequence.charCodeAt(i)
-      else {
-        if (code > 0xffff) units[length++] = text.charCodeAt(at++)
-        units[length++] = text.charCodeAt(at)
-      }
+  const bytes = ESCAPED
+  const out = new DataView(bytes.buffer)
+  let escaped = '"'
+  let length = 0
+  for (let at = 0; at < text.length; at++) {
+    if (length >= PIECE_BYTES) {
+      escaped += bytes.toString('utf8', 0, length)
+      length = 0
     }
-    escaped += Buffer.from(units.buffer, 0, length * 2).toString('utf16le')
+    let code = text.charCodeAt(at)
+    if (code >= 0x80) {
+      code = text.codePointAt(at)!
+      if (code === 0x2028 || code === 0x2029) {
+        out.setUint32(length, SEPARATOR_ESCAPE)
+        out.setUint16(length + 4, code === 0x2028 ? 0x3238 : 0x3239)
+        length += ESCAPE_CHARS_MAX
+        continue
+      }
+      if (code < 0xd800 || code > 0xdfff) {
+        if (code > 0xffff) at += 1
+        length = writeUtf8(bytes, length, code)
+        continue
+      }
+      code = INVALID
+    }
+    const rest = ESCAPE_WORDS.getUint32(8 * code + 4)
+    out.setUint32(length, ESCAPE_WORDS.getUint32(8 * code))
+    out.setUint32(length + 4, rest)
+    length += rest & 0xff
   }
-  return escaped
+  return `${escaped}${bytes.toString('utf8', 0, length)}"`
+}
+
+/** Writes a code point above ASCII. @returns the offset after it */
+function writeUtf8(bytes: Buffer, from: number, code: number): number {
+  const following = code < 0x800 ? 1 : code <= 0xffff ? 2 : 3
+  bytes[from] = (0xff80 >> following) | (code >> (6 * following))
+  for (let i = 1; i <= following; i++) bytes[from + i] = 0x80 | ((code >> (6 * (following - i))) & 0x3f)
+  return from + following + 1
 }
 
 function escapeNonAscii(code: number): string | undefined {

@@ -1,9 +1,10 @@
 /** RPC method for discovery chains. Source: Consul's agent/consul/discovery_chain_endpoint.go. */
 
 import { compileChain, DEFAULT_NAMESPACE } from '../../discovery-chain/discovery-chain.ts'
-import { CA_CONFIG_KEY } from '../../store/engine/tables.ts'
+import type { ReadTxn } from '../../store/engine/rows.ts'
+import { CA_CONFIG_KEY, configKey, serviceNamePrefix } from '../../store/engine/tables.ts'
 import { watchOnlyEntriesRead } from '../../store/engine/watch.ts'
-import { chainEntries } from '../../store/mesh/chain-entries.ts'
+import { CHAIN_KINDS, chainEntries } from '../../store/mesh/chain-entries.ts'
 import { CONFIG_INDEX_KEY } from '../../store/mesh/config-entry.ts'
 import { addressOf, virtualIp } from '../../store/mesh/virtual-ip.ts'
 import { readIndex } from '../../store/read-indexes.ts'
@@ -24,6 +25,8 @@ const NO_CLUSTER_ID = '00000000-0000-0000-0000-000000000000'
  */
 const DEFAULT_DATACENTER = 'dc1'
 
+const CHAIN_NAME_LENGTH_MAX = 64 << 10
+
 export const discoveryChainMethods = {
   'DiscoveryChain.Get': {
     kind: 'read',
@@ -31,6 +34,7 @@ export const discoveryChainMethods = {
       watchOnlyEntriesRead(txn)
       authorizeServiceRead(txn, authorizer, args.Name)
       if (args.Name === '') throw refused('Must provide service name')
+      limitChainName(txn, args.Name)
       limitName('Datacenter', args.EvaluateInDatacenter ?? '')
       limitName('OverrideMeshGateway.Mode', args.OverrideMeshGateway?.Mode ?? '')
       const Index = Math.max(
@@ -58,3 +62,12 @@ export const discoveryChainMethods = {
     },
   },
 } satisfies Partial<MethodTable>
+
+/** A chain repeats the name about ten times. An earlier version may have stored a service or entry with a longer one. */
+function limitChainName(txn: ReadTxn, name: string): void {
+  if (name.length <= CHAIN_NAME_LENGTH_MAX) return
+  const [instance] = txn.by('services-by-name', serviceNamePrefix(name))
+  const hasEntry = ['service-defaults', ...CHAIN_KINDS].some((Kind) => txn.get('config-entries', configKey(Kind, name)))
+  if (instance === undefined && !hasEntry)
+    throw refused(`The service name of a discovery chain is longer than ${CHAIN_NAME_LENGTH_MAX} characters`)
+}

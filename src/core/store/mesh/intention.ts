@@ -164,13 +164,14 @@ export function intentionsCovering(
   destination: IntentionMatchEntry,
 ): Intention[] {
   const found: Intention[] = []
+  const sources = [...new Set([WILDCARD, source.Namespace])].flatMap((ns) =>
+    Array.from(new Set([WILDCARD, source.Name]), (name) => ({ ns, name, prefix: intentionEndPrefix(ns, name) })),
+  )
   for (const end of coveringEnds(destination)) {
-    const to = { DestinationNS: end.Namespace, DestinationName: end.Name }
-    for (const SourceNS of new Set([WILDCARD, source.Namespace])) {
-      for (const SourceName of new Set([WILDCARD, source.Name])) {
-        for (const row of txn.by('intentions-by-ends', intentionEndsPrefix({ ...to, SourceNS, SourceName }))) {
-          if (row.SourceNS === SourceNS && row.SourceName === SourceName && hasDestination(row, end)) found.push(row)
-        }
+    const to = intentionEndPrefix(end.Namespace, end.Name)
+    for (const { ns, name, prefix } of sources) {
+      for (const row of txn.by('intentions-by-ends', to + prefix)) {
+        if (row.SourceNS === ns && row.SourceName === name && hasDestination(row, end)) found.push(row)
       }
     }
   }
