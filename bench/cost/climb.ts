@@ -120,6 +120,12 @@ export class Climb {
     this.#session.reportExceptions(`${id} | size ${step.size}`)
   }
 
+  /** A write that changes nothing is often skipped, so its rows must be gone first. */
+  async #prepareRepeat({ outcome }: Step): Promise<void> {
+    if (this.#case.stores && outcome.verdict === 'accepted') await this.#session.reset()
+    await this.#session.collectGarbage()
+  }
+
   async #repeat({ size, previous, whenRead }: Step): Promise<Step> {
     const again = await this.#send(size, previous)
     if (whenRead) await this.#read(again)
@@ -129,7 +135,7 @@ export class Climb {
   async #leastOfRepeats(first: Step): Promise<Step> {
     let least = first
     for (let n = 0; n < CONFIRMATIONS && !isFine(least); n++) {
-      await this.#session.collectGarbage()
+      await this.#prepareRepeat(first)
       const again = await this.#repeat(first)
       if (isFine(again) || again.cost.pauseMs < least.cost.pauseMs) least = again
     }
@@ -149,7 +155,7 @@ export class Climb {
   /** Repeats the step to show where its time goes. */
   async #profile(step: Step): Promise<[Step, string[]]> {
     const agent = this.#session.cluster.agents.find(({ name }) => name === step.cost.agent)!
-    await this.#session.collectGarbage()
+    await this.#prepareRepeat(step)
     await agent.ask('startProfile')
     return [await this.#repeat(step), await agent.ask('stopProfile')]
   }

@@ -102,7 +102,9 @@ export async function runSuite(options: SuiteOptions): Promise<Totals> {
     let next = 0
     const job = async (session: Session) => {
       const operations = allOperations(session.ids)
-      const [selected, run] = [selectCases(part, operations, options), start(session, operations)]
+      // The largest first, so that no cluster idles while another finishes one.
+      const selected = selectCases(part, operations, options).sort((a, b) => b.length - a.length)
+      const run = start(session, operations)
       while (next < count) {
         const cases = selected[next++]!
         options.progress?.(part.prefix + cases[0]!.operation.id)
