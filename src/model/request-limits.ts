@@ -1,4 +1,5 @@
 /** Limits on the structure of requests. Each entrance enforces them while it decodes; the apply path never does. */
+import { Pace, type Slices } from '../base/slices.ts'
 
 /** Maximum nesting of lists and maps in a JSON body, and in a free-form value of an RPC, a peer or a file. */
 export const NESTING_MAX = 64
@@ -82,14 +83,28 @@ export const LISTED_PROBLEMS_MAX = 100
 export function hasMoreValuesThan(value: object, max: number): boolean {
   const pending = [value]
   let count = 0
-  for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
-    const items: unknown[] = Object.values(next)
-    count += items.length
-    if (count > max) return true
-    for (const item of items)
-      if (typeof item === 'object' && item !== null && !ArrayBuffer.isView(item)) pending.push(item)
+  while (pending.length > 0 && count <= max) count += countNext(pending)
+  return count > max
+}
+
+export function* hasMoreValuesInSteps(value: object, max: number): Slices<boolean> {
+  const pending = [value]
+  const pace = new Pace()
+  let count = 0
+  while (pending.length > 0 && count <= max) {
+    count += countNext(pending)
+    if (pace.due()) yield
   }
-  return false
+  return count > max
+}
+
+/** Replaces the last object by those in it. @returns its number of values */
+function countNext(pending: object[]): number {
+  const next = pending.pop()!
+  const items: unknown[] = Array.isArray(next) ? next : Object.values(next)
+  for (const item of items)
+    if (typeof item === 'object' && item !== null && !ArrayBuffer.isView(item)) pending.push(item)
+  return items.length
 }
 
 /** Whether the value has more than `levels` levels of lists and maps. It recurses no deeper than that. */

@@ -96,6 +96,26 @@ export interface Proposal {
   check?(txn: ReadTxn): PendingWork<void>
 }
 
+export type Proposed<M extends Method> = (Proposal & { done?: Reply<M> }) | { response: Reply<M> }
+
+export type ProposeInSteps<M extends Method> = (
+  state: Pick<Store, 'read'>,
+  args: Args<M>,
+  authorizer: Authorizer,
+  env: Env,
+) => Slices<Proposed<M>>
+
+/** For a write whose `propose` may be too long for one tick. It is serialized, so that what it has read stays valid. */
+export function inSteps<M extends Method>(
+  proposeInSteps: ProposeInSteps<M>,
+): Required<Pick<Write<M>, 'serialized' | 'propose' | 'proposeInSteps'>> {
+  return {
+    serialized: true,
+    proposeInSteps,
+    propose: (txn, ...rest) => drain(proposeInSteps({ read: (query) => query(txn) }, ...rest)),
+  }
+}
+
 export type Write<M extends Method> = {
   kind: 'write'
   /**
@@ -112,12 +132,9 @@ export type Write<M extends Method> = {
    * Returns the command to propose, with the reply in `done` if `reply` cannot derive it; or a response that needs no
    * command. Throws `ConsulError` to reject the request.
    */
-  propose(
-    txn: ReadTxn,
-    args: Args<M>,
-    authorizer: Authorizer,
-    env: Env,
-  ): (Proposal & { done?: Reply<M> }) | { response: Reply<M> }
+  propose(txn: ReadTxn, args: Args<M>, authorizer: Authorizer, env: Env): Proposed<M>
+  /** Set by `inSteps`. */
+  proposeInSteps?: ProposeInSteps<M>
   /** Prefix for the error message when applying the command fails. */
   errorPrefix?: string
   /**

@@ -3,6 +3,7 @@
  * without clock, randomness or ACL checks. Pending writes, blocking queries and the leader's duties all learn of
  * changes from the commits.
  */
+
 import { assert } from '../../base/assert.ts'
 import type { Index } from '../../base/units.ts'
 import type { Command, Result } from '../../model/command.ts'
@@ -24,6 +25,7 @@ import {
 } from './kv-history/apply.ts'
 import { raiseDroppedIndexes } from './kv-history/dropped.ts'
 import type { History } from './kv-history/history.ts'
+import { applyIntentionsEntry, replacesManyIntentions } from './mesh/sliced-intentions.ts'
 import { raiseReadIndexes } from './read-indexes.ts'
 
 export type { Change, DeletedRange } from './engine/rows.ts'
@@ -127,7 +129,8 @@ class RowsStore implements Store {
   }
 
   applyInSlices(index: Index, command: Command): Slices<Commit> | undefined {
-    return needsSlices(this.rows.history, command) ? this.slicesOf(index, command) : undefined
+    const isLong = needsSlices(this.rows.history, command) || replacesManyIntentions(this.rows, command)
+    return isLong ? this.slicesOf(index, command) : undefined
   }
 
   get history(): History {
@@ -161,6 +164,7 @@ class RowsStore implements Store {
   }
 
   private *writeInSlices(sliced: SlicedCommand, command: Command): Slices<Applied> {
+    if (command.type === 'ConfigEntry') return yield* applyIntentionsEntry(sliced, command.body)
     if (command.type === 'KVRestore') return yield* applyRestore(sliced, command.body, command.stamp)
     if (command.type === 'KVHistory') return yield* applyHistoryCommand(sliced, command.body, command.stamp)
     const changes: Change[] = []

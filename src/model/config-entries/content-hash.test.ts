@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { completeEntry } from './config-entry.ts'
-import { contentHash } from './content-hash.ts'
+import { completeEntry, ENTRY_FIELDS } from './config-entry.ts'
+import { contentHash, hashOf, withHashInSteps } from './content-hash.ts'
 
 /** The expected values are from the Raft log of Consul 1.16.4. */
 test('hashes match those of Consul', () => {
@@ -25,4 +25,17 @@ test('the hash covers all fields except the indexes and the hash itself', () => 
   assert.equal(contentHash({ ...entry, Hash: 1n, CreateIndex: 7, ModifyIndex: 9 }), hash)
   assert.notEqual(contentHash({ ...entry, Protocol: 'grpc' }), hash)
   assert.notEqual(contentHash({ ...entry, Meta: { a: 'b' } }), hash)
+})
+
+test('a large entry is hashed in steps, with the result of one step', () => {
+  const names = Array.from({ length: 1000 }, (_, n) => `é${n}`)
+  const Routes = [{ Match: { HTTP: { Header: names.map((Name) => ({ Name, Present: true })) } } }]
+  const Subsets = Object.fromEntries(names.map((name) => [name, { Filter: name }]))
+  for (const entry of [
+    completeEntry({ Kind: 'service-router', Name: 'web', Routes }),
+    completeEntry({ Kind: 'service-resolver', Name: 'web', Subsets }),
+  ]) {
+    assert.ok([...withHashInSteps(entry)].length >= 30)
+    assert.equal(contentHash(entry), hashOf(ENTRY_FIELDS[entry.Kind], entry))
+  }
 })

@@ -1,6 +1,8 @@
 /** Computes the `Hash` of a config entry, which servers and tools use to detect content changes. */
-import { hashFloat, hashInt, hashList, hashMap, hashStruct, hashText } from '../../base/struct-hash.ts'
+import { drain, type Slices } from '../../base/slices.ts'
+import { hashFloat, hashInt, hashList, hashMap, hashPair, hashStruct, hashText } from '../../base/struct-hash.ts'
 import type { Field } from '../fields.ts'
+import { hasMoreValuesThan } from '../request-limits.ts'
 import { type ConfigEntry, ENTRY_FIELDS, isKnown } from './config-entry.ts'
 
 /** Go names of the structs, besides the entries themselves, that embed `EnterpriseMeta` (namespace and partition). */
@@ -13,20 +15,54 @@ const EXCLUDED_FIELDS = new Set(['Hash', 'CreateIndex', 'ModifyIndex'])
 /** The hash of a nil pointer or nil interface value. */
 const NIL_HASH = hashInt(0)
 
+/** A step hashes some items of at most this size. */
+const STEP_VALUES_MAX = 512
+const ITEMS_PER_STEP = 32
+
+type Struct = Field & { kind: 'struct' }
+
 /** Returns 0 for unknown kinds, whose hashed fields are not known. */
 export function contentHash(entry: ConfigEntry): bigint {
-  return isKnown(entry) ? hashOf(ENTRY_FIELDS[entry.Kind], entry) : 0n
+  return drain(withHashInSteps(entry)).Hash
 }
 
 export function withHash<E extends ConfigEntry>(entry: E): E {
-  return { ...entry, Hash: contentHash(entry) }
+  return drain(withHashInSteps(entry))
+}
+
+export function* withHashInSteps<E extends ConfigEntry>(entry: E): Slices<E & { Hash: bigint }> {
+  return { ...entry, Hash: isKnown(entry) ? yield* hashInSteps(ENTRY_FIELDS[entry.Kind], entry) : 0n }
+}
+
+/** Like `hashOf`, but yields between the parts of a large value. */
+function* hashInSteps(field: Field, value: unknown): Slices<bigint> {
+  if (typeof value !== 'object' || value === null || !hasMoreValuesThan(value, STEP_VALUES_MAX))
+    return hashOf(field, value)
+  if (field.kind === 'pointer') return yield* hashInSteps(field.of, value)
+  const values = value as Record<string, unknown>
+  let sum = 0n
+  if (field.kind === 'struct') {
+    const { base, members } = layoutOf(field)
+    for (const member of members)
+      sum ^= hashPair(member.key, yield* hashInSteps(member.field, values[member.name])) ^ member.unset
+    return sum ^ base
+  }
+  if (field.kind !== 'list' && field.kind !== 'map') return hashOf(field, value)
+  const keys = field.kind === 'map' ? Object.keys(value) : undefined
+  const items: unknown[] = keys?.map((key) => values[key]) ?? (value as unknown[])
+  for (const [i, item] of items.entries()) {
+    const hash = yield* hashInSteps(field.of, item)
+    sum = keys === undefined ? hashPair(sum, hash) : sum ^ hashPair(hashText(keys[i]!), hash)
+    if (i % ITEMS_PER_STEP === 0) yield
+  }
+  return sum
 }
 
 /** @param value undefined if unset */
 export function hashOf(field: Field, value: unknown): bigint {
   switch (field.kind) {
     case 'struct':
-      return hashStruct(field.name, fieldHashes(field, (value ?? {}) as Record<string, unknown>))
+      return structHash(field, (value ?? {}) as Record<string, unknown>)
     case 'pointer':
       return value === null || value === undefined ? NIL_HASH : hashOf(field.of, value)
     case 'list':
@@ -54,17 +90,47 @@ export function hashOf(field: Field, value: unknown): bigint {
   }
 }
 
-function* fieldHashes(
-  struct: Field & { kind: 'struct' },
-  value: Record<string, unknown>,
-): Generator<readonly [string, bigint]> {
-  const isEntry = 'Hash' in struct.fields
-  for (const [name, field] of Object.entries(struct.fields)) {
-    if (field.skipWire !== true && !(isEntry && EXCLUDED_FIELDS.has(name))) yield [name, hashOf(field, value[name])]
+/** A struct's hash is the XOR of those of its fields, so only the fields that are set need work. */
+interface Layout {
+  /** The hash if no field is set. */
+  base: bigint
+  /** `unset` is the field's share of `base`. */
+  members: { name: string; field: Field; key: bigint; unset: bigint }[]
+}
+
+const layouts = new WeakMap<Struct, Layout>()
+
+function layoutOf(struct: Struct): Layout {
+  let layout = layouts.get(struct)
+  if (layout === undefined) {
+    const isEntry = 'Hash' in struct.fields
+    const members = Object.entries(struct.fields)
+      .filter(([name, field]) => field.skipWire !== true && !(isEntry && EXCLUDED_FIELDS.has(name)))
+      .map(([name, field]) => {
+        const key = hashText(name)
+        return { name, field, key, unset: hashPair(key, hashOf(field, undefined)) }
+      })
+    const hasTenancy = isEntry || WITH_TENANCY.has(struct.name)
+    const empty = hashStruct(struct.name, hasTenancy ? [[TENANCY, hashText(TENANCY)]] : [])
+    layout = { base: members.reduce((sum, { unset }) => sum ^ unset, empty), members }
+    layouts.set(struct, layout)
   }
-  if (isEntry || WITH_TENANCY.has(struct.name)) {
-    yield [TENANCY, hashText(TENANCY)]
+  return layout
+}
+
+function structHash(struct: Struct, values: Record<string, unknown>): bigint {
+  const { base, members } = layoutOf(struct)
+  let sum = base
+  for (const { name, field, key, unset } of members) {
+    const value = values[name]
+    // Behind a pointer or in a free-form value, zero differs from nil.
+    const isUnset =
+      field.kind === 'pointer' || field.kind === 'untyped' || field.kind === 'float32'
+        ? value === null || value === undefined
+        : !value
+    if (!isUnset) sum ^= hashPair(key, hashOf(field, value)) ^ unset
   }
+  return sum
 }
 
 function serviceName(name: string): bigint {

@@ -61,7 +61,7 @@ function sourceError(source: SourceIntention, wildcardDestination: boolean): str
   if (source.SamenessGroup !== '') return '.SamenessGroup: Sameness groups are a Consul Enterprise feature'
   if (isPartialWildcard(Name)) return ".Name: wildcard character '*' cannot be used with partial values"
   if (Peer.includes(WILDCARD)) return ".Peer: cannot use wildcard '*' in peer"
-  if (bytesFromText(source.Description).length > META_VALUE_BYTES_MAX) {
+  if (source.Description !== '' && bytesFromText(source.Description).length > META_VALUE_BYTES_MAX) {
     return `.Description exceeds maximum length ${META_VALUE_BYTES_MAX}`
   }
   if (source.Type !== 'consul') return ".Type must be set to 'consul'"

@@ -2,11 +2,15 @@
  * Tests the handling of config entries before they are proposed: validation, skipped writes, and compatibility with
  * older servers.
  */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeCluster } from '../../../../test/support/cluster.ts'
 import { type ConfigEntry, completeEntry } from '../../../model/config-entries/config-entry.ts'
 import { contentHash } from '../../../model/config-entries/content-hash.ts'
+import { allowAll } from '../../acl/authorizer.ts'
+import type { Env } from '../table.ts'
+import { configEntryMethods } from './config-entry.ts'
 
 const web = completeEntry({ Kind: 'service-defaults', Name: 'web', Protocol: 'HTTP' })
 const mesh = completeEntry({ Kind: 'mesh', Name: 'mesh' })
@@ -28,6 +32,22 @@ suite('config entries', () => {
     const stored = get(web)!
     const content = { ...web, Protocol: 'http', CreateIndex: 1, ModifyIndex: 1 }
     assert.deepEqual(stored, { ...content, Hash: contentHash(content) })
+  })
+
+  test('are validated and hashed in steps', () => {
+    const Paths = Array.from({ length: 3200 }, (_, n) => ({ Path: `/${n}` }))
+    const Entry = completeEntry({ Kind: 'service-defaults', Name: 'web', Expose: { Paths } })
+    const { proposeInSteps } = configEntryMethods['ConfigEntry.Apply']
+    const steps = proposeInSteps(cluster().store, { Op: 'upsert', Entry }, allowAll, { datacenter: 'dc1' } as Env)
+    assert.ok([...steps].length >= 100)
+  })
+
+  test('have a chain under a very long name only if that is stored', () => {
+    const { call, store } = cluster()
+    const Name = 'a'.repeat(70_000)
+    assert.throws(() => call('DiscoveryChain.Get', { Name }), /longer than 65536 characters/)
+    store.apply(store.applied + 1, { type: 'ConfigEntry', body: { Op: 'upsert', Entry: { ...web, Name } } })
+    assert.ok(call('DiscoveryChain.Get', { Name }).Chain?.ServiceName === Name)
   })
 
   test('are not written again if unchanged, whatever the CAS index', () => {

@@ -1,6 +1,7 @@
 /** RPC methods for config entries. Source: Consul's agent/consul/config_endpoint.go. */
 
 import { quoteGo } from '../../../base/go-quote.ts'
+import type { Slices } from '../../../base/slices.ts'
 import type { EnvoyExtension } from '../../../model/config-entries/common.ts'
 import {
   type ConfigEntry,
@@ -10,7 +11,7 @@ import {
   SAMENESS_GROUP,
   type ServiceIntentions,
 } from '../../../model/config-entries/config-entry.ts'
-import { withHash } from '../../../model/config-entries/content-hash.ts'
+import { withHashInSteps } from '../../../model/config-entries/content-hash.ts'
 import { configEntryError, entryWarnings, normalizedEntry } from '../../../model/config-entries/rules.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import { SUBSET_FILTER_CHARS_MAX, SUBSETS_MAX } from '../../../model/request-limits.ts'
@@ -34,9 +35,10 @@ import {
 } from '../../store/mesh/config-entry.ts'
 import { checkGraph } from '../../store/mesh/config-graph.ts'
 import { allServiceIntentions, intentionsTo, withPreservedIds } from '../../store/mesh/service-intentions.ts'
+import type { Store } from '../../store/store.ts'
 import { limitChains, limitEntryNames, limitName } from '../catalog/repetition-limits.ts'
 import { denied, refused, requirePermission, requireUpgradedServers } from '../errors.ts'
-import { type Env, type MethodTable, sliced } from '../table.ts'
+import { type Env, inSteps, type MethodTable, type Proposed, sliced } from '../table.ts'
 import { patternsError } from './entry-patterns.ts'
 import { serviceConfig } from './service-config.ts'
 import { authorizeIntentions, authorizeServiceRead } from './stored-names.ts'
@@ -44,7 +46,6 @@ import { authorizeIntentions, authorizeServiceRead } from './stored-names.ts'
 export const configEntryMethods = {
   'ConfigEntry.Apply': {
     kind: 'write',
-    serialized: true,
     // Not part of `configEntryError`: bootstrap entries and stored extensions with invalid arguments stay accepted.
     async before(state, { Entry }, authorizer, env) {
       if (extensionsOf(Entry).length === 0) return
@@ -58,44 +59,7 @@ export const configEntryMethods = {
         if (problem !== undefined) throw refused(`invalid EnvoyExtensions[${i}]${problem}`)
       }
     },
-    propose(txn, args, authorizer, env) {
-      // Only the leader's controller writes this kind.
-      if (args.Entry.Kind === 'bound-api-gateway') {
-        throw new ConsulError('permission-denied', 'Permission denied: only writeable by controller')
-      }
-      // Authorize before validating, unlike Consul: compiling the filters and patterns of a large entry is slow.
-      demandWrite(txn, authorizer, args.Entry)
-      const normalized = normalizedEntry(args.Entry)
-      limitEntryNames(normalized)
-      const problem =
-        configEntryError(normalized) ??
-        subsetsError(normalized) ??
-        patternsError(normalized) ??
-        certificateError(normalized, env)
-      if (problem !== undefined) throw refused(problem)
-      for (const warning of entryWarnings(args.Entry)) env.warn?.(warning)
-      const before = effectiveEntry(txn, normalized.Kind, normalized.Name)
-      if (!env.envoyOverridesUnrestricted)
-        authorizeOverrides(authorizer, entryOverrides(normalized), () => entryOverrides(before))
-      const Entry =
-        normalized.Kind === 'service-intentions'
-          ? withPreservedIds(normalized, before as ServiceIntentions | undefined, timeOf(env.now))
-          : normalized
-      if (before !== undefined && sameContent(before, Entry)) return { response: true }
-      if (!FIRST_KINDS.includes(Entry.Kind)) requireUpgradedServers(env, `entries of kind ${Entry.Kind}`)
-      const Op = args.Op === 'upsert-cas' ? args.Op : 'upsert'
-      if (Op === 'upsert-cas' && (before?.ModifyIndex ?? 0) !== args.Entry.ModifyIndex) return { response: false }
-      // An entry synthesized from legacy intentions is not stored yet, so its index in the log is 0.
-      const ModifyIndex = storedEntry(txn, Entry)?.ModifyIndex ?? 0
-      limitChains(txn, Entry, Entry.Kind === 'proxy-defaults' ? withProtocol(Entry) : Entry)
-      const body: ConfigEntryRequest = {
-        ...args,
-        Datacenter: env.datacenter,
-        Op,
-        Entry: forValidation(txn, withHash({ ...Entry, ModifyIndex }), env),
-      }
-      return { command: { type: 'ConfigEntry', body } }
-    },
+    ...inSteps(proposeEntry),
     reply: (result) => result.kind === 'bool' && result.value,
   },
 
@@ -182,6 +146,51 @@ export const configEntryMethods = {
   },
 } satisfies Partial<MethodTable>
 
+/** Each pass over the entry is a step. */
+function* proposeEntry(
+  state: Pick<Store, 'read'>,
+  args: ConfigEntryRequest,
+  authorizer: Authorizer,
+  env: Env,
+): Slices<Proposed<'ConfigEntry.Apply'>> {
+  // Only the leader's controller writes this kind.
+  if (args.Entry.Kind === 'bound-api-gateway') {
+    throw new ConsulError('permission-denied', 'Permission denied: only writeable by controller')
+  }
+  // Authorize before validating, unlike Consul: compiling the filters and patterns of a large entry is slow.
+  state.read((txn) => demandWrite(txn, authorizer, args.Entry))
+  yield
+  const normalized = normalizedEntry(args.Entry)
+  limitEntryNames(normalized)
+  for (const errorOf of [configEntryError, subsetsError, patternsError, certificateError]) {
+    yield
+    const problem = errorOf(normalized, env)
+    if (problem !== undefined) throw refused(problem)
+  }
+  yield
+  for (const warning of entryWarnings(args.Entry)) env.warn?.(warning)
+  const before = state.read((txn) => effectiveEntry(txn, normalized.Kind, normalized.Name))
+  // An entry synthesized from legacy intentions is not stored yet, so its index in the log is 0.
+  const ModifyIndex = state.read((txn) => storedEntry(txn, normalized))?.ModifyIndex ?? 0
+  if (!env.envoyOverridesUnrestricted)
+    authorizeOverrides(authorizer, entryOverrides(normalized), () => entryOverrides(before))
+  const Entry =
+    normalized.Kind === 'service-intentions'
+      ? withPreservedIds(normalized, before as ServiceIntentions | undefined, timeOf(env.now))
+      : normalized
+  yield
+  if (before !== undefined && sameContent(before, Entry)) return { response: true }
+  if (!FIRST_KINDS.includes(Entry.Kind)) requireUpgradedServers(env, `entries of kind ${Entry.Kind}`)
+  const Op = args.Op === 'upsert-cas' ? args.Op : 'upsert'
+  if (Op === 'upsert-cas' && (before?.ModifyIndex ?? 0) !== args.Entry.ModifyIndex) return { response: false }
+  yield
+  state.read((txn) => limitChains(txn, Entry, withProtocol(Entry)))
+  const hashed = yield* withHashInSteps({ ...Entry, ModifyIndex })
+  const validated = state.read((txn) => forValidation(txn, hashed, env))
+  yield
+  return { command: { type: 'ConfigEntry', body: { ...args, Datacenter: env.datacenter, Op, Entry: validated } } }
+}
+
 /**
  * Sets the `Protocol` of `proxy-defaults`, unless that would refuse what Consul 1.16 accepts: a new protocol that breaks
  * a discovery chain until its other entries are changed too. Consul 1.8 refuses that, so then all servers must.
@@ -215,8 +224,9 @@ function sameContent(a: ConfigEntry, b: ConfigEntry): boolean {
 
 function subsetsError(entry: ConfigEntry): string | undefined {
   if (entry.Kind !== 'service-resolver') return undefined
+  if (Object.keys(entry.Subsets ?? {}).length > SUBSETS_MAX)
+    return `Too many subsets: a resolver may have ${SUBSETS_MAX}`
   const subsets = Object.entries(entry.Subsets ?? {})
-  if (subsets.length > SUBSETS_MAX) return `Too many subsets: a resolver may have ${SUBSETS_MAX}`
   if (subsets.reduce((chars, [, { Filter }]) => chars + Filter.length, 0) > SUBSET_FILTER_CHARS_MAX)
     return `The filters of a resolver's subsets are limited to ${SUBSET_FILTER_CHARS_MAX} characters in total`
   for (const [name, { Filter }] of subsets) {

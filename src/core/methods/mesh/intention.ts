@@ -14,7 +14,7 @@ import {
   type SourceIntention,
   WILDCARD,
 } from '../../../model/config-entries/config-entry.ts'
-import { withHash as withContentHash } from '../../../model/config-entries/content-hash.ts'
+import { withHashInSteps } from '../../../model/config-entries/content-hash.ts'
 import { configEntryError, normalizedEntry } from '../../../model/config-entries/rules.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import {
@@ -50,7 +50,7 @@ import {
 } from '../../store/mesh/service-intentions.ts'
 import { limitName } from '../catalog/repetition-limits.ts'
 import { refused, requirePermission, requireUpgradedServers } from '../errors.ts'
-import type { Env, MethodTable } from '../table.ts'
+import { type Env, inSteps, type MethodTable } from '../table.ts'
 import { authorizeIntentions } from './stored-names.ts'
 
 const DEFAULT_NAMESPACE = 'default'
@@ -62,10 +62,9 @@ const MATCH_NAMES_MAX = 1024
 export const intentionMethods = {
   'Intention.Apply': {
     kind: 'write',
-    serialized: true,
-    propose(txn, args, authorizer, env) {
+    ...inSteps<'Intention.Apply'>(function* (state, args, authorizer, env) {
       const Datacenter = args.Datacenter || env.datacenter
-      const change = changeOf(txn, args, authorizer, env)
+      const change = state.read((txn) => changeOf(txn, args, authorizer, env))
       if (change === undefined) return { response: '' }
       if ('row' in change) {
         // Drop `Mutation`, which the state store would apply instead of the authorized row.
@@ -74,8 +73,10 @@ export const intentionMethods = {
         return { command: { type: 'Intention', body } }
       }
       const Op = change.entry.Sources === null ? 'delete' : 'upsert'
-      return { command: { type: 'ConfigEntry', body: { Datacenter, Op, Entry: change.entry } }, done: change.id }
-    },
+      const Entry = Op === 'delete' ? change.entry : yield* withHashInSteps(change.entry)
+      yield
+      return { command: { type: 'ConfigEntry', body: { Datacenter, Op, Entry } }, done: change.id }
+    }),
     reply: (_result, command) => (command.type === 'Intention' ? (command.body.Intention?.ID ?? '') : ''),
   },
 
@@ -318,7 +319,7 @@ function changedEntry(entry: ServiceIntentions, Sources: SourceIntention[], id: 
   const next = normalizedEntry({ ...entry, Sources }) as ServiceIntentions
   const problem = configEntryError(next)
   if (problem !== undefined) throw refused(problem)
-  return { entry: withContentHash(next), id }
+  return { entry: next, id }
 }
 
 /**

@@ -1,5 +1,6 @@
 /** Applies the ConfigEntry command. Source: Consul's agent/consul/state/config_entry.go. */
 
+import { drain, type Slices } from '../../../base/slices.ts'
 import type { Index } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
 import { type ConfigEntry, type ConfigEntryRequest, isKnown } from '../../../model/config-entries/config-entry.ts'
@@ -16,23 +17,31 @@ import { assignToEntry, freeVirtualIp, namesService } from './virtual-ip.ts'
 
 export const CONFIG_INDEX_KEY = 'config-entries'
 
-export function applyConfigEntry(txn: WriteTxn, index: Index, { Op, Entry }: ConfigEntryRequest): Result {
+/** Writes the intention rows that are derived from an entry, at once or later in the same command. */
+type Derive = (rows: Slices<void>) => void
+
+export function applyConfigEntry(
+  txn: WriteTxn,
+  index: Index,
+  { Op, Entry }: ConfigEntryRequest,
+  derive: Derive = drain,
+): Result {
   const before = txn.get('config-entries', configKey(Entry.Kind, Entry.Name))
   const isExpected = (before?.ModifyIndex ?? 0) === Entry.ModifyIndex
   switch (Op) {
     case 'upsert':
-      upsertEntry(txn, index, Entry)
+      upsertEntry(txn, index, Entry, false, derive)
       return { kind: 'bool', value: true }
     case 'upsert-cas':
     case 'upsert-with-status-cas':
-      if (isExpected) upsertEntry(txn, index, Entry, Op === 'upsert-with-status-cas')
+      if (isExpected) upsertEntry(txn, index, Entry, Op === 'upsert-with-status-cas', derive)
       return { kind: 'bool', value: isExpected }
     case 'delete':
-      deleteEntry(txn, index, Entry)
+      deleteEntry(txn, index, Entry, derive)
       return { kind: 'done' }
     case 'delete-cas':
       if (before === undefined || !isExpected) return { kind: 'bool', value: false }
-      deleteEntry(txn, index, Entry)
+      deleteEntry(txn, index, Entry, derive)
       return { kind: 'bool', value: true }
     default:
       return { kind: 'failed', message: `invalid config entry operation type: ${String(Op)}` }
@@ -43,7 +52,13 @@ export function applyConfigEntry(txn: WriteTxn, index: Index, { Op, Entry }: Con
  * @param withStatus also writes the entry's `Status`, which only the leader's controller does
  * @throws ConsulError refused
  */
-export function upsertEntry(txn: WriteTxn, index: Index, requested: ConfigEntry, withStatus = false): void {
+export function upsertEntry(
+  txn: WriteTxn,
+  index: Index,
+  requested: ConfigEntry,
+  withStatus = false,
+  derive: Derive = drain,
+): void {
   const before = txn.get('config-entries', configKey(requested.Kind, requested.Name))
   let entry: ConfigEntry = { ...requested, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index }
   if ('Status' in entry && !withStatus) {
@@ -57,7 +72,7 @@ export function upsertEntry(txn: WriteTxn, index: Index, requested: ConfigEntry,
   if (isKnown(entry)) checkGraph(txn, { kind: entry.Kind, name: entry.Name, next: entry })
   // Every server derives `Protocol` from `Config` when storing. The validation above uses the value as submitted.
   if (entry.Kind === 'proxy-defaults') entry = { ...entry, Protocol: globalProtocol(entry) }
-  putConfigEntry(txn, index, entry)
+  putConfigEntry(txn, index, entry, derive)
 }
 
 /**
@@ -70,10 +85,10 @@ export function withProtocol(entry: ConfigEntry): ConfigEntry {
 }
 
 /** Stores an entry and updates all derived rows. Also used to restore snapshots, with the entry's own index. */
-export function putConfigEntry(txn: WriteTxn, index: Index, entry: ConfigEntry): void {
+export function putConfigEntry(txn: WriteTxn, index: Index, entry: ConfigEntry, derive: Derive = drain): void {
   assignToEntry(txn, index, entry)
   if (entry.Kind === 'ingress-gateway' || entry.Kind === 'terminating-gateway') updateGateway(txn, index, entry)
-  if (entry.Kind === 'service-intentions') replaceIntentions(txn, index, entry.Name, entry)
+  if (entry.Kind === 'service-intentions') derive(replaceIntentions(txn, index, entry.Name, entry))
   if (entry.Kind === 'service-defaults' && entry.Destination !== null) updateDestination(txn, index, entry.Name, 'put')
   const before = storedEntry(txn, entry)
   txn.put('config-entries', entry)
@@ -81,14 +96,19 @@ export function putConfigEntry(txn: WriteTxn, index: Index, entry: ConfigEntry):
   raiseTableIndex(txn, CONFIG_INDEX_KEY, index)
 }
 
-export function deleteEntry(txn: WriteTxn, index: Index, { Kind, Name }: Pick<ConfigEntry, 'Kind' | 'Name'>): void {
+export function deleteEntry(
+  txn: WriteTxn,
+  index: Index,
+  { Kind, Name }: Pick<ConfigEntry, 'Kind' | 'Name'>,
+  derive: Derive = drain,
+): void {
   const key = configKey(Kind, Name)
   const before = txn.get('config-entries', key)
   if (before === undefined) return
   if (before.Kind === 'service-defaults' && before.Destination !== null) updateDestination(txn, index, Name, 'deleted')
   if (isKnown(before)) checkGraph(txn, { kind: before.Kind, name: Name, next: undefined })
   if (Kind === 'ingress-gateway' || Kind === 'terminating-gateway') deleteGateway(txn, index, Name)
-  if (Kind === 'service-intentions') replaceIntentions(txn, index, Name, undefined)
+  if (Kind === 'service-intentions') derive(replaceIntentions(txn, index, Name, undefined))
   txn.delete('config-entries', key)
   reindexEntry(txn, before, undefined)
   setTableIndex(txn, CONFIG_INDEX_KEY, index)

@@ -10,7 +10,9 @@
  * A leader of 1.9 or later migrates all intentions to entries, empties the table (`delete-all`) and then proposes
  * mutations of entries. Both are applied here too. Source: Consul's agent/consul/state/intention.go.
  */
+
 import { blake2b256 } from '../../../base/blake2b.ts'
+import type { Slices } from '../../../base/slices.ts'
 import { byteKey, bytesFromText } from '../../../base/text.ts'
 import type { Index } from '../../../base/units.ts'
 import { CONFIG_ENTRIES, INTENTION_FORMAT } from '../../../model/cluster/system-metadata.ts'
@@ -41,6 +43,8 @@ import { setSystemMetadata, systemMetadata } from '../system-metadata.ts'
 const KIND = 'service-intentions'
 const NAMESPACE = 'default'
 export const INTENTION_INDEX_KEY = 'connect-intentions'
+/** A few milliseconds of writing rows. */
+export const INTENTIONS_PER_STEP = 512
 
 export function storedIntentions(txn: ReadTxn, destination: string): ServiceIntentions | undefined {
   return txn.get('config-entries', configKey(KIND, destination)) as ServiceIntentions | undefined
@@ -143,14 +147,21 @@ function hashOf(row: Intention): Uint8Array {
 }
 
 /** Replaces all intention rows of a destination with the sources of `next`. */
-export function replaceIntentions(
+export function* replaceIntentions(
   txn: WriteTxn,
   index: Index,
   name: string,
   next: ServiceIntentions | undefined,
-): void {
-  for (const row of intentionsTo(txn, name)) txn.delete('intentions', TABLES.intentions.key(row))
-  for (const source of next?.Sources ?? []) txn.put('intentions', rowOf(next!, source))
+): Slices<void> {
+  let rows = 0
+  for (const row of intentionsTo(txn, name)) {
+    txn.delete('intentions', TABLES.intentions.key(row))
+    if (++rows % INTENTIONS_PER_STEP === 0) yield
+  }
+  for (const source of next?.Sources ?? []) {
+    txn.put('intentions', rowOf(next!, source))
+    if (++rows % INTENTIONS_PER_STEP === 0) yield
+  }
   raiseTableIndex(txn, INTENTION_INDEX_KEY, index)
 }
 
@@ -165,21 +176,24 @@ export function withPreservedIds(
   before: ServiceIntentions | undefined,
   now: GoTime,
 ): ServiceIntentions {
-  const known = new Map((before?.Sources ?? []).map((source) => [sourceKey(source), source]))
+  const stored = before?.Sources?.some(hasId) ? before.Sources : []
+  const known = new Map(stored.map((source) => [sourceKey(source), source]))
   const Sources = entry.Sources?.map((source, i) => {
-    const previous = known.get(sourceKey(source))
+    const previous = known.size === 0 ? undefined : known.get(sourceKey(source))
     if (previous !== undefined && previous.LegacyID !== '') {
       const { LegacyID, LegacyMeta, LegacyCreateTime, LegacyUpdateTime } = previous
       const next = { ...source, LegacyID, LegacyMeta, LegacyCreateTime, LegacyUpdateTime }
       return deepEqual(next, previous) ? previous : { ...next, LegacyUpdateTime: now }
     }
-    if (Object.keys(source.LegacyMeta ?? {}).length > 0) {
+    if (source.LegacyMeta && Object.keys(source.LegacyMeta).length > 0) {
       throw new ConsulError('refused', `Sources[${i}].LegacyMeta must be omitted`)
     }
     return withoutId(source)
   })
   return { ...entry, Sources: Sources ?? null }
 }
+
+const hasId = ({ LegacyID }: SourceIntention) => LegacyID !== ''
 
 function sourceKey({ Name, Peer }: SourceIntention): string {
   return `${fold(Peer)}\0${fold(Name)}`
@@ -194,6 +208,7 @@ function withoutId(source: SourceIntention): SourceIntention {
  * @throws ConsulError refused, if a source would change its ID
  */
 export function withCreateTimes(next: ServiceIntentions, before: ServiceIntentions): ServiceIntentions {
+  if (!next.Sources?.some(hasId)) return next
   const endOf = ({ Name, Peer }: SourceIntention) => `${Peer}\0${Name}`
   const ids = new Map((before.Sources ?? []).map((source) => [endOf(source), source.LegacyID]))
   for (const [i, source] of (next.Sources ?? []).entries()) {

@@ -59,7 +59,11 @@ export function readNamespaced<T>(exchange: RpcExchange, decode: Decode<T>, pref
  * @param compute must meet the requirements of `Resumable`
  */
 export async function computeFromBody<T>(exchange: RpcExchange, compute: () => T): Promise<T> {
-  const slices = inSlices(compute)
+  return runOnBody(exchange, inSlices(compute))
+}
+
+/** Like `computeFromBody`, for work that has its own steps. */
+export async function runOnBody<T>(exchange: RpcExchange, slices: Slices<T>): Promise<T> {
   return isSmall(exchange) ? runSlices(exchange, slices) : exchange.context.slicer.run(exchange, slices)
 }
 

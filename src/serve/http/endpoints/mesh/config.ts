@@ -11,8 +11,14 @@ import { type Decode, untyped, untypedMap } from '../../../../wire/json/decode.t
 import { inside, jsonObject } from '../../../../wire/json/json.ts'
 import { chainJson, configEntryJson } from '../../../../wire/json/mesh.ts'
 import { emptyEntry } from '../../../../wire/structs/config-entry.ts'
-import { decodeEntry, decodeOverrides, emptyFindings, undecodable } from '../../decode/config-bodies.ts'
-import { computeFromBody, readJson } from '../../decode/json-body.ts'
+import {
+  decodeEntry,
+  decodeOverrides,
+  emptyFindings,
+  limitEntryValues,
+  undecodable,
+} from '../../decode/config-bodies.ts'
+import { computeFromBody, readJson, runOnBody } from '../../decode/json-body.ts'
 import { badRequest, HttpError } from '../../framework/errors.ts'
 import { json, jsonWithMeta, plain, pushMeta, type RpcExchange, refuseNamespace } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
@@ -26,6 +32,7 @@ export async function applyConfig(exchange: RpcExchange): Promise<HttpResponse> 
   const body = await readBody(exchange, untyped)
   const found = emptyFindings()
   const requested = await computeFromBody(exchange, () => decodeEntry(body, found))
+  await runOnBody(exchange, limitEntryValues(requested))
   refuseNamespace(exchange)
   const cas = exchange.params.get('cas')
   const Entry = cas === '' ? requested : ({ ...requested, ModifyIndex: Number(requireUint64(cas)) } as ConfigEntry)
