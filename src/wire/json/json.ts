@@ -20,6 +20,8 @@ export const JSON_DEPTH_MAX = STORED_NESTING_MAX + NESTING_MAX
 
 /** Characters that Go may escape: quotes, backslashes, control characters, `<`, `>`, `&`, U+2028/9 and surrogates. */
 const NEEDS_ESCAPE = /["\\<>&\0-\x1f\u2028\u2029\ud800-\udfff]/
+/** Those that `JSON.stringify`, which is much faster, may write in another way. */
+const ESCAPED_DIFFERENTLY = /[<>&\b\f\u2028\u2029\ud800-\udfff]/
 const ESCAPES = /["\\<>&\0-\x1f\u2028\u2029]|\p{Surrogate}/gu
 /** The row of `ESCAPE_TABLE` for a lone surrogate. */
 const INVALID = 0x80
@@ -36,6 +38,7 @@ export function lineBreak(depth: Depth): string {
 /** A JSON string. Invalid UTF-8 bytes (base/text.ts) become the escape `\ufffd`, as in Go. */
 export function jsonText(text: string): string {
   if (!NEEDS_ESCAPE.test(text)) return `"${text}"`
+  if (!ESCAPED_DIFFERENTLY.test(text)) return JSON.stringify(text)
   return text.length > LONG_TEXT_CHARS ? escapeLong(text) : `"${text.replace(ESCAPES, escapeChar)}"`
 }
 

@@ -1,5 +1,6 @@
 /** RPC method for discovery chains. Source: Consul's agent/consul/discovery_chain_endpoint.go. */
 
+import type { Authorizer } from '../../acl/authorizer.ts'
 import { compileChain, DEFAULT_NAMESPACE } from '../../discovery-chain/discovery-chain.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { CA_CONFIG_KEY, configKey, serviceNamePrefix } from '../../store/engine/tables.ts'
@@ -9,7 +10,7 @@ import { CONFIG_INDEX_KEY } from '../../store/mesh/config-entry.ts'
 import { addressOf, virtualIp } from '../../store/mesh/virtual-ip.ts'
 import { readIndex } from '../../store/read-indexes.ts'
 import { limitName } from '../catalog/repetition-limits.ts'
-import { refused } from '../errors.ts'
+import { refused, requirePermission } from '../errors.ts'
 import type { MethodTable } from '../table.ts'
 import { authorizeServiceRead } from './stored-names.ts'
 
@@ -32,9 +33,9 @@ export const discoveryChainMethods = {
     kind: 'read',
     run(txn, args, authorizer) {
       watchOnlyEntriesRead(txn)
+      limitChainName(txn, authorizer, args.Name)
       authorizeServiceRead(txn, authorizer, args.Name)
       if (args.Name === '') throw refused('Must provide service name')
-      limitChainName(txn, args.Name)
       limitName('Datacenter', args.EvaluateInDatacenter ?? '')
       limitName('OverrideMeshGateway.Mode', args.OverrideMeshGateway?.Mode ?? '')
       const Index = Math.max(
@@ -64,8 +65,9 @@ export const discoveryChainMethods = {
 } satisfies Partial<MethodTable>
 
 /** A chain repeats the name about ten times. An earlier version may have stored a service or entry with a longer one. */
-function limitChainName(txn: ReadTxn, name: string): void {
+function limitChainName(txn: ReadTxn, authorizer: Authorizer, name: string): void {
   if (name.length <= CHAIN_NAME_LENGTH_MAX) return
+  requirePermission(authorizer, 'service', 'read', name)
   const [instance] = txn.by('services-by-name', serviceNamePrefix(name))
   const hasEntry = ['service-defaults', ...CHAIN_KINDS].some((Kind) => txn.get('config-entries', configKey(Kind, name)))
   if (instance === undefined && !hasEntry)
