@@ -98,6 +98,23 @@ suite('state token resolver', () => {
     assert.equal(find('secret'), undefined)
   })
 
+  test('revokes all tokens of a policy with its commit, each time', () => {
+    const { find, setPolicy, setToken } = setup()
+    setPolicy('read')
+    const secrets = ['a', 'b', 'c']
+    for (const id of secrets) setToken({ AccessorID: id, SecretID: id, Policies: [{ ID: POLICY, Name: '' }] })
+    for (const [level, mayWrite] of [
+      ['write', true],
+      ['deny', false],
+    ] as const) {
+      const seen: unknown[] = []
+      // A listener finds the other tokens revoked too.
+      for (const id of secrets) find(id)!.onRevoke(() => seen.push(find('c')!.authorizer.allowed('key', 'write', 'k')))
+      setPolicy(level)
+      assert.deepEqual(seen, [mayWrite, mayWrite, mayWrite])
+    }
+  })
+
   test('compiles a large token in slices, and follows a change that happens meanwhile', async () => {
     const { write, resolve, find, setPolicy, setToken } = setup()
     const more = Array.from({ length: 2000 }, (_, i) => `\nservice "s${i}" { policy = "write" }`).join('')

@@ -3,6 +3,7 @@
  * so a request costs one map lookup and a revocation takes effect with its commit.
  */
 import { BoundedCache } from '../../base/bounded-cache.ts'
+import type { Slices } from '../../base/slices.ts'
 import type { Index, WallMs } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import type { Compile } from '../../core/acl/compile.ts'
@@ -11,6 +12,7 @@ import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import { exactKey, fold } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import type { AclToken } from '../../model/acl/acl.ts'
 import { compileQueue } from './compile-queue.ts'
 import { expiryOf, onExpiry, RevocableToken } from './resolved-token.ts'
@@ -20,6 +22,7 @@ const CACHE_SIZE_MAX = 65_536
 /** The heap cost of a cached token, and of the watch on each of its rows. The rows belong to the store. */
 const TOKEN_BYTES = 1024
 const WATCH_BYTES = 256
+const NO_PREFIXES = new Set<string>()
 
 export interface StateResolverDeps {
   store: Store
@@ -33,6 +36,15 @@ export interface StateResolverDeps {
 interface CachedToken {
   resolved: RevocableToken
   expires: WallMs
+  secret: string
+  /** One of its roles or policies has changed, and it is about to be evicted. */
+  isStale: boolean
+  unwatch: Cancel
+}
+
+/** The tokens that depend on a role or policy. */
+interface Dependents {
+  tokens: Set<CachedToken>
   unwatch: Cancel
 }
 
@@ -47,6 +59,9 @@ export function stateResolver({ store, datacenter, compile, host, hide }: StateR
   )
 
   const queue = compileQueue(host, compile, datacenter)
+  const watchShared = sharedRowWatcher(store, host, (cached) => {
+    if (cache.get(cached.secret) === cached) evict(cached.secret)
+  })
   const compiling = new Map<string, Promise<Resolved>>()
 
   function evict(secret: string): void {
@@ -58,7 +73,8 @@ export function stateResolver({ store, datacenter, compile, host, hide }: StateR
 
   function resolve(secret: string): Resolved | Promise<Resolved> {
     const cached = cache.get(secret)
-    if (cached !== undefined) {
+    if (cached?.isStale) evict(secret)
+    else if (cached !== undefined) {
       if (cached.expires === Number.POSITIVE_INFINITY || host.date() < cached.expires) return cached.resolved
       evict(secret)
       return undefined
@@ -78,7 +94,7 @@ export function stateResolver({ store, datacenter, compile, host, hide }: StateR
   /** Starts over if one of the rows has changed meanwhile, so that no request gets revoked permissions. */
   async function keepLater(secret: string, found: TokenRows, compiled: Promise<Authorizer>): Promise<Resolved> {
     let changed = false
-    const unwatch = store.watch({ keys: found.rows, prefixes: new Set() }, () => {
+    const unwatch = store.watch({ keys: new Set([found.ownRow, ...found.sharedRows]), prefixes: NO_PREFIXES }, () => {
       changed = true
     })
     let authorizer: Authorizer
@@ -92,7 +108,11 @@ export function stateResolver({ store, datacenter, compile, host, hide }: StateR
     return keep(secret, found, authorizer)
   }
 
-  function keep(secret: string, { token, rows, changedAt }: TokenRows, authorizer: Authorizer): RevocableToken {
+  function keep(
+    secret: string,
+    { token, ownRow, sharedRows, changedAt }: TokenRows,
+    authorizer: Authorizer,
+  ): RevocableToken {
     const expires = expiryOf(token)
     let cancelExpiry: Cancel | undefined
     const resolved = new RevocableToken(authorizer, token, (watched) => {
@@ -100,12 +120,54 @@ export function stateResolver({ store, datacenter, compile, host, hide }: StateR
       cancelExpiry = watched ? onExpiry(host, expires, () => evict(secret)) : undefined
     })
     resolved.changedAt = changedAt
-    const unwatch = store.watch({ keys: rows, prefixes: new Set() }, () => evict(secret))
-    cache.set(secret, { resolved, expires, unwatch }, TOKEN_BYTES + WATCH_BYTES * rows.size)
+    const unwatchOwn = store.watch({ keys: new Set([ownRow]), prefixes: NO_PREFIXES }, () => evict(secret))
+    const unwatch = () => {
+      unwatchOwn()
+      for (const cancel of cancels) cancel()
+    }
+    const cached = { resolved, expires, secret, isStale: false, unwatch }
+    const cancels = Array.from(sharedRows, (row) => watchShared(row, cached))
+    cache.set(secret, cached, TOKEN_BYTES + WATCH_BYTES * (1 + cancels.length))
     return resolved
   }
 
   return resolve
+}
+
+/**
+ * Watches each role or policy once, for all of its tokens. They are revoked with the commit, which is little work for
+ * each, and evicted in time slices.
+ */
+function sharedRowWatcher(store: Store, host: Pick<Host, 'now' | 'soon'>, evict: (cached: CachedToken) => void) {
+  const byRow = new Map<string, Dependents>()
+
+  function* evictAll(tokens: Iterable<CachedToken>): Slices<void> {
+    yield
+    for (const cached of tokens) yield evict(cached)
+  }
+
+  function watch(row: string): Dependents {
+    const tokens = new Set<CachedToken>()
+    const unwatch = store.watch({ keys: new Set([row]), prefixes: NO_PREFIXES }, () => {
+      byRow.delete(row)
+      for (const cached of tokens) cached.isStale = true
+      for (const { resolved } of tokens) resolved.revoke()
+      void schedulerOf(host).run(evictAll(tokens), undefined, 'background')
+    })
+    const dependents = { tokens, unwatch }
+    byRow.set(row, dependents)
+    return dependents
+  }
+
+  return (row: string, cached: CachedToken): Cancel => {
+    const dependents = byRow.get(row) ?? watch(row)
+    dependents.tokens.add(cached)
+    return () => {
+      if (!dependents.tokens.delete(cached) || dependents.tokens.size > 0 || byRow.get(row) !== dependents) return
+      byRow.delete(row)
+      dependents.unwatch()
+    }
+  }
 }
 
 function end({ resolved, unwatch }: CachedToken): void {
@@ -117,8 +179,9 @@ interface TokenRows {
   token: AclToken
   /** Its roles and policies. */
   directory: Directory
-  /** The `WatchSet` keys of all rows read, including missing ones, which may be created later. */
-  rows: Set<string>
+  /** The `WatchSet` keys of the token, and of its roles and policies, including missing ones, which may be created later. */
+  ownRow: string
+  sharedRows: Set<string>
   changedAt: Index
 }
 
@@ -126,10 +189,10 @@ function readToken(txn: ReadTxn, secret: string): TokenRows | undefined {
   const key = exactKey(secret)
   const token: AclToken | undefined = txn.get('acl-tokens', key)
   if (token === undefined) return undefined
-  const rows = new Set([`acl-tokens\0${key}`])
+  const sharedRows = new Set<string>()
   let changedAt = token.ModifyIndex
   const row = <T extends 'acl-policies' | 'acl-roles'>(table: T, id: string) => {
-    rows.add(`${table}\0${fold(id)}`)
+    sharedRows.add(`${table}\0${fold(id)}`)
     const found = txn.get(table, fold(id))
     changedAt = Math.max(changedAt, found?.ModifyIndex ?? txn.tableIndex(table))
     return found
@@ -137,5 +200,6 @@ function readToken(txn: ReadTxn, secret: string): TokenRows | undefined {
   const roles = new Map(token.Roles?.map(({ ID }) => [ID, row('acl-roles', ID)]))
   const links = [token, ...roles.values()].flatMap((holder) => holder?.Policies ?? [])
   const policies = new Map(links.map(({ ID }) => [ID, row('acl-policies', ID)]))
-  return { token, directory: { policy: (id) => policies.get(id), role: (id) => roles.get(id) }, rows, changedAt }
+  const directory: Directory = { policy: (id) => policies.get(id), role: (id) => roles.get(id) }
+  return { token, directory, ownRow: `acl-tokens\0${key}`, sharedRows, changedAt }
 }

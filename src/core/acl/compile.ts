@@ -1,23 +1,28 @@
 /**
  * Compiles sets of policies into authorizers. Each set is compiled once, because thousands of tokens share a few sets.
+ * Those that add an identity of their own share the indexes of the resources that it does not name.
  */
 import { BoundedCache } from '../../base/bounded-cache.ts'
 import { drain, Pace, type Slices } from '../../base/slices.ts'
 import type { AclPolicy, AclToken } from '../../model/acl/acl.ts'
+import { isSynthetic } from '../../model/acl/policies.ts'
 import type { Authorizer } from './authorizer.ts'
 import { collectPolicies, type Directory } from './grants.ts'
-import { type DefaultPolicy, makeAuthorizer, Permissions } from './permissions.ts'
+import { type DefaultPolicy, makeAuthorizer, Permissions, type Similar } from './permissions.ts'
 import { parseRulesInSlices, type Rule, repeatedKeyWarning } from './rules.ts'
 
 /** Of each of the caches of parsed policies and compiled sets. */
 const LIMITS = { entriesMax: 4_096 }
 /** The heap cost of a rule, and of the empty tables of a set. */
 const RULE_BYTES = 160
-const SET_BYTES = 4096
+const SET_BYTES = 1536
+/** A token with more identities is no member of a crowd, and shares nothing. */
+const IDENTITIES_MAX = 8
 
 interface ParsedPolicy {
   id: number
   rules: Rule[]
+  isSynthetic: boolean
 }
 
 export interface Compile {
@@ -35,22 +40,32 @@ export function makeCompiler(defaultPolicy: DefaultPolicy, warn?: (message: stri
   const sets = new BoundedCache<Permissions>(LIMITS)
   let lastId = 0
 
-  function* parse({ Name, Rules }: AclPolicy, pace: Pace): Slices<ParsedPolicy> {
+  function* parse(source: AclPolicy, pace: Pace): Slices<ParsedPolicy> {
+    const { Name, Rules } = source
     const rules = yield* parseRulesInSlices(Rules, pace, (problem) => warn?.(repeatedKeyWarning(Name, problem)))
     // Another token may have parsed it between the slices.
-    const policy = parsed.get(Rules) ?? { id: ++lastId, rules }
+    const policy = parsed.get(Rules) ?? { id: ++lastId, rules, isSynthetic: isSynthetic(source) }
     parsed.set(Rules, policy, RULE_BYTES * rules.length)
     return policy
   }
 
-  function* merge(key: string, policies: ParsedPolicy[], pace: Pace): Slices<Permissions> {
-    const count = policies.reduce((sum, { rules }) => sum + rules.length, 0)
-    const permissions = yield* Permissions.inSlices(
-      policies.map(({ rules }) => rules),
-      pace,
-    )
-    sets.set(key, permissions, SET_BYTES + RULE_BYTES * count)
+  function* merge(key: string, lists: Rule[][], pace: Pace, similar?: Similar<Rule>): Slices<Permissions> {
+    const permissions = yield* Permissions.inSlices(lists, pace, similar)
+    sets.set(key, permissions, SET_BYTES + RULE_BYTES * permissions.ownRules)
     return permissions
+  }
+
+  function* mergeAll(key: string, policies: ParsedPolicy[], pace: Pace): Slices<Permissions> {
+    const lists = policies.map(({ rules }) => rules)
+    const stored = policies.filter(({ isSynthetic }) => !isSynthetic)
+    const synthetic = policies.length - stored.length
+    if (synthetic === 0 || synthetic > IDENTITIES_MAX) return yield* merge(key, lists, pace)
+    const ofIdentities = policies.flatMap(({ rules, isSynthetic }) => (isSynthetic ? rules : []))
+    const common = ofIdentities.filter(isCatchAll)
+    const commonKey = `${keyOf(stored)}+${common.map(({ resource, level }) => `${resource} ${level}`)}`
+    const permissions =
+      sets.get(commonKey) ?? (yield* merge(commonKey, [...stored.map(({ rules }) => rules), common], pace))
+    return yield* merge(key, lists, pace, { permissions, others: ofIdentities.filter((rule) => !isCatchAll(rule)) })
   }
 
   function* compile(policies: readonly AclPolicy[], accessor: string, pace: Pace): Slices<Authorizer> {
@@ -59,10 +74,8 @@ export function makeCompiler(defaultPolicy: DefaultPolicy, warn?: (message: stri
       deps.push(parsed.get(policy.Rules) ?? (yield* parse(policy, pace)))
       if (pace.due()) yield
     }
-    const key = Float64Array.from(deps, ({ id }) => id)
-      .sort()
-      .join()
-    return makeAuthorizer(sets.get(key) ?? (yield* merge(key, deps, pace)), defaultPolicy, accessor)
+    const key = keyOf(deps)
+    return makeAuthorizer(sets.get(key) ?? (yield* mergeAll(key, deps, pace)), defaultPolicy, accessor)
   }
 
   const compileNow = (policies: readonly AclPolicy[], accessor: string) =>
@@ -72,4 +85,12 @@ export function makeCompiler(defaultPolicy: DefaultPolicy, warn?: (message: stri
     return yield* compile(yield* collectPolicies(grants, directory, datacenter, pace), grants.AccessorID, pace)
   }
   return Object.assign(compileNow, { token })
+}
+
+const isCatchAll = ({ prefix, name }: Rule) => prefix && name === ''
+
+function keyOf(policies: readonly ParsedPolicy[]): string {
+  return Float64Array.from(policies, ({ id }) => id)
+    .sort()
+    .join()
 }

@@ -26,6 +26,7 @@ class RuleIndex<R extends Rule> {
   #few: R[] = []
   /** Distinct prefix lengths, longest first, if there are many prefixes. */
   #lengths: number[] = []
+  readonly #allRulesGrant = { read: true, write: true }
 
   add(rule: R): void {
     const rules = rule.prefix ? this.prefixes : this.exact
@@ -34,6 +35,12 @@ class RuleIndex<R extends Rule> {
   }
 
   seal(): void {
+    for (const rules of [this.exact, this.prefixes]) {
+      for (const { level } of rules.values()) {
+        this.#allRulesGrant.read &&= grants(level, 'read')
+        this.#allRulesGrant.write &&= grants(level, 'write')
+      }
+    }
     if (this.prefixes.size <= LINEAR_SCAN_MAX) {
       this.#few = [...this.prefixes.values()].sort((a, b) => b.name.length - a.name.length)
       return
@@ -63,52 +70,76 @@ class RuleIndex<R extends Rule> {
 
   /** Whether the access is granted for every name. */
   grantsAll(access: 'read' | 'write', byDefault: boolean): boolean {
-    if (!byDefault && !this.prefixes.has('')) return false
-    for (const rule of this.all()) if (!grants(rule.level, access)) return false
-    return true
+    return this.#allRulesGrant[access] && (byDefault || this.prefixes.has(''))
   }
 }
 
 /** Shared empty index for resources without rules, which saves memory across thousands of sets. */
 const NO_RULES = new RuleIndex<never>()
+const NO_NAMES = Object.fromEntries(RESOURCES.map((resource) => [resource, NO_RULES])) as Record<
+  Resource,
+  RuleIndex<never>
+>
+
+/** The resources whose rules imply each other's, and so are indexed together. */
+const FAMILIES: readonly (readonly Resource[])[] = [
+  ['service', 'intention'],
+  ['operator', 'mesh', 'peering'],
+]
+
+/** Permissions that were made of the same rules as a new set, apart from `others`. */
+export interface Similar<R extends Rule> {
+  permissions: Permissions<R>
+  others: readonly Rule[]
+}
 
 /** @typeParam R a rule type that may also record where the rule comes from */
 export class Permissions<R extends Rule = Rule> {
-  readonly #names: Record<Resource, RuleIndex<R>>
+  /** The number of rules in the indexes that it does not share. */
+  ownRules = 0
+  #names: Record<Resource, RuleIndex<R>> = { ...NO_NAMES }
   readonly #decisions: Partial<Record<DefaultPolicy, Decisions>> = {}
 
   /** @param rules absent only for `inSlices` */
   constructor(rules?: Iterable<R>) {
-    this.#names = Object.fromEntries(RESOURCES.map((resource) => [resource, new RuleIndex<R>()])) as Record<
-      Resource,
-      RuleIndex<R>
-    >
-    if (rules !== undefined) drain(this.#load([rules], new Pace()))
+    if (rules !== undefined) drain(this.#load([rules], new Pace(), new Set(RESOURCES)))
   }
 
-  static *inSlices<R extends Rule>(lists: Iterable<Iterable<R>>, pace: Pace): Slices<Permissions<R>> {
+  /** @param similar shares its indexes of the resources that do not differ: thousands of tokens differ in one name */
+  static *inSlices<R extends Rule>(
+    lists: Iterable<Iterable<R>>,
+    pace: Pace,
+    similar?: Similar<R>,
+  ): Slices<Permissions<R>> {
     const permissions = new Permissions<R>()
-    yield* permissions.#load(lists, pace)
+    const resources = new Set(similar === undefined ? RESOURCES : similar.others.map(({ resource }) => resource))
+    for (const family of FAMILIES)
+      if (family.some((resource) => resources.has(resource))) for (const resource of family) resources.add(resource)
+    if (similar !== undefined) permissions.#names = { ...similar.permissions.#names }
+    yield* permissions.#load(lists, pace, resources)
     return permissions
   }
 
-  *#load(lists: Iterable<Iterable<R>>, pace: Pace): Slices<void> {
+  *#load(lists: Iterable<Iterable<R>>, pace: Pace, resources: ReadonlySet<Resource>): Slices<void> {
+    for (const resource of resources) this.#names[resource] = NO_RULES
     for (const rules of lists) {
       for (const rule of rules) {
-        this.#names[rule.resource].add(rule)
+        if (resources.has(rule.resource)) this.#add(rule)
         if (pace.due(RULE_UNITS)) yield
       }
     }
-    for (const rule of this.#names.service.all()) {
+    for (const rule of resources.has('service') ? this.#names.service.all() : []) {
       this.#addIntentions(rule)
       if (pace.due(RULE_UNITS)) yield
     }
-    for (const resource of ['mesh', 'peering'] as const) this.#inheritOperator(resource)
-    for (const resource of RESOURCES) {
-      const names = this.#names[resource]
-      if (names.exact.size + names.prefixes.size === 0) this.#names[resource] = NO_RULES
-      else names.seal()
-    }
+    if (resources.has('operator')) for (const resource of ['mesh', 'peering'] as const) this.#inheritOperator(resource)
+    for (const resource of resources) if (this.#names[resource] !== NO_RULES) this.#names[resource].seal()
+  }
+
+  #add(rule: R): void {
+    if (this.#names[rule.resource] === NO_RULES) this.#names[rule.resource] = new RuleIndex()
+    this.#names[rule.resource].add(rule)
+    this.ownRules += 1
   }
 
   /** Read access to a service implies read access to its intentions, unless the rule sets `intentions`. */
@@ -116,13 +147,12 @@ export class Permissions<R extends Rule = Rule> {
     const { intention } = this.#names
     if ((rule.prefix ? intention.prefixes : intention.exact).has(rule.name)) return
     const level = rule.level === 'deny' ? 'deny' : 'read'
-    intention.add({ ...rule, resource: 'intention', level })
+    this.#add({ ...rule, resource: 'intention', level })
   }
 
   #inheritOperator(resource: 'mesh' | 'peering'): void {
-    const names = this.#names[resource]
     const operator = this.#names.operator.prefixes.get('')
-    if (names.prefixes.size === 0 && operator !== undefined) names.add({ ...operator, resource })
+    if (this.#names[resource].prefixes.size === 0 && operator !== undefined) this.#add({ ...operator, resource })
   }
 
   /** The rules that are in effect for a resource. */
@@ -161,7 +191,7 @@ export class Permissions<R extends Rule = Rule> {
       RESOURCES.filter((resource) => this.#names[resource].grantsAll(access, allowedByDefault(resource, defaultPolicy)))
     if (granted('write').length === RESOURCES.length) return { all: true, allowed: () => true }
     // Fast path for list filtering: most tokens that can read one service can read all, which needs no lookup.
-    const readable = new Set(granted('read'))
+    const readable = sharedSet(granted('read'))
     return {
       all: false,
       allowed: (resource, access, segment) => {
@@ -171,6 +201,15 @@ export class Permissions<R extends Rule = Rule> {
       },
     }
   }
+}
+
+/** At most one for each subset of the resources. */
+const resourceSets = new Map<string, ReadonlySet<Resource>>()
+
+function sharedSet(resources: readonly Resource[]): ReadonlySet<Resource> {
+  const key = resources.join()
+  if (!resourceSets.has(key)) resourceSets.set(key, new Set(resources))
+  return resourceSets.get(key)!
 }
 
 type Decisions = Pick<Authorizer, 'all' | 'allowed'>

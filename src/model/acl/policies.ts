@@ -82,6 +82,9 @@ export function nodeIdentityPolicy({ NodeName: name, Datacenter }: AclNodeIdenti
 
 /** The offset basis of 128-bit FNV-1a. */
 const FNV_OFFSET = '6c62272e07bb014262b821756295c58d'
+
+export const isSynthetic = ({ ID }: AclPolicy): boolean => ID.endsWith(FNV_OFFSET)
+
 const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'))
 
 export function syntheticPolicy(Rules: string, Description: string, Datacenters: string[] | null): AclPolicy {
