@@ -11,6 +11,7 @@ import type { Log } from '../../base/log.ts'
 import type { TransferLimits } from '../../base/transfer-budget.ts'
 import { afterOn, makeTransfers, type Transfers } from '../../base/transfers.ts'
 import type { Millis } from '../../base/units.ts'
+import { Admission, type AdmissionLimits } from '../../host/admission.ts'
 import { guardedHandler, guardedTimers } from '../../host/guards.ts'
 import type { Address, Conn, ConnHandler, Host, Listener } from '../../host/host.ts'
 import type { SecureConn } from '../../host/tls/secure-conn.ts'
@@ -39,6 +40,12 @@ const BYTE_MAX = 9
 const CONNS_MIN = 8_192
 /** About twice what a connection with TLS takes. */
 const MEMORY_PER_CONN = 128 << 10
+
+/**
+ * TLS handshakes in progress, apart from those of servers. Each takes about a millisecond when its client's bytes arrive,
+ * and those of a crowd would arrive in one event loop tick.
+ */
+export const HANDSHAKES: AdmissionLimits = { slots: 16, leaseMs: 50 }
 
 /** Timeout of a bootstrap connection; long enough to outlast an election. */
 const BOOTSTRAP_TIMEOUT_MS: Millis = 120_000
@@ -195,10 +202,12 @@ class ProtocolSwitch {
   readonly #calls: Pick<CallsDeps, 'log' | 'meters' | 'contain' | 'encoder' | 'callers'>
   readonly #validators = new Validators()
   readonly #transfers: Transfers
+  readonly #handshakes: Admission
 
   constructor(deps: SwitchDeps) {
     const { host, log, limits, reportLimit } = deps
     this.#deps = deps
+    this.#handshakes = new Admission(host, HANDSHAKES)
     const encoder = new ReplyEncoder(host)
     this.#calls = {
       log,
@@ -242,11 +251,25 @@ class ProtocolSwitch {
 
   /** @returns whether the connection is being upgraded to TLS */
   #upgradeToTls(conn: Conn, chunk: Uint8Array, from: string): boolean {
-    const { tls, host, limits, bootstrap, gossip } = this.#deps
+    const { tls, bootstrap, isServerAddress } = this.#deps
     const byte = chunk[0]!
     const isNativeTls = byte > BYTE_MAX && tls?.nativeTls === true
     const isBootstrap = byte === BOOTSTRAP_TLS && bootstrap !== undefined
     if (tls === undefined || (byte !== TLS && !isBootstrap && !isNativeTls)) return false
+    const secure = () => this.#secure(tls, conn, chunk, from).catch(this.#closing(conn, from))
+    if (isServerAddress?.(conn.remote.host)) void secure()
+    else {
+      conn.pause()
+      const leave = this.#handshakes.enter(() => void secure().finally(leave))
+    }
+    return true
+  }
+
+  /** Performs the handshake that `chunk` begins, and serves the connection. */
+  async #secure(tls: PortTls, conn: Conn, chunk: Uint8Array, from: string): Promise<void> {
+    const { host, limits, gossip } = this.#deps
+    const isNativeTls = chunk[0]! > BYTE_MAX
+    const bootstrap = chunk[0] === BOOTSTRAP_TLS ? this.#deps.bootstrap : undefined
     if (limits.handshakeMs > 0) conn.deadline(host.now() + limits.handshakeMs)
     const handshake = isNativeTls
       ? tls.acceptNative(conn, chunk).then(({ conn: secured, purpose }) => {
@@ -255,7 +278,7 @@ class ProtocolSwitch {
             secured.destroy(new Error(`unsupported ALPN protocol: ${secured.protocol || 'none'}`))
           else secured.open(this.#handlerFor(purpose, secured, from, secured) ?? IGNORE)
         })
-      : isBootstrap
+      : bootstrap !== undefined
         ? tls.acceptBootstrap(conn, chunk.subarray(1)).then((secured) => {
             const requests = requestsOf(this.#transfers, conn)
             const serve = (duplex: Duplex) =>
@@ -263,12 +286,11 @@ class ProtocolSwitch {
             secured.open(guardedHandler(plainDuplex(secured, from, serve), this.#closing(secured, from)))
           })
         : tls.accept(conn, chunk.subarray(1)).then((secured) => this.serve(secured, secured))
-    handshake.then(
-      () => conn.deadline(isBootstrap ? host.now() + BOOTSTRAP_TIMEOUT_MS : null),
+    await handshake.then(
+      () => conn.deadline(bootstrap === undefined ? null : host.now() + BOOTSTRAP_TIMEOUT_MS),
       // `tls` has logged the reason.
       () => conn.destroy(),
     )
-    return true
   }
 
   #closing(conn: Conn, from: string): OnException {

@@ -6,6 +6,7 @@ import type { Host } from '../../host/host.ts'
 import type { Backend } from '../../serve/backend.ts'
 import type { ResolveToken } from '../acl/resolved-token.ts'
 import { makeProxyConfigs } from '../proxycfg/proxy-configs.ts'
+import { withAdmission } from './admission.ts'
 import { type ClusterSize, StreamLimiter } from './capacity.ts'
 import { makeXdsServer, type XdsServer } from './server.ts'
 
@@ -34,12 +35,13 @@ export function startXds({
   const { self } = backend
   const log = host.log.named('envoy')
   const ipv6 = host.interfaces().some(({ family }) => family === 6)
+  const configs = makeProxyConfigs({ host, backend, resolveToken, ipv6, defaultAllow, log: host.log.named('proxycfg') })
   return makeXdsServer({
     host,
     log,
     resolveToken,
     updatesPerSecond,
-    configs: makeProxyConfigs({ host, backend, resolveToken, ipv6, defaultAllow, log: host.log.named('proxycfg') }),
+    configs: withAdmission(host, configs),
     nodeName: self.nodeName,
     isLocal: (id) => self.services().some(({ service }) => service.ID === id),
     limiter: clusterSize && new StreamLimiter(host, clusterSize, log),
