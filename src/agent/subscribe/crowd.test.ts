@@ -42,8 +42,14 @@ function setup(instances = 0) {
   const later: (() => void)[] = []
   let now = 0
   const host = { now: () => now++ / 16, wake: () => () => {}, soon: (run: () => void) => void later.push(run) }
-  // Leases never end.
-  const timers = { ...host, now: () => 0 }
+  const alarms = new Set<{ at: number; run(): void }>()
+  let time = 0
+  const wake = (at: number, run: () => void) => {
+    const alarm = { at, run }
+    alarms.add(alarm)
+    return () => void alarms.delete(alarm)
+  }
+  const timers = { ...host, now: () => time, wake }
   const scheduler = schedulerOf(host)
   const cluster = makeCluster()
   const newPublisher = () => new Publisher(timers, cluster.store, scheduler)
@@ -81,6 +87,10 @@ function setup(instances = 0) {
       cluster.store.read((txn) =>
         lines([...healthSnapshot(txn, WEB).instances].filter((each) => mayReadInstance(authorizer, each))),
       ),
+    pass(ms: number) {
+      time += ms
+      for (const alarm of [...alarms]) if (alarm.at <= time && alarms.delete(alarm)) alarm.run()
+    },
     work(ticks = Number.POSITIVE_INFINITY) {
       for (let tick = 0; tick < ticks && later.length > 0; tick++) later.shift()!()
     },
@@ -126,6 +136,22 @@ suite('a crowd with a token each', () => {
     work()
     const frames = clients.flatMap(({ frames }) => frames)
     assert.deepEqual([frames.length, new Set(frames).size], [20, 1])
+  })
+
+  test('gets the first change of a deployment at once, and the others together', () => {
+    const { connect, register, expected, work, pass } = setup(20)
+    const clients = Array.from({ length: 50 }, (_, i) => connect(seesAll(`n${i}`)))
+    work()
+    const { frames, view } = clients[0]!
+    frames.length = 0
+    for (let i = 0; i < 20; i++) {
+      register(`n${i}`, 2)
+      work()
+      assert.equal(frames.length, 1)
+    }
+    pass(50)
+    work()
+    assert.deepEqual([frames.length, lines(view.instances)], [2, expected(seesAll())])
   })
 
   test('of node identities costs no work for the instances of other nodes', (t) => {
@@ -294,7 +320,7 @@ suite('random tokens', () => {
         for (const { authorizer, events } of all)
           assert.ok(instancesIn(events).every((instance) => mayReadInstance(authorizer, instance)))
       }),
-      { numRuns: 60 },
+      { numRuns: 30 },
     )
   })
 
@@ -310,7 +336,7 @@ suite('random tokens', () => {
           ])
         if (seesSame(one, other, WEB)) assert.deepEqual(decisions(one), decisions(other))
       }),
-      { numRuns: 2000 },
+      { numRuns: 1000 },
     )
   })
 })

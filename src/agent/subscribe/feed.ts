@@ -2,8 +2,9 @@
  * The subscribers of one subject, whatever their tokens, with the snapshot and the change log that they share. The
  * snapshot stays usable while the service changes: after an outage, thousands of agents subscribe to it at once.
  */
-import type { Index, Instant } from '../../base/units.ts'
+import type { Index, Instant, Millis } from '../../base/units.ts'
 import type { Admission } from '../../host/admission.ts'
+import type { Cancel, Host } from '../../host/host.ts'
 import type { Scheduler } from '../../host/scheduler.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { REGISTER, type ServiceHealthUpdate } from '../../model/catalog/subscribe.ts'
@@ -21,6 +22,7 @@ export interface View {
 }
 
 export interface FeedDeps {
+  host: Pick<Host, 'now' | 'wake'>
   scheduler: Scheduler
   admission: Admission
   openView(): View
@@ -32,6 +34,14 @@ export interface FeedDeps {
 /** A snapshot is replaced when the changes since have outgrown it, within these bounds. */
 const STALE_BYTES_MIN = 128 << 10
 const STALE_BYTES_MAX = 2 << 20
+
+/**
+ * A batch costs a write per subscriber, whatever its size. So after one that went to a crowd, the next begins no sooner
+ * than this, and takes all changes until then. A change after a quiet time is sent at once.
+ */
+const INTERVAL_MS_PER_SUBSCRIBER: Millis = 1
+const INTERVAL_MS_MAX: Millis = 400
+const CROWD_MIN = 32
 
 export class Feed implements ReaderOwner {
   readonly key: string
@@ -46,7 +56,10 @@ export class Feed implements ReaderOwner {
   readonly #byNode = new Map<string, Set<Reader>>()
   /** Unpublished changes, coalesced to one update per instance across commits. */
   #changes: Map<string, ServiceHealthUpdate> | undefined
+  /** Also while it waits for `#nextBatchAt`. */
   #isPublishing = false
+  #nextBatchAt: Instant = Number.NEGATIVE_INFINITY
+  #cancelTimer: Cancel | undefined
   #snapshot: Snapshot | undefined
   #snapshotBytes = 0
   #end: { index: Index; frame: Uint8Array } | undefined
@@ -94,24 +107,23 @@ export class Feed implements ReaderOwner {
     reader.stop()
     this.readers.delete(reader)
     this.#awake.delete(reader)
+    if (this.readers.size === 0) this.#cancelTimer?.()
     for (const node of reader.visibility.nodes ?? []) {
       const readers = this.#byNode.get(node)
       if (readers?.delete(reader) && readers.size === 0) this.#byNode.delete(node)
     }
   }
 
-  enqueue(index: Index, updates: ReadonlyMap<string, ServiceHealthUpdate>, now: Instant): void {
+  enqueue(index: Index, updates: ReadonlyMap<string, ServiceHealthUpdate>): void {
     if (index <= this.#since) return
-    this.#log.expect(index, now)
+    this.#log.expect(index, this.#deps.host.now())
     this.#changes ??= new Map()
     for (const [instance, update] of updates) {
       // Moves it to the end.
       this.#changes.delete(instance)
       this.#changes.set(instance, update)
     }
-    if (this.#isPublishing) return
-    this.#isPublishing = true
-    this.scheduler.start('streams', this.#publish(), this.#deps.onException)
+    if (!this.#isPublishing) this.#schedulePublish()
   }
 
   /** Drops the cached snapshot and older resume points. Readers keep what they still need. */
@@ -173,30 +185,41 @@ export class Feed implements ReaderOwner {
     for (const reader of this.#awake) if (reader.awaits(snapshot)) reader.schedule()
   }
 
+  #schedulePublish(): void {
+    const { host, onException } = this.#deps
+    this.#isPublishing = this.#changes !== undefined && this.readers.size > 0
+    if (!this.#isPublishing) return
+    const start = () => this.scheduler.start('streams', this.#publish(), onException)
+    if (host.now() >= this.#nextBatchAt) start()
+    else this.#cancelTimer = host.wake(this.#nextBatchAt, start)
+  }
+
   *#publish(): Generator<void> {
     const { scheduler } = this
-    for (let changes = this.#changes; changes !== undefined && this.readers.size > 0; changes = this.#changes) {
-      this.#changes = undefined
-      const batch = new EventList(this.#log.lastIndex)
-      for (const update of changes.values()) {
-        batch.add(update)
-        if (!scheduler.hasTime()) yield
-      }
-      for (const _ of batch.encode()) if (!scheduler.hasTime()) yield
-      const link = this.#append(batch)
-      for (const reader of this.#awake) {
-        reader.wake(link)
-        if (!scheduler.hasTime()) yield
-      }
-      if (this.#byNode.size === 0) continue
-      for (const node of batch.nodes()) {
-        for (const reader of this.#byNode.get(node) ?? []) {
-          reader.wake(link)
-          if (!scheduler.hasTime()) yield
-        }
-      }
+    const startedAt = this.#deps.host.now()
+    const changes = this.#changes!
+    this.#changes = undefined
+    const batch = new EventList(this.#log.lastIndex)
+    for (const update of changes.values()) {
+      batch.add(update)
+      if (!scheduler.hasTime()) yield
     }
-    this.#isPublishing = false
+    for (const _ of batch.encode()) if (!scheduler.hasTime()) yield
+    const link = this.#append(batch)
+    let woken = 0
+    for (const reader of this.#readersOf(batch)) {
+      reader.wake(link)
+      woken += 1
+      if (!scheduler.hasTime()) yield
+    }
+    if (woken >= CROWD_MIN)
+      this.#nextBatchAt = startedAt + Math.min(woken * INTERVAL_MS_PER_SUBSCRIBER, INTERVAL_MS_MAX)
+    this.#schedulePublish()
+  }
+
+  *#readersOf(batch: EventList): Generator<Reader> {
+    yield* this.#awake
+    if (this.#byNode.size > 0) for (const node of batch.nodes()) yield* this.#byNode.get(node) ?? []
   }
 
   /** @returns the position of the batch */

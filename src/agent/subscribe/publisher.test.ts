@@ -87,6 +87,7 @@ suite('service health subscribers', () => {
     const peers = Array.from({ length: 100 }, () => makePeer())
     for (const { self } of peers)
       publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, self, 0)
+    settle()
     register('a')
     settle()
     const [first] = peers

@@ -169,7 +169,7 @@ export class Publisher {
 
   #enqueue(index: Index, updates: HealthUpdates): void {
     // The subscribers may have left meanwhile.
-    for (const [key, changed] of updates) this.#subjects.get(key)?.enqueue(index, changed, this.#host.now())
+    for (const [key, changed] of updates) this.#subjects.get(key)?.enqueue(index, changed)
   }
 
   /** Runs tasks in order, so that an index is published only after all earlier changes. */
@@ -238,6 +238,7 @@ export class Publisher {
     const start = this.#view(subject)
     start.release()
     const feed: Feed = new Feed(key, start, {
+      host: this.#host,
       scheduler: this.#scheduler,
       admission: this.#admission,
       openView: () => this.#view(subject),
