@@ -14,6 +14,7 @@ import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
 import type { ResolveToken } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
+import type { LogRoom } from '../raft/log-room.ts'
 import type { PendingWrites } from '../raft/pending-writes.ts'
 import type { Replica } from '../raft/replica.ts'
 import { finishWork } from './finish-work.ts'
@@ -41,6 +42,8 @@ export interface LocalWritesDeps {
   replica: Replica
   /** Absent with ACLs disabled. */
   pendingWrites?: Pick<PendingWrites, 'conflict'> | undefined
+  /** Absent if the log's memory is not limited. */
+  logRoom?: Pick<LogRoom, 'delay'>
   kvRestores: Pick<KvRestores, 'conflict'>
   serialize: Serialize
   resolveToken: ResolveToken
@@ -66,6 +69,7 @@ export function makeLocalWrites(deps: LocalWritesDeps, leader: Pick<LeaderCalls,
     context: CallContext,
     waitingSince?: Instant,
     isChecked = false,
+    delayedSince?: Instant,
   ): Promise<Reply<M>> {
     const found = resolveRequestToken(args)
     const { authorizer } = found instanceof Promise ? await found : found
@@ -83,7 +87,15 @@ export function makeLocalWrites(deps: LocalWritesDeps, leader: Pick<LeaderCalls,
       const since = waitingSince ?? host.now()
       if (host.now() - since > config.rpcHoldTimeout) throw new ConsulError('refused', CONTENDED)
       await conflict
-      return writeNow(definition, args, context, since, isChecked)
+      return writeNow(definition, args, context, since, isChecked, delayedSince)
+    }
+    const delay = deps.logRoom?.delay(proposal.command, delayedSince)
+    if (delay !== undefined) {
+      const since = delayedSince ?? host.now()
+      await delay
+      // Its caller may have written a newer value since it gave up.
+      if (context.signal?.aborted) throw new ConsulError('shutting-down')
+      return writeNow(definition, args, context, undefined, isChecked, since)
     }
     const outcome = replica.propose(proposal.command, authorizer.accessor)
     proposal.onProposed?.(outcome)

@@ -59,7 +59,7 @@ export interface OpenDispatch {
 export function openDispatch(agent: OpenDispatchDeps, components: Components): OpenDispatch {
   const { config, host, reloads, disposables } = agent
   const { raft, forwarding, acls, features, serialize, streams } = components
-  const { store, replica, pendingWrites } = raft
+  const { store, replica, pendingWrites, logRoom } = raft
   const log = host.log.named('server')
   const methods = {
     ...methodTable(config, host),
@@ -76,6 +76,7 @@ export function openDispatch(agent: OpenDispatchDeps, components: Components): O
     store,
     replica,
     pendingWrites,
+    logRoom,
     kvRestores,
     serialize,
     resolveToken: acls.resolveToken,

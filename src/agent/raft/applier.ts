@@ -12,6 +12,7 @@ import type { Host } from '../../host/host.ts'
 import type { Result } from '../../model/command.ts'
 import type { ChunkAssembler } from '../../wire/raft/chunking.ts'
 import { type ApplyMeter, type CommandDecoder, startEntry, UnreadableEntry } from './apply.ts'
+import { valueBytesOf } from './log-room.ts'
 import type { Transport } from './transport.ts'
 import { awaitedDecoder, type Waiters } from './waiters.ts'
 
@@ -68,6 +69,7 @@ export class Applier {
   #applying = false
   #stopped = false
   #bytesApplied = 0
+  #valueBytesApplied = 0
   #bytesAtSnapshot = 0
   #bytesWhileStalled = 0
 
@@ -75,7 +77,13 @@ export class Applier {
     this.#deps = deps
     this.#raft = raft
     this.#waiters = waiters
-    this.#meter = meter
+    this.#meter = {
+      ...meter,
+      applied: (command, tookMs) => {
+        this.#valueBytesApplied += valueBytesOf(command)
+        meter.applied(command, tookMs)
+      },
+    }
     this.#awaitedDecoder = awaitedDecoder(deps.reading)
     this.#unreadable = deps.unreadable
     this.applied = { index: deps.restored?.index ?? 0, term: deps.restored?.term ?? 0 }
@@ -121,6 +129,10 @@ export class Applier {
 
   sinceSnapshot(): { entries: number; bytes: number } {
     return { entries: this.applied.index - this.snapshotIndex, bytes: this.#bytesApplied - this.#bytesAtSnapshot }
+  }
+
+  commandBytes(): number {
+    return this.#bytesApplied - this.#valueBytesApplied
   }
 
   resetSnapshotBytes(): void {

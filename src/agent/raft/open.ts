@@ -12,17 +12,19 @@ import { serverOf } from '../../core/leader/autopilot.ts'
 import type { ConfigurationCodec, RaftTiming, Server } from '../../core/raft/messages.ts'
 import { makeRaft } from '../../core/raft/raft.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
+import type { Rows } from '../../core/store/engine/rows.ts'
 import { makeStore } from '../../core/store/store.ts'
 import type { Disk, Host } from '../../host/host.ts'
 import { decodeConfiguration, decodePeers, encodeConfiguration } from '../../wire/raft/log.ts'
 import type { ReloadableConfig, Reloads } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import { watchMemory } from '../telemetry/memory.ts'
+import { type MemoryWatch, watchMemory } from '../telemetry/memory.ts'
 import { restoreMeter } from '../telemetry/raft-meters.ts'
 import { findUnreadableEntry } from './apply.ts'
 import { limitGrowth } from './growth.ts'
 import { makeSink, makeSource } from './install.ts'
 import { checkRejoinAge, startRecordingLastSeen } from './last-seen.ts'
+import { LogRoom } from './log-room.ts'
 import { type OpenedState, openState } from './open-state.ts'
 import type { PendingWrites } from './pending-writes.ts'
 import { trackPendingWrites } from './pending-writes.ts'
@@ -72,6 +74,7 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
   replica: Replica
   /** Absent with ACLs disabled. */
   pendingWrites: Pick<PendingWrites, 'conflict'> | undefined
+  logRoom: LogRoom
   /** Updates a server's address from its gossip member. */
   updateAddress(member: SerfMember): void
   /** Takes over an inbound Raft connection. */
@@ -174,12 +177,23 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
     chunks,
     replica: pendingWrites === undefined ? limited : { ...limited, propose: pendingWrites.propose },
     pendingWrites,
+    logRoom: watchGrowth(host, memory, rows, replica),
     accept: transport.accept,
     updateAddress(member) {
       const server = serverOf(member, config.datacenter)
       if (server !== undefined) addresses.set(server.id, server.address)
     },
   }
+}
+
+/** Tells the memory watch how the state grows, and lets large writes wait for the log. */
+function watchGrowth(host: Host, memory: MemoryWatch, rows: Rows, replica: Replica): LogRoom {
+  const watchState = () =>
+    memory.watchState(() => ({ packedBytes: rows.packedBytes(), commandBytes: replica.commandBytes() }))
+  watchState()
+  replica.onReplaced(watchState)
+  const isOverfull = () => memory.isLogOverfull() && replica.sinceSnapshot().entries > 0
+  return new LogRoom({ host, isOverfull, report: limitReporter(host) })
 }
 
 /**

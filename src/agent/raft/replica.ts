@@ -67,6 +67,8 @@ export interface Replica {
   onRole(listener: (change: RoleChange) => void): void
   /** How much of the log the newest snapshot does not cover. */
   sinceSnapshot(): { entries: number; bytes: number }
+  /** The size of all commands that this process has applied, without their KV values. */
+  commandBytes(): number
   /** Returns the metadata for a snapshot of the current state, and resets the byte count of `sinceSnapshot`. */
   snapshotMeta(): SnapshotMeta
   /** Like `snapshotMeta` without the reset, for a snapshot that is only exported. */
@@ -133,6 +135,7 @@ export function makeReplica(deps: ReplicaDeps): Replica {
       listener(driver.role)
     },
     sinceSnapshot: () => applier.sinceSnapshot(),
+    commandBytes: () => applier.commandBytes(),
     snapshotMeta() {
       applier.resetSnapshotBytes()
       return stateMeta()

@@ -111,12 +111,13 @@ export function startSnapshotter(deps: SnapshotterDeps): () => Promise<void> {
         isRunning = false
         pauseMs = (host.now() - startedAt) * PAUSE_FACTOR
         schedule()
+        checkEarly()
       })
   }
 
   /** Large writes can fill the memory between two periodic checks. */
   function checkEarly(): void {
-    if (isRunning || isCheckEarly || failed !== undefined || !isLogTooLarge()) return
+    if (stopped || isRunning || isCheckEarly || failed !== undefined || !isLogTooLarge()) return
     isCheckEarly = true
     cancel()
     cancel = host.wake(host.now(), check)

@@ -4,6 +4,7 @@ import { BoundedCache } from '../../base/bounded-cache.ts'
 import { CacheBudget } from '../../base/cache-budget.ts'
 import { type LogRecord, makeLog } from '../../base/log.ts'
 import { NO_METRICS } from '../../base/metrics.ts'
+import { TRANSFER_LIMITS } from '../../base/transfer-budget.ts'
 import { watchMemory } from './memory.ts'
 
 const MB = 1 << 20
@@ -122,4 +123,55 @@ test('a full server keeps requesting collections, and memory of deleted values c
   assert.equal(watch.pressure(), 'normal')
   watch.stop()
   assert.equal(timers.size, 0)
+})
+
+/** A server whose state takes 10 MB of heap and 20 MB of buffers. */
+function setUpServer() {
+  const server = setUp()
+  const growth = { packedBytes: 20 * MB, commandBytes: 0 }
+  server.state.buffers = 20
+  server.watch.watchState(() => ({ ...growth }))
+  server.liveAt(10)
+  return { ...server, growth }
+}
+
+test('what requests hold causes no refusal, in buffers or on the heap, but shortens their grace period', () => {
+  const { state, records, liveAt } = setUpServer()
+  state.buffers = 200
+  assert.deepEqual([liveAt(10), TRANSFER_LIMITS.isMemoryFull], ['high', true])
+  assert.equal(liveAt(300), 'high')
+  assert.ok(records.every(({ level }) => level !== 'error'))
+  assert.equal(liveAt(700), 'critical', 'the limit of the heap itself')
+  state.buffers = 20
+  assert.equal(liveAt(10), 'normal')
+})
+
+test('while requests fill the memory, the state may grow by only an eighth of the limit', () => {
+  const { state, growth, liveAt } = setUpServer()
+  state.buffers = 200
+  growth.packedBytes += 10 * MB
+  assert.equal(liveAt(10), 'high')
+  growth.packedBytes += 3 * MB
+  assert.equal(liveAt(10), 'critical')
+})
+
+test('growth of the state is refused, whether in KV values, in rows, in the log or by a restore', () => {
+  const values = setUpServer()
+  values.state.buffers = 75
+  values.growth.packedBytes = 75 * MB
+  assert.equal(values.liveAt(10), 'full')
+
+  const rows = setUpServer()
+  rows.growth.commandBytes = 2 * MB
+  assert.equal(rows.liveAt(65), 'full')
+
+  const log = setUpServer()
+  log.state.buffers = 95
+  log.raftLog.bytes = 75 * MB
+  assert.deepEqual([log.liveAt(10), log.watch.isLogOverfull()], ['full', true])
+
+  const restore = setUpServer()
+  restore.state.heap = 65
+  restore.watch.watchState(() => restore.growth)
+  assert.equal(restore.liveAt(65), 'full')
 })

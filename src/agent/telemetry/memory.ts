@@ -2,6 +2,7 @@
  * Tracks live memory against the agent's limit. Every server holds the same state, so a state that outgrew the limit would abort
  * all of them together: the leader stops accepting growth before that (raft/growth.ts).
  * It also sets the budgets of transfers, caches and the Raft log, so that these give way before the leader refuses anything.
+ * What requests hold for a while is no reason to refuse the writes of others (lasting-memory.ts).
  *
  * Only a full collection tells live data from garbage, so the estimate rises only after one. V8 collects more often as the heap
  * nears its own limit; for a lower limit, and to notice deletions, a collection is requested.
@@ -12,10 +13,11 @@ import { TRANSFER_LIMITS, transferLimitsOf } from '../../base/transfer-budget.ts
 import type { Millis } from '../../base/units.ts'
 import type { LogSize } from '../../core/raft/log.ts'
 import type { Rows } from '../../core/store/engine/rows.ts'
-import type { Host } from '../../host/host.ts'
-import type { MemoryUsage } from '../../host/process/memory.ts'
+import type { Cancel, Host } from '../../host/host.ts'
+import type { Memory, MemoryUsage } from '../../host/process/memory.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
+import { LastingMemory, type StateGrowth } from './lasting-memory.ts'
 
 /**
  * The default memory limit, as a fraction of the machine's or the cgroup's memory. The bin/consul launcher sets V8's
@@ -32,6 +34,13 @@ const REDUCED_CACHE_SHARE = 1 / 128
 const LOG_SHARE_MIN = 1 / 32
 /** The log does not count as used up to this fraction, so that writes go on while that snapshot is taken. */
 const UNCOUNTED_LOG_SHARE = 1 / 5
+/** Large writes wait once the log is this many times its room. */
+const OVERFULL_LOG_FACTOR = 1.25
+/**
+ * While requests fill the memory, the state may still grow by this fraction of the limit. It is bounded because such
+ * memory can stay too, as that of open watches does.
+ */
+const OVERDRAFT_SHARE = 1 / 8
 
 /**
  * Memory pressure levels, in rising order. `high` only warns; `full` rejects writes that add rows to the state store;
@@ -66,125 +75,210 @@ export interface MemoryWatchDeps {
 }
 
 export interface MemoryWatch {
+  /** At most `high` while only requests fill the memory. */
   pressure(): Pressure
   /** The room for the Raft log: what remains until the pressure would be high. */
   logBytesMax(): number
   /** Call on a server once its log is loaded. */
   watchRaftLog(size: () => RaftLogSize): void
+  /** Whether the log has so far outgrown its room that it counts as used memory. */
+  isLogOverfull(): boolean
+  /** Call on a server once its state is loaded, and whenever a snapshot has replaced it. */
+  watchState(growth: () => StateGrowth): void
   stop(): void
 }
 
+const UNMEASURED: MemoryWatch = {
+  pressure: () => 'normal',
+  logBytesMax: () => Number.POSITIVE_INFINITY,
+  watchRaftLog() {},
+  isLogOverfull: () => false,
+  watchState() {},
+  stop() {},
+}
+
 export function watchMemory(deps: MemoryWatchDeps): MemoryWatch {
-  const { host, config, onReload, rows, caches = CACHES, log } = deps
-  const { memory, metrics } = host
-  if (memory === undefined)
-    return { pressure: () => 'normal', logBytesMax: () => Number.POSITIVE_INFINITY, watchRaftLog() {}, stop() {} }
-  const heapLimit = memory.heapLimitBytes()
-  const limitOf = (mb: number) => memoryLimitBytes(host, mb)
-  let limit = limitOf(config.memoryLimitMb)
-  let live: MemoryUsage = { heapBytes: 0, bufferBytes: 0 }
-  let pressure: Pressure = 'normal'
-  let warnAt = 0
-  let cacheShare = CACHE_SHARE
-  const resizeCaches = () => caches.resize(Math.floor(Math.min(limit, heapLimit) * cacheShare))
-  resizeCaches()
-  Object.assign(TRANSFER_LIMITS, transferLimitsOf(limit))
+  return deps.host.memory === undefined ? UNMEASURED : new MeasuredMemory(deps, deps.host.memory)
+}
 
-  const shareOf = ({ heapBytes, bufferBytes }: MemoryUsage) =>
-    Math.max(heapBytes / heapLimit, (heapBytes + bufferBytes) / limit)
-
+class MeasuredMemory implements MemoryWatch {
+  readonly #deps: MemoryWatchDeps
+  readonly #memory: Memory
+  readonly #caches: CacheBudget
+  readonly #heapLimit: number
+  readonly #unsubscribe: () => void
+  readonly #lasting = new LastingMemory()
+  #limit = 0
+  #live: MemoryUsage = { heapBytes: 0, bufferBytes: 0 }
+  /** The level of all live memory, and the one that decides about writes. */
+  #livePressure: Pressure = 'normal'
+  #pressure: Pressure = 'normal'
+  /** Without the log. Absent until `watchState`. */
+  #lastingBytes: number | undefined
+  /** The lasting memory when the live memory was last below `full`. */
+  #lastingBytesBefore = 0
+  #warnAt = 0
+  #cacheShare = CACHE_SHARE
   /** Entries that were dropped since the last collection can survive the next one, if it had already begun. */
-  let collectedLogBytes = 0
-  let raftLog = (): RaftLogSize => ({ bytes: 0, droppedBytes: 0 })
-  const measure = (): MemoryUsage => {
-    const { heapBytes, bufferBytes } = memory.usage()
-    const { bytes, droppedBytes } = raftLog()
-    const logBytes = Math.min(bytes + droppedBytes - collectedLogBytes, limit * UNCOUNTED_LOG_SHARE)
-    return { heapBytes, bufferBytes: Math.max(0, bufferBytes - logBytes - (rows?.freeBytes() ?? 0)) }
-  }
+  #collectedLogBytes = 0
+  #raftLog = (): RaftLogSize => ({ bytes: 0, droppedBytes: 0 })
+  #growth: (() => StateGrowth) | undefined
+  #cancelPoll: Cancel
+  #cancelSweep: Cancel = () => {}
 
-  function pressureOf(usage: MemoryUsage): Pressure {
-    const share = shareOf(usage)
-    const margin = (level: Pressure) => (isAtLeast(pressure, level) ? HYSTERESIS : 0)
-    return PRESSURES.findLast((level) => share >= THRESHOLDS[level] - margin(level))!
-  }
-
-  /** Reduces the caches if memory is full, until it is back to normal. @returns the usage without what was evicted */
-  function fitCaches(usage: MemoryUsage): MemoryUsage {
-    const level = pressureOf(usage)
-    if (level !== 'high') cacheShare = level === 'normal' ? CACHE_SHARE : REDUCED_CACHE_SHARE
-    const before = caches.bytes
-    resizeCaches()
-    return without(usage, before - caches.bytes)
-  }
-
-  function update(usage: MemoryUsage): void {
-    const before = pressure
-    live = fitCaches(usage)
-    pressure = pressureOf(live)
-    TRANSFER_LIMITS.isMemoryFull = isAtLeast(pressure, 'full')
-    if (pressure === before && (pressure === 'normal' || host.now() < warnAt)) return
-    warnAt = host.now() + WARN_INTERVAL_MS
-    logPressure(log, pressure, rows !== undefined, {
-      used_mb: Math.round((live.heapBytes + live.bufferBytes) / MB),
-      limit_mb: Math.round(limit / MB),
-      heap_mb: Math.round(live.heapBytes / MB),
-      heap_limit_mb: Math.round(heapLimit / MB),
+  constructor(deps: MemoryWatchDeps, memory: Memory) {
+    const { host, config, onReload, caches = CACHES } = deps
+    this.#deps = deps
+    this.#memory = memory
+    this.#caches = caches
+    this.#heapLimit = memory.heapLimitBytes()
+    this.#setLimit(config.memoryLimitMb)
+    this.#resizeCaches()
+    this.#cancelPoll = host.wake(host.now() + POLL_MS, () => this.#poll())
+    this.#unsubscribe = memory.onCollected(() => this.#onCollected())
+    onReload((reloaded) => {
+      this.#setLimit(reloaded.memoryLimitMb)
+      this.#update(this.#live)
     })
+    host.metrics.gauge('runtime.heap_limit_bytes', () => this.#heapLimit)
+    host.metrics.gauge('runtime.memory_limit_bytes', () => this.#limit)
+    host.metrics.gauge('runtime.cache_bytes', () => caches.bytes)
+    host.metrics.gauge('runtime.memory_utilization', () => this.#shareOf(this.#live))
+  }
+
+  pressure(): Pressure {
+    return this.#pressure
+  }
+
+  readonly logBytesMax = (): number =>
+    Math.max(this.#limit * LOG_SHARE_MIN, this.#limit * THRESHOLDS.high - totalOf(this.#live))
+
+  watchRaftLog(size: () => RaftLogSize): void {
+    this.#raftLog = size
+  }
+
+  isLogOverfull(): boolean {
+    return this.#raftLog().bytes > Math.max(this.logBytesMax() * OVERFULL_LOG_FACTOR, this.#limit * UNCOUNTED_LOG_SHARE)
+  }
+
+  watchState(growth: () => StateGrowth): void {
+    this.#growth = growth
+    this.#lasting.reset()
+    this.#measure()
+  }
+
+  stop(): void {
+    this.#cancelPoll()
+    this.#cancelSweep()
+    this.#unsubscribe()
+  }
+
+  #setLimit(configuredMb: number): void {
+    this.#limit = memoryLimitBytes(this.#deps.host, configuredMb)
+    Object.assign(TRANSFER_LIMITS, transferLimitsOf(this.#limit))
+  }
+
+  #resizeCaches(): void {
+    this.#caches.resize(Math.floor(Math.min(this.#limit, this.#heapLimit) * this.#cacheShare))
+  }
+
+  #poll(): void {
+    const { host } = this.#deps
+    const reclaiming = this.#livePressure !== 'normal' && this.#reclaimSlice()
+    this.#cancelPoll = host.wake(host.now() + (reclaiming ? RECLAIM_SLICE_MS : POLL_MS), () => this.#poll())
+    if (reclaiming) return
+    this.#memory.trim?.()
+    const current = this.#measure()
+    this.#update(lowerOf(this.#live, current))
+    if (isAtLeast(this.#livePressure, 'full') || this.#pressureOf(current) !== this.#livePressure)
+      this.#memory.collect()
+  }
+
+  #onCollected(): void {
+    const { host } = this.#deps
+    const collected = this.#measure()
+    this.#collectedLogBytes = this.#raftLog().droppedBytes
+    this.#cancelSweep()
+    if (isAtLeast(this.#livePressure, this.#pressureOf(collected))) this.#update(collected)
+    else this.#cancelSweep = host.wake(host.now() + SWEEP_MS, () => this.#update(lowerOf(collected, this.#measure())))
   }
 
   /**
    * Frees deleted KV trees for one time slice. Later writes normally do that, but under memory pressure writes may be
    * rejected. @returns whether more remain
    */
-  function reclaimSlice(): boolean {
+  #reclaimSlice(): boolean {
+    const { host, rows } = this.#deps
     const end = host.now() + RECLAIM_SLICE_MS
     while (rows?.reclaim()) if (host.now() >= end) return true
     return false
   }
 
-  const poll = (): void => {
-    const reclaiming = pressure !== 'normal' && reclaimSlice()
-    cancelPoll = host.wake(host.now() + (reclaiming ? RECLAIM_SLICE_MS : POLL_MS), poll)
-    if (reclaiming) return
-    memory.trim?.()
-    const current = measure()
-    update(lowerOf(live, current))
-    if (isAtLeast(pressure, 'full') || pressureOf(current) !== pressure) memory.collect()
+  /** Also updates the lasting memory. */
+  #measure(): MemoryUsage {
+    const { heapBytes, bufferBytes } = this.#memory.usage()
+    const { bytes, droppedBytes } = this.#raftLog()
+    const usedBytes = bufferBytes - (this.#deps.rows?.freeBytes() ?? 0)
+    if (this.#growth !== undefined)
+      this.#lastingBytes = totalOf(this.#lasting.update({ heapBytes, bufferBytes: usedBytes - bytes }, this.#growth()))
+    const logBytes = Math.min(bytes + droppedBytes - this.#collectedLogBytes, this.#limit * UNCOUNTED_LOG_SHARE)
+    return { heapBytes, bufferBytes: Math.max(0, usedBytes - logBytes) }
   }
-  let cancelPoll = host.wake(host.now() + POLL_MS, poll)
 
-  let cancelSweep = () => {}
-  const unsubscribe = memory.onCollected(() => {
-    const collected = measure()
-    collectedLogBytes = raftLog().droppedBytes
-    cancelSweep()
-    if (isAtLeast(pressure, pressureOf(collected))) update(collected)
-    else cancelSweep = host.wake(host.now() + SWEEP_MS, () => update(lowerOf(collected, measure())))
-  })
-
-  onReload((reloaded) => {
-    limit = limitOf(reloaded.memoryLimitMb)
-    Object.assign(TRANSFER_LIMITS, transferLimitsOf(limit))
-    update(live)
-  })
-  metrics.gauge('runtime.heap_limit_bytes', () => heapLimit)
-  metrics.gauge('runtime.memory_limit_bytes', () => limit)
-  metrics.gauge('runtime.cache_bytes', () => caches.bytes)
-  metrics.gauge('runtime.memory_utilization', () => shareOf(live))
-
-  return {
-    pressure: () => pressure,
-    watchRaftLog(size) {
-      raftLog = size
-    },
-    logBytesMax: () => Math.max(limit * LOG_SHARE_MIN, limit * THRESHOLDS.high - live.heapBytes - live.bufferBytes),
-    stop() {
-      cancelPoll()
-      cancelSweep()
-      unsubscribe()
-    },
+  #shareOf(usage: MemoryUsage): number {
+    return Math.max(usage.heapBytes / this.#heapLimit, totalOf(usage) / this.#limit)
   }
+
+  #pressureOf(usage: MemoryUsage): Pressure {
+    return levelOf(this.#shareOf(usage), this.#livePressure)
+  }
+
+  /** Reduces the caches if memory is full, until it is back to normal. @returns the usage without what was evicted */
+  #fitCaches(usage: MemoryUsage): MemoryUsage {
+    const level = this.#pressureOf(usage)
+    if (level !== 'high') this.#cacheShare = level === 'normal' ? CACHE_SHARE : REDUCED_CACHE_SHARE
+    const before = this.#caches.bytes
+    this.#resizeCaches()
+    return without(usage, before - this.#caches.bytes)
+  }
+
+  #writePressure(): Pressure {
+    const lastingBytes = this.#lastingBytes
+    if (lastingBytes === undefined) return this.#livePressure
+    if (!isAtLeast(this.#livePressure, 'full')) {
+      this.#lastingBytesBefore = lastingBytes
+      return this.#livePressure
+    }
+    if (lastingBytes - this.#lastingBytesBefore > this.#limit * OVERDRAFT_SHARE) return this.#livePressure
+    const logShare = Math.max(0, this.#raftLog().bytes / this.#limit - UNCOUNTED_LOG_SHARE)
+    // Beyond the heap's own limit the process aborts, whatever fills it.
+    const share = Math.max(this.#live.heapBytes / this.#heapLimit, lastingBytes / this.#limit + logShare)
+    return levelOf(Math.max(THRESHOLDS.high, Math.min(share, this.#shareOf(this.#live))), this.#pressure)
+  }
+
+  #update(usage: MemoryUsage): void {
+    const { host, log, rows } = this.#deps
+    const before = this.#pressure
+    this.#live = this.#fitCaches(usage)
+    this.#livePressure = this.#pressureOf(this.#live)
+    this.#pressure = this.#writePressure()
+    TRANSFER_LIMITS.isMemoryFull = isAtLeast(this.#livePressure, 'full')
+    if (this.#pressure === before && (before === 'normal' || host.now() < this.#warnAt)) return
+    this.#warnAt = host.now() + WARN_INTERVAL_MS
+    logPressure(log, this.#pressure, rows !== undefined, {
+      used_mb: Math.round(totalOf(this.#live) / MB),
+      limit_mb: Math.round(this.#limit / MB),
+      heap_mb: Math.round(this.#live.heapBytes / MB),
+      heap_limit_mb: Math.round(this.#heapLimit / MB),
+    })
+  }
+}
+
+const totalOf = ({ heapBytes, bufferBytes }: MemoryUsage): number => heapBytes + bufferBytes
+
+function levelOf(share: number, current: Pressure): Pressure {
+  const margin = (level: Pressure) => (isAtLeast(current, level) ? HYSTERESIS : 0)
+  return PRESSURES.findLast((level) => share >= THRESHOLDS[level] - margin(level))!
 }
 
 function logPressure(log: Log, pressure: Pressure, isServer: boolean, fields: Fields): void {

@@ -276,6 +276,10 @@ class MemoryRows implements Rows {
     return this.tables[table].size
   }
 
+  packedBytes(): number {
+    return (this.tables.kvs.packedBytes ?? 0) + this.history.versions.records.packedBytes
+  }
+
   freeBytes(): number {
     return (this.tables.kvs.freeBytes ?? 0) + this.history.versions.records.freeBytes
   }

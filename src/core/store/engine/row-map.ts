@@ -30,6 +30,8 @@ export interface RowMap<R> extends RowMapView<R> {
   deleteRange?(prefix: string): DeletedRange | undefined
   /** Frees some of the rows that `deleteRange` detached. @returns whether more remain */
   reclaim?(): boolean
+  /** Off-heap memory of the rows. */
+  readonly packedBytes?: number
   /** Off-heap memory of deleted rows that new rows will reuse. */
   readonly freeBytes?: number
   snapshot(): RowMapSnapshot<R>

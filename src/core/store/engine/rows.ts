@@ -229,6 +229,8 @@ export interface Rows {
   write<T>(run: (txn: WriteTxn) => T, changes?: Change[]): T
   /** Returns the number of rows in a table. */
   count(table: TableName): number
+  /** Off-heap memory of the KV entries and their history. */
+  packedBytes(): number
   /** Off-heap memory of deleted rows that new rows will reuse. */
   freeBytes(): number
   /**

@@ -72,6 +72,10 @@ export class PackedRecords {
     return this.arena.usedBytes
   }
 
+  get packedBytes(): number {
+    return this.arena.usedBytes
+  }
+
   get freeBytes(): number {
     return this.arena.freeBytes
   }

@@ -226,6 +226,10 @@ export class PackedEntries implements RowMap<DirEntry>, EntriesView, Keyed {
     }
   }
 
+  get packedBytes(): number {
+    return this.arena.usedBytes
+  }
+
   get freeBytes(): number {
     return this.arena.freeBytes
   }
