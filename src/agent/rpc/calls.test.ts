@@ -7,11 +7,16 @@ import { test } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
 import { silentLog } from '../../base/log.ts'
 import { NO_METRICS } from '../../base/metrics.ts'
+import { TRANSFER_LIMITS } from '../../base/transfer-budget.ts'
+import type { Conn } from '../../host/host.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { METHOD_CODECS } from '../../wire/rpc/methods.ts'
 import { encodeCall, ResponseReader } from '../../wire/rpc/rpc.ts'
+import { Yamux } from '../../wire/rpc/yamux.ts'
 import { portMeters } from '../telemetry/meters.ts'
 import { CallServer } from './calls.ts'
+import type { Duplex } from './duplex.ts'
+import { Mux } from './mux.ts'
 import { ReplyEncoder } from './reply-encoder.ts'
 
 let now = 0
@@ -157,4 +162,48 @@ test('the large replies of closed streams give up their turn', async () => {
   for (const handler of closing) handler.close()
   while (responses.length < 1) await tick()
   assert.deepEqual(responses, ['open 10000'])
+})
+
+test("another server's large replies wait until it has read the earlier ones, while small ones pass", async (t) => {
+  const { responseBytes } = TRANSFER_LIMITS
+  TRANSFER_LIMITS.responseBytes = 1 << 20
+  t.after(() => Object.assign(TRANSFER_LIMITS, { responseBytes }))
+  const { args } = METHOD_CODECS['KVS.ListKeys']
+  const peek = (_: string, { Prefix }: { Prefix: string }) => ({ Keys: Array(Number(Prefix)).fill('k'.repeat(100)) })
+  const caller = { peek } as unknown as Caller
+  const client = new Yamux({ role: 'client', now: 0 })
+  /** Bytes by stream. */
+  const received = new Map<number, number>()
+  const output: Uint8Array[] = []
+  const conn = { unsent: 0, write: (bytes: Uint8Array) => output.push(bytes) > 0, cork() {}, uncork() {} } as Conn
+  const host = { now: () => 0, wake: () => () => {}, soon: (run: () => void) => void setImmediate(run) }
+  const serve = (duplex: Duplex) => new CallServer(duplex, { ...DEPS, caller, methods: 'all' })
+  const server = new Mux({ host, conn, role: 'server', from: 'peer', serve, closed() {} })
+  async function exchange(reads: boolean): Promise<void> {
+    for (let n = 0; n < 100; n++) {
+      for (const bytes of client.take()) server.handler.data(bytes)
+      await tick()
+      for (const event of output.splice(0).flatMap((bytes) => client.receive(bytes))) {
+        if (event.kind !== 'data') continue
+        received.set(event.stream, (received.get(event.stream) ?? 0) + event.bytes.length)
+        if (reads) client.consumed(event.stream, event.bytes.length)
+      }
+    }
+  }
+  function list(count: number): number {
+    const stream = client.open()!
+    const given = { ...args.zero(), Prefix: String(count) }
+    client.write(stream, encodeCall(1, 'KVS.ListKeys', (w) => args.write(w, given)).slice())
+    return stream
+  }
+
+  const first = list(10_000)
+  await exchange(false)
+  const [large, medium, small] = [list(10_000), list(1000), list(1)]
+  await exchange(false)
+  assert.deepEqual([...received.keys()], [first, small])
+  client.consumed(first, received.get(first)!)
+  await exchange(true)
+  assert.ok(received.get(first)! > 1_000_000 && received.get(medium)! > 100_000)
+  assert.equal(received.get(large), received.get(first))
 })

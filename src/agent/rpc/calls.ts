@@ -31,7 +31,7 @@ import type { PortMeters } from '../telemetry/meters.ts'
 import { ARGUMENT_SIZE, argumentBytesMax } from './argument-limits.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
 import { ARGUMENT_VALUES, ArgumentsTooLarge, type LargeWrites, readArguments } from './read-arguments.ts'
-import type { ReplyEncoder } from './reply-encoder.ts'
+import { encodeIfSmall, type ReplyEncoder } from './reply-encoder.ts'
 import { type PeerBudget, StreamRequests } from './stream-requests.ts'
 import type { Validators } from './validators.ts'
 
@@ -287,10 +287,15 @@ export class CallServer implements DuplexHandler {
   #respond(header: CallHeader, codec: MethodCodec<Method>, reply: unknown): boolean {
     const { encoder, validators } = this.#deps
     if (this.#closed) return true
-    const parts = encoder.encode(encodeReply(header, codec, reply, validators), this.#signal)
+    const slices = encodeReply(header, codec, reply, validators)
+    const { isCongested } = this.#duplex
+    const parts = isCongested ? encodeIfSmall(slices) : encoder.encode(slices, this.#signal)
     if (Array.isArray(parts)) this.#send(parts)
-    else if (parts === undefined) encoder.whenFree(() => this.#deliver(header, codec, reply))
-    else {
+    else if (parts === undefined) {
+      const retry = () => this.#deliver(header, codec, reply)
+      if (isCongested) this.#duplex.whenSent(retry)
+      else encoder.whenFree(retry)
+    } else {
       const sent = parts.then((encoded) => this.#send(encoded))
       sent.then(
         () => this.#serveNext(),

@@ -13,6 +13,8 @@ export interface Duplex {
   write(bytes: Uint8Array): void
   /** Bytes written but still buffered because of backpressure. */
   readonly unsent: number
+  /** The connection has so much to send that a large response should wait for `whenSent`. */
+  readonly isCongested?: boolean
   /** Calls back once when the buffer has drained. */
   whenSent(run: () => void): void
   /** Closes the sending side. */

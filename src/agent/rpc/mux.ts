@@ -4,6 +4,7 @@
  */
 import type { Limit, ReportLimit } from '../../base/limits.ts'
 import type { ResponseBudget } from '../../base/response-budget.ts'
+import { TRANSFER_LIMITS } from '../../base/transfer-budget.ts'
 import type { Cancel, Conn, ConnHandler, Host } from '../../host/host.ts'
 import { Yamux, YamuxError, type YamuxEvent } from '../../wire/rpc/yamux.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
@@ -13,6 +14,8 @@ import { MuxBacklog } from './mux-backlog.ts'
 const WRITE_TIMEOUT_MS = 30_000
 /** Maximum unsent response bytes. Beyond this, a server stops reading requests until the peer catches up. */
 const UNSENT_BYTES_MAX = 4 << 20
+/** What a connection from another server may have to send, as a fraction of the budget for responses. */
+const SERVER_RESPONSE_SHARE = 1 / 4
 const STREAMS: Limit = {
   name: 'rpc_max_streams',
   message: 'rejected RPC stream: too many on one connection; spread blocking queries over more agents',
@@ -47,6 +50,7 @@ export class Mux {
   #scheduled = false
   #blocked = false
   #paused = false
+  #unflushedBytes = 0
   #cancelTick: Cancel = () => {}
   /** The handler for the connection's events. */
   readonly handler: ConnHandler = {
@@ -102,7 +106,7 @@ export class Mux {
   #onDrain(): void {
     this.#blocked = false
     this.#deps.conn.deadline(null)
-    if (this.#backlog !== undefined) this.#schedule()
+    if (this.#backlog !== undefined || this.#unsent.size > 0) this.#schedule()
     if (!this.#paused) return
     this.#paused = false
     this.#deps.conn.resume()
@@ -123,9 +127,17 @@ export class Mux {
     this.#scheduled = false
     if (this.#ended) return
     const chunks = this.#session.take()
+    this.#unflushedBytes = 0
     if (chunks.length > 0) this.#write(chunks)
     this.#backlog?.update(chunks.reduce((sum, { length }) => sum + length, 0))
-    if (this.#backlog !== undefined) this.#notifySent()
+    if (this.#deps.role === 'server') this.#notifySent()
+  }
+
+  /** Another server is exempt from the budget and never aborted, so its large responses take turns instead. */
+  #isCongested(): boolean {
+    if (this.#backlog !== undefined || this.#deps.role === 'client') return false
+    const bytes = this.#session.queuedBytes + this.#unflushedBytes + this.#deps.conn.unsent
+    return bytes > TRANSFER_LIMITS.responseBytes * SERVER_RESPONSE_SHARE
   }
 
   #write(chunks: Uint8Array[]): void {
@@ -147,7 +159,7 @@ export class Mux {
 
   #notifySent(): void {
     for (const [id, run] of this.#unsent) {
-      if (this.#backlog?.isFull) return
+      if (this.#backlog?.isFull || this.#isCongested()) return
       if (this.#session.queued(id) > 0) continue
       this.#unsent.delete(id)
       run()
@@ -192,15 +204,20 @@ export class Mux {
   #duplexOf(id: number): Duplex {
     // A full connection holds back the calls of all its streams.
     const unsent = () => (this.#backlog?.isFull ? Number.POSITIVE_INFINITY : this.#session.queued(id))
+    const isCongested = () => this.#isCongested()
     return {
       from: this.#deps.from,
       write: (bytes) => {
         this.#session.write(id, bytes)
+        this.#unflushedBytes += bytes.length
         this.#backlog?.onWritten(id, bytes.length)
         this.#schedule()
       },
       get unsent() {
         return unsent()
+      },
+      get isCongested() {
+        return isCongested()
       },
       whenSent: (run) => void this.#unsent.set(id, run),
       end: () => {

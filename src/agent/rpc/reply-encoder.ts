@@ -7,6 +7,14 @@ import type { Host } from '../../host/host.ts'
 import { type Scheduler, schedulerOf } from '../../host/scheduler.ts'
 import type { CancelSignal } from '../../model/rpc.ts'
 
+const SMALL_BYTES_MAX = 64 << 10
+
+/** @returns undefined if the reply is large */
+export function encodeIfSmall(slices: Slices<Uint8Array[]>): Uint8Array[] | undefined {
+  const { done, value } = slices.next()
+  return done === true && value.reduce((sum, { length }) => sum + length, 0) <= SMALL_BYTES_MAX ? value : undefined
+}
+
 export class ReplyEncoder {
   readonly #scheduler: Scheduler
   /** In order of arrival. */

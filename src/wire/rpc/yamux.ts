@@ -96,6 +96,7 @@ export class Yamux {
   #pingId = 0
   #pingSentAt: Instant | null = null
   #goneAway = false
+  #queuedBytes = 0
 
   constructor({ role, now, streamsMax = STREAMS_MAX }: YamuxOptions) {
     this.#role = role
@@ -107,6 +108,11 @@ export class Yamux {
   /** Number of open streams. */
   get streams(): number {
     return this.#streams.size
+  }
+
+  /** The sum of `queued` over all streams. */
+  get queuedBytes(): number {
+    return this.#queuedBytes
   }
 
   has(id: number): boolean {
@@ -172,6 +178,7 @@ export class Yamux {
     const stream = this.#streams.get(id)
     if (stream === undefined || stream.ended || bytes.length === 0) return
     stream.queue.push(bytes)
+    this.#queuedBytes += bytes.length
     this.#push(stream)
   }
 
@@ -368,6 +375,7 @@ export class Yamux {
     if (!ours) this.#peerStreams -= 1
     else if (!stream.announced) this.#unannounced = this.#unannounced.filter((each) => each !== stream)
     else if (!stream.accepted) this.#settleAcceptance()
+    for (const { length } of stream.queue) this.#queuedBytes -= length
     stream.queue = []
   }
 
@@ -378,6 +386,7 @@ export class Yamux {
       const size = Math.min(first.length, stream.sendWindow, PAYLOAD_BYTES_MAX)
       this.#out.data(stream.id, size === first.length ? first : first.subarray(0, size))
       stream.sendWindow -= size
+      this.#queuedBytes -= size
       if (size === first.length) queue.shift()
       else queue[0] = first.subarray(size)
     }
