@@ -6,7 +6,7 @@
 const BLOCK_BYTES_MIN = 256
 const BLOCK_BYTES_MAX = 64 << 10
 /** A part of at least this size that fills half of its buffer is not copied. */
-const KEPT_BYTES_MIN = 16 << 10
+const KEPT_BYTES_MIN = 8 << 10
 const EMPTY = new Uint8Array(0)
 
 export class ByteCollector {

@@ -15,6 +15,8 @@ import {
 const RECORD_BYTES = 1 << 19
 /** Size of the reusable buffer, which fits most batches. */
 const SCRATCH_BYTES = 1 << 16
+/** A larger batch gets a buffer of its own. */
+const LARGE_SCRATCH_BYTES = 4 << 20
 /** Yield to the event loop after encoding this many bytes. */
 const YIELD_BYTES = 2 << 20
 
@@ -44,6 +46,8 @@ export class BatchEncoder {
   private readonly seal: RecordCipher | undefined
   private readonly pause: () => Promise<void>
   private readonly scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
+  /** Weak, so that it is freed after a burst of large writes. */
+  private largeScratch: WeakRef<Buffer> | undefined
 
   /** @param pause yields to the event loop */
   constructor(seal: RecordCipher | undefined, pause: () => Promise<void>) {
@@ -67,7 +71,7 @@ export class BatchEncoder {
   ): Promise<Buffer> {
     const { seal } = this
     const bytes = this.bytesOf(bodies)
-    const out = bytes <= SCRATCH_BYTES ? this.scratch.subarray(0, bytes) : Buffer.allocUnsafeSlow(bytes)
+    const out = this.bufferOf(bytes).subarray(0, bytes)
     let filled = 0
     let pauseAt = YIELD_BYTES
     for (const [n, body] of bodies.entries()) {
@@ -90,5 +94,15 @@ export class BatchEncoder {
       filled += record.length
     }
     return out
+  }
+
+  private bufferOf(bytes: number): Buffer {
+    if (bytes <= SCRATCH_BYTES) return this.scratch
+    if (bytes > LARGE_SCRATCH_BYTES) return Buffer.allocUnsafeSlow(bytes)
+    const kept = this.largeScratch?.deref()
+    if (kept !== undefined && kept.length >= bytes) return kept
+    const buffer = Buffer.allocUnsafeSlow(Math.min(2 * bytes, LARGE_SCRATCH_BYTES))
+    this.largeScratch = new WeakRef(buffer)
+    return buffer
   }
 }

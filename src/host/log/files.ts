@@ -12,6 +12,8 @@ import type { LogFile, LogFiles } from './port.ts'
 
 /** Write size when preallocating a file: small enough not to delay a concurrent log write. */
 const FILL_BYTES = 1 << 17
+/** A large file gets larger writes, since each waits for a tick of a busy event loop. */
+const FILL_WRITES_MAX = 16
 
 /** On Linux, O_DSYNC makes each write durable: one system call instead of write plus fdatasync, and 20% faster. */
 const WRITE_SYNCS = isLinux ? constants.O_DSYNC : 0
@@ -33,7 +35,8 @@ export function openLogFiles(path: string): LogFiles {
       const unfinished = target + UNFINISHED
       try {
         await withFile(unfinished, async (file) => {
-          const block = Buffer.alloc(Math.min(bytes, FILL_BYTES), fill)
+          const blocks = Math.min(FILL_WRITES_MAX, Math.ceil(bytes / FILL_BYTES / FILL_WRITES_MAX))
+          const block = Buffer.alloc(Math.min(bytes, FILL_BYTES * blocks), fill)
           for (let at = 0; at < bytes; at += block.length) await writeFully(file.fd, block.subarray(0, bytes - at), at)
           await writeFully(file.fd, head, 0)
           await file.sync()

@@ -24,10 +24,10 @@ import {
 import { applyBody, clipped, endOf, type WalState } from './manifest.ts'
 import type { LogFile, LogFiles } from './port.ts'
 import { type Recovered, readEntries, recover, segmentName } from './recover.ts'
-import { checkHeadroom, RESERVE, Reserve } from './reserve.ts'
+import { checkHeadroom, RESERVE, Reserve, segmentFactor } from './reserve.ts'
 import { type MarkerWitness, TAIL_MARKER, TailMarker } from './tail-marker.ts'
 
-/** Segment size: large enough for seconds of load, small enough that a short log uses little space. */
+/** Usual segment size: large enough for seconds of load, small enough that a short log uses little space. */
 const SEGMENT_BYTES = 2 << 20
 /** A batch takes no more changes once it reaches this size, which bounds the latency of its first writers. */
 const BATCH_BYTES = 1 << 20
@@ -114,6 +114,10 @@ class SegmentedLog implements LogDisk {
   private readonly lastBatchAtOpen: number
   /** Numbers of the segments on disk. */
   private readonly numbers: Set<number>
+  /** By how many times `segmentBytes` some of them are larger. */
+  private readonly extraSizes = new Map<number, number>()
+  /** A moving average, which sizes the next segment. */
+  private batchBytes = 0
   private newest: number
   private spare: Segment | undefined
   /** The background task that preallocates the next segment. */
@@ -272,6 +276,7 @@ class SegmentedLog implements LogDisk {
       this.remove(current.segment.number)
       throw error
     }
+    this.batchBytes += (bytes.length - this.batchBytes) / 8
     current.at += bytes.length
     current.batch = batch
     const page = current.at - (current.at % PAGE_BYTES)
@@ -362,12 +367,12 @@ class SegmentedLog implements LogDisk {
    */
   private async nextSegment(bytes: number, keepsHeadroom: boolean): Promise<Current> {
     const needed = SEGMENT_HEADER_BYTES + bytes
-    if (needed <= this.segmentBytes) await this.allocation?.catch(() => {})
+    if (needed <= Math.max(this.segmentBytes, 4 * this.batchBytes)) await this.allocation?.catch(() => {})
     let segment = this.spare
     if (segment !== undefined && segment.bytes >= needed && segment.sealed === (this.seal !== undefined)) {
       this.spare = undefined
     } else {
-      if (keepsHeadroom) await checkHeadroom(this.files, this.numbers.size, this.segmentBytes)
+      if (keepsHeadroom) await this.checkHeadroom()
       segment = await this.create(Math.max(needed, this.segmentBytes))
     }
     try {
@@ -382,6 +387,12 @@ class SegmentedLog implements LogDisk {
     }
   }
 
+  private checkHeadroom(): Promise<void> {
+    let segments = this.numbers.size
+    for (const extra of this.extraSizes.values()) segments += extra
+    return checkHeadroom(this.files, segments, this.segmentBytes)
+  }
+
   private async create(bytes: number): Promise<Segment> {
     const number = ++this.newest
     const pattern = this.files.random(8).map((byte) => byte || 1)
@@ -393,6 +404,7 @@ class SegmentedLog implements LogDisk {
 
   private remove(number: number): void {
     this.numbers.delete(number)
+    this.extraSizes.delete(number)
     // If this fails, the next start removes the file.
     this.files.remove(segmentName(number)).catch(() => {})
   }
@@ -417,8 +429,11 @@ class SegmentedLog implements LogDisk {
         continue
       }
       this.allocation = this.reserve.allocateWith(async () => {
-        await checkHeadroom(this.files, this.numbers.size, this.segmentBytes)
-        this.spare = await this.create(this.segmentBytes)
+        await this.checkHeadroom()
+        const batchBytes = this.allocationError === undefined ? this.batchBytes : 0
+        const factor = await segmentFactor(this.files, batchBytes)
+        this.spare = await this.create(factor * this.segmentBytes)
+        if (factor > 1) this.extraSizes.set(this.spare.number, factor - 1)
         this.removeUnusedSegments()
       })
       try {

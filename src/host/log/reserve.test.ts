@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openLogFiles } from './files.ts'
-import { Reserve } from './reserve.ts'
+import { Reserve, segmentFactor } from './reserve.ts'
 
 const SEGMENT_BYTES = 200
 
@@ -37,4 +37,12 @@ test('after a snapshot, the space of one compacted segment is enough for the log
   disk.free += SEGMENT_BYTES
   await addSegment()
   assert.deepEqual(disk, { free: 90, reserved: 0 })
+})
+
+test('large batches get larger segments, but only on a disk with ample space', async () => {
+  const factor = (batchBytes: number, free: number | undefined) =>
+    segmentFactor({ ...openLogFiles('unused'), freeBytes: async () => free }, batchBytes)
+  const factors = await Promise.all([4000, 200_000, 3_000_000].map((bytes) => factor(bytes, 2 ** 31)))
+  assert.deepEqual(factors, [1, 3, 8])
+  assert.deepEqual([await factor(3_000_000, 2 ** 29), await factor(3_000_000, undefined)], [1, 1])
 })

@@ -13,7 +13,7 @@ const HEADROOM_BYTES_MAX = 256 << 20
 
 /**
  * Checks that another segment may be allocated.
- * @param segments number of segments that the log has
+ * @param segments the size of the log, in multiples of `segmentBytes`
  * @throws DiskError if one more would leave too little free space for a snapshot
  */
 export async function checkHeadroom(files: LogFiles, segments: number, segmentBytes: number): Promise<void> {
@@ -23,6 +23,18 @@ export async function checkHeadroom(files: LogFiles, segments: number, segmentBy
   if (free === undefined || free - segmentBytes >= headroom) return
   const why = 'no space left on the disk, except what is kept free for a snapshot'
   throw new DiskError('full', `raft log "${files.path}": ${why}`)
+}
+
+/** Segments grow with the batches from this size on, since allocating one takes several fsyncs. */
+const USUAL_BATCH_BYTES = 64 << 10
+const SEGMENT_FACTOR_MAX = 8
+/** With less free space, segments keep their usual size, for which the reserve is made. */
+const AMPLE_BYTES = 4 * HEADROOM_BYTES_MAX
+
+/** @returns the size of the next segment, as a multiple of the usual one */
+export async function segmentFactor(files: LogFiles, batchBytes: number): Promise<number> {
+  const factor = Math.min(SEGMENT_FACTOR_MAX, Math.floor(batchBytes / USUAL_BATCH_BYTES))
+  return factor > 1 && ((await files.freeBytes?.()) ?? 0) >= AMPLE_BYTES ? factor : 1
 }
 
 /** Adds the remedy to the error of a snapshot that did not fit even with the reserve. */

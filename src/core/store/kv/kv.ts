@@ -3,6 +3,7 @@
  * Consul's agent/consul/state/kvs.go and graveyard.go.
  */
 
+import { sameBytes } from '../../../base/same-bytes.ts'
 import { byteKey } from '../../../base/text.ts'
 import type { Index } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
@@ -167,9 +168,7 @@ function addTombstone(txn: WriteTxn, index: Index, key: string): void {
 /** As in Consul, null equals empty: overwriting one with the other is not a change. */
 export function bytesEqual(a: Uint8Array | null, b: Uint8Array | null): boolean {
   if (a === null || b === null) return (a === null ? 0 : a.length) === (b === null ? 0 : b.length)
-  if (a.length !== b.length) return false
-  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false
-  return true
+  return sameBytes(a, b)
 }
 
 /** Deletes tombstones up to and including an index. No table index changes. */
