@@ -39,13 +39,21 @@ const IO_MS: Millis = 0.01
 const HANDSHAKE_MS: Millis = 1
 /** One handler in this many is timed. */
 const SAMPLE_STRIDE = 16
+/** Reads that wait for something else than the thread. */
+const WAITING_PARAMS = /[?&](?:index=|consistent(?:[=&]|$))/
 
-/** Estimates the time that a thread spends on work that workers can take. */
+/**
+ * Estimates the time that a thread spends on work that workers can take. An expensive read does most of its work in later
+ * ticks, so the time in which any read is unfinished counts too.
+ */
 export class ReadMeter {
   readonly #now: () => Instant
   #total = 0
   #reads = 0
   #ms: Millis = 0
+  #unfinished = 0
+  /** Until when the unfinished reads are counted. */
+  #countedUntil: Instant = 0
 
   constructor(now: () => Instant) {
     this.#now = now
@@ -53,10 +61,13 @@ export class ReadMeter {
 
   http(handle: HttpHandler, request: HttpRequest): ReturnType<HttpHandler> {
     this.query()
-    if (++this.#total % SAMPLE_STRIDE !== 0) return handle(request)
-    const start = this.#now()
+    const start = ++this.#total % SAMPLE_STRIDE === 0 ? this.#now() : undefined
     const response = handle(request)
-    this.#ms += (this.#now() - start) * SAMPLE_STRIDE
+    if (start !== undefined) this.#ms += (this.#now() - start) * SAMPLE_STRIDE
+    if (response instanceof Promise && !WAITING_PARAMS.test(request.url)) {
+      if (this.#unfinished++ === 0) this.#countedUntil = this.#now()
+      response.then(this.#onFinished, this.#onFinished)
+    }
     return response
   }
 
@@ -71,10 +82,21 @@ export class ReadMeter {
 
   /** Returns the totals since the previous call. */
   take(): { reads: number; readMs: Millis } {
+    if (this.#unfinished > 0) this.#countUnfinished()
     const taken = { reads: this.#reads, readMs: this.#ms }
     this.#reads = 0
     this.#ms = 0
     return taken
+  }
+
+  readonly #onFinished = (): void => {
+    if (--this.#unfinished === 0) this.#countUnfinished()
+  }
+
+  #countUnfinished(): void {
+    const now = this.#now()
+    this.#ms += now - this.#countedUntil
+    this.#countedUntil = now
   }
 }
 
