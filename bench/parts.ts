@@ -176,15 +176,17 @@ export const PARTS = [
   'kv-expiry',
   'kv-paging',
   'peering',
+  'workers',
 ]
 
 export async function runPart(
   part: string,
-  options: { pairs: string; seconds: string; consul?: string },
+  options: { pairs: string; seconds: string; consul?: string; 'server-config'?: string[] },
 ): Promise<void> {
   if (!PARTS.includes(part)) throw new Error(`--only takes one of ${PARTS.join(', ')}`)
   mkdirSync(CACHE, { recursive: true })
   if (part === 'kv-history') return (await import('./kv-history.ts')).benchKvHistory(stagePackage(), options)
+  if (part === 'workers') return (await import('./workers.ts')).benchWorkers(options)
   if (part === 'kv-expiry') return (await import('./kv-expiry.ts')).benchKvExpiry()
   if (part === 'kv-paging') return (await import('./kv-paging.ts')).benchKvPaging(stagePackage())
   if (!['envoy', 'streams', 'start', 'peering'].includes(part)) for (const tool of ['wrk', 'dnsperf']) requireTool(tool)
