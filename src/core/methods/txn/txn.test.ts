@@ -55,3 +55,11 @@ test('repeated catalog rows and the number of operations are limited', () => {
   assert.throws(() => call('Txn.Read', { Ops: gets(TXN_OPS_MAX) }), /repeatedly/)
   assert.throws(() => call('Txn.Read', { Ops: gets(TXN_OPS_MAX + 1) }), /too many operations/)
 })
+
+test('an RPC may have more operations than the HTTP API accepts, but not thousands on the catalog', () => {
+  const { call } = makeCluster()
+  call('Catalog.Register', aRegistration({ Node: 'n' }))
+  const set = { ...NO_TXN_OP, Service: { Verb: 'set', Node: 'n', Service: aService({ ID: 'web', Service: 'web' }) } }
+  assert.equal(call('Txn.Apply', { Ops: Array(512).fill(set) }).Errors, null)
+  assert.throws(() => call('Txn.Apply', { Ops: Array(513).fill(set) }), /too many operations \(513 > 512\)/)
+})

@@ -51,6 +51,9 @@ import { REPEATED_BYTES_MAX, RepeatedResults, ResultCollector } from './results.
 /** After the commit it is too late to refuse, so there is room for the transaction's own writes and concurrent ones. */
 const COMMITTED_BYTES_MAX = 8 * REPEATED_BYTES_MAX
 
+/** Every server applies them in one step. No agent sends as many, since the HTTP API accepts `TXN_OPS_MAX`. */
+const CATALOG_OPS_MAX = 4 * TXN_OPS_MAX
+
 export const txnMethods = {
   'Txn.Apply': {
     kind: 'write',
@@ -118,10 +121,13 @@ function prepare(
   authorizer: Authorizer,
   env: TxnEnv,
 ): { ops: TxnOp[]; errors: TxnError[] } {
-  // Reads are compared pairwise for overlaps. Writes are bounded by the size of the request.
+  // Reads are compared pairwise for overlaps. Writes of keys are bounded by the size of the request.
   const reads = requested.filter(isRead).length
   if (reads > TXN_OPS_MAX)
     throw new ConsulError('too-large', `Transaction contains too many operations (${reads} > ${TXN_OPS_MAX})`)
+  const catalogOps = requested.filter(({ KV }) => KV === null).length
+  if (catalogOps > CATALOG_OPS_MAX)
+    throw new ConsulError('too-large', `Transaction contains too many operations (${catalogOps} > ${CATALOG_OPS_MAX})`)
   const errors: TxnError[] = []
   const ops = requested.map((op, index) => {
     try {
