@@ -20,6 +20,7 @@ import type { Replica } from '../raft/replica.ts'
 import { finishWork } from './finish-work.ts'
 import type { KvRestores } from './kv-restore.ts'
 import type { LeaderCalls } from './leader-calls.ts'
+import { proposeInSteps } from './propose-in-steps.ts'
 
 const CONTENDED = 'write timed out: concurrent writes keep replacing the same entries, try again'
 
@@ -76,7 +77,10 @@ export function makeLocalWrites(deps: LocalWritesDeps, leader: Pick<LeaderCalls,
     // Leadership may have changed during a wait, and a new leader's state lags until it is ready.
     if (!leader.ready) throw new ConsulError('no-leader')
     startActivity(context.activity)
-    const proposal = store.read((txn) => definition.propose(txn, args, authorizer, env))
+    const proposal =
+      definition.proposeInSteps === undefined
+        ? store.read((txn) => definition.propose(txn, args, authorizer, env))
+        : await proposeInSteps(host, leader, definition.proposeInSteps(store, args, authorizer, env))
     if ('response' in proposal) return proposal.response
     if (proposal.check !== undefined && !isChecked) {
       await finishWork(host, store.read(proposal.check))

@@ -4,6 +4,7 @@
  * (docs/internals/msgpack.md). Unknown kinds and fields are decoded, preserved and written back.
  */
 
+import type { Slices } from '../../base/slices.ts'
 import { envoyExtension, expose, meshGateway, transparentProxy } from '../../model/config-entries/common.ts'
 import {
   CONFIG_KINDS,
@@ -26,7 +27,7 @@ import {
 } from '../../model/config-entries/config-entry.ts'
 import { accessLogs } from '../../model/config-entries/proxy.ts'
 import type { QueryMeta } from '../../model/query.ts'
-import { MsgpackError, type Reader, Writer } from '../msgpack/msgpack.ts'
+import { encodeInSlices, MsgpackError, type Reader, Writer } from '../msgpack/msgpack.ts'
 import {
   bool,
   type Codec,
@@ -127,10 +128,23 @@ const requestOf = forEachKind((Entry) =>
 
 const zeroRequest = (): ConfigEntryRequest => ({ Op: '', Entry: emptyEntry('proxy-defaults') })
 
+const encodedAhead = new WeakMap<ConfigEntryRequest, Uint8Array>()
+
+function writeRequest(w: Writer, request: ConfigEntryRequest): void {
+  w.text(request.Entry.Kind)
+  requestOf(request.Entry.Kind).write(w, request)
+}
+
+/** Does the work of writing this request in steps, so that its codec only copies bytes. It must not change afterwards. */
+export function* encodeRequestAhead(request: ConfigEntryRequest): Slices<void> {
+  encodedAhead.set(request, yield* encodeInSlices((w) => writeRequest(w, request)))
+}
+
 export const configEntryRequest: Codec<ConfigEntryRequest> = wrapped<ConfigEntryRequest>(
   (w, value = zeroRequest()) => {
-    w.text(value.Entry.Kind)
-    requestOf(value.Entry.Kind).write(w, value)
+    const bytes = encodedAhead.get(value)
+    if (bytes === undefined) writeRequest(w, value)
+    else w.append(bytes)
   },
   (r) => {
     const kind = r.text()
