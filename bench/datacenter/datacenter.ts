@@ -71,9 +71,11 @@ export class Datacenter {
   converged(deadline: Deadline): Promise<ShardStatus> {
     return deadline.until('the agents', async () => {
       const status = await this.fleet.status()
-      const { unsynced, wrongViews, lastError = 'none' } = status
+      const { unsynced, wrongViews, wrongView = 'none', lastError = 'none' } = status
       if (unsynced + wrongViews === 0) return status
-      throw new Error(`${unsynced} are not in sync, ${wrongViews} views are wrong; last error: ${lastError}`)
+      throw new Error(
+        `${unsynced} are not in sync, ${wrongViews} views are wrong (${wrongView}); last error: ${lastError}`,
+      )
     })
   }
 
@@ -157,7 +159,7 @@ export async function startDatacenter(
     servers: serverPorts.map(({ server, serfLan }) => ({ rpc: server, gossip: serfLan })),
     gossipPort: (await pickPorts(1))[0]!,
     gossipKey,
-    tls: { ca: ca.cert, cert: clientPair.cert, key: clientPair.key },
+    tls: { cert: clientPair.cert, key: clientPair.key },
   }
   const fleet = await Fleet.start(disposables, shardSettings, shards)
   const datacenter = new Datacenter(new Workload(size), servers, client, fleet)

@@ -38,6 +38,7 @@ export class Fleet {
     return all.reduce((a, b) => ({
       unsynced: a.unsynced + b.unsynced,
       wrongViews: a.wrongViews + b.wrongViews,
+      wrongView: a.wrongView ?? b.wrongView,
       strayViews: a.strayViews + b.strayViews,
       changedAtMs: Math.max(a.changedAtMs, b.changedAtMs),
       missedProbes: a.missedProbes + b.missedProbes,

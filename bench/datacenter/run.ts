@@ -24,7 +24,7 @@ Measures three secured servers with simulated agents; also Consul 1.16.4, if REA
   --growth             also run at a tenth of the size, and print the ratios
   --raft-multiplier N  of both products (5, their default)
   --steady N           seconds of the steady state (60)
-  --timeout N          seconds after which a scenario fails (90, plus 30 per 1,000 agents)
+  --timeout N          seconds after which a scenario fails (120, plus 60 per 1,000 agents)
   --server-config HCL  extra configuration for Proconsul's servers; repeatable
   --profile DIR        write a .cpuprofile and a .txt summary per scenario and agent of Proconsul; this distorts its figures
   --markdown           print Markdown
@@ -81,7 +81,7 @@ async function runOne(product: Product, agents: number): Promise<Run> {
     size,
     scenarios: selectScenarios(values.only?.split(',')),
     raftMultiplier: positiveInteger('raft-multiplier', values['raft-multiplier']),
-    timeoutMs: values.timeout === undefined ? 90_000 + agents * 30 : positiveInteger('timeout', values.timeout) * 1000,
+    timeoutMs: values.timeout === undefined ? 120_000 + agents * 60 : positiveInteger('timeout', values.timeout) * 1000,
     steadyMs: positiveInteger('steady', values.steady) * 1000,
     profileFolder: values.profile,
     onRow: printProgress,

@@ -18,7 +18,7 @@ export interface ShardSettings {
   /** In Base64. */
   gossipKey: string
   /** In PEM. */
-  tls: { ca: string; cert: string; key: string }
+  tls: { cert: string; key: string }
 }
 
 /** A member's state, as memberlist numbers it in a push/pull. */
@@ -40,6 +40,8 @@ export interface ShardStatus {
   unsynced: number
   /** Views of running agents that differ from the stage, or have no snapshot. */
   wrongViews: number
+  /** Describes one of them. */
+  wrongView: string | undefined
   /** Views that showed, since the last `stage` command, what neither that stage nor the one before has. */
   strayViews: number
   /** When a view last changed (clock.ts). */

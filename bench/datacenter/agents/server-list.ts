@@ -5,6 +5,24 @@ import { jitter } from './timing.ts'
 
 const TLS_BYTE = 3
 const DIAL_TIMEOUT_MS = 10_000
+/**
+ * Real agents have a CPU each. If a process began thousands of handshakes at once, it would itself make them time out. Any
+ * number may still wait for a slow server.
+ */
+const DIALS_PER_TICK = 8
+
+const waitingDials: (() => void)[] = []
+
+function dialTurn(): Promise<void> {
+  return new Promise((resolve) => {
+    if (waitingDials.push(resolve) === 1) setImmediate(startDials)
+  })
+}
+
+function startDials(): void {
+  for (const start of waitingDials.splice(0, DIALS_PER_TICK)) start()
+  if (waitingDials.length > 0) setImmediate(startDials)
+}
 
 export class ServerList {
   readonly #ports: number[]
@@ -32,12 +50,14 @@ export class ServerList {
   }
 
   /**
-   * Connects to the first server, without session resumption, as Consul does.
+   * Connects to the first server, without session resumption, as Consul does. Unlike Consul, it does not verify the server.
    * @param protocol the byte that selects the protocol inside TLS
    */
-  dial(protocol: number): Promise<TLSSocket> {
+  async dial(protocol: number): Promise<TLSSocket> {
+    const port = this.first
+    await dialTurn()
     return new Promise((resolve, reject) => {
-      const socket = connect({ host: '127.0.0.1', port: this.first, localAddress: this.#localAddress, noDelay: true })
+      const socket = connect({ host: '127.0.0.1', port, localAddress: this.#localAddress, noDelay: true })
       const timer = setTimeout(() => socket.destroy(new Error('dial timeout')), DIAL_TIMEOUT_MS)
       socket.on('error', reject)
       socket.once('close', () => {
@@ -46,7 +66,12 @@ export class ServerList {
       })
       socket.write(Uint8Array.of(TLS_BYTE), (error) => {
         if (error) return
-        const secured = connectTls({ socket, secureContext: this.#secureContext, servername: 'server.dc1.consul' })
+        const secured = connectTls({
+          socket,
+          secureContext: this.#secureContext,
+          servername: 'server.dc1.consul',
+          rejectUnauthorized: false,
+        })
         secured.on('error', reject)
         secured.once('secureConnect', () => {
           clearTimeout(timer)

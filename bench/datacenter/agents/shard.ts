@@ -5,6 +5,7 @@ import type { ShardCommand, ShardMessage, ShardSettings, ShardStatus } from '../
 import { FIRST_STAGE, isOfLostThird, type Stage, Workload } from '../workload.ts'
 import { type AgentDeps, SimulatedAgent } from './agent.ts'
 import { Gossip } from './gossip.ts'
+import type { View } from './view.ts'
 import { ViewChecker } from './view-checker.ts'
 
 /** Agents of all shards that register their instances at the same time. */
@@ -33,7 +34,8 @@ class Shard {
     this.#waiting = Array.from({ length: size.agents }, (_, n) => n).filter((n) => n % shards === shard)
     this.#deps = {
       settings,
-      secureContext: createSecureContext(tls),
+      // The key exchange of Consul's Go. Without a CA, no time is spent on the server's certificate.
+      secureContext: createSecureContext({ ca: [], ecdhCurve: 'X25519', ...tls }),
       onUpdate: (view) => this.#checker.onUpdate(view),
       onError: (error) => {
         this.#lastError = messageOf(error)
@@ -77,14 +79,22 @@ class Shard {
 
   status(): ShardStatus {
     let unsynced = this.#waiting.length + this.#starting
-    let wrongViews = 0
+    const wrong: View[] = []
     for (const { antiEntropy, subscriptions } of this.#agents) {
       if (!antiEntropy.isSynced) unsynced += 1
-      for (const view of subscriptions.views) if (!this.#checker.isRight(view)) wrongViews += 1
+      for (const view of subscriptions.views) if (!this.#checker.isRight(view)) wrong.push(view)
     }
     const { strays, changedAtMs } = this.#checker
     const { missedProbes } = this.gossip
-    return { unsynced, wrongViews, strayViews: strays.size, changedAtMs, missedProbes, lastError: this.#lastError }
+    return {
+      unsynced,
+      wrongViews: wrong.length,
+      wrongView: wrong.at(-1)?.describe(),
+      strayViews: strays.size,
+      changedAtMs,
+      missedProbes,
+      lastError: this.#lastError,
+    }
   }
 
   async #startAgents(): Promise<void> {

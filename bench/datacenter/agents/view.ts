@@ -27,6 +27,11 @@ export class View {
     return this.#hasSnapshot ? this.#sum : undefined
   }
 
+  describe(): string {
+    const content = this.#hasSnapshot ? `${this.#instances.size} instances at index ${this.index}` : 'no snapshot'
+    return `${this.service} has ${content}`
+  }
+
   reset(): void {
     this.#instances.clear()
     this.index = 0
