@@ -23,7 +23,7 @@ export function retransmitLimit(mult: number, nodes: number): number {
 }
 
 export class Broadcasts {
-  /** Messages by number of transmits; each tier is sorted in send order. */
+  /** Messages by number of transmits; each tier is sent from its end, where adding and removing is cheap. */
   readonly #tiers: Item[][] = []
   readonly #bySubject = new Map<string, Item>()
   readonly #limit: () => number
@@ -61,14 +61,14 @@ export class Broadcasts {
     const limit = this.#limit()
     for (const tier of this.#tiers) {
       if (tier === undefined) continue
-      for (let i = 0; i < tier.length && budget > overhead; ) {
+      for (let i = tier.length - 1; i >= 0 && budget > overhead; ) {
         const item = tier[i]!
         const cost = item.bytes.length + overhead
         if (cost > budget) {
-          i = firstFitting(tier, i + 1, budget - overhead)
+          i = countWhile(tier, ({ bytes }) => bytes.length + overhead <= budget) - 1
           continue
         }
-        tier.splice(i, 1)
+        tier.splice(i--, 1)
         this.#size -= 1
         budget -= cost
         out.push(item.bytes)
@@ -92,7 +92,7 @@ export class Broadcasts {
   }
 
   clear(): void {
-    const all = this.#tiers.flat()
+    const all = this.#tiers.flatMap((tier) => tier.toReversed())
     this.#tiers.length = 0
     this.#bySubject.clear()
     this.#size = 0
@@ -102,21 +102,14 @@ export class Broadcasts {
   #insert(item: Item): void {
     while (this.#tiers.length <= item.transmits) this.#tiers.push([])
     const tier = this.#tiers[item.transmits]!
-    let low = 0
-    let high = tier.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (precedes(tier[middle]!, item)) low = middle + 1
-      else high = middle
-    }
-    tier.splice(low, 0, item)
+    tier.splice(positionOf(tier, item), 0, item)
     this.#size += 1
   }
 
   #drop(item: Item): void {
     const tier = this.#tiers[item.transmits]!
-    const position = tier.indexOf(item)
-    if (position === -1) return
+    const position = positionOf(tier, item)
+    if (tier[position] !== item) return
     tier.splice(position, 1)
     this.#size -= 1
     this.#finish(item)
@@ -132,13 +125,17 @@ function precedes(a: Item, b: Item): boolean {
   return a.bytes.length > b.bytes.length || (a.bytes.length === b.bytes.length && a.id > b.id)
 }
 
-/** Binary search for the first message that fits. Tiers are sorted from long to short. */
-function firstFitting(tier: readonly Item[], from: number, bytesMax: number): number {
-  let low = from
+function positionOf(tier: readonly Item[], item: Item): number {
+  return countWhile(tier, (other) => precedes(item, other))
+}
+
+/** Binary search for the number of leading items for which `holds` is true. */
+function countWhile(tier: readonly Item[], holds: (item: Item) => boolean): number {
+  let low = 0
   let high = tier.length
   while (low < high) {
     const middle = (low + high) >>> 1
-    if (tier[middle]!.bytes.length > bytesMax) low = middle + 1
+    if (holds(tier[middle]!)) low = middle + 1
     else high = middle
   }
   return low
