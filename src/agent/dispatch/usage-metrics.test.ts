@@ -6,12 +6,12 @@ import { makeStore } from '../../core/store/store.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { measureUsage } from './usage-metrics.ts'
 
-test('usage is recounted only after the catalog has changed', async () => {
+function start(ServiceInstances: number) {
   const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0)
   const store = makeStore(memoryRows())
   const requests: string[] = []
   const replies = {
-    'Operator.Usage': { Usage: { dc1: { Nodes: 3, Services: 2, ServiceInstances: 7, ConnectServiceInstances: null } } },
+    'Operator.Usage': { Usage: { dc1: { Nodes: 3, Services: 2, ServiceInstances, ConnectServiceInstances: null } } },
   }
   let due = () => {}
   const host = {
@@ -47,6 +47,11 @@ test('usage is recounted only after the catalog has changed', async () => {
       .series()
       .find((series) => series.name === name)
       ?.read()
+  return { store, requests, tick, value, stop }
+}
+
+test('usage is recounted only after the catalog has changed', async () => {
+  const { store, requests, tick, value, stop } = start(7)
   assert.ok(Number.isNaN(value('state.nodes')), 'no value before the first count')
   await tick()
   await tick()
@@ -59,4 +64,19 @@ test('usage is recounted only after the catalog has changed', async () => {
   store.apply(1, { type: 'KVS', body: { Op: 'set', DirEnt } } as never)
   assert.equal(value('state.kv_entries'), 1)
   stop()
+})
+
+test('a large catalog that keeps changing is recounted less often', async () => {
+  for (const [instances, counts] of [
+    [7, 6],
+    [90_000, 2],
+  ] as const) {
+    const { store, requests, tick, stop } = start(instances)
+    for (let index = 1; index <= 6; index++) {
+      store.apply(index, { type: 'Register', body: { Datacenter: 'dc1', Node: `node-${index}`, Address: '10.0.0.1' } })
+      await tick()
+    }
+    assert.equal(requests.length, counts)
+    stop()
+  }
 })

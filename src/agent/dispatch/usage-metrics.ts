@@ -13,6 +13,8 @@ import { CONFIG_KINDS } from '../../model/config-entries/config-entry.ts'
 import type { Caller } from '../../model/rpc.ts'
 
 const COUNT_MS = 10_000
+/** A catalog of more instances is recounted less often, so that counting takes a bounded share of the CPU. */
+const INSTANCES_PER_ROUND = 30_000
 
 export interface UsageDeps {
   host: Pick<Host, 'now' | 'date' | 'wake' | 'metrics'>
@@ -35,6 +37,7 @@ export function measureUsage(deps: UsageDeps): () => void {
   let usage: ServiceUsage | undefined
   let health: HealthSummary | undefined
   let countedIndexes = ''
+  let roundsSinceCount = 0
   let cancel: Cancel = () => {}
   let stopped = false
 
@@ -67,10 +70,12 @@ export function measureUsage(deps: UsageDeps): () => void {
 
   async function count(): Promise<void> {
     const indexes = store.read((txn) => `${txn.tableIndex('services')} ${txn.tableIndex('nodes')}`)
-    if (indexes !== countedIndexes) {
+    roundsSinceCount += 1
+    if (indexes !== countedIndexes && roundsSinceCount * INSTANCES_PER_ROUND >= (usage?.ServiceInstances ?? 0)) {
       const reply = await caller.call('Operator.Usage', { Datacenter: datacenter, Token: token, AllowStale: true })
       usage = reply.Usage[datacenter]
       countedIndexes = indexes
+      roundsSinceCount = 0
     }
   }
 

@@ -130,7 +130,8 @@ const STATE = {
   'state.connect_instances': 'Proxies, gateways and Connect-native service instances, by kind.',
   'state.kv_entries': 'Entries in the KV store.',
   'state.nodes': 'Nodes in the catalog.',
-  'state.service_instances': 'Instances of services in the catalog.',
+  'state.service_instances':
+    'Instances of services in the catalog. The counts of nodes and services are up to 10 s old per 30,000 instances.',
   'state.services': 'Distinct service names in the catalog.',
 }
 
