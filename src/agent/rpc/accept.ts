@@ -38,6 +38,8 @@ const GRPC = 8
 const BYTE_MAX = 9
 
 const CONNS_MIN = 8_192
+/** A port with this many connections may get a crowd of them at once, behind which Raft's must not wait. */
+const CROWD_CONNS = 64
 /** About twice what a connection with TLS takes. */
 const MEMORY_PER_CONN = 128 << 10
 
@@ -175,6 +177,7 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
       return deps.limits.connsMax ?? CONNS_MIN
     },
     connectionsLimit: CONNECTIONS,
+    batchesFrom: CROWD_CONNS,
     isServer: (address) => isServerAddress?.(address) === true,
     reportLimit,
   })

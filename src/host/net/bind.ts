@@ -11,7 +11,7 @@ import { isWindows } from '../process/platform/os.ts'
 import { bindDualStack, isWildcard, unmapPeer } from './wildcard.ts'
 
 /** Linux's default maximum. With Node's default of 511, a mass reconnect waits for SYN retransmissions. */
-const BACKLOG = 4096
+export const BACKLOG = 4096
 
 /** @returns the bound address. Rejects with the system error (EADDRINUSE, EACCES, EADDRNOTAVAIL). */
 export async function bindServer(server: Server, bind: Address, permissions?: SocketPermissions): Promise<Address> {

@@ -3,6 +3,8 @@ import assert from 'node:assert/strict'
 import { performance } from 'node:perf_hooks'
 import { suite, test } from 'node:test'
 import type { Address, Conn } from '../host.ts'
+import { ACCEPTS_PER_TICK } from './accept-batches.ts'
+import { hasLibc } from './libc.ts'
 import { dialStream, listenStream } from './stream.ts'
 
 const LOOPBACK: Address = { host: '127.0.0.1', port: 0 }
@@ -153,4 +155,26 @@ suite('streams', () => {
     assert.equal(first.write(Buffer.from('still open')), true)
     await listener.close()
   })
+})
+
+test('a crowd is accepted in batches, and closing the listener frees its port', async () => {
+  const crowd = 4 * ACCEPTS_PER_TICK
+  const batches: number[] = []
+  let batch = 0
+  const all = Promise.withResolvers<void>()
+  const endTick = () => {
+    batches.push(batch)
+    batch = 0
+    if (batches.reduce((sum, size) => sum + size) === crowd) all.resolve()
+  }
+  const accept = () => {
+    if (batch++ === 0) setImmediate(endTick)
+  }
+  const listener = await listenStream(LOOPBACK, accept, { batchesFrom: 1 })
+  const conns = await Promise.all(Array.from({ length: crowd }, () => dialStream(listener.address)))
+  await all.promise
+  for (const conn of conns) conn.destroy()
+  await listener.close()
+  if (hasLibc()) assert.equal(Math.max(...batches), ACCEPTS_PER_TICK)
+  await assert.rejects(dialStream(listener.address), { code: 'ECONNREFUSED' })
 })

@@ -7,6 +7,7 @@ import { once } from 'node:events'
 import { connect, createServer, isIP, type Server, type Socket } from 'node:net'
 import type { Address, Conn, ConnHandler, Listener, StreamLimits } from '../host.ts'
 import { lazyModule, shedConnection } from '../process/descriptors.ts'
+import { acceptInBatches } from './accept-batches.ts'
 import { bindServer } from './bind.ts'
 import { plainIp } from './wildcard.ts'
 
@@ -26,6 +27,7 @@ export async function listenStream(
   limits: StreamLimits = {},
 ): Promise<Listener> {
   const conns = new Set<Conn>()
+  let stopBatches: (() => void) | undefined
   const server = createServer({ allowHalfOpen: true, ...SOCKET_OPTIONS }, (socket) => {
     const { connectionsMax: max = CONNECTIONS_MAX, connectionsLimit, peers = 'agent', reportLimit } = limits
     const client = plainIp(socket.remoteAddress ?? '')
@@ -37,6 +39,7 @@ export async function listenStream(
     if (shedConnection(socket, isServer ? 'server' : peers, reportLimit)) return
     const conn = makeConn(socket)
     conns.add(conn)
+    if (conns.size === limits.batchesFrom) stopBatches ??= acceptInBatches(server)
     socket.on('close', () => conns.delete(conn))
     onConnection(conn)
   })
@@ -45,6 +48,7 @@ export async function listenStream(
     async close() {
       if (!server.listening) return
       const closed = once(server, 'close')
+      stopBatches?.()
       server.close()
       for (const conn of conns) conn.destroy()
       await closed

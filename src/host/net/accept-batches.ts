@@ -1,0 +1,41 @@
+/**
+ * Lets a listener accept many connections per event loop tick. libuv accepts only one, so on a busy server a crowd waits
+ * in the kernel's queue for seconds, and with it any connection that should come first.
+ *
+ * Further listeners on duplicates of the descriptor each accept one more, and pass it to the first. Without `node:ffi`
+ * there are none.
+ */
+import { createServer, type Server } from 'node:net'
+import { BACKLOG } from './bind.ts'
+import { duplicateDescriptor } from './libc.ts'
+
+export const ACCEPTS_PER_TICK = 16
+
+/** Node's internal listener, which it has no public API for. */
+interface Handle {
+  fd: number
+  onconnection(error: number, client: unknown): void
+}
+
+const handleOf = (server: Server) => (server as unknown as { _handle: Handle | null })._handle
+
+/** @returns a function that closes the further listeners, which must precede `server.close` */
+export function acceptInBatches(server: Server): () => void {
+  const handle = handleOf(server)
+  const others: Server[] = []
+  while (typeof handle?.onconnection === 'function' && others.length < ACCEPTS_PER_TICK - 1) {
+    const fd = duplicateDescriptor(handle.fd)
+    if (fd === undefined) break
+    // Listening again sets the backlog of the shared socket.
+    const other = createServer()
+      .on('error', () => {})
+      .listen({ fd }, BACKLOG)
+    const otherHandle = handleOf(other)
+    if (otherHandle === null) break
+    otherHandle.onconnection = (error, client) => handle.onconnection(error, client)
+    others.push(other)
+  }
+  return () => {
+    for (const other of others) other.close()
+  }
+}
