@@ -3,6 +3,7 @@
  * state machine to the gRPC call. Envoy keeps its configuration while the stream is silent and after it has ended.
  */
 
+import { currentActivity, startActivity } from '../../base/activity.ts'
 import { guarded } from '../../base/containment.ts'
 import type { Log } from '../../base/log.ts'
 import type { Instrument } from '../../base/metrics.ts'
@@ -247,8 +248,11 @@ export class AdsStream implements CallListener {
   readonly #fail = (error: unknown): void => this.#end(statusOf(error))
 
   readonly #applyLatest = guarded(() => {
+    const outer = currentActivity()
+    startActivity(this.#call.activity)
     this.#session.update(this.#latest!)
     this.#flush()
+    startActivity(outer)
   }, this.#fail)
 
   #flush(): void {
