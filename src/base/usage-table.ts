@@ -73,6 +73,8 @@ export class UsageTable {
   readonly #index: Index<Index<Index<Account>>> = new Map()
   #accounts: Account[] = []
   #evictedScore = 0
+  /** A busy caller's requests come in runs, and comparing its token is cheaper than hashing it. */
+  #last: Account | undefined
 
   constructor(capacity: number, onEvicted: (accounts: Account[]) => void) {
     this.#capacity = capacity
@@ -84,7 +86,10 @@ export class UsageTable {
   }
 
   account(method: string, address: string | null, token: string | null): Account {
-    return this.#index.get(method)?.get(address)?.get(token) ?? this.#open(method, address, token)
+    const last = this.#last
+    if (last?.method === method && last.address === address && last.token === token) return last
+    this.#last = this.#index.get(method)?.get(address)?.get(token) ?? this.#open(method, address, token)
+    return this.#last
   }
 
   /** Empties the table. @returns its accounts, which are closed */
@@ -93,6 +98,7 @@ export class UsageTable {
     for (const account of accounts) account.isClosed = true
     this.#accounts = []
     this.#index.clear()
+    this.#last = undefined
     this.#evictedScore = 0
     return accounts
   }
