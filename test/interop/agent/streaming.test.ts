@@ -128,6 +128,23 @@ suite('a 1.16.4 client agent with Proconsul servers', { skip, timeout: 580_000 }
     await watching.done
   })
 
+  test('accepts the confirmation of its view from another server', async () => {
+    await register('q1', 'quiet')
+    const watching = watch('quiet')
+    await shows(watching, ['q1'])
+    for (const server of quorum.servers) {
+      await server.kill()
+      await quorum.leader()
+      server.start()
+      await quorum.leader()
+    }
+    await register('q2', 'quiet')
+    await shows(watching, ['q1', 'q2'])
+    watching.running = false
+    await watching.done
+    assert.doesNotMatch(client.output(), /unexpected event type/)
+  })
+
   test('reflects the proxies of a service', async () => {
     const named = { ID: 'db-proxy', Service: 'db-proxy', Kind: 'connect-proxy', Port: 1 }
     const Service = { ...named, Proxy: { DestinationServiceName: 'db' } }
