@@ -205,7 +205,9 @@ export class HealthStream {
         this.close('lost')
       }
     }
-    this.#cancelTimeout = host.wake(host.now() + FIRST_EVENT_MS, () => this.close('lost'))
+    // A Consul server sends nothing if the view that it resumes is current. Gossip tells whether it has failed.
+    if (server.proconsul === true || this.view === undefined)
+      this.#cancelTimeout = host.wake(host.now() + FIRST_EVENT_MS, () => this.close('lost'))
     try {
       this.#call = peer.call(SUBSCRIBE_PATH, HEADERS, request, {
         data,

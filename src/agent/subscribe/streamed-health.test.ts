@@ -30,7 +30,7 @@ interface Subscription {
 const settled = () => new Promise((done) => setImmediate(done))
 
 /** @param greets whether the servers speak HTTP/2 */
-function setup({ names = ['a', 'b', 'c'], greets = true } = {}) {
+function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true } = {}) {
   const order = [...names]
   const subscriptions: Subscription[] = []
   const world = new World()
@@ -67,7 +67,7 @@ function setup({ names = ['a', 'b', 'c'], greets = true } = {}) {
     },
   })
   const router = {
-    of: () => order.map((name) => ({ name, address: name }) as ServerInfo),
+    of: () => order.map((name) => ({ name, address: name, proconsul }) as ServerInfo),
     failed: ({ name }: ServerInfo) => void order.push(...order.splice(order.indexOf(name), 1)),
   }
   const peers = { at: async (address: string) => peerOf(address), drop() {}, stop() {} }
@@ -151,6 +151,23 @@ suite('streamed health', () => {
     await settled()
     assert.equal(await shows(), '7 y')
   })
+
+  for (const [proconsul, last] of [
+    [false, 'b'],
+    [true, 'c'],
+  ] as const) {
+    test(`${proconsul ? 'leaves a Proconsul' : 'stays with a Consul'} server that is silent after a failover`, async () => {
+      const { asked: subscription, fireTimers } = setup({ proconsul })
+      const first = await subscription()
+      first.send(...snapshotOf(5, 'x'))
+      first.end()
+      const second = await subscription()
+      fireTimers(16_000)
+      await settled()
+      fireTimers()
+      assert.deepEqual([(await subscription()).server, second.cancelled], [last, proconsul])
+    })
+  }
 
   test('rejects an older snapshot, unless the leader has it too', async () => {
     const { asked: subscription, shows, fireTimers, leader } = setup()
