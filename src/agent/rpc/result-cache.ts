@@ -8,8 +8,8 @@ import { Results, type Retention } from '../../core/live/results.ts'
 import type { IndexedCheckServiceNodes } from '../../model/catalog/health-methods.ts'
 import { NO_VALIDATOR } from '../../wire/rpc/revalidation.ts'
 import type { ResponseHeader } from '../../wire/rpc/rpc.ts'
-import { SharedInstances } from '../subscribe/shared-instances.ts'
 import type { Condition } from './pool.ts'
+import { SharedInstances } from './shared-instances.ts'
 
 /** Number of recent reads that the admission filter remembers; a power of two. */
 const RECENT_SLOTS = 4096

@@ -8,7 +8,7 @@ import type { Index } from '../../base/units.ts'
 import { serviceKey } from '../../core/store/engine/tables.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { DEREGISTER, type ServiceHealthUpdate, type SubscribeEvent } from '../../model/catalog/subscribe.ts'
-import { SharedInstances } from './shared-instances.ts'
+import { SharedInstances } from '../rpc/shared-instances.ts'
 
 const SHARED = new SharedInstances()
 
