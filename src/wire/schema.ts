@@ -148,6 +148,15 @@ export function map<T>(element: Codec<T>): Codec<Record<string, T> | null> {
     return {}
   }
   const add = (r: Reader, out: Record<string, T>) => setEntry(out, r.text(), element.read(r))
+  function writeFrom(w: Writer, values: Record<string, T>, keys: string[], from: number): void {
+    for (let i = from; i < keys.length; i++) {
+      if (w.at >= w.deferFrom) return deferRest(w, values, keys, i)
+      w.text(keys[i]!)
+      element.write(w, values[keys[i]!])
+    }
+  }
+  const deferRest = (w: Writer, values: Record<string, T>, keys: string[], from: number): void =>
+    w.defer((later, rest, at) => writeFrom(later, values, rest, at), keys, from)
   return {
     write(w, values) {
       if (values === undefined || values === null) {
@@ -156,10 +165,7 @@ export function map<T>(element: Codec<T>): Codec<Record<string, T> | null> {
       }
       const keys = Object.keys(values)
       w.mapHeader(keys.length)
-      for (const key of keys) {
-        w.text(key)
-        element.write(w, values[key])
-      }
+      writeFrom(w, values, keys, 0)
     },
     read(r) {
       const count = r.mapHeader()

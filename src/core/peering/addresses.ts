@@ -3,6 +3,7 @@
  * `host:port`. The reads add what they depend on to the watch set. Source: Consul's agent/consul/peering_backend.go.
  */
 import { joinHostPort, PORT_MAX } from '../../base/host-port.ts'
+import { drain } from '../../base/slices.ts'
 import type { Index } from '../../base/units.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import type { Peering } from '../../model/peering/peering.ts'
@@ -57,7 +58,7 @@ export function peersThroughGateways(txn: ReadTxn): boolean {
 
 /** The servers that have a gRPC port, with their WAN addresses. The TLS port is preferred. */
 export function serverAddresses(txn: ReadTxn): { node: string; address: string }[] {
-  const servers = instancesOf(txn, SERVERS)
+  const servers = drain(instancesOf(txn, SERVERS))
   serviceIndex(txn, SERVERS, servers.length > 0, false)
   return servers.flatMap(({ Node, Service }) => {
     const port = [Service.Meta?.grpc_tls_port, Service.Meta?.grpc_port].map(Number).find((each) => each > 0)

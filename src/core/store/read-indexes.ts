@@ -12,7 +12,7 @@ import type { Node, ServiceRow } from '../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import { hashKey } from './engine/key-hash.ts'
 import type { Change, ReadTxn, TableName, Tables, WriteTxn } from './engine/rows.ts'
-import { destinationOf, fold, nodePrefix, serviceKey, serviceNamePrefix } from './engine/tables.ts'
+import { destinationOf, fold, nameStem, nodePrefix, serviceKey, serviceNamePrefix } from './engine/tables.ts'
 import { catalogOf } from './peering/imported.ts'
 
 const ROWS_MAX = 1 << 14
@@ -50,6 +50,13 @@ export type ReadSubject =
 /** Returns the index of the subject's last change, or 0, and adds it to the watch set. */
 export function readIndex(txn: ReadTxn, subject: ReadSubject, name: string): Index {
   return txn.get('read-indexes', keyOf(subject, name))?.Value ?? 0
+}
+
+/** Like `readIndex`, but not watched, as no range of this table is. For reads that would watch thousands of subjects. */
+export function peekReadIndex(txn: ReadTxn, subject: ReadSubject, name: string): Index {
+  const key = keyOf(subject, name)
+  const [row] = txn.prefix('read-indexes', key)
+  return row?.Key === key ? row.Value : 0
 }
 
 /** For a change that the changed rows of its commit do not show. */
@@ -126,6 +133,8 @@ function ofInstance(
   const isRenamed = before !== undefined && after !== undefined && before.Service.Service !== after.Service.Service
   if (from !== to) for (const name of [from, to]) if (name !== undefined) keys.push(keyOf('endpoints', name))
   if (isRenamed) keys.push(keyOf('service', before.Service.Service))
+  if (after?.Service.Service.includes('\0')) keys.push(keyOf('service', nameStem(after.Service.Service)))
+  if (to?.includes('\0')) keys.push(keyOf('endpoints', nameStem(to)))
   const isOtherKind = before !== undefined && after !== undefined && before.Service.Kind !== after.Service.Kind
   if (isOtherKind) keys.push(keyOf('kind', before.Service.Kind))
   const isMoved = isRenamed || isOtherKind || before === undefined || after === undefined

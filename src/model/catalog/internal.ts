@@ -26,7 +26,30 @@ export interface NodeInfo extends Imported {
   Checks: HealthCheck[] | null
 }
 
+/** A node as the web UI lists it. */
+export interface NodeSummary {
+  Node: string
+  /** "" for a local node. */
+  PeerName: string
+  Address: string
+  Meta: Record<string, string> | null
+  /** Instances, each together with its sidecar. */
+  ServiceCount: number
+  /** The RPC port of a server, otherwise 0. */
+  ServerPort: number
+  /** The node's own checks, and the failing ones of its services. `InstanceID` is, for a sidecar, that of its instance. */
+  Checks: { CheckID: string; ServiceID: string; InstanceID: string; Status: string }[]
+  /** Also true for a check of a service. */
+  HasPassingCheck: boolean
+}
+
+export interface NodeDumpRequest extends CatalogRequest {
+  /** Asks for `Summaries` instead of the nodes. Consul and earlier releases ignore it. */
+  Summarize?: boolean
+}
+
 export interface IndexedNodeDump extends QueryMeta {
+  Summaries?: NodeSummary[]
   Dump: NodeInfo[] | null
   /** Nodes imported from peers. */
   ImportedDump?: NodeInfo[]
@@ -37,9 +60,41 @@ export interface ServiceDumpRequest extends QueryOptions, ToDatacenter, Imported
   /** Filters by `ServiceKind`. */
   UseServiceKind?: boolean
   Source?: QuerySource
+  /** Asks for `Summaries` instead of the instances; `brief` ones have no `Nodes`. Consul and earlier releases ignore it. */
+  Summarize?: 'full' | 'brief'
+}
+
+/** Instances by health, each with its sidecar. */
+export type InstanceHealth = Record<'Passing' | 'Warning' | 'Critical' | 'Maintenance', number>
+
+/** All instances of a service, as the web UI lists them. */
+export interface ServiceSummary {
+  Kind: string
+  Name: string
+  /** "" for a local service. */
+  PeerName: string
+  Datacenter: string
+  Tags: string[]
+  Nodes: string[]
+  /** Those with a failing check of their own. */
+  FailingNodes: string[]
+  ExternalSources: string[]
+  InstanceCount: number
+  InstanceHealth: InstanceHealth
+  ProxyFor: string[]
+  /** The distinct checks of the instances, their proxies and the nodes of both. */
+  ChecksPassing: number
+  ChecksWarning: number
+  ChecksCritical: number
+  HasProxy: boolean
+  /** It has proxies, and all are transparent. */
+  TransparentProxy: boolean
+  ConnectNative: boolean
 }
 
 export interface IndexedInstances extends IndexedCheckServiceNodes {
+  /** Sorted by name. */
+  Summaries?: ServiceSummary[]
   /** Instances imported from peers. */
   ImportedNodes?: CheckServiceNode[]
   /** The services that are configured behind gateways. */
@@ -118,7 +173,7 @@ export interface IndexedServiceTopology extends QueryMeta {
 
 export interface InternalMethods {
   'Internal.NodeInfo': { args: NodeSpecificRequest; reply: IndexedNodeDump }
-  'Internal.NodeDump': { args: CatalogRequest; reply: IndexedNodeDump }
+  'Internal.NodeDump': { args: NodeDumpRequest; reply: IndexedNodeDump }
   'Internal.CatalogOverview': { args: DCSpecificRequest; reply: CatalogSummary }
   'Internal.HealthHistory': { args: HealthHistoryRequest; reply: IndexedHealthHistory }
   /** Intentions for all services behind a gateway, which is passed as the destination. */

@@ -132,7 +132,9 @@ const empty: Codec<Empty> = struct<Empty>({} as Record<string, never>)
 const read = struct<QueryOptions>(QUERY_OPTIONS)
 const NODE_FILTER = { NodeMetaFilters: map(text), Source: querySource }
 const dcSpecific = struct<DCSpecificRequest>({ ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER })
-const catalogRequest = struct<CatalogRequest>({ ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER, ...IMPORTED })
+const CATALOG_REQUEST = { ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER, ...IMPORTED }
+const catalogRequest = struct<CatalogRequest>(CATALOG_REQUEST)
+const nodeDumpRequest = struct<Args<'Internal.NodeDump'>>({ ...CATALOG_REQUEST, Summarize: sparse(bool) })
 /** `Kinds` was added in Consul 1.9 so that a server returns only the config entry kinds that the caller knows. */
 const configEntryList = extendedStruct<ConfigEntryListAllRequest>(
   { ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER, Kinds: list(text) },
@@ -309,7 +311,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   'FederationState.ListMeshGateways': { args: dcSpecific, reply: datacenterInstances },
   'Internal.GatewayServiceDump': { args: serviceSpecific, reply: indexedServiceDump },
   'Internal.NodeInfo': { args: nodeSpecific, reply: indexedNodeDump },
-  'Internal.NodeDump': { args: catalogRequest, reply: indexedNodeDump },
+  'Internal.NodeDump': { args: nodeDumpRequest, reply: indexedNodeDump },
   'Internal.HealthHistory': { args: healthHistoryRequest, reply: indexedHealthHistory },
   'Internal.CatalogOverview': { args: dcSpecific, reply: catalogSummary },
   'Internal.GatewayIntentions': { args: intentionQuery, reply: indexedIntentions },

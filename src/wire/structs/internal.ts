@@ -12,13 +12,16 @@ import type {
   IndexedInstances,
   IndexedNodeDump,
   IndexedServiceTopology,
+  InstanceHealth,
   IntentionDecision,
   NodeInfo,
+  NodeSummary,
   ServiceDumpRequest,
+  ServiceSummary,
   ServiceTopology,
   TopologySource,
 } from '../../model/catalog/internal.ts'
-import { bool, filled, int, list, map, pointer, sparse, struct, text, textOf } from '../schema.ts'
+import { bool, type Codec, filled, int, list, map, pointer, sparse, struct, text, textOf } from '../schema.ts'
 import { IMPORTED, nodeService } from './catalog.ts'
 import { gatewayService } from './gateway.ts'
 import { healthCheck } from './health.ts'
@@ -36,7 +39,43 @@ export const nodeInfo = struct<NodeInfo>({
   Checks: list(healthCheck),
 })
 
+const listOf = <T>(element: Codec<T>) => filled(list(element), () => [])
+
+const nodeSummary = struct<NodeSummary>({
+  Node: text,
+  PeerName: text,
+  Address: text,
+  Meta: map(text),
+  ServiceCount: int,
+  ServerPort: int,
+  Checks: listOf(
+    struct<NodeSummary['Checks'][number]>({ CheckID: text, ServiceID: text, InstanceID: text, Status: text }),
+  ),
+  HasPassingCheck: bool,
+})
+
+const serviceSummary = struct<ServiceSummary>({
+  Kind: text,
+  Name: text,
+  PeerName: text,
+  Datacenter: text,
+  Tags: listOf(text),
+  Nodes: listOf(text),
+  FailingNodes: listOf(text),
+  ExternalSources: listOf(text),
+  InstanceCount: int,
+  InstanceHealth: struct<InstanceHealth>({ Passing: int, Warning: int, Critical: int, Maintenance: int }),
+  ProxyFor: listOf(text),
+  ChecksPassing: int,
+  ChecksWarning: int,
+  ChecksCritical: int,
+  HasProxy: bool,
+  TransparentProxy: bool,
+  ConnectNative: bool,
+})
+
 export const indexedNodeDump = struct<IndexedNodeDump & Consistency>({
+  Summaries: sparse(listOf(nodeSummary)),
   ...QUERY_META,
   Dump: list(nodeInfo),
   ImportedDump: sparse(filled(list(nodeInfo), () => [])),
@@ -44,6 +83,7 @@ export const indexedNodeDump = struct<IndexedNodeDump & Consistency>({
 
 export const indexedInstances = struct<Omit<IndexedInstances, 'streamed'> & Consistency>({
   ...QUERY_META,
+  Summaries: sparse(listOf(serviceSummary)),
   Nodes: list(checkServiceNode),
   ImportedNodes: sparse(filled(list(checkServiceNode), () => [])),
   Gateways: sparse(filled(list(gatewayService), () => [])),
@@ -56,6 +96,7 @@ export const serviceDumpRequest = struct<ServiceDumpRequest>({
   ServiceKind: textOf<ServiceKind>(),
   UseServiceKind: bool,
   Source: querySource,
+  Summarize: sparse(textOf<'full' | 'brief'>()),
 })
 
 export const healthSummary = struct<HealthSummary>({

@@ -180,8 +180,9 @@ export const QUERIES: { [M in Method]?: (gen: Gen) => Partial<Args<M>> } = {
   'Peering.TrustBundleListByService': (gen) => ({ ServiceName: service(gen), Kind: gen.one(['', 'mesh-gateway']) }),
 
   'Internal.NodeInfo': (gen) => ({ Node: node(gen), ...peer(gen) }),
-  'Internal.NodeDump': (gen) => filter(gen, 'Meta.rack == a'),
+  'Internal.NodeDump': (gen) => ({ ...filter(gen, 'Meta.rack == a'), Summarize: gen.chance(0.5) }),
   'Internal.ServiceDump': (gen) => ({
+    ...(gen.chance(0.5) && { Summarize: 'full' as const }),
     UseServiceKind: gen.chance(0.6),
     ServiceKind: gen.one(['', 'mesh-gateway', 'connect-proxy'] as const),
     ...instanceFilter(gen),

@@ -45,9 +45,9 @@ suite('tabs and history', { skip, timeout: 300_000 }, () => {
 
   test("a response for the previous token is not shown after another tab's login", async () => {
     // These nodes make the list too large for the stream, so that it is downloaded in a request of its own.
-    for (let i = 0; i < 11; i++) {
-      const Check = { Name: 'large', Status: 'critical', Notes: 'x'.repeat(400_000) }
-      await ui.must('PUT', '/v1/catalog/register', { Node: `a-secret-${i}`, Address: '10.0.0.2', Check })
+    const NodeMeta = Object.fromEntries(Array.from({ length: 64 }, (_, i) => [`key-${i}`, 'x'.repeat(512)]))
+    for (let i = 0; i < 130; i++) {
+      await ui.must('PUT', '/v1/catalog/register', { Node: `a-secret-${i}`, Address: '10.0.0.2', NodeMeta })
     }
     await register('visible', 'visible-1')
     const { SecretID } = await ui.token('node_prefix "visible" { policy = "read" }')

@@ -6,8 +6,8 @@ import type { Instance } from './instances.ts'
 
 export type InstanceHealth = NonNullable<UiService['InstanceHealth']>
 
-/** Asks the list of services for `InstanceHealth`. */
-export const WITH_INSTANCE_HEALTH = { 'instance-health': 'true' }
+/** Asks the list of services for `InstanceHealth`, and for only the failing ones of its `Nodes`. */
+export const WITH_INSTANCE_HEALTH = { 'instance-health': 'true', brief: 'true' }
 
 /** `down` and `degraded` have critical instances: without and with others that are still in discovery. */
 export type Availability = Health | 'down' | 'degraded' | 'maintenance'

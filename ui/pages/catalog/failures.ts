@@ -51,7 +51,7 @@ export class Failures {
   }
 
   /** The failing counterparts of checks from another read. The two may differ for a moment. */
-  matching(checks: readonly HealthCheck[]): FailingCheck[] {
+  matching(checks: readonly Pick<HealthCheck, 'Node' | 'PeerName' | 'CheckID' | 'Status'>[]): FailingCheck[] {
     return checks.flatMap(({ Node, PeerName, CheckID, Status }) =>
       Status === 'passing'
         ? []

@@ -1,6 +1,6 @@
 /** Search and filters of the catalog's lists. Parameter values and property names are those of Consul's URLs. */
-import type { CheckServiceNode, HealthCheck, UiNode, UiService } from '../../../src/api/index.ts'
-import { type Health, SERF_HEALTH } from './health.ts'
+import type { CheckServiceNode, HealthCheck, UiService } from '../../../src/api/index.ts'
+import { type BriefNode, type Health, SERF_HEALTH } from './health.ts'
 
 /** The texts of a row that can be searched, by the name that `searchproperty` uses. */
 export type Searchable<T> = Readonly<Record<string, (row: T) => readonly (string | undefined)[] | null | undefined>>
@@ -39,7 +39,7 @@ export const SERVICE_SEARCH: Searchable<UiService> = {
   PeerName: ({ PeerName }) => [PeerName],
 }
 
-export const NODE_SEARCH: Searchable<UiNode> = {
+export const NODE_SEARCH: Searchable<BriefNode> = {
   Node: ({ Node }) => [Node],
   Address: ({ Address }) => [Address],
   Meta: ({ Meta }) => pairs(Meta),

@@ -1,5 +1,5 @@
 /** The health of services, instances and nodes, derived from their checks. */
-import type { HealthCheck, UiNode, UiService } from '../../../src/api/index.ts'
+import type { UiNode, UiService } from '../../../src/api/index.ts'
 
 export type Health = 'critical' | 'warning' | 'passing' | 'none'
 
@@ -74,7 +74,7 @@ export function rankOf({ warning, critical }: Counts): number {
 }
 
 /** Like `rankOf`, with maintenance between the failures and the rest. */
-export function rankOfChecks(checks: readonly HealthCheck[]): number {
+export function rankOfChecks(checks: readonly NodeCheck[]): number {
   return rankOf(countChecks(withoutMaintenance(checks))) || (checks.some(isMaintenance) ? -0.5 : 0)
 }
 
@@ -105,21 +105,51 @@ export interface NodeHealth {
   rank: number
 }
 
+/** A node of `/v1/internal/ui/nodes?brief`. It has its own checks and the failing ones of its services. */
+export interface BriefNode extends Pick<UiNode, 'Node' | 'PeerName' | 'Address' | 'Meta'> {
+  ServiceCount: number
+  ServerPort?: number
+  /** `InstanceID` is, for a sidecar's check, that of its instance. */
+  Checks: { CheckID: string; Status: string; ServiceID?: string; InstanceID?: string }[]
+  HasPassingCheck: boolean
+}
+
+type NodeCheck = Check & { Node: string; PeerName?: string }
+
+export function checksOfBriefNode({ Node, PeerName = '', Checks }: BriefNode): NodeCheck[] {
+  return Checks.map(({ CheckID, Status, ServiceID = '' }) => ({ Node, PeerName, CheckID, Status, ServiceID }))
+}
+
+export function healthOfBriefNode(node: BriefNode): NodeHealth {
+  const owners = new Map(node.Checks.map(({ ServiceID = '', InstanceID = '' }) => [ServiceID, InstanceID]))
+  const health = nodeHealth(checksOfBriefNode(node), owners, node.ServiceCount)
+  return health.worst === 'none' && node.HasPassingCheck ? { ...health, worst: 'passing' } : health
+}
+
 export function healthOfNode({ Checks, Services }: Pick<UiNode, 'Checks' | 'Services'>): NodeHealth {
   const owners = new Map(Services.map((each) => [each.ID, each.Proxy?.DestinationServiceID || each.ID]))
-  const counted = withoutMaintenance(Checks)
+  return nodeHealth(Checks, owners, new Set(owners.values()).size)
+}
+
+/** @param owners the instance that each service ID belongs to */
+function nodeHealth(
+  checks: readonly NodeCheck[],
+  owners: ReadonlyMap<string, string>,
+  serviceCount: number,
+): NodeHealth {
+  const counted = withoutMaintenance(checks)
   const ofServices = counted.filter(({ ServiceID }) => ServiceID !== '')
-  const condition = conditionOf(Checks.filter(({ ServiceID }) => ServiceID === ''))
+  const condition = conditionOf(checks.filter(({ ServiceID }) => ServiceID === ''))
   const counts = countChecks(counted)
   const steps = condition === 'unreachable' ? 2 : condition === 'critical' ? 1 : 0
   return {
     condition,
     worst: worstOf(counts),
-    serviceCount: new Set(owners.values()).size,
+    serviceCount,
     failingServices: new Set(ofServices.filter(isFailing).map(({ ServiceID }) => owners.get(ServiceID) ?? ServiceID))
       .size,
     servicesHealth: worstOf(countChecks(ofServices)),
-    rank: rankOfChecks(Checks) - steps * RANK_STEP,
+    rank: rankOfChecks(checks) - steps * RANK_STEP,
   }
 }
 

@@ -4,7 +4,7 @@ import type { RaftServer, UiNode } from '../../../src/api/index.ts'
 import { Badge, Status } from '../../components/kit/index.ts'
 import type { Onset } from './failures.ts'
 import { hostPort } from './filters.ts'
-import { type Condition, type NodeHealth, SERF_HEALTH } from './health.ts'
+import { type BriefNode, type Condition, type NodeHealth, SERF_HEALTH } from './health.ts'
 import { ConditionStatus, PeerBadge, Since } from './parts.tsx'
 import { useLeader, useRead } from './reads.ts'
 import { useTexts } from './texts.ts'
@@ -21,24 +21,24 @@ export function useServers(datacenter: string): Servers {
   return { leader: useLeader(datacenter).value, roles: new Map(value?.Servers.map((server) => [server.Node, server])) }
 }
 
-export function NodeBadges({ node, servers: { leader, roles } }: { node: UiNode; servers: Servers }) {
+export function NodeBadges({ node, servers: { leader, roles } }: { node: UiNode | BriefNode; servers: Servers }) {
   const texts = useTexts()
   if (node.PeerName) return <PeerBadge peer={node.PeerName} />
   // Servers register the service `consul` with their RPC port.
-  const server = node.Services.find(({ ID }) => ID === 'consul')
+  const port = 'Services' in node ? node.Services.find(({ ID }) => ID === 'consul')?.Port : node.ServerPort
   const role = roles.get(node.Node)
-  if (role?.Leader ?? (server !== undefined && hostPort(node.Address, server.Port) === leader)) {
+  if (role?.Leader ?? (port !== undefined && hostPort(node.Address, port) === leader)) {
     return (
       <Badge tone="accent" icon={Crown}>
         {texts.leader}
       </Badge>
     )
   }
-  if (role !== undefined || server !== undefined) return <Badge icon={Server}>{texts.server}</Badge>
+  if (role !== undefined || port !== undefined) return <Badge icon={Server}>{texts.server}</Badge>
   return node.Meta?.['synthetic-node'] ? <Badge title={texts.syntheticHelp}>{texts.synthetic}</Badge> : null
 }
 
-export function NodeStatus({ node, condition }: { node: UiNode; condition: Condition }) {
+export function NodeStatus({ node, condition }: { node: UiNode | BriefNode; condition: Condition }) {
   const texts = useTexts()
   const hasAgent = node.Checks.some(({ CheckID }) => CheckID === SERF_HEALTH)
   if (condition === 'passing' && hasAgent) return <Status health="passing">{texts.alive}</Status>

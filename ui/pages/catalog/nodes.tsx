@@ -1,7 +1,6 @@
 /** Lists the nodes of a datacenter: unreachable ones first, then those with failing checks. */
 import { Server } from 'lucide-preact'
 import { useMemo } from 'preact/hooks'
-import type { UiNode } from '../../../src/api/index.ts'
 import {
   type Column,
   Empty,
@@ -18,7 +17,7 @@ import {
 import type { Live } from '../../live.ts'
 import type { Route } from '../../router.ts'
 import { isSelected, NODE_SEARCH, statusValues, tally, versionOf } from './filters.ts'
-import { causesOf, healthOfNode, type NodeHealth } from './health.ts'
+import { type BriefNode, causesOf, checksOfBriefNode, healthOfBriefNode, type NodeHealth } from './health.ts'
 import { nodeLink } from './links.ts'
 import { NodeBadges, NodeServices, NodeStatus, useServers } from './node-parts.tsx'
 import {
@@ -36,7 +35,7 @@ import { useFailures, useRead } from './reads.ts'
 import { READ_NODES } from './rules.ts'
 import { useTexts } from './texts.ts'
 
-type Row = UiNode & NodeHealth
+type Row = BriefNode & NodeHealth
 
 const statusOf = ({ condition, worst }: Row) => [
   ...(condition === 'maintenance' ? [] : statusValues(worst)),
@@ -47,7 +46,7 @@ const minorVersionOf = (node: Row) => [versionOf(node).split('.').slice(0, 2).jo
 
 export default function Nodes({ route: { datacenter } }: { route: Route }) {
   const texts = useTexts()
-  const live = useRead<UiNode[]>(datacenter, 'internal/ui/nodes')
+  const live = useRead<BriefNode[]>(datacenter, 'internal/ui/nodes', { brief: 'true' })
   return (
     <>
       <PageHeader title={texts.nodes} />
@@ -57,7 +56,7 @@ export default function Nodes({ route: { datacenter } }: { route: Route }) {
   )
 }
 
-function NodeList({ datacenter, nodes, live }: { datacenter: string; nodes: UiNode[]; live: Live<unknown> }) {
+function NodeList({ datacenter, nodes, live }: { datacenter: string; nodes: BriefNode[]; live: Live<unknown> }) {
   const texts = useTexts()
   const common = useCommonTexts()
   const failures = useFailures(datacenter)
@@ -65,7 +64,7 @@ function NodeList({ datacenter, nodes, live }: { datacenter: string; nodes: UiNo
   const [status, version] = [useQueryList('status'), useQueryList('version')]
   const matches = useSearch(NODE_SEARCH)
   const orders = useOrders('Node')
-  const all = useMemo(() => nodes.map((node): Row => ({ ...node, ...healthOfNode(node) })), [nodes])
+  const all = useMemo(() => nodes.map((node): Row => ({ ...node, ...healthOfBriefNode(node) })), [nodes])
   const counts = useMemo(() => ({ status: tally(all, statusOf), version: tally(all, minorVersionOf) }), [all])
   const rows = useMemo(
     () =>
@@ -76,8 +75,8 @@ function NodeList({ datacenter, nodes, live }: { datacenter: string; nodes: UiNo
   )
   if (all.length === 0) return <Empty live={live} needs={READ_NODES} icon={Server} title={texts.noNodes} />
 
-  const sinceOf = ({ Checks }: Row) =>
-    failures.onset(failures.matching(causesOf(Checks.filter(({ ServiceID }) => ServiceID === ''))))
+  const sinceOf = (node: Row) =>
+    failures.onset(failures.matching(causesOf(checksOfBriefNode(node).filter(({ ServiceID }) => ServiceID === ''))))
   const servicesSinceOf = ({ Node, PeerName }: Row) =>
     failures.onset(failures.onNode(Node, PeerName).filter(({ ServiceID }) => ServiceID !== ''))
   const columns: Column<Row>[] = [

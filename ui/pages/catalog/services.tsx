@@ -72,13 +72,27 @@ function useFailingPeers(datacenter: string, all: readonly UiService[]): Readonl
   return useMemo(() => new Set(value?.filter(({ State }) => State === 'FAILING').map(({ Name }) => Name)), [value])
 }
 
+const keyOf = ({ Name, PeerName = '' }: UiService) => `${PeerName}/${Name}`
+
+/** The list has only the failing nodes of each service. All are read while there is a text to search them for. */
+function useServiceSearch(datacenter: string): (service: UiService) => boolean {
+  const [text, properties] = [useQuery('filter'), useQueryList('searchproperty')]
+  const needsNodes = text.trim() !== '' && (properties.length === 0 || properties.includes('Node'))
+  const { value } = useRead<UiService[]>(datacenter, needsNodes ? 'internal/ui/services' : undefined)
+  const searchable = useMemo(() => {
+    const nodes = new Map(value?.map((service) => [keyOf(service), service.Nodes]))
+    return { ...SERVICE_SEARCH, Node: (service: UiService) => nodes.get(keyOf(service)) }
+  }, [value])
+  return useSearch(searchable)
+}
+
 function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiService[]; live: Live<unknown> }) {
   const texts = useTexts()
   const common = useCommonTexts()
   const failures = useFailures(datacenter)
   const failingPeers = useFailingPeers(datacenter, all)
   const [status, kind, source] = [useQueryList('status'), useQueryList('kind'), useQueryList('source')]
-  const matches = useSearch(SERVICE_SEARCH)
+  const matches = useServiceSearch(datacenter)
   const orders = useOrders('Name')
   const isUnknown = ({ PeerName }: UiService) => failingPeers.has(PeerName)
   const statusOf = (service: UiService) => (isUnknown(service) ? ['unknown'] : statusValuesOf(service))
@@ -191,7 +205,7 @@ function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiSer
         label={texts.services}
         rows={rows}
         columns={columns}
-        keyOf={({ Name, PeerName = '' }) => `${PeerName}/${Name}`}
+        keyOf={keyOf}
         defaultSort="Status:asc"
         toneOf={(service) => (isUnknown(service) ? undefined : severityOf(availabilityOfService(service)))}
         empty={<NoMatch />}

@@ -90,7 +90,10 @@ export function useChecks(datacenter: string) {
 function useSummaries(datacenter: string, isWanted: boolean): Live<UiService[]> {
   const path = 'internal/ui/services'
   const all = useRead<UiService[]>(datacenter, isWanted ? path : undefined, WITH_INSTANCE_HEALTH)
-  const failing = useRead<UiService[]>(datacenter, all.refresh ? path : undefined, { filter: FAILING_INSTANCES })
+  const failing = useRead<UiService[]>(datacenter, all.refresh ? path : undefined, {
+    filter: FAILING_INSTANCES,
+    brief: 'true',
+  })
   return all.refresh ? failing : all
 }
 

@@ -37,7 +37,7 @@ const EXPORTS = { kind: 'exported-services', name: 'default' }
 export function Imports({ peering: { Name: peer } }: { peering: Peering }) {
   const texts = useTexts()
   const common = useCommonTexts()
-  const live = useLive<UiService[]>(`/v1/internal/ui/services?instance-health&peer=${encodeURIComponent(peer)}`)
+  const live = useLive<UiService[]>(`/v1/internal/ui/services?instance-health&brief&peer=${encodeURIComponent(peer)}`)
   const all = useMemo(() => (live.value ?? []).filter(({ Kind }) => Kind !== 'connect-proxy'), [live.value])
   const search = useQuery('filter').trim().toLowerCase()
   const statuses = useQueryList('status')

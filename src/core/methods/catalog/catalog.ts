@@ -43,7 +43,7 @@ import {
 } from '../../store/catalog/catalog-reads.ts'
 import { overwriteOps } from '../../store/catalog/overwrite.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
-import type { Slices } from '../../store/engine/slices.ts'
+import { filterRows, SliceCounter, type Slices } from '../../store/engine/slices.ts'
 import { connectNodes, gatewayServices } from '../../store/mesh/connect-reads.ts'
 import { refused, requirePermission } from '../errors.ts'
 import { authorizeServiceRead } from '../mesh/stored-names.ts'
@@ -54,7 +54,7 @@ import { withPeerReads } from './imported.ts'
 import { mergedIndex, mergedServiceNodes, mergedServices } from './merge-central.ts'
 import { sortByDistance } from './near.ts'
 import { limitName, NodeGrowth, TagCopies } from './repetition-limits.ts'
-import { flagHidden, hasMeta, instanceRows, nodeReader, serviceRowReader } from './visibility.ts'
+import { flagHidden, hasMeta, instanceRows, nodeReader, readsAll, serviceRowReader } from './visibility.ts'
 
 const ANY_ADDRESS = new Set(['0.0.0.0', '::', '[::]'])
 const HIDDEN_NODE: Partial<ServiceNode> = { ID: '', Address: '', Datacenter: '', TaggedAddresses: null, NodeMeta: null }
@@ -99,22 +99,25 @@ export const catalogMethods = withPeerReads({
     const mayRead = (node: Node) => authorizer.allowed('node', 'read', node.Node)
     if (hasMeta(args) && (yield* flagHidden(authorizer, () => txn.prefix('nodes', ''), mayRead))) found.Nodes ??= []
     if (found.Nodes === null) return found
-    if (!authorizer.all) found.Nodes = found.Nodes.filter(mayRead)
+    if (!authorizer.all) found.Nodes = yield* filterRows(found.Nodes, mayRead)
     if (filter !== undefined) found.Nodes = yield* filter.select(found.Nodes)
-    sortByDistance(txn, args, found.Nodes, (node) => node.Node)
+    if (args.Source?.Node) yield* sortByDistance(txn, args, found.Nodes, (node) => node.Node)
     return found
   }),
 
   'Catalog.ListServices': sliced<'Catalog.ListServices'>(function* (txn, args, authorizer) {
     if (args.PeerName) throw refused('listing service names imported from a peer is not supported')
     const filter = compileFilter(args.Filter, SERVICE_NODE_FIELDS)
-    if (authorizer.all) return yield* services(txn, args.NodeMetaFilters, filter && ((rows) => filter.select(rows)))
+    if (readsAll(authorizer, 'service') && readsAll(authorizer, 'node'))
+      return yield* services(txn, args.NodeMetaFilters, filter && ((rows) => filter.select(rows)))
     if (filter !== undefined || hasMeta(args))
       return yield* selectedServices(txn, authorizer, args.NodeMetaFilters, filter)
     const found = yield* services(txn)
     const visibleRows: Record<string, string[]> = Object.create(null)
-    for (const [name, tags] of Object.entries(found.Services)) {
-      if (authorizer.allowed('service', 'read', name)) visibleRows[name] = tags
+    const slice = new SliceCounter()
+    for (const name of Object.keys(found.Services)) {
+      if (authorizer.allowed('service', 'read', name)) visibleRows[name] = found.Services[name]!
+      if (slice.full()) yield
     }
     return { Index: found.Index, Services: visibleRows }
   }),
@@ -127,9 +130,9 @@ export const catalogMethods = withPeerReads({
     const filter = compileFilter(args.Filter, SERVICE_NODE_FIELDS)
     const meta = args.NodeMetaFilters
     const found = args.Connect
-      ? connectNodes(txn, args.ServiceName, meta)
+      ? yield* connectNodes(txn, args.ServiceName, meta)
       : args.ServiceAddress
-        ? addressNodes(txn, args.ServiceAddress, { meta })
+        ? yield* addressNodes(txn, args.ServiceAddress, { meta })
         : yield* serviceNodes(txn, args.ServiceName, { tags: wantedTags(args), meta })
     const byAddress = !args.Connect && args.ServiceAddress
     if (byAddress || args.TagFilter || hasMeta(args)) {
@@ -140,7 +143,8 @@ export const catalogMethods = withPeerReads({
     if (found.ServiceNodes === null) return found
     if (!authorizer.all) {
       const mayReadNode = nodeReader(txn, authorizer)
-      found.ServiceNodes = found.ServiceNodes.filter(
+      found.ServiceNodes = yield* filterRows(
+        found.ServiceNodes,
         ({ Node, ServiceName }) => mayReadNode(Node) && authorizer.allowed('service', 'read', ServiceName),
       )
     }
@@ -149,13 +153,13 @@ export const catalogMethods = withPeerReads({
       found.ServiceNodes = mergedServiceNodes(txn, found.ServiceNodes)
     }
     if (filter !== undefined) found.ServiceNodes = yield* filter.select(found.ServiceNodes)
-    sortByDistance(txn, args, found.ServiceNodes, (instance) => instance.Node)
+    if (args.Source?.Node) yield* sortByDistance(txn, args, found.ServiceNodes, (instance) => instance.Node)
     return found
   }),
 
   'Catalog.NodeServices': sliced<'Catalog.NodeServices'>(function* (txn, args, authorizer) {
     const filter = nodeFilter(args)
-    const found = nodeServices(txn, args.Node)
+    const found = yield* nodeServices(txn, args.Node)
     if ((authorizer.all && filter === undefined) || found.NodeServices === null) return found
     const { Node, Services } = found.NodeServices
     if (!authorizer.allowed('node', 'read', Node.Node)) return { Index: found.Index, NodeServices: null }
@@ -181,7 +185,7 @@ export const catalogMethods = withPeerReads({
 
   'Catalog.NodeServiceList': sliced<'Catalog.NodeServiceList'>(function* (txn, args, authorizer) {
     const filter = nodeFilter(args)
-    const found = nodeServiceList(txn, args.Node)
+    const found = yield* nodeServiceList(txn, args.Node)
     if (args.MergeCentralConfig && found.NodeServices.Services !== null) {
       found.Index = mergedIndex(txn, found.Index)
       found.NodeServices.Services = mergedServices(txn, found.NodeServices.Services)
@@ -201,7 +205,7 @@ function* visibleServices(
   authorizer: Authorizer,
   filter: Filter | undefined,
 ): Slices<NodeService[]> {
-  const readable = all.filter(({ Service }) => authorizer.allowed('service', 'read', Service))
+  const readable = yield* filterRows(all, ({ Service }) => authorizer.allowed('service', 'read', Service))
   return filter === undefined ? readable : yield* filter.select(readable)
 }
 

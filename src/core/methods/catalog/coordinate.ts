@@ -4,23 +4,21 @@ import type { Authorizer } from '../../acl/authorizer.ts'
 import { requireStoredPermission } from '../../acl/denied.ts'
 import { coordinateList, nodeCoordinates } from '../../store/catalog/coordinate.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
+import { filterRows } from '../../store/engine/slices.ts'
 import { refused, requirePermission } from '../errors.ts'
-import type { MethodTable } from '../table.ts'
+import { type MethodTable, sliced } from '../table.ts'
 import { authorizeNode, storedNodeName } from './acl.ts'
 
 export const coordinateMethods = {
   'Coordinate.ListDatacenters': { kind: 'handler' },
   'Coordinate.Update': { kind: 'handler' },
 
-  'Coordinate.ListNodes': {
-    kind: 'read',
-    run(txn, _args, authorizer) {
-      const found = coordinateList(txn)
-      if (authorizer.all || found.Coordinates === null) return found
-      const visibleRows = found.Coordinates.filter(({ Node }) => authorizer.allowed('node', 'read', Node))
-      return { Index: found.Index, Coordinates: visibleRows }
-    },
-  },
+  'Coordinate.ListNodes': sliced<'Coordinate.ListNodes'>(function* (txn, _args, authorizer) {
+    const found = coordinateList(txn)
+    if (authorizer.all || found.Coordinates === null) return found
+    const visibleRows = yield* filterRows(found.Coordinates, ({ Node }) => authorizer.allowed('node', 'read', Node))
+    return { Index: found.Index, Coordinates: visibleRows }
+  }),
 
   'Coordinate.Node': {
     kind: 'read',

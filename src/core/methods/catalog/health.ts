@@ -15,17 +15,22 @@ import {
   HEALTH_CHECK_FIELDS,
 } from '../../filter/filter.ts'
 import { foldTags, hasTags, matchesMeta, metaPairs } from '../../store/catalog/catalog-reads.ts'
-import { checkServiceNodes, checksInState, nodeChecks, serviceChecks } from '../../store/catalog/health-reads.ts'
+import {
+  checkServiceNodesInSlices,
+  checksInState,
+  nodeChecks,
+  serviceChecks,
+} from '../../store/catalog/health-reads.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
-import { drain, type Slices } from '../../store/engine/slices.ts'
+import { filterRows, type Slices } from '../../store/engine/slices.ts'
 import { configKey, serviceNamePrefix } from '../../store/engine/tables.ts'
-import { connectInstances, ingressInstances } from '../../store/mesh/connect-reads.ts'
+import { connectInstancesInSlices, ingressInstances } from '../../store/mesh/connect-reads.ts'
 import { refused, requirePermission } from '../errors.ts'
 import { type MethodTable, sliced } from '../table.ts'
 import { withPeerReads } from './imported.ts'
 import { mergedIndex, mergedInstances } from './merge-central.ts'
 import { sortByDistance } from './near.ts'
-import { checkReader, flagHidden, hasMeta, nodeReaderIndex } from './visibility.ts'
+import { checkReader, flagHidden, hasMeta, nodeReaderIndex, readsAll } from './visibility.ts'
 
 export const healthMethods = withPeerReads({
   'Health.ChecksInState': sliced<'Health.ChecksInState'>(function* (txn, args, authorizer) {
@@ -35,7 +40,7 @@ export const healthMethods = withPeerReads({
       if (yield* flagHidden(authorizer, () => txn.prefix('checks', ''), checkReader(txn, authorizer)))
         found.HealthChecks ??= []
     }
-    return sortChecks(txn, args, yield* visible(txn, found, authorizer, filter))
+    return yield* sortChecks(txn, args, yield* visible(txn, found, authorizer, filter))
   }),
 
   'Health.NodeChecks': sliced<'Health.NodeChecks'>(function* (txn, args, authorizer) {
@@ -51,7 +56,7 @@ export const healthMethods = withPeerReads({
       const candidates = () => txn.by('checks-by-service', serviceNamePrefix(args.ServiceName))
       if (yield* flagHidden(authorizer, candidates, checkReader(txn, authorizer))) found.HealthChecks ??= []
     }
-    return sortChecks(txn, args, yield* visible(txn, found, authorizer, filter))
+    return yield* sortChecks(txn, args, yield* visible(txn, found, authorizer, filter))
   }),
 
   'Health.ServiceNodes': sliced<'Health.ServiceNodes'>(function* (txn, args, authorizer) {
@@ -59,31 +64,31 @@ export const healthMethods = withPeerReads({
     if (args.Connect === true || args.Ingress === true)
       requirePermission(authorizer, 'service', 'read', args.ServiceName)
     const filter = compileFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS, () => isSubsetFilter(txn, args))
-    const found = instancesFor(txn, args)
-    if (args.TagFilter || hasMeta(args)) {
+    const found = yield* instancesFor(txn, args)
+    const mayRead = (instance: CheckServiceNode) => mayReadInstance(authorizer, instance)
+    if ((args.TagFilter || hasMeta(args)) && !(readsAll(authorizer, 'node') && readsAll(authorizer, 'service'))) {
       const unfiltered = { ...args, NodeMetaFilters: null, ServiceTag: '', ServiceTags: [] }
-      const candidates = () => instancesFor(txn, unfiltered).Nodes ?? []
-      if (drain(flagHidden(authorizer, candidates, (instance) => mayReadInstance(authorizer, instance))))
-        found.Nodes ??= []
+      const candidates = (yield* instancesFor(txn, unfiltered)).Nodes ?? []
+      if ((yield* filterRows(candidates, mayRead)).length < candidates.length) found.Nodes ??= []
     }
     if (found.Nodes === null) return found
-    if (!authorizer.all) found.Nodes = found.Nodes.filter((instance) => mayReadInstance(authorizer, instance))
+    if (!authorizer.all) found.Nodes = yield* filterRows(found.Nodes, mayRead)
     if (args.MergeCentralConfig) {
       found.Index = mergedIndex(txn, found.Index)
       found.Nodes = mergedInstances(txn, found.Nodes)
     }
     if (filter !== undefined) found.Nodes = yield* filter.select(found.Nodes)
-    sortByDistance(txn, args, found.Nodes, (instance) => instance.Node.Node)
+    if (args.Source?.Node) yield* sortByDistance(txn, args, found.Nodes, (instance) => instance.Node.Node)
     return found
   }),
 } satisfies Partial<MethodTable>)
 
 /** As in Consul, a Connect query takes precedence over a tag filter, and a tag filter over an ingress query. */
-function instancesFor(txn: ReadTxn, args: ServiceSpecificRequest): Found<IndexedCheckServiceNodes> {
+function* instancesFor(txn: ReadTxn, args: ServiceSpecificRequest): Slices<Found<IndexedCheckServiceNodes>> {
   const { ServiceName: name, NodeMetaFilters: meta } = args
-  if (args.Connect) return connectInstances(txn, name, meta)
+  if (args.Connect) return yield* connectInstancesInSlices(txn, name, meta)
   if (args.Ingress && !args.TagFilter) return ingressInstances(txn, name, meta)
-  return checkServiceNodes(txn, name, { tags: wantedTags(args), meta })
+  return yield* checkServiceNodesInSlices(txn, name, { tags: wantedTags(args), meta })
 }
 
 /** Proxies send a subset's filter like any other. It stays valid, whichever release has stored it. */
@@ -144,15 +149,15 @@ function* visible(
   if (authorizer.all && filter === undefined) return found
   const Index = Math.max(found.Index, nodeReaderIndex(txn, authorizer))
   if (found.HealthChecks === null) return { Index, HealthChecks: null }
-  const readable = found.HealthChecks.filter(checkReader(txn, authorizer))
+  const readable = yield* filterRows(found.HealthChecks, checkReader(txn, authorizer))
   return { Index, HealthChecks: filter === undefined ? readable : yield* filter.select(readable) }
 }
 
-function sortChecks(
+function* sortChecks(
   txn: ReadTxn,
   args: ToDatacenter & { Source?: QuerySource },
   found: Found<IndexedHealthChecks>,
-): Found<IndexedHealthChecks> {
-  if (found.HealthChecks !== null) sortByDistance(txn, args, found.HealthChecks, (check) => check.Node)
+): Slices<Found<IndexedHealthChecks>> {
+  if (found.HealthChecks !== null) yield* sortByDistance(txn, args, found.HealthChecks, (check) => check.Node)
   return found
 }

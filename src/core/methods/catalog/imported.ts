@@ -5,7 +5,7 @@
 import type { Imported } from '../../../model/query.ts'
 import type { Args, Method } from '../../../model/rpc.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
-import { trackVisibility } from '../../acl/denial-tracker.ts'
+import { trackVisibility, untracked } from '../../acl/denial-tracker.ts'
 import { catalogOf } from '../../store/peering/imported.ts'
 import type { MethodTable, Read } from '../table.ts'
 
@@ -47,13 +47,11 @@ export function importedAuthorizer(authorizer: Authorizer): Authorizer {
     ...(authorizer.accessor !== undefined && { accessor: authorizer.accessor }),
     ...(authorizer.intentionDefaultAllow !== undefined && { intentionDefaultAllow: authorizer.intentionDefaultAllow }),
     allowed(resource, access, segment) {
-      if (access !== 'read' || (resource !== 'node' && resource !== 'service')) {
-        return authorizer.allowed(resource, access, segment)
-      }
-      return trackVisibility(
-        authorizer,
-        (each) => each.allowed('service', 'write-any', '') || each.allowed(resource, 'read-all', ''),
-      )
+      if (resource !== 'node' && resource !== 'service') return authorizer.allowed(resource, access, segment)
+      const mayRead = (each: Authorizer) =>
+        each.allowed('service', 'write-any', '') || each.allowed(resource, 'read-all', '')
+      if (access === 'read-all') return mayRead(untracked(authorizer))
+      return access === 'read' ? trackVisibility(authorizer, mayRead) : authorizer.allowed(resource, access, segment)
     },
   }
 }

@@ -1,12 +1,24 @@
 /** RPC methods used by the web UI. Source: Consul's agent/consul/internal_endpoint.go. */
 import { quoteGo } from '../../../base/go-quote.ts'
+import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
-import type { IndexedInstances, IndexedNodeDump, NodeInfo, ServiceTopology } from '../../../model/catalog/internal.ts'
+import type {
+  IndexedInstances,
+  IndexedNodeDump,
+  NodeInfo,
+  NodeSummary,
+  ServiceSummary,
+  ServiceTopology,
+} from '../../../model/catalog/internal.ts'
 import type { Found } from '../../../model/query.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { CHECK_SERVICE_NODE_FIELDS, compileFilter, NODE_INFO_FIELDS } from '../../filter/filter.ts'
 import { catalogOverview } from '../../store/catalog/catalog-overview.ts'
-import { nodeDump, nodeInfo, serviceDump } from '../../store/catalog/overview.ts'
+import { catalogIndex, nodeDump, nodeInfo, serviceDump, serviceDumpHead } from '../../store/catalog/overview.ts'
+import { nodeSummaries, serviceSummaries } from '../../store/catalog/summaries.ts'
+import { byName, summarizeNodes, summarizeServices } from '../../store/catalog/summarize.ts'
+import type { ReadTxn } from '../../store/engine/rows.ts'
+import { collectRows, filterRows, mapRows, SliceCounter, type Slices } from '../../store/engine/slices.ts'
 import { gatewayInstances, gatewayServices } from '../../store/mesh/connect-reads.ts'
 import { matchingIntentions } from '../../store/mesh/intention.ts'
 import { serviceTopology } from '../../store/mesh/topology.ts'
@@ -18,20 +30,21 @@ import { authorizeServiceRead } from '../mesh/stored-names.ts'
 import { type MethodTable, sliced } from '../table.ts'
 import { mayReadInstance } from './health.ts'
 import { importedAuthorizer, withPeerReads } from './imported.ts'
+import { visibilityOf } from './visibility.ts'
 
 export const internalMethods = {
   ...withPeerReads({
-    'Internal.NodeInfo': {
-      kind: 'read',
-      run: (txn, args, authorizer) => visible(nodeInfo(txn, args.Node), authorizer),
-    },
+    'Internal.NodeInfo': sliced<'Internal.NodeInfo'>(function* (txn, args, authorizer) {
+      return yield* visible(yield* nodeInfo(txn, args.Node), authorizer)
+    }),
   } satisfies Partial<MethodTable>),
 
   'Internal.NodeDump': sliced<'Internal.NodeDump'>(function* (txn, args, authorizer) {
     if (args.PeerName) throw refused(`this endpoint does not support specifying a peer: ${quoteGo(args.PeerName)}`)
     const filter = compileFilter(args.Filter, NODE_INFO_FIELDS)
+    if (args.Summarize && filter === undefined) return yield* allNodeSummaries(txn, authorizer)
     function* dumpOf(peer: string, reader: Authorizer) {
-      return visible(yield* nodeDump(catalogOf(txn, peer)), reader)
+      return yield* visible(yield* nodeDump(catalogOf(txn, peer)), reader)
     }
     const local = yield* dumpOf('', authorizer)
     let Index = Math.max(local.Index, txn.tableIndex(PEERING_INDEX_KEY))
@@ -43,17 +56,22 @@ export const internalMethods = {
     }
     const Dump = filter && local.Dump ? yield* filter.select(local.Dump) : local.Dump
     const ImportedDump = filter ? yield* filter.select(imported) : imported
+    if (args.Summarize)
+      return { Index, Dump: null, Summaries: yield* summarizeNodes((Dump ?? []).concat(ImportedDump)) }
     return { Index, Dump, ...(ImportedDump.length > 0 && { ImportedDump }) }
   }),
 
   'Internal.ServiceDump': sliced<'Internal.ServiceDump'>(function* (txn, args, authorizer) {
     const filter = compileFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS)
     const kind = args.UseServiceKind ? (args.ServiceKind ?? '') : undefined
+    const usesSummaries = args.Summarize !== undefined && filter === undefined && kind === undefined
+    let summaries: ServiceSummary[] = []
     function* dumpOf(peer: string, reader: Authorizer) {
-      const found = yield* serviceDump(catalogOf(txn, peer), kind)
+      const catalog = catalogOf(txn, peer)
+      const found = yield* usesSummaries ? serviceDumpHead(catalog) : serviceDump(catalog, kind)
+      if (usesSummaries) summaries = summaries.concat(yield* serviceSummaries(catalog, visibilityOf(reader)))
       if (found.Nodes === null || reader.all) return found
-      const Nodes = found.Nodes.filter((each) => mayReadInstance(reader, each))
-      return { ...found, Nodes }
+      return { ...found, Nodes: yield* filterRows(found.Nodes, (each) => mayReadInstance(reader, each)) }
     }
     const local: Found<IndexedInstances> = args.PeerName ? { Index: 0, Nodes: null } : yield* dumpOf('', authorizer)
     let Index = args.PeerName ? 0 : Math.max(local.Index, txn.tableIndex(PEERING_INDEX_KEY))
@@ -68,12 +86,11 @@ export const internalMethods = {
     const gateways = authorizer.all
       ? local.Gateways
       : local.Gateways?.filter(({ Service }) => authorizer.allowed('service', 'read', Service.Name))
-    return {
-      Index,
-      Nodes,
-      ...(ImportedNodes.length > 0 && { ImportedNodes }),
-      ...(gateways !== undefined && { Gateways: gateways }),
-    }
+    const rest = { Index, ...(gateways !== undefined && { Gateways: gateways }) }
+    if (args.Summarize === undefined) return { ...rest, Nodes, ...(ImportedNodes.length > 0 && { ImportedNodes }) }
+    const all = usesSummaries ? summaries.sort(byName) : yield* summarizeServices((Nodes ?? []).concat(ImportedNodes))
+    const Summaries = args.Summarize === 'brief' ? yield* mapRows(all, (each) => ({ ...each, Nodes: [] })) : all
+    return { ...rest, Nodes: null, Summaries }
   }),
 
   'Internal.CatalogOverview': sliced<'Internal.CatalogOverview'>(function* (txn, _args, authorizer) {
@@ -108,7 +125,9 @@ export const internalMethods = {
     authorizeServiceRead(txn, authorizer, ServiceName)
     if (!TOPOLOGY_KINDS.includes(ServiceKind)) throw refused(`unsupported kind ${quoteGo(ServiceKind)}`)
     const found = yield* serviceTopology(txn, ServiceName, ServiceKind, authorizer.intentionDefaultAllow !== false)
-    const visibleRows = authorizer.all ? found.ServiceTopology : visibleTopology(found.ServiceTopology, authorizer)
+    const visibleRows = authorizer.all
+      ? found.ServiceTopology
+      : yield* visibleTopology(found.ServiceTopology, authorizer)
     return {
       Index: found.Index,
       ServiceTopology: visibleRows,
@@ -116,37 +135,34 @@ export const internalMethods = {
     }
   }),
 
-  'Internal.GatewayServiceDump': {
-    kind: 'read',
-    run(txn, args, authorizer) {
-      if (args.ServiceName === '') throw refused('Must provide gateway name')
-      authorizeServiceRead(txn, authorizer, args.ServiceName)
-      const found = gatewayInstances(txn, args.ServiceName)
-      if (authorizer.all || found.Dump === null) return found
-      const visibleRows = found.Dump.filter(
-        ({ Node, Service, GatewayService }) =>
-          (Node === null || authorizer.allowed('node', 'read', Node.Node)) &&
-          // The gateway's entry may spell the name in another case than the instance.
-          (Service === null || authorizer.allowed('service', 'read', Service.Service)) &&
-          authorizer.allowed('service', 'read', GatewayService?.Service.Name ?? ''),
-      )
-      return { Index: found.Index, Dump: visibleRows }
-    },
-  },
+  'Internal.GatewayServiceDump': sliced<'Internal.GatewayServiceDump'>(function* (txn, args, authorizer) {
+    if (args.ServiceName === '') throw refused('Must provide gateway name')
+    authorizeServiceRead(txn, authorizer, args.ServiceName)
+    const found = yield* gatewayInstances(txn, args.ServiceName)
+    if (authorizer.all || found.Dump === null) return found
+    const visibleRows = yield* filterRows(
+      found.Dump,
+      ({ Node, Service, GatewayService }) =>
+        (Node === null || authorizer.allowed('node', 'read', Node.Node)) &&
+        // The gateway's entry may spell the name in another case than the instance.
+        (Service === null || authorizer.allowed('service', 'read', Service.Service)) &&
+        authorizer.allowed('service', 'read', GatewayService?.Service.Name ?? ''),
+    )
+    return { Index: found.Index, Dump: visibleRows }
+  }),
 } satisfies Partial<MethodTable>
 
 const TOPOLOGY_KINDS: readonly string[] = ['', 'ingress-gateway', 'api-gateway']
 
 /** Removes unreadable services, including their names in the decision and source maps. */
-function visibleTopology(all: ServiceTopology, authorizer: Authorizer): ServiceTopology {
-  const instances = (list: CheckServiceNode[] | null) =>
-    list?.filter((each) => mayReadInstance(authorizer, each)) ?? null
+function* visibleTopology(all: ServiceTopology, authorizer: Authorizer): Slices<ServiceTopology> {
+  const mayRead = (instance: CheckServiceNode) => mayReadInstance(authorizer, instance)
   const named = <T>(byName: Record<string, T> | null) =>
     Object.fromEntries(Object.entries(byName ?? {}).filter(([name]) => authorizer.allowed('service', 'read', name)))
   return {
     ...all,
-    Upstreams: instances(all.Upstreams),
-    Downstreams: instances(all.Downstreams),
+    Upstreams: all.Upstreams && (yield* filterRows(all.Upstreams, mayRead)),
+    Downstreams: all.Downstreams && (yield* filterRows(all.Downstreams, mayRead)),
     UpstreamDecisions: named(all.UpstreamDecisions),
     DownstreamDecisions: named(all.DownstreamDecisions),
     UpstreamSources: named(all.UpstreamSources),
@@ -158,16 +174,31 @@ function instanceCount({ Upstreams, Downstreams }: ServiceTopology): number {
   return (Upstreams?.length ?? 0) + (Downstreams?.length ?? 0)
 }
 
-function visible(found: Found<IndexedNodeDump>, authorizer: Authorizer): Found<IndexedNodeDump> {
+function* allNodeSummaries(txn: ReadTxn, authorizer: Authorizer): Slices<Found<IndexedNodeDump>> {
+  let Index = txn.tableIndex(PEERING_INDEX_KEY)
+  let Summaries: NodeSummary[] = []
+  for (const peer of ['', ...peeringNames(txn)]) {
+    const catalog = catalogOf(txn, peer)
+    const reader = peer === '' ? authorizer : importedAuthorizer(authorizer)
+    Index = Math.max(Index, catalogIndex(catalog))
+    Summaries = Summaries.concat(yield* nodeSummaries(catalog, visibilityOf(reader)))
+  }
+  return { Index, Dump: null, Summaries }
+}
+
+function* visible(found: Found<IndexedNodeDump>, authorizer: Authorizer): Slices<Found<IndexedNodeDump>> {
   if (authorizer.all || found.Dump === null) return found
-  const nodes = found.Dump.filter(({ Node }) => authorizer.allowed('node', 'read', Node))
-  const Dump = nodes.map((info) => ({
-    ...info,
-    Services: info.Services?.filter(({ Service }) => authorizer.allowed('service', 'read', Service)) ?? null,
-    Checks:
-      info.Checks?.filter(
-        ({ ServiceName }) => ServiceName === '' || authorizer.allowed('service', 'read', ServiceName),
-      ) ?? null,
-  }))
+  const { service: mayReadService } = visibilityOf(authorizer)
+  const nodes = yield* filterRows(found.Dump, ({ Node }) => authorizer.allowed('node', 'read', Node))
+  if (mayReadService === undefined) return { Index: found.Index, Dump: nodes }
+  const mayReadCheck = ({ ServiceName }: HealthCheck) => ServiceName === '' || mayReadService(ServiceName)
+  const slice = new SliceCounter()
+  const Dump: NodeInfo[] = []
+  for (const info of nodes) {
+    const Services =
+      info.Services && (yield* collectRows(info.Services, ({ Service }) => mayReadService(Service), slice))
+    const Checks = info.Checks && (yield* collectRows(info.Checks, mayReadCheck, slice))
+    Dump.push({ ...info, Services, Checks })
+  }
   return { Index: found.Index, Dump }
 }

@@ -6,28 +6,45 @@
 import type { Coordinate, NodeCoordinate } from '../../../model/catalog/coordinate.ts'
 import type { QuerySource, ToDatacenter } from '../../../model/query.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
+import { CHEAP_ROWS_MAX, type Slices } from '../../store/engine/slices.ts'
 import { nodePrefix } from '../../store/engine/tables.ts'
 
 /**
  * Stable in-place sort, nearest first, with nodes without coordinates last. Does nothing if the source has no
  * coordinates.
  */
-export function sortByDistance<T>(
+export function* sortByDistance<T>(
   txn: ReadTxn,
   args: ToDatacenter & { Source?: QuerySource },
   found: T[],
   nodeOf: (item: T) => string,
-): void {
+): Slices<void> {
   const source = args.Source
   if (!source?.Node || found.length < 2) return
   // Coordinates from different datacenters are not comparable.
   if (source.Datacenter && args.Datacenter && source.Datacenter !== args.Datacenter) return
   const from = coordinates(txn, source.Node)
   if (from.length === 0) return
-  const distances = new Map<T, number>()
-  for (const item of found) distances.set(item, distance(from, coordinates(txn, nodeOf(item))))
-  // The difference of two infinite distances is NaN, which is treated as equal.
-  found.sort((a, b) => distances.get(a)! - distances.get(b)! || 0)
+  // Items share nodes, so only the distinct distances are sorted.
+  const byDistance = new Map<number, T[]>()
+  const byNode = new Map<string, T[]>()
+  let count = 0
+  for (const item of found) {
+    const node = nodeOf(item)
+    let group = byNode.get(node)
+    if (group === undefined) {
+      const seconds = distance(from, coordinates(txn, node))
+      group = byDistance.get(seconds) ?? []
+      byDistance.set(seconds, group)
+      byNode.set(node, group)
+    }
+    group.push(item)
+    if (++count % CHEAP_ROWS_MAX === 0) yield
+  }
+  count = 0
+  for (const seconds of Float64Array.from(byDistance.keys()).sort()) {
+    for (const item of byDistance.get(seconds)!) found[count++] = item
+  }
 }
 
 function coordinates(txn: ReadTxn, node: string): NodeCoordinate[] {

@@ -24,6 +24,7 @@ import { metadataError } from '../../store/catalog/metadata.ts'
 import { queryGet, queryList, resolveQuery } from '../../store/catalog/prepared-query.ts'
 import { templateBudgetError } from '../../store/catalog/query-template.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
+import { drain } from '../../store/engine/slices.ts'
 import { connectInstances } from '../../store/mesh/connect-reads.ts'
 import { catalogOf } from '../../store/peering/imported.ts'
 import { refused, requirePermission } from '../errors.ts'
@@ -274,7 +275,7 @@ function sortNearest(
   const source: QuerySource = { ...args.Source, Datacenter: args.Source?.Datacenter || args.Agent?.Datacenter || '' }
   source.Node = nearNode(txn, source.Node || query.Service.Near, args)
   if (!source.Node) return
-  sortByDistance(txn, { Datacenter: datacenter, Source: source }, found.Nodes, ({ Node }) => Node.Node)
+  drain(sortByDistance(txn, { Datacenter: datacenter, Source: source }, found.Nodes, ({ Node }) => Node.Node))
   if (found.Datacenter !== source.Datacenter) return
   const position = found.Nodes.slice(0, SOURCE_NODE_DEPTH).findIndex(({ Node }) => Node.Node === source.Node)
   if (position > 0) {

@@ -12,6 +12,7 @@ import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { untracked } from '../../acl/denial-tracker.ts'
 import { type MetaFilters, metaPairs } from '../../store/catalog/catalog-reads.ts'
+import type { Visibility } from '../../store/catalog/summaries.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { SliceCounter, type Slices } from '../../store/engine/slices.ts'
 import { serviceNamePrefix } from '../../store/engine/tables.ts'
@@ -77,6 +78,17 @@ export function checkReader(
     mayReadNode(Node) && (ServiceName === '' || authorizer.allowed('service', 'read', ServiceName))
 }
 
-function readsAll(authorizer: Authorizer, resource: 'node' | 'service'): boolean {
+/** What summaries may show. Each name is checked once, since many instances share it. */
+export function visibilityOf(authorizer: Authorizer): Visibility {
+  const reader = (resource: 'node' | 'service') => {
+    if (readsAll(authorizer, resource)) return undefined
+    const decisions = new Map<string, boolean>()
+    return (name: string) =>
+      decisions.get(name) ?? decisions.set(name, authorizer.allowed(resource, 'read', name)).get(name)!
+  }
+  return { node: reader('node'), service: reader('service') }
+}
+
+export function readsAll(authorizer: Authorizer, resource: 'node' | 'service'): boolean {
   return authorizer.all || untracked(authorizer).allowed(resource, 'read-all', '')
 }

@@ -11,10 +11,11 @@ import type { Found } from '../../../model/query.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { requireStoredPermission } from '../../acl/denied.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
+import { filterRows } from '../../store/engine/slices.ts'
 import { nodeSessions, sessionGet, sessionList } from '../../store/kv/session.ts'
 import { storedNodeName } from '../catalog/acl.ts'
 import { refused, requirePermission } from '../errors.ts'
-import type { Env, MethodTable } from '../table.ts'
+import { type Env, type MethodTable, sliced } from '../table.ts'
 
 /** Default of `session_ttl_min`. A shorter TTL could expire during an ordinary election. */
 const TTL_MIN_NANOS = 10 * NANOS_PER_SECOND
@@ -49,7 +50,12 @@ export const sessionMethods = {
     kind: 'read',
     run: (txn, args, authorizer) => visible(sessionGet(txn, args.SessionID || args.Session || ''), authorizer),
   },
-  'Session.List': { kind: 'read', run: (txn, _args, authorizer) => visible(sessionList(txn), authorizer) },
+  'Session.List': sliced<'Session.List'>(function* (txn, _args, authorizer) {
+    const found = yield* sessionList(txn)
+    if (authorizer.all || found.Sessions === null) return found
+    const Sessions = yield* filterRows(found.Sessions, ({ Node }) => authorizer.allowed('session', 'read', Node))
+    return { Index: found.Index, Sessions }
+  }),
   'Session.NodeSessions': {
     kind: 'read',
     run: (txn, args, authorizer) => visible(nodeSessions(txn, args.Node), authorizer),

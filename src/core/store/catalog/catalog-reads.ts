@@ -22,6 +22,7 @@ import type { ReadTxn } from '../engine/rows.ts'
 import { collectRows, SliceCounter, type Slices } from '../engine/slices.ts'
 import { nodeKey, nodePrefix, serviceNamePrefix, tableIndexKey } from '../engine/tables.ts'
 import { readIndex } from '../read-indexes.ts'
+import { PerService } from './per-service.ts'
 import { LAST_NODE_EXTINCTION, nodeIndexKey, serviceIndex } from './service-indexes.ts'
 
 export type MetaFilters = Record<string, string> | null | undefined
@@ -46,73 +47,92 @@ export function* services(
   const wanted = metaPairs(filters)
   const index = txn.tableIndex('services')
   if (select !== undefined) {
-    const rows = wanted.length === 0 ? txn.by('services-by-name', '') : servicesOnNodes(txn, wanted)
+    const rows = wanted.length === 0 ? txn.by('services-by-name', '') : yield* servicesOnNodes(txn, wanted)
     // The selection sees node fields, so nodes with services count. If one disappears, its services raise the index.
     let Index = wanted.length === 0 ? index : Math.max(index, txn.tableIndex('nodes'))
     // Only for the watch set.
     readIndex(txn, 'node fields', '')
-    const slice = new SliceCounter()
-    const instances: ServiceNode[] = []
+    const tags: Tags = new Map()
+    let batch: ServiceNode[] = []
+    function* addSelected(selection: Slices<ServiceNode[]>): Slices<void> {
+      for (const { ServiceName, ServiceTags } of yield* selection) addTags(tags, ServiceName, ServiceTags)
+      batch = []
+    }
     for (const row of rows) {
       const node = nodeOfService(txn, row)
       Index = Math.max(Index, node.ModifyIndex)
-      instances.push(joined(row, node))
-      if (slice.full()) yield
+      if (batch.push(join(row, node)) < BATCH_ROWS) continue
+      yield* addSelected(select(batch))
+      yield
     }
-    const named = ({ ServiceName, ServiceTags }: ServiceNode) => ({
-      Service: { Service: ServiceName, Tags: ServiceTags },
-    })
-    return { Index, Services: yield* tagsByName((yield* select(instances)).map(named)) }
+    yield* addSelected(select(batch))
+    return { Index, Services: yield* frozenTags([tags]) }
   }
   if (wanted.length === 0) {
     const version = txn.get('index', SERVICES)
     let all = version && servicesCache.get(version)
     if (all === undefined) {
-      all = yield* tagsByName(txn.by('services-by-name', ''))
+      all = yield* frozenTags((yield* tagsOfServices.all(txn)).values())
       if (version !== undefined) servicesCache.set(version, all)
     }
     return { Index: index, Services: all }
   }
   const filtered = Math.max(index, txn.tableIndex('nodes'))
-  return { Index: filtered, Services: yield* tagsByName(servicesOnNodes(txn, wanted)) }
+  return { Index: filtered, Services: yield* frozenTags([yield* tagsByName(yield* servicesOnNodes(txn, wanted))]) }
 }
 
 /** Cache keyed by the `services` row of the index table, which every service change replaces. */
 const servicesCache = new WeakMap<object, Record<string, string[]>>()
 const SERVICES = tableIndexKey('services')
 
-function* servicesOnNodes(txn: ReadTxn, wanted: MetaPairs): Iterable<ServiceRow> {
-  for (const node of txn.prefix('nodes', '')) {
-    if (matchesMeta(node.Meta, wanted)) yield* txn.prefix('services', nodePrefix(node.Node))
-  }
+/** Instances are selected in batches, so that a joined copy of all of them never exists. */
+const BATCH_ROWS = 1024
+
+const tagsOfServices = new PerService((txn, name, slice) =>
+  tagsByName(txn.by('services-by-name', serviceNamePrefix(name)), slice),
+)
+
+function* servicesOnNodes(txn: ReadTxn, wanted: MetaPairs): Slices<Iterable<ServiceRow>> {
+  return servicesOf(txn, yield* collectRows(txn.prefix('nodes', ''), (node) => matchesMeta(node.Meta, wanted)))
 }
 
-type TaggedService = Pick<NodeService, 'Service' | 'Tags'>
+function* servicesOf(txn: ReadTxn, nodes: readonly Node[]): Iterable<ServiceRow> {
+  for (const node of nodes) yield* txn.prefix('services', nodePrefix(node.Node))
+}
 
-function* tagsByName(rows: Iterable<{ Service: TaggedService }>): Slices<Record<string, string[]>> {
-  const tags = new Map<string, Set<string>>()
-  const slice = new SliceCounter()
-  for (const row of rows) {
-    addTags(tags, row.Service)
+type Tags = Map<string, Set<string>>
+
+function* tagsByName(rows: Iterable<ServiceRow>, slice = new SliceCounter()): Slices<Tags> {
+  const tags: Tags = new Map()
+  for (const { Service } of rows) {
+    addTags(tags, Service.Service, Service.Tags)
     if (slice.full()) yield
   }
+  return tags
+}
+
+function* frozenTags(parts: Iterable<Tags>): Slices<Record<string, string[]>> {
   // No prototype, because a service may be named `__proto__`.
   const found: Record<string, string[]> = Object.create(null)
-  for (const [name, set] of tags) {
-    const list = [...set]
-    Object.freeze(list)
-    found[name] = list
+  const slice = new SliceCounter()
+  for (const tags of parts) {
+    for (const [name, set] of tags) {
+      const list = [...set]
+      Object.freeze(list)
+      found[name] = list
+      if (slice.full()) yield
+    }
   }
   return Object.freeze(found)
 }
 
-function addTags(tags: Map<string, Set<string>>, service: TaggedService): void {
-  let set = tags.get(service.Service)
+function addTags(tags: Tags, name: string, own: readonly string[] | null): void {
+  let set = tags.get(name)
   if (set === undefined) {
     set = new Set()
-    tags.set(service.Service, set)
+    tags.set(name, set)
   }
-  if (service.Tags !== null) for (const tag of service.Tags) set.add(tag)
+  if (own !== null) for (const tag of own) set.add(tag)
 }
 
 export interface InstanceFilter {
@@ -145,10 +165,16 @@ export function* serviceNodes(
 /**
  * Lists instances whose address or one of whose tagged addresses matches. The index is 0, so the query never blocks.
  */
-export function addressNodes(txn: ReadTxn, address: string, filter: InstanceFilter = {}): Found<IndexedServiceNodes> {
+export function* addressNodes(
+  txn: ReadTxn,
+  address: string,
+  filter: InstanceFilter = {},
+): Slices<Found<IndexedServiceNodes>> {
+  const slice = new SliceCounter()
   const found: ServiceNode[] = []
   const wanted = metaPairs(filter.meta)
   for (const row of txn.prefix('services', '')) {
+    if (slice.full()) yield
     if (!reachableAt(row.Service, address)) continue
     const node = nodeOfService(txn, row)
     if (matchesMeta(node.Meta, wanted)) found.push(joined(row, node))
@@ -163,20 +189,28 @@ function reachableAt(service: NodeService, address: string): boolean {
 }
 
 /** Returns a node's services by ID. The node is given by name, UUID or unique UUID prefix. */
-export function nodeServices(txn: ReadTxn, nameOrId: string): Found<IndexedNodeServices> {
+export function* nodeServices(txn: ReadTxn, nameOrId: string): Slices<Found<IndexedNodeServices>> {
   const { Index, node } = findNode(txn, nameOrId)
   if (node === undefined) return { Index, NodeServices: null }
   const found: Record<string, NodeService> = Object.create(null)
-  for (const { Service } of txn.prefix('services', nodePrefix(node.Node))) found[Service.ID] = Service
+  const slice = new SliceCounter()
+  for (const { Service } of txn.prefix('services', nodePrefix(node.Node))) {
+    found[Service.ID] = Service
+    if (slice.full()) yield
+  }
   return { Index, NodeServices: { Node: node, Services: found } }
 }
 
 /** Like `nodeServices`, but returns a list. */
-export function nodeServiceList(txn: ReadTxn, nameOrId: string): Found<IndexedNodeServiceList> {
+export function* nodeServiceList(txn: ReadTxn, nameOrId: string): Slices<Found<IndexedNodeServiceList>> {
   const { Index, node } = findNode(txn, nameOrId)
   if (node === undefined) return { Index, NodeServices: { Node: null, Services: null } }
   const found: NodeService[] = []
-  for (const { Service } of txn.prefix('services', nodePrefix(node.Node))) found.push(Service)
+  const slice = new SliceCounter()
+  for (const { Service } of txn.prefix('services', nodePrefix(node.Node))) {
+    found.push(Service)
+    if (slice.full()) yield
+  }
   return { Index, NodeServices: { Node: node, Services: orNull(found) } }
 }
 
@@ -279,7 +313,7 @@ export function orNull<T>(list: T[]): T[] | null {
 const NO_TAGS: string[] = []
 const NO_META: Record<string, string> = {}
 /**
- * The optional service fields, which `joined` copies in a loop. It lists the required fields in an object literal,
+ * The optional service fields, which `join` copies in a loop. It lists the required fields in an object literal,
  * which is faster and type-checked.
  */
 const SPARSE_COLUMNS = Object.entries(SERVICE_NODE_COLUMNS)
@@ -291,6 +325,12 @@ const joinCache = new WeakMap<NodeService, { node: Node; joined: ServiceNode }>(
 function joined(row: ServiceRow, node: Node): ServiceNode {
   const cached = joinCache.get(row.Service)
   if (cached !== undefined && cached.node === node) return cached.joined
+  const fresh = join(row, node)
+  joinCache.set(row.Service, { node, joined: fresh })
+  return fresh
+}
+
+function join(row: ServiceRow, node: Node): ServiceNode {
   const service = row.Service
   const tagged = service.TaggedAddresses
   const fresh: ServiceNode = {
@@ -319,6 +359,5 @@ function joined(row: ServiceRow, node: Node): ServiceNode {
     if (service[from] !== undefined) Object.assign(fresh, { [to]: service[from] })
   }
   if (service.PeerName !== undefined) fresh.PeerName = service.PeerName
-  joinCache.set(service, { node, joined: fresh })
   return fresh
 }

@@ -12,7 +12,7 @@ import type {
 } from '../../../model/catalog/health-methods.ts'
 import type { Found } from '../../../model/query.ts'
 import type { ReadTxn } from '../engine/rows.ts'
-import { collectRows, type Slices } from '../engine/slices.ts'
+import { CHEAP_ROWS_MAX, collectRows, drain, filterRows, type Slices } from '../engine/slices.ts'
 import {
   nodeKey,
   nodePrefix,
@@ -83,14 +83,22 @@ function onNodes(txn: ReadTxn, filters: MetaFilters): ((check: HealthCheck) => b
 export function checkServiceNodes(
   txn: ReadTxn,
   name: string,
-  filter: InstanceFilter = {},
+  filter?: InstanceFilter,
 ): Found<IndexedCheckServiceNodes> {
-  const all = instancesOf(txn, name)
+  return drain(checkServiceNodesInSlices(txn, name, filter))
+}
+
+export function* checkServiceNodesInSlices(
+  txn: ReadTxn,
+  name: string,
+  filter: InstanceFilter = {},
+): Slices<Found<IndexedCheckServiceNodes>> {
+  const all = yield* instancesOf(txn, name)
   const index = serviceIndex(txn, name, all.length > 0, true)
   const wanted = metaPairs(filter.meta)
   const tags = foldTags(filter.tags ?? [])
   if (wanted.length === 0 && tags.length === 0) return { Index: index, Nodes: orNull(all.slice()) }
-  const found = all.filter(({ Node, Service }) => hasTags(Service, tags) && matchesMeta(Node.Meta, wanted))
+  const found = yield* filterRows(all, ({ Node, Service }) => hasTags(Service, tags) && matchesMeta(Node.Meta, wanted))
   return { Index: index, Nodes: orNull(found) }
 }
 
@@ -123,17 +131,17 @@ const SERVICES = tableIndexKey('services')
 const CHECKS = tableIndexKey('checks')
 
 /** Returns all instances of a service, cached until the catalog changes. */
-export function instancesOf(txn: ReadTxn, name: string): readonly CheckServiceNode[] {
+export function* instancesOf(txn: ReadTxn, name: string): Slices<readonly CheckServiceNode[]> {
   const prefix = serviceNamePrefix(name)
   const checks = txn.get('index', CHECKS)
-  if (checks === undefined) return collectInstances(txn, prefix)
+  if (checks === undefined) return yield* collectInstances(txn, prefix)
   const nodes = txn.get('index', NODES)
   const services = txn.get('index', SERVICES)
-  let byName = cache.get(checks)
-  const cached = byName?.get(prefix)
+  const cached = cache.get(checks)?.get(prefix)
   if (cached !== undefined && cached.nodes === nodes && cached.services === services) return cached.instances
-  const found = collectInstances(txn, prefix)
+  const found = yield* collectInstances(txn, prefix)
   if (found.length === 0) return found
+  let byName = cache.get(checks)
   if (byName === undefined) {
     byName = new Map()
     cache.set(checks, byName)
@@ -142,7 +150,7 @@ export function instancesOf(txn: ReadTxn, name: string): readonly CheckServiceNo
   return found
 }
 
-function collectInstances(txn: ReadTxn, prefix: string): CheckServiceNode[] {
+function* collectInstances(txn: ReadTxn, prefix: string): Slices<CheckServiceNode[]> {
   const found: CheckServiceNode[] = []
   let node: Node | undefined
   let checksOfNode: HealthCheck[] = []
@@ -158,7 +166,7 @@ function collectInstances(txn: ReadTxn, prefix: string): CheckServiceNode[] {
     for (const check of txn.by('checks-by-node-service', nodeServicePrefix(nodeName, row.Service.ID))) {
       checks.push(check)
     }
-    found.push({ Node: node, Service: row.Service, Checks: checks })
+    if (found.push({ Node: node, Service: row.Service, Checks: checks }) % CHEAP_ROWS_MAX === 0) yield
   }
   return found
 }

@@ -5,7 +5,9 @@
 import type { ServiceUsage } from '../../../model/cluster/operator.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'
+import { serviceNamePrefix } from '../engine/tables.ts'
 import { readIndex } from '../read-indexes.ts'
+import { PerService } from './per-service.ts'
 
 /** The service that Consul's servers register themselves under. */
 const CONSUL = 'consul'
@@ -20,21 +22,31 @@ export const INSTANCE_KINDS = [
   NATIVE,
 ]
 
+const ofServices = new PerService(function* (txn, name, slice) {
+  const kinds = new Map<string, number>()
+  const count = (kind: string) => kinds.set(kind, (kinds.get(kind) ?? 0) + 1)
+  let [instances, billable] = [0, 0]
+  for (const { Service } of txn.by('services-by-name', serviceNamePrefix(name))) {
+    instances += 1
+    if (Service.Kind !== '') count(Service.Kind)
+    else if (Service.Service !== CONSUL) billable += 1
+    if (Service.Connect.Native) count(NATIVE)
+    if (slice.full()) yield
+  }
+  return { instances, billable, kinds: [...kinds] }
+})
+
 /** @returns the counts, and the index of the last change of a service or of the number of nodes */
 export function* serviceUsage(txn: ReadTxn): Slices<{ index: number; usage: ServiceUsage }> {
   const index = Math.max(txn.tableIndex('services'), readIndex(txn, 'node count', ''))
   const slice = new SliceCounter()
   const kinds: Record<string, number> = Object.fromEntries(INSTANCE_KINDS.map((kind) => [kind, 0]))
   const usage = { Services: 0, ServiceInstances: 0, BillableServiceInstances: 0, Nodes: 0 }
-  let last: string | undefined
-  for (const { Service } of txn.by('services-by-name', '')) {
-    const name = Service.Service.toLowerCase()
-    if (name !== last) usage.Services += 1
-    last = name
-    usage.ServiceInstances += 1
-    if (Service.Kind !== '') kinds[Service.Kind] = (kinds[Service.Kind] ?? 0) + 1
-    else if (Service.Service !== CONSUL) usage.BillableServiceInstances += 1
-    if (Service.Connect.Native) kinds[NATIVE]! += 1
+  for (const service of (yield* ofServices.all(txn)).values()) {
+    usage.Services += 1
+    usage.ServiceInstances += service.instances
+    usage.BillableServiceInstances += service.billable
+    for (const [kind, count] of service.kinds) kinds[kind] = (kinds[kind] ?? 0) + count
     if (slice.full()) yield
   }
   for (const _ of txn.prefix('nodes', '')) {

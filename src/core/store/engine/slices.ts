@@ -27,9 +27,32 @@ export class SliceCounter {
   }
 }
 
+/** Rows per slice of a cheap step, such as a permission check. Most lists are shorter, and are then read in one go. */
+export const CHEAP_ROWS_MAX = 4096
+
+/** `rows.filter(predicate)` for a cheap predicate. */
+export function* filterRows<T>(rows: readonly T[], predicate: (row: T) => boolean): Slices<T[]> {
+  const found: T[] = []
+  for (let i = 0; i < rows.length; i++) {
+    if (i > 0 && i % CHEAP_ROWS_MAX === 0) yield
+    if (predicate(rows[i]!)) found.push(rows[i]!)
+  }
+  return found
+}
+
+/** `rows.map(convert)` for a cheap conversion. */
+export function* mapRows<T, U>(rows: readonly T[], convert: (row: T) => U): Slices<U[]> {
+  const found: U[] = []
+  for (const row of rows) if (found.push(convert(row)) % CHEAP_ROWS_MAX === 0) yield
+  return found
+}
+
 /** Collects the rows into a list, optionally filtered by `predicate`. */
-export function* collectRows<T>(rows: Iterable<T>, predicate?: (row: T) => boolean): Slices<T[]> {
-  const slice = new SliceCounter()
+export function* collectRows<T>(
+  rows: Iterable<T>,
+  predicate?: (row: T) => boolean,
+  slice = new SliceCounter(),
+): Slices<T[]> {
   const found: T[] = []
   for (const row of rows) {
     if (predicate === undefined || predicate(row)) found.push(row)

@@ -130,6 +130,12 @@ export function serviceNamePrefix(name: string): string {
   return `${fold(name)}\0`
 }
 
+/** A name that contains \0 has its rows under the prefix of what precedes that. */
+export function nameStem(name: string): string {
+  const end = name.indexOf('\0')
+  return end < 0 ? name : name.slice(0, end)
+}
+
 /** Prefix in `checks-by-node-service`; service id "" for the checks of the node itself. */
 export function nodeServicePrefix(node: string, serviceId: string): string {
   return `${fold(node)}\0${fold(serviceId)}\0`

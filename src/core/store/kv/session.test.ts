@@ -4,6 +4,7 @@ import { NANOS_PER_SECOND } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
 import type { Session } from '../../../model/kv/session.ts'
 import { memoryRows } from '../engine/memory.ts'
+import { drain } from '../engine/slices.ts'
 import { type Commit, makeStore, type Store } from '../store.ts'
 import { sampleCheck, sampleEntry, sampleNode, sampleSession } from '../testing/samples.ts'
 import { lockDelays, nodeSessions, sessionGet, sessionList, sessionsOfCheck, sessionsOfNode } from './session.ts'
@@ -60,7 +61,7 @@ suite('sessions', () => {
       assert.deepEqual(commit.result, { kind: 'failed', message } satisfies Result)
       assert.deepEqual(commit.changes, [])
       assert.equal(store.applied, 11)
-      assert.equal(store.read(sessionList).Sessions, null)
+      assert.equal(store.read((txn) => drain(sessionList(txn))).Sessions, null)
     })
   }
 
@@ -92,10 +93,10 @@ suite('sessions', () => {
     apply(store, 'create', S1)
     store.read((txn) => {
       assert.deepEqual(
-        sessionList(txn).Sessions!.map((row) => row.ID),
+        drain(sessionList(txn)).Sessions!.map((row) => row.ID),
         [S1, S2],
       )
-      assert.equal(sessionList(txn).Index, 12)
+      assert.equal(drain(sessionList(txn)).Index, 12)
       assert.deepEqual(
         sessionsOfNode(txn, 'NODE1').map((row) => row.ID),
         [S1, S2],

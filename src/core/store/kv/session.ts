@@ -13,6 +13,7 @@ import type { IndexedSessions, Session, SessionRequest } from '../../../model/kv
 import type { Found } from '../../../model/query.ts'
 import { deleteQueriesOf } from '../catalog/prepared-query.ts'
 import type { Change, ReadTxn, WriteTxn } from '../engine/rows.ts'
+import { collectRows, type Slices } from '../engine/slices.ts'
 import { setTableIndex } from '../engine/table-indexes.ts'
 import {
   checkKey,
@@ -84,14 +85,17 @@ export function destroySession(txn: WriteTxn, index: Index, id: string): void {
   txn.delete('sessions', sessionKey(id))
   setTableIndex(txn, 'sessions', index)
   const held: DirEntry[] = [...txn.by('kvs-by-session', sessionPrefix(id))]
-  for (const entry of held) {
-    if (session.Behavior === 'delete') kvDelete(txn, index, entry.Key)
-    else kvRelease(txn, index, entry)
-  }
+  for (const entry of held) releaseLock(txn, index, session, entry)
   for (const mapping of [...txn.by('session-checks-by-session', sessionPrefix(id))]) {
     txn.delete('session-checks', sessionCheckKey(mapping.Node, mapping.CheckID, mapping.Session))
   }
   deleteQueriesOf(txn, index, id)
+}
+
+/** Releases or deletes a key of an invalidated session. */
+export function releaseLock(txn: WriteTxn, index: Index, session: Session, entry: DirEntry): void {
+  if (session.Behavior === 'delete') kvDelete(txn, index, entry.Key)
+  else kvRelease(txn, index, entry)
 }
 
 /**
@@ -114,9 +118,10 @@ export function sessionGet(txn: ReadTxn, id: string): Found<IndexedSessions> {
   return { Index: txn.tableIndex('sessions'), Sessions: session === undefined ? null : [session] }
 }
 
-export function sessionList(txn: ReadTxn): Found<IndexedSessions> {
-  const sessions = [...txn.prefix('sessions', '')]
-  return { Index: txn.tableIndex('sessions'), Sessions: sessions.length === 0 ? null : sessions }
+export function* sessionList(txn: ReadTxn): Slices<Found<IndexedSessions>> {
+  const Index = txn.tableIndex('sessions')
+  const sessions = yield* collectRows(txn.prefix('sessions', ''))
+  return { Index, Sessions: sessions.length === 0 ? null : sessions }
 }
 
 export function nodeSessions(txn: ReadTxn, node: string): Found<IndexedSessions> {

@@ -13,9 +13,10 @@ import type {
 } from '../../../model/mesh/gateway.ts'
 import type { Found } from '../../../model/query.ts'
 import { type MetaFilters, matchesMeta, metaPairs, orNull, serviceNodeOf } from '../catalog/catalog-reads.ts'
-import { checkServiceNodes, instanceOf, instancesOf } from '../catalog/health-reads.ts'
+import { checkServiceNodesInSlices, instanceOf, instancesOf } from '../catalog/health-reads.ts'
 import { serviceIndex } from '../catalog/service-indexes.ts'
 import type { ReadTxn } from '../engine/rows.ts'
+import { drain, mapRows, SliceCounter, type Slices } from '../engine/slices.ts'
 import { serviceNamePrefix } from '../engine/tables.ts'
 import { readIndex } from '../read-indexes.ts'
 import { protocolOf } from './chain-entries.ts'
@@ -25,7 +26,7 @@ import { GATEWAY_INDEX_KEY, gatewayMappings, gatewaysOf } from './gateway-servic
 const WILDCARD = '*'
 
 /** Lists the endpoints in catalog form, without checks. */
-export function connectNodes(txn: ReadTxn, name: string, meta?: MetaFilters): Found<IndexedServiceNodes> {
+export function* connectNodes(txn: ReadTxn, name: string, meta?: MetaFilters): Slices<Found<IndexedServiceNodes>> {
   const gateways = gatewayRows(txn, name, 'terminating-gateway')
   const rows = [...txn.by('services-by-destination', serviceNamePrefix(name)), ...gateways.rows]
   const Index = Math.max(
@@ -35,14 +36,24 @@ export function connectNodes(txn: ReadTxn, name: string, meta?: MetaFilters): Fo
     serviceIndex(txn, name, rows.length > 0, false),
   )
   const wanted = metaPairs(meta)
-  const found = rows.map((row) => serviceNodeOf(txn, row)).filter((row) => matchesMeta(row.NodeMeta, wanted))
+  const found = (yield* mapRows(rows, (row) => serviceNodeOf(txn, row))).filter((row) =>
+    matchesMeta(row.NodeMeta, wanted),
+  )
   return { Index, ServiceNodes: orNull(found) }
 }
 
 /** Lists the endpoints with their checks. */
 export function connectInstances(txn: ReadTxn, name: string, meta?: MetaFilters): Found<IndexedCheckServiceNodes> {
+  return drain(connectInstancesInSlices(txn, name, meta))
+}
+
+export function* connectInstancesInSlices(
+  txn: ReadTxn,
+  name: string,
+  meta?: MetaFilters,
+): Slices<Found<IndexedCheckServiceNodes>> {
   const { Index, rows } = connectRows(txn, name)
-  const found = rows.map((row) => instanceOf(txn, row))
+  const found = yield* mapRows(rows, (row) => instanceOf(txn, row))
   return { Index, Nodes: filtered(found, meta) }
 }
 
@@ -61,7 +72,7 @@ export function ingressInstances(txn: ReadTxn, name: string, meta?: MetaFilters)
   const found: CheckServiceNode[] = []
   for (const gateway of new Set(gateways.rows.map(({ Service }) => Service.Service))) {
     Index = Math.max(Index, serviceIndex(txn, gateway, true, true))
-    for (const instance of instancesOf(txn, gateway)) found.push(instance)
+    for (const instance of drain(instancesOf(txn, gateway))) found.push(instance)
   }
   return { Index, Nodes: filtered(found, meta) }
 }
@@ -91,14 +102,19 @@ export function gatewayServices(txn: ReadTxn, gateway: string): Found<IndexedGat
 }
 
 /** Lists the instances of the services behind a gateway. A service without instances appears with its mapping only. */
-export function gatewayInstances(txn: ReadTxn, gateway: string): Found<IndexedServiceDump> {
+export function* gatewayInstances(txn: ReadTxn, gateway: string): Slices<Found<IndexedServiceDump>> {
+  const slice = new SliceCounter()
   const { Index: listed, Services } = gatewayServices(txn, gateway)
   let Index = listed
   const found: ServiceInfo[] = []
   for (const GatewayService of Services ?? []) {
-    const { Index: own, Nodes } = checkServiceNodes(txn, GatewayService.Service.Name)
+    const { Index: own, Nodes } = yield* checkServiceNodesInSlices(txn, GatewayService.Service.Name)
     Index = Math.max(Index, own)
-    for (const instance of Nodes ?? []) found.push({ ...instance, GatewayService })
+    for (const instance of Nodes ?? []) {
+      found.push({ ...instance, GatewayService })
+      if (slice.full()) yield
+    }
+    if (slice.full()) yield
     if (Nodes === null) found.push({ Node: null, Service: null, Checks: null, GatewayService })
   }
   return { Index, Dump: orNull(found) }

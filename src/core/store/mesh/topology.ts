@@ -15,7 +15,7 @@ import {
 import type { Intention } from '../../../model/mesh/intention.ts'
 import { compileChain, DEFAULT_PROTOCOL, isHttpLike } from '../../discovery-chain/discovery-chain.ts'
 import { orNull } from '../catalog/catalog-reads.ts'
-import { checkServiceNodes } from '../catalog/health-reads.ts'
+import { checkServiceNodesInSlices } from '../catalog/health-reads.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'
 import { configKey, fold } from '../engine/tables.ts'
@@ -28,7 +28,7 @@ import {
   validationRequest,
 } from './chain-entries.ts'
 import { CONFIG_INDEX_KEY } from './config-entry.ts'
-import { connectInstances, connectRows } from './connect-reads.ts'
+import { connectInstancesInSlices, connectRows } from './connect-reads.ts'
 import { GATEWAY_INDEX_KEY, gatewayMappings, gatewaysOf } from './gateway-services.ts'
 import { matchingIntentions } from './intention.ts'
 import { meshLinks, upstreamServices } from './mesh-links.ts'
@@ -190,7 +190,10 @@ function* instancesOfAll(txn: ReadTxn, names: Iterable<string>): Slices<{ index:
   const found = new Map<string, CheckServiceNode>()
   const slice = new SliceCounter()
   for (const name of names) {
-    for (const { Index, Nodes } of [checkServiceNodes(txn, name), connectInstances(txn, name)]) {
+    for (const { Index, Nodes } of [
+      yield* checkServiceNodesInSlices(txn, name),
+      yield* connectInstancesInSlices(txn, name),
+    ]) {
       index = Math.max(index, Index)
       for (const instance of Nodes ?? []) {
         found.set(`${instance.Node.Node}/${instance.Service.ID}`, instance)

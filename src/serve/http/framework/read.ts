@@ -18,7 +18,7 @@ export function callRpc<M extends Method>(
   exchange: RpcExchange,
   method: M,
   args: Args<M>,
-  finish: (exchange: RpcExchange, reply: Reply<M>) => HttpResponse,
+  finish: (exchange: RpcExchange, reply: Reply<M>) => HttpResponse | Promise<HttpResponse>,
 ): HttpResponse | Promise<HttpResponse> {
   const { backend } = exchange
   const reply = backend.peek(method, args)

@@ -27,7 +27,7 @@ const WAIT = '30s'
  */
 const QUEUED_EVENTS_MAX = 64
 /** Bandwidth limit of a throttled stream (one with `eventIntervalMs`): large events are spaced further apart. */
-const CHARS_PER_MS = 4000
+const CHARS_PER_MS = 1000
 /** Maximum size of an event: each is buffered in full, and formatting it blocks the event loop. */
 const EVENT_CHARS_MAX = 4 << 20
 

@@ -22,7 +22,7 @@ import {
   tagBytes,
 } from '../../../../model/request-limits.ts'
 import { type Decode, struct, text } from '../../../../wire/json/decode.ts'
-import { jsonMap, jsonText, jsonTextMap, jsonValue } from '../../../../wire/json/json.ts'
+import { atDepth, type Depth, jsonMap, jsonText, jsonTextMap, jsonValue } from '../../../../wire/json/json.ts'
 import { agentServiceJson, healthCheckJson } from '../../../../wire/json/rows.ts'
 import type { Member, Self } from '../../../backend.ts'
 import { decodeBody } from '../../decode/bodies.ts'
@@ -36,11 +36,13 @@ import { HttpError } from '../../framework/errors.ts'
 import {
   done,
   type Exchange,
+  json,
   jsonCompact,
   markFiltered,
   refuseNamespace,
   refusePartition,
 } from '../../framework/exchange.ts'
+import { COLLECTION, withCollection } from '../../framework/lists.ts'
 import { token } from '../../framework/options.ts'
 import {
   authorizer,
@@ -81,7 +83,9 @@ export async function members(exchange: Exchange): Promise<HttpResponse> {
   const all = backend.self.members(wan ? 'wan' : 'lan')
   const readable = all.filter((member) => can.allowed('node', 'read', member.Name))
   const shown = filter === undefined ? readable : await runSlices(exchange, filter.select(readable))
-  const response = jsonCompact(exchange, `[${shown.map(memberJson).join(',')}]`)
+  const encode = (member: Member, depth: Depth) => atDepth(memberJson(member), depth)
+  const list = { brackets: '[]', items: shown, encode, depth: exchange.depth } as const
+  const response = withCollection(COLLECTION, list, (body) => ({ ...json(exchange, ''), body }))
   return markFiltered(response, readable.length < all.length, token(exchange))
 }
 

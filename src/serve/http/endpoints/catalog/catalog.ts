@@ -5,18 +5,10 @@ import type {
   IndexedNodeServices,
   IndexedServiceNodes,
   IndexedServices,
+  Node,
 } from '../../../../model/catalog/catalog.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
-import {
-  atDepth,
-  type Depth,
-  inside,
-  jsonArray,
-  jsonMap,
-  jsonObject,
-  jsonTexts,
-  sortedKeys,
-} from '../../../../wire/json/json.ts'
+import { atDepth, type Depth, inside, jsonObject, jsonTexts, sortedKeys } from '../../../../wire/json/json.ts'
 import { gatewayServiceJson } from '../../../../wire/json/mesh.ts'
 import { nodeJson, nodeServiceJson, serviceNodeJson } from '../../../../wire/json/rows.ts'
 import { decodeDeregister, decodeRegister } from '../../decode/bodies.ts'
@@ -31,7 +23,7 @@ import {
   refuseNamespace,
   refusePartition,
 } from '../../framework/exchange.ts'
-import { listWithMeta } from '../../framework/lists.ts'
+import { COLLECTION, type Collection, fieldJson, listWithMeta, withCollection } from '../../framework/lists.ts'
 import {
   consistencyOf,
   type ReadOptions,
@@ -93,7 +85,7 @@ export function services(exchange: RpcExchange): HttpResponse | Promise<HttpResp
   refuseNamespace(exchange)
   const args = { ...readOptions(exchange), NodeMetaFilters: readMetaFilter(exchange), ...readFilter(exchange) }
   const respond = (_: RpcExchange, reply: IndexedServices, options: QueryOptions = args) => {
-    return bodyWithMeta(reply, servicesBody(reply.Services, exchange.depth), consistencyOf(options))
+    return servicesResponse(reply, exchange.depth, consistencyOf(options))
   }
   const uncached = () => callCatalog(exchange, 'Catalog.ListServices', args, respond)
   return callCached(exchange, 'Catalog.ListServices', args, uncached, respond)
@@ -102,13 +94,16 @@ export function services(exchange: RpcExchange): HttpResponse | Promise<HttpResp
 /** The last encoded body of a service list, shared by all responses until a service changes. */
 const bodyCache = new BodyCache<object>()
 
-function servicesBody(services: IndexedServices['Services'], depth: Depth): string | Uint8Array {
+function servicesResponse(reply: IndexedServices, depth: Depth, consistency: string): HttpResponse {
+  const services = reply.Services
   const cached = bodyCache.get(services, undefined, depth)
-  if (cached !== undefined) return cached
-  const text = atDepth(jsonMap(services, jsonTexts), depth)
-  const body = depth < 0 ? text : `${text}\n`
-  // Only immutable lists can be cached.
-  return Object.isFrozen(services) ? bodyCache.set(services, undefined, depth, body) : body
+  if (cached !== undefined) return bodyWithMeta(reply, cached, consistency)
+  const encode = (name: string, at: Depth) => fieldJson(name, atDepth(jsonTexts(services[name]), at), at)
+  return withCollection(COLLECTION, { brackets: '{}', items: sortedKeys(services), encode, depth }, (body) => {
+    // Only immutable lists can be cached.
+    const isCached = typeof body === 'string' && Object.isFrozen(services)
+    return bodyWithMeta(reply, isCached ? bodyCache.set(services, undefined, depth, body) : body, consistency)
+  })
 }
 
 /** Lists the instances that accept mesh connections for a service. */
@@ -151,14 +146,14 @@ export function serviceNodes(exchange: RpcExchange, connect = false): HttpRespon
 export function nodeServices(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   const args = nodeArgs(exchange)
   return callCatalog(exchange, 'Catalog.NodeServices', args, (_, reply, options) =>
-    jsonWithMeta(exchange, reply, servicesByName(exchange, reply, args.Datacenter), consistencyOf(options)),
+    servicesByName(exchange, reply, args.Datacenter, consistencyOf(options)),
   )
 }
 
 export function nodeServiceList(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   const args = { ...nodeArgs(exchange), ...readMerging(exchange) }
   return callCatalog(exchange, 'Catalog.NodeServiceList', args, (_, reply, options) =>
-    jsonWithMeta(exchange, reply, servicesInOrder(exchange, reply, args.Datacenter), consistencyOf(options)),
+    servicesInOrder(exchange, reply, args.Datacenter, consistencyOf(options)),
   )
 }
 
@@ -169,39 +164,49 @@ function nodeArgs(exchange: RpcExchange): ReadOptions & { Node: string } {
   return args
 }
 
-function servicesByName(exchange: RpcExchange, reply: IndexedNodeServices, datacenter?: string): string {
-  const found = reply.NodeServices
-  if (found === null) return 'null'
-  const innerDepth = inside(exchange.depth)
-  const ids = sortedKeys(found.Services)
-  const services = translateServices(
-    exchange,
-    datacenter,
-    ids.map((id) => found.Services[id]!),
-  )
-  const fields = ids.flatMap((id, i) => [id, nodeServiceJson(services[i]!, inside(innerDepth))])
-  const [node] = translateNodes(exchange, datacenter, [found.Node])
-  return jsonObject(['Node', nodeJson(node!, innerDepth), 'Services', jsonObject(fields, innerDepth)], exchange.depth)
+function servicesByName(
+  exchange: RpcExchange,
+  reply: IndexedNodeServices,
+  datacenter: string | undefined,
+  consistency: string,
+): HttpResponse {
+  if (reply.NodeServices === null) return jsonWithMeta(exchange, reply, 'null', consistency)
+  const { Node, Services } = reply.NodeServices
+  const encode = (id: string, depth: Depth) =>
+    fieldJson(id, nodeServiceJson(translateServices(exchange, datacenter, [Services[id]!])[0]!, depth), depth)
+  const byId: Collection<string> = {
+    brackets: '{}',
+    items: sortedKeys(Services),
+    encode,
+    depth: inside(exchange.depth),
+  }
+  const document = nodeDocument(exchange, datacenter, Node, COLLECTION)
+  return withCollection(document, byId, (body) => bodyWithMeta(reply, body, consistency))
 }
 
 function servicesInOrder(
   exchange: RpcExchange,
-  { NodeServices: { Node, Services } }: IndexedNodeServiceList,
-  datacenter?: string,
-): string {
-  const innerDepth = inside(exchange.depth)
-  const list =
-    Services === null
-      ? 'null'
-      : jsonArray(
-          translateServices(exchange, datacenter, Services).map((service) =>
-            nodeServiceJson(service, inside(innerDepth)),
-          ),
-          innerDepth,
-        )
-  const [node] = translateNodes(exchange, datacenter, Node === null ? [] : [Node])
-  return jsonObject(
-    ['Node', node === undefined ? 'null' : nodeJson(node, innerDepth), 'Services', list],
-    exchange.depth,
+  reply: IndexedNodeServiceList,
+  datacenter: string | undefined,
+  consistency: string,
+): HttpResponse {
+  const { Node, Services } = reply.NodeServices
+  if (Services === null)
+    return jsonWithMeta(exchange, reply, nodeDocument(exchange, datacenter, Node, 'null'), consistency)
+  const items = translateServices(exchange, datacenter, Services)
+  return withCollection(
+    nodeDocument(exchange, datacenter, Node, COLLECTION),
+    { brackets: '[]', items, encode: nodeServiceJson, depth: inside(exchange.depth) },
+    (body) => bodyWithMeta(reply, body, consistency),
   )
+}
+
+function nodeDocument(
+  exchange: RpcExchange,
+  datacenter: string | undefined,
+  node: Node | null,
+  services: string,
+): string {
+  const json = node && nodeJson(translateNodes(exchange, datacenter, [node])[0]!, inside(exchange.depth))
+  return jsonObject(['Node', json ?? 'null', 'Services', services], exchange.depth)
 }

@@ -8,9 +8,10 @@ import type {
   NodeCoordinate,
 } from '../../../../model/catalog/coordinate.ts'
 import { type Decode, float, list, struct, text } from '../../../../wire/json/decode.ts'
-import { atDepth, jsonText } from '../../../../wire/json/json.ts'
+import { atDepth, type Depth, jsonText } from '../../../../wire/json/json.ts'
 import { decodeBody } from '../../decode/bodies.ts'
 import { done, jsonCompact, jsonWithMeta, plain, type RpcExchange, refusePartition } from '../../framework/exchange.ts'
+import { listWithMeta } from '../../framework/lists.ts'
 import { datacenter, readOptions, token } from '../../framework/options.ts'
 import { callRpc } from '../../framework/read.ts'
 
@@ -32,8 +33,8 @@ export function coordinateNodes(exchange: RpcExchange): HttpResponse | Promise<H
   const options = readOptions(exchange)
   exchange.metaOnFailure = true
   return callRpc(exchange, 'Coordinate.ListNodes', options, (_, reply) => {
-    const body = `[${inSegment(exchange, reply.Coordinates).map(nodeCoordinateJson).join(',')}]`
-    return jsonWithMeta(exchange, reply, atDepth(body, exchange.depth))
+    const encode = (entry: NodeCoordinate, depth: Depth) => atDepth(nodeCoordinateJson(entry), depth)
+    return listWithMeta(exchange, reply, inSegment(exchange, reply.Coordinates), encode)
   })
 }
 

@@ -5,7 +5,8 @@ import { inside, jsonArray, jsonText } from '../../../../wire/json/json.ts'
 import { sessionJson } from '../../../../wire/json/rows.ts'
 import { decodeSession } from '../../decode/bodies.ts'
 import { HttpError } from '../../framework/errors.ts'
-import { json, jsonCompact, jsonWithMeta, type RpcExchange, refuseNamespace } from '../../framework/exchange.ts'
+import { json, jsonCompact, type RpcExchange, refuseNamespace } from '../../framework/exchange.ts'
+import { listWithMeta } from '../../framework/lists.ts'
 import { datacenter, readOptions, token } from '../../framework/options.ts'
 import { callRpc } from '../../framework/read.ts'
 
@@ -75,7 +76,7 @@ function requireId({ rest }: RpcExchange): string {
 }
 
 function sessions(exchange: RpcExchange, reply: IndexedSessions): HttpResponse {
-  return jsonWithMeta(exchange, reply, sessionList(exchange, reply.Sessions ?? []))
+  return listWithMeta(exchange, reply, reply.Sessions ?? [], sessionJson)
 }
 
 function sessionList({ depth }: RpcExchange, found: readonly Session[]): string {

@@ -1,4 +1,6 @@
 /** `/v1/internal/ui/…`: overviews used by later versions of the web UI (agent/ui_endpoint.go). */
+
+import { emptySummary } from '../../../../core/store/catalog/summarize.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { HealthSummary } from '../../../../model/catalog/internal.ts'
 import { jsonText } from '../../../../wire/json/json.ts'
@@ -8,7 +10,7 @@ import { type Exchange, jsonCompact, refuseNamespace } from '../../framework/exc
 import { listWithMeta } from '../../framework/lists.ts'
 import { datacenter, readOptions } from '../../framework/options.ts'
 import { callRpc } from '../../framework/read.ts'
-import { emptySummary, listingJson } from './summary.ts'
+import { listingJson } from './summary.ts'
 
 export function uiCatalogOverview(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   // The reply has no index, so this is not a blocking query.
@@ -52,7 +54,7 @@ export function uiExportedServices(exchange: Exchange): HttpResponse | Promise<H
   refuseNamespace(exchange)
   return callRpc(exchange, 'Internal.ExportedServicesForPeer', args, (_, reply) =>
     listWithMeta(exchange, reply, reply.Services ?? [], ({ Name }, depth) =>
-      listingJson({ ...emptySummary(Name), datacenter: datacenter(exchange) }, depth),
+      listingJson({ ...emptySummary(Name), Datacenter: datacenter(exchange) }, depth),
     ),
   )
 }

@@ -12,7 +12,7 @@ export const UI_ENDPOINTS: readonly Endpoint[] = [
   get('/v1/internal/ui/nodes', uiNodes, {
     summary: 'List nodes with their services and checks',
     permission: viaRpc('Internal.NodeDump'),
-    parameters: LIST_PARAMS,
+    parameters: [...LIST_PARAMS, 'brief'],
     response: 'UiNode[]',
     headers: QUERY_HEADERS,
     blocking: true,
@@ -29,7 +29,7 @@ export const UI_ENDPOINTS: readonly Endpoint[] = [
   get('/v1/internal/ui/services', uiServices, {
     summary: 'List service summaries',
     permission: viaRpc('Internal.ServiceDump'),
-    parameters: [...LIST_PARAMS, 'peer', 'instance-health'],
+    parameters: [...LIST_PARAMS, 'peer', 'instance-health', 'brief'],
     response: 'UiService[]',
     headers: QUERY_HEADERS,
     blocking: true,

@@ -1,5 +1,6 @@
 /** `/v1/internal/ui/service-topology/…`: the upstreams and downstreams of a mesh service (agent/ui_endpoint.go). */
 import { quoteGo } from '../../../../base/go-quote.ts'
+import { emptySummary, inByteOrder, summarizeServices } from '../../../../core/store/catalog/summarize.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { ServiceKind } from '../../../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../../../model/catalog/health-methods.ts'
@@ -8,7 +9,8 @@ import { indentJson, jsonText } from '../../../../wire/json/json.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { type Exchange, jsonWithMeta, refuseNamespace } from '../../framework/exchange.ts'
 import { readOptions } from '../../framework/options.ts'
-import { emptySummary, inByteOrder, type Summary, summaries, summaryFields } from './summary.ts'
+import type { Slices } from '../../framework/slicer.ts'
+import { type SummaryOptions, summaryFields, summaryOptions } from './summary.ts'
 import { callWithStaleFallback } from './ui.ts'
 
 /** Service kinds shown in the topology: neither proxies nor intermediate gateways. */
@@ -31,18 +33,18 @@ export function uiServiceTopology(exchange: Exchange): HttpResponse | Promise<Ht
   if (!KINDS.includes(ServiceKind)) throw new HttpError(400, `Unsupported service kind ${quoteGo(ServiceKind)}`)
 
   const args = { ...options, ServiceName: exchange.rest, ServiceKind }
-  return callWithStaleFallback(exchange, 'Internal.ServiceTopology', args, (reply) => {
+  return callWithStaleFallback(exchange, 'Internal.ServiceTopology', args, function* (reply) {
     const topology = reply.ServiceTopology
-    const summarize = (ends?: CheckServiceNode[] | null) =>
-      summaries(ends ?? [], exchange.params.has('instance-health'))
-    const upstreams = neighborsJson(
-      summarize(topology?.Upstreams),
+    const upstreams = yield* neighborsJson(
+      topology?.Upstreams ?? [],
+      summaryOptions(exchange),
       topology?.UpstreamSources,
       topology?.UpstreamDecisions,
       options.Datacenter,
     )
-    const downstreams = neighborsJson(
-      summarize(topology?.Downstreams),
+    const downstreams = yield* neighborsJson(
+      topology?.Downstreams ?? [],
+      summaryOptions(exchange),
       topology?.DownstreamSources,
       topology?.DownstreamDecisions,
     )
@@ -57,23 +59,25 @@ export function uiServiceTopology(exchange: Exchange): HttpResponse | Promise<Ht
  * Encodes upstreams or downstreams sorted by name, followed by those that exist only in routing config entries.
  * @param datacenter reported for services that exist only in routing config entries
  */
-function neighborsJson(
-  services: readonly Summary[],
+function* neighborsJson(
+  instances: readonly CheckServiceNode[],
+  options: SummaryOptions,
   sources: Record<string, TopologySource> | null = {},
   decisions: Record<string, IntentionDecision> | null = {},
   datacenter = '',
-): string {
+): Slices<string> {
+  const services = yield* summarizeServices(instances)
   const sourceOf = new Map(Object.entries(sources ?? {}))
   const decisionOn = new Map(Object.entries(decisions ?? {}))
-  const running = services.filter(({ kind }) => KINDS.includes(kind))
+  const running = new Set(services.filter(({ Kind }) => KINDS.includes(Kind)))
   const routed = [...sourceOf.keys()]
     .filter((name) => sourceOf.get(name) === 'routing-config')
     .sort(inByteOrder)
-    .map((name) => ({ ...emptySummary(name), datacenter }))
+    .map((name) => ({ ...emptySummary(name), Datacenter: datacenter }))
   const items = [...running, ...routed].map((summary) => {
-    const source = jsonText(sourceOf.get(summary.name) ?? '')
-    const decision = JSON.stringify({ ...ZERO_DECISION, ...decisionOn.get(summary.name) })
-    return `{${summaryFields(summary)},"Source":${source},"Intention":${decision}}`
+    const source = jsonText(sourceOf.get(summary.Name) ?? '')
+    const decision = JSON.stringify({ ...ZERO_DECISION, ...decisionOn.get(summary.Name) })
+    return `{${summaryFields(summary, { instanceHealth: options.instanceHealth === true && running.has(summary) })},"Source":${source},"Intention":${decision}}`
   })
   return `[${items.join(',')}]`
 }

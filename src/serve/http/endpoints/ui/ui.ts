@@ -2,8 +2,11 @@
  * `/v1/internal/ui/…`: the lists of the web UI (agent/ui_endpoint.go). Without a leader, they fall back to stale reads.
  */
 
+import { byName, emptySummary, summarizeNodes, summarizeServices } from '../../../../core/store/catalog/summarize.ts'
+import { SliceCounter } from '../../../../core/store/engine/slices.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import type { NodeInfo } from '../../../../model/catalog/internal.ts'
+import type { CheckServiceNode } from '../../../../model/catalog/health-methods.ts'
+import type { NodeInfo, NodeSummary } from '../../../../model/catalog/internal.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
 import type { Args, Reply } from '../../../../model/rpc.ts'
@@ -14,14 +17,18 @@ import { type Exchange, jsonWithMeta, plain, refuseNamespace } from '../../frame
 import { listWithMeta } from '../../framework/lists.ts'
 import { readFilter, readOptions } from '../../framework/options.ts'
 import { callRpc, type IndexedMethod } from '../../framework/read.ts'
-import { emptySummary, inByteOrder, listingJson, summaries, summaryJson, withGateways } from './summary.ts'
+import { runSlices, type Slices } from '../../framework/slicer.ts'
+import { gatewayLinks, listingJson, summaryFields, summaryOptions } from './summary.ts'
 
 export function uiNodes(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
-  const args = { ...readOptions(exchange), ...readFilter(exchange) }
+  const isBrief = exchange.params.has('brief')
+  const args = { ...readOptions(exchange), ...readFilter(exchange), ...(isBrief && { Summarize: true }) }
   refuseNamespace(exchange)
-  return callWithStaleFallback(exchange, 'Internal.NodeDump', args, (reply) =>
-    listWithMeta(exchange, reply, [...(reply.Dump ?? []), ...(reply.ImportedDump ?? [])], nodeInfoJson),
-  )
+  return callWithStaleFallback(exchange, 'Internal.NodeDump', args, function* (reply) {
+    const dump = (reply.Dump ?? []).concat(reply.ImportedDump ?? [])
+    if (!isBrief) return listWithMeta(exchange, reply, dump, nodeInfoJson)
+    return listWithMeta(exchange, reply, reply.Summaries ?? (yield* summarizeNodes(dump)), nodeSummaryJson)
+  })
 }
 
 export function uiNode(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
@@ -36,12 +43,14 @@ export function uiNode(exchange: Exchange): HttpResponse | Promise<HttpResponse>
 }
 
 export function uiServices(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
-  const args = { ...readOptions(exchange), ...readPeer(exchange), ...readFilter(exchange) }
+  const options = { ...summaryOptions(exchange), brief: exchange.params.has('brief') }
+  const Summarize = options.brief ? 'brief' : 'full'
+  const args = { ...readOptions(exchange), ...readPeer(exchange), ...readFilter(exchange), Summarize } as const
   refuseNamespace(exchange)
-  return callWithStaleFallback(exchange, 'Internal.ServiceDump', args, (reply) => {
-    const instances = [...(reply.Nodes ?? []), ...(reply.ImportedNodes ?? [])]
-    const all = withGateways(summaries(instances, exchange.params.has('instance-health')), reply.Gateways ?? [])
-    return listWithMeta(exchange, reply, all, listingJson)
+  return callWithStaleFallback(exchange, 'Internal.ServiceDump', args, function* (reply) {
+    const all = reply.Summaries ?? (yield* summarizeServices((reply.Nodes ?? []).concat(reply.ImportedNodes ?? [])))
+    const links = gatewayLinks(all, reply.Gateways ?? [])
+    return listWithMeta(exchange, reply, all, (each, depth) => listingJson(each, depth, options, links.get(each)))
   })
 }
 
@@ -50,24 +59,27 @@ export function uiGatewayServices(exchange: Exchange): HttpResponse | Promise<Ht
   refuseNamespace(exchange)
   const args = { ...readOptions(exchange), ServiceName: exchange.rest }
   if (exchange.rest === '') throw new HttpError(400, 'Missing gateway name')
-  return callWithStaleFallback(exchange, 'Internal.GatewayServiceDump', args, (reply) => {
-    const { domain } = exchange.backend.self
-    const dump = reply.Dump ?? []
-    const instances = dump.flatMap(({ Node, Service, Checks }) =>
-      Node === null || Service === null ? [] : [{ Node, Service, Checks: Checks ?? [] }],
-    )
-    const running = summaries(instances, exchange.params.has('instance-health'))
-    const byName = new Map(running.map((summary) => [summary.name, summary]))
-    for (const { GatewayService: row } of dump) {
+  return callWithStaleFallback(exchange, 'Internal.GatewayServiceDump', args, function* (reply) {
+    const domain = exchange.backend.self.domain.replace(/\.$/, '')
+    const instances: CheckServiceNode[] = []
+    const addressesOf = new Map<string, Set<string>>()
+    const slice = new SliceCounter()
+    for (const { Node, Service, Checks, GatewayService: row } of reply.Dump ?? []) {
+      if (slice.full()) yield
+      if (Node !== null && Service !== null) instances.push({ Node, Service, Checks: Checks ?? [] })
       if (row === null) continue
       const { Name } = row.Service
-      const summary = byName.get(Name) ?? emptySummary(Name)
-      byName.set(Name, summary)
-      const hosts = row.Hosts?.length ? row.Hosts : [`${Name}.ingress.${args.Datacenter}.${domain.replace(/\.$/, '')}`]
-      if (row.Port !== 0) for (const host of hosts) summary.addresses.add(`${host}:${row.Port}`)
+      const addresses = addressesOf.get(Name) ?? new Set()
+      addressesOf.set(Name, addresses)
+      const hosts = row.Hosts?.length ? row.Hosts : [`${Name}.ingress.${args.Datacenter}.${domain}`]
+      if (row.Port !== 0) for (const host of hosts) addresses.add(`${host}:${row.Port}`)
     }
-    const sorted = [...byName.values()].sort((a, b) => inByteOrder(a.name, b.name))
-    return listWithMeta(exchange, reply, sorted, summaryJson)
+    const running = new Map((yield* summarizeServices(instances)).map((summary) => [summary.Name, summary]))
+    const idle = [...addressesOf.keys()].filter((name) => !running.has(name)).map((name) => emptySummary(name))
+    return listWithMeta(exchange, reply, [...running.values(), ...idle].sort(byName), (summary, depth) => {
+      const options = running.has(summary.Name) ? summaryOptions(exchange) : {}
+      return atDepth(`{${summaryFields(summary, options, { addresses: addressesOf.get(summary.Name) })}}`, depth)
+    })
   })
 }
 
@@ -82,15 +94,32 @@ export function callWithStaleFallback<M extends IndexedMethod>(
   exchange: Exchange,
   method: M,
   args: Args<M> & QueryOptions,
-  finish: (reply: Reply<M>) => HttpResponse,
+  respond: (reply: Reply<M>) => HttpResponse | Slices<HttpResponse>,
 ): HttpResponse | Promise<HttpResponse> {
   exchange.metaOnFailure = true
-  const response = callRpc(exchange, method, args, (_, reply) => finish(reply))
+  const finish = (_: unknown, reply: Reply<M>) => {
+    const result = respond(reply)
+    return 'status' in result ? result : runSlices(exchange, result)
+  }
+  const response = callRpc(exchange, method, args, finish)
   if (!(response instanceof Promise) || args.AllowStale) return response
   return response.catch((error: unknown) => {
     if (!(error instanceof ConsulError) || error.code !== 'no-leader') throw error
-    return callRpc(exchange, method, { ...args, AllowStale: true }, (_, reply) => finish(reply))
+    return callRpc(exchange, method, { ...args, AllowStale: true }, finish)
   })
+}
+
+/** Empty fields are omitted: the list of a large datacenter must fit one event (sse.ts). */
+function nodeSummaryJson(node: NodeSummary, depth: Depth): string {
+  const unlessEmpty = (name: string, text: string) => (text === '' ? '' : `,"${name}":${jsonText(text)}`)
+  const checks = node.Checks.map(
+    ({ CheckID, Status, ServiceID, InstanceID }) =>
+      `{"CheckID":${jsonText(CheckID)},"Status":${jsonText(Status)}${unlessEmpty('ServiceID', ServiceID)}${unlessEmpty('InstanceID', InstanceID)}}`,
+  )
+  const identity = `"Node":${jsonText(node.Node)}${unlessEmpty('PeerName', node.PeerName)},"Address":${jsonText(node.Address)}`
+  const services = `"ServiceCount":${node.ServiceCount}${node.ServerPort === 0 ? '' : `,"ServerPort":${node.ServerPort}`}`
+  const health = `"Checks":[${checks.join(',')}],"HasPassingCheck":${node.HasPassingCheck}`
+  return atDepth(`{${identity},"Meta":${jsonTextMap(node.Meta)},${services},${health}}`, depth)
 }
 
 function nodeInfoJson(info: NodeInfo, depth: Depth): string {

@@ -54,6 +54,9 @@ export const PARAMETERS = {
   'fencing-token': present('Return X-Consul-Fencing-Token for a successful write, as acquire always does'),
   'merge-central-config': present('Merge proxy-defaults and service-defaults into proxies and gateways'),
   peer: parameter('Name of a cluster peer'),
+  brief: present(
+    'Return less: of a service, only the nodes with a failing check of their own; of a node, a count instead of its services, and only its own and failing checks. A Proconsul extension for the web UI',
+  ),
   'instance-health': present('Add InstanceHealth, the number of instances by health. A Proconsul extension'),
   by: parameter('Side of the intention to match: source or destination'),
   name: parameter('Name of the service to match, the event to list, or the ACL resource to check'),

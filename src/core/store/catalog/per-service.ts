@@ -1,0 +1,96 @@
+/**
+ * Values derived from the instances of one service, so that a list of all services reads only those that have changed.
+ *
+ * Writes do nothing for this. A value is valid while the indexes that wake its service's blocking queries are unchanged.
+ * It is held by the service's row of the index table, so it is freed by the next change, and no restored state finds it.
+ */
+import type { Index } from '../../../base/units.ts'
+import type { ReadTxn } from '../engine/rows.ts'
+import { collectRows, SliceCounter, type Slices } from '../engine/slices.ts'
+import { fold, nameStem, serviceNamePrefix, tableIndexKey } from '../engine/tables.ts'
+import { peekReadIndex } from '../read-indexes.ts'
+import { serviceIndexKey } from './service-indexes.ts'
+
+/** Finding a name and checking its version costs as much as a row with a value of this size. */
+const NAME_BYTES = 2048
+
+interface Version {
+  name: string
+  row: object | undefined
+  index: Index
+}
+
+interface Entry<T> {
+  value: T
+  versions: Version[]
+  endpoints: Index
+}
+
+/** @param slice counts the rows of all services together */
+type Compute<T> = (txn: ReadTxn, name: string, slice: SliceCounter) => Slices<T>
+
+/** Its reads are not watched: the caller must watch the catalog's table indexes. */
+export class PerService<T> {
+  readonly #entries = new WeakMap<object, Map<string, Entry<T>>>()
+  readonly #compute: Compute<T>
+  readonly #proxiesOf: ((value: T) => readonly string[]) | undefined
+
+  /**
+   * @param compute may read the instances with that name in any letter case, their nodes and the checks of both
+   * @param proxiesOf if set, `compute` may read the service's proxies too; returns their service names
+   */
+  constructor(compute: Compute<T>, proxiesOf?: (value: T) => readonly string[]) {
+    this.#compute = compute
+    this.#proxiesOf = proxiesOf
+  }
+
+  /** The value of each service that has instances, by lower-case name in ascending order. */
+  *all(txn: ReadTxn): Slices<Map<string, T>> {
+    const values = new Map<string, T>()
+    const slice = new SliceCounter()
+    for (let name = nextName(txn); name !== undefined; name = nextName(txn, name)) {
+      values.set(fold(name), yield* this.of(txn, name, name, slice))
+      if (slice.full(NAME_BYTES)) yield
+    }
+    return values
+  }
+
+  /** @param holder the service that holds the value: the service itself or, if it has no instances, one of its proxies */
+  *of(txn: ReadTxn, name: string, holder: string, slice: SliceCounter): Slices<T> {
+    const row = indexRow(txn, holder)
+    const endpoints = this.#proxiesOf === undefined ? 0 : peekReadIndex(txn, 'endpoints', name)
+    const known = row && this.#entries.get(row)?.get(fold(name))
+    if (known?.endpoints === endpoints && known.versions.every((each) => isCurrent(txn, each))) return known.value
+    const value = yield* this.#compute(txn, name, slice)
+    const proxies = (this.#proxiesOf?.(value) ?? []).map((proxy) => versionOf(txn, proxy))
+    // A state that an early version wrote may lack the rows.
+    if (row !== undefined && proxies.every((proxy) => proxy.row !== undefined) && !(yield* hasLongerNames(txn, name))) {
+      const entry = { value, endpoints, versions: [versionOf(txn, name), ...proxies] }
+      this.#entries.set(row, (this.#entries.get(row) ?? new Map()).set(fold(name), entry))
+    }
+    return value
+  }
+}
+
+function nextName(txn: ReadTxn, previous?: string): string | undefined {
+  const [row] = txn.by('services-by-name', '', previous === undefined ? undefined : serviceNamePrefix(previous))
+  return row && nameStem(row.Service.Service)
+}
+
+/** Instances whose name continues after a \0 are read with this service, but have indexes of their own. */
+function* hasLongerNames(txn: ReadTxn, name: string): Slices<boolean> {
+  const rows = txn.by('services-by-name', serviceNamePrefix(name))
+  return (yield* collectRows(rows, ({ Service }) => Service.Service.includes('\0'))).length > 0
+}
+
+function indexRow(txn: ReadTxn, name: string): object | undefined {
+  return txn.get('index', tableIndexKey(serviceIndexKey(name)))
+}
+
+function versionOf(txn: ReadTxn, name: string): Version {
+  return { name, row: indexRow(txn, name), index: peekReadIndex(txn, 'service', name) }
+}
+
+function isCurrent(txn: ReadTxn, { name, row, index }: Version): boolean {
+  return indexRow(txn, name) === row && peekReadIndex(txn, 'service', name) === index
+}
