@@ -13,6 +13,7 @@ import type { Change, ReadTxn, Rows, RowsSnapshot, TableName, WriteTxn } from '.
 import { drain, type Slices } from './engine/slices.ts'
 import { tableIndexKey } from './engine/tables.ts'
 import { TracingTxn, Watches, type WatchSet } from './engine/watch.ts'
+import { mayReleaseManyLocks, releaseLocksInSlices, withoutLocks } from './kv/lock-release.ts'
 import {
   type Applied,
   applyHistoryCommand,
@@ -129,7 +130,11 @@ class RowsStore implements Store {
   }
 
   applyInSlices(index: Index, command: Command): Slices<Commit> | undefined {
-    const isLong = needsSlices(this.rows.history, command) || replacesManyIntentions(this.rows, command)
+    const { rows } = this
+    const isLong =
+      needsSlices(rows.history, command) ||
+      replacesManyIntentions(rows, command) ||
+      (rows.count('sessions') > 0 && rows.read((txn) => mayReleaseManyLocks(txn, command)))
     return isLong ? this.slicesOf(index, command) : undefined
   }
 
@@ -168,8 +173,10 @@ class RowsStore implements Store {
     if (command.type === 'KVRestore') return yield* applyRestore(sliced, command.body, command.stamp)
     if (command.type === 'KVHistory') return yield* applyHistoryCommand(sliced, command.body, command.stamp)
     const changes: Change[] = []
-    const result = this.write(sliced.index, command, changes)
-    yield* recordInSlices(sliced, command.stamp, changes)
+    const releasesLocks = mayReleaseManyLocks(sliced.before, command)
+    const result = this.write(sliced.index, command, changes, releasesLocks)
+    if (releasesLocks) yield* releaseLocksInSlices(sliced, changes)
+    if (sliced.history.isOn) yield* recordInSlices(sliced, command.stamp, changes)
     return { result, changes }
   }
 
@@ -189,10 +196,10 @@ class RowsStore implements Store {
     return commit
   }
 
-  private write(index: Index, command: Command, changes: Change[]): Result {
+  private write(index: Index, command: Command, changes: Change[], keepsLocks = false): Result {
     try {
       return this.rows.write((txn) => {
-        const result = applyCommand(txn, index, command)
+        const result = applyCommand(keepsLocks ? withoutLocks(txn) : txn, index, command)
         if (needsRollback(result) && changes.length > 0) throw new Rollback(result)
         raiseReadIndexes(txn, index, changes)
         return result
