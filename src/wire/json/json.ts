@@ -281,7 +281,7 @@ export function atDepth(compact: string, depth: Depth): string {
 }
 
 /** Maximum number of cached fragments per encoder and depth. The most recently used half is always retained. */
-const FRAGMENTS_MAX = 8192
+export const FRAGMENTS_MAX = 8192
 
 /**
  * Caches the JSON of rows by identity, since rows in the store are immutable. Two generations bound the memory without

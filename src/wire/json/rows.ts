@@ -20,6 +20,7 @@ import {
   atDepth,
   COMPACT,
   type Depth,
+  FRAGMENTS_MAX,
   fragments,
   jsonBytes,
   jsonText,
@@ -80,9 +81,14 @@ export function serviceNodeJson(row: ServiceNode, depth: Depth): string {
   return atDepth(compactServiceNode(row), depth)
 }
 
-export const healthCheckJson = fragments<HealthCheck>(
-  jsonOf(healthCheck, { ...KNOWN_FIELDS, overrides: { ServiceTags: tagsJson } }),
-)
+const compactCheck = jsonOf(healthCheck, { ...KNOWN_FIELDS, overrides: { ServiceTags: tagsJson } })
+export const healthCheckJson = fragments<HealthCheck>(compactCheck)
+const uncachedCheckJson = (check: HealthCheck, depth: Depth): string => atDepth(compactCheck(check), depth)
+
+/** The encoder for a list of so many checks. One that is longer than the cache would only flush it. */
+export function checkListEncoder(count: number): (check: HealthCheck, depth: Depth) => string {
+  return count > FRAGMENTS_MAX ? uncachedCheckJson : healthCheckJson
+}
 
 /** A check as stored, compact: null tags stay `null`. */
 export const bareCheckJson: (check: HealthCheck) => string = jsonOf(healthCheck, KNOWN_FIELDS)

@@ -9,7 +9,7 @@ import type {
 } from '../../../../model/catalog/health-methods.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
 import type { Depth } from '../../../../wire/json/json.ts'
-import { checkServiceNodesChunks, checkServiceNodesJson, healthCheckJson } from '../../../../wire/json/rows.ts'
+import { checkListEncoder, checkServiceNodesChunks, checkServiceNodesJson } from '../../../../wire/json/rows.ts'
 import { BodyCache } from '../../framework/cached-body.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { bodyWithMeta, type RpcExchange, refuseNamespace } from '../../framework/exchange.ts'
@@ -152,7 +152,8 @@ function requireRest({ rest }: RpcExchange, message: string): void {
 }
 
 function checkList(exchange: RpcExchange, reply: IndexedHealthChecks, options: QueryOptions): HttpResponse {
-  return listWithMeta(exchange, reply, reply.HealthChecks ?? [], healthCheckJson, consistencyOf(options))
+  const checks = reply.HealthChecks ?? []
+  return listWithMeta(exchange, reply, checks, checkListEncoder(checks.length), consistencyOf(options))
 }
 
 /** Parses `?passing` like Go's ParseBool. An empty value means true, and an invalid one gives undefined. */
