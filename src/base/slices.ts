@@ -17,6 +17,24 @@ export function firstSlice<T>(slices: Slices<T>): T | undefined {
   return undefined
 }
 
+/** Rows per slice: about a millisecond, even for rows decoded from bytes. */
+const ROWS_MAX = 1024
+/** A value counts as one extra row per this many bytes, because values are copied when read. */
+const BYTES_PER_ROW = 512
+
+/** Counts the rows of a slice. */
+export class SliceCounter {
+  private rows = 0
+
+  /** @returns true when it is time to yield */
+  full(bytes = 0): boolean {
+    this.rows += 1 + bytes / BYTES_PER_ROW
+    if (this.rows < ROWS_MAX) return false
+    this.rows = 0
+    return true
+  }
+}
+
 /** A millisecond or two. */
 const UNITS_PER_SLICE = 1024
 

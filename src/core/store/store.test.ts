@@ -5,6 +5,7 @@ import { applyAutopilot, autopilotConfig } from './autopilot.ts'
 import { coordinateList, nodeCoordinates } from './catalog/coordinate.ts'
 import { memoryRows } from './engine/memory.ts'
 import type { ReadTxn } from './engine/rows.ts'
+import { drain } from './engine/slices.ts'
 import { kvGet } from './kv/kv.ts'
 import { sessionList } from './kv/session.ts'
 import { type Commit, makeStore, type Store } from './store.ts'
@@ -183,7 +184,7 @@ suite('watches', () => {
   test('a watch on a table index ignores unrelated commits and fires on a restore', () => {
     const store = newStore()
     store.restore(1, (txn) => txn.put('nodes', sampleNode('n')))
-    const sessions = watch(store, sessionList)
+    const sessions = watch(store, (txn) => drain(sessionList(txn)))
     const web = watch(store, (txn) => txn.tableIndex('service.Web'))
     const webb = watch(store, (txn) => txn.tableIndex('service.webb'))
     store.apply(2, { type: 'CoordinateBatchUpdate', body: [] })

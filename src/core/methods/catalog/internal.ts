@@ -10,13 +10,13 @@ import type {
   ServiceSummary,
   ServiceTopology,
 } from '../../../model/catalog/internal.ts'
+import { byName, summarizeNodes, summarizeServices } from '../../../model/catalog/summarize.ts'
 import type { Found } from '../../../model/query.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { CHECK_SERVICE_NODE_FIELDS, compileFilter, NODE_INFO_FIELDS } from '../../filter/filter.ts'
 import { catalogOverview } from '../../store/catalog/catalog-overview.ts'
 import { catalogIndex, nodeDump, nodeInfo, serviceDump, serviceDumpHead } from '../../store/catalog/overview.ts'
 import { nodeSummaries, serviceSummaries } from '../../store/catalog/summaries.ts'
-import { byName, summarizeNodes, summarizeServices } from '../../store/catalog/summarize.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { collectRows, filterRows, mapRows, SliceCounter, type Slices } from '../../store/engine/slices.ts'
 import { gatewayInstances, gatewayServices } from '../../store/mesh/connect-reads.ts'

@@ -6,6 +6,13 @@ import type { Node, NodeService, ServiceRow } from '../../../model/catalog/catal
 import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import type { NodeSummary, ServiceSummary } from '../../../model/catalog/internal.ts'
+import {
+  isFailing,
+  type NodeServicesSummary,
+  nodeSummary,
+  summarizeNodeServices,
+  summarizeServices,
+} from '../../../model/catalog/summarize.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'
 import {
@@ -23,13 +30,6 @@ import { nodeOfService } from './catalog-reads.ts'
 import { instanceOf } from './health-reads.ts'
 import { PerService } from './per-service.ts'
 import { nodeIndexKey } from './service-indexes.ts'
-import {
-  isFailing,
-  type NodeServicesSummary,
-  nodeSummary,
-  summarizeNodeServices,
-  summarizeServices,
-} from './summarize.ts'
 
 /** Read permission by name. Undefined for a kind of name of which the token may read all. */
 export interface Visibility {

@@ -5,27 +5,9 @@
  * Such a read must access its KV entries, or their prefix, before its first yield: a blocking query can check other rows
  * for changes after the last slice (`hasChangedRow` in watch.ts), but not these.
  */
-import type { Slices } from '../../../base/slices.ts'
+import { SliceCounter, type Slices } from '../../../base/slices.ts'
 
-export { drain, firstSlice, type Slices } from '../../../base/slices.ts'
-
-/** Rows per slice: about a millisecond, even for rows decoded from bytes. */
-const ROWS_MAX = 1024
-/** A value counts as one extra row per this many bytes, because values are copied when read. */
-const BYTES_PER_ROW = 512
-
-/** Counts the rows of a slice. */
-export class SliceCounter {
-  private rows = 0
-
-  /** @returns true when it is time to yield */
-  full(bytes = 0): boolean {
-    this.rows += 1 + bytes / BYTES_PER_ROW
-    if (this.rows < ROWS_MAX) return false
-    this.rows = 0
-    return true
-  }
-}
+export { drain, firstSlice, SliceCounter, type Slices } from '../../../base/slices.ts'
 
 /** Rows per slice of a cheap step, such as a permission check. Most lists are shorter, and are then read in one go. */
 export const CHEAP_ROWS_MAX = 4096

@@ -1,8 +1,8 @@
 /** `/v1/internal/ui/…`: overviews used by later versions of the web UI (agent/ui_endpoint.go). */
 
-import { emptySummary } from '../../../../core/store/catalog/summarize.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { HealthSummary } from '../../../../model/catalog/internal.ts'
+import { emptySummary } from '../../../../model/catalog/summarize.ts'
 import { jsonText } from '../../../../wire/json/json.ts'
 import { intentionJson } from '../../../../wire/json/mesh.ts'
 import { HttpError } from '../../framework/errors.ts'

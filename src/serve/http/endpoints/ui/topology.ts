@@ -1,10 +1,10 @@
 /** `/v1/internal/ui/service-topology/…`: the upstreams and downstreams of a mesh service (agent/ui_endpoint.go). */
 import { quoteGo } from '../../../../base/go-quote.ts'
-import { emptySummary, inByteOrder, summarizeServices } from '../../../../core/store/catalog/summarize.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { ServiceKind } from '../../../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../../../model/catalog/health-methods.ts'
 import type { IntentionDecision, TopologySource } from '../../../../model/catalog/internal.ts'
+import { emptySummary, inByteOrder, summarizeServices } from '../../../../model/catalog/summarize.ts'
 import { indentJson, jsonText } from '../../../../wire/json/json.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { type Exchange, jsonWithMeta, refuseNamespace } from '../../framework/exchange.ts'

@@ -2,11 +2,11 @@
  * `/v1/internal/ui/…`: the lists of the web UI (agent/ui_endpoint.go). Without a leader, they fall back to stale reads.
  */
 
-import { byName, emptySummary, summarizeNodes, summarizeServices } from '../../../../core/store/catalog/summarize.ts'
-import { SliceCounter } from '../../../../core/store/engine/slices.ts'
+import { SliceCounter } from '../../../../base/slices.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { CheckServiceNode } from '../../../../model/catalog/health-methods.ts'
 import type { NodeInfo, NodeSummary } from '../../../../model/catalog/internal.ts'
+import { byName, emptySummary, summarizeNodes, summarizeServices } from '../../../../model/catalog/summarize.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
 import type { Args, Reply } from '../../../../model/rpc.ts'

@@ -2,12 +2,13 @@
  * Summarizes service instances and nodes for the web UI's lists. Servers do so if they can, and otherwise the agent that
  * was asked. Source: `summarizeServices` in Consul's agent/ui_endpoint.go.
  */
-import { byteKey, isAscii } from '../../../base/text.ts'
-import type { NodeService } from '../../../model/catalog/catalog.ts'
-import { type HealthCheck, SERF_HEALTH } from '../../../model/catalog/health.ts'
-import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
-import type { InstanceHealth, NodeInfo, NodeSummary, ServiceSummary } from '../../../model/catalog/internal.ts'
-import { SliceCounter, type Slices } from '../engine/slices.ts'
+
+import { SliceCounter, type Slices } from '../../base/slices.ts'
+import { byteKey, isAscii } from '../../base/text.ts'
+import type { NodeService } from './catalog.ts'
+import { type HealthCheck, SERF_HEALTH } from './health.ts'
+import type { CheckServiceNode } from './health-methods.ts'
+import type { InstanceHealth, NodeInfo, NodeSummary, ServiceSummary } from './internal.ts'
 
 /** Service metadata key that names the external system a service comes from. */
 const EXTERNAL_SOURCE = 'external-source'
