@@ -1,8 +1,10 @@
 /** Runs the rules for peers on a model of Envoy's principals, and compares them with the meaning of the intentions. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { compileGoRegexp } from '../../../base/go-regexp.ts'
 import { seededRandom } from '../../../base/random.ts'
+import { drain } from '../../../base/slices.ts'
 import type { Principal, RBAC, StringMatcher } from '../../../model/envoy/types.ts'
 import { type Intention, NO_INTENTION } from '../../../model/mesh/intention.ts'
 import { emptyConfig, type ProxyInput } from '../proxy.ts'
@@ -29,15 +31,17 @@ function rules(intentions: Intention[], defaultAllow: boolean, peers = PEERS) {
   } as unknown as ProxyReader
   const proxy = { service: { Kind: 'connect-proxy' }, defaultAllow, envoyVersion: '1.26.0' } as ProxyInput
   const config = emptyConfig()
-  httpAuthorization(reader, proxy, config, 'api', peers)
+  drain(httpAuthorization(reader, proxy, config, 'api', peers))
   return {
     http: config.filters.at(-1)!.typed_config!.rules as RBAC,
     tcp: (peer: string) =>
-      networkAuthorization(
-        reader,
-        proxy,
-        'api',
-        peers.find((each) => each.peer === peer),
+      drain(
+        networkAuthorization(
+          reader,
+          proxy,
+          'api',
+          peers.find((each) => each.peer === peer),
+        ),
       ).typed_config!.rules as RBAC,
   }
 }

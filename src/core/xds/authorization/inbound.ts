@@ -4,6 +4,7 @@
  * The HTTP filters get their configuration by ECDS, and all of them are always in the chain. So intentions never change
  * the listener, and apply to the next request on connections that are already open.
  */
+import type { Slices } from '../../../base/slices.ts'
 import type { JwtRequirement } from '../../../model/config-entries/intentions.ts'
 import { pack } from '../../../model/envoy/any.ts'
 import type { Any, Filter, HttpFilter, Permission, Principal } from '../../../model/envoy/types.ts'
@@ -13,6 +14,7 @@ import { adsSource } from '../common/values.ts'
 import { isAtLeast } from '../common/versions.ts'
 import type { ProxyConfig, ProxyInput } from '../proxy.ts'
 import type { PeerBundle, ProxyReader } from '../reader.ts'
+import { eachInSteps, eachWithSteps } from '../steps.ts'
 import {
   byCertificate,
   byGateway,
@@ -32,16 +34,16 @@ import { decidingIntentions, peerIntentions, rbacRules } from './rbac.ts'
  * The first network filter of a chain that does not speak HTTP.
  * @param peer set for the chain that accepts this peer's certificates, instead of the local ones
  */
-export function networkAuthorization(
+export function* networkAuthorization(
   reader: ProxyReader,
   proxy: ProxyInput,
   service: string,
   peer?: PeerBundle,
-): Filter {
+): Slices<Filter> {
   const { defaultAllow } = proxy
   const [all, trustDomain] = readIntentions(reader, service)
   const intentions = peer === undefined ? decidingIntentions(all) : peerIntentions(all, peer.peer, defaultAllow)
-  const bySource = intentions.map((intention) => {
+  const bySource = yield* eachInSteps(intentions, (intention) => {
     const needsHttp = (intention.Permissions ?? []).length > 0 || (intention.JWT?.Providers ?? []).length > 0
     if (needsHttp && intention.Action !== 'deny') {
       reader.warn(`denying "${intention.SourceName}": its intention needs HTTP, which "${service}" does not use`)
@@ -57,7 +59,7 @@ export function networkAuthorization(
     name: 'envoy.filters.network.rbac',
     typed_config: pack('envoy.extensions.filters.network.rbac.v3.RBAC', {
       stat_prefix: 'connect_authz',
-      rules: rbacRules([sources], defaultAllow, denied),
+      rules: yield* rbacRules([sources], defaultAllow, denied),
     }),
   }
 }
@@ -67,13 +69,13 @@ export function networkAuthorization(
  * JWKS clusters to `config`, once per service.
  * @param peers those whose requests a local mesh gateway may forward; see `forwardedIdentity`
  */
-export function httpAuthorization(
+export function* httpAuthorization(
   reader: ProxyReader,
   proxy: ProxyInput,
   config: ProxyConfig,
   service: string,
   peers: readonly PeerBundle[] = [],
-): HttpFilter[] {
+): Slices<HttpFilter[]> {
   const { defaultAllow } = proxy
   const [all, trustDomain] = readIntentions(reader, service)
   const gateway = meshGateway(trustDomain)
@@ -90,7 +92,7 @@ export function httpAuthorization(
   }
   // Even under default allow, a gateway passes only with the identity of a peer that the service is exported to.
   const unknown = remote.map(({ callers }): Principal => ({ not_id: callers.anyone }))
-  return httpFilters(reader, proxy, config, {
+  return yield* httpFilters(reader, proxy, config, {
     clusters: [local, ...remote],
     denied: unknown.length === 0 ? gateway : { and_ids: { ids: [gateway, ...unknown] } },
     suffix: proxy.service.Kind === 'connect-proxy' ? '' : `:${service}`,
@@ -98,15 +100,19 @@ export function httpAuthorization(
 }
 
 /** Like `httpAuthorization`, for a sidecar's chain that accepts this peer's certificates instead of the local ones. */
-export function peerHttpAuthorization(
+export function* peerHttpAuthorization(
   reader: ProxyReader,
   proxy: ProxyInput,
   config: ProxyConfig,
   peer: PeerBundle,
-): HttpFilter[] {
+): Slices<HttpFilter[]> {
   const all = reader.read('intentions', { destination: proxy.service.Proxy.DestinationServiceName })
   const cluster = { callers: byPeerCertificate(peer), own: peerIntentions(all, peer.peer, proxy.defaultAllow) }
-  return httpFilters(reader, proxy, config, { clusters: [cluster], denied: SEVERAL_URIS, suffix: `:peer:${peer.peer}` })
+  return yield* httpFilters(reader, proxy, config, {
+    clusters: [cluster],
+    denied: SEVERAL_URIS,
+    suffix: `:peer:${peer.peer}`,
+  })
 }
 
 interface HttpCallers {
@@ -118,12 +124,12 @@ interface HttpCallers {
   suffix: string
 }
 
-function httpFilters(
+function* httpFilters(
   reader: ProxyReader,
   proxy: ProxyInput,
   config: ProxyConfig,
   { clusters, denied, suffix }: HttpCallers,
-): HttpFilter[] {
+): Slices<HttpFilter[]> {
   const { defaultAllow } = proxy
   const intentions = [...new Set(clusters.flatMap(({ own }) => own))]
   const permissions = intentions.flatMap(({ Permissions }) => Permissions ?? [])
@@ -131,11 +137,15 @@ function httpFilters(
   const jwt = jwtVerification(reader, proxy, requirements)
   const context = { ...jwt, defaultAllow, warn: (message: string) => reader.warn(message) }
   const forEnvoy = (each: Permission) => (isAtLeast(proxy.envoyVersion, '1.33') ? withSourcedMetadata(each) : each)
-  const sources = clusters.map(({ callers, own }) => ({
-    callers,
-    exceptions: new Map(own.map((each) => [each.SourceName, forEnvoy(exceptions(each, context))])),
-  }))
-  const rules = rbacRules(sources, defaultAllow, denied)
+  const sources = yield* eachWithSteps(clusters, function* ({ callers, own }) {
+    const bySource = new Map<string, Permission>()
+    for (const each of own) {
+      bySource.set(each.SourceName, forEnvoy(yield* exceptions(each, context)))
+      yield
+    }
+    return { callers, exceptions: bySource }
+  })
+  const rules = yield* rbacRules(sources, defaultAllow, denied)
   config.clusters.push(...jwt.clusters.filter(({ name }) => !config.clusters.some((other) => other.name === name)))
   return [
     discovered(config, `consul.intentions.headers${suffix}`, headerCopier(permissions.flatMap(headersOf))),

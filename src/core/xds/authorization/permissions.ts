@@ -1,7 +1,9 @@
 /** Turns the ordered permissions of an intention into one condition, since RBAC rules have no order. */
+import type { Slices } from '../../../base/slices.ts'
 import type { IntentionPermission, JwtRequirement } from '../../../model/config-entries/intentions.ts'
 import type { Permission } from '../../../model/envoy/types.ts'
 import type { Intention } from '../../../model/mesh/intention.ts'
+import { eachInSteps } from '../steps.ts'
 import { ALWAYS, and, type Match, NEVER, not, or, regexError, UNKNOWN } from './conditions.ts'
 import { headerMatch, headerName, methodMatch } from './headers.ts'
 import { exactPath, pathPrefix, pathRegex, UNSAFE_PATH } from './paths.ts'
@@ -22,12 +24,12 @@ interface Rule {
 }
 
 /** The requests of an intention's source that do not get the default action. */
-export function exceptions(intention: Intention, context: PermissionContext): Permission {
+export function* exceptions(intention: Intention, context: PermissionContext): Slices<Permission> {
   const { defaultAllow } = context
   const permissions = intention.Permissions ?? []
   const rules: Rule[] = [
     { allow: false, condition: not(context.jwt(intention.JWT)), readsPath: false },
-    ...permissions.flatMap((permission) => rulesOf(permission, context)),
+    ...(yield* eachInSteps(permissions, (permission) => rulesOf(permission, context))).flat(),
   ]
   if (permissions.length === 0) rules.push({ allow: intention.Action === 'allow', condition: ALWAYS, readsPath: false })
   const effective = rules.slice(0, rules.findLastIndex(({ allow }) => allow !== defaultAllow) + 1)

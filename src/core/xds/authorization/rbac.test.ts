@@ -1,8 +1,10 @@
 /** Compares a model of Envoy's RBAC filter, running the generated rules, with a direct evaluation of the intentions. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { compileGoRegexp, type GoRegexp } from '../../../base/go-regexp.ts'
 import { type Random, seededRandom } from '../../../base/random.ts'
+import { drain } from '../../../base/slices.ts'
 import type { IntentionPermission, JwtRequirement } from '../../../model/config-entries/intentions.ts'
 import type { Permission, Principal, RBAC, Rule, StringMatcher } from '../../../model/envoy/types.ts'
 import { type Intention, NO_INTENTION } from '../../../model/mesh/intention.ts'
@@ -46,12 +48,12 @@ function generated(intentions: Intention[], defaultAllow: boolean) {
   } as unknown as ProxyReader
   const proxy = { service: { Kind: 'connect-proxy' }, defaultAllow, envoyVersion: '1.26.0' } as ProxyInput
   const config = emptyConfig()
-  httpAuthorization(reader, proxy, config, 'api')
+  drain(httpAuthorization(reader, proxy, config, 'api'))
   const [copier, , rbac] = config.filters
   return {
     filter: rbac!,
     http: rbac!.typed_config!.rules as RBAC,
-    tcp: networkAuthorization(reader, proxy, 'api').typed_config!.rules as RBAC,
+    tcp: drain(networkAuthorization(reader, proxy, 'api')).typed_config!.rules as RBAC,
     copied: (copier!.typed_config!.request_rules as Rule[]).map(({ header }) => header!),
   }
 }
@@ -341,4 +343,15 @@ test('the rules for a long path grow with its length, and deny its other spellin
   const denied = ['/admin', '/%61dmin', '//admin', ';x/admin'].map((tail) => head + tail)
   assert.deepEqual([...denied, `${'/a'.repeat(127)}/a//${'a/'.repeat(72)}admin`].filter(allows), [])
   assert.ok([`${head}/other`, '/b/%61'].every(allows))
+})
+
+test('the rules for many intentions are generated in steps', () => {
+  const intentions = Array.from({ length: 200 }, (_, n) => ({ ...NO_INTENTION, SourceName: `s${n}`, Action: 'allow' }))
+  const reader = {
+    read: (query: string) => (query === 'intentions' ? intentions : 'local.consul'),
+    each: () => [],
+  } as unknown as ProxyReader
+  const proxy = { service: { Kind: 'connect-proxy' }, defaultAllow: false, envoyVersion: '1.26.0' } as ProxyInput
+  assert.ok([...httpAuthorization(reader, proxy, emptyConfig(), 'api')].length >= 400)
+  assert.ok([...networkAuthorization(reader, proxy, 'api')].length >= 400)
 })

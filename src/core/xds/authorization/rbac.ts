@@ -1,6 +1,8 @@
 /** Resolves the precedence of a destination's intentions into Envoy's RBAC policies. */
+import type { Slices } from '../../../base/slices.ts'
 import type { Permission, Policy, Principal, RBAC } from '../../../model/envoy/types.ts'
 import type { Intention } from '../../../model/mesh/intention.ts'
+import { eachInSteps } from '../steps.ts'
 import type { Callers } from './callers.ts'
 import { ALWAYS, NEVER } from './conditions.ts'
 
@@ -41,13 +43,14 @@ export interface Sources {
  * The policies list the exceptions to the default action.
  * @param denied callers that are refused even under default allow
  */
-export function rbacRules(clusters: readonly Sources[], defaultAllow: boolean, denied?: Principal): RBAC {
+export function* rbacRules(clusters: readonly Sources[], defaultAllow: boolean, denied?: Principal): Slices<RBAC> {
   const policies: Record<string, Policy> = {}
   const layer4: Principal[] = []
   const all = clusters.flatMap((sources) => Array.from(sources.exceptions, (entry) => [sources, ...entry] as const))
   for (const [i, [sources, source, permission]] of all.entries()) {
+    yield
     if (permission === NEVER) continue
-    const principal = source === WILDCARD ? otherSources(sources, defaultAllow) : sources.callers.service(source)
+    const principal = source === WILDCARD ? yield* otherSources(sources, defaultAllow) : sources.callers.service(source)
     if (permission === ALWAYS) layer4.push(principal)
     else policies[`consul-intentions-layer7-${i}`] = { principals: [principal], permissions: [permission] }
   }
@@ -57,9 +60,9 @@ export function rbacRules(clusters: readonly Sources[], defaultAllow: boolean, d
 }
 
 /** A wildcard allows only services, but also denies the other holders of mesh certificates, such as agents. */
-function otherSources({ callers, exceptions }: Sources, defaultAllow: boolean): Principal {
+function* otherSources({ callers, exceptions }: Sources, defaultAllow: boolean): Slices<Principal> {
   const named = [...exceptions.keys()].filter((source) => source !== WILDCARD)
-  const ids: Principal[] = named.map((source) => ({ not_id: callers.service(source) }))
+  const ids: Principal[] = yield* eachInSteps(named, (source) => ({ not_id: callers.service(source) }))
   const scope = defaultAllow ? callers.anyone : callers.anyService
   if (scope !== undefined) ids.unshift(scope)
   return ids.length > 1 ? { and_ids: { ids } } : (ids[0] ?? { any: true })

@@ -28,7 +28,7 @@ import { duration, isIp, listField, socketAddress } from '../common/values.ts'
 import { addPeerCallersSecret, callingPeers, peerCallersSecret } from '../peering/trust.ts'
 import { emptyConfig, type ProxyConfig, type ProxyInput } from '../proxy.ts'
 import { type CatalogReader, derivation, type PeerBundle, type ProxyReader } from '../reader.ts'
-import { eachInSteps } from '../steps.ts'
+import { eachInSteps, eachWithSteps } from '../steps.ts'
 import { bindAddresses } from './bind-addresses.ts'
 import { matchBySni, type SniChain } from './hosts.ts'
 
@@ -62,7 +62,7 @@ export function* generateTerminatingGateway(reader: ProxyReader, proxy: ProxyInp
   const targets = (yield* eachInSteps(links, (link) => targetsOf(context, link))).flat()
   // Names can collide, such as those of service `v1.web` and of subset `v1` of `web`.
   const distinct = Array.from(Map.groupBy(targets, ({ name }) => name).values(), ([first]) => first!)
-  const candidates = yield* eachInSteps(distinct, (target) => {
+  const candidates = yield* eachWithSteps(distinct, (target) => {
     config.clusters.push(targetCluster(context, target))
     return targetChains(context, target)
   })
@@ -111,23 +111,30 @@ function targetsOf({ reader, scope, config }: Context, link: GatewayService): Ta
 }
 
 /** Peers reach a TCP service with an SNI and certificates of their own, and an HTTP service through a mesh gateway. */
-function targetChains(context: Context, target: Target): SniChain[] {
+function* targetChains(context: Context, target: Target): Slices<SniChain[]> {
   const { name, protocol, source } = target
   const service = target.link.Service.Name
   const owner = `service "${service}"`
   const peers = 'subset' in source ? callingPeers(context.reader, service) : []
-  const local = { owner, serverNames: [name], chain: filterChain(context, target, peers) }
+  const local = { owner, serverNames: [name], chain: yield* filterChain(context, target, peers) }
   if (isHttpLike(protocol) || !('subset' in source) || source.subset !== '') return [local]
-  const exported = peers.map((peer) => ({
-    owner,
-    serverNames: [exportedSni(service, peer.peer, context.scope.trustDomain)],
-    chain: filterChain(context, target, peers, peer),
-  }))
+  const exported = yield* eachWithSteps(peers, function* (peer) {
+    return {
+      owner,
+      serverNames: [exportedSni(service, peer.peer, context.scope.trustDomain)],
+      chain: yield* filterChain(context, target, peers, peer),
+    }
+  })
   return [local, ...exported]
 }
 
 /** @param peer set for the chain that accepts this peer's certificates */
-function filterChain(context: Context, target: Target, peers: readonly PeerBundle[], peer?: PeerBundle): FilterChain {
+function* filterChain(
+  context: Context,
+  target: Target,
+  peers: readonly PeerBundle[],
+  peer?: PeerBundle,
+): Slices<FilterChain> {
   const { reader, proxy, config, settings, tracing } = context
   const { name, protocol } = target
   const service = target.link.Service.Name
@@ -140,7 +147,7 @@ function filterChain(context: Context, target: Target, peers: readonly PeerBundl
     accessLogs: proxy.service.Proxy.AccessLogs,
   }
   if (!isHttpLike(protocol)) {
-    const filters = [networkAuthorization(reader, proxy, service, peer), tcpProxy({ ...common, cluster: name })]
+    const filters = [yield* networkAuthorization(reader, proxy, service, peer), tcpProxy({ ...common, cluster: name })]
     return { filters, transport_socket }
   }
   const routes = [{ match: { prefix: '/' }, route: routeAction(target) }]
@@ -153,7 +160,7 @@ function filterChain(context: Context, target: Target, peers: readonly PeerBundl
     routes: name,
     tracing,
     fetchTimeoutMs: settings.fetchTimeoutMs,
-    filters: [...httpAuthorization(reader, proxy, config, service, peers), ...filters],
+    filters: [...(yield* httpAuthorization(reader, proxy, config, service, peers)), ...filters],
     forwardClientCert,
   })
   return { filters: [manager], transport_socket }

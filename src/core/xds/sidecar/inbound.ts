@@ -1,4 +1,5 @@
 /** Traffic from the mesh to the application: the public listener and the `local_app` cluster. */
+import type { Slices } from '../../../base/slices.ts'
 import { pack, unpack } from '../../../model/envoy/any.ts'
 import type { Cluster, Filter, FilterChain, HttpFilter, Listener } from '../../../model/envoy/types.ts'
 import { isHttpLike } from '../../discovery-chain/discovery-chain.ts'
@@ -23,6 +24,7 @@ import { downstreamTls, LEAF_SECRET } from '../common/tls.ts'
 import { durationMs, isIp, socketAddress } from '../common/values.ts'
 import { addPeerCallersSecret, callingPeers, peerCallersSecret } from '../peering/trust.ts'
 import type { CatalogReader, PeerBundle } from '../reader.ts'
+import { eachWithSteps } from '../steps.ts'
 import type { Sidecar } from './context.ts'
 
 const CONNECTION_MANAGER = 'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager'
@@ -49,7 +51,7 @@ const CALLER_METADATA: HttpFilter = {
  * @returns the name of the application's cluster
  * @throws Error if an override is invalid. The generated resource is no substitute: it may lack the user's filters or TLS.
  */
-export function addInbound(sidecar: Sidecar): string {
+export function* addInbound(sidecar: Sidecar): Slices<string> {
   const { config, settings, proxy } = sidecar
   const cluster =
     settings.localClusterJson === ''
@@ -59,8 +61,8 @@ export function addInbound(sidecar: Sidecar): string {
   const peers = callingPeers(sidecar.reader, proxy.service.Proxy.DestinationServiceName)
   config.listeners.push(
     settings.publicListenerJson === ''
-      ? publicListener(sidecar, cluster.name, peers)
-      : customPublicListener(sidecar, peers),
+      ? yield* publicListener(sidecar, cluster.name, peers)
+      : yield* customPublicListener(sidecar, peers),
   )
   return cluster.name
 }
@@ -86,7 +88,7 @@ export function inboundAddress({ settings, proxy, reader }: Sidecar): string {
   return address
 }
 
-function publicListener(sidecar: Sidecar, cluster: string, peers: readonly PeerBundle[]): Listener {
+function* publicListener(sidecar: Sidecar, cluster: string, peers: readonly PeerBundle[]): Slices<Listener> {
   const { reader, proxy, settings, config } = sidecar
   const { Port, Proxy: own } = proxy.service
   const { accessLogs } = sidecar.shared
@@ -98,9 +100,9 @@ function publicListener(sidecar: Sidecar, cluster: string, peers: readonly PeerB
     isHttp ? inboundHttp(sidecar, cluster, [], []) : tcpProxy({ statPrefix: PUBLIC_LISTENER, cluster, accessLogs }),
   ]
   const filters = isHttp
-    ? [...limit, inboundHttp(sidecar, cluster, peers, httpAuthorization(reader, proxy, config, service, peers))]
-    : [networkAuthorization(reader, proxy, service), ...toApplication]
-  const peerChains = directPeers(sidecar, isHttp, peers).map((peer) =>
+    ? [...limit, inboundHttp(sidecar, cluster, peers, yield* httpAuthorization(reader, proxy, config, service, peers))]
+    : [yield* networkAuthorization(reader, proxy, service), ...toApplication]
+  const peerChains = yield* eachWithSteps(directPeers(sidecar, isHttp, peers), (peer) =>
     peerChain(sidecar, { filters: toApplication }, peer),
   )
   const listener = baseListener({
@@ -150,7 +152,7 @@ function isExportedAsHttp(reader: CatalogReader, request: { service: string; dat
  * A peer's TCP connections pass the mesh gateway encrypted. Their SNI selects a chain with only that peer's roots and
  * intentions, since Envoy's RBAC filter would accept any name that a peer's CA adds to a certificate.
  */
-function peerChain(sidecar: Sidecar, chain: FilterChain, peer: PeerBundle): FilterChain {
+function* peerChain(sidecar: Sidecar, chain: FilterChain, peer: PeerBundle): Slices<FilterChain> {
   const { reader, settings, config } = sidecar
   const sni = exportedSni('*', peer.peer, reader.read('trustDomain', {})).toLowerCase()
   addPeerCallersSecret(config, peer)
@@ -158,20 +160,20 @@ function peerChain(sidecar: Sidecar, chain: FilterChain, peer: PeerBundle): Filt
     ...chain,
     ...(chain.name && { name: `${chain.name}:${peer.peer}` }),
     filter_chain_match: { ...chain.filter_chain_match, server_names: [sni] },
-    filters: peerFilters(sidecar, chain, peer),
+    filters: yield* peerFilters(sidecar, chain, peer),
     transport_socket: downstreamTls(reader, settings.protocol, LEAF_SECRET, peerCallersSecret(peer.peer)),
   }
 }
 
-function peerFilters(sidecar: Sidecar, chain: FilterChain, peer: PeerBundle): Filter[] {
+function* peerFilters(sidecar: Sidecar, chain: FilterChain, peer: PeerBundle): Slices<Filter[]> {
   const { reader, proxy, config } = sidecar
   const filters = chain.filters ?? []
   const manager = managerOf(sidecar, chain)
   if (manager === undefined)
-    return [networkAuthorization(reader, proxy, proxy.service.Proxy.DestinationServiceName, peer), ...filters]
+    return [yield* networkAuthorization(reader, proxy, proxy.service.Proxy.DestinationServiceName, peer), ...filters]
   const typed_config = pack(CONNECTION_MANAGER, {
     ...manager,
-    http_filters: [...peerHttpAuthorization(reader, proxy, config, peer), ...(manager.http_filters ?? [])],
+    http_filters: [...(yield* peerHttpAuthorization(reader, proxy, config, peer)), ...(manager.http_filters ?? [])],
     // The peer's own header, and the subject and DNS names of its certificates, could look like another identity.
     ...((manager.forward_client_cert_details ?? 'SANITIZE') !== 'SANITIZE' && {
       forward_client_cert_details: 'SANITIZE_SET',
@@ -219,18 +221,17 @@ function inboundHttp(
 }
 
 /** The user's listener, with mutual TLS and intentions on every filter chain, including the default one. */
-function customPublicListener(sidecar: Sidecar, peers: readonly PeerBundle[]): Listener {
+function* customPublicListener(sidecar: Sidecar, peers: readonly PeerBundle[]): Slices<Listener> {
   const listener = parseListener(sidecar.settings.publicListenerJson, 'envoy_public_listener_json')
   const { filter_chains, default_filter_chain, listener_filters = [] } = listener
-  const own = filter_chains?.map((chain) => secured(sidecar, chain, peers))
+  const own = filter_chains && (yield* eachWithSteps(filter_chains, (chain) => secured(sidecar, chain, peers)))
   // Peers get a copy of each chain that does not select by SNI itself.
-  const peerChains = (filter_chains ?? [])
+  const copies = (filter_chains ?? [])
     .filter((chain) => !chain.filter_chain_match?.server_names?.length)
     .flatMap((chain) =>
-      directPeers(sidecar, managerOf(sidecar, chain) !== undefined, peers).map((peer) =>
-        peerChain(sidecar, chain, peer),
-      ),
+      directPeers(sidecar, managerOf(sidecar, chain) !== undefined, peers).map((peer) => ({ chain, peer })),
     )
+  const peerChains = yield* eachWithSteps(copies, ({ chain, peer }) => peerChain(sidecar, chain, peer))
   const inspects = listener_filters.some(
     ({ typed_config }) => typed_config?.['@type'] === TLS_INSPECTOR.typed_config?.['@type'],
   )
@@ -238,7 +239,7 @@ function customPublicListener(sidecar: Sidecar, peers: readonly PeerBundle[]): L
     ...listener,
     ...(peerChains.length > 0 && !inspects && { listener_filters: [...listener_filters, TLS_INSPECTOR] }),
     ...(own && { filter_chains: [...own, ...peerChains] }),
-    ...(default_filter_chain && { default_filter_chain: secured(sidecar, default_filter_chain, peers) }),
+    ...(default_filter_chain && { default_filter_chain: yield* secured(sidecar, default_filter_chain, peers) }),
   }
 }
 
@@ -247,15 +248,18 @@ function managerOf({ settings }: Sidecar, { filters }: FilterChain) {
 }
 
 /** Peers pass an HTTP chain only if its connection manager keeps `x-forwarded-client-cert`. */
-function secured(sidecar: Sidecar, chain: FilterChain, peers: readonly PeerBundle[]): FilterChain {
+function* secured(sidecar: Sidecar, chain: FilterChain, peers: readonly PeerBundle[]): Slices<FilterChain> {
   const { reader, proxy, settings, config } = sidecar
   const service = proxy.service.Proxy.DestinationServiceName
   const transport_socket = downstreamTls(reader, settings.protocol)
   const filters = chain.filters ?? []
   const manager = managerOf(sidecar, chain)
   if (manager === undefined)
-    return { ...chain, transport_socket, filters: [networkAuthorization(reader, proxy, service), ...filters] }
-  const http_filters = [...httpAuthorization(reader, proxy, config, service, peers), ...(manager.http_filters ?? [])]
+    return { ...chain, transport_socket, filters: [yield* networkAuthorization(reader, proxy, service), ...filters] }
+  const http_filters = [
+    ...(yield* httpAuthorization(reader, proxy, config, service, peers)),
+    ...(manager.http_filters ?? []),
+  ]
   const typed_config = pack(CONNECTION_MANAGER, { ...manager, http_filters })
   return { ...chain, transport_socket, filters: filters.with(-1, { ...filters.at(-1), typed_config }) }
 }

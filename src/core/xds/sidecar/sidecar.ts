@@ -32,7 +32,7 @@ export function* generateSidecar(reader: ProxyReader, proxy: ProxyInput): Slices
     },
   }
   addMeshSecrets(config, own.DestinationServiceName)
-  const localCluster = addInbound(sidecar)
+  const localCluster = yield* addInbound(sidecar)
 
   const upstreams = yield* eachInSteps(yield* listUpstreams(sidecar), (spec) => ({
     spec,
