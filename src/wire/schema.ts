@@ -6,6 +6,7 @@
  * Order, header and key bytes are computed once, at module load. Absent properties (`undefined`) are written as zero,
  * so optional model fields need no special handling.
  */
+import { declareShape } from '../base/fast-shape.ts'
 import type { WithOthers } from '../model/fields.ts'
 import { Encoded, type Reader, setEntry, Writer } from './msgpack/msgpack.ts'
 
@@ -297,6 +298,7 @@ function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T
   const sparseSlots = all.filter(({ codec }) => codec.sparse)
   const sparseByName = new Map(sparseSlots.map((slot) => [slot.name, slot]))
   const count = slots.length
+  const names = slots.map(({ name }) => name)
   const positions = new Map(slots.map((slot, position) => [slot.name, position]))
   const weight = slots.reduce((sum, slot) => sum + 1 + slot.codec.fields, 0)
 
@@ -328,6 +330,7 @@ function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T
   function read(r: Reader): T {
     const pairs = r.mapHeader()
     r.charge(weight)
+    declareShape(names)
     const out: Record<string, unknown> = {}
     let others: Record<string, unknown> | undefined
     if (pairs < 0) return fill(out)
