@@ -32,6 +32,22 @@ function tableIndexes(cluster: TestCluster): Record<string, number> {
   )
 }
 
+test("a change of one service keeps another's cached instances", () => {
+  const cluster = makeCluster()
+  const put = (name: string, Status: 'passing' | 'critical') =>
+    register(cluster, {
+      Node: 'n',
+      Service: aService({ ID: name, Service: name }),
+      Check: aCheck({ CheckID: name, ServiceID: name, Status }),
+    })
+  const first = (name: string) => cluster.store.read((txn) => checkServiceNodes(txn, name).Nodes![0]!)
+  for (const name of ['web', 'db']) put(name, 'passing')
+  const [web, db] = [first('web'), first('db')]
+  put('db', 'critical')
+  assert.equal(first('web'), web)
+  assert.deepEqual([db.Checks[0]!.Status, first('db').Checks[0]!.Status], ['passing', 'critical'])
+})
+
 suite('taking over a node name', () => {
   const taken = 'Node name web is reserved by node'
   const cases: { what: string; holder: Partial<RegisterRequest>; taker: Partial<RegisterRequest>; refused: boolean }[] =

@@ -3,6 +3,7 @@
  * checks. Rows are returned as stored; indexes follow docs/internals/fsm-and-snapshots.md.
  */
 import type { Index } from '../../../base/units.ts'
+import { WeakCache } from '../../../base/weak-cache.ts'
 import type { Node, ServiceRow } from '../../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type {
@@ -33,7 +34,7 @@ import {
   nodeOfService,
   orNull,
 } from './catalog-reads.ts'
-import { serviceIndex } from './service-indexes.ts'
+import { serviceIndex, serviceIndexKey } from './service-indexes.ts'
 
 export function nodeChecks(txn: ReadTxn, nodeName: string): Found<IndexedHealthChecks> {
   return { Index: txn.tableIndex('checks'), HealthChecks: orNull([...txn.prefix('checks', nodePrefix(nodeName))]) }
@@ -78,7 +79,7 @@ function onNodes(txn: ReadTxn, filters: MetaFilters): ((check: HealthCheck) => b
 
 /**
  * Lists a service's instances by node name, each with its node checks followed by its service checks. The caller owns
- * the array. Its items are cached until the catalog changes and must not be modified.
+ * the array. Its items are cached until the service changes and must not be modified.
  */
 export function checkServiceNodes(
   txn: ReadTxn,
@@ -111,43 +112,27 @@ export function instanceOf(txn: ReadTxn, row: ServiceRow): CheckServiceNode {
   return { Node: nodeOfService(txn, row), Service: row.Service, Checks }
 }
 
-/**
- * Identifies a catalog version by rows of the index table: every change of a node, service or check replaces one of
- * them.
- */
-interface Version {
-  nodes: object | undefined
-  services: object | undefined
-}
-
-interface CacheEntry extends Version {
+interface CacheEntry {
+  /** The service's read index, which covers the changes that its row of the index table misses. */
+  readIndex: Index
   instances: CheckServiceNode[]
 }
 
-/** Cached instance lists by lower-case service name, keyed by the `checks` index row, which changes most often. */
-const cache = new WeakMap<object, Map<string, CacheEntry>>()
-const NODES = tableIndexKey('nodes')
-const SERVICES = tableIndexKey('services')
-const CHECKS = tableIndexKey('checks')
+/** Instance lists by their service's row of the index table, which a change of an instance, node or check replaces. */
+const cache = new WeakCache<object, CacheEntry>()
+/** The heap cost of an instance without its rows. */
+const INSTANCE_BYTES = 256
 
-/** Returns all instances of a service, cached until the catalog changes. */
+/** Returns all instances of a service, cached until it changes. */
 export function* instancesOf(txn: ReadTxn, name: string): Slices<readonly CheckServiceNode[]> {
-  const prefix = serviceNamePrefix(name)
-  const checks = txn.get('index', CHECKS)
-  if (checks === undefined) return yield* collectInstances(txn, prefix)
-  const nodes = txn.get('index', NODES)
-  const services = txn.get('index', SERVICES)
-  const cached = cache.get(checks)?.get(prefix)
-  if (cached !== undefined && cached.nodes === nodes && cached.services === services) return cached.instances
-  const found = yield* collectInstances(txn, prefix)
-  if (found.length === 0) return found
-  let byName = cache.get(checks)
-  if (byName === undefined) {
-    byName = new Map()
-    cache.set(checks, byName)
-  }
-  byName.set(prefix, { nodes, services, instances: found })
-  return found
+  const version = txn.get('index', tableIndexKey(serviceIndexKey(name)))
+  if (version === undefined) return yield* collectInstances(txn, serviceNamePrefix(name))
+  const index = readIndex(txn, 'service', name)
+  const cached = cache.get(version)
+  if (cached?.readIndex === index) return cached.instances
+  const instances = yield* collectInstances(txn, serviceNamePrefix(name))
+  cache.set(version, { readIndex: index, instances }, INSTANCE_BYTES * (1 + instances.length))
+  return instances
 }
 
 function* collectInstances(txn: ReadTxn, prefix: string): Slices<CheckServiceNode[]> {
