@@ -35,6 +35,7 @@ import { trackLeafExpiry } from './telemetry/leaf-expiry.ts'
 import { checksHost } from './tls/checks.ts'
 import type { ExpiryMonitor } from './tls/expiry.ts'
 import type { AgentTls } from './tls/tls.ts'
+import { agentTop } from './top/agent-top.ts'
 import { CONSUL_API_VERSION } from './version.ts'
 import type { ReadWorkers } from './workers/open.ts'
 import type { ClusterSize } from './xds/capacity.ts'
@@ -233,8 +234,8 @@ interface Components extends Pick<Common, 'local' | 'cache' | 'leave'> {
 }
 
 /** The operations behind `/v1/agent`: those of the components, and the agent's description of itself. */
-function makeSelf(agent: NodeDeps, { pools, roleInfo }: Role, components: Components): Self {
-  const { config, nodeId, host, reloads, expiry } = agent
+function makeSelf(agent: NodeDeps, { pools, roleInfo, resolveToken }: Role, components: Components): Self {
+  const { config, nodeId, host, reloads, expiry, callers } = agent
   const { local, events, cache, leafExpiry, leave } = components
   const { nodeName, datacenter } = config
   let reloadedConfig = config
@@ -263,6 +264,7 @@ function makeSelf(agent: NodeDeps, { pools, roleInfo }: Role, components: Compon
     altDomain: config.dns.altDomain,
     describe: () => describeSelf(info()),
     stats: () => infoSections(info()),
+    top: (query) => agentTop({ host, nodeName, callers, resolveToken }, query),
     hostInfo: () => hostInfo(host.date()),
     certificates: certificateReporter({
       host,

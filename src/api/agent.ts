@@ -6,9 +6,11 @@ import type { CheckSettings } from '../model/catalog/check-settings.ts'
 import type { CheckStatus, HealthCheck } from '../model/catalog/health.ts'
 import type { ServiceSettings } from '../model/catalog/service.ts'
 import type { CertificateReport } from '../model/cluster/certificates.ts'
+import type { TopReport } from '../model/cluster/top.ts'
 import type { Covers } from '../model/field-tables.ts'
 import type { ConnectProxyConfig, Upstream } from '../model/mesh/proxy.ts'
 import { bodyText, type Caller, decodeJson, escapePath, expectOk, type RequestOptions } from './client.ts'
+import { type TopOptions, topParameters } from './top.ts'
 
 /** A member of the gossip pool. */
 export interface AgentMember {
@@ -206,6 +208,8 @@ export interface Agent {
   metricsStream(options?: RequestOptions): Promise<AsyncIterable<Uint8Array>>
   /** When the certificates of the mesh's CA, the agent and its services expire. */
   certificates(options?: RequestOptions): Promise<CertificateReport>
+  /** The callers that recently caused the most load on this agent. */
+  top(options?: TopOptions): Promise<TopReport>
   version(options?: RequestOptions): Promise<AgentVersion>
   /**
    * All metrics in the Prometheus text format. Requires Prometheus retention in the agent's telemetry configuration.
@@ -299,6 +303,7 @@ export function makeAgent(caller: Caller): Agent {
     metrics: (options) => read('/v1/agent/metrics', options),
     metricsStream: (options) => stream('/v1/agent/metrics/stream', options),
     certificates: (options) => read('/v1/agent/metrics/certificates', options),
+    top: (options) => read('/v1/agent/top', options, topParameters(options)),
     version: (options) => read('/v1/agent/version', options),
     async prometheus(options) {
       return bodyText(expectOk(await caller.send('GET', '/v1/agent/metrics', options, { format: 'prometheus' })))

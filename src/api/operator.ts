@@ -1,6 +1,8 @@
 /** The operator API: Raft peers, autopilot configuration, and server health. */
+
 import type { Index } from '../base/units.ts'
 import type { BackupStatus } from '../model/cluster/backup.ts'
+import type { TopReport } from '../model/cluster/top.ts'
 import {
   ApiError,
   bodyText,
@@ -12,6 +14,7 @@ import {
   type Reply,
   type RequestOptions,
 } from './client.ts'
+import { type TopOptions, topParameters } from './top.ts'
 
 export interface RaftServer {
   ID: string
@@ -117,6 +120,8 @@ export interface Operator {
   autopilotState(options?: OperatorReadOptions): Promise<AutopilotState>
   /** Usage by datacenter: of the requested one, or with `global` of all reachable ones. */
   usage(options?: OperatorReadOptions & { global?: boolean }): Promise<Record<string, ServiceUsage>>
+  /** The callers that recently caused the most load on the servers, or on the one named `node`. */
+  top(options?: TopOptions & { node?: string }): Promise<TopReport>
   /** The status of scheduled backups: those of the servers, and of a snapshot agent with the default lock key. */
   backups(options?: ReadOptions): Promise<Reply<BackupStatus[]>>
   /** Transfers leadership to the given server, or by default to the most up-to-date one. */
@@ -155,6 +160,10 @@ export function makeOperator(caller: Caller): Operator {
       const parameters = { global: options?.global || undefined }
       const response = expectOk(await caller.send('GET', '/v1/operator/usage', options, parameters))
       return decodeJson<{ Usage: Record<string, ServiceUsage> }>(response).Usage
+    },
+    async top(options) {
+      const parameters = { ...topParameters(options), node: options?.node }
+      return decodeJson<TopReport>(expectOk(await caller.send('GET', '/v1/operator/top', options, parameters)))
     },
     async backups(options) {
       const response = expectOk(await caller.send('GET', '/v1/operator/backups', options))

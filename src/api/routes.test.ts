@@ -79,6 +79,7 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'agent.metrics': ({ agent }) => agent.metrics(),
   'agent.metricsStream': ({ agent }) => agent.metricsStream(),
   'agent.certificates': ({ agent }) => agent.certificates(),
+  'agent.top': ({ agent }) => agent.top({ groupBy: ['method'], sort: 'bytes', limit: 5 }),
   'agent.version': ({ agent }) => agent.version(),
   'agent.prometheus': ({ agent }) => agent.prometheus(),
   'agent.checks': ({ agent }) => agent.checks(),
@@ -207,6 +208,7 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'operator.health': ({ operator }) => operator.health(),
   'operator.autopilotState': ({ operator }) => operator.autopilotState(),
   'operator.backups': ({ operator }) => operator.backups(),
+  'operator.top': ({ operator }) => operator.top({ groupBy: ['method'], sort: 'bytes', limit: 5, node: 'n' }),
   'operator.usage': ({ operator }) => operator.usage({ global: true }),
   'operator.transferLeader': ({ operator }) => operator.transferLeader({ id: 'i' }),
 

@@ -70,6 +70,7 @@ const keyring = large('keyring')
 const migrate = large('migrate')
 const monitor = large('monitor')
 const operatorState = large('operatorState')
+const operatorTop = large('operatorTop')
 const operatorUsage = large('operatorUsage')
 const peering = large('peering')
 const services = large('services')
@@ -199,6 +200,7 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'operator raft list-peers': { synopsis: 'List the Raft peers', module: operator },
   'operator raft remove-peer': { synopsis: 'Remove a Raft peer by ID or address', module: operator },
   'operator raft transfer-leader': { synopsis: 'Transfer Raft leadership to another server', module: operator },
+  'operator top': { synopsis: 'List the callers that cause the most load', module: operatorTop },
   'operator usage': { synopsis: 'Reports cluster usage', module: operatorUsage },
   'operator usage instances': { synopsis: 'Count nodes, services and instances', module: operatorUsage },
   peering: { synopsis: 'Manages cluster peering', module: peering },

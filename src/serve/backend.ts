@@ -17,6 +17,7 @@ import type { CertificateReport } from '../model/cluster/certificates.ts'
 import type { UserEvent } from '../model/cluster/event.ts'
 import type { Member } from '../model/cluster/member.ts'
 import type { SnapshotCaller } from '../model/cluster/snapshot.ts'
+import type { TopQuery, TopReport } from '../model/cluster/top.ts'
 import type { IssuedCert } from '../model/mesh/connect-ca.ts'
 import type { PortRange } from '../model/mesh/sidecar.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../model/rpc.ts'
@@ -131,6 +132,8 @@ export interface Self {
   hostInfo(): Promise<Record<string, unknown>>
   /** The expiry of the certificates that the agent knows; undefined if certificate telemetry is disabled. */
   certificates(): Promise<CertificateReport | undefined>
+  /** The agent's heaviest callers. Rejects unless the query's token has `operator:read`. */
+  top(query: TopQuery): Promise<TopReport>
   /** Sections of `consul info`. */
   stats(): Record<string, Record<string, string>>
 }

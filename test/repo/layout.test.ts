@@ -69,8 +69,10 @@ const MAY_IMPORT: Record<string, string[]> = {
   'agent/acl': [...AGENT_BASE, 'agent/raft'],
   'agent/live': [...AGENT_BASE, 'agent/acl'],
   'agent/login': [...AGENT_BASE, 'agent/raft'],
+  'agent/top': [...AGENT_BASE, 'agent/rpc', 'agent/acl'],
   'agent/dispatch': [
     ...AGENT_BASE,
+    'agent/top',
     'agent/live',
     'agent/rpc',
     'agent/tls',

@@ -279,6 +279,7 @@ function makeSelf(dev: boolean, advance: (ms: number) => Promise<void>): Self {
     noSegment: () => 'Network segments are not supported in this version of Consul',
     nextChange: (timeoutMs) => advance(timeoutMs).then(() => false),
     certificates: async () => undefined,
+    top: () => Promise.reject(new ConsulError('refused', 'no callers are recorded here')),
     hostInfo: async () => ({ Memory: {}, CPU: [], Host: {}, Disk: {}, CollectionTime: 0, Errors: null }),
     stats: () => ({}),
   }

@@ -11,7 +11,7 @@ import { requestUse } from '../../core/methods/feature-uses.ts'
 import type { Host } from '../../host/host.ts'
 import { sleep } from '../../host/sleep.ts'
 import type { SnapshotCaller } from '../../model/cluster/snapshot.ts'
-import { ConsulError, isAclError } from '../../model/errors.ts'
+import { ConsulError, isAclError, kindOf } from '../../model/errors.ts'
 import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
 import { isRevalidated } from '../../wire/rpc/revalidation.ts'
@@ -80,11 +80,11 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
     const request = inDatacenter(args, config.datacenter)
     const use = requestUse(method, args)
     const transport = isRevalidated(method) ? sharedReads : pool
-    for (let tries = 1; ; tries++) {
+    for (let tries = 1, skipped = 0; ; tries++) {
       if (stopped) throw new ConsulError('shutting-down')
       const servers = router.of(config.datacenter)
       const leader = tries === 1 ? leaderRoute.serverFor(method, request as QueryOptions, servers) : undefined
-      const server = leader ?? servers[0]
+      const server = leader ?? servers[skipped] ?? servers[0]
       if (server === undefined) throw new ConsulError('no-servers')
       const refusal = use && features?.check(use, request as ToDatacenter)
       if (refusal !== undefined) return refusal
@@ -96,6 +96,8 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
         return await transport.call(server.address, method, request, { ...context, timeoutMs })
       } catch (error) {
         if (context.signal?.aborted) throw forwarded(error)
+        // In a mixed cluster, any server that has this method reports for all.
+        if (method === 'Operator.Top' && kindOf(error) === 'unknown-method' && ++skipped < servers.length) continue
         const failure = forwarded(error) as Error
         host.metrics.counter('client.rpc.failed', { server: server.name }).add(1)
         // An ACL denial is not a server failure, and the caller reports it.

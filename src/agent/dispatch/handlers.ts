@@ -3,6 +3,7 @@
  * Raft status, datacenters, coordinates, events and session renewal are here.
  */
 
+import type { RecentCallers } from '../../base/callers.ts'
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { type Instant, NANOS_PER_MS } from '../../base/units.ts'
 import { datacenterMaps, datacentersByDistance } from '../../core/gossip/servers.ts'
@@ -24,6 +25,7 @@ import { fireUserEvent } from '../gossip/user-events.ts'
 import { loginHandlers } from '../login/handlers.ts'
 import type { RaftState } from '../raft/open.ts'
 import type { AgentTls } from '../tls/tls.ts'
+import { clusterTop } from '../top/cluster-top.ts'
 import { bootstrapHandlers } from './bootstrap-handlers.ts'
 import { caHandlers, type LeaderCa } from './ca-handlers.ts'
 import type { Forwarding } from './forwarding.ts'
@@ -56,20 +58,21 @@ export interface HandlersDeps {
   config: RuntimeConfig
   host: Host
   disk: Disk
+  callers: RecentCallers
   tls: Pick<AgentTls, 'clientSettings'>
 }
 
 interface Components {
   raft: Pick<RaftState, 'store' | 'replica'>
   pools: Pools
-  forwarding: Pick<Forwarding, 'router'>
+  forwarding: Pick<Forwarding, 'router' | 'calls'>
   acls: ServerAcls
   rpc: OpenDispatch
   leader: Leader
   peering: { handlers: PeeringHandlers }
 }
 
-export function serverHandlers({ config, host, disk, tls }: HandlersDeps, components: Components): Handlers {
+export function serverHandlers({ config, host, disk, tls, callers }: HandlersDeps, components: Components): Handlers {
   const { raft, pools, forwarding, acls, rpc, leader, peering } = components
   const { datacenter, primaryDatacenter } = config
   const { store, replica } = raft
@@ -80,6 +83,14 @@ export function serverHandlers({ config, host, disk, tls }: HandlersDeps, compon
   const log = host.log.named('server')
   const members = pools.lanMembers
   const gossipPools = pools.wan === undefined ? [pools.lan.serf] : [pools.lan.serf, pools.wan.serf]
+  const topDeps = {
+    host,
+    nodeName: config.nodeName,
+    callers,
+    resolveToken,
+    pool: forwarding.calls,
+    servers: pools.lanServers,
+  }
   return {
     ...operatorHandlers({ datacenter, store, replica, authorize, members, health, log: log.named('operator') }),
     ...aclHandlers({ config, host, disk, store, replica, resolveToken, feed, replication, log: log.named('acl') }),
@@ -88,6 +99,7 @@ export function serverHandlers({ config, host, disk, tls }: HandlersDeps, compon
     ...caHandlers({ config, authorize, ca }),
     ...peering.handlers,
     'KVS.Restore': rpc.kvRestores.restore,
+    'Operator.Top': (args) => clusterTop(topDeps, args),
     'Status.Ping': () => ({}),
     'Status.Leader': () => replica.role().leader?.address ?? '',
     'Status.Peers': () => replica.status().configuration.servers.map(({ address }: Server) => address),

@@ -18,7 +18,7 @@ import type { Authorize } from '../acl/resolved-token.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Handlers } from './routing.ts'
 
-export type OperatorHandlers = Pick<Handlers, Extract<keyof Handlers, `Operator.${string}`>>
+export type OperatorHandlers = Pick<Handlers, Exclude<Extract<keyof Handlers, `Operator.${string}`>, 'Operator.Top'>>
 
 export interface OperatorDeps {
   datacenter: string

@@ -46,6 +46,7 @@ export type HandlerMethod =
   | 'Operator.AutopilotGetConfiguration'
   | 'Operator.ServerHealth'
   | 'Operator.AutopilotState'
+  | 'Operator.Top'
   | 'Operator.TransferLeader'
   | 'Peering.GenerateToken'
   | 'Peering.Establish'

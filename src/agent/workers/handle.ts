@@ -1,5 +1,7 @@
 /** The main thread's side of one read worker: starts it, hands it connections, and serves its calls. */
+
 import type { Socket } from 'node:net'
+import type { OpenWatches, RecentCallers } from '../../base/callers.ts'
 import type { Registry } from '../../base/metrics.ts'
 import type { Index } from '../../base/units.ts'
 import { mergeMetrics } from '../../base/worker-metrics.ts'
@@ -25,6 +27,7 @@ export interface MainServices {
   host: Pick<Host, 'now' | 'log'>
   backend: Backend
   registry: Registry
+  callers: RecentCallers
   http: HttpHandler
   recurse: DnsOptions['forward']
   verifyLeader(): Promise<void>
@@ -75,6 +78,7 @@ export class WorkerHandle {
         ;(name === '' ? main.host.log : main.host.log.named(name))[level](message, fields)
       },
       metrics: this.#metrics.add,
+      callers: (usage) => main.callers.add(usage),
       connectionClosed: (id) => this.#release(id),
     })
     this.exited = this.#thread.exited.then((error) => {
@@ -139,6 +143,11 @@ export class WorkerHandle {
   /** Resolves once the worker's metrics so far are in the registry, or it has exited. */
   collect(): Promise<void> {
     return this.#channel.call('report', null).then(this.#merge, () => {})
+  }
+
+  /** Resolves once the usage of the worker's callers is in the record, or it has exited. */
+  openWatches(): Promise<OpenWatches[]> {
+    return this.#channel.call('openWatches', null).catch(() => [])
   }
 
   /** Returns what the worker has reported since the previous call. */

@@ -2,6 +2,7 @@
  * Lets a server's reads use every core: measures the load, and runs read workers while it is high (docs/architecture.md).
  * Until then it costs a counter per request, and without requests not even a timer.
  */
+import type { OpenWatches } from '../../base/callers.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 import type { Cancel, HttpHandler, HttpLimits, Threads, UdpPort } from '../../host/host.ts'
@@ -21,10 +22,10 @@ const POLL_MS: Millis = 250
 const IDLE_WINDOW_MS: Millis = 1_000
 /** Default maximum: every worker applies every write, and holds a copy of the state. */
 const WORKERS_MAX = 8
-/** How long a request for the metrics waits for those of the workers. */
+/** How long a request for the metrics or the callers waits for those of the workers. */
 const COLLECT_MS: Millis = 500
 
-export interface ReadWorkersDeps extends Pick<PoolDeps, 'config' | 'nodeId' | 'host' | 'registry'> {
+export interface ReadWorkersDeps extends Pick<PoolDeps, 'config' | 'nodeId' | 'host' | 'registry' | 'callers'> {
   tokens: AgentTokens
   tls: Pick<AgentTls, 'httpsSettings'>
   reloads: { onReload: OnReload }
@@ -81,6 +82,7 @@ export class ReadWorkers {
       this.#pool?.publishSettings()
       if (this.#current.readWorkers.min > 0) this.#schedule()
     })
+    deps.callers.collect = () => this.#openWatches()
     tokens.onChange(() => this.#pool?.publishSettings())
     host.metrics.gauge('workers.running', () => this.#pool?.size ?? 0)
     host.metrics.gauge('workers.serving', () => this.#pool?.serving ?? 0)
@@ -213,6 +215,16 @@ export class ReadWorkers {
       },
       (error: unknown) => this.#deps.host.log.error('failed to load the read workers', { error: messageOf(error) }),
     )
+  }
+
+  async #openWatches(): Promise<OpenWatches[]> {
+    const { host } = this.#deps
+    const pool = this.#pool
+    if (!pool?.size) return []
+    return new Promise((resolve) => {
+      const cancel = host.wake(host.now() + COLLECT_MS, () => resolve([]))
+      void pool.openWatches().then(resolve).then(cancel)
+    })
   }
 
   /** Without this, the metrics would lack the workers' requests of the last poll interval. */

@@ -2,9 +2,11 @@
  * Runs a server's read workers: keeps them supplied with the state and the lease, distributes connections, retires the
  * workers that are no longer wanted, and ends those that hang. Loaded when the first one is needed.
  */
+
 import type { Socket } from 'node:net'
 import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import { CACHES } from '../../base/cache-budget.ts'
+import type { OpenWatches } from '../../base/callers.ts'
 import { LEVELS, type Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Instrument } from '../../base/metrics.ts'
@@ -152,6 +154,12 @@ export class Pool {
   /** Resolves once the metrics of all responsive workers are in the registry. */
   async collectMetrics(): Promise<void> {
     await Promise.all([...this.#workers].filter((each) => each.missedReports === 0).map((each) => each.collect()))
+  }
+
+  /** Of all responsive workers. */
+  async openWatches(): Promise<OpenWatches[]> {
+    const responsive = this.#inPhase('serving', 'retired').filter((each) => each.missedReports < SLOW_AFTER_POLLS)
+    return (await Promise.all(responsive.map((each) => each.openWatches()))).flat()
   }
 
   async stop(): Promise<void> {

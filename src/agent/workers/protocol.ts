@@ -1,8 +1,10 @@
 /** Everything that passes between the main thread and a read worker. Types only. */
 
+import type { OpenWatches } from '../../base/callers.ts'
 import type { LogRecord } from '../../base/log.ts'
 import type { TransferLimits } from '../../base/transfer-budget.ts'
 import type { Index, Millis } from '../../base/units.ts'
+import type { CallerUsage } from '../../base/usage-table.ts'
 import type { MetricsDelta } from '../../base/worker-metrics.ts'
 import type { Subscription } from '../../host/workers/broadcast.ts'
 import type { ChannelPort, StreamId } from '../../host/workers/channel.ts'
@@ -74,6 +76,8 @@ export interface MainApi extends HttpRelayApi {
   log(record: LogRecord): void
   /** Part of what the worker has recorded. All parts precede their report. */
   metrics(part: MetricsDelta): void
+  /** What some callers have used since they were last passed on. */
+  callers(usage: CallerUsage[]): void
   connectionClosed(id: number): void
 }
 
@@ -83,6 +87,8 @@ export interface WorkerApi {
   open(udp: SharedUdp[]): void
   serve(connection: HandedOver): void
   report(_: null): Report
+  /** Passes on the usage of all callers first. */
+  openWatches(_: null): OpenWatches[]
   /** Closes up to this many connections, each after a read, so that their clients reconnect to another thread. */
   shed(connections: number): void
   /**

@@ -101,6 +101,7 @@ export function workerBackend({ data, host, status, channel }: WorkerBackendDeps
     random: host.random,
     log: host.log,
     registry: host.metrics,
+    callers: host.callers,
     authorize: authorizeWith(resolveToken),
     resolveToken,
     tokens,

@@ -13,6 +13,7 @@ import { splitDelta, workerMetrics } from '../../base/worker-metrics.ts'
 import type { HttpHandler, UdpPort } from '../../host/host.ts'
 import { openConnections } from '../../host/http-server/connections.ts'
 import { nodeHost } from '../../host/node.ts'
+import { timeActivities } from '../../host/process/stalls.ts'
 import type { FailureHandler, TlsServer } from '../../host/tls/options.ts'
 import { Channel, cloneable } from '../../host/workers/channel.ts'
 import { relayingHandler } from '../../host/workers/http-relay.ts'
@@ -27,6 +28,7 @@ import type { HandedOver, MainApi, Report, WorkerApi, WorkerData } from './proto
 import { closeAfter, isLocalRead, isMovable, ReadMeter } from './requests.ts'
 import { SharedStatus } from './shared-status.ts'
 import { workerBackend } from './worker-backend.ts'
+import { WorkerCallers } from './worker-callers.ts'
 
 /**
  * With this many log records on their way to the main thread, a worker relays its requests, and so slows down to the pace
@@ -55,7 +57,9 @@ export async function runWorker(data: WorkerData): Promise<void> {
     () => status.logLevel,
   )
   const metrics = workerMetrics()
-  const host = { ...nodeHost(log), metrics }
+  const callers = new WorkerCallers((usage) => channel.notify('callers', usage))
+  const host = { ...nodeHost(log), metrics, callers }
+  timeActivities()
   const status = new SharedStatus(host.now, data.status)
   const meter = new ReadMeter(host.now)
   const takeBusyMs = busyMeter()
@@ -78,6 +82,10 @@ export async function runWorker(data: WorkerData): Promise<void> {
         for (const each of [http, https]) each?.closeIdle()
       }
       return report()
+    },
+    openWatches() {
+      callers.flush()
+      return callers.openWatches()
     },
     shed(connections) {
       toShed = connections
@@ -137,6 +145,7 @@ export async function runWorker(data: WorkerData): Promise<void> {
   function report(): Report {
     // In separate messages, so that the main thread can yield between them.
     for (const part of splitDelta(metrics.take())) channel.notify('metrics', part)
+    callers.flush()
     return { ...meter.take(), busyMs: takeBusyMs() }
   }
 

@@ -98,6 +98,8 @@ const FLAGS: Readonly<Record<string, Subject>> = {
   'config read -kind': CONFIG_KINDS,
   'config delete -kind': CONFIG_KINDS,
   'connect envoy -gateway': words('api', 'ingress', 'mesh', 'terminating'),
+  'operator top -group-by': words('accessor', 'address', 'method', 'node'),
+  'operator top -sort': words('time', 'requests', 'bytes', 'watches'),
   'services register -kind': words(
     'api-gateway',
     'connect-proxy',

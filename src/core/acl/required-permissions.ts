@@ -173,6 +173,7 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Operator.AutopilotSetConfiguration': OPERATOR_WRITE,
   'Operator.ServerHealth': OPERATOR_READ,
   'Operator.AutopilotState': OPERATOR_READ,
+  'Operator.Top': OPERATOR_READ,
   'Operator.TransferLeader': OPERATOR_WRITE,
   'Operator.Backups': OPERATOR_READ,
   'Operator.Usage': OPERATOR_READ,

@@ -19,6 +19,7 @@ const IDEMPOTENT_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'Operator.AutopilotGetConfiguration',
   'Operator.ServerHealth',
   'Operator.AutopilotState',
+  'Operator.Top',
 ])
 
 export function isIdempotent(method: Method): boolean {

@@ -556,6 +556,7 @@ test('only these methods are implemented by handlers', () => {
     'Operator.RaftRemovePeerByAddress',
     'Operator.RaftRemovePeerByID',
     'Operator.ServerHealth',
+    'Operator.Top',
     'Operator.TransferLeader',
     'Peering.Establish',
     'Peering.GenerateToken',

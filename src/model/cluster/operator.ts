@@ -6,6 +6,7 @@ import type { FederationState } from '../mesh/federation-state.ts'
 import type { QueryMeta, ToDatacenter, WriteRequest } from '../query.ts'
 import type { AutopilotConfig, AutopilotSetConfigRequest } from './autopilot.ts'
 import type { BackupRecords } from './backup.ts'
+import type { TopReport, TopRequest } from './top.ts'
 
 export interface RaftServer {
   ID: string
@@ -125,6 +126,8 @@ export interface OperatorMethods {
   'Operator.ServerHealth': { args: DCSpecificRequest; reply: OperatorHealthReply }
   'Operator.AutopilotState': { args: DCSpecificRequest; reply: AutopilotState }
   'Operator.Backups': { args: DCSpecificRequest; reply: BackupRecords }
+  /** A Proconsul extension. */
+  'Operator.Top': { args: TopRequest; reply: TopReport }
   'Operator.Usage': { args: UsageRequest; reply: Usage }
   /** A Proconsul extension. Consul servers use gRPC for this. */
   'Operator.TransferLeader': { args: TransferLeaderRequest; reply: { Success: boolean } }

@@ -3,6 +3,7 @@
  * exhaustive: a method without a codec does not compile, except for the gRPC-only methods (wire/rpc/grpc-methods.ts).
  * The methods themselves are defined in core/methods.
  */
+
 import type {
   CatalogRequest,
   DCSpecificRequest,
@@ -123,6 +124,7 @@ import {
 } from '../structs/proxy-queries.ts'
 import { type Consistency, QUERY_META, QUERY_OPTIONS, querySource, TO_DATACENTER } from '../structs/query.ts'
 import { session, sessionRequest } from '../structs/session.ts'
+import { topReport, topRequest } from '../structs/top.ts'
 import { txnReadRequest, txnReadResponse, txnRequest, txnResponse } from '../structs/txn.ts'
 import { assignVirtualIpsRequest, assignVirtualIpsResponse, virtualIpRequest } from '../structs/virtual-ip.ts'
 import type { GrpcOnlyMethod } from './grpc-methods.ts'
@@ -298,6 +300,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   'Operator.AutopilotSetConfiguration': { args: autopilotSetConfigRequest, reply: bool },
   'Internal.KeyringOperation': { args: keyringRequest, reply: keyringResponses },
   'Operator.ServerHealth': { args: dcSpecific, reply: operatorHealthReply },
+  'Operator.Top': { args: topRequest, reply: topReport },
   'Operator.AutopilotState': { args: dcSpecific, reply: autopilotState },
   'Operator.Backups': { args: dcSpecific, reply: backupRecords },
   'Operator.Usage': { args: usageRequest, reply: usage },

@@ -11,7 +11,7 @@ import type { Request } from '../harness/request-table.ts'
 /** Routes of later Consul versions are left out. */
 const ROUTES = ALL_ROUTES.filter(
   ({ pattern }) =>
-    !/^\/v1\/(acl\/templated-|internal\/ui\/(oidc-|health-history)|agent\/metrics\/certificates|exported-services|operator\/backups|kv-)/.test(
+    !/^\/v1\/(acl\/templated-|internal\/ui\/(oidc-|health-history)|agent\/metrics\/certificates|exported-services|operator\/backups|(agent|operator)\/top|kv-)/.test(
       pattern,
     ),
 )
@@ -22,6 +22,8 @@ export const NOT_COVERED: Record<string, string> = {
   'PUT /v1/agent/reload': 'briefly removes services and checks; covered by the CLI tests',
   'GET /v1/agent/monitor': 'streams until the client disconnects; covered by the CLI tests',
   'GET /v1/operator/backups': 'a Proconsul extension; covered by the tests of scheduled backups',
+  'GET /v1/operator/top': 'a Proconsul extension; covered by the operator tests',
+  'GET /v1/agent/top': 'a Proconsul extension; covered by the operator tests',
   'GET /v1/agent/metrics/certificates': 'added in Consul 2.0; covered by the certificate telemetry tests',
   'GET /v1/exported-services': 'added in Consul 1.17; covered by the peering tests',
   'GET /v1/agent/metrics/stream': 'streams until the client disconnects; covered by the metrics tests',

@@ -55,7 +55,7 @@ const WITHOUT_ROWS = [
   ...['policies', 'roles', 'binding-rules', 'auth-methods', 'tokens', 'token/self'].map(
     (path) => `GET /v1/acl/${path}`,
   ),
-  ...['self', 'host', 'monitor', 'metrics', 'metrics/stream', 'metrics/certificates', 'version'].map(
+  ...['self', 'host', 'monitor', 'metrics', 'metrics/stream', 'metrics/certificates', 'top', 'version'].map(
     (path) => `GET /v1/agent/${path}`,
   ),
   'GET /v1/internal/ui/oidc-auth-methods',
@@ -65,7 +65,7 @@ const WITHOUT_ROWS = [
     ['connect/ca/configuration', 'operator/autopilot/configuration', 'snapshot'].map((path) => `${method} /v1/${path}`),
   ),
   ...['GET', 'POST', 'PUT', 'DELETE'].map((method) => `${method} /v1/operator/keyring`),
-  ...['raft/configuration', 'autopilot/health', 'autopilot/state', 'usage', 'backups'].map(
+  ...['raft/configuration', 'autopilot/health', 'autopilot/state', 'usage', 'backups', 'top'].map(
     (path) => `GET /v1/operator/${path}`,
   ),
   ...['catalog/datacenters', 'coordinate/datacenters', 'coordinate/nodes', 'session/list', 'query', 'event/list']

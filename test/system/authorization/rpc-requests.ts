@@ -205,6 +205,7 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'Operator.AutopilotState': none,
   'Operator.TransferLeader': () => ({ ID: 'none' }),
   'Operator.Backups': none,
+  'Operator.Top': () => ({ GroupBy: ['method'], Sort: 'time', Limit: 1, Node: '', Local: false }),
   'Operator.Usage': none,
 
   'Txn.Apply': (i) => ({ Ops: i.some(3, () => operation(i)) }),

@@ -27,6 +27,7 @@ export const operatorMethods = {
   },
   'Operator.ServerHealth': { kind: 'handler' },
   'Operator.AutopilotState': { kind: 'handler' },
+  'Operator.Top': { kind: 'handler' },
   'Operator.TransferLeader': { kind: 'handler' },
   'Operator.Backups': {
     kind: 'read',

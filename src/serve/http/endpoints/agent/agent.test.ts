@@ -132,10 +132,8 @@ suite('the agent endpoints', () => {
 
   test('stream the log from the requested level until the client disconnects', async () => {
     const api = makeTestHttpApi()
-    let leave = (): void => {}
-    const response = await api.stream('GET', '/v1/agent/monitor?loglevel=warn&logjson', (run) => {
-      leave = run
-    })
+    const onLeave: (() => void)[] = []
+    const response = await api.stream('GET', '/v1/agent/monitor?loglevel=warn&logjson', (run) => onLeave.push(run))
     assert.equal(response.live, true)
     const lines = (response.body as AsyncIterable<Uint8Array>)[Symbol.asyncIterator]()
     api.log.info('not this')
@@ -150,7 +148,7 @@ suite('the agent endpoints', () => {
     })
     assert.equal(api.log.on('warn'), true)
     const last = lines.next()
-    leave()
+    for (const run of onLeave) run()
     assert.equal((await last).done, true)
     assert.equal(api.log.on('warn'), false)
     assert.equal((await api.request('GET', '/v1/agent/monitor?loglevel=loud')).status, 400)

@@ -6,6 +6,7 @@ import * as acl from '../acl/acl.ts'
 import { BLOCKING_PARAMS, get, post, put, QUERY_HEADERS } from '../common.ts'
 import { agentRoots } from '../mesh/connect-ca.ts'
 import { authorize, leaf } from '../mesh/mesh-agent.ts'
+import { agentTop } from '../operator/top.ts'
 import {
   checkDeregister,
   checkFail,
@@ -96,6 +97,12 @@ export const AGENT_ENDPOINTS: readonly Endpoint[] = [
       },
     },
   },
+  get('/v1/agent/top', agentTop, {
+    summary: 'List the callers that cause the most load on this agent',
+    permission: requires('operator:read'),
+    parameters: ['group-by', 'sort', 'limit'],
+    response: 'TopReport',
+  }),
   get('/v1/agent/version', version, {
     summary: "Read the agent's version",
     permission: NO_PERMISSION,

@@ -9,6 +9,7 @@ import { keyring } from './keyring.ts'
 import { raftConfiguration, raftPeer, transferLeader, usage } from './operator.ts'
 import { snapshot } from './snapshot.ts'
 import { leader, peers } from './status.ts'
+import { operatorTop } from './top.ts'
 
 export const OPERATOR_ENDPOINTS: readonly Endpoint[] = [
   get('/v1/operator/raft/configuration', raftConfiguration, {
@@ -107,6 +108,12 @@ export const OPERATOR_ENDPOINTS: readonly Endpoint[] = [
     response: 'BackupStatuses',
     headers: CONSISTENCY_HEADERS,
     blocking: true,
+  }),
+  get('/v1/operator/top', operatorTop, {
+    summary: 'List the callers that cause the most load on the servers',
+    permission: viaRpc('Operator.Top'),
+    parameters: ['dc', 'node', 'group-by', 'sort', 'limit'],
+    response: 'TopReport',
   }),
   get('/v1/operator/usage', usage, {
     summary: 'Count nodes, services and service instances',

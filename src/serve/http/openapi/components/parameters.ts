@@ -75,7 +75,7 @@ export const PARAMETERS = {
   debug: parameter('Any value other than 0 returns text instead of the binary format', integer),
   seconds: parameter('Duration of the profile in seconds', integer),
   node: parameter(
-    'Regular expression that selects the nodes that receive an event; in the health history, a node name',
+    'Regular expression that selects the nodes that receive an event; in the health history, a node name; for callers, the name of one server',
   ),
   service: parameter(
     'Regular expression on service names that selects the nodes that receive an event; in the health history, a service name',
@@ -101,6 +101,10 @@ export const PARAMETERS = {
   id: parameter('Raft ID of the server'),
   address: parameter('Raft address of the server, as host:port'),
   limit: parameter('Maximum number of results', integer),
+  'group-by': parameter(
+    'What tells callers apart, separated by commas: accessor, address, method or node; by default the first three',
+  ),
+  sort: parameter('Figure to sort callers by: time (the default), requests, bytes or watches'),
   pem: parameter('true returns the certificates as a PEM bundle', boolean),
   connect: parameter('true returns only mesh-capable instances', boolean),
   'relay-factor': parameter('Number of other members that relay each response, 0 to 5', integer),

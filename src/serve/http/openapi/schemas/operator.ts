@@ -1,7 +1,9 @@
-/** Schemas of the operator API: Raft, autopilot, usage, backups and the gossip keyring. */
+/** Schemas of the operator API: Raft, autopilot, usage, callers, backups and the gossip keyring. */
+
 import { autopilotConfig } from '../../../../wire/structs/autopilot.ts'
 import { keyringResponse } from '../../../../wire/structs/keyring.ts'
 import { raftServer, serverHealth, serviceUsage } from '../../../../wire/structs/operator.ts'
+import { topReport } from '../../../../wire/structs/top.ts'
 import {
   body,
   boolean,
@@ -68,6 +70,7 @@ export const OPERATOR_SCHEMAS = {
     ResultsFilteredByACLs: boolean,
   }),
   ServiceUsage: row(serviceUsage, { as: { ConnectServiceInstances: map(integer) } }),
+  TopReport: row(topReport),
   BackupStatuses: list(ref('BackupStatus')),
   BackupStatus: object({
     Source: string,
