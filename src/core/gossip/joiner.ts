@@ -85,9 +85,9 @@ export class Joiner {
     }
   }
 
-  /** Tries the previously known nodes in order until one responds. */
+  /** Tries the previously known nodes in order until one responds that knows at least half of them. */
   rejoin(previous: readonly PreviousAddress[], at = 0): void {
-    const { name, list, isAlive, log } = this.#options
+    const { name, list, roster, isAlive, log } = this.#options
     const known = previous[at]
     this.#rejoining = known !== undefined
     if (known === undefined) {
@@ -102,8 +102,14 @@ export class Joiner {
     log('info', `serf: Attempting re-join to previously known node: ${shown}`)
     list.join({ ...known.address, name: known.name }, (error) => {
       this.#rejoining = false
-      if (error === '') log('info', `serf: Re-joined to previously known node: ${shown}`)
-      else {
+      if (error === '') {
+        log('info', `serf: Re-joined to previously known node: ${shown}`)
+        // The peer may have just restarted too. A leader that stopped here would deregister the members it lacks.
+        const isMissing = (each: PreviousAddress) => roster.get(each.name) === undefined
+        const untried = previous.slice(at + 1).filter(isMissing)
+        const lacksMost = previous.filter(isMissing).length > previous.length / 2
+        if (lacksMost && untried.length > 0 && isAlive()) this.rejoin(untried)
+      } else {
         log('debug', `memberlist: Failed to join ${known.address.host}: ${error}`)
         if (isAlive()) this.rejoin(previous, at + 1)
       }

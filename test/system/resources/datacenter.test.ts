@@ -20,8 +20,10 @@ test('30 simulated agents have the right views after every scenario', { skip, ti
     timeoutMs: 90_000,
     steadyMs: 100,
   })
+  const errors = rows.flatMap(({ id, error }) => (error === undefined ? [] : `${id}: ${error}`))
+  assert.equal(errors.length, 0, errors.join('\n'))
   assert.deepEqual(
-    rows.map(({ id, error, figures }) => ({ id, error, wrongViews: figures?.wrongViews })),
-    SCENARIOS.map(({ id }) => ({ id, error: undefined, wrongViews: 0 })),
+    rows.map(({ id, figures }) => ({ id, wrongViews: figures?.wrongViews })),
+    SCENARIOS.map(({ id }) => ({ id, wrongViews: 0 })),
   )
 })
