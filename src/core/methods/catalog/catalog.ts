@@ -108,10 +108,10 @@ export const catalogMethods = withPeerReads({
   'Catalog.ListServices': sliced<'Catalog.ListServices'>(function* (txn, args, authorizer) {
     if (args.PeerName) throw refused('listing service names imported from a peer is not supported')
     const filter = compileFilter(args.Filter, SERVICE_NODE_FIELDS)
-    if (readsAll(authorizer, 'service') && readsAll(authorizer, 'node'))
+    const selects = filter !== undefined || hasMeta(args)
+    if (readsAll(authorizer, 'service') && (!selects || readsAll(authorizer, 'node')))
       return yield* services(txn, args.NodeMetaFilters, filter && ((rows) => filter.select(rows)))
-    if (filter !== undefined || hasMeta(args))
-      return yield* selectedServices(txn, authorizer, args.NodeMetaFilters, filter)
+    if (selects) return yield* selectedServices(txn, authorizer, args.NodeMetaFilters, filter)
     const found = yield* services(txn)
     const visibleRows: Record<string, string[]> = Object.create(null)
     const slice = new SliceCounter()
