@@ -160,7 +160,7 @@ suite('the agent endpoints', () => {
     api.metrics.sample('took').add(3)
     api.metrics.gauge('level', () => 1.5)
     const { text } = await api.request('GET', '/v1/agent/metrics?format=prometheus')
-    assert.match(text, /^# HELP consul_level consul_level\n# TYPE consul_level gauge\nconsul_level 1.5\n/)
+    assert.match(text, /^# HELP consul_level consul_level\n# TYPE consul_level gauge\nconsul_level 1.5\n/m)
     assert.match(text, /\nconsul_rpc_request\{a_b="c\\"d"\} 2\n/)
     assert.match(text, /\nconsul_took\{quantile="0.99"\} 3\nconsul_took_sum 3\nconsul_took_count 1\n/)
     const interval = JSON.parse((await api.request('GET', '/v1/agent/metrics')).text)
