@@ -40,7 +40,7 @@ const BYTE_MAX = 9
 const CONNS_MIN = 8_192
 /** A port with this many connections may get a crowd of them at once, behind which Raft's must not wait. */
 const CROWD_CONNS = 64
-/** About twice what a connection with TLS takes. */
+/** About what a connection with TLS takes once it has sent a large reply; half of that before. */
 const MEMORY_PER_CONN = 128 << 10
 
 /**
@@ -48,6 +48,11 @@ const MEMORY_PER_CONN = 128 << 10
  * and those of a crowd would arrive in one event loop tick.
  */
 export const HANDSHAKES: AdmissionLimits = { slots: 16, leaseMs: 50 }
+/**
+ * The longest wait for a turn. Agents give up after 10 s and dial again; a server that then performed the handshakes of
+ * those who have gone would never reach one that is still there.
+ */
+const HANDSHAKE_WAIT_MS: Millis = 5_000
 
 /** Timeout of a bootstrap connection; long enough to outlast an election. */
 const BOOTSTRAP_TIMEOUT_MS: Millis = 120_000
@@ -72,6 +77,11 @@ const CLIENT_CONNECTIONS: Limit = {
 const HANDSHAKE_TIMEOUT: Limit = {
   name: 'rpc_handshake_timeout',
   message: 'closed RPC connection: the client sent nothing in time; check it or raise limits.rpc_handshake_timeout',
+}
+
+const HANDSHAKE_BACKLOG: Limit = {
+  name: 'rpc_handshake_backlog',
+  message: 'closed RPC connection: too many clients wait for a TLS handshake; they will connect again',
 }
 
 export function connsMaxOf(memoryLimitBytes: number): number {
@@ -227,15 +237,19 @@ class ProtocolSwitch {
     const { host, limits, log, reportLimit, release } = this.#deps
     const from = joinHostPort(conn.remote.host, conn.remote.port)
     let inner: ConnHandler | undefined
+    let tlsByte: Uint8Array | undefined
     if (limits.handshakeMs > 0) conn.deadline(host.now() + limits.handshakeMs)
     conn.open({
-      data: (chunk) => {
-        if (inner !== undefined) return inner.data(chunk)
-        conn.deadline(null)
-        if (secured === undefined && this.#upgradeToTls(conn, chunk, from)) {
-          inner = IGNORE
+      data: (received) => {
+        if (inner !== undefined) return inner.data(received)
+        const chunk = tlsByte === undefined ? received : Buffer.concat([tlsByte, received])
+        if (secured === undefined && this.#isTls(chunk[0]!)) {
+          // Node.js sizes a TLS socket's lasting input buffer by the bytes that it starts with, or else takes 64 KiB.
+          if (chunk.length === 1) tlsByte = chunk
+          else inner = this.#upgradeToTls(conn, chunk, from)
           return
         }
+        conn.deadline(null)
         inner = this.#handlerFor(chunk[0]!, conn, from, secured)
         if (chunk.length > 1) inner?.data(chunk.subarray(1))
       },
@@ -252,20 +266,36 @@ class ProtocolSwitch {
     })
   }
 
-  /** @returns whether the connection is being upgraded to TLS */
-  #upgradeToTls(conn: Conn, chunk: Uint8Array, from: string): boolean {
-    const { tls, bootstrap, isServerAddress } = this.#deps
-    const byte = chunk[0]!
-    const isNativeTls = byte > BYTE_MAX && tls?.nativeTls === true
-    const isBootstrap = byte === BOOTSTRAP_TLS && bootstrap !== undefined
-    if (tls === undefined || (byte !== TLS && !isBootstrap && !isNativeTls)) return false
-    const secure = () => this.#secure(tls, conn, chunk, from).catch(this.#closing(conn, from))
-    if (isServerAddress?.(conn.remote.host)) void secure()
-    else {
-      conn.pause()
-      const leave = this.#handshakes.enter(() => void secure().finally(leave))
+  #isTls(byte: number): boolean {
+    const { tls, bootstrap } = this.#deps
+    if (tls === undefined) return false
+    return byte === TLS || (byte === BOOTSTRAP_TLS && bootstrap !== undefined) || (byte > BYTE_MAX && tls.nativeTls)
+  }
+
+  /** @returns the handler for the remaining events of the plain connection */
+  #upgradeToTls(conn: Conn, chunk: Uint8Array, from: string): ConnHandler {
+    const { tls, host, isServerAddress, reportLimit } = this.#deps
+    const secure = () => this.#secure(tls!, conn, chunk, from).catch(this.#closing(conn, from))
+    conn.deadline(null)
+    if (isServerAddress?.(conn.remote.host)) {
+      void secure()
+      return IGNORE
     }
-    return true
+    conn.pause()
+    const cancelTimeout = host.wake(host.now() + HANDSHAKE_WAIT_MS, () => {
+      reportLimit(HANDSHAKE_BACKLOG, { client: conn.remote.host })
+      leave()
+      conn.destroy()
+    })
+    const leave = this.#handshakes.enter(() => {
+      cancelTimeout()
+      void secure().finally(leave)
+    })
+    const close = () => {
+      cancelTimeout()
+      leave()
+    }
+    return { ...IGNORE, close }
   }
 
   /** Performs the handshake that `chunk` begins, and serves the connection. */

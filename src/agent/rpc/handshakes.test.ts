@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
 import { makeLog } from '../../base/log.ts'
 import type { Host } from '../../host/host.ts'
@@ -9,16 +10,23 @@ import type { SecureConn } from '../../host/tls/secure-conn.ts'
 import { bindServerPort, HANDSHAKES } from './accept.ts'
 
 const TLS = 3
+const HANDSHAKE_RECORD = 22
 const unused = () => assert.fail('not expected')
 
-test("clients' TLS handshakes run a few at a time, and a server's does not wait", { timeout: 60_000 }, async (t) => {
+async function openPort(t: TestContext) {
   const log = makeLog(
     'agent',
     () => {},
     () => 'error',
   )
   // The clock stands still, so that no lease ends.
-  const host: Host = { ...nodeHost(log), now: () => 0, wake: () => () => {} }
+  const timers = new Set<{ at: number; run(): void }>()
+  function wake(at: number, run: () => void) {
+    const timer = { at, run }
+    timers.add(timer)
+    return () => void timers.delete(timer)
+  }
+  const host: Host = { ...nodeHost(log), now: () => 0, wake }
   const handshakes: ((error: Error) => void)[] = []
   const accept = () => new Promise<SecureConn>((_, reject) => handshakes.push(reject))
   const port = await bindServerPort({
@@ -35,9 +43,9 @@ test("clients' TLS handshakes run a few at a time, and a server's does not wait"
       mayBeServer: unused,
     },
   })
-  let isServer = false
+  const peer = { isServer: false }
   let lookups = 0
-  const isServerAddress = () => ++lookups > 0 && isServer
+  const isServerAddress = () => ++lookups > 0 && peer.isServer
   port.open({ caller: { call: unused, peek: unused }, isServerAddress, snapshot: unused, raft: unused, grpc: unused })
   const sockets: Socket[] = []
   t.after(() => {
@@ -45,18 +53,40 @@ test("clients' TLS handshakes run a few at a time, and a server's does not wait"
     return port.close()
   })
   async function dial(): Promise<void> {
-    // The port looks at the address when it accepts a connection, and at its first byte.
+    // The port looks at the address when it accepts a connection, and at the start of its handshake.
     const expected = lookups + 2
     sockets.push(connect(port.address.port, '127.0.0.1').on('error', () => {}))
-    sockets.at(-1)!.write(Uint8Array.of(TLS))
+    sockets.at(-1)!.write(Uint8Array.of(TLS, HANDSHAKE_RECORD))
     while (lookups < expected) await tick()
   }
+  return { dial, handshakes, peer, sockets, timers }
+}
 
+test("clients' TLS handshakes run a few at a time, and a server's does not wait", { timeout: 60_000 }, async (t) => {
+  const { dial, handshakes, peer } = await openPort(t)
   for (let i = 0; i < HANDSHAKES.slots + 5; i++) await dial()
   while (handshakes.length < HANDSHAKES.slots) await tick()
-  isServer = true
+  peer.isServer = true
   await dial()
   assert.equal(handshakes.length, HANDSHAKES.slots + 1)
   handshakes[0]!(new Error('bad certificate'))
   while (handshakes.length < HANDSHAKES.slots + 2) await tick()
+})
+
+test('a client that has waited for nearly as long as agents do is closed, and loses its turn', {
+  timeout: 60_000,
+}, async (t) => {
+  const { dial, handshakes, sockets, timers } = await openPort(t)
+  for (let i = 0; i < HANDSHAKES.slots + 2; i++) await dial()
+  while (handshakes.length < HANDSHAKES.slots) await tick()
+  const closed = sockets.slice(HANDSHAKES.slots).map((socket) => once(socket.resume(), 'close'))
+  const waits = [...timers].filter(({ at }) => at > HANDSHAKES.leaseMs && at < 10_000)
+  assert.equal(waits.length, 2)
+  for (const { run } of waits) run()
+  await Promise.all(closed)
+  await dial()
+  for (const fail of handshakes.slice(0, 3)) fail(new Error('bad certificate'))
+  while (handshakes.length === HANDSHAKES.slots) await tick()
+  await tick()
+  assert.equal(handshakes.length, HANDSHAKES.slots + 1)
 })
