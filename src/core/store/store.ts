@@ -26,7 +26,7 @@ import {
 } from './kv-history/apply.ts'
 import { raiseDroppedIndexes } from './kv-history/dropped.ts'
 import type { History } from './kv-history/history.ts'
-import { applyIntentionsEntry, replacesManyIntentions } from './mesh/sliced-intentions.ts'
+import { applyLargeEntry, concernsManyServices } from './mesh/sliced-entries.ts'
 import { raiseReadIndexes } from './read-indexes.ts'
 
 export type { Change, DeletedRange } from './engine/rows.ts'
@@ -133,7 +133,7 @@ class RowsStore implements Store {
     const { rows } = this
     const isLong =
       needsSlices(rows.history, command) ||
-      replacesManyIntentions(rows, command) ||
+      concernsManyServices(rows, command) ||
       (rows.count('sessions') > 0 && rows.read((txn) => mayReleaseManyLocks(txn, command)))
     return isLong ? this.slicesOf(index, command) : undefined
   }
@@ -169,7 +169,7 @@ class RowsStore implements Store {
   }
 
   private *writeInSlices(sliced: SlicedCommand, command: Command): Slices<Applied> {
-    if (command.type === 'ConfigEntry') return yield* applyIntentionsEntry(sliced, command.body)
+    if (command.type === 'ConfigEntry') return yield* applyLargeEntry(sliced, command.body)
     if (command.type === 'KVRestore') return yield* applyRestore(sliced, command.body, command.stamp)
     if (command.type === 'KVHistory') return yield* applyHistoryCommand(sliced, command.body, command.stamp)
     const changes: Change[] = []

@@ -9,7 +9,7 @@ import { globalProtocol } from '../../discovery-chain/discovery-chain.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { raiseTableIndex, setTableIndex } from '../engine/table-indexes.ts'
 import { configKey, configPrefix } from '../engine/tables.ts'
-import { checkGraph } from './config-graph.ts'
+import { checkGraphInSlices } from './config-graph.ts'
 import { reindexEntry } from './config-index.ts'
 import { deleteGateway, updateDestination, updateGateway } from './gateway-services.ts'
 import { INTENTION_INDEX_KEY, replaceIntentions, serviceIntentions, withCreateTimes } from './service-intentions.ts'
@@ -17,48 +17,40 @@ import { assignToEntry, freeVirtualIp, namesService } from './virtual-ip.ts'
 
 export const CONFIG_INDEX_KEY = 'config-entries'
 
-/** Writes the intention rows that are derived from an entry, at once or later in the same command. */
-type Derive = (rows: Slices<void>) => void
+export function applyConfigEntry(txn: WriteTxn, index: Index, request: ConfigEntryRequest): Result {
+  return drain(applyEntryInSlices(txn, index, request))
+}
 
-export function applyConfigEntry(
-  txn: WriteTxn,
-  index: Index,
-  { Op, Entry }: ConfigEntryRequest,
-  derive: Derive = drain,
-): Result {
+export function* applyEntryInSlices(txn: WriteTxn, index: Index, { Op, Entry }: ConfigEntryRequest): Slices<Result> {
   const before = txn.get('config-entries', configKey(Entry.Kind, Entry.Name))
   const isExpected = (before?.ModifyIndex ?? 0) === Entry.ModifyIndex
   switch (Op) {
     case 'upsert':
-      upsertEntry(txn, index, Entry, false, derive)
+      yield* upsertInSlices(txn, index, Entry, false)
       return { kind: 'bool', value: true }
     case 'upsert-cas':
     case 'upsert-with-status-cas':
-      if (isExpected) upsertEntry(txn, index, Entry, Op === 'upsert-with-status-cas', derive)
+      if (isExpected) yield* upsertInSlices(txn, index, Entry, Op === 'upsert-with-status-cas')
       return { kind: 'bool', value: isExpected }
     case 'delete':
-      deleteEntry(txn, index, Entry, derive)
+      yield* deleteInSlices(txn, index, Entry)
       return { kind: 'done' }
     case 'delete-cas':
       if (before === undefined || !isExpected) return { kind: 'bool', value: false }
-      deleteEntry(txn, index, Entry, derive)
+      yield* deleteInSlices(txn, index, Entry)
       return { kind: 'bool', value: true }
     default:
       return { kind: 'failed', message: `invalid config entry operation type: ${String(Op)}` }
   }
 }
 
-/**
- * @param withStatus also writes the entry's `Status`, which only the leader's controller does
- * @throws ConsulError refused
- */
-export function upsertEntry(
-  txn: WriteTxn,
-  index: Index,
-  requested: ConfigEntry,
-  withStatus = false,
-  derive: Derive = drain,
-): void {
+/** @throws ConsulError refused */
+export function upsertEntry(txn: WriteTxn, index: Index, requested: ConfigEntry): void {
+  drain(upsertInSlices(txn, index, requested, false))
+}
+
+/** @param withStatus also writes the entry's `Status`, which only the leader's controller does */
+function* upsertInSlices(txn: WriteTxn, index: Index, requested: ConfigEntry, withStatus: boolean): Slices<void> {
   const before = txn.get('config-entries', configKey(requested.Kind, requested.Name))
   let entry: ConfigEntry = { ...requested, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index }
   if ('Status' in entry && !withStatus) {
@@ -69,10 +61,10 @@ export function upsertEntry(
     entry = withCreateTimes(entry, before)
   // Consul's table rejects an empty name with this message.
   if (entry.Name === '') throw new ConsulError('refused', 'failed inserting config entry: object missing primary index')
-  if (isKnown(entry)) checkGraph(txn, { kind: entry.Kind, name: entry.Name, next: entry })
+  if (isKnown(entry)) yield* checkGraphInSlices(txn, { kind: entry.Kind, name: entry.Name, next: entry })
   // Every server derives `Protocol` from `Config` when storing. The validation above uses the value as submitted.
   if (entry.Kind === 'proxy-defaults') entry = { ...entry, Protocol: globalProtocol(entry) }
-  putConfigEntry(txn, index, entry, derive)
+  yield* putInSlices(txn, index, entry)
 }
 
 /**
@@ -85,32 +77,39 @@ export function withProtocol(entry: ConfigEntry): ConfigEntry {
 }
 
 /** Stores an entry and updates all derived rows. Also used to restore snapshots, with the entry's own index. */
-export function putConfigEntry(txn: WriteTxn, index: Index, entry: ConfigEntry, derive: Derive = drain): void {
-  assignToEntry(txn, index, entry)
-  if (entry.Kind === 'ingress-gateway' || entry.Kind === 'terminating-gateway') updateGateway(txn, index, entry)
-  if (entry.Kind === 'service-intentions') derive(replaceIntentions(txn, index, entry.Name, entry))
+export function putConfigEntry(txn: WriteTxn, index: Index, entry: ConfigEntry): void {
+  drain(putInSlices(txn, index, entry))
+}
+
+function* putInSlices(txn: WriteTxn, index: Index, entry: ConfigEntry): Slices<void> {
+  yield* assignToEntry(txn, index, entry)
+  if (entry.Kind === 'ingress-gateway' || entry.Kind === 'terminating-gateway') yield* updateGateway(txn, index, entry)
+  if (entry.Kind === 'service-intentions') yield* replaceIntentions(txn, index, entry.Name, entry)
   if (entry.Kind === 'service-defaults' && entry.Destination !== null) updateDestination(txn, index, entry.Name, 'put')
   const before = storedEntry(txn, entry)
   txn.put('config-entries', entry)
-  reindexEntry(txn, before, entry)
+  yield* reindexEntry(txn, before, entry)
   raiseTableIndex(txn, CONFIG_INDEX_KEY, index)
 }
 
-export function deleteEntry(
+export function deleteEntry(txn: WriteTxn, index: Index, entry: Pick<ConfigEntry, 'Kind' | 'Name'>): void {
+  drain(deleteInSlices(txn, index, entry))
+}
+
+function* deleteInSlices(
   txn: WriteTxn,
   index: Index,
   { Kind, Name }: Pick<ConfigEntry, 'Kind' | 'Name'>,
-  derive: Derive = drain,
-): void {
+): Slices<void> {
   const key = configKey(Kind, Name)
   const before = txn.get('config-entries', key)
   if (before === undefined) return
   if (before.Kind === 'service-defaults' && before.Destination !== null) updateDestination(txn, index, Name, 'deleted')
-  if (isKnown(before)) checkGraph(txn, { kind: before.Kind, name: Name, next: undefined })
-  if (Kind === 'ingress-gateway' || Kind === 'terminating-gateway') deleteGateway(txn, index, Name)
-  if (Kind === 'service-intentions') derive(replaceIntentions(txn, index, Name, undefined))
+  if (isKnown(before)) yield* checkGraphInSlices(txn, { kind: before.Kind, name: Name, next: undefined })
+  if (Kind === 'ingress-gateway' || Kind === 'terminating-gateway') yield* deleteGateway(txn, index, Name)
+  if (Kind === 'service-intentions') yield* replaceIntentions(txn, index, Name, undefined)
   txn.delete('config-entries', key)
-  reindexEntry(txn, before, undefined)
+  yield* reindexEntry(txn, before, undefined)
   setTableIndex(txn, CONFIG_INDEX_KEY, index)
   if (namesService(before)) freeVirtualIp(txn, index, Name)
 }

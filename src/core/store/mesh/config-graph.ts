@@ -3,6 +3,7 @@
  * compile, and the services of ingress listeners must have the listener's protocol. All servers of a cluster must agree
  * on the result. Source: Consul's agent/consul/state/config_entry.go.
  */
+import { drain, type Slices } from '../../../base/slices.ts'
 import {
   type ConfigKind,
   type ExportedServices,
@@ -36,48 +37,53 @@ import {
   validateProvidersExist,
   validateProviderUnused,
 } from './config-links.ts'
+import { forEachService } from './each-service.ts'
 
 /** @throws ConsulError refused */
 export function checkGraph(txn: ReadTxn, proposal: Proposal): void {
+  drain(checkGraphInSlices(txn, proposal))
+}
+
+export function* checkGraphInSlices(txn: ReadTxn, proposal: Proposal): Slices<void> {
   const { kind, name, next } = proposal
   switch (kind) {
     case 'service-router':
     case 'service-splitter':
     case 'service-resolver':
-      return checkServices(txn, proposal)
+      return yield* checkServices(txn, proposal)
     case 'service-defaults':
       validatePermissiveMode(txn, next as ServiceDefaults | undefined)
-      return checkServices(txn, proposal)
+      return yield* checkServices(txn, proposal)
     case 'proxy-defaults':
       if (name !== PROXY_CONFIG_GLOBAL) return
       validatePermissiveMode(txn, next as ProxyDefaults | undefined)
-      return checkServices(txn, proposal)
+      return yield* checkServices(txn, proposal)
     case 'ingress-gateway':
       rejectNameClash(txn, name, kind, 'terminating-gateway')
-      if (next !== undefined) checkServices(txn, proposal)
+      if (next !== undefined) yield* checkServices(txn, proposal)
       return
     case 'terminating-gateway':
       rejectNameClash(txn, name, kind, 'ingress-gateway')
-      return checkServices(txn, proposal)
+      return yield* checkServices(txn, proposal)
     case 'service-intentions':
       if (next === undefined) return
       validateProvidersExist(txn, next as ServiceIntentions)
-      return checkServices(txn, proposal)
+      return yield* checkServices(txn, proposal)
     case 'jwt-provider':
       if (next === undefined) validateProviderUnused(txn, name)
-      return checkServices(txn, proposal)
+      return yield* checkServices(txn, proposal)
     case 'exported-services':
       if (next !== undefined) checkExported(txn, next as ExportedServices)
       return
     case 'mesh':
       return
     default:
-      return checkServices(txn, proposal)
+      return yield* checkServices(txn, proposal)
   }
 }
 
 /** Validates the affected chains, the ingress gateways that route to them, and their L7 intentions. */
-function checkServices(txn: ReadTxn, proposal: Proposal): void {
+function* checkServices(txn: ReadTxn, proposal: Proposal): Slices<void> {
   const { kind, name, next } = proposal
   const chains = new Set<string>()
   const exported = exportedNames(txn, proposal)
@@ -105,18 +111,18 @@ function checkServices(txn: ReadTxn, proposal: Proposal): void {
   }
   if (kind === 'service-intentions') chains.add(name)
   const withL7 = intentions.filter(hasL7Permissions)
-  for (const gateway of gateways) for (const service of relatedServices(gateway)) chains.add(service)
+  for (const gateway of gateways) yield* forEachService(relatedServices(gateway), (service) => chains.add(service))
   for (const entry of withL7) chains.add(entry.Name)
 
   const compiled = new Map<string, ChainSummary>()
-  for (const service of chains) {
+  yield* forEachService(chains, (service) => {
     const entries = chainEntries(txn, service, proposal)
     const summary = summarizeChain(service, entries)
     compiled.set(service, summary)
-    if (!exported(service)) continue
+    if (!exported(service)) return
     validateChainIsLocal(service, entries)
     if (!isHttpLike(summary.protocol)) validateNoNewTargets(txn, service, entries)
-  }
+  })
   // Protocols are checked more strictly when the gateway is edited than when one of its services is.
   for (const gateway of gateways) checkListeners(gateway, compiled, kind === 'ingress-gateway')
   for (const { Name } of withL7) {

@@ -6,6 +6,7 @@
  * can change (`config-references`) and those that are broken already (`chain-problems`). Both tables depend on the config
  * entries alone, and are rebuilt when a snapshot is read.
  */
+import type { Slices } from '../../../base/slices.ts'
 import {
   type ConfigEntry,
   type ConfigKind,
@@ -28,20 +29,28 @@ import {
   summarizeChain,
 } from './chain-entries.ts'
 import { crossingOf } from './config-links.ts'
+import { forEachService } from './each-service.ts'
 import { storedIntentions } from './service-intentions.ts'
 
 /** Besides proxy-defaults, the kinds that chains are compiled from. */
 const CHAIN_INPUTS: ReadonlySet<string> = new Set([...CHAIN_KINDS, 'service-defaults'])
 
 /** Updates the derived tables. Call after an entry is stored, replaced or deleted. */
-export function reindexEntry(txn: WriteTxn, before: ConfigEntry | undefined, after: ConfigEntry | undefined): void {
-  for (const row of referencesOf(before)) txn.delete('config-references', TABLES['config-references'].key(row))
-  for (const row of referencesOf(after)) txn.put('config-references', row)
+export function* reindexEntry(
+  txn: WriteTxn,
+  before: ConfigEntry | undefined,
+  after: ConfigEntry | undefined,
+): Slices<void> {
+  yield* forEachService(referencesOf(before), (row) =>
+    txn.delete('config-references', TABLES['config-references'].key(row)),
+  )
+  yield* forEachService(referencesOf(after), (row) => txn.put('config-references', row))
   const { Kind, Name } = (after ?? before)!
   if (Kind === 'service-intentions') updateProblem(txn, Name)
-  else if (CHAIN_INPUTS.has(Kind)) for (const service of dependentsOf(txn, Name)) updateProblem(txn, service)
+  else if (CHAIN_INPUTS.has(Kind))
+    yield* forEachService(dependentsOf(txn, Name), (service) => updateProblem(txn, service))
   else if (Kind === 'proxy-defaults' && !sameProtocol(before, after)) {
-    for (const entry of entriesOf(txn, 'service-intentions')) updateProblem(txn, entry.Name)
+    yield* forEachService(entriesOf(txn, 'service-intentions'), (entry) => updateProblem(txn, entry.Name))
   }
 }
 

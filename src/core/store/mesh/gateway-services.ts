@@ -4,6 +4,7 @@
  * agent/consul/state/catalog.go, from `updateGatewayServices` on.
  */
 
+import type { Slices } from '../../../base/slices.ts'
 import type { Index } from '../../../base/units.ts'
 import type { NodeService } from '../../../model/catalog/catalog.ts'
 import {
@@ -17,25 +18,31 @@ import { deepEqual } from '../catalog/same.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { raiseTableIndex } from '../engine/table-indexes.ts'
 import { configKey, configPrefix, gatewayServiceKey, serviceNamePrefix } from '../engine/tables.ts'
+import { forEachService, SERVICES_PER_STEP } from './each-service.ts'
 
 export const GATEWAY_INDEX_KEY = 'gateway-services'
 /** The servers' own service, which "*" never matches. */
 const CONSUL_SERVICE = 'consul'
 
 /** Must be called before the entry is stored: if its services or listeners are unchanged, nothing is rebuilt. */
-export function updateGateway(txn: WriteTxn, index: Index, entry: IngressGateway | TerminatingGateway): void {
+export function* updateGateway(txn: WriteTxn, index: Index, entry: IngressGateway | TerminatingGateway): Slices<void> {
   const before = txn.get('config-entries', configKey(entry.Kind, entry.Name))
   if (before !== undefined && deepEqual(listed(before as typeof entry), listed(entry))) return
-  deleteGateway(txn, index, entry.Name)
+  yield* deleteGateway(txn, index, entry.Name)
+  let count = 0
   for (const mapping of mappingsOf(txn, entry)) {
-    if (mapping.Service.Name === WILDCARD) addAllServices(txn, index, mapping)
+    if (mapping.Service.Name === WILDCARD) {
+      yield* addAllServices(txn, index, mapping)
+      yield
+    }
     putMapping(txn, index, mapping)
+    if (++count % SERVICES_PER_STEP === 0) yield
   }
   raiseTableIndex(txn, GATEWAY_INDEX_KEY, index)
 }
 
-export function deleteGateway(txn: WriteTxn, index: Index, gateway: string): void {
-  for (const row of [...gatewayMappings(txn, gateway)]) txn.delete('gateway-services', keyOf(row))
+export function* deleteGateway(txn: WriteTxn, index: Index, gateway: string): Slices<void> {
+  yield* forEachService([...gatewayMappings(txn, gateway)], (row) => txn.delete('gateway-services', keyOf(row)))
   raiseTableIndex(txn, GATEWAY_INDEX_KEY, index)
 }
 
@@ -178,52 +185,39 @@ const NO_MAPPING: Omit<GatewayService, 'Gateway' | 'Service' | 'GatewayKind'> = 
   ModifyIndex: 0,
 }
 
-function mappingsOf(txn: ReadTxn, entry: IngressGateway | TerminatingGateway): GatewayService[] {
+function* mappingsOf(txn: ReadTxn, entry: IngressGateway | TerminatingGateway): Iterable<GatewayService> {
   const Gateway = { Name: entry.Name }
+  const GatewayKind = entry.Kind
   if (entry.Kind === 'terminating-gateway') {
-    return (entry.Services ?? []).map(({ Name, CAFile, CertFile, KeyFile, SNI }) => ({
-      ...NO_MAPPING,
-      Gateway,
-      Service: { Name },
-      GatewayKind: 'terminating-gateway',
-      CAFile,
-      CertFile,
-      KeyFile,
-      SNI,
-      ServiceKind: serviceKindOf(txn, Name),
-    }))
+    for (const { Name, CAFile, CertFile, KeyFile, SNI } of entry.Services ?? []) {
+      const ServiceKind = serviceKindOf(txn, Name)
+      yield { ...NO_MAPPING, Gateway, Service: { Name }, GatewayKind, CAFile, CertFile, KeyFile, SNI, ServiceKind }
+    }
+    return
   }
-  return (entry.Listeners ?? []).flatMap(({ Port, Protocol, Services }) =>
-    (Services ?? []).map(
-      ({ Name, Hosts }): GatewayService => ({
-        ...NO_MAPPING,
-        Gateway,
-        Service: { Name },
-        GatewayKind: 'ingress-gateway',
-        Hosts,
-        Port,
-        Protocol,
-      }),
-    ),
-  )
+  for (const { Port, Protocol, Services } of entry.Listeners ?? []) {
+    for (const { Name, Hosts } of Services ?? []) {
+      yield { ...NO_MAPPING, Gateway, Service: { Name }, GatewayKind, Hosts, Port, Protocol }
+    }
+  }
 }
 
 /** Expands a wildcard. Services that the entry lists explicitly keep their own mapping. */
-function addAllServices(txn: WriteTxn, index: Index, wildcard: GatewayService): void {
+function* addAllServices(txn: WriteTxn, index: Index, wildcard: GatewayService): Slices<void> {
   const add = (Name: string, ServiceKind: string) => {
     const mapping = { ...wildcard, Service: { Name }, ServiceKind, FromWildcard: true }
     if (txn.get('gateway-services', keyOf(mapping)) === undefined) putMapping(txn, index, mapping)
   }
   const names = new Set<string>()
-  for (const { Service } of txn.prefix('services', '')) {
+  yield* forEachService(txn.prefix('services', ''), ({ Service }) => {
     if (Service.Kind === '' && Service.Service !== CONSUL_SERVICE) names.add(Service.Service)
-  }
-  for (const name of names) {
+  })
+  yield* forEachService(names, (name) => {
     if (wildcardMatches(wildcard, isInMesh(txn, name), isOutOfMesh(txn, name))) add(name, wildcard.ServiceKind)
-  }
-  for (const entry of txn.prefix('config-entries', configPrefix('service-defaults'))) {
+  })
+  yield* forEachService(txn.prefix('config-entries', configPrefix('service-defaults')), (entry) => {
     if ((entry as ServiceDefaults).Destination) add(entry.Name, 'destination')
-  }
+  })
 }
 
 function putMapping(txn: WriteTxn, index: Index, mapping: GatewayService): void {

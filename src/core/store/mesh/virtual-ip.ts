@@ -3,6 +3,7 @@
  * registrations and config entries, once a leader (Consul 1.11 or later) has enabled the feature. The order of
  * allocation and reuse must therefore match Consul's exactly. Source: Consul's agent/consul/state/catalog.go.
  */
+import { drain, type Slices } from '../../../base/slices.ts'
 import type { Index } from '../../../base/units.ts'
 import type { NodeService } from '../../../model/catalog/catalog.ts'
 import { GATEWAY_VIRTUAL_IPS, VIRTUAL_IPS } from '../../../model/cluster/system-metadata.ts'
@@ -16,6 +17,7 @@ import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { raiseTableIndex } from '../engine/table-indexes.ts'
 import { configKey, serviceNamePrefix, virtualIpKey } from '../engine/tables.ts'
 import { systemMetadata } from '../system-metadata.ts'
+import { forEachService } from './each-service.ts'
 
 export const VIRTUAL_IP_INDEX_KEY = 'service-virtual-ips'
 const IMPORTED_INDEX_KEY = `${VIRTUAL_IP_INDEX_KEY}.imported`
@@ -121,7 +123,7 @@ export function keepsVirtualIp(txn: ReadTxn, service: string, except = ''): bool
 /** Returns the instance with the virtual IPs added to its tagged addresses. */
 export function withVirtualIps(txn: WriteTxn, index: Index, service: NodeService): NodeService {
   const { Kind, PeerName = '' } = service
-  const added: NonNullable<NodeService['TaggedAddresses']> = {}
+  const added: Addresses = {}
   let hasGatewayEntry = false
   if (Kind === 'connect-proxy' || service.Connect.Native) {
     const name = Kind === 'connect-proxy' ? service.Proxy.DestinationServiceName : service.Service
@@ -133,7 +135,7 @@ export function withVirtualIps(txn: WriteTxn, index: Index, service: NodeService
     const entry = txn.get('config-entries', configKey(Kind, service.Service)) as TerminatingGateway | undefined
     // An entry without services turns nil tagged addresses into an empty map.
     if (entry !== undefined) hasGatewayEntry = true
-    Object.assign(added, gatewayAddresses(txn, index, entry))
+    Object.assign(added, drain(gatewayAddresses(txn, index, entry)))
   }
   if (!hasGatewayEntry && Object.keys(added).length === 0) return service
   return { ...service, TaggedAddresses: { ...service.TaggedAddresses, ...added } }
@@ -152,20 +154,23 @@ export function lacksVirtualIps(txn: ReadTxn, service: NodeService): boolean {
   return isMeshEndpoint && !has(VIRTUAL_TAG) && isEnabled(txn)
 }
 
-function gatewayAddresses(txn: WriteTxn, index: Index, entry: TerminatingGateway | undefined) {
-  const services = entry?.Services ?? []
-  return Object.fromEntries(
-    services.map(({ Name }) => [`${VIRTUAL_TAG}:${Name}`, { Address: assign(txn, index, Name), Port: 0 }]),
-  )
+type Addresses = NonNullable<NodeService['TaggedAddresses']>
+
+function* gatewayAddresses(txn: WriteTxn, index: Index, entry: TerminatingGateway | undefined): Slices<Addresses> {
+  const addresses: Addresses = {}
+  yield* forEachService(entry?.Services ?? [], ({ Name }) => {
+    addresses[`${VIRTUAL_TAG}:${Name}`] = { Address: assign(txn, index, Name), Port: 0 }
+  })
+  return addresses
 }
 
 /**
  * Assigns virtual IPs to the services that a config entry names. Must be called before the entry and its gateway
  * mappings are stored.
  */
-export function assignToEntry(txn: WriteTxn, index: Index, entry: ConfigEntry): void {
+export function* assignToEntry(txn: WriteTxn, index: Index, entry: ConfigEntry): Slices<void> {
   if (entry.Kind === 'terminating-gateway') {
-    if (isEnabledAtGateways(txn)) updateGatewayInstances(txn, index, entry)
+    if (isEnabledAtGateways(txn)) yield* updateGatewayInstances(txn, index, entry)
   } else if (isEnabled(txn) && namesService(entry)) assign(txn, index, entry.Name)
 }
 
@@ -174,15 +179,17 @@ export function namesService({ Kind, Name }: ConfigEntry): boolean {
   return Kind !== 'service-intentions' || !Name.includes(WILDCARD)
 }
 
-function updateGatewayInstances(txn: WriteTxn, index: Index, entry: TerminatingGateway): void {
+function* updateGatewayInstances(txn: WriteTxn, index: Index, entry: TerminatingGateway): Slices<void> {
   const before = txn.get('config-entries', configKey(entry.Kind, entry.Name)) as TerminatingGateway | undefined
   if (before !== undefined && deepEqual(before.Services, entry.Services)) return
-  const addresses = gatewayAddresses(txn, index, entry)
+  const addresses = yield* gatewayAddresses(txn, index, entry)
   for (const row of [...txn.by('services-by-name', serviceNamePrefix(entry.Name))]) {
+    yield
     const own = Object.entries(row.Service.TaggedAddresses ?? {}).filter(
       ([name]) => !name.startsWith(`${VIRTUAL_TAG}:`),
     )
     const TaggedAddresses = { ...Object.fromEntries(own), ...addresses }
+    yield
     // As in Consul, an empty map always counts as a change.
     const isEmpty = Object.keys(TaggedAddresses).length === 0
     if (!isEmpty && deepEqual(TaggedAddresses, row.Service.TaggedAddresses)) continue
@@ -195,10 +202,10 @@ function updateGatewayInstances(txn: WriteTxn, index: Index, entry: TerminatingG
     raiseServiceIndexes(txn, index, changed)
     raiseNodeIndexes(txn, index, row.Node)
   }
-  for (const { Name } of before?.Services ?? []) {
-    if (`${VIRTUAL_TAG}:${Name}` in addresses || isInMesh(txn, Name)) continue
+  yield* forEachService(before?.Services ?? [], ({ Name }) => {
+    if (`${VIRTUAL_TAG}:${Name}` in addresses || isInMesh(txn, Name)) return
     freeVirtualIp(txn, index, Name, '', entry.Name)
-  }
+  })
 }
 
 /** Whether the service has a proxy or a running terminating gateway, including the one that is about to unlink it. */

@@ -1,0 +1,13 @@
+/** Splits work that is done for each of many services into steps. */
+import type { Slices } from '../../../base/slices.ts'
+
+/** Writing a service's row, or looking up its config entries, takes about 10 µs. */
+export const SERVICES_PER_STEP = 256
+
+export function* forEachService<T>(services: Iterable<T>, visit: (service: T) => void): Slices<void> {
+  let count = 0
+  for (const service of services) {
+    if (++count % SERVICES_PER_STEP === 0) yield
+    visit(service)
+  }
+}
