@@ -1,4 +1,5 @@
 /** RPC methods used by the web UI. Source: Consul's agent/consul/internal_endpoint.go. */
+
 import { quoteGo } from '../../../base/go-quote.ts'
 import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
@@ -20,6 +21,7 @@ import { nodeSummaries, serviceSummaries } from '../../store/catalog/summaries.t
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { collectRows, filterRows, mapRows, SliceCounter, type Slices } from '../../store/engine/slices.ts'
 import { gatewayInstances, gatewayServices } from '../../store/mesh/connect-reads.ts'
+import { forEachService } from '../../store/mesh/each-service.ts'
 import { matchingIntentions } from '../../store/mesh/intention.ts'
 import { serviceTopology } from '../../store/mesh/topology.ts'
 import { catalogOf } from '../../store/peering/imported.ts'
@@ -157,16 +159,21 @@ const TOPOLOGY_KINDS: readonly string[] = ['', 'ingress-gateway', 'api-gateway']
 /** Removes unreadable services, including their names in the decision and source maps. */
 function* visibleTopology(all: ServiceTopology, authorizer: Authorizer): Slices<ServiceTopology> {
   const mayRead = (instance: CheckServiceNode) => mayReadInstance(authorizer, instance)
-  const named = <T>(byName: Record<string, T> | null) =>
-    Object.fromEntries(Object.entries(byName ?? {}).filter(([name]) => authorizer.allowed('service', 'read', name)))
+  function* named<T>(byName: Record<string, T> | null): Slices<Record<string, T>> {
+    const readable: [string, T][] = []
+    yield* forEachService(Object.keys(byName ?? {}), (name) => {
+      if (authorizer.allowed('service', 'read', name)) readable.push([name, byName![name]!])
+    })
+    return Object.fromEntries(readable)
+  }
   return {
     ...all,
     Upstreams: all.Upstreams && (yield* filterRows(all.Upstreams, mayRead)),
     Downstreams: all.Downstreams && (yield* filterRows(all.Downstreams, mayRead)),
-    UpstreamDecisions: named(all.UpstreamDecisions),
-    DownstreamDecisions: named(all.DownstreamDecisions),
-    UpstreamSources: named(all.UpstreamSources),
-    DownstreamSources: named(all.DownstreamSources),
+    UpstreamDecisions: yield* named(all.UpstreamDecisions),
+    DownstreamDecisions: yield* named(all.DownstreamDecisions),
+    UpstreamSources: yield* named(all.UpstreamSources),
+    DownstreamSources: yield* named(all.DownstreamSources),
   }
 }
 

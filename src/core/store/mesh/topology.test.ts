@@ -80,6 +80,19 @@ suite('service topology', () => {
     assert.equal(readTopology(store, 'db').index, 50)
   })
 
+  test('no step looks up more than a few hundred of many upstreams', (t) => {
+    const { store, proxy } = mesh()
+    proxy('web', ...Array.from({ length: 3000 }, (_, n) => `db${n}`))
+    store.read((txn) => {
+      const { mock } = t.mock.method(txn, 'get')
+      const slices = serviceTopology(txn, 'web', '', true)
+      for (let done = false; !done; mock.resetCalls()) {
+        done = slices.next().done === true
+        assert.ok(mock.callCount() < 3000, `${mock.callCount()} lookups`)
+      }
+    })
+  })
+
   test('a large catalog is scanned in slices, once per version', () => {
     const { store, register, proxy } = mesh()
     for (let i = 0; i < 1100; i++) register(`n${i}`, { Service: 'other' })

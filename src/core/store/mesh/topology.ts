@@ -2,6 +2,7 @@
  * Computes a service's upstreams and downstreams from proxy registrations, gateway config entries and, for services
  * that can call any other, intentions. Source: Consul's agent/consul/state/catalog.go, `ServiceTopology`.
  */
+
 import type { Index } from '../../../base/units.ts'
 import type { NodeService, ServiceKind } from '../../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
@@ -17,7 +18,7 @@ import { compileChain, DEFAULT_PROTOCOL, isHttpLike } from '../../discovery-chai
 import { orNull } from '../catalog/catalog-reads.ts'
 import { checkServiceNodesInSlices } from '../catalog/health-reads.ts'
 import type { ReadTxn } from '../engine/rows.ts'
-import { SliceCounter, type Slices } from '../engine/slices.ts'
+import { filterRows, SliceCounter, type Slices } from '../engine/slices.ts'
 import { configKey, fold } from '../engine/tables.ts'
 import {
   CHAIN_KINDS,
@@ -29,6 +30,7 @@ import {
 } from './chain-entries.ts'
 import { CONFIG_INDEX_KEY } from './config-entry.ts'
 import { connectInstancesInSlices, connectRows } from './connect-reads.ts'
+import { forEachService } from './each-service.ts'
 import { GATEWAY_INDEX_KEY, gatewayMappings, gatewaysOf } from './gateway-services.ts'
 import { matchingIntentions } from './intention.ts'
 import { meshLinks, upstreamServices } from './mesh-links.ts'
@@ -86,17 +88,20 @@ export function* serviceTopology(
   const isUnrestricted = proxies.some((proxy) => proxy.Connect.Native || proxy.Proxy.Mode === 'transparent')
 
   const upstreams: Links = new Map()
-  for (const name of registeredUpstreams(txn, service, kind, proxies)) upstreams.set(name, 'proxy-registration')
+  yield* forEachService(registeredUpstreams(txn, service, kind, proxies), (name) =>
+    upstreams.set(name, 'proxy-registration'),
+  )
   if (isUnrestricted)
-    addAllowed(upstreams, service, [...links.typical.values(), ...virtualServices(txn)], upstreamRules)
+    yield* addAllowed(upstreams, service, [...links.typical.values(), ...virtualServices(txn)], upstreamRules)
   const up = yield* instancesOfAll(txn, upstreams.keys())
-  const Upstreams = up.found.filter(
+  const Upstreams = yield* filterRows(
+    up.found,
     ({ Service }) => isUnrestricted || upstreams.get(destinationOf(Service)) === 'proxy-registration',
   )
   const running = new Set(Upstreams.map(({ Service }) => Service.Service))
-  for (const name of upstreams.keys()) {
+  yield* forEachService(upstreams.keys(), (name) => {
     if (!running.has(name) && isRouted(txn, name)) upstreams.set(name, 'routing-config')
-  }
+  })
 
   const downstreams: Links = new Map()
   for (const route of namesRoutedTo(txn, service)) {
@@ -110,21 +115,21 @@ export function* serviceTopology(
   }
   // Gateways are excluded: their upstreams come from their config entries.
   const callers = [...links.unrestricted].filter(([key]) => links.typical.has(key)).map(([, name]) => name)
-  addAllowed(downstreams, service, callers, downstreamRules)
+  yield* addAllowed(downstreams, service, callers, downstreamRules)
   const down = yield* instancesOfAll(txn, downstreams.keys())
-  const Downstreams = down.found.filter(({ Service }) => downstreams.has(destinationOf(Service)))
+  const Downstreams = yield* filterRows(down.found, ({ Service }) => downstreams.has(destinationOf(Service)))
 
   return {
     Index: Math.max(topologyIndex(txn), outbound.Index, up.index, down.index),
     ServiceTopology: {
       Upstreams: orNull(Upstreams),
       Downstreams: orNull(Downstreams),
-      UpstreamDecisions: decisionsOn(upstreams, upstreamRules),
-      DownstreamDecisions: decisionsOn(downstreams, downstreamRules),
+      UpstreamDecisions: yield* recordOf(upstreams, (name) => decisionOn(name, upstreamRules)),
+      DownstreamDecisions: yield* recordOf(downstreams, (name) => decisionOn(name, downstreamRules)),
       MetricsProtocol: protocolFor(txn, service, kind),
       TransparentProxy: proxies.length > 0 && proxies.every((proxy) => proxy.Proxy.Mode === 'transparent'),
-      UpstreamSources: Object.fromEntries(upstreams),
-      DownstreamSources: Object.fromEntries(downstreams),
+      UpstreamSources: yield* recordOf(upstreams, (_, source) => source),
+      DownstreamSources: yield* recordOf(downstreams, (_, source) => source),
     },
   }
 }
@@ -159,17 +164,22 @@ function servicesBehind({ Services }: BoundApiGateway): string[] {
 /**
  * Adds the candidates that intentions allow, including those with L7 permissions. Existing links are left unchanged.
  */
-function addAllowed(links: Links, service: string, candidates: Iterable<string>, rules: IntentionRules): void {
-  for (const name of candidates) {
-    if (links.has(name) || name === CONSUL_SERVICE || fold(name) === fold(service)) continue
+function addAllowed(links: Links, service: string, candidates: Iterable<string>, rules: IntentionRules): Slices<void> {
+  return forEachService(candidates, (name) => {
+    if (links.has(name) || name === CONSUL_SERVICE || fold(name) === fold(service)) return
     const { Allowed, HasPermissions, HasExact, DefaultAllow } = decisionOn(name, rules)
-    if (!Allowed && !HasPermissions) continue
+    if (!Allowed && !HasPermissions) return
     links.set(name, HasExact ? 'specific-intention' : DefaultAllow ? 'default-allow' : 'wildcard-intention')
-  }
+  })
 }
 
-function decisionsOn(links: Links, rules: IntentionRules): Record<string, IntentionDecision> {
-  return Object.fromEntries(Array.from(links.keys(), (name) => [name, decisionOn(name, rules)]))
+function* recordOf<T>(links: Links, value: (name: string, source: TopologySource) => T): Slices<Record<string, T>> {
+  // Without a prototype while it is filled, since a service may be called `__proto__`.
+  const record: Record<string, T> = Object.create(null)
+  yield* forEachService(links, ([name, source]) => {
+    record[name] = value(name, source)
+  })
+  return Object.setPrototypeOf(record, Object.prototype)
 }
 
 function decisionOn(name: string, { deciding, defaultAllow }: IntentionRules): IntentionDecision {
