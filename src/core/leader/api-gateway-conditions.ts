@@ -2,9 +2,11 @@
  * The status conditions of API gateways and their routes. Types, reasons and messages are Consul's: clients match them,
  * and a Consul leader rewrites a status that differs in any of them.
  */
+import type { Slices } from '../../base/slices.ts'
 import type { ResourceReference } from '../../model/config-entries/common.ts'
 import type { ApiGateway } from '../../model/config-entries/config-entry.ts'
 import type { GoTime } from '../../model/time.ts'
+import { mapInSteps } from '../store/mesh/each-service.ts'
 
 type StoredCondition = NonNullable<ApiGateway['Status']['Conditions']>[number]
 
@@ -68,17 +70,19 @@ export function gatewayNotFound(parent: ResourceReference): Condition {
  * Returns the conditions to store, sorted, or undefined if the stored ones are equivalent. A condition that has not
  * changed keeps its transition time.
  */
-export function updatedConditions(
+export function* updatedConditions(
   stored: readonly StoredCondition[] | null,
   wanted: readonly Condition[],
   now: GoTime,
-): StoredCondition[] | undefined {
-  const existing = new Map((stored ?? []).map((each) => [contentKey(each), each]))
-  const keyed = wanted.map((each) => ({ key: contentKey(each), condition: each }))
+): Slices<StoredCondition[] | undefined> {
+  const existing = new Map(yield* mapInSteps(stored ?? [], (each) => [contentKey(each), each] as const))
+  const keyed = yield* mapInSteps(wanted, (each) => ({ key: contentKey(each), condition: each }))
   if (keyed.length === (stored?.length ?? 0) && keyed.every(({ key }) => existing.has(key))) return undefined
-  return keyed
-    .sort((a, b) => (a.key < b.key ? -1 : 1))
-    .map(({ key, condition }) => existing.get(key) ?? { ...condition, LastTransitionTime: now })
+  keyed.sort((a, b) => (a.key < b.key ? -1 : 1))
+  return yield* mapInSteps(
+    keyed,
+    ({ key, condition }) => existing.get(key) ?? { ...condition, LastTransitionTime: now },
+  )
 }
 
 export function referenceKey({ Kind, Name, SectionName }: ResourceReference): string {

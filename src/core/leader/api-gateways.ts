@@ -4,8 +4,10 @@
  * The result depends on no earlier status, so one round of writes reaches the fixed point, which is also Consul's.
  * Source: Consul's agent/consul/gateways/controller_gateways.go.
  */
+
 import { deepEqual } from '../../base/deep-equal.ts'
 import { quoteGo } from '../../base/go-quote.ts'
+import { Pace, type Slices } from '../../base/slices.ts'
 import type { ResourceReference } from '../../model/config-entries/common.ts'
 import {
   type ApiGateway,
@@ -23,9 +25,9 @@ import {
 import { ConsulError } from '../../model/errors.ts'
 import type { GoTime } from '../../model/time.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
-import type { Slices } from '../store/engine/slices.ts'
 import { configKey, fold } from '../store/engine/tables.ts'
 import { chainEntries, entriesOf, summarizeChain } from '../store/mesh/chain-entries.ts'
+import { forEachService, mapInSteps } from '../store/mesh/each-service.ts'
 import {
   type Condition,
   gatewayAccepted,
@@ -41,6 +43,8 @@ import {
 
 /** Routes or gateways per time slice: about a millisecond. */
 const ENTRIES_PER_SLICE = 32
+
+type Read = <T>(query: (txn: ReadTxn) => T) => T
 
 /** A gateway, and what has been bound to it so far. */
 interface Binding {
@@ -62,10 +66,7 @@ interface ListenerBinding {
  * Returns check-and-set writes. Bindings come before statuses, so that a status never announces a binding too early.
  * @param read runs a read of the current state; the caller must plan again if that changes between slices
  */
-export function* apiGatewayWrites(
-  read: <T>(query: (txn: ReadTxn) => T) => T,
-  now: GoTime,
-): Slices<ConfigEntryRequest[]> {
+export function* apiGatewayWrites(read: Read, now: GoTime): Slices<ConfigEntryRequest[]> {
   const { gateways, stored, routes } = read((txn) => ({
     gateways: [...entriesOf(txn, 'api-gateway')],
     stored: new Map(Array.from(entriesOf(txn, 'bound-api-gateway'), (entry) => [fold(entry.Name), entry])),
@@ -73,8 +74,8 @@ export function* apiGatewayWrites(
   }))
   const bindingWrites: ConfigEntryRequest[] = []
   const statusWrites: ConfigEntryRequest[] = []
-  const setStatus = (entry: ApiGateway | GatewayRoute, wanted: Condition[]) => {
-    const Conditions = updatedConditions(entry.Status.Conditions, wanted, now)
+  function* setStatus(entry: ApiGateway | GatewayRoute, wanted: Condition[]): Slices<void> {
+    const Conditions = yield* updatedConditions(entry.Status.Conditions, wanted, now)
     if (Conditions === undefined) return
     statusWrites.push({ Op: 'upsert-with-status-cas', Entry: { ...entry, Status: { Conditions } } })
   }
@@ -83,32 +84,33 @@ export function* apiGatewayWrites(
 
   const bindings = new Map<string, Binding>()
   for (const gateway of gateways) {
-    const binding = read((txn) => bindCertificates(txn, gateway))
+    const binding = yield* bindCertificates(read, gateway)
     bindings.set(gateway.Name, binding)
     if (isSliceFull()) yield
   }
   for (const route of routes) {
     const acceptance = read((txn) => routeAcceptance(txn, route))
-    setStatus(route, [acceptance, ...bindRoute(route, acceptance.Status === 'True', bindings)])
+    yield* setStatus(route, [acceptance, ...(yield* bindRoute(route, acceptance.Status === 'True', bindings))])
     if (isSliceFull()) yield
   }
   for (const binding of bindings.values()) {
     const key = fold(binding.gateway.Name)
     const before = stored.get(key)
     stored.delete(key)
-    const Entry = boundEntry(binding, before)
-    if (before === undefined || !deepEqual(contentOf(before), contentOf(Entry)))
+    const Entry = yield* boundEntry(binding, before)
+    if (before === undefined || !deepEqual(yield* contentOf(before), yield* contentOf(Entry)))
       bindingWrites.push({ Op: 'upsert-cas', Entry })
-    setStatus(binding.gateway, gatewayConditions(binding))
+    yield* setStatus(binding.gateway, yield* gatewayConditions(binding))
     if (isSliceFull()) yield
   }
   for (const Entry of stored.values()) bindingWrites.push({ Op: 'delete-cas', Entry })
   return [...bindingWrites, ...statusWrites]
 }
 
-function bindCertificates(txn: ReadTxn, gateway: ApiGateway): Binding {
-  const exists = ({ Kind, Name }: ResourceReference) => txn.get('config-entries', configKey(Kind, Name)) !== undefined
-  const listeners = (gateway.Listeners ?? []).map((listener): ListenerBinding => {
+function* bindCertificates(read: Read, gateway: ApiGateway): Slices<Binding> {
+  const exists = ({ Kind, Name }: ResourceReference) =>
+    read((txn) => txn.get('config-entries', configKey(Kind, Name))) !== undefined
+  const listeners = yield* mapInSteps(gateway.Listeners ?? [], (listener): ListenerBinding => {
     const references = listener.TLS.Certificates ?? []
     const missingCertificate = references.findLast((each) => !exists(each))?.Name
     return { listener, certificates: references.filter(exists), missingCertificate, routes: new Set() }
@@ -131,21 +133,36 @@ function routeAcceptance(txn: ReadTxn, route: GatewayRoute): Condition {
 }
 
 /** Adds the route to the bindings of its parents, and returns its condition for each parent. */
-function bindRoute(route: GatewayRoute, accepted: boolean, bindings: ReadonlyMap<string, Binding>): Condition[] {
+function* bindRoute(
+  route: GatewayRoute,
+  accepted: boolean,
+  bindings: ReadonlyMap<string, Binding>,
+): Slices<Condition[]> {
   const reference: ResourceReference = { Kind: route.Kind, Name: route.Name, SectionName: '' }
   const storedMessages = new Set(route.Status.Conditions?.map(({ Message }) => Message))
-  const parents = new Map((route.Parents ?? []).map((parent) => [referenceKey(parent), parent]))
-  return Array.from(parents.values(), (parent) => {
+  const parents = new Map(yield* mapInSteps(route.Parents ?? [], (parent) => [referenceKey(parent), parent] as const))
+  const bound = new Set<Binding>()
+  const conditions: Condition[] = []
+  const pace = new Pace()
+  for (const parent of parents.values()) {
     const binding = parent.Kind === 'api-gateway' || parent.Kind === '' ? bindings.get(parent.Name) : undefined
-    if (binding === undefined) return gatewayNotFound(parent)
+    if (pace.due(1 + (binding?.listeners.length ?? 0))) yield
+    if (binding === undefined) {
+      conditions.push(gatewayNotFound(parent))
+      continue
+    }
     const { listeners, errors } = matchListeners(route, accepted, binding, parent.SectionName)
     for (const { routes } of listeners) routes.add(reference)
-    for (const service of listeners.length > 0 ? routeServices(route) : []) {
-      binding.services.set(service, (binding.services.get(service) ?? new Set()).add(reference))
-    }
+    if (listeners.length > 0) bound.add(binding)
     // Consul reports the error of a random listener. Keep its choice, so that a change of leader writes nothing.
-    return routeBound(parent, errors.find((error) => storedMessages.has(error)) ?? errors[0])
-  })
+    conditions.push(routeBound(parent, errors.find((error) => storedMessages.has(error)) ?? errors[0]))
+  }
+  for (const { services } of bound) {
+    yield* forEachService(routeServices(route), (name) =>
+      services.set(name, (services.get(name) ?? new Set()).add(reference)),
+    )
+  }
+  return conditions
 }
 
 /**
@@ -181,36 +198,43 @@ function matchListeners(
     : refuse(`${failedByName} with listener '${section}'`)
 }
 
-function gatewayConditions({ gateway, accepted, listeners }: Binding): Condition[] {
-  const ofListeners = listeners.flatMap(({ listener, missingCertificate: missing, routes }) => {
+function* gatewayConditions({ gateway, accepted, listeners }: Binding): Slices<Condition[]> {
+  const ofListeners = yield* mapInSteps(listeners, ({ listener, missingCertificate: missing, routes }) => {
     const reference = { Kind: gateway.Kind, Name: gateway.Name, SectionName: listener.Name }
     return [
       listenerResolved(reference, missing === undefined ? undefined : `certificate ${quoteGo(missing)} not found`),
       listenerConflicted(reference, listener.Protocol === 'tcp' && routes.size > 1),
     ]
   })
-  return [gatewayAccepted(accepted), ...ofListeners]
+  return [gatewayAccepted(accepted), ...ofListeners.flat()]
 }
 
-function boundEntry({ gateway, listeners, services }: Binding, before: BoundApiGateway | undefined): BoundApiGateway {
+function* boundEntry(
+  { gateway, listeners, services }: Binding,
+  before: BoundApiGateway | undefined,
+): Slices<BoundApiGateway> {
   return {
     ...(before ?? completeEntry({ Kind: 'bound-api-gateway' })),
     Name: gateway.Name,
-    Listeners: listeners.map(({ listener, routes, certificates }) => ({
+    Listeners: yield* mapInSteps(listeners, ({ listener, routes, certificates }) => ({
       Name: listener.Name,
       Routes: routes.size === 0 ? null : [...routes],
       Certificates: certificates.length === 0 ? null : certificates,
     })),
-    Services: Object.fromEntries(Array.from(services, ([service, routes]) => [service, [...routes]])),
+    Services: Object.fromEntries(yield* mapInSteps(services, ([service, routes]) => [service, [...routes]])),
   }
 }
 
 /** The content of a binding without the order of its routes, which in Consul is the order of their arrival. */
-function contentOf({ Name, Listeners, Services }: BoundApiGateway): unknown {
+function* contentOf({ Name, Listeners, Services }: BoundApiGateway): Slices<unknown> {
   const sorted = (references: ResourceReference[] | null) => (references ?? []).map(referenceKey).sort()
   return [
     Name,
-    (Listeners ?? []).map((each) => [each.Name, sorted(each.Routes), (each.Certificates ?? []).map(referenceKey)]),
-    Object.fromEntries(Object.entries(Services ?? {}).map(([service, routes]) => [service, sorted(routes)])),
+    yield* mapInSteps(Listeners ?? [], (each) => [
+      each.Name,
+      sorted(each.Routes),
+      (each.Certificates ?? []).map(referenceKey),
+    ]),
+    yield* mapInSteps(Object.keys(Services ?? {}).sort(), (service) => [service, sorted(Services![service]!)]),
   ]
 }

@@ -11,3 +11,10 @@ export function* forEachService<T>(services: Iterable<T>, visit: (service: T) =>
     visit(service)
   }
 }
+
+/** `Array.from` in steps, for items that cost about as much as a service. */
+export function* mapInSteps<T, U>(items: Iterable<T>, convert: (item: T) => U): Slices<U[]> {
+  const converted: U[] = []
+  yield* forEachService(items, (item) => converted.push(convert(item)))
+  return converted
+}
