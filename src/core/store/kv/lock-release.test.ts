@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Command } from '../../../model/command.ts'
+import type { TxnOp } from '../../../model/txn.ts'
 import { applyCommand } from '../apply.ts'
 import { memoryRows } from '../engine/memory.ts'
 import type { ReadTxn } from '../engine/rows.ts'
@@ -13,9 +14,18 @@ const ID = '11111111-1111-1111-1111-111111111111'
 const LOCKS = 4 * LOCKS_AT_ONCE_MAX
 const NODE = { Datacenter: 'dc1', Node: 'n', Address: '10.0.0.1' }
 
+function transaction(op: Partial<TxnOp>): Command {
+  const none = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
+  return { type: 'Txn', body: { Ops: [{ ...none, ...op }] } }
+}
+
 const COMMANDS: Record<string, Command> = {
   destroyed: { type: 'Session', body: { Datacenter: 'dc1', Op: 'destroy', Session: sampleSession(ID, 'n') } },
   'on a deregistered node': { type: 'Deregister', body: { Datacenter: 'dc1', Node: 'n' } },
+  'on a node that a transaction deletes': transaction({ Node: { Verb: 'delete', Node: sampleNode('n') } }),
+  'with a check that a transaction fails': transaction({
+    Check: { Verb: 'set', Check: sampleCheck('n', 'c', { Status: 'critical' }) },
+  }),
   'with a failing check': { type: 'Register', body: { ...NODE, Check: sampleCheck('n', 'c', { Status: 'critical' }) } },
 }
 

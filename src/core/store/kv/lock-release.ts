@@ -2,9 +2,11 @@
  * Applies a command that may invalidate a session with very many locks. The command runs first, as if no key were
  * locked, and the locks are released in time slices. The rows end up the same, since these commands read no keys.
  */
+import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { Command } from '../../../model/command.ts'
 import type { DirEntry } from '../../../model/kv/kv.ts'
 import type { Session } from '../../../model/kv/session.ts'
+import type { TxnOp } from '../../../model/txn.ts'
 import type { Change, ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'
 import { sessionPrefix } from '../engine/tables.ts'
@@ -29,11 +31,25 @@ const NONE: readonly Session[] = []
 function sessionsAtStake(txn: ReadTxn, { type, body }: Command): readonly Pick<Session, 'ID'>[] {
   if (type === 'Session') return body.Op === 'destroy' ? [body.Session] : NONE
   if (type === 'Deregister') return sessionsOfNode(txn, body.Node)
+  if (type === 'Txn') return sessionsOfOps(txn, body.Ops ?? [])
   if (type !== 'Register') return NONE
-  const fails = [body.Check, ...(body.Checks ?? [])].some(
-    (check) => check?.Status === 'critical' || check?.Status === '',
-  )
-  return fails ? sessionsOfNode(txn, body.Node) : NONE
+  return [body.Check, ...(body.Checks ?? [])].some(isFailing) ? sessionsOfNode(txn, body.Node) : NONE
+}
+
+function isFailing(check: HealthCheck | null | undefined): boolean {
+  return check?.Status === 'critical' || check?.Status === ''
+}
+
+/** Operations on keys must see the locks released, and one on a session must keep them, so both run in one step. */
+function sessionsOfOps(txn: ReadTxn, ops: readonly TxnOp[]): readonly Session[] {
+  if (ops.some((op) => op.KV !== null || op.Session !== null)) return NONE
+  const nodes = new Set<string>()
+  for (const { Node, Service, Check } of ops) {
+    if (Node?.Verb.startsWith('delete')) nodes.add(Node.Node.Node)
+    if (Service?.Verb.startsWith('delete')) nodes.add(Service.Node)
+    if (Check && (Check.Verb.startsWith('delete') || isFailing(Check.Check))) nodes.add(Check.Check.Node)
+  }
+  return [...nodes].flatMap((node) => sessionsOfNode(txn, node))
 }
 
 /** A view in which sessions hold no locks. */
