@@ -4,7 +4,7 @@ import { formatGoDuration } from '../../base/go-duration.ts'
 import { trimTrailing } from '../../base/trim.ts'
 import { type Field, type Infer, type ScalarKind, type StructShape, zeroOf } from '../../model/fields.ts'
 import { type GoTime, isZeroTime } from '../../model/time.ts'
-import { jsonBytes, jsonMap, jsonText, jsonTexts, jsonValue } from './json.ts'
+import { jsonBytes, jsonItems, jsonMap, jsonText, jsonTexts, jsonValue } from './json.ts'
 
 type Write<T> = (value: T) => string
 
@@ -45,7 +45,7 @@ function anyJsonOf(field: Field, others: boolean, overrides: Overrides = {}): Wr
     case 'list': {
       if (field.of.kind === 'string') return jsonTexts as Write<unknown>
       const item = anyJsonOf(field.of, others)
-      return (values) => (values === null ? 'null' : `[${(values as unknown[]).map(item).join(',')}]`)
+      return (values) => (values === null ? 'null' : `[${jsonItems(values as unknown[], item)}]`)
     }
     case 'services': {
       const item = anyJsonOf(field.of, others)

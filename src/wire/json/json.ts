@@ -5,9 +5,11 @@
  * Output is composed of fragments. A fragment is JSON encoded for a depth: either `COMPACT`, or the indentation level
  * of its continuation lines. An unchanged row is therefore encoded once and afterwards only concatenated.
  */
+
 import { Buffer } from 'node:buffer'
 import { byteKey, isAscii } from '../../base/text.ts'
 import { NESTING_MAX, STORED_NESTING_MAX } from '../../model/request-limits.ts'
+import { CHUNK_CHARS, documentInPart, type Encoded, fitsStep, gapCount, leaveGap } from './gaps.ts'
 
 /** The depth of a fragment; `COMPACT` means no white space at all. */
 export type Depth = number
@@ -29,6 +31,9 @@ const INVALID = 0x80
 const SEPARATOR_ESCAPE = 0x5c75_3230
 const ESCAPE_CHARS_MAX = 6
 const LONG_TEXT_CHARS = 4 << 10
+/** Escaping this many characters takes as long as encoding an item of a list. */
+const CHARS_PER_ITEM = 128
+const PIECE_CHARS = 16 << 10
 
 /** A line break and `depth` levels of indentation. */
 export function lineBreak(depth: Depth): string {
@@ -38,8 +43,46 @@ export function lineBreak(depth: Depth): string {
 /** A JSON string. Invalid UTF-8 bytes (base/text.ts) become the escape `\ufffd`, as in Go. */
 export function jsonText(text: string): string {
   if (!NEEDS_ESCAPE.test(text)) return `"${text}"`
+  if (text.length > LONG_TEXT_CHARS && !fitsStep(text.length / CHARS_PER_ITEM)) return textGap(text)
+  return escapeText(text)
+}
+
+function escapeText(text: string): string {
   if (!ESCAPED_DIFFERENTLY.test(text)) return JSON.stringify(text)
   return text.length > LONG_TEXT_CHARS ? escapeLong(text) : `"${text.replace(ESCAPES, escapeChar)}"`
+}
+
+function textGap(text: string): string {
+  function* fill(): Iterable<string> {
+    for (let at = 0, end = 0; at < text.length; at = end) {
+      end = at + PIECE_CHARS
+      // A surrogate pair stays together.
+      if ((text.codePointAt(end - 1) ?? 0) > 0xffff) end += 1
+      yield escapeText(text.slice(at, end)).slice(1, -1)
+    }
+  }
+  return `"${leaveGap(fill)}"`
+}
+
+/** What stands between the brackets of a compact array or object. */
+export function jsonItems<T>(items: readonly T[], encode: (item: T) => string): string {
+  return fitsStep(items.length) ? items.map((item) => encode(item)).join(',') : itemsGap(items, encode)
+}
+
+function itemsGap<T>(items: readonly T[], encode: (item: T) => string): string {
+  return leaveGap(function* (before): Iterable<Encoded> {
+    const line = before.lastIndexOf('\n')
+    const depth = line < 0 ? COMPACT : (before.length - line - 1) / INDENT.length
+    let at = 0
+    const encodeSome = () => {
+      let text = ''
+      for (; at < items.length && text.length < CHUNK_CHARS && gapCount() === 0 && fitsStep(1); at++) {
+        text += at === 0 ? encode(items[at]!) : `,${encode(items[at]!)}`
+      }
+      return atDepth(text, depth)
+    }
+    while (at < items.length) yield documentInPart(encodeSome)
+  })
 }
 
 /** For each ASCII character, and `INVALID`, what is written for it: up to six bytes, and in the eighth their number. */
@@ -136,11 +179,16 @@ export function sortedKeys(map: object): string[] {
   return keys.sort((a, b) => (order.get(a)! < order.get(b)! ? -1 : 1))
 }
 
+/** The limit of metadata, which is on hot paths. */
+const SMALL_MAP_KEYS = 64
+
 /** A map as a compact object, or `null`. */
 export function jsonMap<T>(map: Record<string, T> | null | undefined, value: (item: T) => string): string {
   if (map === null || map === undefined) return 'null'
+  const keys = sortedKeys(map)
+  if (keys.length > SMALL_MAP_KEYS) return `{${jsonItems(keys, (key) => `${jsonText(key)}:${value(map[key]!)}`)}}`
   let text = ''
-  for (const key of sortedKeys(map)) text += `${text === '' ? '' : ','}${jsonText(key)}:${value(map[key]!)}`
+  for (const key of keys) text += `${text === '' ? '' : ','}${jsonText(key)}:${value(map[key]!)}`
   return `{${text}}`
 }
 
@@ -296,7 +344,9 @@ export function fragments<Row extends object>(encode: (row: Row) => string): (ro
     const cache = caches[depth + 1]!
     const known = cache.young.get(row)
     if (known !== undefined) return known
+    const gapsBefore = gapCount()
     const text = cache.old.get(row) ?? flat(atDepth(encode(row), depth))
+    if (gapCount() > gapsBefore) return text
     if (cache.added >= FRAGMENTS_MAX / 2) Object.assign(cache, { young: new WeakMap(), old: cache.young, added: 0 })
     cache.young.set(row, text)
     cache.added += 1

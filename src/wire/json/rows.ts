@@ -16,6 +16,7 @@ import type { DirEntry } from '../../model/kv/kv.ts'
 import type { Session } from '../../model/kv/session.ts'
 import { apiProxyConfig, apiUpstream } from '../../model/mesh/proxy.ts'
 import { jsonOf } from './fields.ts'
+import { chunksOf, documentInPart } from './gaps.ts'
 import {
   atDepth,
   COMPACT,
@@ -138,8 +139,8 @@ export function* checkServiceNodesChunks(rows: readonly CheckServiceNode[], dept
   for (let at = 0; at < rows.length; ) {
     const from = at
     for (let count = 0; at < rows.length && count < ROWS_IN_CHUNK; at++) count += 1 + rows[at]!.Checks.length
-    const text = checkServiceNodesJson(rows.slice(from, at), depth)
-    yield `${from === 0 ? '[' : ','}${text.slice(1, -end.length)}`
+    const encode = () => checkServiceNodesJson(rows.slice(from, at), depth).slice(1, -end.length)
+    yield* chunksOf([from === 0 ? '[' : ',', documentInPart(encode)])
   }
   yield depth >= 0 ? `${end}\n` : end
 }

@@ -1,18 +1,19 @@
 /**
- * JSON array responses. Most are encoded at once. A long one is encoded in chunks as the client reads them, so a
+ * JSON responses that may be large. Most are encoded at once. A long one is encoded in chunks as the client reads them, so a
  * response of any size neither blocks the event loop nor is held in memory in full.
  */
+
 import { sizeOf } from '../../../base/heap-size.ts'
 import type { BodyChunks, HttpResponse } from '../../../host/host.ts'
 import type { SizedResponse } from '../../../host/http-server/stream-bytes.ts'
 import type { QueryMeta } from '../../../model/query.ts'
-import { type Depth, inside, jsonArray, jsonText, lineBreak } from '../../../wire/json/json.ts'
+import { CHUNK_CHARS, chunksOf, documentInPart, type Encoded, encodeInPart } from '../../../wire/json/gaps.ts'
+import { atDepth, type Depth, inside, jsonArray, jsonText, lineBreak } from '../../../wire/json/json.ts'
 import { BodyCache } from './cached-body.ts'
-import { bodyWithMeta, type RpcExchange } from './exchange.ts'
+import { bodyWithMeta, json, type RpcExchange } from './exchange.ts'
 
 /** Longer responses are chunked. Encoding this many characters takes a millisecond or two. */
 const UNCHUNKED_CHARS_MAX = 256 << 10
-const CHUNK_CHARS = 64 << 10
 /** Shorter bodies are cheap to encode, and are not compressed. */
 const CACHED_CHARS_MIN = 1024
 
@@ -32,7 +33,7 @@ export function listWithMeta<T>(
   const head: string[] = []
   const chars = encodeHead(head, items, encode, inside(depth))
   if (head.length < items.length) {
-    const body = chunksOf(head, { brackets: '[]', items, encode, depth }, '', depth < 0 ? '' : '\n')
+    const body = chunksOf(partsOf(head, { brackets: '[]', items, encode, depth }, '', depth < 0 ? '' : '\n'))
     const response: SizedResponse = bodyWithMeta(meta, body, consistency)
     response.sourceBytes = chars + sizeOf(items, 'shared')
     return response
@@ -40,6 +41,36 @@ export function listWithMeta<T>(
   const text = arrayText(head, depth)
   if (chars < CACHED_CHARS_MIN || !Object.isFrozen(items)) return bodyWithMeta(meta, text, consistency)
   return bodyWithMeta(meta, bodyCache.set(items, encode, depth, text), consistency)
+}
+
+/** Like `jsonWithMeta`, for a reply that may have long strings or lists. @param encode for `exchange.depth` */
+export function documentWithMeta(
+  { depth }: RpcExchange,
+  reply: QueryMeta,
+  encode: () => string,
+  consistency = '',
+): HttpResponse {
+  const document = documentInPart(() => (depth < 0 ? encode() : `${encode()}\n`))
+  if (typeof document === 'string') return bodyWithMeta(reply, document, consistency)
+  const response: SizedResponse = bodyWithMeta(reply, chunksOf([document]), consistency)
+  response.sourceBytes = document.text.length + sizeOf(reply, 'shared')
+  return response
+}
+
+/** Like `jsonCompact`, for local data that may have long strings or lists. @param source what `encode` reads */
+export function compactDocument(
+  exchange: RpcExchange,
+  source: unknown,
+  encode: () => string,
+  status = 200,
+): HttpResponse {
+  const { depth } = exchange
+  const document = documentInPart(() => atDepth(encode(), depth))
+  if (typeof document === 'string') return json(exchange, document, status)
+  const response: SizedResponse = json(exchange, '', status)
+  response.body = chunksOf([document, depth < 0 ? '' : '\n'])
+  response.sourceBytes = document.text.length + sizeOf(source, 'shared')
+  return response
 }
 
 function arrayText(items: readonly string[], depth: Depth): string {
@@ -67,18 +98,19 @@ export function fieldJson(name: string, value: string, depth: Depth): string {
  * @param respond gets the complete body
  */
 export function withCollection<T>(
-  document: string,
+  encodeDocument: () => string,
   collection: Collection<T>,
   respond: (body: string | BodyChunks) => HttpResponse,
 ): HttpResponse {
-  const { brackets, items, encode, depth } = collection
-  const [before = '', rest = ''] = document.split(COLLECTION)
-  const after = depth < 0 ? rest : `${rest}\n`
-  if (items.length === 0) return respond(before + brackets + after)
+  const { items, encode, depth } = collection
+  const document = documentInPart(encodeDocument)
+  const isWhole = typeof document === 'string'
+  const [start = '', end = ''] = (isWhole ? document : document.text).split(COLLECTION)
+  const part = (text: string): Encoded => (isWhole ? text : { text, gaps: document.gaps })
   const head: string[] = []
   const chars = encodeHead(head, items, encode, inside(depth))
-  const body = chunksOf(head, collection, before, after)
-  if (head.length === items.length) return respond([...body].join(''))
+  const body = chunksOf(partsOf(head, collection, part(start), part(depth < 0 ? end : `${end}\n`)))
+  if (isWhole && head.length === items.length) return respond([...body].join(''))
   const response: SizedResponse = respond(body)
   response.sourceBytes = chars + sizeOf(items, 'shared')
   return response
@@ -88,31 +120,37 @@ export function withCollection<T>(
 function encodeHead<T>(head: string[], items: readonly T[], encode: Collection<T>['encode'], depth: Depth): number {
   let chars = 0
   while (head.length < items.length && chars < UNCHUNKED_CHARS_MAX) {
-    const text = encode(items[head.length]!, depth)
+    const text = encodeInPart(encode, items[head.length]!, depth)
+    if (typeof text !== 'string') break
     head.push(text)
     chars += text.length
   }
   return chars
 }
 
-/** @param head the first items, already encoded: at least one */
-function* chunksOf<T>(
+/** @param head the first items, already encoded */
+function* partsOf<T>(
   head: readonly string[],
   { brackets, items, encode, depth }: Collection<T>,
-  before: string,
-  after: string,
-): Generator<string> & BodyChunks {
+  before: Encoded,
+  after: Encoded,
+): Generator<Encoded> {
   const itemDepth = inside(depth)
-  const separator = depth < 0 ? ',' : `,${lineBreak(itemDepth)}`
-  yield `${before}${brackets[0]}${separator.slice(1)}${head.join(separator)}`
+  const indent = depth < 0 ? '' : lineBreak(itemDepth)
+  const separator = `,${indent}`
+  yield before
+  yield items.length === 0 ? brackets : `${brackets[0]}${indent}${head.join(separator)}`
   for (let at = head.length; at < items.length; ) {
-    const texts = ['']
-    for (let chars = 0; at < items.length && chars < CHUNK_CHARS; at++) {
-      const text = encode(items[at]!, itemDepth)
-      texts.push(text)
-      chars += text.length
+    const texts = at === 0 ? [] : ['']
+    let text: Encoded = ''
+    for (let chars = 0; at < items.length && chars < CHUNK_CHARS && typeof text === 'string'; at++) {
+      text = encodeInPart(encode, items[at]!, itemDepth)
+      texts.push(typeof text === 'string' ? text : '')
+      chars += texts.at(-1)!.length
     }
     yield texts.join(separator)
+    if (typeof text !== 'string') yield text
   }
-  yield `${depth < 0 ? '' : lineBreak(depth)}${brackets[1]}${after}`
+  if (items.length > 0) yield `${depth < 0 ? '' : lineBreak(depth)}${brackets[1]}`
+  yield after
 }

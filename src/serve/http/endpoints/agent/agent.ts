@@ -42,7 +42,7 @@ import {
   refuseNamespace,
   refusePartition,
 } from '../../framework/exchange.ts'
-import { COLLECTION, withCollection } from '../../framework/lists.ts'
+import { COLLECTION, compactDocument, withCollection } from '../../framework/lists.ts'
 import { token } from '../../framework/options.ts'
 import {
   authorizer,
@@ -85,7 +85,11 @@ export async function members(exchange: Exchange): Promise<HttpResponse> {
   const shown = filter === undefined ? readable : await runSlices(exchange, filter.select(readable))
   const encode = (member: Member, depth: Depth) => atDepth(memberJson(member), depth)
   const list = { brackets: '[]', items: shown, encode, depth: exchange.depth } as const
-  const response = withCollection(COLLECTION, list, (body) => ({ ...json(exchange, ''), body }))
+  const response = withCollection(
+    () => COLLECTION,
+    list,
+    (body) => ({ ...json(exchange, ''), body }),
+  )
   return markFiltered(response, readable.length < all.length, token(exchange))
 }
 
@@ -105,8 +109,7 @@ export async function localServices(exchange: Exchange): Promise<HttpResponse> {
   const readable = all.filter(({ Service }) => can.allowed('service', 'read', Service))
   const shown = filter === undefined ? readable : await runSlices(exchange, filter.select(readable, agentView))
   const byId = Object.fromEntries(shown.map((service) => [service.ID, service]))
-  const response = jsonCompact(
-    exchange,
+  const response = compactDocument(exchange, shown, () =>
     jsonMap(byId, (service) => agentServiceJson(service, exchange.backend.self.datacenter)),
   )
   return markFiltered(response, readable.length < all.length, token(exchange))
@@ -131,10 +134,7 @@ export async function checks(exchange: Exchange): Promise<HttpResponse> {
   const readable = all.filter((check) => mayRead(can, check, self.nodeName))
   const shown = await runSlices(exchange, selectLazily(exchange.params.get('filter'), HEALTH_CHECK_FIELDS, readable))
   const byId = Object.fromEntries(shown.map((check) => [check.CheckID, check]))
-  const response = jsonCompact(
-    exchange,
-    jsonMap(byId, (check) => healthCheckJson(check, -1)),
-  )
+  const response = compactDocument(exchange, shown, () => jsonMap(byId, (check) => healthCheckJson(check, -1)))
   return markFiltered(response, readable.length < all.length, token(exchange))
 }
 

@@ -2,16 +2,18 @@
  * `/v1/agent/health/service/…`: the health of a local service, for load balancers that only check the status code: 200
  * passing, 429 warning, 503 critical or in maintenance, 404 unknown (agent/agent_endpoint.go).
  */
+
 import type { Authorizer } from '../../../../core/acl/authorizer.ts'
 import { requirePermission } from '../../../../core/acl/denied.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { NodeService } from '../../../../model/catalog/catalog.ts'
 import { type HealthCheck, NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../../../model/catalog/health.ts'
-import { jsonText } from '../../../../wire/json/json.ts'
+import { jsonItems, jsonText } from '../../../../wire/json/json.ts'
 import { agentHealthCheckJson, agentServiceJson } from '../../../../wire/json/rows.ts'
 import type { Self } from '../../../backend.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { type Exchange, jsonCompact, refuseNamespace } from '../../framework/exchange.ts'
+import { compactDocument } from '../../framework/lists.ts'
 import { authorizer, mayRead, permit } from '../../framework/permit.ts'
 
 const STATUS_CODES: Record<string, number> = { passing: 200, warning: 429 }
@@ -19,10 +21,11 @@ const UNHEALTHY = 503
 const NOT_FOUND = 404
 
 interface ServiceHealth {
+  service: NodeService
   code: number
   /** The aggregated status; "" if a check has an unknown status. */
   status: string
-  json: string
+  json(): string
 }
 
 export async function serviceHealthById(exchange: Exchange): Promise<HttpResponse> {
@@ -40,7 +43,10 @@ export async function serviceHealthById(exchange: Exchange): Promise<HttpRespons
   }
   requirePermission(can, 'service', 'read', found.service.Service)
   const { code, status, json } = healthOf(backend.self, can, found.service)
-  return withReason(wantsText(exchange) ? text(code, status) : jsonCompact(exchange, json, code), status)
+  return withReason(
+    wantsText(exchange) ? text(code, status) : compactDocument(exchange, found.service, json, code),
+    status,
+  )
 }
 
 export async function serviceHealthByName(exchange: Exchange): Promise<HttpResponse> {
@@ -50,19 +56,20 @@ export async function serviceHealthByName(exchange: Exchange): Promise<HttpRespo
   const authorizer = await permit(exchange, 'service', 'read', rest)
   let code = NOT_FOUND
   let status = `ServiceName ${rest} Not Found`
-  const bodies: string[] = []
+  const instances: ServiceHealth[] = []
   for (const { service } of backend.self.services()) {
     if (service.Service !== rest) continue
     const health = healthOf(backend.self, authorizer, service)
-    bodies.push(health.json)
+    instances.push(health)
     // The worst instance wins; higher codes are worse.
     if (code === NOT_FOUND || code < health.code) {
       code = health.code
       status = health.status
     }
   }
+  const encode = () => `[${instances.map(({ json }) => json()).join(',')}]`
   return withReason(
-    wantsText(exchange) ? text(code, status) : jsonCompact(exchange, `[${bodies.join(',')}]`, code),
+    wantsText(exchange) ? text(code, status) : compactDocument(exchange, instances, encode, code),
     status,
   )
 }
@@ -93,11 +100,13 @@ function healthOf(self: Self, authorizer: Authorizer, service: NodeService): Ser
   const status = aggregate(checks)
   const code = STATUS_CODES[status] ?? UNHEALTHY
   const readable = checks.filter((check) => mayRead(authorizer, check, self.nodeName))
-  const list = `[${readable.map(agentHealthCheckJson).join(',')}]`
+  const list = () => `[${jsonItems(readable, agentHealthCheckJson)}]`
   return {
+    service,
     code,
     status,
-    json: `{"AggregatedStatus":${jsonText(status)},"Service":${agentServiceJson(service, self.datacenter)},"Checks":${list}}`,
+    json: () =>
+      `{"AggregatedStatus":${jsonText(status)},"Service":${agentServiceJson(service, self.datacenter)},"Checks":${list()}}`,
   }
 }
 

@@ -2,6 +2,7 @@
  * `/v1/agent/service/:id`: a local service with its content hash. Given a hash, the request blocks until the hash
  * changes, which is how proxies watch their registration (agent/agent.go, LocalBlockingQuery).
  */
+
 import { NANOS_PER_MS } from '../../../../base/units.ts'
 import { requirePermission } from '../../../../core/acl/denied.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
@@ -9,7 +10,8 @@ import type { NodeService } from '../../../../model/catalog/catalog.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
 import { agentServiceJson } from '../../../../wire/json/rows.ts'
 import { HttpError } from '../../framework/errors.ts'
-import { type Exchange, jsonCompact, refuseNamespace } from '../../framework/exchange.ts'
+import { type Exchange, refuseNamespace } from '../../framework/exchange.ts'
+import { compactDocument } from '../../framework/lists.ts'
 import { readWait } from '../../framework/options.ts'
 import { authorizer } from '../../framework/permit.ts'
 import { type AccessCheck, whileAuthorized } from '../../framework/revocation.ts'
@@ -55,7 +57,9 @@ async function readService(exchange: Exchange, signal: AbortSignal | undefined):
     if (known === hash && leftMs > 0 && signal?.aborted === false) {
       if (await self.nextChange(leftMs, signal)) continue
     }
-    const response = jsonCompact(exchange, agentServiceJson(found, exchange.backend.self.datacenter, hash))
+    const response = compactDocument(exchange, found, () =>
+      agentServiceJson(found, exchange.backend.self.datacenter, hash),
+    )
     response.headers.push('X-Consul-Contenthash', hash)
     return response
   }

@@ -23,7 +23,14 @@ import {
   refuseNamespace,
   refusePartition,
 } from '../../framework/exchange.ts'
-import { COLLECTION, type Collection, fieldJson, listWithMeta, withCollection } from '../../framework/lists.ts'
+import {
+  COLLECTION,
+  type Collection,
+  documentWithMeta,
+  fieldJson,
+  listWithMeta,
+  withCollection,
+} from '../../framework/lists.ts'
 import {
   consistencyOf,
   type ReadOptions,
@@ -99,11 +106,15 @@ function servicesResponse(reply: IndexedServices, depth: Depth, consistency: str
   const cached = bodyCache.get(services, undefined, depth)
   if (cached !== undefined) return bodyWithMeta(reply, cached, consistency)
   const encode = (name: string, at: Depth) => fieldJson(name, atDepth(jsonTexts(services[name]), at), at)
-  return withCollection(COLLECTION, { brackets: '{}', items: sortedKeys(services), encode, depth }, (body) => {
-    // Only immutable lists can be cached.
-    const isCached = typeof body === 'string' && Object.isFrozen(services)
-    return bodyWithMeta(reply, isCached ? bodyCache.set(services, undefined, depth, body) : body, consistency)
-  })
+  return withCollection(
+    () => COLLECTION,
+    { brackets: '{}', items: sortedKeys(services), encode, depth },
+    (body) => {
+      // Only immutable lists can be cached.
+      const isCached = typeof body === 'string' && Object.isFrozen(services)
+      return bodyWithMeta(reply, isCached ? bodyCache.set(services, undefined, depth, body) : body, consistency)
+    },
+  )
 }
 
 /** Lists the instances that accept mesh connections for a service. */
@@ -180,7 +191,7 @@ function servicesByName(
     encode,
     depth: inside(exchange.depth),
   }
-  const document = nodeDocument(exchange, datacenter, Node, COLLECTION)
+  const document = () => nodeDocument(exchange, datacenter, Node, COLLECTION)
   return withCollection(document, byId, (body) => bodyWithMeta(reply, body, consistency))
 }
 
@@ -192,10 +203,10 @@ function servicesInOrder(
 ): HttpResponse {
   const { Node, Services } = reply.NodeServices
   if (Services === null)
-    return jsonWithMeta(exchange, reply, nodeDocument(exchange, datacenter, Node, 'null'), consistency)
+    return documentWithMeta(exchange, reply, () => nodeDocument(exchange, datacenter, Node, 'null'), consistency)
   const items = translateServices(exchange, datacenter, Services)
   return withCollection(
-    nodeDocument(exchange, datacenter, Node, COLLECTION),
+    () => nodeDocument(exchange, datacenter, Node, COLLECTION),
     { brackets: '[]', items, encode: nodeServiceJson, depth: inside(exchange.depth) },
     (body) => bodyWithMeta(reply, body, consistency),
   )

@@ -1,13 +1,14 @@
 /** `/v1/health/…`: checks, and service instances with their checks (agent/health_endpoint.go). */
 
 import { parseGoBool } from '../../../../base/go-flags.ts'
-import type { HttpResponse } from '../../../../host/host.ts'
+import type { BodyChunks, HttpResponse } from '../../../../host/host.ts'
 import type {
   CheckServiceNode,
   IndexedCheckServiceNodes,
   IndexedHealthChecks,
 } from '../../../../model/catalog/health-methods.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
+import { chunksOf, encodeInPart } from '../../../../wire/json/gaps.ts'
 import type { Depth } from '../../../../wire/json/json.ts'
 import { checkListEncoder, checkServiceNodesChunks, checkServiceNodesJson } from '../../../../wire/json/rows.ts'
 import { BodyCache } from '../../framework/cached-body.ts'
@@ -121,11 +122,12 @@ function isLong(instances: readonly CheckServiceNode[]): boolean {
  */
 const bodyCache = new BodyCache<CheckServiceNode, readonly CheckServiceNode[]>(sameItems)
 
-function instancesBody(instances: readonly CheckServiceNode[], depth: Depth): string | Uint8Array {
+function instancesBody(instances: readonly CheckServiceNode[], depth: Depth): string | Uint8Array | BodyChunks {
   const first = instances[0]
   const cached = first === undefined ? undefined : bodyCache.get(first, instances, depth)
   if (cached !== undefined) return cached
-  const text = checkServiceNodesJson(instances, depth)
+  const text = encodeInPart(checkServiceNodesJson, instances, depth)
+  if (typeof text !== 'string') return chunksOf([text, depth < 0 ? '' : '\n'])
   const body = depth < 0 ? text : `${text}\n`
   return first === undefined ? body : bodyCache.set(first, instances, depth, body)
 }

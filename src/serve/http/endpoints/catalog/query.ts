@@ -29,11 +29,12 @@ import {
   texts,
   uint64,
 } from '../../../../wire/json/decode.ts'
-import { atDepth, jsonText, jsonTextMap, jsonTexts } from '../../../../wire/json/json.ts'
+import { atDepth, jsonItems, jsonText, jsonTextMap, jsonTexts } from '../../../../wire/json/json.ts'
 import { bareInstanceJson } from '../../../../wire/json/rows.ts'
 import { decodeBody } from '../../decode/bodies.ts'
 import { HttpError } from '../../framework/errors.ts'
-import { done, jsonCompact, jsonWithMeta, metaFields, plain, type RpcExchange } from '../../framework/exchange.ts'
+import { done, jsonCompact, metaFields, plain, type RpcExchange } from '../../framework/exchange.ts'
+import { documentWithMeta } from '../../framework/lists.ts'
 import {
   clientIp,
   consistencyOf,
@@ -132,8 +133,8 @@ function getQuery(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
 }
 
 function queriesResponse(exchange: RpcExchange, reply: IndexedPreparedQueries, options: QueryOptions): HttpResponse {
-  const body = `[${(reply.Queries ?? []).map(queryJson).join(',')}]`
-  return jsonWithMeta(exchange, reply, atDepth(body, exchange.depth), consistencyOf(options))
+  const body = () => `[${jsonItems(reply.Queries ?? [], queryJson)}]`
+  return documentWithMeta(exchange, reply, () => atDepth(body(), exchange.depth), consistencyOf(options))
 }
 
 function execute(exchange: RpcExchange, id: string): HttpResponse | Promise<HttpResponse> {
@@ -143,8 +144,8 @@ function execute(exchange: RpcExchange, id: string): HttpResponse | Promise<Http
   const respond = (_: RpcExchange, reply: PreparedQueryExecuteResponse, options: QueryOptions = args) => {
     // Translate addresses for the datacenter of the results, which may be a failover target.
     const instances = translateInstances(exchange, reply.Datacenter, reply.Nodes ?? [])
-    const body = executeJson(reply, instances, consistencyOf(options))
-    return jsonWithMeta(exchange, reply, atDepth(body, exchange.depth), consistencyOf(options))
+    const body = () => executeJson(reply, instances, consistencyOf(options))
+    return documentWithMeta(exchange, reply, () => atDepth(body(), exchange.depth), consistencyOf(options))
   }
   const uncached = () => orNotFound(() => callCatalog(exchange, 'PreparedQuery.Execute', args, respond))
   const response = callCached(exchange, 'PreparedQuery.Execute', args, uncached, respond)
@@ -155,8 +156,8 @@ function explain(exchange: RpcExchange, id: string): HttpResponse | Promise<Http
   const args = executeArgs(exchange, id)
   return orNotFound(() =>
     callCatalog(exchange, 'PreparedQuery.Explain', args, (_, reply, options) => {
-      const body = `{"Query":${queryJson(reply.Query)},${metaFields(reply, consistencyOf(options))}}`
-      return jsonWithMeta(exchange, reply, atDepth(body, exchange.depth), consistencyOf(options))
+      const body = () => `{"Query":${queryJson(reply.Query)},${metaFields(reply, consistencyOf(options))}}`
+      return documentWithMeta(exchange, reply, () => atDepth(body(), exchange.depth), consistencyOf(options))
     }),
   )
 }
@@ -304,7 +305,7 @@ function executeJson(
   instances: readonly CheckServiceNode[],
   consistency: string,
 ): string {
-  const nodes = instances.map(bareInstanceJson).join(',')
+  const nodes = jsonItems(instances, bareInstanceJson)
   return `{"Service":${jsonText(reply.Service)},"Nodes":[${nodes}],"DNS":{"TTL":${jsonText(reply.DNS.TTL)}},"Datacenter":${jsonText(
     reply.Datacenter,
   )},"PeerName":${jsonText(reply.PeerName ?? '')},"Failovers":${reply.Failovers},${metaFields(reply, consistency)}}`

@@ -20,8 +20,8 @@ import {
 } from '../../decode/config-bodies.ts'
 import { computeFromBody, readJson, runOnBody } from '../../decode/json-body.ts'
 import { badRequest, HttpError } from '../../framework/errors.ts'
-import { json, jsonWithMeta, plain, pushMeta, type RpcExchange, refuseNamespace } from '../../framework/exchange.ts'
-import { listWithMeta } from '../../framework/lists.ts'
+import { json, plain, pushMeta, type RpcExchange, refuseNamespace } from '../../framework/exchange.ts'
+import { documentWithMeta, listWithMeta } from '../../framework/lists.ts'
 import { consistencyOf, readFilter, readOptions, requireUint64, token } from '../../framework/options.ts'
 import { callCached, callCatalog, callRpc } from '../../framework/read.ts'
 
@@ -70,7 +70,8 @@ function readConfig(exchange: RpcExchange): HttpResponse | Promise<HttpResponse>
       pushMeta(missing.headers, reply)
       return missing
     }
-    return jsonWithMeta(exchange, reply, configEntryJson(reply.Entry, exchange.depth))
+    const { Entry } = reply
+    return documentWithMeta(exchange, reply, () => configEntryJson(Entry, exchange.depth))
   })
 }
 
@@ -116,8 +117,8 @@ export async function discoveryChain(exchange: RpcExchange): Promise<HttpRespons
   }
   const respond = (_: RpcExchange, reply: DiscoveryChainResponse, effective: QueryOptions = args) => {
     const { depth } = exchange
-    const chain = reply.Chain === null ? 'null' : chainJson(reply.Chain, inside(depth))
-    return jsonWithMeta(exchange, reply, jsonObject(['Chain', chain], depth), consistencyOf(effective))
+    const chain = () => (reply.Chain === null ? 'null' : chainJson(reply.Chain, inside(depth)))
+    return documentWithMeta(exchange, reply, () => jsonObject(['Chain', chain()], depth), consistencyOf(effective))
   }
   const uncached = () => callCatalog(exchange, 'DiscoveryChain.Get', args, respond)
   return callCached(exchange, 'DiscoveryChain.Get', args, uncached, respond)

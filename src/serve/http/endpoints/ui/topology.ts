@@ -1,13 +1,15 @@
 /** `/v1/internal/ui/service-topology/…`: the upstreams and downstreams of a mesh service (agent/ui_endpoint.go). */
+
 import { quoteGo } from '../../../../base/go-quote.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { ServiceKind } from '../../../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../../../model/catalog/health-methods.ts'
 import type { IntentionDecision, TopologySource } from '../../../../model/catalog/internal.ts'
 import { emptySummary, inByteOrder, summarizeServices } from '../../../../model/catalog/summarize.ts'
-import { indentJson, jsonText } from '../../../../wire/json/json.ts'
+import { atDepth, jsonItems, jsonText } from '../../../../wire/json/json.ts'
 import { HttpError } from '../../framework/errors.ts'
-import { type Exchange, jsonWithMeta, refuseNamespace } from '../../framework/exchange.ts'
+import { type Exchange, refuseNamespace } from '../../framework/exchange.ts'
+import { documentWithMeta } from '../../framework/lists.ts'
 import { readOptions } from '../../framework/options.ts'
 import type { Slices } from '../../framework/slicer.ts'
 import { type SummaryOptions, summaryFields, summaryOptions } from './summary.ts'
@@ -48,15 +50,15 @@ export function uiServiceTopology(exchange: Exchange): HttpResponse | Promise<Ht
       topology?.DownstreamSources,
       topology?.DownstreamDecisions,
     )
-    const text =
+    const text = () =>
       `{"Protocol":${jsonText(topology?.MetricsProtocol ?? '')},"TransparentProxy":${topology?.TransparentProxy ?? false},` +
-      `"Upstreams":${upstreams},"Downstreams":${downstreams},"FilteredByACLs":${reply.FilteredByACLs}}`
-    return jsonWithMeta(exchange, reply, exchange.depth < 0 ? text : indentJson(text))
+      `"Upstreams":${upstreams()},"Downstreams":${downstreams()},"FilteredByACLs":${reply.FilteredByACLs}}`
+    return documentWithMeta(exchange, reply, () => atDepth(text(), exchange.depth))
   })
 }
 
 /**
- * Encodes upstreams or downstreams sorted by name, followed by those that exist only in routing config entries.
+ * Returns an encoder of upstreams or downstreams sorted by name, followed by those that exist only in routing config entries.
  * @param datacenter reported for services that exist only in routing config entries
  */
 function* neighborsJson(
@@ -65,19 +67,21 @@ function* neighborsJson(
   sources: Record<string, TopologySource> | null = {},
   decisions: Record<string, IntentionDecision> | null = {},
   datacenter = '',
-): Slices<string> {
+): Slices<() => string> {
   const services = yield* summarizeServices(instances)
-  const sourceOf = new Map(Object.entries(sources ?? {}))
-  const decisionOn = new Map(Object.entries(decisions ?? {}))
   const running = new Set(services.filter(({ Kind }) => KINDS.includes(Kind)))
-  const routed = [...sourceOf.keys()]
-    .filter((name) => sourceOf.get(name) === 'routing-config')
+  const routed = Object.keys(sources ?? {})
+    .filter((name) => sources![name] === 'routing-config')
     .sort(inByteOrder)
     .map((name) => ({ ...emptySummary(name), Datacenter: datacenter }))
-  const items = [...running, ...routed].map((summary) => {
-    const source = jsonText(sourceOf.get(summary.Name) ?? '')
-    const decision = JSON.stringify({ ...ZERO_DECISION, ...decisionOn.get(summary.Name) })
+  const encode = (summary: (typeof services)[number]) => {
+    const source = jsonText(own(sources, summary.Name) ?? '')
+    const decision = JSON.stringify({ ...ZERO_DECISION, ...own(decisions, summary.Name) })
     return `{${summaryFields(summary, { instanceHealth: options.instanceHealth === true && running.has(summary) })},"Source":${source},"Intention":${decision}}`
-  })
-  return `[${items.join(',')}]`
+  }
+  return () => `[${jsonItems([...running, ...routed], encode)}]`
+}
+
+function own<T>(byName: Record<string, T> | null, name: string): T | undefined {
+  return byName !== null && Object.hasOwn(byName, name) ? byName[name] : undefined
 }

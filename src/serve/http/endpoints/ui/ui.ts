@@ -13,8 +13,8 @@ import type { Args, Reply } from '../../../../model/rpc.ts'
 import { atDepth, type Depth, jsonText, jsonTextMap } from '../../../../wire/json/json.ts'
 import { bareCheckJson, bareServiceJson } from '../../../../wire/json/rows.ts'
 import { HttpError } from '../../framework/errors.ts'
-import { type Exchange, jsonWithMeta, plain, refuseNamespace } from '../../framework/exchange.ts'
-import { listWithMeta } from '../../framework/lists.ts'
+import { type Exchange, plain, refuseNamespace } from '../../framework/exchange.ts'
+import { documentWithMeta, listWithMeta } from '../../framework/lists.ts'
 import { readFilter, readOptions } from '../../framework/options.ts'
 import { callRpc, type IndexedMethod } from '../../framework/read.ts'
 import { runSlices, type Slices } from '../../framework/slicer.ts'
@@ -37,7 +37,7 @@ export function uiNode(exchange: Exchange): HttpResponse | Promise<HttpResponse>
   if (exchange.rest === '') throw new HttpError(400, 'Missing node name')
   return callWithStaleFallback(exchange, 'Internal.NodeInfo', args, (reply) => {
     const [info] = reply.Dump ?? []
-    if (info !== undefined) return jsonWithMeta(exchange, reply, nodeInfoJson(info, exchange.depth))
+    if (info !== undefined) return documentWithMeta(exchange, reply, () => nodeInfoJson(info, exchange.depth))
     return plain(404, '')
   })
 }
