@@ -4,6 +4,7 @@
  */
 
 import { startActivity } from '../../base/activity.ts'
+import { firstSlice } from '../../base/slices.ts'
 import { type Index, NANOS_PER_MS } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { PendingWork } from '../../core/methods/pending-work.ts'
@@ -185,15 +186,20 @@ export class LocalReads {
   async #runOnce<M extends Method>(
     definition: NonBlockingRead<M>,
     args: Args<M>,
+    signal: CallContext['signal'],
   ): Promise<ReturnType<NonBlockingRead<M>['run']>> {
     const { authorizer } = await this.#resolveRequestToken(args, definition)
     const resolved = new Map<string, Authorizer>()
     const authorize = (token: string) => resolved.get(token) ?? this.#queryContext.authorize(token)
+    const context = { ...this.#queryContext, authorize }
+    const { host, store } = this.#deps
     for (;;) {
       try {
-        return this.#deps.store.read((txn) =>
-          definition.run(txn, args, authorizer, { ...this.#queryContext, authorize }),
-        )
+        const found = this.#firstSlice(definition, args, authorizer, context)
+        if (found !== undefined || definition.slices === undefined) return found!
+        const { rows } = store.snapshot()
+        const work = new PendingWork(definition.slices(rows, args, authorizer, context), () => rows.release())
+        return await finishWork(host, work, signal)
       } catch (error) {
         if (!(error instanceof UnresolvedToken)) throw error
         resolved.set(error.token, (await error.pending).authorizer)
@@ -201,7 +207,19 @@ export class LocalReads {
     }
   }
 
-  /** @returns undefined if a token must first be resolved by RPC */
+  /** @returns undefined if the query needs more than one slice */
+  #firstSlice<M extends Method>(
+    { run, slices }: NonBlockingRead<M>,
+    args: Args<M>,
+    authorizer: Authorizer,
+    context: QueryContext,
+  ): ReturnType<NonBlockingRead<M>['run']> | undefined {
+    return this.#deps.store.read((txn) =>
+      slices === undefined ? run(txn, args, authorizer, context) : firstSlice(slices(txn, args, authorizer, context)),
+    )
+  }
+
+  /** @returns undefined if a token must first be resolved by RPC, or the query needs more than one slice */
   #runOnceNow<M extends Method>(
     definition: NonBlockingRead<M>,
     args: Args<M>,
@@ -209,7 +227,7 @@ export class LocalReads {
     const requestToken = this.#resolveRequestToken(args, definition)
     if (requestToken instanceof Promise) return undefined
     try {
-      return this.#deps.store.read((txn) => definition.run(txn, args, requestToken.authorizer, this.#queryContext))
+      return this.#firstSlice(definition, args, requestToken.authorizer, this.#queryContext)
     } catch (error) {
       if (error instanceof UnresolvedToken) return undefined
       throw error
@@ -225,7 +243,7 @@ export class LocalReads {
   ): Promise<Reply<M>> {
     this.#deps.meters.query.add(1)
     if (this.#deps.freshness.needsQuorum(args as QueryOptions)) await this.#verifyLeader()
-    const started = await this.#runOnce(definition, args)
+    const started = await this.#runOnce(definition, args, context.signal)
     const found = started instanceof PendingWork ? await finishWork(this.#deps.host, started, context.signal) : started
     if (!isFailover<M>(found)) return this.#deps.freshness.withContact<M>(found)
     // A reply from another datacenter already has its own query metadata.

@@ -192,6 +192,20 @@ export type NonBlockingRead<M extends Method> = {
     authorizer: Authorizer,
     context: QueryContext,
   ): FoundOnce<M> | Failover<M> | PendingWork<FoundOnce<M>>
+  /** As for `Read`. */
+  slices?: OnceInSlices<M>
+}
+
+type OnceInSlices<M extends Method> = (
+  txn: ReadTxn,
+  args: Args<M>,
+  authorizer: Authorizer,
+  context: QueryContext,
+) => Slices<FoundOnce<M> | Failover<M>>
+
+/** Defines a non-blocking query, which picks its token itself, from its sliced form. */
+export function slicedOnce<M extends Method>(slices: OnceInSlices<M>): NonBlockingRead<M> {
+  return { kind: 'once', skipToken: true, run: (...inputs) => drain(slices(...inputs)), slices }
 }
 
 /** Implemented by a handler in the agent, such as Status.*, Catalog.ListDatacenters or Session.Renew. */

@@ -1,6 +1,8 @@
 /** Small requests that would cost a server far more than their size, sent through a client agent under default deny. */
+
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
+import { CHEAP_ROWS_MAX } from '../../../src/core/store/engine/slices.ts'
 import { NESTING_MAX, REQUEST_LIMITS } from '../../../src/model/request-limits.ts'
 import { type SecuredAgent, secured } from '../../support/secured.ts'
 
@@ -35,6 +37,55 @@ suite('expensive requests', { timeout: 180_000 }, () => {
     assert.deepEqual(JSON.parse(body)[0].Service.Proxy.Config, Config)
     const refused = await register({ Config })
     assert.deepEqual([refused.status, refused.body], [400, 'Request decode failed: exceeded max depth of 64 levels'])
+  })
+
+  test('a row with a long string of escapes, and a large config entry, are sent in chunks', async () => {
+    const Zone = '&'.repeat(300_000)
+    const Service = { Service: 'escaped', Locality: { Zone } }
+    await client.must('PUT', '/v1/catalog/register', {
+      Node: 'escaped',
+      Address: '10.0.0.3',
+      Locality: { Zone },
+      Service,
+    })
+    const Services = Array.from({ length: 2100 }, (_, n) => ({ Name: `s${n}` }))
+    await client.must('PUT', '/v1/config', { Kind: 'terminating-gateway', Name: 'gw', Services })
+    const reads = {
+      [Zone]: [
+        'catalog/node/escaped',
+        'catalog/node-services/escaped',
+        'catalog/service/escaped',
+        'health/service/escaped',
+      ],
+      s2099: ['config/terminating-gateway/gw', 'config/terminating-gateway'],
+    }
+    for (const [text, paths] of Object.entries(reads)) {
+      for (const path of paths) {
+        const compact = await client.request('GET', `/v1/${path}`)
+        assert.equal(compact.headers['transfer-encoding'], 'chunked', path)
+        const value = JSON.parse(compact.body)
+        assert.ok(JSON.stringify(value).includes(text), path)
+        const pretty = await client.request('GET', `/v1/${path}?pretty`)
+        assert.ok(pretty.body === `${JSON.stringify(value, null, 4).replaceAll('&', '\\u0026')}\n`, path)
+      }
+    }
+  })
+
+  test('a prepared query returns more instances than one slice holds', async () => {
+    const [batch, count] = [128, CHEAP_ROWS_MAX + 128]
+    await server.must('PUT', '/v1/catalog/register', { Node: 'crowd', Address: '10.0.0.4' })
+    const set = (n: number) => ({ Service: { Verb: 'set', Node: 'crowd', Service: { ID: `i${n}`, Service: 'crowd' } } })
+    for (let from = 0; from < count; from += batch) {
+      await server.must(
+        'PUT',
+        '/v1/txn',
+        Array.from({ length: batch }, (_, n) => set(from + n)),
+      )
+    }
+    await server.must('POST', '/v1/query', { Name: 'crowd', Service: { Service: 'crowd' } })
+    for (const agent of [server, client]) {
+      assert.equal((await agent.must<{ Nodes: unknown[] }>('GET', '/v1/query/crowd/execute')).Nodes.length, count)
+    }
   })
 
   test('many checks are refused by their number or their token, and their copies of tags are limited', async () => {

@@ -8,10 +8,13 @@ import {
   makeCluster,
   type TestCluster,
 } from '../../../../test/support/cluster.ts'
+import { seededRandom } from '../../../base/random.ts'
 import type { PreparedQuery, ServiceQuery } from '../../../model/catalog/prepared-query.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
+import { CHEAP_ROWS_MAX } from '../../store/engine/slices.ts'
 import { sampleQuery } from '../../store/testing/samples.ts'
+import { preparedQueryMethods } from './prepared-query.ts'
 
 const UNKNOWN_ID = '5e0ff3d2-0000-1111-2222-333344445555'
 
@@ -317,4 +320,22 @@ suite('failing over to other datacenters', () => {
     assert.equal(cluster.call('PreparedQuery.ExecuteRemote', { Query, Limit: 2 }).Nodes!.length, 2)
     assert.deepEqual(where(), [])
   })
+})
+
+test('a query for very many instances runs in slices', () => {
+  const cluster = makeCluster()
+  for (let n = 0; n <= CHEAP_ROWS_MAX; n++) instance(cluster, `n${n}`, {})
+  create(cluster, aQuery('find', { Service: 'web' }))
+  const authorizer: Authorizer = { all: true, allowed: () => true }
+  const context = {
+    datacenter: 'dc1',
+    datacenters: () => [],
+    random: seededRandom(1),
+    lockDelayed: () => false,
+    authorize: () => authorizer,
+  }
+  const { slices } = preparedQueryMethods['PreparedQuery.Execute']
+  const steps = cluster.store.read((txn) => [...slices!(txn, { QueryIDOrName: 'find' }, authorizer, context)])
+  assert.ok(steps.length >= 2)
+  assert.equal(nodesOf(cluster, 'find').length, CHEAP_ROWS_MAX + 1)
 })

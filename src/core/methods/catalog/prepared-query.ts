@@ -19,16 +19,23 @@ import type { QueryOptions, QuerySource } from '../../../model/query.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { DenialTracker, untracked } from '../../acl/denial-tracker.ts'
 import { foldTags, hasTags, matchesMeta, metaPairs } from '../../store/catalog/catalog-reads.ts'
-import { checkServiceNodes } from '../../store/catalog/health-reads.ts'
+import { checkServiceNodesInSlices } from '../../store/catalog/health-reads.ts'
 import { metadataError } from '../../store/catalog/metadata.ts'
 import { queryGet, queryList, resolveQuery } from '../../store/catalog/prepared-query.ts'
 import { templateBudgetError } from '../../store/catalog/query-template.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
-import { drain } from '../../store/engine/slices.ts'
-import { connectInstances } from '../../store/mesh/connect-reads.ts'
+import { filterRows, type Slices } from '../../store/engine/slices.ts'
+import { connectInstancesInSlices } from '../../store/mesh/connect-reads.ts'
 import { catalogOf } from '../../store/peering/imported.ts'
 import { refused, requirePermission } from '../errors.ts'
-import type { Env, FoundOnce, MethodTable, QueryContext, Failover as QueryFailover } from '../table.ts'
+import {
+  type Env,
+  type FoundOnce,
+  type MethodTable,
+  type QueryContext,
+  type Failover as QueryFailover,
+  slicedOnce,
+} from '../table.ts'
 import { importedAuthorizer } from './imported.ts'
 import { sortByDistance } from './near.ts'
 
@@ -81,27 +88,19 @@ export const preparedQueryMethods = {
     },
   },
 
-  'PreparedQuery.Execute': {
-    kind: 'once',
-    skipToken: true,
-    run(txn, args, _authorizer, context) {
-      const query = requireQuery(txn, args)
-      const found = search(txn, query, args, context)
-      sortNearest(txn, query, args, found, context)
-      if (args.Limit && args.Limit > 0) found.Nodes = found.Nodes.slice(0, args.Limit)
-      return found.Nodes.length > 0 ? found : failover(query, args, found, context)
-    },
-  },
+  'PreparedQuery.Execute': slicedOnce<'PreparedQuery.Execute'>(function* (txn, args, _authorizer, context) {
+    const query = requireQuery(txn, args)
+    const found = yield* search(txn, query, args, context)
+    yield* sortNearest(txn, query, args, found, context)
+    if (args.Limit && args.Limit > 0) found.Nodes = found.Nodes.slice(0, args.Limit)
+    return found.Nodes.length > 0 ? found : failover(query, args, found, context)
+  }),
 
-  'PreparedQuery.ExecuteRemote': {
-    kind: 'once',
-    skipToken: true,
-    run(txn, args, _authorizer, context) {
-      const found = search(txn, args.Query, args, context)
-      if (args.Limit && args.Limit > 0) found.Nodes = found.Nodes.slice(0, args.Limit)
-      return found
-    },
-  },
+  'PreparedQuery.ExecuteRemote': slicedOnce<'PreparedQuery.ExecuteRemote'>(function* (txn, args, _authorizer, context) {
+    const found = yield* search(txn, args.Query, args, context)
+    if (args.Limit && args.Limit > 0) found.Nodes = found.Nodes.slice(0, args.Limit)
+    return found
+  }),
 } satisfies Partial<MethodTable>
 
 function validateRequest(
@@ -216,12 +215,12 @@ type LocalResult = ExecuteResult & { Nodes: CheckServiceNode[] }
  * Finds the healthy instances that match the query, in random order. The query's own token, if set, takes precedence
  * over the caller's.
  */
-function search(
+function* search(
   state: ReadTxn,
   query: PreparedQuery,
   { Connect: connect, Token: callerToken }: QueryOptions & { Connect?: boolean },
   { datacenter, random, authorize }: QueryContext,
-): LocalResult {
+): Slices<LocalResult> {
   const { Service: serviceQuery, DNS } = query
   const { Peer } = serviceQuery
   const txn = catalogOf(state, Peer)
@@ -230,8 +229,8 @@ function search(
   const reader = new DenialTracker(Peer ? importedAuthorizer(tokenAuthorizer) : tokenAuthorizer)
   const matches = instanceFilter(serviceQuery)
   const inMesh = serviceQuery.Connect || connect
-  const all = inMesh ? connectInstances(txn, serviceQuery.Service) : checkServiceNodes(txn, serviceQuery.Service)
-  const Nodes = (all.Nodes ?? []).filter((instance) => mayRead(reader, instance) && matches(instance))
+  const all = yield* (inMesh ? connectInstancesInSlices : checkServiceNodesInSlices)(txn, serviceQuery.Service)
+  const Nodes = yield* filterRows(all.Nodes ?? [], (instance) => mayRead(reader, instance) && matches(instance))
   const found = {
     Service: serviceQuery.Service,
     Nodes: shuffle(Nodes, random),
@@ -265,17 +264,17 @@ function instanceFilter(serviceQuery: ServiceQuery): (instance: CheckServiceNode
 }
 
 /** Sorts by distance if the request or the query names a source node. That node itself comes first. */
-function sortNearest(
+function* sortNearest(
   txn: ReadTxn,
   query: PreparedQuery,
   args: PreparedQueryExecuteRequest,
   found: LocalResult,
   { datacenter }: QueryContext,
-): void {
+): Slices<void> {
   const source: QuerySource = { ...args.Source, Datacenter: args.Source?.Datacenter || args.Agent?.Datacenter || '' }
   source.Node = nearNode(txn, source.Node || query.Service.Near, args)
   if (!source.Node) return
-  drain(sortByDistance(txn, { Datacenter: datacenter, Source: source }, found.Nodes, ({ Node }) => Node.Node))
+  yield* sortByDistance(txn, { Datacenter: datacenter, Source: source }, found.Nodes, ({ Node }) => Node.Node)
   if (found.Datacenter !== source.Datacenter) return
   const position = found.Nodes.slice(0, SOURCE_NODE_DEPTH).findIndex(({ Node }) => Node.Node === source.Node)
   if (position > 0) {
