@@ -35,6 +35,15 @@ const KEY = 'k'
 const NEVER_STORED = /^(headers|query$|query\.(token|pretty|dc)|Token$|Datacenter$)/
 /** An agent syncs a file for each check that it registers or removes, so thousands of them take minutes of waiting. */
 const LOCAL_CHECKS = { place: /^PUT \/v1\/agent\/service\/register .*\.Checks count$/, countMax: 1000 }
+/**
+ * Writes that the narrow token may not make, and that only store rows. Those that make an agent connect to an address
+ * of the request, or change the cluster, must never get a token that is accepted.
+ */
+const OPERATOR_WRITES = [
+  /^(PUT \/v1\/config|rpc ConfigEntry\.Apply) (?!service-)/,
+  /^PUT \/v1\/(acl\/(policy|role|token)$|kv-retention|internal\/service-virtual-ip)/,
+  /^rpc (ACL\.(Policy|Role|Token)Set|KVS\.RetentionApply|Internal\.AssignManualServiceVIPs)$/,
+]
 let salts = 0
 
 /** Hands out the repetitive contents in turn to the fields with one name, so that together they get all of them. */
@@ -57,10 +66,12 @@ export class ContentDealer {
 }
 
 export function casesOf(operation: Operation, dealer: ContentDealer): Case[] {
+  const needsOperator = OPERATOR_WRITES.some((pattern) => pattern.test(operation.id))
   return placesOf(operation.shape, []).flatMap(([path, shape]) =>
     growthsOf(shape, path, dealer).flatMap(({ make, ...growth }) => {
       // An anonymous request is refused before a narrow one, so it gets only the plainest content.
       const tokens: TokenName[] = growth.content === 'run' ? ['narrow'] : ['narrow', 'anonymous']
+      if (needsOperator) tokens.push('operator')
       const isLocalChecks = LOCAL_CHECKS.place.test(`${operation.id} ${path.join('.')} ${growth.dimension}`)
       return examplesFor(operation, path, growth).flatMap(([n, example]) =>
         tokens.map((token) => ({

@@ -2,7 +2,7 @@
 import { fixedUuid, type Ids } from '../../test/e2e/authorization/inputs.ts'
 import { type Cluster, ROLES } from './cluster.ts'
 
-export const TOKENS = { anonymous: '', narrow: fixedUuid(0x11) }
+export const TOKENS = { anonymous: '', narrow: fixedUuid(0x11), operator: fixedUuid(0x12) }
 export type TokenName = keyof typeof TOKENS
 
 /** What one application's token may do. */
@@ -14,6 +14,14 @@ session_prefix "mine" { policy = "write" }
 key_prefix "app" { policy = "write" }
 query_prefix "find" { policy = "write" }
 event_prefix "deploy" { policy = "write" }`
+
+/** For the writes that no application's token may make. */
+const OPERATOR_RULES = `
+acl = "write"
+mesh = "write"
+operator = "write"
+key_prefix "" { policy = "write" }
+service_prefix "" { policy = "write", intentions = "write" }`
 
 export const PROXY = {
   Kind: 'connect-proxy',
@@ -27,10 +35,14 @@ export async function seed(cluster: Cluster): Promise<Ids> {
   const policy = await write('acl/policy', { Name: 'narrow', Rules: NARROW_RULES })
   const role = await write('acl/role', { Name: 'other' })
   await write('acl/token', { SecretID: TOKENS.narrow, Policies: [{ ID: policy.ID }] })
+  const operator = await write('acl/policy', { Name: 'operator', Rules: OPERATOR_RULES })
+  await write('acl/token', { SecretID: TOKENS.operator, Policies: [{ ID: operator.ID }] })
   const node = { Node: 'mine', Address: '127.0.0.9', NodeMeta: { k: 'alpha' } }
   const Service = { Service: 'web', Port: 1, Tags: ['alpha'], Meta: { k: 'alpha' } }
   await write('catalog/register', { ...node, Service, Check: { CheckID: 'c1', Name: 'c1', Status: 'passing' } })
   await write('catalog/register', { ...node, Service: { ...PROXY, Service: PROXY.ID } })
+  // Only HTTP services can share a gateway's listener.
+  await write('config', { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } })
   await write('config', { Kind: 'service-defaults', Name: 'web', Protocol: 'http' })
   await write('kv/app', 'alpha')
   const session = await write('session/create', { Node: 'mine', NodeChecks: [], LockDelay: '0s' })
@@ -41,7 +53,7 @@ export async function seed(cluster: Cluster): Promise<Ids> {
   return { sessions: [session.ID], queries: [query.ID], intentions: [ID], policies: [policy.ID], roles: [role.ID] }
 }
 
-/** Adds what neither token may read: 10 MB of values, 5,000 small keys and 2,000 instances with a check each. */
+/** Adds what the narrow token may not read: 10 MB of values, 5,000 small keys and 2,000 instances with a check each. */
 export async function seedUnreadable(cluster: Cluster): Promise<void> {
   const transact = async (count: number, batch: number, operations: (n: number) => object[]) => {
     for (let from = 0; from < count; from += batch) {

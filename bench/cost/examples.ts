@@ -65,11 +65,20 @@ export const MORE_PARAMETERS: readonly Fields[] = [{ near: '_ip' }, { recurse: '
 
 const permission = { Action: 'allow', HTTP: { PathPrefix: '/', Header: [{ Name: 'a', Present: true }] } }
 const match = { PathPrefix: '/', Header: [{ Name: 'a', Present: true }], QueryParam: [{ Name: 'a', Present: true }] }
+const parent = { Kind: 'api-gateway', Name: 'web' }
 
 /** The content of config entries, by kind, besides their kind and name. */
 const ENTRIES: Record<string, Fields[]> = {
   'service-defaults': [{ Protocol: 'http' }, { Protocol: 'http', UpstreamConfig: { Overrides: [{ Name: 'web2' }] } }],
   'service-router': [{ Routes: [{ Match: { HTTP: match } }] }, { Routes: [{ Match: { HTTP: { PathRegex: 'a' } } }] }],
+  'proxy-defaults': [{ Name: 'global', Config: { protocol: 'http' } }],
+  'ingress-gateway': [{ Listeners: [{ Port: 1, Protocol: 'http', Services: [{ Name: 'web2' }] }] }],
+  'terminating-gateway': [{ Services: [{ Name: 'web2' }] }],
+  'api-gateway': [{ Listeners: [{ Name: 'a', Port: 1, Protocol: 'http' }] }],
+  'http-route': [{ Parents: [parent], Rules: [{ Services: [{ Name: 'web2' }] }] }],
+  'tcp-route': [{ Parents: [parent], Services: [{ Name: 'web2' }] }],
+  'exported-services': [{ Name: 'default', Services: [{ Name: 'web2', Consumers: [{ Peer: 'other' }] }] }],
+  'jwt-provider': [{ JSONWebKeySet: { Local: { JWKS: 'e30=' } } }],
   'service-splitter': [{ Splits: [{ Weight: 100 }] }],
   'service-resolver': [
     { Subsets: { k: { Filter: 'Service.ID == a' } } },

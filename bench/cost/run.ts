@@ -66,10 +66,11 @@ for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.e
 if (values.help) console.log(HELP)
 else if (values.list) console.log(listIds(options).join('\n'))
 else {
-  const { cases, accepted, climbed, skipped } = await runSuite(options)
+  const { cases, accepted, climbed, skipped, neverAccepted } = await runSuite(options)
   console.log(
     `${cases} cases in ${seconds()}: ${accepted} accepted, ${climbed} grown to their limit, ${skipped} suspects skipped`,
   )
+  if (neverAccepted.length > 0) console.log(`writes that were never accepted: ${neverAccepted.sort().join(', ')}`)
   console.log(`${findings.length} findings`)
   process.exitCode = findings.length > 0 || cases === 0 ? 1 : 0
 }

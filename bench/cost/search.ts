@@ -27,6 +27,8 @@ export interface SearchOptions {
 }
 
 export interface Totals {
+  /** The writes of which no case was accepted, so that nothing behind their checks was measured. */
+  neverAccepted: string[]
   cases: number
   accepted: number
   climbed: number
@@ -63,6 +65,7 @@ export class Search {
     this.#totals.cases += cases.length
     this.#totals.accepted += accepted.length
     const { operation } = cases[0]!
+    if (operation.writes && accepted.length === 0) this.#totals.neverAccepted.push(operation.id)
     if (operation.writes && accepted.length > 0)
       await this.#persist(operation.id, this.#options.replays && hasBody(accepted))
     if (this.#options.climbs) await this.#climb(suspectsOf(await this.#screenAgain(screened)))

@@ -89,7 +89,7 @@ async function withSession(
 }
 
 export async function runSuite(options: SuiteOptions): Promise<Totals> {
-  const totals: Totals = { cases: 0, accepted: 0, climbed: 0, skipped: 0 }
+  const totals: Totals = { cases: 0, accepted: 0, climbed: 0, skipped: 0, neverAccepted: [] }
   const declared = allOperations()
 
   /** @param start prepares a cluster, and returns what runs the cases of one operation on it */
