@@ -7,6 +7,8 @@ import { NESTING_MAX, REQUEST_LIMITS } from '../../../src/model/request-limits.t
 import { type SecuredAgent, secured } from '../../support/secured.ts'
 
 const nested = (levels: number): unknown => (levels === 0 ? 1 : { a: nested(levels - 1) })
+/** `JSON.parse` would round a 64-bit hash. */
+const withoutHash = (json: string) => json.replace(/("Hash": ?)\d+/, (_, name) => `${name}0`)
 
 suite('expensive requests', { timeout: 180_000 }, () => {
   const cluster = secured()
@@ -63,10 +65,10 @@ suite('expensive requests', { timeout: 180_000 }, () => {
       for (const path of paths) {
         const compact = await client.request('GET', `/v1/${path}`)
         assert.equal(compact.headers['transfer-encoding'], 'chunked', path)
-        const value = JSON.parse(compact.body)
+        const value = JSON.parse(withoutHash(compact.body))
         assert.ok(JSON.stringify(value).includes(text), path)
         const pretty = await client.request('GET', `/v1/${path}?pretty`)
-        assert.ok(pretty.body === `${JSON.stringify(value, null, 4).replaceAll('&', '\\u0026')}\n`, path)
+        assert.ok(withoutHash(pretty.body) === `${JSON.stringify(value, null, 4).replaceAll('&', '\\u0026')}\n`, path)
       }
     }
   })
