@@ -14,6 +14,7 @@ import type { Millis } from '../../base/units.ts'
 import { Admission, type AdmissionLimits } from '../../host/admission.ts'
 import { guardedHandler, guardedTimers } from '../../host/guards.ts'
 import type { Address, Conn, ConnHandler, Host, Listener } from '../../host/host.ts'
+import { type Scheduler, schedulerOf } from '../../host/scheduler.ts'
 import type { SecureConn } from '../../host/tls/secure-conn.ts'
 import type { SnapshotCaller } from '../../model/cluster/snapshot.ts'
 import type { Caller } from '../../model/rpc.ts'
@@ -216,10 +217,12 @@ class ProtocolSwitch {
   readonly #validators = new Validators()
   readonly #transfers: Transfers
   readonly #handshakes: Admission
+  readonly #scheduler: Scheduler
 
   constructor(deps: SwitchDeps) {
     const { host, log, limits, reportLimit } = deps
     this.#deps = deps
+    this.#scheduler = schedulerOf(host)
     this.#handshakes = new Admission(host, HANDSHAKES)
     const encoder = new ReplyEncoder(host)
     this.#calls = {
@@ -238,6 +241,11 @@ class ProtocolSwitch {
     const from = joinHostPort(conn.remote.host, conn.remote.port)
     let inner: ConnHandler | undefined
     let tlsByte: Uint8Array | undefined
+    let isClosed = false
+    const end = () => {
+      if (inner === undefined) conn.destroy()
+      else if (!isClosed) inner.end()
+    }
     if (limits.handshakeMs > 0) conn.deadline(host.now() + limits.handshakeMs)
     conn.open({
       data: (received) => {
@@ -253,9 +261,11 @@ class ProtocolSwitch {
         inner = this.#handlerFor(chunk[0]!, conn, from, secured)
         if (chunk.length > 1) inner?.data(chunk.subarray(1))
       },
-      end: () => (inner === undefined ? conn.destroy() : inner.end()),
+      // Thousands of agents can go at once, and closing a connection with its streams takes 0.2 ms.
+      end: () => (this.#scheduler.hasTime() ? end() : this.#scheduler.defer('admission', end)),
       drain: () => inner?.drain?.(),
       close(error) {
+        isClosed = true
         if (secured === undefined) release(conn)
         if (inner === undefined && error !== undefined) {
           if (codeOf(error) === 'ETIMEDOUT') reportLimit(HANDSHAKE_TIMEOUT, { client: conn.remote.host })
