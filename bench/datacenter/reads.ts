@@ -24,6 +24,7 @@ export function listReads({ agents, instances, services, watched }: Workload): R
     { path: 'health/state/critical' },
     { path: `health/checks/${SHARED_SERVICE}`, text: '"CheckID":', count: watched },
     { path: `health/service/${SHARED_SERVICE}`, text: '"Service":"svc-', count: watched },
+    { path: 'internal/ui/nodes', text: '"Node":"node-', count: agents },
     { path: 'coordinate/nodes' },
     { path: 'agent/members', text: '"Name":"node-', count: agents },
     { path: 'acl/tokens', text: '"NodeName":"node-', count: agents },
@@ -37,7 +38,7 @@ export function listReads({ agents, instances, services, watched }: Workload): R
   ]
 }
 
-/** What the pages in `ui/pages` read that grows with the datacenter, and Consul's own overview. */
+/** What the pages in `ui/pages` read that grows with the datacenter, and Consul's own overview. Consul ignores `brief`. */
 export function pageReads({ agents, services, watched }: Workload): Read[] {
   return [
     // Overview
@@ -48,12 +49,12 @@ export function pageReads({ agents, services, watched }: Workload): Read[] {
     { path: 'agent/members', text: '"Name":"node-', count: agents },
     { path: 'agent/metrics' },
     // Services, and one of them
-    { path: 'internal/ui/services?instance-health=true', text: '"Name":"svc-', count: services + 1 },
+    { path: 'internal/ui/services?instance-health=true&brief', text: '"Name":"svc-', count: services + 1 },
     { path: `health/service/${SHARED_SERVICE}`, text: '"Service":"svc-', count: watched },
     { path: `health/connect/${SHARED_SERVICE}` },
     { path: `internal/ui/service-topology/${SHARED_SERVICE}?kind=&instance-health` },
     // Nodes, and one of them
-    { path: 'internal/ui/nodes', text: '"Node":"node-', count: agents },
+    { path: 'internal/ui/nodes?brief', text: '"Node":"node-', count: agents },
     { path: `internal/ui/node/${nodeName(0)}`, text: '"Service":"svc-', count: 1 },
     { path: 'coordinate/nodes' },
     { path: `session/node/${nodeName(0)}` },
