@@ -42,8 +42,8 @@ import { Views } from './views/views.ts'
 export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   const { tokens, tls, bootstrap, disposables } = deps
   const { onReload } = deps.reloads
-  const { datacenter } = deps.config
-  const host = peersHost({ host: deps.host, tls, datacenter })
+  const { datacenter, bindAddr } = deps.config
+  const host = peersHost({ host: deps.host, tls, datacenter, bindAddr })
   const log = host.log.named('client')
   const pools = await openPools(deps)
   const agent = withPorts(deps, pools.ports)

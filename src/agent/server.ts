@@ -42,12 +42,12 @@ export interface ServerDeps extends NodeDeps {
 
 export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const { host, tls, grpc, reloads, disposables } = deps
-  const { datacenter } = deps.config
+  const { datacenter, bindAddr } = deps.config
 
   // Replicated state and membership.
   const port = await bindPort(deps)
   const bound = withPorts(deps, { server: port.address.port })
-  const raft = await openRaft(bound, peersHost({ host, tls, datacenter }), deps.cluster)
+  const raft = await openRaft(bound, peersHost({ host, tls, datacenter, bindAddr }), deps.cluster)
   const restoredAt = trackRestores(raft.store)
   const federation = bound.config.connect.gatewayFederation
     ? (await import('./wan-federation/open.ts')).openFederation(bound, raft.store)

@@ -341,8 +341,11 @@ export interface Host {
   messages(bind: Address, handle: MessageHandler, limits?: StreamLimits): Promise<Listener>
   /** Listens on TCP or a Unix socket. `on` is called for each accepted connection, and must `open` or `destroy` it. */
   listen(bind: Address, on: (conn: Conn) => void, limits?: StreamLimits): Promise<Listener>
-  /** Opens a TCP connection. Rejects with the system error, or with ETIMEDOUT after `timeoutMs` (default 10 s). */
-  dial(to: Address, timeoutMs?: number): Promise<Conn>
+  /**
+   * Opens a TCP connection. Rejects with the system error, or with ETIMEDOUT after `timeoutMs` (default 10 s).
+   * @param from the source address, if `to` has an IP address
+   */
+  dial(to: Address, timeoutMs?: number, from?: string): Promise<Conn>
   /**
    * Sends a DNS query and resolves with the response that has the same ID. Rejects with the system error or ETIMEDOUT.
    * If absent, recursors are not queried.

@@ -187,7 +187,8 @@ async function tryServers<M extends BootstrapMethod>(
     const addr = joinHostPort(address.host, address.port)
     log.debug(`making ${method} RPC`, { addr })
     try {
-      return await bootstrapCall({ host, tls, datacenter: config.datacenter }, address, method, args, signal)
+      const { datacenter, bindAddr } = config
+      return await bootstrapCall({ host, tls, datacenter, bindAddr }, address, method, args, signal)
     } catch (error) {
       if (!signal.aborted) log.error(`${method} RPC failed`, { addr, error: messageOf(error) })
     }

@@ -39,7 +39,10 @@ export interface Forwarding {
 }
 
 export interface ForwardingDeps {
-  config: Pick<RuntimeConfig, 'acl' | 'datacenter' | 'primaryDatacenter' | 'defaultQueryTime' | 'maxQueryTime'>
+  config: Pick<
+    RuntimeConfig,
+    'acl' | 'bindAddr' | 'datacenter' | 'primaryDatacenter' | 'defaultQueryTime' | 'maxQueryTime'
+  >
   host: Host
   tls: Pick<AgentTls, 'secure' | 'secureBootstrap' | 'clientSettings'>
   tokens: Pick<AgentTokens, 'get'>
@@ -57,17 +60,15 @@ export function openForwarding(
   { config, host, tls, tokens, disposables }: ForwardingDeps,
   { raft: { store, replica }, pools, federation: gateways }: Components,
 ): Forwarding {
-  const { datacenter, primaryDatacenter, acl } = config
+  const { datacenter, primaryDatacenter, acl, bindAddr } = config
   // With federation through gateways, only this datacenter's servers are dialed directly.
   const members = () => (gateways === undefined ? (pools.wan?.serf.members() ?? []) : [])
-  const dialer = { ...peersHost({ host, tls, datacenter, members }), tunnel: gateways?.tunnel }
+  const dialer = { ...peersHost({ host, tls, datacenter, bindAddr, members }), tunnel: gateways?.tunnel }
   const pool = disposables.adopt(withGrpcMethods(makePool(dialer), dialer), stop)
   const log = host.log.named('server').named('manager')
   const router = disposables.adopt(runRouter({ host, pools, area: 'wan', pool, gateways, log }), stop)
-  const calls = withSharedWatches(withSharedReads(withBootstrapCalls(pool, { host, tls, datacenter }), host), {
-    host,
-    config,
-  })
+  const bootstrapping = withBootstrapCalls(pool, { host, tls, datacenter, bindAddr })
+  const calls = withSharedWatches(withSharedReads(bootstrapping, host), { host, config })
 
   function writableTokens() {
     if (datacenter === primaryDatacenter) return 'all'

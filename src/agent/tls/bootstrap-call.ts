@@ -6,6 +6,7 @@ import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Address, Host } from '../../host/host.ts'
 import { dialErrorMessage } from '../../host/net/dial-error.ts'
+import { dialFrom } from '../../host/net/source-address.ts'
 import { errorFromText } from '../../model/errors.ts'
 import type { Args, CancelSignal, Method, Reply } from '../../model/rpc.ts'
 import { isBootstrapMethod, METHOD_CODECS } from '../../wire/rpc/methods.ts'
@@ -19,6 +20,7 @@ export interface BootstrapCallDeps {
   host: Pick<Host, 'now' | 'dial'>
   tls: Pick<AgentTls, 'secureBootstrap'>
   datacenter: string
+  bindAddr: string
 }
 
 /** Timeout of a bootstrap connection; covers the handshake, an election and the signing. */
@@ -27,7 +29,7 @@ const DIAL_MS: Millis = 10_000
 
 /** Rejects with `ConsulError` for an error response, and with `ConnectionLost` if there is no response. */
 export async function bootstrapCall<M extends BootstrapMethod>(
-  { host, tls, datacenter }: BootstrapCallDeps,
+  { host, tls, datacenter, bindAddr }: BootstrapCallDeps,
   address: Address,
   method: M,
   args: Args<M>,
@@ -35,7 +37,8 @@ export async function bootstrapCall<M extends BootstrapMethod>(
 ): Promise<Reply<M>> {
   const lost = (what: string, error: unknown, sent: boolean) =>
     new ConnectionLost(`rpcinsecure: error ${what}: ${messageOf(error)}`, sent, { cause: error })
-  const plain = await host.dial(address, DIAL_MS).catch((error: unknown) => {
+  const dial = dialFrom(host, bindAddr)
+  const plain = await dial(address, DIAL_MS).catch((error: unknown) => {
     throw lost('establishing connection', dialErrorMessage(error, address, '<nil>->'), false)
   })
   const hangUp = () => plain.destroy()

@@ -6,6 +6,7 @@ import { joinHostPort } from '../../base/host-port.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { type ServerInfo, serverInfo } from '../../core/gossip/servers.ts'
 import type { Host } from '../../host/host.ts'
+import { dialFrom } from '../../host/net/source-address.ts'
 import type { AgentTls } from './tls.ts'
 
 /** Default timeout of the handshake, and of the dial before it. */
@@ -15,12 +16,16 @@ export interface PeersHostDeps {
   host: Host
   tls: Pick<AgentTls, 'secure'>
   datacenter: string
+  /** The source of connections within the datacenter. Other datacenters may be behind another interface. */
+  bindAddr: string
   /** The known members of all datacenters. Omit it to dial only this datacenter's servers. */
   members?(): readonly SerfMember[]
 }
 
 /** @returns a host whose `dial` is only for connections to servers */
-export function peersHost({ host, tls, datacenter, members }: PeersHostDeps): Host {
+export function peersHost({ host, tls, datacenter, bindAddr, members }: PeersHostDeps): Host {
+  const dialLocal = dialFrom(host, bindAddr)
+
   function datacenterAt(address: string): string {
     const hasAddress = (server: ServerInfo | undefined) => server?.address === address
     const target = members?.().find((member) => hasAddress(serverInfo(member)))
@@ -30,9 +35,10 @@ export function peersHost({ host, tls, datacenter, members }: PeersHostDeps): Ho
   return {
     ...host,
     async dial(to, timeoutMs = HANDSHAKE_MS) {
-      const conn = await host.dial(to, timeoutMs)
+      const target = datacenterAt(joinHostPort(to.host, to.port))
+      const conn = await (target === datacenter ? dialLocal(to, timeoutMs) : host.dial(to, timeoutMs))
       conn.deadline(host.now() + timeoutMs)
-      const secured = await tls.secure(conn, datacenterAt(joinHostPort(to.host, to.port)))
+      const secured = await tls.secure(conn, target)
       conn.deadline(null)
       return secured
     },

@@ -65,10 +65,10 @@ export function limitConnections(server: Server, limits: StreamLimits): void {
 }
 
 /** Resolves when connected. Rejects with the system error, or with ETIMEDOUT after `timeoutMs`. */
-export function dialStream(to: Address, timeoutMs = DIAL_TIMEOUT_MS): Promise<Conn> {
+export function dialStream(to: Address, timeoutMs = DIAL_TIMEOUT_MS, from?: string): Promise<Conn> {
   if (isIP(to.host) === 0) return dialName(to, timeoutMs)
   return new Promise((resolve, reject) => {
-    const socket = connect({ host: to.host, port: to.port, allowHalfOpen: true, ...SOCKET_OPTIONS })
+    const socket = connect({ host: to.host, port: to.port, localAddress: from, allowHalfOpen: true, ...SOCKET_OPTIONS })
     const timer = setTimeout(() => socket.destroy(dialTimeout(to)), timeoutMs)
     const failed = (error: Error) => {
       clearTimeout(timer)
