@@ -184,6 +184,7 @@ async function exerciseGossip({ request }: { request: ValidatingClient['request'
   await request('PUT', '/v1/coordinate/update', { Node: 'x', Coord: { Vec: [0, 0, 0, 0, 0, 0, 0, 0], Height: 0.1 } })
   await request('PUT', '/v1/agent/reload')
   await request('GET', '/v1/snapshot')
+  for (const list of ['nodes', 'services']) await request('GET', `/v1/internal/ui/${list}?brief`)
 }
 
 const KEY = randomBytes(32).toString('base64')

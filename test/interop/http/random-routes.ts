@@ -181,7 +181,7 @@ const NOT_IN_CONSUL = /^\/debug\/pprof\/|^\/v1\/openapi/
 /** Proconsul's own parameters of Consul's KV and transaction routes. */
 const OWN_KV_PARAMETERS = /^(history|deleted|before|limit|at|page-size|after|count|expire-after|fencing-token)$/
 /** Those of its other routes. */
-const OWN_PARAMETERS = /^instance-health$/
+const OWN_PARAMETERS = /^(instance-health|brief)$/
 
 const OPERATIONS = ROUTES.flatMap(operationsOf).map((each) => {
   if (each.pattern.startsWith('/v1/acl/') && each.operation.parameters?.includes('cas')) {

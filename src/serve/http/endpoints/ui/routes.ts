@@ -13,7 +13,7 @@ export const UI_ENDPOINTS: readonly Endpoint[] = [
     summary: 'List nodes with their services and checks',
     permission: viaRpc('Internal.NodeDump'),
     parameters: [...LIST_PARAMS, 'brief'],
-    response: 'UiNode[]',
+    response: ['UiNode[]', 'UiBriefNode[]'],
     headers: QUERY_HEADERS,
     blocking: true,
   }),

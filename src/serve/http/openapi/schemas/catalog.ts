@@ -137,6 +137,21 @@ export const CATALOG_SCHEMAS = {
     Complete: boolean,
   }),
   UiNode: row(nodeInfo, { as: { Services: services, Checks: checks } }),
+  UiBriefNode: object(
+    {
+      Node: string,
+      PeerName: string,
+      Address: string,
+      Meta: orNull(map(string)),
+      ServiceCount: integer,
+      ServerPort: integer,
+      Checks: list(
+        object({ CheckID: string, Status: string, ServiceID: string, InstanceID: string }, ['ServiceID', 'InstanceID']),
+      ),
+      HasPassingCheck: boolean,
+    },
+    ['PeerName', 'ServerPort'],
+  ),
   UiService: object(
     { ...SUMMARY, ConnectedWithProxy: boolean, ConnectedWithGateway: boolean, InstanceHealth: INSTANCE_HEALTH },
     [...SUMMARY_OPTIONAL, 'ConnectedWithProxy', 'ConnectedWithGateway'],
