@@ -19,7 +19,7 @@ export const OUTAGE_ERRORS = [
   /stream reset|the server closed the stream|session shutdown|the server has failed|rpc error getting client|connection (was )?closed/,
   /raft: failed to (appendEntries|heartbeat|install|send snapshot|make requestVote)|memberlist: Push\/Pull with/,
   /http2: (client conn|server sent GOAWAY|no cached connection)|use of closed network connection/,
-  /TLS handshake failed.*timed out/,
+  /TLS handshake failed.*(timed out|socket disconnected)/,
   // Autopilot removes a server that is slow to return, and with it the server's node.
   /^wrong DNS statuses: server-\d\.node\.consul NXDOMAIN$/,
   // Exit codes of curl: connect, HTTP/2 framing, partial response, TLS handshake, empty reply, send, receive, HTTP/2 stream.
