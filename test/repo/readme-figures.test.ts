@@ -1,30 +1,26 @@
-/** Checks that the README's figures are those of docs/reference/performance.md. */
+/** Checks that the README's figures and chart are those of docs/reference/performance.md. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
-import { resolve } from 'node:path'
 import { test } from 'node:test'
+import { CHART_FILE, chartOf, comparisonsOf, numberOf } from '../../scripts/performance-chart.ts'
+import { readPage } from '../support/pages.ts'
 
-const ROOT = resolve(import.meta.dirname, '../..')
-
-/** The first four cells of each row of a page's first table of rates: what, Consul, Proconsul and the ratio. */
-function rates(page: string): string[][] {
-  const text = readFileSync(resolve(ROOT, page), 'utf8')
-  const [, rows = ''] = /^\| requests per second \| Consul.*\n.*\n((?:\|.*\n)+)/m.exec(text) ?? []
-  return [...rows.matchAll(/^\| (.*) \|$/gm)].map(([, row]) => row!.split(' | ').slice(0, 4))
-}
+const shown = comparisonsOf(readPage('README.md'))
+const measured = comparisonsOf(readPage('docs/reference/performance.md')).flatMap(({ rows }) => rows)
 
 test('each figure in the README is a row of the performance page', () => {
-  const measured = rates('docs/reference/performance.md')
-  const shown = rates('README.md')
-  assert.notEqual(shown.length, 0)
-  assert.deepEqual(
-    shown,
-    shown.map(([what]) => measured.find(([name]) => name === what)),
-  )
+  const rows = shown.flatMap(({ rows }) => rows)
+  assert.notEqual(rows.length, 0)
+  const figures = measured.map((row) => row.slice(1).join())
+  for (const [what, ...cells] of rows) assert.ok(figures.includes(cells.join()), what)
 })
 
-test('each ratio follows from its rates', () => {
-  const number = (cell: string | undefined) => Number(cell?.replaceAll(',', ''))
-  for (const [what, consul, proconsul, ratio] of rates('docs/reference/performance.md'))
-    assert.equal(ratio, (number(proconsul) / number(consul)).toFixed(1), `the ratio of ${what}`)
+test('each ratio follows from its figures', () => {
+  for (const [what, consul, proconsul, ratio] of measured) {
+    const exact = numberOf(proconsul) / numberOf(consul)
+    assert.equal(ratio, exact.toFixed(exact < 1 ? 2 : 1), `the ratio of ${what}`)
+  }
+})
+
+test('the chart shows the figures of the README (regenerate it with `npm run docs`)', () => {
+  assert.equal(readPage(CHART_FILE), chartOf(shown))
 })
