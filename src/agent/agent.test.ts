@@ -1,7 +1,8 @@
-/** Agent startup with unusual ordering of events. */
+/** The assembly of an agent: unusual ordering of events at startup, and its log. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { makeLog } from '../base/log.ts'
+import { type Fields, makeLog } from '../base/log.ts'
+import { REPEATS_MAX } from '../base/repeated-errors.ts'
 import type { Host } from '../host/host.ts'
 import { nodeHost } from '../host/node.ts'
 import { startAgentOn } from './agent.ts'
@@ -49,4 +50,31 @@ test('a server that is elected before it has loaded its registrations still serv
   } finally {
     await agent.stop()
   }
+})
+
+test('a client agent without servers does not log the failure of every request', async () => {
+  const errors: Fields[] = []
+  const log = makeLog(
+    'agent',
+    ({ message, fields }) => message === 'Request error' && errors.push(fields),
+    () => 'error',
+  )
+  const real = nodeHost(log)
+  const startedAt = real.now()
+  const { config } = loadConfig({
+    args: ['-dev'],
+    settings: { server: false, ports: FREE_PORTS },
+    hostname: 'alone',
+    interfaces: real.interfaces(),
+  })
+  const agent = await startAgentOn(config, { ...real, now: () => startedAt })
+  try {
+    for (let key = 0; key < REPEATS_MAX + 5; key++) await (await fetch(`${agent.http}/v1/kv/${key}`)).text()
+  } finally {
+    await agent.stop()
+  }
+  assert.deepEqual(
+    errors.map(({ omitted }) => omitted),
+    [...Array(REPEATS_MAX).fill(undefined), 5],
+  )
 })

@@ -8,6 +8,7 @@ import { joinHostPort, socketPath } from '../base/host-port.ts'
 import type { Log } from '../base/log.ts'
 import { messageOf } from '../base/message-of.ts'
 import type { Interval } from '../base/metrics.ts'
+import { limitRepeatedErrors } from '../base/repeated-errors.ts'
 import { type Index, type Instant, NANOS_PER_MS } from '../base/units.ts'
 import type { Address, Host, Listener } from '../host/host.ts'
 import { sleep } from '../host/sleep.ts'
@@ -96,7 +97,8 @@ export async function startAgentOn(
     const registry = telemetry.registry
     options.measuring?.(() => registry.latest())
     const callers = recordCallers(baseHost, disposables)
-    const host = { ...baseHost, metrics: registry, callers }
+    const { log } = disposables.adopt(limitRepeatedErrors(baseHost, baseHost.log), stopPart)
+    const host = { ...baseHost, log, metrics: registry, callers }
     options.identified?.(nodeId)
     const stopAgent = (failure?: Error) => void stop(failure).catch(() => {})
     const tls = await openTls(config, makeHandshakeLog(host))
