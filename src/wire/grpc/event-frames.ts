@@ -1,7 +1,6 @@
 /** Encodes subscription events as gRPC messages, and joins encoded ones into a batch without encoding them again. */
 import type { Index } from '../../base/units.ts'
 import type { SubscribeEvent } from '../../model/catalog/subscribe.ts'
-import { encode } from '../protobuf/protobuf.ts'
 import { Writer } from '../protobuf/writer.ts'
 import { frame, PREFIX_BYTES } from './frames.ts'
 import { subscribeEvent } from './subscribe.ts'
@@ -11,7 +10,11 @@ const [INDEX, EVENT_BATCH, EVENTS] = [1, 4, 1]
 
 const writer = new Writer()
 
-export const eventFrame = (event: SubscribeEvent): Uint8Array => frame(encode(subscribeEvent, event))
+export function eventFrame(event: SubscribeEvent): Uint8Array {
+  writer.reset()
+  subscribeEvent.write(writer, event)
+  return frame(writer.view())
+}
 
 /** @param events from `eventFrame` */
 export function batchFrame(index: Index, events: readonly Uint8Array[]): Uint8Array {

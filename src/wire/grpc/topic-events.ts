@@ -1,9 +1,9 @@
 /** Encodes the events of the subscription topics for config entries and service names. */
 import type { Index } from '../../base/units.ts'
 import { type ConfigEntry, ENTRY_FIELDS } from '../../model/config-entries/config-entry.ts'
-import { structWriter, submessage, type Write } from '../protobuf/fields.ts'
+import { structWriter, submessage } from '../protobuf/fields.ts'
 import { text, uint } from '../protobuf/protobuf.ts'
-import { Writer } from '../protobuf/writer.ts'
+import { type Write, Writer } from '../protobuf/writer.ts'
 import { ENTRY_NUMBERS } from './config-entry-numbers.ts'
 
 /** An encoded `ConfigEntryUpdate` or `ServiceListUpdate`, with its tag in `Event`. */

@@ -5,7 +5,7 @@
 import type { FieldTable, Field as TableField } from '../../model/fields.ts'
 import type { GoTime } from '../../model/time.ts'
 import { bool, duration, int, json, SPAN, text, uint64 } from './protobuf.ts'
-import type { Writer } from './writer.ts'
+import type { Write } from './writer.ts'
 
 /** The strings of an enum, indexed by their protobuf values. Any other string is encoded as 0. */
 export type EnumValues = readonly (string | undefined)[]
@@ -27,8 +27,6 @@ export type Numbers<T> = { readonly [K in Exclude<keyof T, 'others'>]: NumberOf<
   /** The number of a submessage that is always empty in Consul's community edition. */
   readonly EnterpriseMeta?: number
 }
-
-export type Write<T> = (w: Writer, value: T) => void
 
 type Spec = number | readonly [number, object]
 

@@ -16,6 +16,7 @@ import {
   message,
   optional,
   ProtobufError,
+  present,
   text,
   texts,
   uint,
@@ -113,4 +114,27 @@ suite('protobuf', () => {
 
 test('a message with two fields of the same number cannot be defined', () => {
   assert.throws(() => message<{ A: number; B: number }>({ A: int(1), B: int(1) }), /same number/)
+})
+
+test('an absent submessage that is always written encodes like its zero value, each time', () => {
+  const outer = message<{ Sample?: Sample; Text: string }>({ Sample: present(1, sample), Text: text(2) })
+  for (const Text of ['a', '', 'b'.repeat(5000)])
+    assert.deepEqual(encode(outer, { Text }), encode(outer, { Sample: sample.zero(), Text }))
+})
+
+test('encodes the same where code generation is disallowed', (t) => {
+  const fields = { Text: text(1), Count: uint(2), Names: texts(4) }
+  const value = { Text: 'a', Count: 0, Names: ['b'] }
+  const expected = encode(message<typeof value>(fields as never), value)
+  const { mock } = t.mock.method(
+    globalThis,
+    'Function',
+    class {
+      constructor() {
+        throw new EvalError('disallowed')
+      }
+    } as never,
+  )
+  assert.deepEqual(encode(message<typeof value>(fields as never), value), expected)
+  assert.equal(mock.callCount(), 1)
 })

@@ -9,8 +9,9 @@ import { NANOS_PER_SECOND } from '../../base/units.ts'
 import type { WithOthers, WithUnknown } from '../../model/fields.ts'
 import { setEntry } from '../msgpack/msgpack.ts'
 import { readStruct, writeStruct } from './json-value.ts'
+import { type FieldWriter, messageWriter } from './message-writer.ts'
 import { BYTES, ProtobufError, Reader, VARINT } from './reader.ts'
-import { Writer } from './writer.ts'
+import { type Write, Writer } from './writer.ts'
 
 export { ProtobufError }
 
@@ -18,6 +19,8 @@ export { ProtobufError }
 export interface Field<T> {
   readonly number: number
   write(w: Writer, value: T | undefined): void
+  /** If set, `write` does nothing for this value and for undefined, and need not be called. */
+  readonly omits?: unknown
   /** @param before the field's current value, for repeated fields */
   read(r: Reader, wireType: number, before: T): T
   zero(): T
@@ -67,6 +70,7 @@ const INT: Scalar<number> = { wireType: VARINT, zero: 0, write: (w, value) => w.
 function scalar<T>(type: Scalar<T>) {
   return <U extends T = T>(number: number): Field<U> => ({
     number,
+    omits: type.zero,
     write(w, value) {
       if (value === undefined || value === type.zero) return
       type.write(w, value)
@@ -113,6 +117,18 @@ function writeMessage<T>(w: Writer, number: number, type: Message<T>, value: T):
   w.delimit(number, before)
 }
 
+/** Writes an absent submessage as its zero value, which is encoded once. */
+function presentWriter<T>(number: number, type: Message<T>): Write<T | undefined> {
+  let ofZero: Uint8Array | undefined
+  return (w, value) => {
+    if (value !== undefined && value !== null) return writeMessage(w, number, type, value)
+    if (ofZero !== undefined) return w.bytes(ofZero)
+    const before = w.length
+    writeMessage(w, number, type, type.zero())
+    ofZero = new Uint8Array(w.view().subarray(0, w.length - before))
+  }
+}
+
 /** @param embedded submessages whose fields are flattened into the same object */
 export function message<T extends object>(
   fields: Fields<T>,
@@ -142,11 +158,13 @@ function makeMessage<T extends object>(
   embedded: [number, Message<Partial<T>>][],
   open: boolean,
 ): Message<T> {
-  type Slot = { number: number; write(w: Writer, from: T): void; read(r: Reader, wireType: number, into: T): void }
+  type Slot = FieldWriter & { number: number; read(r: Reader, wireType: number, into: T): void }
   const named = Object.entries(fields) as [keyof T, Field<unknown>][]
   const slots: Slot[] = named.map(([name, field]) => ({
     number: field.number,
-    write: (w, from) => field.write(w, from[name]),
+    name: name as string,
+    omits: field.omits,
+    write: field.write,
     read(r, wireType, into) {
       into[name] = field.read(r, wireType, into[name]) as T[keyof T]
     },
@@ -154,7 +172,7 @@ function makeMessage<T extends object>(
   for (const [number, type] of embedded) {
     slots.push({
       number,
-      write: (w, from) => writeMessage(w, number, type, from),
+      write: (w, from: T) => writeMessage(w, number, type, from),
       read(r, wireType, into) {
         expect(wireType, BYTES)
         Object.assign(into, type.read(r.message()))
@@ -166,6 +184,7 @@ function makeMessage<T extends object>(
   const byNumber = new Map(slots.map((slot) => [slot.number, slot]))
   assert(byNumber.size === slots.length, 'two fields of a protobuf message have the same number')
   const names = Object.keys(fields)
+  let writeFields: Write<object> | undefined
 
   function zero(): T {
     declareShape(names)
@@ -177,9 +196,10 @@ function makeMessage<T extends object>(
 
   return {
     write(w, value) {
-      const { unknown } = value as WithUnknown
-      if (open && unknown !== undefined) w.bytes(unknown)
-      for (const slot of slots) slot.write(w, value)
+      const unknown = open ? (value as WithUnknown).unknown : undefined
+      if (unknown !== undefined) w.bytes(unknown)
+      writeFields ??= messageWriter(slots)
+      writeFields(w, value)
     },
     read(r) {
       const out = zero()
@@ -206,7 +226,7 @@ function makeMessage<T extends object>(
 export function present<T extends object>(number: number, type: Message<T>): Field<T> {
   return {
     number,
-    write: (w, value) => writeMessage(w, number, type, value ?? type.zero()),
+    write: presentWriter(number, type),
     read(r, wireType) {
       expect(wireType, BYTES)
       return type.read(r.message())
@@ -219,6 +239,7 @@ export function present<T extends object>(number: number, type: Message<T>): Fie
 export function optional<T extends object>(number: number, type: Message<T>): Field<T | null> {
   return {
     number,
+    omits: null,
     write(w, value) {
       if (value !== undefined && value !== null) writeMessage(w, number, type, value)
     },
@@ -233,14 +254,20 @@ export function optional<T extends object>(number: number, type: Message<T>): Fi
 /** A submessage that reads as undefined if absent. */
 export function maybe<T extends object>(number: number, type: Message<T>): Field<T | undefined> {
   const { write, read } = optional(number, type)
-  return { number, write, read: (r, wireType) => read(r, wireType, null) ?? undefined, zero: () => undefined }
+  return {
+    number,
+    omits: null,
+    write,
+    read: (r, wireType) => read(r, wireType, null) ?? undefined,
+    zero: () => undefined,
+  }
 }
 
 /** A submessage that is always written, and reads as undefined if empty. */
 export function presentOrEmpty<T extends object>(number: number, type: Message<T>): Field<T | undefined> {
   return {
     number,
-    write: (w, value) => writeMessage(w, number, type, value ?? type.zero()),
+    write: presentWriter(number, type),
     read(r, wireType) {
       expect(wireType, BYTES)
       const content = r.message()
@@ -259,6 +286,7 @@ export function someMessages<T extends object>(number: number, type: Message<T>)
 export function messages<T extends object>(number: number, type: Message<T>): Field<T[]> {
   return {
     number,
+    omits: null,
     write(w, values) {
       if (values) for (let i = values.length - 1; i >= 0; i--) writeMessage(w, number, type, values[i]!)
     },
@@ -274,6 +302,7 @@ export function messages<T extends object>(number: number, type: Message<T>): Fi
 export function texts(number: number): Field<string[] | null> {
   return {
     number,
+    omits: null,
     write(w, values) {
       if (values) for (let i = values.length - 1; i >= 0; i--) w.textField(number, values[i]!)
     },
@@ -292,6 +321,7 @@ export function map<T>(number: number, value: Field<T>): Field<Record<string, T>
   const pair = message<{ key: string; value: T }>({ key: text(1), value: value as Field<Exclude<T, undefined>> })
   return {
     number,
+    omits: null,
     write(w, values) {
       if (!values) return
       const keys = Object.keys(values)
@@ -339,7 +369,8 @@ export function duration(number: number): Field<number> {
   return {
     number,
     write(w, nanos = 0) {
-      field.write(w, { Seconds: Math.trunc(nanos / NANOS_PER_SECOND), Nanos: nanos % NANOS_PER_SECOND })
+      if (nanos === 0) w.delimit(number, w.length)
+      else field.write(w, { Seconds: Math.trunc(nanos / NANOS_PER_SECOND), Nanos: nanos % NANOS_PER_SECOND })
     },
     read(r, wireType) {
       const { Seconds, Nanos } = field.read(r, wireType, SPAN.zero())

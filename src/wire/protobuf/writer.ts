@@ -7,6 +7,10 @@ import { BYTES, VARINT } from './reader.ts'
 /** Initial buffer size, enough for most messages. It doubles as needed. */
 const INITIAL_BYTES = 4096
 const UINT64_BITS = 64
+/** Up to this length, a loop copies ASCII faster than two calls into Node.js do. */
+const SHORT_TEXT_CHARS = 64
+
+export type Write<T> = (w: Writer, value: T) => void
 
 export class Writer {
   #bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES)
@@ -19,10 +23,12 @@ export class Writer {
 
   /** Negative numbers take ten bytes, as 64-bit two's complement. */
   varint(value: number | bigint): void {
-    if (typeof value === 'bigint' || value < 0) {
-      this.#varint64(BigInt.asUintN(UINT64_BITS, BigInt(value)))
-      return
-    }
+    if (typeof value === 'bigint' || value < 0) this.#varint64(BigInt.asUintN(UINT64_BITS, BigInt(value)))
+    else if (value < 0x80 && this.#at > 0) this.#bytes[--this.#at] = value
+    else this.#longVarint(value)
+  }
+
+  #longVarint(value: number): void {
     let size = 1
     for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 0x80)) size += 1
     this.#reserve(size)
@@ -58,9 +64,25 @@ export class Writer {
 
   /** Invalid Unicode becomes U+FFFD, because Go rejects messages with invalid UTF-8. */
   text(value: string): void {
+    if (this.#shortAscii(value)) return
     const size = Buffer.byteLength(value)
     this.#reserve(size)
     this.#bytes.write(value, this.#at, size)
+  }
+
+  /** @returns false, with nothing written, if the text is of another kind or the buffer must grow */
+  #shortAscii(value: string): boolean {
+    const { length } = value
+    const start = this.#at - length
+    if (length > SHORT_TEXT_CHARS || start < 0) return false
+    const bytes = this.#bytes
+    for (let i = 0; i < length; i++) {
+      const code = value.charCodeAt(i)
+      if (code >= 0x80) return false
+      bytes[start + i] = code
+    }
+    this.#at = start
+    return true
   }
 
   bytes(value: Uint8Array): void {
