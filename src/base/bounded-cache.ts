@@ -25,6 +25,8 @@ export interface CacheOptions<V> {
 const ENTRY_BYTES = 128
 /** An eviction gives up after this many entries in use. The next one continues behind them. */
 const SPARED_MAX = 256
+/** The same for the budget, after it has given up: while entries in use exceed it, every `set` would search in vain. */
+const SPARED_AGAIN_MAX = 4
 
 interface Entry<V> {
   key: string
@@ -42,12 +44,13 @@ export class BoundedCache<V> {
   readonly #options: CacheOptions<V>
   readonly #share: CacheShare
   #bytes = 0
+  #sparedMax = SPARED_MAX
 
   constructor(limits: CacheLimits, options: CacheOptions<V> = {}) {
     this.#entriesMax = limits.entriesMax ?? Number.POSITIVE_INFINITY
     this.#bytesMax = limits.bytesMax ?? Number.POSITIVE_INFINITY
     this.#options = options
-    this.#share = new CacheShare((bytes) => this.#evict(bytes, options.isInUse), options.budget)
+    this.#share = new CacheShare((bytes) => this.#evictForBudget(bytes), options.budget)
   }
 
   get size(): number {
@@ -109,14 +112,21 @@ export class BoundedCache<V> {
     return Array.from(this.#entries.values(), ({ key, value }) => [key, value])
   }
 
+  #evictForBudget(bytes: number): boolean {
+    const { size } = this
+    const isFreed = this.#evict(bytes, this.#options.isInUse, this.#sparedMax)
+    this.#sparedMax = this.size < size ? SPARED_MAX : SPARED_AGAIN_MAX
+    return isFreed
+  }
+
   /** @returns whether that many bytes were freed */
-  #evict(bytes: number, isInUse?: (value: V) => boolean): boolean {
+  #evict(bytes: number, isInUse?: (value: V) => boolean, sparedMax = SPARED_MAX): boolean {
     let freed = 0
     let spared = 0
     // The iterator also visits the entries that are moved to the end.
     for (const [key, entry] of this.#entries) {
       if (entry.used || isInUse?.(entry.value)) {
-        if (!entry.used && ++spared > SPARED_MAX) break
+        if (!entry.used && ++spared > sparedMax) break
         entry.used = false
         this.#entries.delete(key)
         this.#entries.set(key, entry)

@@ -31,6 +31,18 @@ test('a smaller budget evicts all but the entries in use', () => {
   assert.deepEqual([evicted, cache.entries(), weak.get(cache)], [[0, 2], [['1', 1]], undefined])
 })
 
+test('entries in use beyond the budget cost little to add, and are evicted once they are unused', () => {
+  const budget = new CacheBudget(10_000)
+  let [checks, isUsed] = [0, true]
+  const cache = new BoundedCache<number>({}, { budget, isInUse: () => ++checks > 0 && isUsed })
+  for (let n = 0; n < 1000; n++) cache.set(`${n}`, n, 1000)
+  assert.equal(cache.size, 1000)
+  assert.ok(checks < 10_000, `${checks} checks`)
+  isUsed = false
+  cache.set('last', 0, 1000)
+  assert.ok(budget.bytes <= 10_000)
+})
+
 test('a weak cache starts over at a quarter of the budget', () => {
   const budget = new CacheBudget(100_000)
   const cache = new WeakCache<object, number>(budget)
