@@ -92,6 +92,7 @@ export class Mux {
   #onData(chunk: Uint8Array): void {
     if (this.#ended) return
     this.#receiving = true
+    this.#session.onHeard(this.#deps.host.now())
     this.#guarded(() => {
       for (const event of this.#session.receive(chunk)) this.#handle(event)
       this.#notifySent()

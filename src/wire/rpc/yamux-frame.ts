@@ -51,7 +51,9 @@ function readU32(bytes: Uint8Array, at: number): number {
 
 /** Payloads up to this size are copied behind their header. Larger ones are sent without copying. */
 const COPIED_BYTES_MAX = 8 * 1024
-const BUFFER_BYTES = 16 * 1024
+/** Each buffer is four times as large as the one before. Most of a server's connections are idle. */
+const BUFFER_BYTES_MIN = 256
+const BUFFER_BYTES_MAX = 16 * 1024
 
 /** Collects outgoing frames. Small ones share a buffer, so that they need only one write. */
 export class FrameWriter {
@@ -91,6 +93,12 @@ export class FrameWriter {
     return parts
   }
 
+  /** Releases the buffer, and starts again with a small one. */
+  shrink(): void {
+    this.#cut()
+    this.#buffer = undefined
+  }
+
   #header(buffer: Buffer, type: number, bits: number, stream: number, length: number): void {
     const at = this.#at
     buffer[at] = 0
@@ -105,7 +113,8 @@ export class FrameWriter {
   #reserve(bytes: number): Buffer {
     if (this.#buffer === undefined || this.#at + bytes > this.#buffer.length) {
       this.#cut()
-      this.#buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES)
+      const grown = Math.min(4 * (this.#buffer?.length ?? 0), BUFFER_BYTES_MAX)
+      this.#buffer = Buffer.allocUnsafeSlow(Math.max(BUFFER_BYTES_MIN, grown, bytes))
       this.#at = 0
       this.#from = 0
     }

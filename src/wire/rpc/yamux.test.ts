@@ -155,6 +155,35 @@ test('pings are echoed, and an unanswered ping ends the session', () => {
   assert.throws(() => a.tick(71_000), YamuxError)
 })
 
+test('a server pings only a client that has fallen silent, and a client pings regardless', () => {
+  const [a, b] = [client(), server()]
+  for (let now = 1000; now <= 91_000; now += 30_000) {
+    b.tick(now)
+    b.onHeard(now)
+  }
+  assert.equal(drain(b).length, 0)
+  b.tick(b.wakeAt())
+  assert.equal(drain(b).length, 12)
+  assert.equal(b.wakeAt(), 136_000)
+  assert.throws(() => b.tick(136_000), YamuxError)
+  a.onHeard(29_000)
+  assert.equal(a.wakeAt(), 30_000)
+})
+
+test('a busy session collects its output in large buffers, and an idle one keeps only a small one', () => {
+  const a = client()
+  const id = a.open()!
+  const bufferOfWrite = () => {
+    a.write(id, new Uint8Array(100))
+    return a.take().at(-1)!.buffer.byteLength
+  }
+  assert.equal(bufferOfWrite(), 256)
+  for (let i = 0; i < 100; i++) bufferOfWrite()
+  assert.equal(bufferOfWrite(), 16 << 10)
+  a.tick(1)
+  assert.equal(bufferOfWrite(), 256)
+})
+
 test('no streams are opened after GoAway', () => {
   const a = client()
   const b = server()

@@ -22,6 +22,8 @@ export const UNACCEPTED_MAX = 256
 /** Maximum payload per frame, small enough for streams to interleave. */
 const PAYLOAD_BYTES_MAX = 64 * 1024
 const PING_INTERVAL_MS: Millis = 30_000
+/** How long a server waits for a client's next bytes before it pings. Clients ping sooner. */
+const SILENCE_MS: Millis = PING_INTERVAL_MS + 5_000
 /** The session fails if a ping is not acknowledged within this time. */
 const PING_TIMEOUT_MS: Millis = 10_000
 
@@ -220,8 +222,14 @@ export class Yamux {
     this.#out.frame({ type: 'go-away', flags: {}, stream: 0, length: GO_AWAY_CODES.indexOf(code) })
   }
 
+  /** Call it when bytes arrive. A server does not ping a client that it hears from, which halves the pings it handles. */
+  onHeard(now: Instant): void {
+    if (this.#role === 'server') this.#pingAt = now + SILENCE_MS
+  }
+
   /** Sends a ping when one is due. @throws YamuxError if the last one timed out */
   tick(now: Instant): void {
+    this.#out.shrink()
     if (this.#pingSentAt !== null) {
       if (now >= this.#pingSentAt + PING_TIMEOUT_MS) throw new YamuxError('keepalive failed: i/o deadline reached')
       return
