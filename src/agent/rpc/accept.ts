@@ -246,6 +246,11 @@ class ProtocolSwitch {
       if (inner === undefined) conn.destroy()
       else if (!isClosed) inner.end()
     }
+    // Its handler holds the first bytes, and with them a whole block of Node's buffer pool.
+    const forgetHandshake = () => {
+      inner = IGNORE
+      tlsByte = undefined
+    }
     if (limits.handshakeMs > 0) conn.deadline(host.now() + limits.handshakeMs)
     conn.open({
       data: (received) => {
@@ -254,7 +259,7 @@ class ProtocolSwitch {
         if (secured === undefined && this.#isTls(chunk[0]!)) {
           // Node.js sizes a TLS socket's lasting input buffer by the bytes that it starts with, or else takes 64 KiB.
           if (chunk.length === 1) tlsByte = chunk
-          else inner = this.#upgradeToTls(conn, chunk, from)
+          else inner = this.#upgradeToTls(conn, chunk, from, forgetHandshake)
           return
         }
         conn.deadline(null)
@@ -283,9 +288,9 @@ class ProtocolSwitch {
   }
 
   /** @returns the handler for the remaining events of the plain connection */
-  #upgradeToTls(conn: Conn, chunk: Uint8Array, from: string): ConnHandler {
+  #upgradeToTls(conn: Conn, chunk: Uint8Array, from: string, onSettled: () => void): ConnHandler {
     const { tls, host, isServerAddress, reportLimit } = this.#deps
-    const secure = () => this.#secure(tls!, conn, chunk, from).catch(this.#closing(conn, from))
+    const secure = () => this.#secure(tls!, conn, chunk, from).catch(this.#closing(conn, from)).finally(onSettled)
     conn.deadline(null)
     if (isServerAddress?.(conn.remote.host)) {
       void secure()
@@ -391,6 +396,7 @@ class ProtocolSwitch {
       case SNAPSHOT:
         return guardedHandler(serveSnapshot(host, conn, from, snapshot, log), fail)
       case GRPC:
+        secured?.useSmallWrites()
         return grpc(conn, isServer(conn, secured))
       default: {
         const what = NAMES[byte]

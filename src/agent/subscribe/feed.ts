@@ -133,7 +133,9 @@ export class Feed implements ReaderOwner {
   }
 
   endOfSnapshot(index: Index): Uint8Array {
-    if (this.#end?.index !== index) this.#end = { index, frame: eventFrame({ Index: index, EndOfSnapshot: true }) }
+    // Copied, since it lives as long as the feed, and would keep a block of Node's buffer pool.
+    if (this.#end?.index !== index)
+      this.#end = { index, frame: new Uint8Array(eventFrame({ Index: index, EndOfSnapshot: true })) }
     return this.#end.frame
   }
 

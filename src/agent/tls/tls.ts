@@ -222,7 +222,7 @@ async function build({ tls, ports, autoConfig }: TlsAgentConfig, autoTls: AutoTl
     const server = { verify: https.verifyIncoming, protocols: ['h2', 'http/1.1'] }
     const inbound: FailureHandler = (error, peer) => failed('RPC', 'from', peer, error)
     const contexts = {
-      rpc: secureAcceptor(fromAgents, { verify: verifyIncoming, protocols: [], failed: inbound }),
+      rpc: secureAcceptor(fromAgents, { verify: verifyIncoming, protocols: [], resumable: false, failed: inbound }),
       bootstrap: secureAcceptor(options, { verify: false, protocols: [], failed: inbound }),
       // Native TLS can be reached from anywhere through gateways, so it always requires a client certificate.
       native: mutual

@@ -17,8 +17,11 @@ const TLS13_CIPHERS = 'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA2
 const GO_SIGNATURES =
   'RSA-PSS+SHA256:ECDSA+SHA256:ed25519:RSA-PSS+SHA384:RSA-PSS+SHA512:RSA+SHA256:RSA+SHA384:RSA+SHA512:ECDSA+SHA384:ECDSA+SHA512:RSA+SHA1:ECDSA+SHA1'
 
-/** For the agent's listeners and its connections to servers. */
-export function agentContext(options: TlsOptions): SecureContext {
+/**
+ * For the agent's listeners and its connections to servers.
+ * @param resumable false issues no session tickets, for which OpenSSL encodes and parses the client's certificate again
+ */
+export function agentContext(options: TlsOptions, resumable = true): SecureContext {
   const { minVersion, ciphers } = options
   const tls12Ciphers = ciphers.length === 0 ? DEFAULT_CIPHERS : ciphers.map(opensslName).join(':')
   // TLS 1.0 and 1.1 need SHA-1 in the handshake.
@@ -29,7 +32,7 @@ export function agentContext(options: TlsOptions): SecureContext {
     ciphers: `${TLS13_CIPHERS}:${tls12Ciphers}${securityLevel}`,
     honorCipherOrder: true,
     // Renegotiation could replace the certificate that was verified.
-    secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
+    secureOptions: constants.SSL_OP_NO_RENEGOTIATION | (resumable ? 0 : constants.SSL_OP_NO_TICKET),
     // Without it, OpenSSL fails every attempt to resume a session with a client certificate.
     sessionIdContext: 'proconsul',
   })

@@ -71,7 +71,7 @@ export function connectTls(plain: Socket, options: ConnectOptions): Promise<Conn
 }
 
 /** An 'error' event without a listener would crash the process. */
-function ignore(): void {}
+export function ignore(): void {}
 
 /**
  * The certificates that the peer sent, in its order, as DER; only the leaf in a resumed session. Call it once per socket: on

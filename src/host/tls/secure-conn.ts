@@ -8,6 +8,7 @@ import { agentContext } from './contexts.ts'
 import { connectTls } from './handshake.ts'
 import type { FailureHandler, TlsOptions } from './options.ts'
 import { clientChainOf, makeTlsServer, type ServerOptions } from './server.ts'
+import { useSmallWrites } from './small-writes.ts'
 
 export interface SecureConn extends Conn {
   /** As negotiated by ALPN; "" for none. */
@@ -19,6 +20,8 @@ export interface SecureConn extends Conn {
   isCertified(cas: readonly string[], name: string): boolean
   /** The DNS names of the client's certificate if it chains to one of these CAs; otherwise none. */
   certifiedNames(cas: readonly string[]): readonly string[]
+  /** Saves memory on a connection that is mostly idle, at the price of more writes (small-writes.ts). */
+  useSmallWrites(): void
 }
 
 export interface SecureAcceptor {
@@ -94,5 +97,6 @@ function secureConn(socket: TLSSocket): SecureConn {
     protocol: socket.alpnProtocol || '',
     isCertified: (cas: readonly string[], name: string) => verifiedLeaf(cas, name) !== undefined,
     certifiedNames: (cas: readonly string[]) => verifiedLeaf(cas)?.names?.dns ?? [],
+    useSmallWrites: () => useSmallWrites(socket),
   })
 }

@@ -4,7 +4,7 @@ import { TLSSocket } from 'node:tls'
 import { trustStoreOf } from '../x509/trust-store.ts'
 import { alertOf } from './alerts.ts'
 import { agentContext } from './contexts.ts'
-import { peerChain, verifyPeer } from './handshake.ts'
+import { ignore, peerChain, verifyPeer } from './handshake.ts'
 import type { FailureHandler, TlsOptions, TlsServer } from './options.ts'
 
 export interface ServerOptions {
@@ -12,6 +12,8 @@ export interface ServerOptions {
   verify: boolean
   /** For ALPN, in order of preference. */
   protocols: readonly string[]
+  /** False for a port whose clients never resume a session, which makes its handshakes cheaper. */
+  resumable?: boolean
   failed?: FailureHandler
 }
 
@@ -26,12 +28,13 @@ export function clientChainOf(socket: TLSSocket): readonly Buffer[] {
 }
 
 /** The socket's owner enforces the handshake timeout by closing it. */
-export function makeTlsServer(tlsOptions: TlsOptions, { verify, protocols, failed }: ServerOptions): TlsServer {
+export function makeTlsServer(tlsOptions: TlsOptions, options: ServerOptions): TlsServer {
+  const { verify, protocols, resumable, failed } = options
   /**
    * A session ticket holds only the client's leaf. To verify resumed sessions like new ones, the intermediates of verified
    * clients are kept for as long as the context, which owns the ticket keys.
    */
-  const newSessions = () => ({ context: agentContext(tlsOptions), intermediates: [] as Buffer[] })
+  const newSessions = () => ({ context: agentContext(tlsOptions, resumable), intermediates: [] as Buffer[] })
   let sessions = newSessions()
 
   function verifyClient(socket: TLSSocket, { intermediates }: typeof sessions): void {
@@ -69,13 +72,15 @@ export function makeTlsServer(tlsOptions: TlsOptions, { verify, protocols, faile
           failed?.(error, peer)
           reject(error)
         }
-        socket.on('error', (error) => fail(alertOf(error) ?? reasonOf(error)))
-        socket.once('end', () => fail(new Error(CLIENT_CLOSED)))
-        socket.once('close', () => fail(new Error('the handshake timed out, or the listener was closed')))
+        const ended = () => fail(new Error(CLIENT_CLOSED))
+        const closed = () => fail(new Error('the handshake timed out, or the listener was closed'))
+        const broken = (error: Error) => fail(alertOf(error) ?? reasonOf(error))
+        socket.on('error', broken).on('end', ended).on('close', closed)
         socket.once('secure', () => {
           try {
             if (verify) verifyClient(socket, issuing)
             isPending = false
+            socket.on('error', ignore).off('error', broken).off('end', ended).off('close', closed)
             resolve(socket)
           } catch (error) {
             fail(error as Error)
