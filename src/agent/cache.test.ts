@@ -322,6 +322,50 @@ suite('agent cache', () => {
   })
 })
 
+suite('agent cache: synchronous hits', () => {
+  const see = (rules: object) => staticToken({ ...allowAll, rules }, {} as AclToken)
+
+  test('a result is a hit, whatever the order of the arguments, unless the caller blocks on it', async () => {
+    const { cache, calls, answer, counted } = setUp()
+    assert.equal(cache.peek('Health.ServiceNodes', WEB), undefined)
+    assert.equal(calls.length, 0)
+    void cache.get('Health.ServiceNodes', WEB)
+    assert.equal(cache.peek('Health.ServiceNodes', WEB), undefined)
+    await answer({ Index: 3, Nodes: [] })
+    assert.equal(cache.peek('Health.ServiceNodes', { Datacenter: 'dc1', ServiceName: 'web' })?.reply.Index, 3)
+    assert.equal(cache.peek('Health.ServiceNodes', { Datacenter: 'web', ServiceName: 'dc1' }), undefined)
+    assert.equal(cache.peek('Health.ServiceNodes', { ...WEB, MinQueryIndex: 3 }), undefined)
+    assert.equal(counted()['health-services.hit'], 1)
+    cache.stop()
+  })
+
+  test('there is none while the token is being resolved, or once its permissions have changed', async () => {
+    const first = see({})
+    let resolve: ResolveToken = () => first
+    const { cache, answer, settle } = setUp((secret) => resolve(secret))
+    void cache.get('Health.ServiceNodes', WEB)
+    await answer({ Index: 3, Nodes: [] })
+    assert.equal(cache.peek('Health.ServiceNodes', WEB)?.hit, true)
+    for (resolve of [async () => first, () => Promise.reject(new ConsulError('acl-not-found')), () => see({})])
+      assert.equal(cache.peek('Health.ServiceNodes', WEB), undefined)
+    await settle()
+    cache.stop()
+  })
+
+  test('they keep an entry from expiring, and respect the maximum age', async () => {
+    const { cache, answer, turn } = setUp()
+    const query = { QueryIDOrName: 'q' }
+    void cache.get('PreparedQuery.Execute', query)
+    await answer({ Nodes: [] })
+    for (let days = 2; days <= 6; days += 2) {
+      await turn(48 * 3_600_000)
+      assert.equal(cache.peek('PreparedQuery.Execute', query)?.ageMs, days * 24 * 3_600_000)
+    }
+    assert.equal(cache.peek('PreparedQuery.Execute', { ...query, MaxAge: 1000 * NANOS_PER_MS }), undefined)
+    cache.stop()
+  })
+})
+
 suite('after a restore', () => {
   const roots = (Index: number, ActiveRootID: string) => ({ Index, ActiveRootID })
   const after = (MinQueryIndex: number) => ({ Datacenter: 'dc1', MinQueryIndex })

@@ -18,7 +18,7 @@ import { ConsulError, isAclError } from '../model/errors.ts'
 import type { QueryOptions } from '../model/query.ts'
 import type { Args, CallContext, Caller, CancelSignal, Reply } from '../model/rpc.ts'
 import type { CachedMethod, CachedReply } from '../serve/backend.ts'
-import type { ResolveToken } from './acl/resolved-token.ts'
+import type { ResolvedToken, ResolveToken } from './acl/resolved-token.ts'
 import type { FetchLimit } from './config/runtime.ts'
 import { LiveStore, SharedResult } from './live/store.ts'
 import { Watch, type Watcher } from './live/watch.ts'
@@ -55,6 +55,10 @@ const NO_RULES = {}
 
 type CacheHost = Pick<Host, 'now' | 'wake' | 'soon' | 'metrics' | 'log'>
 type AnyReply = Partial<IndexedCheckServiceNodes>
+/** Identifies a token's ACL rules. Undefined if the token could not be resolved, so that the last ones apply. */
+type Rules = object | undefined
+
+const rulesOf = ({ token, authorizer }: ResolvedToken): Rules => token && (authorizer.rules ?? NO_RULES)
 
 export class AgentCache {
   readonly #resolveToken: ResolveToken
@@ -68,21 +72,28 @@ export class AgentCache {
     this.#shared = { host, caller, store, meters, reportLimit: limitReporter(host), limit, expiries: 0 }
   }
 
+  /** The synchronous part of `get`. @returns undefined unless the token is known and the result is a hit */
+  peek<M extends CachedMethod>(method: M, args: Args<M>): CachedReply<M> | undefined {
+    const { host, store } = this.#shared
+    const options = args as QueryOptions
+    const entry = store.get(keyOf(method, options))
+    if (entry === undefined) return undefined
+    const rules = this.#rulesOf(method, options)
+    // `get` joins the resolution, and reports its error.
+    if (rules instanceof Promise) return void rules.catch(() => {})
+    if (entry.closed || entry.rules !== rules) return undefined
+    entry.usedAt = host.now()
+    return entry.hit(options) as CachedReply<M> | undefined
+  }
+
   async get<M extends CachedMethod>(method: M, args: Args<M>, context: CallContext = {}): Promise<CachedReply<M>> {
     const { host, store, meters } = this.#shared
     const options = args as QueryOptions
     const until = options.MaxQueryTime ? host.now() + options.MaxQueryTime / NANOS_PER_MS : null
-    let rules: object | undefined
-    if (METHOD_PERMISSIONS[method] !== NO_PERMISSIONS) {
-      const found = this.#resolveToken(options.Token ?? '')
-      const resolved = found instanceof Promise ? await found : found
-      if (resolved.token !== undefined) rules = resolved.authorizer.rules ?? NO_RULES
-    }
-    let entry = this.#entryFor(method, options, rules)
-    if (entry.isFresh(options) && !entry.needsRevalidation(options)) {
-      meters.hit(method)
-      return { reply: entry.result as Reply<M>, hit: true, ageMs: entry.ageMs() }
-    }
+    const rules = this.#rulesOf(method, options)
+    let entry = this.#entryFor(method, options, rules instanceof Promise ? await rules : rules)
+    const hit = entry.hit(options)
+    if (hit !== undefined) return hit as CachedReply<M>
     let after = REFRESHED[method] ? (options.MinQueryIndex ?? 0) : 0
     meters.missed(method, (options.MinQueryIndex ?? 0) > 0)
     for (;;) {
@@ -120,8 +131,13 @@ export class AgentCache {
     this.#shared.store.stop()
   }
 
-  /** @param rules identifies the token's ACL rules; undefined if it could not be resolved, so that the last ones apply */
-  #entryFor(method: CachedMethod, args: object, rules: object | undefined): Entry {
+  #rulesOf(method: CachedMethod, { Token = '' }: QueryOptions): Rules | Promise<Rules> {
+    if (METHOD_PERMISSIONS[method] === NO_PERMISSIONS) return undefined
+    const resolved = this.#resolveToken(Token)
+    return resolved instanceof Promise ? resolved.then(rulesOf) : rulesOf(resolved)
+  }
+
+  #entryFor(method: CachedMethod, args: object, rules: Rules): Entry {
     const { host, store } = this.#shared
     if (store.stopped) throw new ConsulError('shutting-down')
     const key = keyOf(method, args)
@@ -151,8 +167,7 @@ interface Shared {
 
 class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
   readonly watch: Watch
-  /** Identity of the ACL rules of the entry's token, if known. */
-  rules: object | undefined
+  rules: Rules
   readonly #shared: Shared
   readonly #method: CachedMethod
   readonly #args: object
@@ -175,16 +190,23 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
     this.watch = new Watch(shared.host, this.#refreshed ? POLICIES.cacheRefreshed : POLICIES.cacheOnDemand, this)
   }
 
-  ageMs(): number {
+  /** Counts a hit. @returns undefined if the result does not satisfy these options */
+  hit(options: QueryOptions): { reply: AnyReply; hit: true; ageMs: number } | undefined {
+    if (!this.isFresh(options) || this.#needsRevalidation(options)) return undefined
+    this.#shared.meters.hit(this.#method)
+    return { reply: this.result!, hit: true, ageMs: this.#ageMs() }
+  }
+
+  #ageMs(): number {
     return this.#agesFrom === null ? 0 : this.host.now() - this.#agesFrom
   }
 
   isFresh({ MinQueryIndex = 0, MaxAge = 0 }: QueryOptions): boolean {
     if (this.result === undefined) return false
-    return this.#refreshed ? MinQueryIndex < this.index : !(MaxAge > 0 && this.ageMs() > MaxAge / NANOS_PER_MS)
+    return this.#refreshed ? MinQueryIndex < this.index : !(MaxAge > 0 && this.#ageMs() > MaxAge / NANOS_PER_MS)
   }
 
-  needsRevalidation({ MustRevalidate = false }: QueryOptions): boolean {
+  #needsRevalidation({ MustRevalidate = false }: QueryOptions): boolean {
     return !this.#refreshed && (MustRevalidate || this.#resultExpiries !== this.#shared.expiries)
   }
 
@@ -254,11 +276,17 @@ const NOT_KEYS = new Set([
   ...['MaxAge', 'MustRevalidate', 'StaleIfError'],
 ])
 
+/** The field names of the last arguments, and those of the key in order. Sorting costs more than the rest of a hit. */
+let lastNames = { all: [] as string[], ofKey: [] as string[] }
+
 function keyOf(method: string, args: object): string {
+  const all = Object.keys(args)
+  if (all.length !== lastNames.all.length || all.some((name, i) => name !== lastNames.all[i]))
+    lastNames = { all, ofKey: all.filter((name) => !NOT_KEYS.has(name)).sort() }
   const fields: unknown[] = [method]
-  for (const name of Object.keys(args).sort()) {
+  for (const name of lastNames.ofKey) {
     const value = (args as Record<string, unknown>)[name]
-    if (value !== undefined && !NOT_KEYS.has(name)) fields.push(name, value)
+    if (value !== undefined) fields.push(name, value)
   }
   return JSON.stringify(fields)
 }

@@ -200,6 +200,7 @@ function makeBackend(
   const calls = host.metrics.counter('client.rpc')
   return {
     cached: (method, args, context) => cache.get(method, args, context),
+    peekCached: (method, args) => cache.peek(method, args),
     leaf: (request, context) => leafCerts.get(request, context?.signal),
     call(method, args, context) {
       calls.add(1)

@@ -199,6 +199,8 @@ export interface RpcBackend extends Caller {
   callers?: Callers | undefined
   /** Reads through the agent cache. Rejects like `call`. */
   cached<M extends CachedMethod>(method: M, args: Args<M>, context?: CallContext): Promise<CachedReply<M>>
+  /** The synchronous part of `cached`. @returns undefined unless the cache has a result that may be served */
+  peekCached?<M extends CachedMethod>(method: M, args: Args<M>): CachedReply<M> | undefined
   /** Returns the token's authorizer. Rejects with a `ConsulError` for an unknown token. */
   authorize(token: string): Authorizer | Promise<Authorizer>
   /**

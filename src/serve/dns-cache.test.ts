@@ -45,6 +45,22 @@ function backendOf(nodes: () => CheckServiceNode[], seed: number): Backend {
 }
 
 suite('DNS caches', () => {
+  test('a hit in the agent cache is answered at once, and only with use_cache', async () => {
+    const peeked: unknown[] = []
+    const reply = { Index: 1, LastContact: 0, KnownLeader: true, Nodes: numbered(2) }
+    const peekCached = (_: string, { MaxAge }: { MaxAge?: number }) => {
+      peeked.push(MaxAge)
+      return { reply, hit: true, ageMs: 0 }
+    }
+    const backend = { ...fakeBackend(fakeCatalog([]), 'call'), peekCached } as Backend
+    const { bytes } = parseQuestion('web.service.consul. A')
+    const response = makeDns(backend, { zone: DEFAULT_ZONE, cache: { MaxAge: 5 } }).udp(bytes)
+    assert.ok(response instanceof Uint8Array)
+    assert.equal(decodeMessage(response).answers.length, 2)
+    assert.equal(decodeMessage((await makeDns(backend, { zone: DEFAULT_ZONE }).udp(bytes))!).answers.length, 0)
+    assert.deepEqual(peeked, [5])
+  })
+
   test('responses from cached instances equal those from fresh copies, across changes and reloads', () => {
     for (let seed = 1; seed <= 10; seed++) {
       const random = seededRandom(seed)

@@ -17,7 +17,7 @@ export interface DnsOptions {
   /** Read on every query, so it can be replaced on reload. */
   zone: Zone
   /**
-   * If set, reads that cannot be served synchronously go through the agent cache with this maximum age; otherwise they
+   * If set, reads that neither the state nor a view can serve go through the agent cache with this maximum age; otherwise they
    * go to the servers.
    */
   cache?: { MaxAge: Nanos } | undefined
@@ -59,7 +59,7 @@ export class DnsReads {
       const rpc = step.value
       let reply: DnsReply | undefined
       try {
-        reply = rpc.method === 'Recurse' ? undefined : this.#backend.peek(rpc.method, rpc.args)
+        reply = rpc.method === 'Recurse' ? undefined : this.#peek(rpc)
       } catch (error) {
         step = resolution.throw(error)
         continue
@@ -74,6 +74,23 @@ export class DnsReads {
       }
     }
     return step.value
+  }
+
+  #peek(rpc: RpcRequest): DnsReply | undefined {
+    const reply = this.#backend.peek(rpc.method, rpc.args)
+    if (reply !== undefined || !this.#usesCache(rpc)) return reply
+    return this.#backend.peekCached?.(rpc.method, this.#cacheArgs(rpc))?.reply
+  }
+
+  #usesCache(rpc: RpcRequest): rpc is CachedRequest {
+    const { cache, zone } = this.#options
+    // Bypass the cache when retrying a result that was too stale, since it would return the same one.
+    const isRetry = zone.allowStale && rpc.args.AllowStale !== true
+    return cache !== undefined && !isRetry && isCached(rpc)
+  }
+
+  #cacheArgs({ args }: CachedRequest): CachedRequest['args'] {
+    return { ...args, MaxAge: this.#options.cache!.MaxAge }
   }
 
   /** Counts replies that were stale but within `max_stale`. */
@@ -109,11 +126,8 @@ export class DnsReads {
 
   async #fetchReply(rpc: DnsRequest, context: CallContext): Promise<DnsReply> {
     if (rpc.method === 'Recurse') return this.#recurse(rpc.question, rpc.otherwise)
-    const { cache, zone } = this.#options
-    // Bypass the cache when retrying a result that was too stale, since it would return the same one.
-    const isRetry = zone.allowStale && rpc.args.AllowStale !== true
-    if (cache === undefined || isRetry || !isCached(rpc)) return this.#backend.call(rpc.method, rpc.args, context)
-    return (await this.#backend.cached(rpc.method, { ...rpc.args, ...cache })).reply
+    if (this.#usesCache(rpc)) return (await this.#backend.cached(rpc.method, this.#cacheArgs(rpc))).reply
+    return this.#backend.call(rpc.method, rpc.args, context)
   }
 
   async #recurse(question: Question, otherwise: number | undefined): Promise<Resource[]> {
@@ -143,6 +157,7 @@ export class DnsReads {
   }
 }
 
+type RpcRequest = Exclude<DnsRequest, { method: 'Recurse' }>
 type CachedRequest = Extract<DnsRequest, { method: CachedMethod }>
 
 /** Reverse lookups do not use the cache. */
