@@ -2,6 +2,7 @@
  * Parses query names: Consul's name forms under its domain, and reverse names. Purely syntactic; it does not check what
  * exists. Source of the forms: agent/dns.go and dns_ce.go of Consul.
  */
+import { BoundedCache } from '../../base/bounded-cache.ts'
 import { ipFromHex, mappedIpv4, parseIpv4, parseIpv6 } from './ip.ts'
 import { TYPE } from './message.ts'
 
@@ -30,10 +31,12 @@ export const LOOKUP_LABELS = new Set(['service', 'node', 'query', 'connect', 'in
 const REVERSE: NameScope = { kind: 'reverse' }
 const ELSEWHERE: NameScope = { kind: 'elsewhere' }
 
-/** Maximum cached names, for SRV queries and for all others. A full cache starts over. */
-const FORMS_MAX = 1024
-const forms = new Map<string, Form>()
-const srvForms = new Map<string, Form>()
+/** Room for about 10,000 names, for SRV queries and again for all others. */
+const FORMS_BYTES_MAX = 2 << 20
+/** The heap cost of a form, besides the labels that it has of its name. */
+const FORM_BYTES = 160
+const forms = new BoundedCache<Form>({ bytesMax: FORMS_BYTES_MAX })
+const srvForms = new BoundedCache<Form>({ bytesMax: FORMS_BYTES_MAX })
 
 /**
  * @param name lower case, with trailing dot
@@ -90,8 +93,7 @@ export function parseForm(below: string, type: number): Form {
   let form = cache.get(below)
   if (form === undefined) {
     form = formWithPort(labelsOf(below), type)
-    if (cache.size >= FORMS_MAX) cache.clear()
-    cache.set(below, form)
+    cache.set(below, form, FORM_BYTES + 2 * below.length)
   }
   return form
 }

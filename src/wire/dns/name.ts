@@ -3,6 +3,7 @@
  * backwards, labels have 1 to 63 bytes and names at most 255. Encoding compresses against the names already written.
  * See RFC 1035 sections 3.1, 4.1.4 and 5.1.
  */
+import { Buffer } from 'node:buffer'
 import { bytesFromText } from '../../base/text.ts'
 import type { Message } from '../../core/dns/message.ts'
 
@@ -31,6 +32,9 @@ const BYTE_TEXT: string[] = Array.from({ length: 256 }, (_, byte) => {
   return byte < 0x20 || byte > 0x7e ? `\\${String(byte).padStart(3, '0')}` : char
 })
 
+/** The text of the name being read. A string built character by character would be a rope of as many nodes. */
+const nameText = Buffer.alloc(4 * NAME_BYTES_MAX)
+
 export interface Reader {
   bytes: Uint8Array
   at: number
@@ -45,21 +49,24 @@ export function readName(reader: Reader): string {
   /** Start of the current run of labels. Pointers must point before it, which guarantees termination. */
   let runStart = at
   let length = 1
-  let text = ''
+  let textLength = 0
   for (;;) {
     if (at >= bytes.length) throw new DnsError('name runs past the end of the message')
     const head = bytes[at]!
     if (head === 0) {
       reader.at = after === -1 ? at + 1 : after
-      return text === '' ? '.' : text
+      return textLength === 0 ? '.' : nameText.toString('latin1', 0, textLength)
     }
     if (head <= LABEL_BYTES_MAX) {
       const end = at + 1 + head
       if (end > bytes.length) throw new DnsError('label runs past the end of the message')
       length += 1 + head
       if (length > NAME_BYTES_MAX) throw new DnsError(`name longer than ${NAME_BYTES_MAX} bytes`)
-      for (let i = at + 1; i < end; i++) text += BYTE_TEXT[bytes[i]!]!
-      text += '.'
+      for (let i = at + 1; i < end; i++) {
+        const text = BYTE_TEXT[bytes[i]!]!
+        for (let j = 0; j < text.length; j++) nameText[textLength++] = text.charCodeAt(j)
+      }
+      nameText[textLength++] = 0x2e
       at = end
     } else if (head >= 0xc0) {
       if (at + 2 > bytes.length) throw new DnsError('pointer runs past the end of the message')
