@@ -4,6 +4,7 @@
  */
 import { Buffer } from 'node:buffer'
 import { bytesFromText } from '../../base/text.ts'
+import { uninitialized } from '../uninitialized.ts'
 import { MsgpackError } from './format.ts'
 
 const TWO_32 = 0x1_0000_0000
@@ -214,7 +215,7 @@ export class Writer {
    */
   takeRetained(): Uint8Array<ArrayBuffer> {
     const size = this.at
-    const out = size > SLAB_ITEM_BYTES_MAX ? new Uint8Array(size) : allocateFromSlab(size)
+    const out = size > SLAB_ITEM_BYTES_MAX ? uninitialized(size) : allocateFromSlab(size)
     this.#bytes.copy(out, 0, 0, size)
     this.clear()
     return out

@@ -4,6 +4,7 @@
  */
 import type { Term } from '../../base/units.ts'
 import { decode, encode, message, ProtobufError, uint, uint64 } from '../protobuf/protobuf.ts'
+import { uninitialized } from '../uninitialized.ts'
 
 export const CHUNK_BYTES = 512 * 1024
 /** Consul limits values and transactions to 512 KiB by default, so real commands have only a few chunks. */
@@ -119,7 +120,7 @@ export class ChunkAssembler {
 }
 
 export function concat(pieces: readonly Uint8Array[]): Uint8Array {
-  const out = new Uint8Array(pieces.reduce((sum, chunk) => sum + chunk.length, 0))
+  const out = uninitialized(pieces.reduce((sum, chunk) => sum + chunk.length, 0))
   let at = 0
   for (const chunk of pieces) {
     out.set(chunk, at)
