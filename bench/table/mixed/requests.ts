@@ -69,8 +69,9 @@ function workloadOf(request: Request, { client: { ports }, token }: Target): Wor
   const http = { protocol: 'http/1.1', origin, headers: { 'x-consul-token': token }, random: true } as const
   if (request === 'health') return { ...http, method: 'GET', paths: range(SERVICES).map(healthPath) }
   if (request === 'get') return { ...http, method: 'GET', paths: range(KEYS).map((key) => `/v1/kv/${keyName(key)}`) }
-  const paths = range(LARGE_KEYS).map((key) => `/v1/kv/bench/large/${key}`)
-  return { ...http, method: 'PUT', paths, body: randomBytes(LARGE_BYTES) }
+  // The flags alternate, since both products skip a write that changes nothing.
+  const paths = [0, 1].flatMap((flags) => range(LARGE_KEYS).map((key) => `/v1/kv/bench/large/${key}?flags=${flags}`))
+  return { ...http, random: false, method: 'PUT', paths, body: randomBytes(LARGE_BYTES) }
 }
 
 async function verifyDns({ client, changes }: Target): Promise<void> {
