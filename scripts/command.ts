@@ -57,7 +57,9 @@ const COMPILING_MS_MAX = 120_000
 /** The flags that bin/consul passes to Node.js. V8 accepts a code cache only under the flags it was created with. */
 export const NODE_FLAGS = [
   '--max-semi-space-size=8',
+  '--heap-growing-percent=100',
   '--external-memory-accounted-in-global-limit',
+  '--external-memory-max-growing-factor=1.5',
   `--max-old-space-size-percentage=${MEMORY_SHARE * 100}`,
   '--disable-warning=ExperimentalWarning',
 ]

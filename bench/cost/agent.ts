@@ -1,12 +1,13 @@
 /** One agent process with the probe in it. It notices a crash, a frozen main thread, and exceptions in the log. */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { NODE_FLAGS } from '../../scripts/command.ts'
 import { Launched } from '../../test/support/launch.ts'
 import { loggedExceptions } from '../../test/support/leaks.ts'
 import type { ProbeReplies } from './probe.ts'
 
 /** The flags of bin/consul, except that the heap is the same on every machine. */
-const NODE_FLAGS = ['--max-semi-space-size=8', '--max-old-space-size=1536', '--disable-warning=ExperimentalWarning']
+const AGENT_FLAGS = NODE_FLAGS.map((flag) => (flag.startsWith('--max-old-space') ? '--max-old-space-size=1536' : flag))
 const PROBE_FLAGS = ['--expose-gc', `--import=${join(import.meta.dirname, 'probe.ts')}`]
 /** CPU time without a reply from the probe, after which the agent counts as frozen and is killed. */
 const FROZEN_MS = 3000
@@ -41,7 +42,7 @@ export class ProbedAgent {
     this.name = name
     const bundle = join(checkout, '.cache/command/consul.cjs')
     const main = existsSync(bundle) ? bundle : join(checkout, 'src/cli/main.ts')
-    const args = [...NODE_FLAGS, ...PROBE_FLAGS, main, 'agent', `-config-file=${configFile}`]
+    const args = [...AGENT_FLAGS, ...PROBE_FLAGS, main, 'agent', `-config-file=${configFile}`]
     this.#launched = new Launched(process.execPath, args, { channel: 'ipc', outputCharsMax: OUTPUT_CHARS_MAX })
     const { child, exited } = this.#launched
     for (const stream of [child.stdout!, child.stderr!]) stream.on('data', (data) => this.#logged(data))

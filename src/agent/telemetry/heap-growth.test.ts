@@ -30,5 +30,5 @@ test('the allowed growth follows the live size', () => {
   assert.deepEqual([35, 37].map(collectsAt), [false, true])
   heapMb = 200
   onCollected()
-  assert.deepEqual([299, 301].map(collectsAt), [false, true])
+  assert.deepEqual([249, 251].map(collectsAt), [false, true])
 })

@@ -1,5 +1,5 @@
 /**
- * Keeps a client agent's heap close to its live size. V8 lets a heap grow to four times that before it collects, which
+ * Keeps a client agent's heap close to its live size. The launcher lets a heap double before V8 collects it, which
  * suits a server; but a client agent runs on every node, and its small heap is cheap to collect.
  */
 import type { Millis } from '../../base/units.ts'
@@ -8,7 +8,7 @@ import type { Cancel, Host } from '../../host/host.ts'
 export const POLL_MS: Millis = 1_000
 /** Above the size of the young generation, whose garbage is part of a measurement. */
 export const GROWTH_BYTES_MIN = 16 << 20
-const GROWTH_FRACTION = 1 / 2
+const GROWTH_FRACTION = 1 / 4
 
 export function limitHeapGrowth(host: Pick<Host, 'now' | 'wake' | 'memory'>): Cancel {
   const { memory } = host
