@@ -2,7 +2,7 @@
 export type Slices<T> = Generator<void, T>
 
 /** Runs the work to completion. */
-export function drain<T>(slices: Slices<T>): T {
+export function drain<T>(slices: Generator<unknown, T>): T {
   for (;;) {
     const step = slices.next()
     if (step.done === true) return step.value

@@ -58,11 +58,11 @@ export class Model {
   observe(store: Store): void {
     let command: Command
     let before: State
-    const applyInSlices = store.applyInSlices.bind(store)
-    store.applyInSlices = (index, next) => {
+    const start = store.start.bind(store)
+    store.start = (index, next) => {
       command = next
       before = store.read((txn) => this.stateOf(txn))
-      return applyInSlices(index, next)
+      return start(index, next)
     }
     store.onCommit(({ index }) =>
       store.read((txn) => {

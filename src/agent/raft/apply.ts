@@ -100,15 +100,12 @@ function startCommand(
   if (command === undefined) return undefined
   startActivity(new Applying(command.type, entry.index))
   const isLarge = command.type !== 'KVS' && (pieces !== undefined || entry.data.length > LARGE_COMMAND_BYTES)
-  const slices =
-    store.applyInSlices(entry.index, command) ?? (isLarge ? applyNextTick(store, entry.index, command) : undefined)
-  if (slices !== undefined)
-    return timedSlices(slices, command, meter, () => info && chunks.hold(entry.term, info, pieces!))
-  if (meter === undefined) return store.apply(entry.index, command).result
-  const startedAt = meter.now()
-  const { result } = store.apply(entry.index, command)
-  meter.applied(command, meter.now() - startedAt)
-  return result
+  const startedAt = meter?.now() ?? 0
+  const outcome = isLarge ? applyNextTick(store, entry.index, command) : store.start(entry.index, command)
+  if (!('result' in outcome))
+    return timedSlices(outcome, command, meter, () => info && chunks.hold(entry.term, info, pieces!))
+  meter?.applied(command, meter.now() - startedAt)
+  return outcome.result
 }
 
 function* decodeAndApply(
@@ -125,8 +122,7 @@ function* decodeAndApply(
   }
   yield
   startActivity(new Applying(command.type, index))
-  const slices = store.applyInSlices(index, command) ?? applyNextTick(store, index, command)
-  return yield* timedSlices(slices, command, meter, () => undefined)
+  return yield* timedSlices(applyNextTick(store, index, command), command, meter, () => undefined)
 }
 
 function unreadable(index: Index, data: Uint8Array, cause: unknown): UnreadableEntry {
@@ -135,7 +131,8 @@ function unreadable(index: Index, data: Uint8Array, cause: unknown): UnreadableE
 
 function* applyNextTick(store: Store, index: Index, command: Command): Slices<Commit> {
   yield
-  return store.apply(index, command)
+  const outcome = store.start(index, command)
+  return 'result' in outcome ? outcome : yield* outcome
 }
 
 function* timedSlices(

@@ -21,10 +21,12 @@ import { applyDeregister, applyRegister } from './catalog/catalog.ts'
 import { applyCoordinates } from './catalog/coordinate.ts'
 import { applyPreparedQuery } from './catalog/prepared-query.ts'
 import type { WriteTxn } from './engine/rows.ts'
+import { drain } from './engine/slices.ts'
+import { type Steps, stepsOf } from './engine/steps.ts'
 import { applyKVS, reapTombstones } from './kv/kv.ts'
 import { applySession } from './kv/session.ts'
 import { applyCompaction } from './kv-history/apply.ts'
-import { applyConfigEntry } from './mesh/config-entry.ts'
+import { applyEntryInSlices } from './mesh/config-entry.ts'
 import { applyConnectCA, applyConnectCALeaf } from './mesh/connect-ca.ts'
 import { applyFederationState } from './mesh/federation-state.ts'
 import { applyIntention } from './mesh/intention.ts'
@@ -41,8 +43,24 @@ import { applyResource } from './peering/resource.ts'
 import { applySystemMetadata } from './system-metadata.ts'
 import { applyTxn } from './txn.ts'
 
+const STEPWISE = new Set<Command['type']>(['Register', 'Deregister', 'Session', 'Txn'])
+
+/** Whether only applying the command shows how long that takes. It neither reads nor writes the KV history. */
+export const isStepwise = ({ type }: Command): boolean => STEPWISE.has(type)
+
+/** Like `applyCommand`, in steps. */
+export function* commandSteps(txn: WriteTxn, index: Index, command: Command): Steps<Result> {
+  const outcome = dispatch(txn, index, command)
+  return 'kind' in outcome ? outcome : yield* outcome
+}
+
 /** If the result is a failure, the store rolls back whatever the command has written. */
 export function applyCommand(txn: WriteTxn, index: Index, command: Command): Result {
+  const outcome = dispatch(txn, index, command)
+  return 'kind' in outcome ? outcome : drain(outcome)
+}
+
+function dispatch(txn: WriteTxn, index: Index, command: Command): Result | Steps<Result> {
   switch (command.type) {
     case 'KVS':
       return applyKVS(txn, index, command.body)
@@ -97,7 +115,7 @@ export function applyCommand(txn: WriteTxn, index: Index, command: Command): Res
     case 'ConnectCALeaf':
       return applyConnectCALeaf(index, command.body)
     case 'ConfigEntry':
-      return applyConfigEntry(txn, index, command.body)
+      return stepsOf(applyEntryInSlices(txn, index, command.body))
     case 'FederationState':
       return applyFederationState(txn, index, command.body)
     case 'SystemMetadata':

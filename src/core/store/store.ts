@@ -8,12 +8,12 @@ import { assert } from '../../base/assert.ts'
 import type { Index } from '../../base/units.ts'
 import type { Command, Result } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
-import { applyCommand } from './apply.ts'
+import { applyCommand, commandSteps, isStepwise } from './apply.ts'
 import type { Change, ReadTxn, Rows, RowsSnapshot, TableName, WriteTxn } from './engine/rows.ts'
 import { drain, type Slices } from './engine/slices.ts'
+import { runSteps } from './engine/steps.ts'
 import { tableIndexKey } from './engine/tables.ts'
 import { TracingTxn, Watches, type WatchSet } from './engine/watch.ts'
-import { mayReleaseManyLocks, releaseLocksInSlices, withoutLocks } from './kv/lock-release.ts'
 import {
   type Applied,
   applyHistoryCommand,
@@ -26,8 +26,9 @@ import {
 } from './kv-history/apply.ts'
 import { raiseDroppedIndexes } from './kv-history/dropped.ts'
 import type { History } from './kv-history/history.ts'
-import { applyLargeEntry, concernsManyServices } from './mesh/sliced-entries.ts'
+import { concernsManyServices } from './mesh/sliced-entries.ts'
 import { raiseReadIndexes } from './read-indexes.ts'
+import { needsRollback, writeInSlices } from './sliced-write.ts'
 
 export type { Change, DeletedRange } from './engine/rows.ts'
 export type { WatchSet } from './engine/watch.ts'
@@ -46,11 +47,11 @@ export interface Store {
   /** Does not throw on an invalid command: it returns a failed result and changes only `applied`. */
   apply(index: Index, command: Command): Commit
   /**
-   * Like `apply`, in time slices, for a command that can touch any number of keys; undefined for other commands. Until
-   * the last slice, reads and snapshots see the state before it, and no other command may be applied. Ending the
-   * slices early leaves a state that must be replaced.
+   * Like `apply`, but returns the time slices of a command that takes long. Until the last slice, reads and snapshots
+   * see the state before it, and no other command may be applied. Ending the slices early leaves a state that must be
+   * replaced.
    */
-  applyInSlices(index: Index, command: Command): Slices<Commit> | undefined
+  start(index: Index, command: Command): Commit | Slices<Commit>
   /** For the leader's decisions. Reads use their transaction's. */
   readonly history: Pick<History, 'applied' | 'loadedIndex' | 'retention' | 'isOn' | 'isCompactionDue'>
   /** Advances `applied` past log entries that have no command (no-op, configuration). */
@@ -89,18 +90,25 @@ export interface StateReplacement {
 
 /** Thrown inside a write transaction to roll it back. Not an `Error`, to avoid the cost of capturing a stack trace. */
 class Rollback {
-  readonly result: Result
-  constructor(result: Result) {
+  /** Undefined if the command takes too long for one tick. */
+  readonly result: Result | undefined
+  constructor(result: Result | undefined) {
     this.result = result
   }
 }
 
-/** Whether the command must be rolled back. */
-function needsRollback(result: Result): boolean {
-  return result.kind === 'failed' || (result.kind === 'txn' && result.response.Errors !== null)
-}
+/** A command that has not finished after this much work is rolled back, and starts again in time slices. */
+export const UNITS_AT_ONCE_MAX = 4096
 
 const lastKvIndex = (txn: ReadTxn): Index => txn.tableIndex('kvs')
+
+function tryAtOnce(txn: WriteTxn, index: Index, command: Command): Result | undefined {
+  const steps = commandSteps(txn, index, command)
+  const step = runSteps(steps, UNITS_AT_ONCE_MAX)
+  if (step.done === true) return step.value
+  steps.return(undefined as never)
+  return undefined
+}
 
 class RowsStore implements Store {
   private readonly rows: Rows
@@ -119,48 +127,47 @@ class RowsStore implements Store {
   }
 
   apply(index: Index, command: Command): Commit {
-    const slices = this.applyInSlices(index, command)
-    if (slices !== undefined) return drain(slices)
-    const { history } = this.rows
-    this.start(index, command)
-    const changes: Change[] = []
-    const result = this.write(index, command, changes)
-    if (history.isOn) recordChanges(history, index, command.stamp, changes)
-    return this.publish(index, changes, result)
+    const outcome = this.start(index, command)
+    return 'result' in outcome ? outcome : drain(outcome)
   }
 
-  applyInSlices(index: Index, command: Command): Slices<Commit> | undefined {
+  start(index: Index, command: Command): Commit | Slices<Commit> {
+    assert(index > this.applied, 'entries are applied once, in order')
     const { rows } = this
-    const isLong =
-      needsSlices(rows.history, command) ||
-      concernsManyServices(rows, command) ||
-      (rows.count('sessions') > 0 && rows.read((txn) => mayReleaseManyLocks(txn, command)))
-    return isLong ? this.slicesOf(index, command) : undefined
+    const { history } = rows
+    if (needsSlices(history, command) || concernsManyServices(rows, command))
+      return this.slicesOf(index, command, false)
+    const { stamp } = command
+    const lastChange = stamp === undefined ? 0 : rows.read(lastKvIndex)
+    // A stamp is not rolled back, so it must wait until the command is known to fit into this tick.
+    const mayRestart = isStepwise(command)
+    if (stamp !== undefined && !mayRestart) applyStamp(history, lastChange, index, stamp)
+    const changes: Change[] = []
+    const result = this.write(index, command, changes, mayRestart)
+    if (result === undefined) return this.slicesOf(index, command, true)
+    if (stamp !== undefined && mayRestart) applyStamp(history, lastChange, index, stamp)
+    if (history.isOn) recordChanges(history, index, stamp, changes)
+    return this.publish(index, changes, result)
   }
 
   get history(): History {
     return this.rows.history
   }
 
-  private start(index: Index, { stamp }: Command): void {
-    assert(index > this.applied, 'entries are applied once, in order')
-    if (stamp !== undefined) applyStamp(this.rows.history, this.rows.read(lastKvIndex), index, stamp)
-  }
-
-  private *slicesOf(index: Index, command: Command): Slices<Commit> {
+  /** @param isRestart whether the command has already used this tick */
+  private *slicesOf(index: Index, command: Command, isRestart: boolean): Slices<Commit> {
     const { rows } = this
-    const { before, current, thaw, release } = rows.freeze()
+    const { before, current, undo, thaw, release } = rows.freeze()
     try {
-      this.start(index, command)
+      if (isRestart) yield
+      if (command.stamp !== undefined) applyStamp(rows.history, lastKvIndex(before), index, command.stamp)
       const write = (run: (txn: WriteTxn) => void) => {
         const changes: Change[] = []
         rows.write(run, changes)
         return changes
       }
-      const { result, changes } = yield* this.writeInSlices(
-        { index, history: rows.history, before, current, write },
-        command,
-      )
+      const sliced = { index, history: rows.history, before, current, write, undo }
+      const { result, changes } = yield* this.applySliced(sliced, command)
       thaw()
       return this.publish(index, changes, result)
     } finally {
@@ -168,16 +175,12 @@ class RowsStore implements Store {
     }
   }
 
-  private *writeInSlices(sliced: SlicedCommand, command: Command): Slices<Applied> {
-    if (command.type === 'ConfigEntry') return yield* applyLargeEntry(sliced, command.body)
+  private *applySliced(sliced: SlicedCommand, command: Command): Slices<Applied> {
     if (command.type === 'KVRestore') return yield* applyRestore(sliced, command.body, command.stamp)
     if (command.type === 'KVHistory') return yield* applyHistoryCommand(sliced, command.body, command.stamp)
-    const changes: Change[] = []
-    const releasesLocks = mayReleaseManyLocks(sliced.before, command)
-    const result = this.write(sliced.index, command, changes, releasesLocks)
-    if (releasesLocks) yield* releaseLocksInSlices(sliced, changes)
-    if (sliced.history.isOn) yield* recordInSlices(sliced, command.stamp, changes)
-    return { result, changes }
+    const applied = yield* writeInSlices(sliced, (txn) => commandSteps(txn, sliced.index, command))
+    if (sliced.history.isOn) yield* recordInSlices(sliced, command.stamp, applied.changes)
+    return applied
   }
 
   private publish(index: Index, changes: Change[], result: Result): Commit {
@@ -196,11 +199,12 @@ class RowsStore implements Store {
     return commit
   }
 
-  private write(index: Index, command: Command, changes: Change[], keepsLocks = false): Result {
+  /** @returns undefined if the command must restart in time slices */
+  private write(index: Index, command: Command, changes: Change[], mayRestart: boolean): Result | undefined {
     try {
       return this.rows.write((txn) => {
-        const result = applyCommand(keepsLocks ? withoutLocks(txn) : txn, index, command)
-        if (needsRollback(result) && changes.length > 0) throw new Rollback(result)
+        const result = mayRestart ? tryAtOnce(txn, index, command) : applyCommand(txn, index, command)
+        if (result === undefined || (needsRollback(result) && changes.length > 0)) throw new Rollback(result)
         raiseReadIndexes(txn, index, changes)
         return result
       }, changes)

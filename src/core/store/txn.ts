@@ -37,6 +37,8 @@ import {
 } from './catalog/catalog.ts'
 import { deleteCheck, ensureCheck, type RaisedNodes } from './catalog/health.ts'
 import type { ReadTxn, WriteTxn } from './engine/rows.ts'
+import { drain } from './engine/slices.ts'
+import { type Steps, valueWrite } from './engine/steps.ts'
 import { setTableIndex } from './engine/table-indexes.ts'
 import { checkKey, kvKey, nodeKey, serviceKey, sessionKey } from './engine/tables.ts'
 import { setExpiryClock } from './kv/expiry-clock.ts'
@@ -54,20 +56,21 @@ class OpError {
 
 class UnmetCondition extends OpError {}
 
-export function applyTxn(txn: WriteTxn, index: Index, body: TxnRequest): Result {
+export function* applyTxn(txn: WriteTxn, index: Index, body: TxnRequest): Steps<Result> {
   if (body.ExpiryClock !== undefined) setExpiryClock(txn, body.ExpiryClock)
   const pins = body.awaited && {}
-  return { kind: 'txn', ...runAll({ read: txn, write: txn, index, pins, raisedNodes: new Set() }, body.Ops ?? []) }
+  const context: TxnContext = { read: txn, write: txn, index, pins, raisedNodes: new Set() }
+  return { kind: 'txn', ...outcomeOf(yield* runOps(context, body.Ops ?? [])) }
 }
 
 /** Runs a read-only transaction. */
 export function readTxn(txn: ReadTxn, ops: readonly TxnOp[]): TxnOutcome {
-  return runAll(readOnly(txn), ops)
+  return outcomeOf(drain(runOps(readOnly(txn), ops)))
 }
 
 /** What these reads would return now, leaving out those that would fail. The caller must release them. */
 export function previewReads(txn: ReadTxn, ops: readonly TxnOp[]): TxnPart[] {
-  return runOps(readOnly(txn), ops).parts
+  return drain(runOps(readOnly(txn), ops)).parts
 }
 
 /** State shared by the operations of one transaction. */
@@ -84,8 +87,13 @@ function readOnly(read: ReadTxn): TxnContext {
   return { read, write: undefined, index: 0, pins: {}, raisedNodes: new Set() }
 }
 
-function runAll(context: TxnContext, ops: readonly TxnOp[]): TxnOutcome {
-  const { parts, errors, isUnmet } = runOps(context, ops)
+interface OpResults {
+  parts: TxnPart[]
+  errors: TxnError[]
+  isUnmet: boolean
+}
+
+function outcomeOf({ parts, errors, isUnmet }: OpResults): TxnOutcome {
   if (errors.length > 0) {
     releaseReads(parts)
     return { response: { Results: null, Errors: errors }, isUnmet }
@@ -95,34 +103,38 @@ function runAll(context: TxnContext, ops: readonly TxnOp[]): TxnOutcome {
   return Results.length === parts.length ? { response } : { response, parts }
 }
 
-function runOps(
-  context: TxnContext,
-  ops: readonly TxnOp[],
-): { parts: TxnPart[]; errors: TxnError[]; isUnmet: boolean } {
-  const parts: TxnPart[] = []
-  const errors: TxnError[] = []
-  let isUnmet = true
+function* runOps(context: TxnContext, ops: readonly TxnOp[]): Steps<OpResults> {
+  const results: OpResults = { parts: [], errors: [], isUnmet: true }
+  const { parts, errors } = results
   // A touch and the put after it are one operation of the request.
   let at = 0
-  for (const op of ops) {
-    const isTouch = op.KV?.Touch === true
-    try {
-      const found = errors.at(-1)?.OpIndex === at ? NO_RESULTS : run(context, op)
-      if (!isTouch) for (const part of found) parts.push(part)
-    } catch (error) {
-      if (!(error instanceof OpError)) throw error
-      errors.push({ OpIndex: at, What: error.what })
-      isUnmet &&= error instanceof UnmetCondition
+  let isFinished = false
+  try {
+    for (const op of ops) {
+      const isTouch = op.KV?.Touch === true
+      try {
+        const outcome = errors.at(-1)?.OpIndex === at ? NO_RESULTS : run(context, op)
+        const found = Array.isArray(outcome) ? outcome : yield* outcome
+        if (!isTouch) for (const part of found) parts.push(part)
+      } catch (error) {
+        if (!(error instanceof OpError)) throw error
+        errors.push({ OpIndex: at, What: error.what })
+        results.isUnmet &&= error instanceof UnmetCondition
+      }
+      if (!isTouch) at += 1
+      yield valueWrite(op.KV?.DirEnt.Value ?? null)
     }
-    if (!isTouch) at += 1
+    isFinished = true
+    return results
+  } finally {
+    if (!isFinished) releaseReads(parts)
   }
-  return { parts, errors, isUnmet }
 }
 
 const NO_RESULTS: TxnResult[] = []
 const EMPTY_RESULT: TxnResult = { KV: null, Node: null, Service: null, Check: null }
 
-function run(context: TxnContext, op: TxnOp): TxnPart[] {
+function run(context: TxnContext, op: TxnOp): TxnPart[] | Steps<TxnPart[]> {
   if (op.KV !== null) return runKV(context, op.KV)
   if (op.Intention !== null) return runIntention(context, op.Intention)
   if (op.Node !== null) return runNode(contextFor(context, op.Node.Node), op.Node)
@@ -243,7 +255,7 @@ function isUnchanged(row: { ModifyIndex: Index } | undefined, expected: Index): 
   return row === undefined ? expected === 0 : expected !== 0 && row.ModifyIndex === expected
 }
 
-function runNode(context: TxnContext, { Verb, Node }: TxnNodeOp): TxnResult[] {
+function* runNode(context: TxnContext, { Verb, Node }: TxnNodeOp): Steps<TxnResult[]> {
   const { index, read } = context
   const name = quoteGo(Node.Node)
   const existing = read.get('nodes', nodeKey(Node.Node))
@@ -254,19 +266,19 @@ function runNode(context: TxnContext, { Verb, Node }: TxnNodeOp): TxnResult[] {
       return [{ ...EMPTY_RESULT, Node: node }]
     }
     case 'set':
-      throwIfError(ensureNode(writer(context), index, Node))
+      throwIfError(yield* ensureNode(writer(context), index, Node))
       return resultOf('Node', findNode(read, Node))
     case 'cas':
       requireThat(isUnchanged(existing, Node.ModifyIndex), `failed to set node ${name}, index is stale`)
       // Consul ignores the error of an invalid node here, and all servers must apply the entry identically.
-      ensureNode(writer(context), index, Node)
+      yield* ensureNode(writer(context), index, Node)
       return resultOf('Node', findNode(read, Node))
     case 'delete':
-      deleteNode(writer(context), index, Node.Node)
+      yield* deleteNode(writer(context), index, Node.Node)
       return NO_RESULTS
     case 'delete-cas':
       requireThat(existing?.ModifyIndex === Node.ModifyIndex, `failed to delete node ${name}, index is stale`)
-      deleteNode(writer(context), index, Node.Node)
+      yield* deleteNode(writer(context), index, Node.Node)
       return NO_RESULTS
     default:
       throw new OpError(`unknown Node verb ${quoteGo(String(Verb))}`)
@@ -285,7 +297,7 @@ function resultOf<K extends keyof TxnResult>(kind: K, row: TxnResult[K] | undefi
   return row === undefined ? NO_RESULTS : [{ ...EMPTY_RESULT, [kind]: row }]
 }
 
-function runService(context: TxnContext, { Verb, Node, Service }: TxnServiceOp): TxnResult[] {
+function* runService(context: TxnContext, { Verb, Node, Service }: TxnServiceOp): Steps<TxnResult[]> {
   const { index, read } = context
   const key = serviceKey(Node, Service.ID)
   const before = read.get('services', key)?.Service
@@ -295,27 +307,27 @@ function runService(context: TxnContext, { Verb, Node, Service }: TxnServiceOp):
       if (before === undefined) throw new OpError(`${name} doesn't exist`)
       return resultOf('Service', before)
     case 'set':
-      throwIfError(ensureService(writer(context), index, Node, Service))
+      throwIfError(yield* ensureService(writer(context), index, Node, Service))
       return resultOf('Service', read.get('services', key)?.Service)
     case 'cas':
       requireThat(isUnchanged(before, Service.ModifyIndex), `failed to set ${name}, index is stale`)
-      throwIfError(ensureService(writer(context), index, Node, Service))
+      throwIfError(yield* ensureService(writer(context), index, Node, Service))
       return resultOf('Service', read.get('services', key)?.Service)
     case 'delete':
       requireThat(!hasCaseMismatchedCheck(read, Node, Service.ID), 'Missing service registration')
-      deleteService(writer(context), index, Node, Service.ID)
+      yield* deleteService(writer(context), index, Node, Service.ID)
       return NO_RESULTS
     case 'delete-cas':
       requireThat(before?.ModifyIndex === Service.ModifyIndex, `failed to delete ${name}, index is stale`)
       requireThat(!hasCaseMismatchedCheck(read, Node, Service.ID), 'Missing service registration')
-      deleteService(writer(context), index, Node, Service.ID)
+      yield* deleteService(writer(context), index, Node, Service.ID)
       return NO_RESULTS
     default:
       throw new OpError(`unknown Service verb ${quoteGo(String(Verb))}`)
   }
 }
 
-function runCheck(context: TxnContext, { Verb, Check }: TxnCheckOp): TxnResult[] {
+function* runCheck(context: TxnContext, { Verb, Check }: TxnCheckOp): Steps<TxnResult[]> {
   const { index, read, raisedNodes } = context
   const key = checkKey(Check.Node, Check.CheckID)
   const before = read.get('checks', key)
@@ -325,19 +337,19 @@ function runCheck(context: TxnContext, { Verb, Check }: TxnCheckOp): TxnResult[]
       if (before === undefined) throw new OpError(`${name} doesn't exist`)
       return resultOf('Check', before)
     case 'set':
-      throwIfError(ensureCheck(writer(context), index, Check, raisedNodes))
+      throwIfError(yield* ensureCheck(writer(context), index, Check, raisedNodes))
       return resultOf('Check', read.get('checks', key))
     case 'cas':
       requireThat(isUnchanged(before, Check.ModifyIndex), `failed to set ${name}, index is stale`)
       // Consul ignores the error of an invalid check here, and all servers must apply the entry identically.
-      ensureCheck(writer(context), index, Check, raisedNodes)
+      yield* ensureCheck(writer(context), index, Check, raisedNodes)
       return resultOf('Check', read.get('checks', key))
     case 'delete':
-      deleteCheck(writer(context), index, Check.Node, Check.CheckID, raisedNodes)
+      yield* deleteCheck(writer(context), index, Check.Node, Check.CheckID, raisedNodes)
       return NO_RESULTS
     case 'delete-cas':
       requireThat(before?.ModifyIndex === Check.ModifyIndex, `failed to delete ${name}, index is stale`)
-      deleteCheck(writer(context), index, Check.Node, Check.CheckID, raisedNodes)
+      yield* deleteCheck(writer(context), index, Check.Node, Check.CheckID, raisedNodes)
       return NO_RESULTS
     default:
       throw new OpError(`unknown Check verb ${quoteGo(String(Verb))}`)

@@ -14,6 +14,7 @@ import { withDefaultPort } from '../../../model/catalog/service-ports.ts'
 import type { Result } from '../../../model/command.ts'
 import type { Imported } from '../../../model/query.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
+import { ROW_WRITE, type Steps } from '../engine/steps.ts'
 import { deleteTableIndex, raiseTableIndex, setTableIndex } from '../engine/table-indexes.ts'
 import {
   checkKey,
@@ -25,7 +26,7 @@ import {
   serviceKey,
   serviceNamePrefix,
 } from '../engine/tables.ts'
-import { destroySession, sessionsOfNode } from '../kv/session.ts'
+import { destroySession } from '../kv/session.ts'
 import { addInstanceToGateways, removeInstanceFromGateways } from '../mesh/gateway-services.ts'
 import { freeVirtualIp, withVirtualIps } from '../mesh/virtual-ip.ts'
 import { writableCatalogOf } from '../peering/imported.ts'
@@ -41,24 +42,25 @@ import {
   raiseServiceIndexes,
   serviceIndexKey,
 } from './service-indexes.ts'
+import { compareInSteps } from './tagged-addresses.ts'
 
 /** Atomically registers the node, the service, `Check` and `Checks`, in that order. */
-export function applyRegister(txn: WriteTxn, index: Index, body: RegisterRequest): Result {
+export function* applyRegister(txn: WriteTxn, index: Index, body: RegisterRequest): Steps<Result> {
   const message = hasMixedPeers(body)
     ? 'Cannot register services and checks for multiple peer names in one registration request'
-    : register(writableCatalogOf(txn, body.PeerName), index, withPeerName(body))
+    : yield* register(writableCatalogOf(txn, body.PeerName), index, withPeerName(body))
   return message === undefined ? { kind: 'done' } : { kind: 'failed', message }
 }
 
 /** Removes a service with its checks, a single check, or a node with everything on it. A missing target is ignored. */
-export function applyDeregister(all: WriteTxn, index: Index, body: DeregisterRequest): Result {
+export function* applyDeregister(all: WriteTxn, index: Index, body: DeregisterRequest): Steps<Result> {
   const txn = writableCatalogOf(all, body.PeerName)
   if (body.ServiceID) {
     if (hasCaseMismatchedCheck(txn, body.Node, body.ServiceID))
       return { kind: 'failed', message: 'Missing service registration' }
-    deleteService(txn, index, body.Node, body.ServiceID)
-  } else if (body.CheckID) deleteCheck(txn, index, body.Node, body.CheckID)
-  else deleteNode(txn, index, body.Node)
+    yield* deleteService(txn, index, body.Node, body.ServiceID)
+  } else if (body.CheckID) yield* deleteCheck(txn, index, body.Node, body.CheckID)
+  else yield* deleteNode(txn, index, body.Node)
   return { kind: 'done' }
 }
 
@@ -82,15 +84,15 @@ export function withPeerName(body: RegisterRequest): RegisterRequest {
 }
 
 /** @returns an error message, or undefined on success */
-function register(txn: WriteTxn, index: Index, body: RegisterRequest): string | undefined {
+function* register(txn: WriteTxn, index: Index, body: RegisterRequest): Steps<string | undefined> {
   const before = txn.get('nodes', nodeKey(body.Node))
   if (changesNode(body, before)) {
-    const error = ensureNode(txn, index, nodeOf(body, undefined))
+    const error = yield* ensureNode(txn, index, nodeOf(body, undefined))
     if (error !== undefined) return `failed inserting node: ${error}`
   }
   const existing = body.Service && txn.get('services', serviceKey(body.Node, body.Service.ID))
-  if (body.Service && !(existing && matchesRegistration(existing.Service, body.Service))) {
-    const error = ensureService(txn, index, body.Node, body.Service)
+  if (body.Service && !(existing && (yield* compareInSteps(existing.Service, body.Service, matchesRegistration)))) {
+    const error = yield* ensureService(txn, index, body.Node, body.Service)
     if (error !== undefined) return `failed inserting service: ${error}`
   }
   const checks = body.Checks ?? []
@@ -98,14 +100,14 @@ function register(txn: WriteTxn, index: Index, body: RegisterRequest): string | 
   for (const check of body.Check ? [body.Check, ...checks] : checks) {
     if (nodeKey(check.Node) !== nodeKey(body.Node))
       return `check node "${check.Node}" does not match node "${body.Node}"`
-    const error = ensureCheck(txn, index, check, raised)
+    const error = yield* ensureCheck(txn, index, check, raised)
     if (error !== undefined) return `failed inserting check: ${error} on node "${check.Node}"`
   }
   return undefined
 }
 
 /** Inserts or updates a node. A known ID with a new name renames the node and removes its services and checks. */
-export function ensureNode(txn: WriteTxn, index: Index, wanted: Node): string | undefined {
+export function* ensureNode(txn: WriteTxn, index: Index, wanted: Node): Steps<string | undefined> {
   if (wanted.Node === '') return 'object missing primary index'
   let before: Node | undefined
   if (wanted.ID !== '') {
@@ -120,13 +122,13 @@ export function ensureNode(txn: WriteTxn, index: Index, wanted: Node): string | 
         return `Error while renaming Node ID: ${subject}: ${conflict}`
       }
     }
-    if (before !== undefined && renames) deleteNode(txn, index, before.Node)
+    if (before !== undefined && renames) yield* deleteNode(txn, index, before.Node)
   }
   before ??= txn.get('nodes', nodeKey(wanted.Node))
   if (before !== undefined && sameNode(before, wanted)) return undefined
   txn.put('nodes', { ...wanted, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
   raiseNodeIndexes(txn, index, wanted.Node)
-  raiseServicesOfNode(txn, index, wanted.Node)
+  yield* raiseServicesOfNode(txn, index, wanted.Node)
   return undefined
 }
 
@@ -149,7 +151,12 @@ function nameConflict(txn: WriteTxn, wanted: Node, allowWithoutId: boolean): str
   return `Node name ${wanted.Node} is reserved by node ${holder.ID} with name ${holder.Node} (${holder.Address})`
 }
 
-export function ensureService(txn: WriteTxn, index: Index, nodeName: string, given: NodeService): string | undefined {
+export function* ensureService(
+  txn: WriteTxn,
+  index: Index,
+  nodeName: string,
+  given: NodeService,
+): Steps<string | undefined> {
   // Consul 1.22 logs a service with named ports without its `Port`.
   const requested = withDefaultPort(given)
   const error = metadataError(requested.Kind, requested.Meta)
@@ -157,11 +164,11 @@ export function ensureService(txn: WriteTxn, index: Index, nodeName: string, giv
   // Gateway mappings and virtual IPs are updated first, even if the row turns out unchanged. Consul also adds
   // an imported proxy's destination to the local wildcard gateways, until its next restore; a peer must not do that.
   if (!requested.PeerName) addInstanceToGateways(txn, index, requested)
-  const wanted = withVirtualIps(txn, index, requested)
+  const wanted = yield* withVirtualIps(txn, index, requested)
   if (txn.get('nodes', nodeKey(nodeName)) === undefined) return 'Missing node registration'
   if (wanted.ID === '') return 'failed inserting service: object missing primary index'
   const row = txn.get('services', serviceKey(nodeName, wanted.ID))
-  if (row !== undefined && sameService(row.Service, wanted)) return undefined
+  if (row !== undefined && (yield* compareInSteps(row.Service, wanted, sameService))) return undefined
   const service: NodeService = {
     ...wanted,
     Weights: storedWeights(wanted.Weights),
@@ -188,13 +195,13 @@ export function hasCaseMismatchedCheck(txn: ReadTxn, nodeName: string, id: strin
   return false
 }
 
-export function deleteService(txn: WriteTxn, index: Index, nodeName: string, id: string): void {
+export function* deleteService(txn: WriteTxn, index: Index, nodeName: string, id: string): Steps<void> {
   const key = serviceKey(nodeName, id)
   const row = txn.get('services', key)
   if (row === undefined) return
   const { Service: service } = row
-  for (const check of [...txn.by('checks-by-node-service', nodeServicePrefix(nodeName, id))]) {
-    deleteCheck(txn, index, nodeName, check.CheckID)
+  for (const check of txn.by('checks-by-node-service', nodeServicePrefix(nodeName, id))) {
+    yield* deleteCheck(txn, index, nodeName, check.CheckID)
   }
   setTableIndex(txn, 'checks', index)
   txn.delete('services', key)
@@ -209,6 +216,7 @@ export function deleteService(txn: WriteTxn, index: Index, nodeName: string, id:
     freeVirtualIp(txn, index, service.Service, service.PeerName)
   }
   if (!service.PeerName) removeInstanceFromGateways(txn, index, service)
+  yield 2 * ROW_WRITE
 }
 
 function hasInstances(txn: WriteTxn, name: string): boolean {
@@ -217,13 +225,12 @@ function hasInstances(txn: WriteTxn, name: string): boolean {
 }
 
 /** Deletes a node with its services, checks and coordinates, and then destroys its sessions. */
-export function deleteNode(txn: WriteTxn, index: Index, name: string): void {
+export function* deleteNode(txn: WriteTxn, index: Index, name: string): Steps<void> {
   const key = nodeKey(name)
   if (txn.get('nodes', key) === undefined) return
-  const services = [...txn.prefix('services', nodePrefix(name))]
-  for (const row of services) raiseServiceIndexes(txn, index, row.Service)
-  for (const row of services) deleteService(txn, index, name, row.Service.ID)
-  for (const check of [...txn.prefix('checks', nodePrefix(name))]) deleteCheck(txn, index, name, check.CheckID)
+  yield* raiseServicesOfNode(txn, index, name)
+  for (const row of txn.prefix('services', nodePrefix(name))) yield* deleteService(txn, index, name, row.Service.ID)
+  for (const check of txn.prefix('checks', nodePrefix(name))) yield* deleteCheck(txn, index, name, check.CheckID)
   for (const coordinate of [...txn.prefix('coordinates', nodePrefix(name))]) {
     txn.delete('coordinates', coordinateKey(coordinate.Node, coordinate.Segment))
     setTableIndex(txn, 'coordinates', index)
@@ -232,5 +239,5 @@ export function deleteNode(txn: WriteTxn, index: Index, name: string): void {
   setTableIndex(txn, 'nodes', index)
   deleteTableIndex(txn, nodeIndexKey(name))
   setTableIndex(txn, LAST_NODE_EXTINCTION, index)
-  for (const session of sessionsOfNode(txn, name)) destroySession(txn, index, session.ID)
+  for (const session of txn.by('sessions-by-node', nodePrefix(name))) yield* destroySession(txn, index, session.ID)
 }

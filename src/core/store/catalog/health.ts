@@ -7,9 +7,10 @@
 import type { Index } from '../../../base/units.ts'
 import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { WriteTxn } from '../engine/rows.ts'
+import { LOOKUP, ROW_WRITE, type Steps } from '../engine/steps.ts'
 import { raiseTableIndex, setTableIndex } from '../engine/table-indexes.ts'
-import { checkKey, nodeKey, nodePrefix, serviceKey } from '../engine/tables.ts'
-import { destroySession, sessionsOfCheck } from '../kv/session.ts'
+import { checkKey, checkPrefix, nodeKey, nodePrefix, serviceKey } from '../engine/tables.ts'
+import { destroySession } from '../kv/session.ts'
 import { sameCheck } from './same.ts'
 import { kindIndexKey, raiseServiceIndexes, serviceIndexKey } from './service-indexes.ts'
 
@@ -21,12 +22,13 @@ export type RaisedNodes = Set<string>
  * it was already critical.
  * @returns an error message, or undefined on success
  */
-export function ensureCheck(
+export function* ensureCheck(
   txn: WriteTxn,
   index: Index,
   wanted: HealthCheck,
   raised?: RaisedNodes,
-): string | undefined {
+): Steps<string | undefined> {
+  yield ROW_WRITE
   const key = checkKey(wanted.Node, wanted.CheckID)
   const before = txn.get('checks', key)
   if (txn.get('nodes', nodeKey(wanted.Node)) === undefined) return 'Missing node registration'
@@ -44,9 +46,9 @@ export function ensureCheck(
   const isSame = before !== undefined && sameCheck(before, check)
   if (!isSame) {
     if (service !== undefined) raiseServiceIndexes(txn, index, service.Service)
-    else raiseOnce(txn, index, wanted, raised)
+    else yield* raiseOnce(txn, index, wanted, raised)
   }
-  if (check.Status === 'critical') destroySessions(txn, index, check)
+  if (check.Status === 'critical') yield* destroySessions(txn, index, check)
   if (isSame) return undefined
   txn.put('checks', check)
   setTableIndex(txn, 'checks', index)
@@ -54,18 +56,18 @@ export function ensureCheck(
 }
 
 /** Removes a check, if it exists, and invalidates its sessions. */
-export function deleteCheck(
+export function* deleteCheck(
   txn: WriteTxn,
   index: Index,
   nodeName: string,
   checkId: string,
   raised?: RaisedNodes,
-): void {
+): Steps<void> {
   const key = checkKey(nodeName, checkId)
   const check = txn.get('checks', key)
   if (check === undefined) return
   if (check.ServiceID === '') {
-    raiseOnce(txn, index, check, raised)
+    yield* raiseOnce(txn, index, check, raised)
     raiseTableIndex(txn, 'services', index)
   } else {
     raiseTableIndex(txn, serviceIndexKey(check.ServiceName), index)
@@ -74,22 +76,33 @@ export function deleteCheck(
   }
   txn.delete('checks', key)
   setTableIndex(txn, 'checks', index)
-  destroySessions(txn, index, check)
+  yield ROW_WRITE
+  yield* destroySessions(txn, index, check)
 }
 
 /** Raises the index of every service on a node, since node-level changes affect them all. */
-export function raiseServicesOfNode(txn: WriteTxn, index: Index, nodeName: string): void {
-  for (const row of txn.prefix('services', nodePrefix(nodeName))) raiseServiceIndexes(txn, index, row.Service)
+export function* raiseServicesOfNode(txn: WriteTxn, index: Index, nodeName: string): Steps<void> {
+  for (const row of txn.prefix('services', nodePrefix(nodeName))) {
+    raiseServiceIndexes(txn, index, row.Service)
+    yield LOOKUP
+  }
 }
 
 /** A service that the command adds later raises its own indexes. */
-function raiseOnce(txn: WriteTxn, index: Index, { PeerName = '', Node }: HealthCheck, raised?: RaisedNodes): void {
+function* raiseOnce(
+  txn: WriteTxn,
+  index: Index,
+  { PeerName = '', Node }: HealthCheck,
+  raised?: RaisedNodes,
+): Steps<void> {
   const key = `${PeerName}\0${nodeKey(Node)}`
   if (raised?.has(key)) return
   raised?.add(key)
-  raiseServicesOfNode(txn, index, Node)
+  yield* raiseServicesOfNode(txn, index, Node)
 }
 
-function destroySessions(txn: WriteTxn, index: Index, check: HealthCheck): void {
-  for (const id of sessionsOfCheck(txn, check.Node, check.CheckID)) destroySession(txn, index, id)
+function* destroySessions(txn: WriteTxn, index: Index, check: HealthCheck): Steps<void> {
+  for (const { Session } of txn.prefix('session-checks', checkPrefix(check.Node, check.CheckID))) {
+    yield* destroySession(txn, index, Session)
+  }
 }

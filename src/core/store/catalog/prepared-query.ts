@@ -15,6 +15,7 @@ import type { Result } from '../../../model/command.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { Found, QuerySource } from '../../../model/query.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
+import { ROW_WRITE, type Steps } from '../engine/steps.ts'
 import { setTableIndex } from '../engine/table-indexes.ts'
 import { fold, queryKey, queryNamePrefix, sessionKey, sessionPrefix } from '../engine/tables.ts'
 import { sessionIdError } from '../kv/kv.ts'
@@ -79,8 +80,11 @@ function deleteQuery(txn: WriteTxn, index: Index, id: string): void {
 }
 
 /** Deletes the queries bound to a session. */
-export function deleteQueriesOf(txn: WriteTxn, index: Index, session: string): void {
-  for (const query of [...txn.by('queries-by-session', sessionPrefix(session))]) deleteQuery(txn, index, query.ID)
+export function* deleteQueriesOf(txn: WriteTxn, index: Index, session: string): Steps<void> {
+  for (const query of txn.by('queries-by-session', sessionPrefix(session))) {
+    deleteQuery(txn, index, query.ID)
+    yield ROW_WRITE
+  }
 }
 
 function queryByName(txn: ReadTxn, name: string): PreparedQuery | undefined {

@@ -23,7 +23,11 @@ import type {
   Tables,
   WriteTxn,
 } from './rows.ts'
+import { drain, SliceCounter, type Slices } from './slices.ts'
 import { INDEX_NAMES, TABLE_NAMES, TABLES, tableIndexKey } from './tables.ts'
+
+/** Rolling back a row costs as much as reading a value of this size. */
+const UNDO_WEIGHT = 1024
 
 type RowMaps = { [T in TableName]: RowMap<Tables[T]> }
 type RowMapViews = { [T in TableName]: RowMapView<Tables[T]> }
@@ -116,12 +120,12 @@ class Writer extends Reader<History> implements WriteTxn {
     const rows = this.maps[table] as unknown as RowMap<Tables[TableName]>
     const range = rows.deleteRange?.(prefix)
     if (range !== undefined) {
-      const restore = this.removeFromIndexes(table, prefix)
-      const undo = () => {
-        range.undo()
-        restore()
+      const restoreIndexes = this.removeFromIndexes(table, prefix)
+      const restore = function* () {
+        yield* range.restore()
+        restoreIndexes()
       }
-      changes?.push({ table, key: prefix, range: { ...range, undo } })
+      changes?.push({ table, key: prefix, range: { ...range, restore } })
       return
     }
     rows.deleteUnder(prefix, (key, before) => {
@@ -156,10 +160,11 @@ class Writer extends Reader<History> implements WriteTxn {
   }
 
   /** Rolls back all changes in reverse order. */
-  undo(): void {
-    const changes = this.changes ?? []
+  *undo(changes: Change[]): Slices<void> {
+    const slice = new SliceCounter()
     for (let change = changes.pop(); change !== undefined; change = changes.pop()) {
-      if (change.range !== undefined) change.range.undo()
+      if (slice.full(UNDO_WEIGHT)) yield
+      if (change.range !== undefined) yield* change.range.restore()
       else if (change.before === undefined) this.remove(change.table, change.key)
       else this.set(change.table, change.key, change.before as Tables[TableName])
     }
@@ -263,7 +268,7 @@ class MemoryRows implements Rows {
     try {
       return run(writer)
     } catch (error) {
-      writer.undo()
+      drain(writer.undo(changes))
       throw error
     } finally {
       writer.changes = undefined
@@ -320,7 +325,8 @@ class MemoryRows implements Rows {
       thaw()
       before.release()
     }
-    return { before, current: this.writer, thaw, release }
+    const { writer } = this
+    return { before, current: writer, undo: (changes) => writer.undo(changes), thaw, release }
   }
 
   replace(): Replacement {

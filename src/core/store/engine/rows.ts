@@ -5,6 +5,7 @@
  * readers may keep them. KV entries are stored as bytes and each read creates a new object, so compare them by value,
  * not by identity. `put` copies a KV value, which may therefore be a slice of a long-lived buffer.
  */
+import type { Slices } from '../../../base/slices.ts'
 import type { AclAuthMethod, AclBindingRule, AclPolicy, AclRole, AclToken } from '../../../model/acl/acl.ts'
 import type { Node, ServiceRow } from '../../../model/catalog/catalog.ts'
 import type { NodeCoordinate } from '../../../model/catalog/coordinate.ts'
@@ -193,7 +194,7 @@ export interface DeletedRange {
   has(key: string): boolean
   hasUnder(prefix: string): boolean
   /** Restores the rows when the write is rolled back. */
-  undo(): void
+  restore(): Slices<void>
 }
 
 export interface RowsSnapshot extends ReadTxn {
@@ -216,6 +217,8 @@ export interface Freeze {
   readonly before: ReadTxn
   /** The rows as written so far. */
   readonly current: ReadTxn
+  /** Rolls back the latest writes, given their changes in order, and empties that list. */
+  undo(changes: Change[]): Slices<void>
   /** Shows the writes to readers. `before` stays valid. */
   thaw(): void
   /** Thaws too, and ends `before`. */

@@ -14,7 +14,7 @@ import {
   type RestoreOp,
 } from '../../../model/kv/history.ts'
 import type { DirEntry } from '../../../model/kv/kv.ts'
-import type { Change, ReadTxn, WriteTxn } from '../engine/rows.ts'
+import type { Change, Freeze, ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { drain, SliceCounter, type Slices } from '../engine/slices.ts'
 import { kvKey } from '../engine/tables.ts'
 import { kvCas, kvDeleteCas } from '../kv/kv.ts'
@@ -42,6 +42,7 @@ export interface SlicedCommand {
   current: ReadTxn
   /** Runs one write transaction, and returns its changes. */
   write(run: (txn: WriteTxn) => void): Change[]
+  undo: Freeze['undo']
 }
 
 export interface Applied {
@@ -53,10 +54,10 @@ export interface Applied {
 export function needsSlices(history: History, { type, body, stamp }: Command): boolean {
   if (type === 'KVRestore') return true
   if (type === 'KVHistory') return body.Op !== 'compact'
+  // Also without retention, since a later operation may fail, and rolling a deletion back visits each key.
+  if (type === 'Txn') return (body.Ops ?? []).some(({ KV }) => KV?.Verb === 'delete-tree')
   // In dev mode, the command's own stamp may turn retention on.
-  if (!history.isOn && stamp?.devRetention === undefined) return false
-  if (type === 'KVS') return body.Op === 'delete-tree'
-  return type === 'Txn' && (body.Ops ?? []).some(({ KV }) => KV?.Verb === 'delete-tree')
+  return type === 'KVS' && body.Op === 'delete-tree' && (history.isOn || stamp?.devRetention !== undefined)
 }
 
 /**
@@ -208,7 +209,9 @@ export function* applyRestore(
       has: (key: string) =>
         key.startsWith(prefix) && before.get('kvs', key)?.ModifyIndex !== current.get('kvs', key)?.ModifyIndex,
       hasUnder: (other: string) => prefix.startsWith(other) || other.startsWith(prefix),
-      undo: () => assert(false, 'a restore is never rolled back'),
+      restore: (): never => {
+        throw new Error('a restore is never rolled back')
+      },
     }
     changes.push({ table: 'kvs', key: prefix, range }, ...lastChanges.values())
   }

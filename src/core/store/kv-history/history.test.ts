@@ -10,6 +10,7 @@ import { parseRules } from '../../acl/rules.ts'
 import { treeHistoryMethods } from '../../methods/kv/history.ts'
 import type { Read } from '../../methods/table.ts'
 import { drain } from '../engine/slices.ts'
+import { startInSlices } from '../testing/sliced.ts'
 
 const tokenWith = (rules: string): Authorizer => makeAuthorizer(new Permissions(parseRules(rules)), 'deny', 'limited')
 const DENIED = { code: 'permission-denied' }
@@ -311,7 +312,7 @@ suite('large commands', () => {
         store.watch(store.trace((txn) => txn.get('kvs', key)).watchSet, () => woken.push(key))
       }
       const applied = store.applied
-      const slices = store.applyInSlices(applied + 1, { ...command(), stamp: stamp() })!
+      const slices = startInSlices(store, applied + 1, { ...command(), stamp: stamp() })
       let ticks = 0
       for (; slices.next().done !== true; ticks++) {
         const snapshot = store.snapshot()
@@ -332,7 +333,7 @@ suite('large commands', () => {
     for (let n = 0; n < KEYS; n++) put(`t/${n}`, 'v')
     const { command } = plan('t/', remove('delete-tree', 't/') - 1)
     put('t/999', 'newer')
-    assert.deepEqual(drain(store.applyInSlices(store.applied + 1, command)!).result, { kind: 'bool', value: false })
+    assert.deepEqual(drain(startInSlices(store, store.applied + 1, command)).result, { kind: 'bool', value: false })
     assert.equal(store.count('kvs'), 1)
   })
 })

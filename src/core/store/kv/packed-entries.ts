@@ -11,9 +11,11 @@
  * table keeps the addresses for a while, recognized as dead by their pending range, and each later write reclaims some
  * of them.
  */
+
 import { Arena, Page, sizeClass } from '../../../base/arena.ts'
 import { assert } from '../../../base/assert.ts'
 import { type Cursor, OrderedMap, type OrderedSnapshot, type OrderedView } from '../../../base/ordered-map.ts'
+import { SliceCounter, type Slices } from '../../../base/slices.ts'
 import { byteKey, isAscii, textFromByteKey } from '../../../base/text.ts'
 import type { DirEntry } from '../../../model/kv/kv.ts'
 import type { EntryHead, PinnedEntries } from '../../../model/txn.ts'
@@ -216,14 +218,20 @@ export class PackedEntries implements RowMap<DirEntry>, EntriesView, Keyed {
     return {
       has: (key) => key.startsWith(prefix) && before.get(key) !== undefined,
       hasUnder: (wider) => prefix.startsWith(wider) || (wider.startsWith(prefix) && before.cursor(wider).next()),
-      undo: () => {
-        assert(this.pendingRanges.pop() === range, 'bulk deletions must be rolled back in reverse order')
-        const cursor = before.cursor(prefix)
-        while (cursor.next()) this.order.set(cursor.key, cursor.value!)
-        before.release()
-        this.lastKey = undefined
-      },
+      restore: () => this.restoreRange(range),
     }
+  }
+
+  private *restoreRange(range: PendingRange): Slices<void> {
+    assert(this.pendingRanges.pop() === range, 'bulk deletions must be rolled back in reverse order')
+    const cursor = range.before.cursor(range.prefix)
+    const slice = new SliceCounter()
+    while (cursor.next()) {
+      this.order.set(cursor.key, cursor.value!)
+      if (slice.full()) yield
+    }
+    range.before.release()
+    this.lastKey = undefined
   }
 
   get packedBytes(): number {

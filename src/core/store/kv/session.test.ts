@@ -4,10 +4,15 @@ import { NANOS_PER_SECOND } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
 import type { Session } from '../../../model/kv/session.ts'
 import { memoryRows } from '../engine/memory.ts'
+import type { ReadTxn } from '../engine/rows.ts'
 import { drain } from '../engine/slices.ts'
+import { checkPrefix } from '../engine/tables.ts'
 import { type Commit, makeStore, type Store } from '../store.ts'
 import { sampleCheck, sampleEntry, sampleNode, sampleSession } from '../testing/samples.ts'
-import { lockDelays, nodeSessions, sessionGet, sessionList, sessionsOfCheck, sessionsOfNode } from './session.ts'
+import { lockDelays, nodeSessions, sessionGet, sessionList } from './session.ts'
+
+const sessionsOfCheck = (txn: ReadTxn, node: string, check: string) =>
+  Array.from(txn.prefix('session-checks', checkPrefix(node, check)), ({ Session }) => Session)
 
 const S1 = '11111111-2222-3333-4444-555555555555'
 const S2 = 'aaaaaaaa-2222-3333-4444-555555555555'
@@ -98,7 +103,7 @@ suite('sessions', () => {
       )
       assert.equal(drain(sessionList(txn)).Index, 12)
       assert.deepEqual(
-        sessionsOfNode(txn, 'NODE1').map((row) => row.ID),
+        nodeSessions(txn, 'NODE1').Sessions!.map((row) => row.ID),
         [S1, S2],
       )
       assert.deepEqual(nodeSessions(txn, 'other'), { Index: 12, Sessions: null })

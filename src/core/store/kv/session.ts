@@ -14,27 +14,20 @@ import type { Found } from '../../../model/query.ts'
 import { deleteQueriesOf } from '../catalog/prepared-query.ts'
 import type { Change, ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { collectRows, type Slices } from '../engine/slices.ts'
+import { ROW_WRITE, type Steps, valueWrite } from '../engine/steps.ts'
 import { setTableIndex } from '../engine/table-indexes.ts'
-import {
-  checkKey,
-  checkPrefix,
-  nodeKey,
-  nodePrefix,
-  sessionCheckKey,
-  sessionKey,
-  sessionPrefix,
-} from '../engine/tables.ts'
+import { checkKey, nodeKey, nodePrefix, sessionCheckKey, sessionKey, sessionPrefix } from '../engine/tables.ts'
 import { kvDelete, kvRelease, sessionIdError } from './kv.ts'
 
 /** Maximum lock delay (Consul's structs.MaxLockDelay). */
 const LOCK_DELAY_MAX: Nanos = 60 * NANOS_PER_SECOND
 
-export function applySession(txn: WriteTxn, index: Index, body: SessionRequest): Result {
+export function* applySession(txn: WriteTxn, index: Index, body: SessionRequest): Steps<Result> {
   switch (body.Op) {
     case 'create':
       return createSession(txn, index, body.Session)
     case 'destroy':
-      destroySession(txn, index, body.Session.ID)
+      yield* destroySession(txn, index, body.Session.ID)
       return { kind: 'done' }
     default:
       return { kind: 'failed', message: `Invalid Session operation '${String(body.Op)}'` }
@@ -79,38 +72,22 @@ function checkIds(session: Session): string[] {
 }
 
 /** Destroys a session, if it exists, with its locks, check mappings and prepared queries. */
-export function destroySession(txn: WriteTxn, index: Index, id: string): void {
+export function* destroySession(txn: WriteTxn, index: Index, id: string): Steps<void> {
   const session = txn.get('sessions', sessionKey(id))
   if (session === undefined) return
   txn.delete('sessions', sessionKey(id))
   setTableIndex(txn, 'sessions', index)
-  const held: DirEntry[] = [...txn.by('kvs-by-session', sessionPrefix(id))]
-  for (const entry of held) releaseLock(txn, index, session, entry)
-  for (const mapping of [...txn.by('session-checks-by-session', sessionPrefix(id))]) {
-    txn.delete('session-checks', sessionCheckKey(mapping.Node, mapping.CheckID, mapping.Session))
+  yield ROW_WRITE
+  for (const entry of txn.by('kvs-by-session', sessionPrefix(id))) {
+    if (session.Behavior === 'delete') kvDelete(txn, index, entry.Key)
+    else kvRelease(txn, index, entry)
+    yield valueWrite(entry.Value)
   }
-  deleteQueriesOf(txn, index, id)
-}
-
-/** Releases or deletes a key of an invalidated session. */
-export function releaseLock(txn: WriteTxn, index: Index, session: Session, entry: DirEntry): void {
-  if (session.Behavior === 'delete') kvDelete(txn, index, entry.Key)
-  else kvRelease(txn, index, entry)
-}
-
-/**
- * Returns the IDs of the sessions that depend on a check. The array is a copy, so they can be destroyed while
- * iterating.
- */
-export function sessionsOfCheck(txn: ReadTxn, node: string, checkId: string): string[] {
-  const ids: string[] = []
-  for (const mapping of txn.prefix('session-checks', checkPrefix(node, checkId))) ids.push(mapping.Session)
-  return ids
-}
-
-/** Returns a node's sessions by ID. The array is a copy, so they can be destroyed while iterating. */
-export function sessionsOfNode(txn: ReadTxn, node: string): Session[] {
-  return [...txn.by('sessions-by-node', nodePrefix(node))]
+  for (const mapping of txn.by('session-checks-by-session', sessionPrefix(id))) {
+    txn.delete('session-checks', sessionCheckKey(mapping.Node, mapping.CheckID, mapping.Session))
+    yield ROW_WRITE
+  }
+  yield* deleteQueriesOf(txn, index, id)
 }
 
 export function sessionGet(txn: ReadTxn, id: string): Found<IndexedSessions> {
@@ -125,7 +102,7 @@ export function* sessionList(txn: ReadTxn): Slices<Found<IndexedSessions>> {
 }
 
 export function nodeSessions(txn: ReadTxn, node: string): Found<IndexedSessions> {
-  const sessions = sessionsOfNode(txn, node)
+  const sessions = [...txn.by('sessions-by-node', nodePrefix(node))]
   return { Index: txn.tableIndex('sessions'), Sessions: sessions.length === 0 ? null : sessions }
 }
 

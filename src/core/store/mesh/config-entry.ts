@@ -17,10 +17,6 @@ import { assignToEntry, freeVirtualIp, namesService } from './virtual-ip.ts'
 
 export const CONFIG_INDEX_KEY = 'config-entries'
 
-export function applyConfigEntry(txn: WriteTxn, index: Index, request: ConfigEntryRequest): Result {
-  return drain(applyEntryInSlices(txn, index, request))
-}
-
 export function* applyEntryInSlices(txn: WriteTxn, index: Index, { Op, Entry }: ConfigEntryRequest): Slices<Result> {
   const before = txn.get('config-entries', configKey(Entry.Kind, Entry.Name))
   const isExpected = (before?.ModifyIndex ?? 0) === Entry.ModifyIndex

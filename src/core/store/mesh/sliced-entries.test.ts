@@ -11,6 +11,7 @@ import type { Change, ReadTxn, TableName } from '../engine/rows.ts'
 import { TABLES } from '../engine/tables.ts'
 import { raiseReadIndexes } from '../read-indexes.ts'
 import { makeStore } from '../store.ts'
+import { startInSlices } from '../testing/sliced.ts'
 import { SERVICES_PER_STEP } from './each-service.ts'
 import { INTENTIONS_PER_STEP, intentionsTo } from './service-intentions.ts'
 
@@ -32,7 +33,7 @@ test('many intentions are applied in steps, with the rows of one step, and reade
   for (const [n, each] of [command('upsert', 'a'), command('upsert', 'b'), command('delete', '')].entries()) {
     const before = store.read((txn) => intentionsTo(txn, 'db')[0])
     let steps = 0
-    for (const _ of store.applyInSlices(n + 1, each)!) {
+    for (const _ of startInSlices(store, n + 1, each)) {
       steps++
       assert.equal(
         store.read((txn) => intentionsTo(txn, 'db')[0]),
@@ -49,7 +50,7 @@ test('a large entry that is refused, or whose index is stale, changes nothing', 
   const store = makeStore(memoryRows())
   const refused = command('upsert', 'a', { JWT: { Providers: [{ Name: 'missing' }] } })
   const commits = [refused, command('upsert-cas', 'a', { ModifyIndex: 9 })].map((each, n) =>
-    drain(store.applyInSlices(n + 1, each)!),
+    drain(startInSlices(store, n + 1, each)),
   )
   assert.deepEqual(
     commits.map(({ result, changes }) => [result.kind, changes]),
@@ -109,7 +110,7 @@ for (const [name, commands] of Object.entries(GATEWAY_WRITES)) {
     for (const [n, each] of commands.entries()) {
       const before = mappings()
       let steps = 0
-      for (const _ of store.applyInSlices(n + 2, each)!) {
+      for (const _ of startInSlices(store, n + 2, each)) {
         steps++
         assert.equal(mappings(), before)
       }

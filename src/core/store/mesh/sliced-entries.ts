@@ -1,18 +1,12 @@
-/** Applies a config entry that concerns many services over several ticks, with the same writes as in one. */
-import type { Slices } from '../../../base/slices.ts'
-import type { Command, Result } from '../../../model/command.ts'
-import { type ConfigEntry, type ConfigEntryRequest, WILDCARD } from '../../../model/config-entries/config-entry.ts'
-import { ConsulError } from '../../../model/errors.ts'
-import type { Change, ReadTxn, Rows, Tables, WriteTxn } from '../engine/rows.ts'
+/** Recognizes a config entry that concerns so many services that it is applied over several ticks. */
+import type { Command } from '../../../model/command.ts'
+import { type ConfigEntry, WILDCARD } from '../../../model/config-entries/config-entry.ts'
+import type { ReadTxn, Rows } from '../engine/rows.ts'
 import { serviceNamePrefix } from '../engine/tables.ts'
-import type { Applied, SlicedCommand } from '../kv-history/apply.ts'
-import { raiseReadIndexes } from '../read-indexes.ts'
-import { applyEntryInSlices, storedEntry } from './config-entry.ts'
+import { storedEntry } from './config-entry.ts'
 import { SERVICES_PER_STEP } from './each-service.ts'
 
 type State = Pick<Rows, 'read' | 'count'>
-
-const CHANGES_PER_STEP = 1024
 
 export function concernsManyServices(state: State, command: Command): boolean {
   if (command.type !== 'ConfigEntry') return false
@@ -53,40 +47,4 @@ function servicesValidated(state: State, { Kind, Name }: ConfigEntry): number {
 function isBehindIngress(txn: ReadTxn, service: string): boolean {
   const references = [...txn.prefix('config-references', serviceNamePrefix(service))]
   return references.some(({ Kind }) => Kind === 'ingress-gateway')
-}
-
-export function* applyLargeEntry({ index, write }: SlicedCommand, request: ConfigEntryRequest): Slices<Applied> {
-  const changes: Change[] = []
-  const state: { steps?: Slices<Result>; result?: Result } = {}
-  const step = (txn: WriteTxn) => {
-    // All writes of a command get the same transaction object.
-    state.steps ??= applyEntryInSlices(txn, index, request)
-    const { done, value } = state.steps.next()
-    if (done === true) state.result = value
-  }
-  try {
-    while (state.result === undefined) {
-      yield
-      for (const change of write(step)) changes.push(change)
-    }
-  } catch (error) {
-    if (!(error instanceof ConsulError)) throw error
-    // Only a lack of virtual IPs is noticed after the first write.
-    write((txn) => undo(txn, changes))
-    return { result: { kind: 'failed', message: error.message }, changes: [] }
-  }
-  for (let at = 0, count = changes.length; at < count; at += CHANGES_PER_STEP) {
-    yield
-    const some = changes.slice(at, Math.min(at + CHANGES_PER_STEP, count))
-    changes.push(...write((txn) => raiseReadIndexes(txn, index, some)))
-  }
-  yield
-  return { result: state.result, changes }
-}
-
-function undo(txn: WriteTxn, changes: readonly Change[]): void {
-  for (const { table, key, before } of changes.toReversed()) {
-    if (before === undefined) txn.delete(table, key)
-    else txn.put(table, before as Tables[typeof table])
-  }
 }

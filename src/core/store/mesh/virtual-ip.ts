@@ -3,7 +3,7 @@
  * registrations and config entries, once a leader (Consul 1.11 or later) has enabled the feature. The order of
  * allocation and reuse must therefore match Consul's exactly. Source: Consul's agent/consul/state/catalog.go.
  */
-import { drain, type Slices } from '../../../base/slices.ts'
+import type { Slices } from '../../../base/slices.ts'
 import type { Index } from '../../../base/units.ts'
 import type { NodeService } from '../../../model/catalog/catalog.ts'
 import { GATEWAY_VIRTUAL_IPS, VIRTUAL_IPS } from '../../../model/cluster/system-metadata.ts'
@@ -13,7 +13,9 @@ import { ConsulError } from '../../../model/errors.ts'
 import type { ServiceVirtualIp } from '../../../model/mesh/virtual-ip.ts'
 import { deepEqual } from '../catalog/same.ts'
 import { raiseNodeIndexes, raiseServiceIndexes } from '../catalog/service-indexes.ts'
+import { type Addresses, copyAddresses, sameAddresses } from '../catalog/tagged-addresses.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
+import { ROW_WRITE, type Steps, slicesOf } from '../engine/steps.ts'
 import { raiseTableIndex } from '../engine/table-indexes.ts'
 import { configKey, serviceNamePrefix, virtualIpKey } from '../engine/tables.ts'
 import { systemMetadata } from '../system-metadata.ts'
@@ -121,24 +123,21 @@ export function keepsVirtualIp(txn: ReadTxn, service: string, except = ''): bool
 }
 
 /** Returns the instance with the virtual IPs added to its tagged addresses. */
-export function withVirtualIps(txn: WriteTxn, index: Index, service: NodeService): NodeService {
+export function* withVirtualIps(txn: WriteTxn, index: Index, service: NodeService): Steps<NodeService> {
   const { Kind, PeerName = '' } = service
-  const added: Addresses = {}
-  let hasGatewayEntry = false
-  if (Kind === 'connect-proxy' || service.Connect.Native) {
-    const name = Kind === 'connect-proxy' ? service.Proxy.DestinationServiceName : service.Service
-    if (name !== '' && isEnabled(txn)) {
-      added[VIRTUAL_TAG] = { Address: assign(txn, index, name, PeerName), Port: service.Port }
-    }
-  }
-  if (Kind === 'terminating-gateway' && PeerName === '' && isEnabledAtGateways(txn)) {
-    const entry = txn.get('config-entries', configKey(Kind, service.Service)) as TerminatingGateway | undefined
-    // An entry without services turns nil tagged addresses into an empty map.
-    if (entry !== undefined) hasGatewayEntry = true
-    Object.assign(added, drain(gatewayAddresses(txn, index, entry)))
-  }
-  if (!hasGatewayEntry && Object.keys(added).length === 0) return service
-  return { ...service, TaggedAddresses: { ...service.TaggedAddresses, ...added } }
+  const name = Kind === 'connect-proxy' ? service.Proxy.DestinationServiceName : service.Service
+  const isEndpoint = (Kind === 'connect-proxy' || service.Connect.Native) && name !== '' && isEnabled(txn)
+  const entry =
+    Kind === 'terminating-gateway' && PeerName === '' && isEnabledAtGateways(txn)
+      ? (txn.get('config-entries', configKey(Kind, service.Service)) as TerminatingGateway | undefined)
+      : undefined
+  // An entry without services turns nil tagged addresses into an empty map.
+  if (!isEndpoint && entry === undefined) return service
+  const TaggedAddresses: Addresses = {}
+  yield* copyAddresses(TaggedAddresses, service.TaggedAddresses)
+  if (isEndpoint) TaggedAddresses[VIRTUAL_TAG] = { Address: assign(txn, index, name, PeerName), Port: service.Port }
+  if (entry !== undefined) yield* addGatewayAddresses(txn, index, entry, TaggedAddresses)
+  return { ...service, TaggedAddresses }
 }
 
 /** Whether an instance was registered before virtual IPs were enabled. Registering it again assigns them. */
@@ -154,14 +153,11 @@ export function lacksVirtualIps(txn: ReadTxn, service: NodeService): boolean {
   return isMeshEndpoint && !has(VIRTUAL_TAG) && isEnabled(txn)
 }
 
-type Addresses = NonNullable<NodeService['TaggedAddresses']>
-
-function* gatewayAddresses(txn: WriteTxn, index: Index, entry: TerminatingGateway | undefined): Slices<Addresses> {
-  const addresses: Addresses = {}
-  yield* forEachService(entry?.Services ?? [], ({ Name }) => {
-    addresses[`${VIRTUAL_TAG}:${Name}`] = { Address: assign(txn, index, Name), Port: 0 }
-  })
-  return addresses
+function* addGatewayAddresses(txn: WriteTxn, index: Index, entry: TerminatingGateway, to: Addresses): Steps<void> {
+  for (const { Name } of entry.Services ?? []) {
+    to[`${VIRTUAL_TAG}:${Name}`] = { Address: assign(txn, index, Name), Port: 0 }
+    yield ROW_WRITE
+  }
 }
 
 /**
@@ -182,17 +178,17 @@ export function namesService({ Kind, Name }: ConfigEntry): boolean {
 function* updateGatewayInstances(txn: WriteTxn, index: Index, entry: TerminatingGateway): Slices<void> {
   const before = txn.get('config-entries', configKey(entry.Kind, entry.Name)) as TerminatingGateway | undefined
   if (before !== undefined && deepEqual(before.Services, entry.Services)) return
-  const addresses = yield* gatewayAddresses(txn, index, entry)
+  const addresses: Addresses = {}
+  yield* slicesOf(addGatewayAddresses(txn, index, entry, addresses))
   for (const row of [...txn.by('services-by-name', serviceNamePrefix(entry.Name))]) {
     yield
-    const own = Object.entries(row.Service.TaggedAddresses ?? {}).filter(
-      ([name]) => !name.startsWith(`${VIRTUAL_TAG}:`),
-    )
-    const TaggedAddresses = { ...Object.fromEntries(own), ...addresses }
-    yield
+    const TaggedAddresses: Addresses = {}
+    const isOwn = (tag: string) => !tag.startsWith(`${VIRTUAL_TAG}:`)
+    yield* slicesOf(copyAddresses(TaggedAddresses, row.Service.TaggedAddresses, isOwn))
     // As in Consul, an empty map always counts as a change.
-    const isEmpty = Object.keys(TaggedAddresses).length === 0
-    if (!isEmpty && deepEqual(TaggedAddresses, row.Service.TaggedAddresses)) continue
+    const isEmpty = !entry.Services?.length && Object.keys(TaggedAddresses).length === 0
+    yield* slicesOf(copyAddresses(TaggedAddresses, addresses))
+    if (!isEmpty && (yield* slicesOf(sameAddresses(TaggedAddresses, row.Service.TaggedAddresses)))) continue
     // Consul's copy of the row has empty lists and maps in place of nil, which affects the comparison with the next
     // registration.
     const { Tags, Meta } = row.Service

@@ -1,0 +1,59 @@
+/** Runs a command's steps over several ticks, with the same writes as in one, and rolls them back if it fails. */
+import type { Result } from '../../model/command.ts'
+import { ConsulError } from '../../model/errors.ts'
+import type { Change, Tables, WriteTxn } from './engine/rows.ts'
+import type { Slices } from './engine/slices.ts'
+import { runSteps, type Steps, UNITS_PER_SLICE } from './engine/steps.ts'
+import type { Applied, SlicedCommand } from './kv-history/apply.ts'
+import { raiseReadIndexes } from './read-indexes.ts'
+
+const CHANGES_PER_SLICE = 1024
+
+export function needsRollback(result: Result): boolean {
+  return result.kind === 'failed' || (result.kind === 'txn' && result.response.Errors !== null)
+}
+
+/** @param start gets the transaction, which is the same object in all writes of a command */
+export function* writeInSlices(
+  { index, write, undo }: SlicedCommand,
+  start: (txn: WriteTxn) => Steps<Result>,
+): Slices<Applied> {
+  const changes: Change[] = []
+  const state: { steps?: Steps<Result>; result?: Result } = {}
+  const slice = (txn: WriteTxn) => {
+    state.steps ??= start(txn)
+    const step = runSteps(state.steps, UNITS_PER_SLICE)
+    if (step.done === true) state.result = step.value
+  }
+  try {
+    for (;;) {
+      for (const change of write(slice)) if (!repeatsIndex(change)) changes.push(change)
+      if (state.result !== undefined) break
+      yield
+    }
+  } catch (error) {
+    if (!(error instanceof ConsulError)) throw error
+    state.result = { kind: 'failed', message: error.message }
+  } finally {
+    state.steps?.return(undefined as never)
+  }
+  const { result } = state
+  if (needsRollback(result)) {
+    yield* undo(changes)
+    return { result, changes: [] }
+  }
+  const count = changes.length
+  for (let at = 0; at < count; at += CHANGES_PER_SLICE) {
+    if (count > CHANGES_PER_SLICE) yield
+    const some = changes.slice(at, Math.min(at + CHANGES_PER_SLICE, count))
+    changes.push(...write((txn) => raiseReadIndexes(txn, index, some)))
+  }
+  if (count > CHANGES_PER_SLICE) yield
+  return { result, changes }
+}
+
+/** Each row sets the same table indexes again, and every commit listener scans the changes. */
+function repeatsIndex({ table, before, after }: Change): boolean {
+  const indexIn = (row: unknown) => (row as Tables['index'] | undefined)?.Value
+  return table === 'index' && indexIn(before) === indexIn(after)
+}
