@@ -138,3 +138,12 @@ test('encodes the same where code generation is disallowed', (t) => {
   assert.deepEqual(encode(message<typeof value>(fields as never), value), expected)
   assert.equal(mock.callCount(), 1)
 })
+
+test('decoding creates no view of the input for a submessage', (t) => {
+  const type = message<{ a: Record<string, unknown> | null }>({ a: json(1) })
+  const value = { a: { b: Array(100).fill({ c: [1] }) } }
+  const bytes = Buffer.from(encode(type, value))
+  const subarray = t.mock.method(Buffer.prototype, 'subarray')
+  assert.deepEqual(decode(type, bytes), value)
+  assert.equal(subarray.mock.callCount(), 0)
+})

@@ -24,13 +24,14 @@ export class Reader {
   readonly #budget: FieldBudget | undefined
   #at: number
 
-  constructor(bytes: Uint8Array, depth = 0, budget?: FieldBudget) {
+  /** Submessages share the buffer, since creating a view of it costs more than decoding a small message. */
+  constructor(bytes: Uint8Array, depth = 0, budget?: FieldBudget, at = 0, end = bytes.length) {
     if (depth > DEPTH_MAX) throw new ProtobufError('protobuf: messages nested too deeply')
-    this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-    this.#end = bytes.length
+    this.#bytes = bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+    this.#end = end
     this.#depth = depth
     this.#budget = budget
-    this.#at = 0
+    this.#at = at
   }
 
   get done(): boolean {
@@ -59,6 +60,10 @@ export class Reader {
 
   /** Reads a varint as a two's complement 64-bit integer. */
   signed(): number {
+    const at = this.#at
+    const value = this.varint()
+    if (value <= Number.MAX_SAFE_INTEGER) return value
+    this.#at = at
     return Number(BigInt.asIntN(64, this.varint64()))
   }
 
@@ -91,14 +96,14 @@ export class Reader {
   message(budget = this.#budget): Reader {
     const size = this.varint()
     const at = this.#take(size)
-    return new Reader(this.#bytes.subarray(at, at + size), this.#depth + 1, budget)
+    return new Reader(this.#bytes, this.#depth + 1, budget, at, at + size)
   }
 
   /** Like `message`, for the parts of a JSON value, whose depth `nestingMax` limits. */
   jsonMessage(): Reader {
     const size = this.varint()
     const at = this.#take(size)
-    return new Reader(this.#bytes.subarray(at, at + size), this.#depth, this.#budget)
+    return new Reader(this.#bytes, this.#depth, this.#budget, at, at + size)
   }
 
   /** Maximum depth of a JSON value. Input with a budget is a peer's; other input is what our servers have stored. */
