@@ -228,15 +228,27 @@ function writeUntyped(w: Writer, value: unknown): void {
   else if (value instanceof Uint8Array) w.bytes(value)
   else if (Array.isArray(value)) {
     w.arrayHeader(value.length)
-    for (const element of value) writeUntyped(w, element)
+    writeElements(w, value, 0)
   } else if (typeof value === 'object' && value !== null) {
     const entries = Object.entries(value)
     w.mapHeader(entries.length)
-    for (const [key, element] of entries) {
-      w.text(key)
-      writeUntyped(w, element)
-    }
+    writeEntries(w, entries, 0)
   } else w.nil()
+}
+
+function writeElements(w: Writer, elements: unknown[], from: number): void {
+  for (let i = from; i < elements.length; i++) {
+    if (w.at >= w.deferFrom) return w.defer(writeElements, elements, i)
+    writeUntyped(w, elements[i])
+  }
+}
+
+function writeEntries(w: Writer, entries: [string, unknown][], from: number): void {
+  for (let i = from; i < entries.length; i++) {
+    if (w.at >= w.deferFrom) return w.defer(writeEntries, entries, i)
+    w.text(entries[i]![0])
+    writeUntyped(w, entries[i]![1])
+  }
 }
 
 /**

@@ -58,3 +58,19 @@ test('an exception ends the step', () => {
     '1',
   )
 })
+
+test('a large free-form value is encoded in chunks, to the same text', () => {
+  const wide = Object.fromEntries(times(2 * ITEMS_PER_STEP, (n) => [`k${n}`, n % 2 ? [n, {}] : undefined]))
+  for (const a of [
+    times(2 * ITEMS_PER_STEP, (n) => ({ n, b: [[], [true]] })),
+    [wide, wide],
+    times(99, () => times(99, Number)),
+  ]) {
+    const entry = completeEntry({ Kind: 'proxy-defaults', Name: 'global', Config: { a } })
+    for (const depth of [COMPACT, 1]) {
+      const part = encodeInPart(configEntryJson, entry, depth)
+      assert.notEqual(typeof part, 'string')
+      assert.ok([...chunksOf([part])].join('') === configEntryJson(entry, depth))
+    }
+  }
+})

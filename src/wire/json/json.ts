@@ -227,13 +227,16 @@ export function jsonValue(value: unknown, keepOrder = false, levels = 0): string
   if (value instanceof Uint8Array) return jsonBytes(value)
   const parts: string[] = []
   if (Array.isArray(value)) {
+    if (!fitsStep(value.length)) return `[${itemsGap(value, (item) => jsonValue(item, keepOrder, levels + 1))}]`
     for (const item of value) parts.push(jsonValue(item, keepOrder, levels + 1))
     return `[${parts.join(',')}]`
   }
   const record = value as Record<string, unknown>
-  for (const key of keepOrder ? Object.keys(record) : sortedKeys(record)) {
-    if (record[key] !== undefined) parts.push(`${jsonText(key)}:${jsonValue(record[key], keepOrder, levels + 1)}`)
-  }
+  const keys = (keepOrder ? Object.keys(record) : sortedKeys(record)).filter((key) => record[key] !== undefined)
+  if (!fitsStep(keys.length))
+    return `{${itemsGap(keys, (key) => `${jsonText(key)}:${jsonValue(record[key], keepOrder, levels + 1)}`)}}`
+  // Not a callback, which would take more stack for each level.
+  for (const key of keys) parts.push(`${jsonText(key)}:${jsonValue(record[key], keepOrder, levels + 1)}`)
   return `{${parts.join(',')}}`
 }
 

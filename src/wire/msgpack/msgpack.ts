@@ -8,6 +8,6 @@
 export { MsgpackError, type MsgpackErrorReason } from './format.ts'
 export { type Allowance, ReadLimits } from './read-limits.ts'
 export { DEPTH_MAX, Encoded, FIELDS_FREE, Reader, setEntry } from './reader.ts'
-export { decodeInSlices } from './sliced-decoding.ts'
+export { decodeInSlices, SLICE_BYTES } from './sliced-decoding.ts'
 export { encodeInSlices } from './sliced-encoding.ts'
 export { type Dialect, encodeWith, Writer } from './writer.ts'

@@ -1,6 +1,8 @@
 /** Decodes values of msgpack.ts's dialect from untrusted input. */
+
 import { Buffer, isUtf8 } from 'node:buffer'
 import { textFromBytes } from '../../base/text.ts'
+import { NESTING_MAX } from '../../model/request-limits.ts'
 import { BAD, FIXED, isExceededLimit, MAP, MsgpackError, type MsgpackErrorReason, RAW, SHAPES } from './format.ts'
 import { INTERNED_BYTES_MAX, internedBytes } from './interned-bytes.ts'
 import type { ReadLimits } from './read-limits.ts'
@@ -30,6 +32,8 @@ const INVALID_TEXT_COST = 4
 
 /** Runs the loops over the elements of lists and maps, so that it can interrupt them (sliced-decoding.ts). */
 export interface Loops {
+  /** Whether an earlier slice has already read the current value. */
+  readonly isRereading: boolean
   run<T>(r: Reader, count: number, begin: (r: Reader, count: number) => T, add: (r: Reader, out: T) => void): T
 }
 
@@ -70,6 +74,7 @@ export class Reader {
 
   /** Charges fields against the decoding budget before a struct is allocated. */
   charge(fields: number): void {
+    if (this.loops?.isRereading) return
     const { limits } = this
     if (limits !== undefined) {
       limits.fields -= fields
@@ -394,6 +399,7 @@ export class Reader {
   #anyMap(): Record<string, unknown> {
     const count = this.mapHeader()
     this.charge(count)
+    if (this.#mayPause()) return this.loops!.run(this, count, emptyMap, addEntry)
     const out: Record<string, unknown> = {}
     for (let i = 0; i < count; i++) setEntry(out, this.text(), this.any())
     return out
@@ -402,9 +408,15 @@ export class Reader {
   #anyList(): unknown[] {
     const count = this.arrayHeader()
     this.charge(count)
+    if (this.#mayPause()) return this.loops!.run(this, count, emptyList, addElement)
     const out: unknown[] = []
     for (let i = 0; i < count; i++) out.push(this.any())
     return out
+  }
+
+  /** The loops take more stack, which the deepest values of earlier versions need for themselves. */
+  #mayPause(): boolean {
+    return this.loops !== undefined && this.#depth <= NESTING_MAX
   }
 
   #nested<T>(read: () => T): T {
@@ -412,9 +424,11 @@ export class Reader {
     if (this.limits !== undefined && this.#depth > this.limits.allowance.nesting)
       throw this.#error('too-deep', `nested deeper than ${this.limits.allowance.nesting}`)
     if (this.#depth > DEPTH_MAX) throw this.#error('too-large', `nested deeper than ${DEPTH_MAX}`)
-    const value = read()
-    this.#depth -= 1
-    return value
+    try {
+      return read()
+    } finally {
+      this.#depth -= 1
+    }
   }
 
   #textAt(from: number, to: number): string {
@@ -493,6 +507,11 @@ export class Reader {
     return new MsgpackError(reason, message, this.at)
   }
 }
+
+const emptyList = (): unknown[] => []
+const addElement = (r: Reader, out: unknown[]) => void out.push(r.any())
+const emptyMap = (): Record<string, unknown> => ({})
+const addEntry = (r: Reader, out: Record<string, unknown>) => setEntry(out, r.text(), r.any())
 
 /** Sets a map entry safely, including the key `__proto__`. */
 export function setEntry<T>(map: Record<string, T>, key: string, value: T): void {

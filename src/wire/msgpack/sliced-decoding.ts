@@ -7,7 +7,7 @@ import type { ReadLimits } from './read-limits.ts'
 import type { Loops, Reader } from './reader.ts'
 
 /** About two milliseconds of decoding small rows. */
-const SLICE_BYTES = 128 << 10
+export const SLICE_BYTES = 128 << 10
 
 /** A list element or map entry counts as so many bytes more, since it takes time however short it is. */
 const ELEMENT_BYTES = 32
@@ -37,6 +37,10 @@ class PausingLoops implements Loops {
     this.#sliceBytes = sliceBytes
     this.#limits = r.limits
     this.#pauseAt = r.origin + r.at + sliceBytes
+  }
+
+  get isRereading(): boolean {
+    return this.#pausedIn !== undefined
   }
 
   /** What is read again has been charged to the limits. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
 import { drain } from '../../base/slices.ts'
-import { type Codec, int, list, map, struct, text } from '../schema.ts'
+import { type Codec, int, list, map, struct, text, untyped } from '../schema.ts'
 import { decodeInSlices, encodeInSlices, encodeWith, Reader, ReadLimits, Writer } from './msgpack.ts'
 
 const row = struct({ A: list(list(int)), B: text, C: map(list(text)) })
@@ -98,4 +98,21 @@ test('a long string before a long list is not decoded for every slice', () => {
   const codec = struct({ A: text, B: list(text) })
   const bytes = encodeWith((w) => codec.write(w, { A: 'a'.repeat(1e6), B: Array(1000).fill('b'.repeat(1000)) }))
   assert.ok([...decodeInSlices(new Reader(bytes), codec.read, 1000)].length <= 3)
+})
+
+test('a free-form value is sliced too, and what is read again does not count against the size of the message', () => {
+  fc.assert(
+    fc.property(fc.jsonValue(), fc.integer({ min: 1, max: 100 }), (value, sliceBytes) => {
+      const write = (w: Writer) => untyped.write(w, value)
+      const bytes = encodeWith(write)
+      assert.deepEqual(Buffer.from(drain(encodeInSlices(write, sliceBytes))), Buffer.from(bytes))
+      assert.deepEqual(drain(decodeInSlices(new Reader(bytes), untyped.read, sliceBytes)), new Reader(bytes).any())
+    }),
+  )
+  const codec = struct({ A: untyped, B: untyped })
+  const value = { A: Array(4000).fill(1n), B: { a: [Array(400_000).fill(1n)] } }
+  const bytes = encodeWith((w) => codec.write(w, value))
+  assert.ok([...encodeInSlices((w) => codec.write(w, value))].length >= 3)
+  assert.ok([...decodeInSlices(new Reader(bytes), codec.read)].length >= 50)
+  assert.deepEqual(drain(decodeInSlices(new Reader(bytes), codec.read)), value)
 })
