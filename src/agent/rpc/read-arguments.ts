@@ -2,7 +2,9 @@
  * Decodes the arguments of an RPC within limits on their nesting, their number of values and their text. Any caller gets a few
  * milliseconds of decoding. Only a write may need more, and its token is checked first.
  */
+
 import type { Limit } from '../../base/limits.ts'
+import type { Slices } from '../../base/slices.ts'
 import type { Authorizer, Resource } from '../../core/acl/authorizer.ts'
 import { denied } from '../../core/acl/denied.ts'
 import { METHOD_PERMISSIONS } from '../../core/acl/required-permissions.ts'
@@ -19,7 +21,14 @@ import {
 } from '../../model/request-limits.ts'
 import type { Args, Method } from '../../model/rpc.ts'
 import { type ExceededLimit, isExceededLimit } from '../../wire/msgpack/format.ts'
-import { type Allowance, decodeInSlices, MsgpackError, type Reader, ReadLimits } from '../../wire/msgpack/msgpack.ts'
+import {
+  type Allowance,
+  decodeInSlices,
+  MsgpackError,
+  type Reader,
+  ReadLimits,
+  SLICE_BYTES,
+} from '../../wire/msgpack/msgpack.ts'
 import { type Codec, struct, text } from '../../wire/schema.ts'
 
 const ANY_CALLER: Allowance = {
@@ -68,7 +77,7 @@ export interface LargeWrites {
 
 /**
  * @param largeWrites if absent, no request may exceed the limit for all callers
- * @returns a promise only for a large write
+ * @returns a promise only for arguments that take several time slices
  * @throws ConsulError, or MsgpackError if the arguments are malformed
  */
 export function readArguments(
@@ -78,18 +87,43 @@ export function readArguments(
   largeWrites: LargeWrites | undefined,
 ): Args<Method> | Promise<Args<Method>> {
   const start = body.at
+  const readAgain = (error: unknown) => readBeyondLimits(error, method, codec, () => body.from(start), largeWrites)
+  body.limits = new ReadLimits(ANY_CALLER)
   try {
-    body.limits = new ReadLimits(ANY_CALLER)
-    return codec.read(body)
+    if (largeWrites === undefined || body.remaining <= SLICE_BYTES) return codec.read(body)
+    const slices = decodeInSlices(body, (r) => codec.read(r))
+    const first = slices.next()
+    return first.done === true ? first.value : finish(slices, largeWrites.nextTick).catch(readAgain)
   } catch (error) {
-    const isDeep = error instanceof MsgpackError && error.reason === 'too-deep'
-    if (isDeep && method === 'Catalog.Register' && largeWrites !== undefined)
-      return readDeepRegistration(codec, () => body.from(start), largeWrites)
-    const isLong = error instanceof MsgpackError && HIGHER_FOR_WRITES.includes(error.reason)
-    if (!isLong || largeWrites === undefined || writtenResources(method).length === 0)
-      throw refusal(error, method, ANY_CALLER)
-    return readLargeWrite(method, codec, () => body.from(start), largeWrites)
+    return readAgain(error)
   }
+}
+
+/** Each slice gets a tick, and so does the method. */
+async function finish<T>(slices: Slices<T>, nextTick: LargeWrites['nextTick']): Promise<T> {
+  await nextTick()
+  for (;;) {
+    const step = slices.next()
+    await nextTick()
+    if (step.done === true) return step.value
+  }
+}
+
+/** @param error of decoding within the limits for all callers */
+function readBeyondLimits(
+  error: unknown,
+  method: Method,
+  codec: Codec<Args<Method>>,
+  reread: () => Reader,
+  largeWrites: LargeWrites | undefined,
+): Args<Method> | Promise<Args<Method>> {
+  const isDeep = error instanceof MsgpackError && error.reason === 'too-deep'
+  if (isDeep && method === 'Catalog.Register' && largeWrites !== undefined)
+    return readDeepRegistration(codec, reread, largeWrites)
+  const isLong = error instanceof MsgpackError && HIGHER_FOR_WRITES.includes(error.reason)
+  if (!isLong || largeWrites === undefined || writtenResources(method).length === 0)
+    throw refusal(error, method, ANY_CALLER)
+  return readLargeWrite(method, codec, reread, largeWrites)
 }
 
 /** Agents repeat what an earlier version has stored, so a registration may be nested as deeply as that. */
@@ -126,13 +160,10 @@ async function readLargeWrite(
     const resources = writtenResources(method)
     if (!resources.some((resource) => authorizer.allowed(resource, 'write-any', '')))
       throw denied(authorizer, resources[0]!, 'write', '')
-    await nextTick()
-    const slices = decodeInSlices(limited(allowance), (r) => codec.read(r))
-    for (;;) {
-      const step = slices.next()
-      await nextTick()
-      if (step.done === true) return step.value
-    }
+    return await finish(
+      decodeInSlices(limited(allowance), (r) => codec.read(r)),
+      nextTick,
+    )
   } catch (error) {
     throw refusal(error, method, allowance)
   }
