@@ -102,9 +102,18 @@ export class ConsulError extends Error {
 }
 brand(ConsulError, 'ConsulError')
 
+/** An error that is the caller's fault. Its stack trace would be most of the cost, and one request can cause thousands. */
+export function callerError(code: ErrorCode, message?: string, kind?: ErrorKind): ConsulError {
+  const { stackTraceLimit } = Error
+  Error.stackTraceLimit = 0
+  const error = new ConsulError(code, message, { kind })
+  Error.stackTraceLimit = stackTraceLimit
+  return error
+}
+
 /** An error for invalid arguments. The message is returned to the caller. */
 export function refused(message: string, kind?: ErrorKind): ConsulError {
-  return new ConsulError('refused', message, { kind })
+  return callerError('refused', message, kind)
 }
 
 export function kindOf(error: unknown): ErrorKind | undefined {

@@ -1,17 +1,17 @@
 /** Builds "Permission denied" errors that name the token and the missing permission. */
 import { ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { type ConsulError, callerError } from '../../model/errors.ts'
 import type { Access, Authorizer, Resource } from './authorizer.ts'
 
 const LEVELS: Partial<Record<Access, string>> = { 'write-prefix': 'write', 'write-any': 'write', 'read-all': 'read' }
 
 export function denied(authorizer: Authorizer, resource: Resource, access: Access, segment: string): ConsulError {
   const { accessor } = authorizer
-  if (accessor === undefined) return new ConsulError('permission-denied')
+  if (accessor === undefined) return callerError('permission-denied')
   const anonymous = accessor === ANONYMOUS_TOKEN_ID
   const what = `lacks permission '${resource}:${LEVELS[access] ?? access}'${segment === '' ? '' : ` on "${segment}"`}`
   const hint = anonymous ? '. The anonymous token is used implicitly when a request does not specify a token.' : ''
-  return new ConsulError('permission-denied', `Permission denied: ${tokenName(accessor)} ${what}${hint}`)
+  return callerError('permission-denied', `Permission denied: ${tokenName(accessor)} ${what}${hint}`)
 }
 
 function tokenName(accessor: string): string {
@@ -43,5 +43,5 @@ export function requireStoredPermission(
   if (accessor === undefined || authorizer.allowed(resource, 'read', segment))
     throw denied(authorizer, resource, access, segment)
   const conflict = `${requested} conflicts with an existing entry that ${tokenName(accessor)} may not ${access}`
-  throw new ConsulError('permission-denied', `Permission denied: ${conflict}`)
+  throw callerError('permission-denied', `Permission denied: ${conflict}`)
 }

@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { anEntry, aRegistration, aService, makeCluster } from '../../../../test/support/cluster.ts'
 import { NO_TXN_OP, TXN_OPS_MAX, type TxnKVVerb, type TxnOp } from '../../../model/txn.ts'
+import { denied } from '../../acl/denied.ts'
+import { refused } from '../errors.ts'
 
 test('get-or-empty can be combined with writes only if every server supports it', () => {
   const { call, env } = makeCluster()
@@ -62,4 +64,11 @@ test('an RPC may have more operations than the HTTP API accepts, but not thousan
   const set = { ...NO_TXN_OP, Service: { Verb: 'set', Node: 'n', Service: aService({ ID: 'web', Service: 'web' }) } }
   assert.equal(call('Txn.Apply', { Ops: Array(512).fill(set) }).Errors, null)
   assert.throws(() => call('Txn.Apply', { Ops: Array(513).fill(set) }), /too many operations \(513 > 512\)/)
+})
+
+test('the errors of refused operations capture no stack trace', () => {
+  const authorizer = { allowed: () => false, all: false, accessor: 'a' }
+  for (const error of [denied(authorizer, 'key', 'write', 'a'), refused('Must provide key')])
+    assert.doesNotMatch(error.stack!, /\n +at /)
+  assert.match(new Error('other').stack!, /\n +at /)
 })
