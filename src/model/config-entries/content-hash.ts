@@ -1,8 +1,7 @@
 /** Computes the `Hash` of a config entry, which servers and tools use to detect content changes. */
-import { drain, type Slices } from '../../base/slices.ts'
+import { drain, Pace, type Slices } from '../../base/slices.ts'
 import { hashFloat, hashInt, hashList, hashMap, hashPair, hashStruct, hashText } from '../../base/struct-hash.ts'
 import type { Field } from '../fields.ts'
-import { hasMoreValuesThan } from '../request-limits.ts'
 import { type ConfigEntry, ENTRY_FIELDS, isKnown } from './config-entry.ts'
 
 /** Go names of the structs, besides the entries themselves, that embed `EnterpriseMeta` (namespace and partition). */
@@ -15,9 +14,11 @@ const EXCLUDED_FIELDS = new Set(['Hash', 'CreateIndex', 'ModifyIndex'])
 /** The hash of a nil pointer or nil interface value. */
 const NIL_HASH = hashInt(0)
 
-/** A step hashes some items of at most this size. */
-const STEP_VALUES_MAX = 512
-const ITEMS_PER_STEP = 32
+/** A value up to this size is hashed in one step. */
+const STEP_UNITS_MAX = 512
+const CHARS_PER_UNIT = 128
+/** A step has at most 32 items, since their fields cost more than their values show. */
+const ITEM_UNITS_MIN = 32
 
 type Struct = Field & { kind: 'struct' }
 
@@ -35,27 +36,58 @@ export function* withHashInSteps<E extends ConfigEntry>(entry: E): Slices<E & { 
 }
 
 /** Like `hashOf`, but yields between the parts of a large value. */
-function* hashInSteps(field: Field, value: unknown): Slices<bigint> {
-  if (typeof value !== 'object' || value === null || !hasMoreValuesThan(value, STEP_VALUES_MAX))
+export function* hashInSteps(field: Field, value: unknown, pace = new Pace()): Slices<bigint> {
+  const units = unitsOf(value)
+  if (units <= STEP_UNITS_MAX || typeof value !== 'object') {
+    if (pace.due(Math.max(units, ITEM_UNITS_MIN))) yield
     return hashOf(field, value)
-  if (field.kind === 'pointer') return yield* hashInSteps(field.of, value)
+  }
+  if (field.kind === 'pointer') return yield* hashInSteps(field.of, value, pace)
   const values = value as Record<string, unknown>
   let sum = 0n
   if (field.kind === 'struct') {
     const { base, members } = layoutOf(field)
     for (const member of members)
-      sum ^= hashPair(member.key, yield* hashInSteps(member.field, values[member.name])) ^ member.unset
+      sum ^= hashPair(member.key, yield* hashInSteps(member.field, values[member.name], pace)) ^ member.unset
     return sum ^ base
   }
-  if (field.kind !== 'list' && field.kind !== 'map') return hashOf(field, value)
-  const keys = field.kind === 'map' ? Object.keys(value) : undefined
-  const items: unknown[] = keys?.map((key) => values[key]) ?? (value as unknown[])
-  for (const [i, item] of items.entries()) {
-    const hash = yield* hashInSteps(field.of, item)
-    sum = keys === undefined ? hashPair(sum, hash) : sum ^ hashPair(hashText(keys[i]!), hash)
-    if (i % ITEMS_PER_STEP === 0) yield
+  if (field.kind !== 'list' && field.kind !== 'map' && field.kind !== 'untyped') return hashOf(field, value)
+  const of = 'of' in field ? field.of : field
+  if (Array.isArray(value)) {
+    for (const item of value) sum = hashPair(sum, yield* hashInSteps(of, item, pace))
+    return sum
+  }
+  for (const key of Object.keys(values)) {
+    sum ^= hashPair(hashText(key), yield* hashInSteps(of, values[key], pace))
+    if (pace.due(unitsOf(key))) yield
   }
   return sum
+}
+
+/** A unit is a value, or part of a long string. It stops counting above `STEP_UNITS_MAX`. */
+function unitsOf(value: unknown): number {
+  if (typeof value === 'string') return 1 + value.length / CHARS_PER_UNIT
+  if (typeof value !== 'object' || value === null) return 1
+  const pending: unknown[] = [value]
+  let units = 0
+  while (pending.length > 0 && units + pending.length <= STEP_UNITS_MAX) {
+    const next = pending.pop()
+    if (typeof next !== 'object' || next === null) units += unitsOf(next)
+    else if (Array.isArray(next) || next instanceof Uint8Array) {
+      units += 1
+      if (next.length > STEP_UNITS_MAX) return next.length
+      pending.push(...next)
+    } else {
+      const keys = Object.keys(next)
+      if (keys.length > STEP_UNITS_MAX) return keys.length
+      units += 1
+      for (const key of keys) {
+        units += key.length / CHARS_PER_UNIT
+        pending.push((next as Record<string, unknown>)[key])
+      }
+    }
+  }
+  return units + pending.length
 }
 
 /** @param value undefined if unset */

@@ -3,6 +3,7 @@
  * changes, which is how proxies watch their registration (agent/agent.go, LocalBlockingQuery).
  */
 
+import { firstSlice, type Slices } from '../../../../base/slices.ts'
 import { NANOS_PER_MS } from '../../../../base/units.ts'
 import { requirePermission } from '../../../../core/acl/denied.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
@@ -52,10 +53,11 @@ async function readService(exchange: Exchange, signal: AbortSignal | undefined):
     const found = findService(exchange)
     if (found === undefined) throw new HttpError(404, `unknown service ID: ${rest}`)
     requirePermission(can, 'service', 'read', found.Service)
-    const hash = hashOf(found)
+    // Requests for a large service take turns, so only the first one computes its hash.
+    const hash = firstSlice(hashOf(found)) ?? (await exchange.context.slicer.run(exchange, hashOf(found)))
     const leftMs = until - backend.now()
     if (known === hash && leftMs > 0 && signal?.aborted === false) {
-      if (await self.nextChange(leftMs, signal)) continue
+      if (findService(exchange) !== found || (await self.nextChange(leftMs, signal))) continue
     }
     const response = compactDocument(exchange, found, () =>
       agentServiceJson(found, exchange.backend.self.datacenter, hash),
@@ -68,10 +70,10 @@ async function readService(exchange: Exchange, signal: AbortSignal | undefined):
 /** Cached hashes. Services are immutable, and every waiting proxy rechecks its own on any local change. */
 const hashes = new WeakMap<NodeService, string>()
 
-function hashOf(service: NodeService): string {
+function* hashOf(service: NodeService): Slices<string> {
   const known = hashes.get(service)
   if (known !== undefined) return known
-  const hash = serviceHash(agentServiceJson(service, ''))
+  const hash = yield* serviceHash(() => agentServiceJson(service, ''))
   hashes.set(service, hash)
   return hash
 }
