@@ -2,8 +2,10 @@
  * Valid requests to start from. The generators of the authorization tests have one for every operation; those here add
  * what takes several fields at once to reach, such as a proxy's configuration.
  */
+
 import type { Random } from '../../src/base/random.ts'
 import { type Ids, Inputs } from '../../test/e2e/authorization/inputs.ts'
+import { selfSigned } from '../../test/support/certificates.ts'
 import { PROXY } from './data.ts'
 import type { Fields } from './value.ts'
 
@@ -33,6 +35,13 @@ const registrations = [
   { ...node, Service: { ...proxy, Proxy: exposing } },
   { ...node, Service: service, Checks: [{ ...check, ServiceID: 'web' }] },
 ]
+const token = {
+  Description: 'new',
+  Policies: [{ Name: 'narrow' }],
+  Roles: [{ Name: 'other' }],
+  ServiceIdentities: [{ ServiceName: 'web' }],
+  NodeIdentities: [{ NodeName: 'mine', Datacenter: 'dc1' }],
+}
 const getTree = { Verb: 'get-tree', Key: 'secret' }
 const rpcGetTree = { KV: { Verb: 'get-tree', DirEnt: { Key: 'secret' } } }
 
@@ -56,6 +65,7 @@ export const MORE_BODIES: Record<string, (Fields | Fields[])[]> = {
     (Ops) => ({ Ops }),
   ),
   'Txn.Read': [{ Ops: [rpcGetTree] }],
+  'PUT /v1/acl/token': [token],
   'POST /v1/query': [template],
   'PreparedQuery.Apply': [{ Op: 'create', Query: template }],
 }
@@ -66,6 +76,10 @@ export const MORE_PARAMETERS: readonly Fields[] = [{ near: '_ip' }, { recurse: '
 const permission = { Action: 'allow', HTTP: { PathPrefix: '/', Header: [{ Name: 'a', Present: true }] } }
 const match = { PathPrefix: '/', Header: [{ Name: 'a', Present: true }], QueryParam: [{ Name: 'a', Present: true }] }
 const parent = { Kind: 'api-gateway', Name: 'web' }
+const keyPair = await selfSigned()
+
+/** Only the leader writes this kind, so there is nothing behind its refusal to measure. */
+export const NEVER_WRITABLE = / bound-api-gateway$/
 
 /** The content of config entries, by kind, besides their kind and name. */
 const ENTRIES: Record<string, Fields[]> = {
@@ -77,6 +91,7 @@ const ENTRIES: Record<string, Fields[]> = {
   'api-gateway': [{ Listeners: [{ Name: 'a', Port: 1, Protocol: 'http' }] }],
   'http-route': [{ Parents: [parent], Rules: [{ Services: [{ Name: 'web2' }] }] }],
   'tcp-route': [{ Parents: [parent], Services: [{ Name: 'web2' }] }],
+  'inline-certificate': [{ Certificate: keyPair.cert, PrivateKey: keyPair.key }],
   'exported-services': [{ Name: 'default', Services: [{ Name: 'web2', Consumers: [{ Peer: 'other' }] }] }],
   'jwt-provider': [{ JSONWebKeySet: { Local: { JWKS: 'e30=' } } }],
   'service-splitter': [{ Splits: [{ Weight: 100 }] }],

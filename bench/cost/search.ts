@@ -2,9 +2,11 @@
  * Searches one operation. All its cases are screened at a moderate size, back to back; those that cost most, and the
  * costliest of each dimension and part of the request, then climb to the limit alone.
  */
+
 import type { Case } from './cases.ts'
 import { Climb } from './climb.ts'
 import { TOKENS } from './data.ts'
+import { NEVER_WRITABLE } from './examples.ts'
 import type { Outcome } from './operation.ts'
 import type { ReadBack } from './read-back.ts'
 import { clockMs, type Session, type Span } from './session.ts'
@@ -65,7 +67,8 @@ export class Search {
     this.#totals.cases += cases.length
     this.#totals.accepted += accepted.length
     const { operation } = cases[0]!
-    if (operation.writes && accepted.length === 0) this.#totals.neverAccepted.push(operation.id)
+    if (operation.writes && accepted.length === 0 && !NEVER_WRITABLE.test(operation.id))
+      this.#totals.neverAccepted.push(operation.id)
     if (operation.writes && accepted.length > 0)
       await this.#persist(operation.id, this.#options.replays && hasBody(accepted))
     if (this.#options.climbs) await this.#climb(suspectsOf(await this.#screenAgain(screened)))
