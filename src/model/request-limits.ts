@@ -17,6 +17,15 @@ export function nameLengthError(what: string, name: string): string | undefined 
   return name.length > NAME_LENGTH_MAX ? `${what} is longer than ${NAME_LENGTH_MAX} characters` : undefined
 }
 
+/** Of all free-form maps of a service or config entry. Subscriptions and xDS convert a row in one step. */
+export const FREE_FORM_VALUES_MAX = 32_768
+
+export function freeFormError(maps: readonly (object | null | undefined)[]): string | undefined {
+  const given = maps.filter((map) => map !== null && map !== undefined)
+  if (!hasMoreValuesThan(given, FREE_FORM_VALUES_MAX + given.length)) return undefined
+  return `Config and the Arguments of EnvoyExtensions have more than ${FREE_FORM_VALUES_MAX} values in all`
+}
+
 /** The checks of one registration, and so of one service of an agent. Every server applies them in one step. */
 export const CHECKS_MAX = 4096
 export const CHECKS_PROBLEM = `it has more than ${CHECKS_MAX} checks`

@@ -6,7 +6,7 @@
  * they are accepted here so that 1.8 definitions keep working.
  */
 import { joinHostPort, PORT_MAX } from '../../base/host-port.ts'
-import { LISTED_PROBLEMS_MAX, nameLengthError } from '../request-limits.ts'
+import { freeFormError, LISTED_PROBLEMS_MAX, nameLengthError } from '../request-limits.ts'
 import type { ExposePath, NodeService, ServiceKind, Upstream } from './catalog.ts'
 import { portsError, withDefaultPort } from './service-ports.ts'
 
@@ -29,12 +29,21 @@ export function serviceError(given: NodeService): string | undefined {
     nameLengthError('Proxy.DestinationServiceName', given.Proxy.DestinationServiceName),
     nameLengthError('Proxy.MeshGateway.Mode', given.Proxy.MeshGateway.Mode),
     portsError(given),
+    freeFormError(freeFormMaps(given)),
   ].filter((error) => error !== undefined)
   const service = withDefaultPort(given)
   if (service.Kind === 'connect-proxy') validateProxy(service, errors)
   if (GATEWAYS.has(service.Kind)) validateGateway(service, errors)
   validateSidecar(service.Connect.SidecarService, errors)
   return errors.length === 0 ? undefined : formatMultiError(errors)
+}
+
+function freeFormMaps({ Proxy: { Config, Upstreams, EnvoyExtensions } }: NodeService): (object | null)[] {
+  return [
+    Config,
+    ...(Upstreams ?? []).map((each) => each.Config),
+    ...(EnvoyExtensions ?? []).map((each) => each.Arguments),
+  ]
 }
 
 function isReachable({ Port, SocketPath = '' }: NodeService): boolean {

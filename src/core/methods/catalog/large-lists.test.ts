@@ -1,15 +1,18 @@
 /** What lists of a large catalog cost, counted in rows read and permissions checked. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { seededRandom } from '../../../base/random.ts'
 import type { Args, Method } from '../../../model/rpc.ts'
 import { type Authorizer, allowAll } from '../../acl/authorizer.ts'
 import { memoryRows } from '../../store/engine/memory.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { CHEAP_ROWS_MAX } from '../../store/engine/slices.ts'
 import { makeStore } from '../../store/store.ts'
-import { sampleCheck, sampleService } from '../../store/testing/samples.ts'
+import { sampleCheck, sampleNode, sampleQuery, sampleService } from '../../store/testing/samples.ts'
 import { methods } from '../index.ts'
-import type { Read } from '../table.ts'
+import type { QueryContext, Read } from '../table.ts'
+import { preparedQueryMethods } from './prepared-query.ts'
 
 const INSTANCES = 6 * CHEAP_ROWS_MAX
 
@@ -100,4 +103,25 @@ test('no slice of a list covers one large service, or one large node', () => {
   ]
   // An instance takes up to two rows or permissions in each of two steps that may share a slice.
   for (const list of lists) assert.ok(Math.max(...list()) <= 4.5 * CHEAP_ROWS_MAX, `${list}: ${Math.max(...list())}`)
+})
+
+test('the node with an address, and the configuration of many upstreams, are looked up in slices', () => {
+  const rows = memoryRows()
+  rows.write((txn) => {
+    for (let i = 0; i < INSTANCES; i++) txn.put('nodes', sampleNode(`n${i}`))
+    txn.put('prepared-queries', sampleQuery('5e0ff3d2-0000-1111-2222-333344445555', 'q'))
+  })
+  const context = { datacenter: 'dc1', random: seededRandom(1), authorize: () => allowAll } as Partial<QueryContext>
+  const near = { QueryIDOrName: 'q', Source: { Node: '_ip', Ip: '192.0.2.1' } }
+  const Upstreams = Array.from({ length: INSTANCES }, (_, n) => `s${n}`)
+  const UpstreamServiceNames = Upstreams.map((Name) => ({ ServiceName: { Name }, Peer: '' }))
+  const resolve = methods['ConfigEntry.ResolveServiceConfig'] as Read<'ConfigEntry.ResolveServiceConfig'>
+  rows.read((txn) => {
+    for (const slices of [
+      preparedQueryMethods['PreparedQuery.Execute'].slices!(txn, near, allowAll, context as QueryContext),
+      resolve.slices!(txn, { Name: 'web', Upstreams }, allowAll),
+      resolve.slices!(txn, { Name: 'web', UpstreamServiceNames }, allowAll),
+    ])
+      assert.ok([...slices].length >= INSTANCES / CHEAP_ROWS_MAX)
+  })
 })

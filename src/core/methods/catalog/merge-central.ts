@@ -3,11 +3,13 @@
  * its own services before registering them (core/local/registry.ts). Source: Consul's
  * agent/configentry/merge_service_config.go.
  */
+
 import { NO_SERVICE, type NodeService, type ServiceNode } from '../../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import { centralConfigRequest, isCentral, mergedService } from '../../../model/config-entries/central-config.ts'
 import type { ServiceConfigResponse } from '../../../model/config-entries/config-entry.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
+import { drain } from '../../store/engine/slices.ts'
 import { CONFIG_INDEX_KEY } from '../../store/mesh/config-entry.ts'
 import { serviceConfig } from '../mesh/service-config.ts'
 
@@ -31,7 +33,7 @@ function merged(txn: ReadTxn, service: NodeService): NodeService {
 }
 
 function merge(txn: ReadTxn, service: NodeService): NodeService {
-  const config = serviceConfig(txn, centralConfigRequest(service, '', ''))
+  const config = drain(serviceConfig(txn, centralConfigRequest(service, '', '')))
   return mergedService(service, { ...config, UpstreamConfigs: withoutUnset(config.UpstreamConfigs) })
 }
 

@@ -24,7 +24,7 @@ import { metadataError } from '../../store/catalog/metadata.ts'
 import { queryGet, queryList, resolveQuery } from '../../store/catalog/prepared-query.ts'
 import { templateBudgetError } from '../../store/catalog/query-template.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
-import { filterRows, type Slices } from '../../store/engine/slices.ts'
+import { CHEAP_ROWS_MAX, filterRows, type Slices } from '../../store/engine/slices.ts'
 import { connectInstancesInSlices } from '../../store/mesh/connect-reads.ts'
 import { catalogOf } from '../../store/peering/imported.ts'
 import { refused, requirePermission } from '../errors.ts'
@@ -272,7 +272,7 @@ function* sortNearest(
   { datacenter }: QueryContext,
 ): Slices<void> {
   const source: QuerySource = { ...args.Source, Datacenter: args.Source?.Datacenter || args.Agent?.Datacenter || '' }
-  source.Node = nearNode(txn, source.Node || query.Service.Near, args)
+  source.Node = yield* nearNode(txn, source.Node || query.Service.Near, args)
   if (!source.Node) return
   yield* sortByDistance(txn, { Datacenter: datacenter, Source: source }, found.Nodes, ({ Node }) => Node.Node)
   if (found.Datacenter !== source.Datacenter) return
@@ -285,11 +285,15 @@ function* sortNearest(
 }
 
 /** `_agent` is the agent that received the request, and `_ip` the node with the client's address. */
-function nearNode(txn: ReadTxn, near: string, { Agent, Source }: PreparedQueryExecuteRequest): string {
+function* nearNode(txn: ReadTxn, near: string, { Agent, Source }: PreparedQueryExecuteRequest): Slices<string> {
   if (near === '_agent') return Agent?.Node ?? ''
   if (near !== '_ip') return near
   if (!Source?.Ip) return ''
-  for (const node of txn.prefix('nodes', '')) if (node.Address === Source.Ip) return node.Node
+  let count = 0
+  for (const node of txn.prefix('nodes', '')) {
+    if (node.Address === Source.Ip) return node.Node
+    if (++count % CHEAP_ROWS_MAX === 0) yield
+  }
   return ''
 }
 

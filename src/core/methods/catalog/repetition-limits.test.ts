@@ -1,10 +1,13 @@
 /** Small writes that the state would repeat many times are refused before they are proposed, and never when applied. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { aCheck, aRegistration, aService, makeCluster } from '../../../../test/support/cluster.ts'
 import { type ConfigEntry, completeEntry } from '../../../model/config-entries/config-entry.ts'
+import { withDefaults } from '../../../model/fields.ts'
 import { NO_INTENTION } from '../../../model/mesh/intention.ts'
-import { NO_PROXY } from '../../../model/mesh/proxy.ts'
+import { NO_PROXY, upstream } from '../../../model/mesh/proxy.ts'
+import { FREE_FORM_VALUES_MAX } from '../../../model/request-limits.ts'
 import type { TxnOp } from '../../../model/txn.ts'
 import { ChainBudget } from '../../discovery-chain/chain-budget.ts'
 import { nodeOf } from '../../store/catalog/same.ts'
@@ -224,4 +227,27 @@ test("an instance's tags are read a few times, however many a request wants", ()
     assert.equal(call('Catalog.ServiceNodes', args).ServiceNodes?.length, 1)
   }
   assert.ok(reads > 0 && reads < 10 * names.length, `${reads} reads`)
+})
+
+test('the free-form values of a service or config entry are limited in all', () => {
+  const { call, set } = mesh()
+  const values = (count: number) => ({ a: Array(count - 1).fill(true) })
+  const half = values(FREE_FORM_VALUES_MAX / 2)
+  const register = (Config: Record<string, unknown>) => {
+    const Upstreams = [{ ...withDefaults(upstream), DestinationName: 'db', LocalBindPort: 1, Config: half }]
+    const proxy = { ...NO_PROXY, DestinationServiceName: 'web', Config, Upstreams }
+    call(
+      'Catalog.Register',
+      aRegistration({
+        Node: 'n',
+        Service: aService({ ID: 'p', Service: 'p', Kind: 'connect-proxy', Port: 1, Proxy: proxy }),
+      }),
+    )
+  }
+  const defaults = (count: number) =>
+    set(completeEntry({ Kind: 'proxy-defaults', Name: 'global', Config: values(count) }))
+  register(half)
+  defaults(FREE_FORM_VALUES_MAX)
+  assert.throws(() => register({ ...half, b: true }), /more than 32768 values/)
+  assert.throws(() => defaults(FREE_FORM_VALUES_MAX + 1), /more than 32768 values/)
 })

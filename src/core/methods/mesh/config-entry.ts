@@ -14,7 +14,7 @@ import {
 import { withHashInSteps } from '../../../model/config-entries/content-hash.ts'
 import { configEntryError, entryWarnings, normalizedEntry } from '../../../model/config-entries/rules.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import { SUBSET_FILTER_CHARS_MAX, SUBSETS_MAX } from '../../../model/request-limits.ts'
+import { freeFormError, SUBSET_FILTER_CHARS_MAX, SUBSETS_MAX } from '../../../model/request-limits.ts'
 import { timeOf } from '../../../model/time.ts'
 import type { Authorizer, Resource } from '../../acl/authorizer.ts'
 import { trackVisibility } from '../../acl/denial-tracker.ts'
@@ -135,15 +135,12 @@ export const configEntryMethods = {
     },
   },
 
-  'ConfigEntry.ResolveServiceConfig': {
-    kind: 'read',
-    run(txn, args, authorizer) {
-      watchOnlyEntriesRead(txn)
-      authorizeServiceRead(txn, authorizer, args.Name)
-      limitName('MeshGateway.Mode', args.MeshGateway?.Mode ?? '')
-      return serviceConfig(txn, args)
-    },
-  },
+  'ConfigEntry.ResolveServiceConfig': sliced<'ConfigEntry.ResolveServiceConfig'>(function* (txn, args, authorizer) {
+    watchOnlyEntriesRead(txn)
+    authorizeServiceRead(txn, authorizer, args.Name)
+    limitName('MeshGateway.Mode', args.MeshGateway?.Mode ?? '')
+    return yield* serviceConfig(txn, args)
+  }),
 } satisfies Partial<MethodTable>
 
 /** Each pass over the entry is a step. */
@@ -162,7 +159,7 @@ function* proposeEntry(
   yield
   const normalized = normalizedEntry(args.Entry)
   limitEntryNames(normalized)
-  for (const errorOf of [configEntryError, subsetsError, patternsError, certificateError]) {
+  for (const errorOf of [freeFormValuesError, configEntryError, subsetsError, patternsError, certificateError]) {
     yield
     const problem = errorOf(normalized, env)
     if (problem !== undefined) throw refused(problem)
@@ -238,6 +235,12 @@ function subsetsError(entry: ConfigEntry): string | undefined {
 
 function extensionsOf(entry: ConfigEntry | undefined): readonly EnvoyExtension[] {
   return (entry?.Kind === 'service-defaults' || entry?.Kind === 'proxy-defaults' ? entry.EnvoyExtensions : null) ?? []
+}
+
+function freeFormValuesError(entry: ConfigEntry): string | undefined {
+  if (entry.Kind !== 'proxy-defaults' && entry.Kind !== 'service-defaults') return undefined
+  const extensions = (entry.EnvoyExtensions ?? []).map(({ Arguments }) => Arguments)
+  return freeFormError(entry.Kind === 'proxy-defaults' ? [entry.Config, ...extensions] : extensions)
 }
 
 function certificateError(entry: ConfigEntry, env: Env): string | undefined {

@@ -2,6 +2,7 @@
  * Resolves the configuration of a service's proxy and upstreams from proxy-defaults and from the service-defaults of
  * the service and its upstreams. Source: Consul's agent/configentry/resolve.go.
  */
+
 import type { ExposeConfig, MeshGatewayConfig } from '../../../model/catalog/catalog.ts'
 import { keyOf } from '../../../model/config-entries/central-config.ts'
 import {
@@ -19,12 +20,14 @@ import { accessLogs, type UpstreamConfig } from '../../../model/config-entries/p
 import { withDefaults } from '../../../model/fields.ts'
 import type { Found } from '../../../model/query.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
+import type { Slices } from '../../store/engine/slices.ts'
 import { configKey } from '../../store/engine/tables.ts'
 import { CONFIG_INDEX_KEY } from '../../store/mesh/config-entry.ts'
+import { forEachService, mapInSteps } from '../../store/mesh/each-service.ts'
 
 const TRANSPARENT = 'transparent'
 
-export function serviceConfig(txn: ReadTxn, args: ServiceConfigRequest): Found<ServiceConfigResponse> {
+export function* serviceConfig(txn: ReadTxn, args: ServiceConfigRequest): Slices<Found<ServiceConfigResponse>> {
   const proxyDefaults = txn.get('config-entries', configKey('proxy-defaults', PROXY_CONFIG_GLOBAL)) as
     | ProxyDefaults
     | undefined
@@ -51,10 +54,10 @@ export function serviceConfig(txn: ReadTxn, args: ServiceConfigRequest): Found<S
   const names = args.UpstreamServiceNames ?? []
   const isTransparent = args.Mode === TRANSPARENT || shared.Mode === TRANSPARENT
   if (names.length > 0 || (isTransparent && !isLegacyRequest(args))) {
-    const configs = upstreamConfigs(txn, args, proxyDefaults, serviceDefaults, shared.MeshGateway)
+    const configs = yield* upstreamConfigs(txn, args, proxyDefaults, serviceDefaults, shared.MeshGateway)
     return { ...shared, UpstreamConfigs: configs.length === 0 ? null : configs, UpstreamIDConfigs: null }
   }
-  return { ...shared, ...protocols(txn, args, proxyDefaults) }
+  return { ...shared, ...(yield* protocols(txn, args, proxyDefaults)) }
 }
 
 function defaultsOf(txn: ReadTxn, name: string): ServiceDefaults | undefined {
@@ -106,16 +109,15 @@ function isLegacyRequest({ UpstreamIDs, Upstreams }: ServiceConfigRequest): bool
 }
 
 /** The response for agents of 1.8 and earlier, which contains only the protocols of the upstreams. */
-function protocols(
+function* protocols(
   txn: ReadTxn,
   args: ServiceConfigRequest,
   proxyDefaults: ProxyDefaults | undefined,
-): Pick<ServiceConfigResponse, 'UpstreamConfigs' | 'UpstreamIDConfigs'> {
+): Slices<Pick<ServiceConfigResponse, 'UpstreamConfigs' | 'UpstreamIDConfigs'>> {
   const byId = (args.UpstreamIDs?.length ?? 0) > 0
   const names = byId ? args.UpstreamIDs!.map(({ ID }) => ID) : (args.Upstreams ?? [])
-  const configs = [...new Set(names)]
-    .map((name) => ({ name, protocol: protocolFor(txn, name, proxyDefaults) }))
-    .filter(({ protocol }) => protocol !== null)
+  const all = yield* mapInSteps(new Set(names), (name) => ({ name, protocol: protocolFor(txn, name, proxyDefaults) }))
+  const configs = all.filter(({ protocol }) => protocol !== null)
   if (configs.length === 0) return { UpstreamConfigs: null, UpstreamIDConfigs: null }
   return byId
     ? {
@@ -132,13 +134,13 @@ function protocols(
  * Merges each upstream's configuration, in increasing precedence: proxy-defaults, the upstream's own protocol, the
  * service's upstream defaults, and its override for this upstream. "*" covers upstreams that are not listed.
  */
-function upstreamConfigs(
+function* upstreamConfigs(
   txn: ReadTxn,
   args: ServiceConfigRequest,
   proxyDefaults: ProxyDefaults | undefined,
   serviceDefaults: ServiceDefaults | undefined,
   gateway: MeshGatewayConfig,
-): UpstreamServiceConfig[] {
+): Slices<UpstreamServiceConfig[]> {
   const Defaults = serviceDefaults?.UpstreamConfig?.Defaults ?? null
   const Overrides = serviceDefaults?.UpstreamConfig?.Overrides ?? []
   const requested = args.MeshGateway?.Mode ? { mesh_gateway: args.MeshGateway } : {}
@@ -149,12 +151,12 @@ function upstreamConfigs(
     ...requested,
   }
   const upstreams = new Map<string, PeeredServiceName>()
-  for (const upstream of [...(args.UpstreamServiceNames ?? []), ...Overrides.map(nameOf)]) {
-    upstreams.set(keyOf(upstream), upstream)
-  }
+  const named = [...(args.UpstreamServiceNames ?? []), ...Overrides.map(nameOf)]
+  yield* forEachService(named, (upstream) => upstreams.set(keyOf(upstream), upstream))
   // The first override of an upstream applies.
-  const overrides = new Map(Overrides.toReversed().map((each) => [keyOf(nameOf(each)), each]))
-  const configs = [...upstreams].map(([key, Upstream]): UpstreamServiceConfig => {
+  const overrides = new Map<string, UpstreamConfig>()
+  yield* forEachService(Overrides.toReversed(), (each) => overrides.set(keyOf(nameOf(each)), each))
+  const configs = yield* mapInSteps(upstreams, ([key, Upstream]): UpstreamServiceConfig => {
     const override = overrides.get(key)
     // The service-defaults of a peered service are stored in its own cluster.
     const protocol =
