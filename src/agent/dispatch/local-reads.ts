@@ -18,6 +18,7 @@ import {
 } from '../../core/methods/table.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
+import { type Scheduler, schedulerOf } from '../../host/scheduler.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
 import { type ResolvedToken, type ResolveToken, staticToken } from '../acl/resolved-token.ts'
@@ -59,10 +60,12 @@ export class LocalReads {
   readonly #deps: LocalReadsDeps
   readonly #reads: ReturnType<typeof makeReads>
   readonly #queryContext: QueryContext
+  readonly #scheduler: Scheduler
 
   constructor(deps: LocalReadsDeps) {
     const { host, config, store, resolveToken } = deps
     this.#deps = deps
+    this.#scheduler = schedulerOf(host)
     this.#reads = makeReads(host, store, deps.restoredAt)
     this.#queryContext = {
       datacenter: config.datacenter,
@@ -144,7 +147,11 @@ export class LocalReads {
     const options = args as QueryOptions
     const countLookup = meters.lookup(method)
     meters.query.add(1)
-    if (freshness.needsQuorum(options)) await this.#verifyLeader()
+    if (freshness.needsQuorum(options)) {
+      await this.#verifyLeader()
+      // One confirmation releases any number of reads.
+      if (!this.#scheduler.hasTime()) await this.#scheduler.turn('requests')
+    }
     const found = this.#resolveRequestToken(args, definition)
     let requestToken = found instanceof Promise ? await found : found
     if (!options.MinQueryIndex) {
@@ -167,6 +174,8 @@ export class LocalReads {
           countLookup?.(args, found)
           return freshness.withMeta<M>(found)
         }
+        // A restore or a changed policy ends the wait of all reads with the token at once.
+        await this.#scheduler.turn('watches')
         // The token was changed or deleted, so resolve it again. If it was deleted, that throws.
         const before = requestToken
         requestToken = await this.#resolveRequestToken(args, definition)
