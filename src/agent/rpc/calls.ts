@@ -177,7 +177,7 @@ export class CallServer implements DuplexHandler {
     }
   }
 
-  #serve({ header, body, bytes, exceededBytesMax, isDiscarded }: Received<CallHeader>): void {
+  #serve({ header, body, joining, bytes, exceededBytesMax, isDiscarded }: Received<CallHeader>): void {
     const { meters, methods, reportLimit, caller } = this.#deps
     const name = header.ServiceMethod
     meters.requests.add(1)
@@ -198,7 +198,7 @@ export class CallServer implements DuplexHandler {
     // Agents retry after this error, writes too.
     if (isDiscarded) return this.#fail(header, ERRORS['retry-elsewhere'].text)
     try {
-      const args = readArguments(name as Method, codec.args, body, caller.largeWrites)
+      const args = readArguments(name as Method, codec.args, body, caller.largeWrites, joining)
       if (args instanceof Promise) void this.#performLater(header, codec, args)
       else this.#perform(header, codec, args)
     } catch (error) {

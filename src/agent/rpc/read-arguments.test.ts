@@ -7,10 +7,11 @@ import { storedNesting } from '../../core/store/catalog/stored-nesting.ts'
 import { sampleCheck, sampleService } from '../../core/store/testing/samples.ts'
 import type { Command } from '../../model/command.ts'
 import { CHECKS_MAX, NESTING_MAX, TEXT_BYTES_MAX } from '../../model/request-limits.ts'
-import type { Method } from '../../model/rpc.ts'
+import type { Args, Method } from '../../model/rpc.ts'
 import { encodeWith, Reader } from '../../wire/msgpack/msgpack.ts'
 import { METHOD_CODECS, methodCodec } from '../../wire/rpc/methods.ts'
-import type { Shape } from '../../wire/schema.ts'
+import { CallReader, encodeCall } from '../../wire/rpc/rpc.ts'
+import type { Codec, Shape } from '../../wire/schema.ts'
 import { untyped } from '../../wire/schema.ts'
 import { emptyEntry } from '../../wire/structs/config-entry.ts'
 import { readArguments } from './read-arguments.ts'
@@ -159,4 +160,18 @@ test('many values are decoded in time slices for any caller, and one long value 
   assert.partialDeepStrictEqual(await decode('Health.ServiceNodes', { ServiceTags }), { ServiceTags })
   assert.ok(ticks >= 8, `${ticks} ticks`)
   assert.ok(!(decode('KVS.Apply', { DirEnt: { Key: 'a', Value: Buffer.alloc(512 << 10) } }) instanceof Promise))
+})
+
+test('the parts of huge arguments are joined in time slices', async () => {
+  let ticks = 0
+  const nextTick = async () => void ticks++
+  const codec = methodCodec('KVS.Apply')!.args as Codec<Args<Method>>
+  const Value = Buffer.alloc(20 << 20, 'abcdefg')
+  const bytes = encodeCall(1, 'KVS.Apply', (w) => codec.write(w, { DirEnt: { Key: 'a', Value } } as never))
+  const reader = new CallReader()
+  const chunks = Array.from({ length: 21 }, (_, n) => bytes.subarray(n << 20, (n + 1) << 20))
+  const { body, joining } = chunks.flatMap((chunk) => reader.push(chunk))[0]!
+  const args = await readArguments('KVS.Apply', codec, body, { authorize, nextTick, storedNesting: () => 0 }, joining)
+  assert.ok(Value.equals((args as Args<'KVS.Apply'>).DirEnt.Value!))
+  assert.ok(ticks > 1, `${ticks} ticks`)
 })

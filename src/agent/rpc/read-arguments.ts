@@ -4,7 +4,7 @@
  */
 
 import type { Limit } from '../../base/limits.ts'
-import type { Slices } from '../../base/slices.ts'
+import { drain, type Slices } from '../../base/slices.ts'
 import type { Authorizer, Resource } from '../../core/acl/authorizer.ts'
 import { denied } from '../../core/acl/denied.ts'
 import { METHOD_PERMISSIONS } from '../../core/acl/required-permissions.ts'
@@ -77,6 +77,7 @@ export interface LargeWrites {
 
 /**
  * @param largeWrites if absent, no request may exceed the limit for all callers
+ * @param joining fills `body`, if that is huge
  * @returns a promise only for arguments that take several time slices
  * @throws ConsulError, or MsgpackError if the arguments are malformed
  */
@@ -85,7 +86,13 @@ export function readArguments(
   codec: Codec<Args<Method>>,
   body: Reader,
   largeWrites: LargeWrites | undefined,
+  joining?: Slices<void>,
 ): Args<Method> | Promise<Args<Method>> {
+  if (joining !== undefined) {
+    if (largeWrites !== undefined)
+      return finish(joining, largeWrites.nextTick).then(() => readArguments(method, codec, body, largeWrites))
+    drain(joining)
+  }
   const start = body.at
   const readAgain = (error: unknown) => readBeyondLimits(error, method, codec, () => body.from(start), largeWrites)
   body.limits = new ReadLimits(ANY_CALLER)

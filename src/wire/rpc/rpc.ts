@@ -116,7 +116,7 @@ export function shortError(error: string): string {
 export interface Received<Header> {
   header: Header
   body: Reader
-  /** Set for a large response. It joins the body's parts, and must finish before `body` is read. */
+  /** Set for a large body. It joins the body's parts, and must finish before `body` is read. */
   joining?: Slices<void>
   /** The size of the header, and of the body unless it was skipped. */
   bytes: number
@@ -131,10 +131,11 @@ export function discarded<Header>({ header }: Received<Header>): Received<Header
   return { header, body: new Reader(new Uint8Array(0)), bytes: 0, isDiscarded: true }
 }
 
+/** A larger body comes with `joining`. */
+const JOINED_AT_ONCE_BYTES_MAX = 16 << 20
+
 /** Splits a byte stream into header and body pairs, regardless of chunk boundaries. */
 class PairReader<Header> {
-  /** A larger body comes with `joining`. */
-  protected readonly joinedBytesMax: number = Number.POSITIVE_INFINITY
   readonly #readHeader: (r: Reader) => Header
   readonly #headerScanner: ValueScanner
   readonly #bodyScanner: ValueScanner
@@ -203,7 +204,7 @@ class PairReader<Header> {
       if (end < 0) return pairs
       const joined = isWhole ? part : Buffer.allocUnsafe(this.#parts.length)
       let joining = isWhole ? undefined : copyParts(this.#parts.takeParts(), joined)
-      if (joining && (this.#header === undefined || joined.length <= this.joinedBytesMax)) {
+      if (joining && (this.#header === undefined || joined.length <= JOINED_AT_ONCE_BYTES_MAX)) {
         drain(joining)
         joining = undefined
       }
@@ -246,8 +247,6 @@ export class CallReader extends PairReader<CallHeader> {
 }
 
 export class ResponseReader extends PairReader<ResponseHeader> {
-  protected override readonly joinedBytesMax = 16 << 20
-
   constructor() {
     super((r) => responseHeader.read(r), RESPONSE_BYTES_MAX, RESPONSE_BYTES_MAX)
   }
