@@ -251,3 +251,9 @@ suite('responseHead', () => {
     assert.equal(dateHeader(at + 1), 'Date: Sun, 22 Nov 2026 20:50:59 GMT\r\n')
   })
 })
+
+test('a head may have 10,000 header lines', () => {
+  const withLines = (count: number) => get('/', ...Array<string>(count - 1).fill('a: b'))
+  assert.equal(parsed(withLines(10_000)).headers.length, 20_000)
+  assert.match((parseHead(withLines(10_001)) as HeadError).status, /^431/)
+})

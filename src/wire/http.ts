@@ -49,6 +49,8 @@ export class HeadError {
 const MALFORMED = new HeadError('400 Bad Request')
 const UNKNOWN_VERSION = new HeadError('505 HTTP Version Not Supported: unsupported protocol version')
 export const TOO_LARGE = new HeadError('431 Request Header Fields Too Large')
+const HEADER_LINES_MAX = 10_000
+const TOO_MANY_HEADERS = new HeadError(TOO_LARGE.status, `A request is limited to ${HEADER_LINES_MAX} header lines`)
 export const REQUEST_TIMEOUT = new HeadError('408 Request Timeout')
 export const TOO_MUCH_MEMORY = new HeadError(
   '429 Too Many Requests',
@@ -169,7 +171,8 @@ function percentEncoded(char: string): string {
 
 /** Appends names and values to `into`. A line that starts with whitespace continues the previous value. */
 function readHeaders(text: string, into: string[]): HeadError | undefined {
-  for (let at = 0; ; ) {
+  for (let at = 0, lines = 0; ; lines++) {
+    if (lines > HEADER_LINES_MAX) return TOO_MANY_HEADERS
     const lf = text.indexOf('\n', at)
     const end = text.charCodeAt(lf - 1) === CR && lf > at ? lf - 1 : lf
     if (end === at) return undefined
