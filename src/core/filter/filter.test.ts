@@ -6,6 +6,7 @@ import { drain } from '../store/engine/slices.ts'
 import type { Fields } from './fields.ts'
 import { compileFilter, matchesNow, selectLazily } from './filter.ts'
 import { parseFilter } from './parse.ts'
+import { Reader } from './reader.ts'
 
 const FIELDS: Fields = {
   Name: { kind: 'text' },
@@ -244,4 +245,29 @@ suite('filters', () => {
     assert.equal(parseFilter(`${'not '.repeat(9001)}Name == x`).kind, 'not')
     assert.match(errorOf(`Name == "${'x'.repeat(70_000)}"`), /longer than/)
   })
+})
+
+test('the usual matches are parsed without the rules for each character, to the same result or error', (t) => {
+  const outcomeOf = (text: string) => {
+    try {
+      return parseFilter(text)
+    } catch (error) {
+      return String(error)
+    }
+  }
+  const oneOf = (...texts: string[]) => fc.constantFrom(...texts)
+  const match = fc.tuple(
+    oneOf('a', 'a.b_1', 'not', 'not a', '(a', 'a.', 'in'),
+    oneOf('==', ' == ', ' != ', '  == ', ' contains ', ' matches ', ' in '),
+    oneOf('b', 'b.c', '0', '01', '12', '1.5', '""', '"a b"', '"a\\"', '"a'),
+    oneOf('', ' ', ' or ', ' and ', ') or ', '\n', ' x'),
+  )
+  const texts = fc.sample(fc.array(match, { minLength: 1, maxLength: 3 }), 3000).map((each) => each.flat().join(''))
+  const outcomes = texts.map(outcomeOf)
+  const rule = t.mock.method(Reader.prototype, 'rule')
+  parseFilter(`${`Service.ID == "${'a'.repeat(50)}" or `.repeat(100)}a == b`)
+  assert.ok(rule.mock.callCount() < 1000, `${rule.mock.callCount()} rules`)
+  rule.mock.restore()
+  t.mock.method(Reader.prototype, 'shortcut', () => null)
+  assert.deepEqual(texts.map(outcomeOf), outcomes)
 })

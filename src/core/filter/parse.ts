@@ -167,6 +167,12 @@ class Parser {
   }
 
   #match(): Match | undefined {
+    const plain = this.#read.shortcut(PLAIN_MATCH)
+    if (plain !== null) {
+      const [, selector, operator, quoted, bare] = plain
+      const value = quoted ?? bare!
+      return { kind: 'match', selector: selector!.split('.'), operator: PLAIN_OPERATORS[operator!.trim()]!, value }
+    }
     return this.#read.rule('"match"', () => {
       const start = this.#read.at
       for (const form of [this.#selectorOpValue, this.#selectorOp, this.#valueOpSelector]) {
@@ -364,6 +370,19 @@ const DIGIT = asciiSet(/[0-9]/)
 const NONZERO_DIGIT = asciiSet(/[1-9]/)
 const SPACE = asciiSet(/[ \t\r\n]/)
 const QUOTES = ['`', '"']
+
+/**
+ * The usual form of a match, which the rules take twenty times as long for. White space must follow, since what is
+ * expected after that replaces the expectations that the rules would have recorded.
+ */
+const PLAIN_MATCH =
+  /([a-zA-Z]\w*(?:\.[a-zA-Z]\w*)*)( ?[=!]= ?| (?:contains|matches) )(?:"([ !#-[\]-~]*)"|([a-zA-Z]\w*|0|[1-9]\d*))(?=[ \t\r\n])/y
+const PLAIN_OPERATORS: Record<string, Operator> = {
+  '==': 'Equal',
+  '!=': 'Not Equal',
+  contains: 'In',
+  matches: 'Matches',
+}
 
 interface OperatorForm {
   rule: string

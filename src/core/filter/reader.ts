@@ -89,6 +89,14 @@ export class Reader {
     return matched
   }
 
+  /** Consumes a match of a sticky pattern, in ASCII input only. It records no expectations. */
+  shortcut(pattern: RegExp): RegExpExecArray | null {
+    pattern.lastIndex = this.at
+    const found = this.#ascii === undefined ? null : pattern.exec(this.#ascii)
+    if (found !== null) this.at = pattern.lastIndex
+    return found
+  }
+
   ahead(body: () => boolean): boolean {
     const start = this.at
     const matched = body()
