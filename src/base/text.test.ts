@@ -40,3 +40,11 @@ test('fold lowercases each code point on its own, in any context', () => {
 test('fold takes long and ill-formed text', () => {
   assert.equal(fold('Ä\udc80'.repeat(100_000)), keyOf('ä\ufffd'.repeat(100_000)))
 })
+
+test('a long name that is looked up repeatedly is folded once', (t) => {
+  const name = '\u0130😀'.repeat(5000)
+  const lowered = t.mock.method(String.prototype, 'toLowerCase')
+  const folded = [fold(name), fold(name), fold(name)]
+  assert.equal(lowered.mock.callCount(), 1)
+  assert.ok(folded.every((each) => each === keyOf('i😀'.repeat(5000))))
+})

@@ -10,7 +10,6 @@ const ARGUMENTS_MAX = 4096
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 const encoder = new TextEncoder()
 const NOT_ASCII = /[^\0-\x7f]/
-const LONE_SURROGATE = /\p{Surrogate}/u
 
 export function isAscii(text: string): boolean {
   return !NOT_ASCII.test(text)
@@ -25,9 +24,14 @@ export function textFromBytes(bytes: Uint8Array): string {
   }
 }
 
+/** Whether `bytesFromText` would return more than `max` bytes. */
+export function exceedsBytes(text: string, max: number): boolean {
+  return text.length > max || (text.length * 3 > max && bytesFromText(text).length > max)
+}
+
 /** Inverse of `textFromBytes`. */
 export function bytesFromText(text: string): Uint8Array {
-  if (!LONE_SURROGATE.test(text)) return encoder.encode(text)
+  if (text.isWellFormed()) return encoder.encode(text)
   // The encoder writes U+FFFD for each lone surrogate. Those that stand for a byte are replaced by it, in place.
   const bytes = encoder.encode(text)
   let from = 0
@@ -48,7 +52,7 @@ export function bytesFromText(text: string): Uint8Array {
 
 /** Replaces invalid UTF-8 bytes with U+FFFD for display, as Go's JSON encoder does. */
 export function printable(text: string): string {
-  return LONE_SURROGATE.test(text) ? text.toWellFormed() : text
+  return text.toWellFormed()
 }
 
 /**
@@ -118,6 +122,23 @@ function escapeInvalid(bytes: Uint8Array): string {
  */
 export function fold(text: string): string {
   if (isAscii(text)) return text.toLowerCase()
+  if (text.length <= LONG_NAME_CHARS) return foldUnicode(text)
+  if (lastLong.text !== text) lastLong = { text, folded: foldUnicode(text) }
+  return lastLong.folded
+}
+
+const LONG_NAME_CHARS = 4096
+/** A request looks a name up in several tables, and folding two megabytes takes tens of milliseconds. */
+let lastLong = { text: '', folded: '' }
+
+function foldUnicode(text: string): string {
   // JavaScript lowercases only U+0130 to two code points, of which Go returns the first, and only U+03A3 by context.
-  return byteKey(text.toWellFormed().replaceAll('\u0130', 'i').replaceAll('\u03a3', '\u03c3').toLowerCase())
+  // With a string as its pattern, V8 allocates two strings for each replacement.
+  return byteKey(
+    text
+      .toWellFormed()
+      .replace(/\u0130/g, 'i')
+      .replace(/\u03a3/g, '\u03c3')
+      .toLowerCase(),
+  )
 }
