@@ -1,4 +1,5 @@
 /** Tests the API gateway controller on a real store. test/interop/mesh compares its results with Consul's. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { makeLog } from '../../base/log.ts'
@@ -14,6 +15,8 @@ import {
   type EntryOf,
 } from '../../model/config-entries/config-entry.ts'
 import { msOf } from '../../model/time.ts'
+import { Writer } from '../../wire/msgpack/msgpack.ts'
+import { encodeCommand } from '../../wire/raft/command.ts'
 import { apiGatewayDuty } from './api-gateways.ts'
 
 const EDGE = completeEntry({
@@ -34,7 +37,7 @@ function leader({ enabled = true } = {}) {
   const store = makeStore(memoryRows())
   const apply = (command: Command) => store.apply(store.applied + 1, command)
   const due = new Set<() => void>()
-  const state = { date: 1000, olderServer: undefined as string | undefined, beforeWrite: () => {} }
+  const state = { date: 1000, olderServer: undefined as string | undefined, beforeWrite: (_: Command) => {} }
   let writes: string[] = []
   const duty = apiGatewayDuty({
     config: { datacenter: 'dc1', connect: { enabled } },
@@ -49,7 +52,7 @@ function leader({ enabled = true } = {}) {
     },
     store,
     async propose(command) {
-      state.beforeWrite()
+      state.beforeWrite(command)
       const { Op, Entry } = command.body as ConfigEntryRequest
       writes.push(`${Op} ${Entry.Kind}/${Entry.Name}`)
       return apply(command)
@@ -176,4 +179,18 @@ test('is not woken by other commits, as a follower, or without the mesh', async 
   write(EDGE)
   assert.equal(due.size, 0)
   assert.equal(leader({ enabled: false }).due.size, 0)
+})
+
+test('its writes are encoded before they are proposed, since a status may be long', async (t) => {
+  const { write, settle, state } = leader()
+  const text = t.mock.method(Writer.prototype, 'text')
+  const encoded: number[] = []
+  state.beforeWrite = (command) => {
+    text.mock.resetCalls()
+    encodeCommand(command)
+    encoded.push(text.mock.callCount())
+  }
+  write(EDGE)
+  await settle()
+  assert.deepEqual(encoded, [0, 0])
 })

@@ -15,6 +15,7 @@ import type { Command, Result } from '../../model/command.ts'
 import type { ConfigEntryRequest } from '../../model/config-entries/config-entry.ts'
 import { isShuttingDown } from '../../model/errors.ts'
 import { timeOf } from '../../model/time.ts'
+import { encodeRequestAhead } from '../../wire/structs/config-entry.ts'
 import type { Duty } from './leadership.ts'
 
 /** Writes in flight at a time; few enough not to delay other writes. */
@@ -88,7 +89,10 @@ export function apiGatewayDuty({ config, host, store, propose, olderServer, log 
 
   /** A refused write is not retried before the next change: the same state would refuse it again. */
   async function write(request: ConfigEntryRequest): Promise<void> {
-    const { result } = await propose({ type: 'ConfigEntry', body: { ...request, Datacenter: config.datacenter } })
+    const body = { ...request, Datacenter: config.datacenter }
+    await schedulerOf(host).run(encodeRequestAhead(body), undefined, 'background')
+    if (!leading) return
+    const { result } = await propose({ type: 'ConfigEntry', body })
     if (result.kind !== 'failed') return
     const { Kind: kind, Name: name } = request.Entry
     log.warn('failed to update a config entry of an API gateway', { kind, name, error: result.message })
