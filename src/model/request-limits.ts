@@ -20,10 +20,10 @@ export function nameLengthError(what: string, name: string): string | undefined 
 /** Of all free-form maps of a service or config entry. Subscriptions and xDS convert a row in one step. */
 export const FREE_FORM_VALUES_MAX = 32_768
 
-export function freeFormError(maps: readonly (object | null | undefined)[]): string | undefined {
+export function freeFormError(maps: readonly unknown[]): string | undefined {
   const given = maps.filter((map) => map !== null && map !== undefined)
   if (!hasMoreValuesThan(given, FREE_FORM_VALUES_MAX + given.length)) return undefined
-  return `Config and the Arguments of EnvoyExtensions have more than ${FREE_FORM_VALUES_MAX} values in all`
+  return `Free-form fields, such as Config and Arguments, have more than ${FREE_FORM_VALUES_MAX} values in all`
 }
 
 /** The checks of one registration, and so of one service of an agent. Every server applies them in one step. */
@@ -106,6 +106,21 @@ export function* hasMoreValuesInSteps(value: object, max: number): Slices<boolea
   }
   return count > max
 }
+
+/** Whether a list of more than `max` elements is anywhere in the value. */
+export function* hasLongerList(value: object, max: number): Slices<boolean> {
+  const pending = [value]
+  const pace = new Pace()
+  while (pending.length > 0) {
+    const isList = Array.isArray(pending.at(-1))
+    const count = countNext(pending)
+    if (isList && count > max) return true
+    if (pace.due(1 + count / VALUES_PER_UNIT)) yield
+  }
+  return false
+}
+
+const VALUES_PER_UNIT = 16
 
 /** Replaces the last object by those in it. @returns its number of values */
 function countNext(pending: object[]): number {

@@ -1,7 +1,7 @@
 /** The gRPC service `DataplaneService`: what consul-dataplane needs before it starts Envoy. */
 import { quoteGo } from '../../base/go-quote.ts'
 import { requireStoredPermission } from '../../core/acl/denied.ts'
-import { mergedServices } from '../../core/methods/catalog/merge-central.ts'
+import { mergedWithoutUpstreams } from '../../core/methods/catalog/merge-central.ts'
 import { nodeById } from '../../core/store/catalog/catalog.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import { nodeKey, serviceKey } from '../../core/store/engine/tables.ts'
@@ -41,7 +41,7 @@ export function dataplaneMethods(deps: ServiceDeps): GrpcMethods {
         service.Service,
         `service ID ${quoteGo(request.ServiceID)}`,
       )
-      const { Kind, Service, Proxy: proxy } = store.read((txn) => mergedServices(txn, [service]))[0]!
+      const { Kind, Service, Proxy: proxy } = store.read((txn) => mergedWithoutUpstreams(txn, service))
       return {
         ServiceKind: SERVICE_KINDS[Kind] ?? 0,
         Service: Kind === 'connect-proxy' ? proxy.DestinationServiceName : Service,

@@ -3,6 +3,7 @@
  * ends in targets. Compilation also rejects inconsistent entries: mixed protocols, cycles, missing subsets. It is pure;
  * chain-entries.ts selects the entries. Source: Consul's agent/consul/discoverychain/compile.go.
  */
+import { drain, type Slices } from '../../base/slices.ts'
 import type { Nanos } from '../../base/units.ts'
 import type { MeshGatewayConfig } from '../../model/catalog/catalog.ts'
 import {
@@ -37,6 +38,7 @@ export const DEFAULT_PROTOCOL = 'tcp'
 const CONNECT_TIMEOUT: Nanos = 5e9
 /** Maximum number of splitters in a chain, which bounds the recursion depth. */
 const SPLITTERS_MAX = 500
+const ROUTES_PER_STEP = 256
 const ADVANCED_PROTOCOLS = new Set(['http', 'http2', 'grpc'])
 
 export function isHttpLike(protocol: string): boolean {
@@ -70,8 +72,17 @@ export function compileChain(
   entries: ChainEntries,
   budget?: ChainBudget,
 ): CompiledDiscoveryChain {
+  return drain(compileChainInSteps(request, entries, budget))
+}
+
+/** It yields only for a router with many routes. */
+export function* compileChainInSteps(
+  request: CompileRequest,
+  entries: ChainEntries,
+  budget?: ChainBudget,
+): Slices<CompiledDiscoveryChain> {
   if (request.service === '') throw refused('serviceName is required')
-  return new Compiler(request, entries, budget).compile()
+  return yield* new Compiler(request, entries, budget).compile()
 }
 
 /** The target of a redirect or failover. Empty or missing fields keep their current value. */
@@ -118,19 +129,23 @@ class Compiler {
     this.skipsRouting = override !== '' && !ADVANCED_PROTOCOLS.has(override)
   }
 
-  compile(): CompiledDiscoveryChain {
+  *compile(): Slices<CompiledDiscoveryChain> {
     const { request } = this
-    const start = this.assemble()
+    const start = yield* this.assemble()
+    const routes = this.nodes.get(start)!.Routes ?? []
     rejectCycles(this.nodes, start)
+    if (routes.length > ROUTES_PER_STEP) yield
     flattenSplitters(this.nodes, this.budget)
     // In a proxy's configuration, each route has its own copy of the splits, and of the hash policies.
     if (this.budget !== undefined) {
-      for (const { NextNode } of this.nodes.get(start)!.Routes ?? []) {
+      for (const [n, { NextNode }] of routes.entries()) {
+        if (n > 0 && n % ROUTES_PER_STEP === 0) yield
         const { Splits, LoadBalancer } = this.nodes.get(NextNode)!
         this.budget.spend([Splits, LoadBalancer])
       }
     }
     dropUnused(this.nodes, start)
+    if (routes.length > ROUTES_PER_STEP) yield
     for (const id of [...this.targets.keys()]) if (!this.retained.has(id)) this.targets.delete(id)
     if (this.advanced && !ADVANCED_PROTOCOLS.has(this.protocol)) {
       throw refused(
@@ -181,7 +196,7 @@ class Compiler {
     })
   }
 
-  private assemble(): string {
+  private *assemble(): Slices<string> {
     const { service } = this.request
     const { routers, splitters } = this.entries
     if (routers.size === 0 && splitters.size === 0 && this.resolvers.size === 0) {
@@ -207,7 +222,7 @@ class Compiler {
         '',
       )
       const next = to?.ServiceSubset ? this.resolver(target, false) : this.splitterOrResolver(target)
-      Routes.push({ Definition: route, NextNode: nodeKeyOf(next) })
+      if (Routes.push({ Definition: route, NextNode: nodeKeyOf(next) }) % ROUTES_PER_STEP === 0) yield
     }
     const rest = this.splitterOrResolver(this.target(router.Name, '', DEFAULT_NAMESPACE, ''))
     Routes.push({ Definition: defaultRoute(router.Name), NextNode: nodeKeyOf(rest) })

@@ -1,5 +1,6 @@
 /** Validation of metadata, and validation helpers shared by several types. */
-import { bytesFromText } from '../../base/text.ts'
+import type { Slices } from '../../base/slices.ts'
+import { exceedsBytes } from '../../base/text.ts'
 import { formatMultiError } from './service-rules.ts'
 
 const META_PAIRS_MAX = 64
@@ -14,10 +15,10 @@ export function metaErrors(meta: Record<string, string> | null): string[] {
   const errors: string[] = []
   if (pairs.length > META_PAIRS_MAX) errors.push(`Meta exceeds maximum element count ${META_PAIRS_MAX}`)
   for (const [key, value] of pairs) {
-    if (bytesFromText(key).length > META_KEY_BYTES_MAX) {
+    if (exceedsBytes(key, META_KEY_BYTES_MAX)) {
       errors.push(`Meta key "${key}" exceeds maximum length ${META_KEY_BYTES_MAX}`)
     }
-    if (bytesFromText(value).length > META_VALUE_BYTES_MAX) {
+    if (exceedsBytes(value, META_VALUE_BYTES_MAX)) {
       errors.push(`Meta value for key "${key}" exceeds maximum length ${META_VALUE_BYTES_MAX}`)
     }
   }
@@ -46,6 +47,23 @@ export function firstError<T>(
   return undefined
 }
 
+/** Validating an item takes a few microseconds. */
+export const ITEMS_PER_STEP = 512
+
+/** Like `firstError`, for a list that may be long. */
+export function* firstErrorInSteps<T>(
+  items: readonly T[] | null,
+  path: string,
+  validate: (item: T) => string | undefined,
+): Slices<string | undefined> {
+  for (const [i, item] of (items ?? []).entries()) {
+    if (i > 0 && i % ITEMS_PER_STEP === 0) yield
+    const found = validate(item)
+    if (found !== undefined) return `${path}[${i}]${found}`
+  }
+  return undefined
+}
+
 /** Number of fields that are set. */
 export function countSet(...fields: readonly unknown[]): number {
   return fields.filter((field) => field !== '' && field !== false && field !== null).length
@@ -63,10 +81,8 @@ export function findDuplicate(texts: readonly string[]): string | undefined {
 /** Checks only the lengths of the name and its labels, not their characters. */
 export function isDomainName(name: string): boolean {
   const bare = name.endsWith('.') ? name.slice(0, -1) : name
-  if (name === '' || bytesFromText(bare).length > HOST_BYTES_MAX) return false
-  return (
-    name === '.' || bare.split('.').every((label) => label !== '' && bytesFromText(label).length <= LABEL_BYTES_MAX)
-  )
+  if (name === '' || exceedsBytes(bare, HOST_BYTES_MAX)) return false
+  return name === '.' || bare.split('.').every((label) => label !== '' && !exceedsBytes(label, LABEL_BYTES_MAX))
 }
 
 const METHODS = new Set(['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'CONNECT', 'OPTIONS', 'TRACE'])

@@ -38,9 +38,10 @@ export function serviceError(given: NodeService): string | undefined {
   return errors.length === 0 ? undefined : formatMultiError(errors)
 }
 
-function freeFormMaps({ Proxy: { Config, Upstreams, EnvoyExtensions } }: NodeService): (object | null)[] {
+function freeFormMaps({ Proxy: { Config, Upstreams, EnvoyExtensions }, Connect }: NodeService): unknown[] {
   return [
     Config,
+    Connect.SidecarService,
     ...(Upstreams ?? []).map((each) => each.Config),
     ...(EnvoyExtensions ?? []).map((each) => each.Arguments),
   ]
@@ -71,31 +72,45 @@ function validateProxy(service: NodeService, errors: string[]): void {
 
 function validateUpstreams(upstreams: Upstream[], errors: string[]): void {
   const destinations = new Set<string>()
-  const binds = new Set<string>()
+  /** A number is a port of the default address. */
+  const binds = new Set<string | number>()
   for (const upstream of upstreams) {
     const error = upstreamError(upstream)
     if (error !== undefined) {
       errors.push(error)
       continue
     }
-    const destination =
-      `[type="${upstream.DestinationType}", name="${upstream.DestinationName}", partition="${upstream.DestinationPartition ?? ''}", ` +
-      `namespace="${upstream.DestinationNamespace}", peer="${upstream.DestinationPeer ?? ''}", datacenter="${upstream.Datacenter}"]`
+    const destination = destinationKey(upstream)
     if (destinations.has(destination)) {
-      errors.push(`upstreams cannot contain duplicates of ${destination}`)
+      errors.push(`upstreams cannot contain duplicates of ${describeDestination(upstream)}`)
       continue
     }
     destinations.add(destination)
-    const host = upstream.LocalBindAddress || UPSTREAM_ADDRESS
-    const bind = upstream.LocalBindSocketPath || joinHostPort(host, upstream.LocalBindPort)
+    const { LocalBindAddress: host, LocalBindPort: port, LocalBindSocketPath: path } = upstream
+    const bind = path || (host === '' || host === UPSTREAM_ADDRESS ? port : joinHostPort(host, port))
     if (binds.has(bind) && !upstream.CentrallyConfigured) {
+      const address = typeof bind === 'number' ? joinHostPort(UPSTREAM_ADDRESS, bind) : bind
       errors.push(
-        `upstreams cannot contain duplicates by local bind address and port or unix path; "${bind}" is specified twice`,
+        `upstreams cannot contain duplicates by local bind address and port or unix path; "${address}" is specified twice`,
       )
       continue
     }
     binds.add(bind)
   }
+}
+
+/** Most destinations have only a name, and building a key for each of thousands is slow. */
+function destinationKey(upstream: Upstream): string {
+  const { DestinationType, DestinationName, DestinationPartition, DestinationNamespace, DestinationPeer } = upstream
+  const isQualified = DestinationPartition || DestinationNamespace || DestinationPeer || upstream.Datacenter
+  return isQualified ? describeDestination(upstream) : `${DestinationType} ${DestinationName}`
+}
+
+function describeDestination(upstream: Upstream): string {
+  return (
+    `[type="${upstream.DestinationType}", name="${upstream.DestinationName}", partition="${upstream.DestinationPartition ?? ''}", ` +
+    `namespace="${upstream.DestinationNamespace}", peer="${upstream.DestinationPeer ?? ''}", datacenter="${upstream.Datacenter}"]`
+  )
 }
 
 function upstreamError(upstream: Upstream): string | undefined {

@@ -39,3 +39,18 @@ test('a large entry is hashed in steps, with the result of one step', () => {
     assert.equal(contentHash(entry), hashOf(ENTRY_FIELDS[entry.Kind], entry))
   }
 })
+
+test('no step lists the keys of a wide map twice', () => {
+  let listings = 0
+  const wide = Object.fromEntries(Array.from({ length: 2000 }, (_, n) => [`k${n}`, 'v']))
+  const ownKeys = (target: object) => {
+    listings++
+    return Reflect.ownKeys(target)
+  }
+  const entry = completeEntry({ Kind: 'http-route', Name: 'web', Rules: [{ Filters: { Headers: [{ Set: {} }] } }] })
+  entry.Rules![0]!.Filters.Headers![0]!.Set = new Proxy<typeof wide>(wide, { ownKeys })
+  for (const _ of withHashInSteps(entry)) {
+    assert.ok(listings <= 1)
+    listings = 0
+  }
+})

@@ -38,10 +38,9 @@ export function* withHashInSteps<E extends ConfigEntry>(entry: E): Slices<E & { 
 /** Like `hashOf`, but yields between the parts of a large value. */
 export function* hashInSteps(field: Field, value: unknown, pace = new Pace()): Slices<bigint> {
   const units = unitsOf(value)
-  if (units <= STEP_UNITS_MAX || typeof value !== 'object') {
-    if (pace.due(Math.max(units, ITEM_UNITS_MIN))) yield
-    return hashOf(field, value)
-  }
+  // Also for a large value: each level above a wide map lists its keys again.
+  if (pace.due(Math.max(units, ITEM_UNITS_MIN))) yield
+  if (units <= STEP_UNITS_MAX || typeof value !== 'object') return hashOf(field, value)
   if (field.kind === 'pointer') return yield* hashInSteps(field.of, value, pace)
   const values = value as Record<string, unknown>
   let sum = 0n

@@ -1,7 +1,16 @@
 /** Normalizes and validates gateway, route and exported-services entries. */
 
 import { PORT_MAX } from '../../base/host-port.ts'
-import { countSet, findDuplicate, firstError, isDomainName, isHttpMethod, tlsError } from '../catalog/meta-rules.ts'
+import { Pace, type Slices } from '../../base/slices.ts'
+import {
+  countSet,
+  findDuplicate,
+  firstError,
+  firstErrorInSteps,
+  isDomainName,
+  isHttpMethod,
+  tlsError,
+} from '../catalog/meta-rules.ts'
 import type { ResourceReference } from './common.ts'
 import type {
   ApiGateway,
@@ -15,6 +24,8 @@ import type {
 import { passiveCheckError } from './rules-proxy.ts'
 
 const WILDCARD = '*'
+/** Validating a service or host, in units of `Pace`. */
+const ITEM_UNITS = 2
 const PROTOCOLS = ['tcp', 'http', 'http2', 'grpc']
 
 export function normalizedIngress(entry: IngressGateway): IngressGateway {
@@ -22,20 +33,25 @@ export function normalizedIngress(entry: IngressGateway): IngressGateway {
   return { ...entry, Listeners: entry.Listeners?.map(listener) ?? null }
 }
 
-export function ingressError({ TLS, Listeners }: IngressGateway): string | undefined {
+export function* ingressError({ TLS, Listeners }: IngressGateway): Slices<string | undefined> {
   const tls = tlsError(TLS.TLSMinVersion, TLS.TLSMaxVersion, TLS.CipherSuites)
   if (tls !== undefined) return tls
   const ports = new Set<number>()
+  const pace = new Pace()
   for (const listener of Listeners ?? []) {
     if (ports.has(listener.Port)) return `port ${listener.Port} declared on two listeners`
     ports.add(listener.Port)
-    const error = listenerError(listener, TLS)
+    const error = yield* listenerError(listener, TLS, pace)
     if (error !== undefined) return error
   }
   return undefined
 }
 
-function listenerError(listener: IngressListener, gatewayTls: IngressGateway['TLS']): string | undefined {
+function* listenerError(
+  listener: IngressListener,
+  gatewayTls: IngressGateway['TLS'],
+  pace: Pace,
+): Slices<string | undefined> {
   const { Port, Protocol, TLS, Services } = listener
   const where = `(listener on port ${Port})`
   if (!PROTOCOLS.includes(Protocol)) {
@@ -51,7 +67,9 @@ function listenerError(listener: IngressListener, gatewayTls: IngressGateway['TL
   for (const service of Services) {
     const error = ingressServiceError(service, Protocol, where) ?? sdsError(gatewayTls, listener, service, where)
     if (error !== undefined) return error
+    if (pace.due(ITEM_UNITS)) yield
     for (const host of service.Hosts ?? []) {
+      if (pace.due(ITEM_UNITS)) yield
       if (hosts.has(host)) return `Hosts must be unique within a specific listener ${where}`
       hosts.add(host)
       const invalid = hostError(host, gatewayTls.Enabled)
@@ -145,11 +163,12 @@ export function normalizedApiGateway(entry: ApiGateway): ApiGateway {
 
 const LISTENER_LABEL = /^[a-z0-9]([-a-z0-9]*[a-z0-9])?$/
 
-export function apiGatewayError({ Listeners }: ApiGateway): string | undefined {
+export function* apiGatewayError({ Listeners }: ApiGateway): Slices<string | undefined> {
   const listeners = Listeners ?? []
   if (listeners.length === 0) return 'api gateway must have at least one listener'
   const duplicate = findDuplicate(listeners.map(({ Name }) => Name))
   if (duplicate !== undefined) return `found multiple listeners with the name "${duplicate}"`
+  yield
   const firstOnPort = new Map(listeners.toReversed().map((listener) => [listener.Port, listener]))
   for (const one of listeners) {
     const other = firstOnPort.get(one.Port)!
@@ -157,7 +176,7 @@ export function apiGatewayError({ Listeners }: ApiGateway): string | undefined {
       return `listeners "${other.Name}" and "${one.Name}" share port ${one.Port}, so their Hostname and Protocol must agree`
     }
   }
-  return firstError(listeners, 'Listeners', ({ Name, Hostname, Port, Protocol, TLS }) => {
+  return yield* firstErrorInSteps(listeners, 'Listeners', ({ Name, Hostname, Port, Protocol, TLS }) => {
     if (!Name.split('.').every((label) => LISTENER_LABEL.test(label)))
       return `: the name "${Name}" is invalid: lower case letters, digits, dashes and dots`
     if (Protocol !== 'http' && Protocol !== 'tcp')
@@ -203,13 +222,16 @@ export function normalizedHttpRoute(entry: HttpRoute): HttpRoute {
   return { ...entry, Parents: withParentKinds(entry.Parents), Rules: entry.Rules?.map(rule) ?? null }
 }
 
-export function httpRouteError({ Hostnames, Parents, Rules }: HttpRoute): string | undefined {
+export function* httpRouteError({ Hostnames, Parents, Rules }: HttpRoute): Slices<string | undefined> {
+  const pace = new Pace()
   for (const host of Hostnames ?? []) {
+    if (pace.due(ITEM_UNITS)) yield
     if (!isDomainName(host)) return `host "${host}" must be a valid DNS hostname`
     if (host.includes(WILDCARD)) return `host "${host}" must not be a wildcard`
   }
   return (
-    parentsError(Parents) ?? firstError(Rules, 'Rules', ({ Matches }) => firstError(Matches, '.Matches', matchError))
+    parentsError(Parents) ??
+    (yield* firstErrorInSteps(Rules, 'Rules', ({ Matches }) => firstError(Matches, '.Matches', matchError)))
   )
 }
 
@@ -230,9 +252,9 @@ function matchError({ Headers, Method, Path, Query }: Match): string | undefined
   return undefined
 }
 
-export function exportedServicesError({ Name, Services }: ExportedServices): string | undefined {
+export function* exportedServicesError({ Name, Services }: ExportedServices): Slices<string | undefined> {
   if (Name !== 'default') return 'exported-services Name must be "default"'
-  return firstError(Services, 'Services', (service) => {
+  return yield* firstErrorInSteps(Services, 'Services', (service) => {
     if (service.Name === '') return ': service name cannot be empty'
     if (service.Namespace === WILDCARD && service.Name !== WILDCARD) {
       return ': service name must be wildcard if namespace is wildcard'

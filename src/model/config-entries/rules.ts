@@ -5,6 +5,7 @@
  * Source: Consul's agent/structs, `Normalize` and `Validate` of each kind.
  */
 
+import { drain, type Slices } from '../../base/slices.ts'
 import { metaError } from '../catalog/meta-rules.ts'
 import { type ConfigEntry, MESH_NAME, PROXY_CONFIG_GLOBAL, WILDCARD } from './config-entry.ts'
 import {
@@ -64,9 +65,13 @@ export function normalizedEntry(entry: ConfigEntry): ConfigEntry {
 
 /** @returns the first validation error of a normalized entry, or undefined */
 export function configEntryError(entry: ConfigEntry): string | undefined {
+  return drain(entryErrorInSteps(entry))
+}
+
+export function* entryErrorInSteps(entry: ConfigEntry): Slices<string | undefined> {
   switch (entry.Kind) {
     case 'service-defaults':
-      return nameError(entry) ?? metaError(entry.Meta) ?? serviceDefaultsError(entry)
+      return nameError(entry) ?? metaError(entry.Meta) ?? (yield* serviceDefaultsError(entry))
     case 'proxy-defaults':
       return metaError(entry.Meta) ?? proxyDefaultsError(entry)
     case 'mesh':
@@ -78,17 +83,17 @@ export function configEntryError(entry: ConfigEntry): string | undefined {
     case 'service-resolver':
       return nameError(entry) ?? metaError(entry.Meta) ?? resolverError(entry)
     case 'ingress-gateway':
-      return metaError(entry.Meta) ?? ingressError(entry)
+      return metaError(entry.Meta) ?? (yield* ingressError(entry))
     case 'terminating-gateway':
       return metaError(entry.Meta) ?? terminatingGatewayError(entry)
     case 'service-intentions':
       return nameError(entry) ?? metaError(entry.Meta) ?? serviceIntentionsError(entry)
     case 'exported-services':
-      return metaError(entry.Meta) ?? exportedServicesError(entry)
+      return metaError(entry.Meta) ?? (yield* exportedServicesError(entry))
     case 'api-gateway':
-      return nameError(entry) ?? metaError(entry.Meta) ?? apiGatewayError(entry)
+      return nameError(entry) ?? metaError(entry.Meta) ?? (yield* apiGatewayError(entry))
     case 'http-route':
-      return nameError(entry) ?? metaError(entry.Meta) ?? httpRouteError(entry)
+      return nameError(entry) ?? metaError(entry.Meta) ?? (yield* httpRouteError(entry))
     case 'tcp-route':
       if ((entry.Services ?? []).length > 1) return 'a tcp-route supports at most one service'
       return nameError(entry) ?? metaError(entry.Meta) ?? parentsError(entry.Parents)

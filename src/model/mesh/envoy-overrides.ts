@@ -63,11 +63,15 @@ function codeExtensions(
 }
 
 function rawKeys(path: string, config: object | null | undefined): Override[] {
-  return Object.entries(config ?? {})
-    .filter(([key, value]) =>
-      RAW_KEY.test(key) ? value !== '' && value !== null : ENVOY_KEY.test(key) && escapes(value),
-    )
-    .map(([key, value]) => ({ path: `${path}.${key}`, name: key.toLowerCase().replaceAll('_', ''), value }))
+  const found: Override[] = []
+  for (const key in config) {
+    // Each of thousands of upstreams has a dozen other keys.
+    if (key[0] !== 'e' && key[0] !== 'E') continue
+    const value = (config as Record<string, unknown>)[key]
+    if (value === '' || value === null || !(RAW_KEY.test(key) || (ENVOY_KEY.test(key) && escapes(value)))) continue
+    found.push({ path: `${path}.${key}`, name: key.toLowerCase().replaceAll('_', ''), value })
+  }
+  return found
 }
 
 /**

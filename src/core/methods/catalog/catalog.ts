@@ -150,7 +150,7 @@ export const catalogMethods = withPeerReads({
     }
     if (args.MergeCentralConfig) {
       found.Index = mergedIndex(txn, found.Index)
-      found.ServiceNodes = mergedServiceNodes(txn, found.ServiceNodes)
+      found.ServiceNodes = yield* mergedServiceNodes(txn, found.ServiceNodes)
     }
     if (filter !== undefined) found.ServiceNodes = yield* filter.select(found.ServiceNodes)
     if (args.Source?.Node) yield* sortByDistance(txn, args, found.ServiceNodes, (instance) => instance.Node)
@@ -188,7 +188,7 @@ export const catalogMethods = withPeerReads({
     const found = yield* nodeServiceList(txn, args.Node)
     if (args.MergeCentralConfig && found.NodeServices.Services !== null) {
       found.Index = mergedIndex(txn, found.Index)
-      found.NodeServices.Services = mergedServices(txn, found.NodeServices.Services)
+      found.NodeServices.Services = yield* mergedServices(txn, found.NodeServices.Services)
     }
     const { Node, Services } = found.NodeServices
     if ((authorizer.all && filter === undefined) || Node === null) return found

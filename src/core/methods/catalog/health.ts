@@ -75,7 +75,7 @@ export const healthMethods = withPeerReads({
     if (!authorizer.all) found.Nodes = yield* filterRows(found.Nodes, mayRead)
     if (args.MergeCentralConfig) {
       found.Index = mergedIndex(txn, found.Index)
-      found.Nodes = mergedInstances(txn, found.Nodes)
+      found.Nodes = yield* mergedInstances(txn, found.Nodes)
     }
     if (filter !== undefined) found.Nodes = yield* filter.select(found.Nodes)
     if (args.Source?.Node) yield* sortByDistance(txn, args, found.Nodes, (instance) => instance.Node.Node)

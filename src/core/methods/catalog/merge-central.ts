@@ -4,14 +4,18 @@
  * agent/configentry/merge_service_config.go.
  */
 
+import { Pace, type Slices } from '../../../base/slices.ts'
 import { NO_SERVICE, type NodeService, type ServiceNode } from '../../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import { centralConfigRequest, isCentral, mergedService } from '../../../model/config-entries/central-config.ts'
-import type { ServiceConfigResponse } from '../../../model/config-entries/config-entry.ts'
+import type { UpstreamServiceConfig } from '../../../model/config-entries/config-entry.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
-import { drain } from '../../store/engine/slices.ts'
 import { CONFIG_INDEX_KEY } from '../../store/mesh/config-entry.ts'
-import { serviceConfig } from '../mesh/service-config.ts'
+import { mapInSteps } from '../../store/mesh/each-service.ts'
+import { proxyServiceConfig, serviceConfig } from '../mesh/service-config.ts'
+
+/** Merging a service without upstreams. */
+const MERGE_UNITS = 8
 
 /**
  * Cache of merged services, keyed by the original row. Rows are immutable, so a result is valid until a config entry
@@ -19,38 +23,34 @@ import { serviceConfig } from '../mesh/service-config.ts'
  */
 const mergeCache = new WeakMap<object, { at: number; row: object }>()
 
-function cached<Row extends object>(txn: ReadTxn, row: Row, make: () => Row): Row {
+function* cached<Row extends object>(txn: ReadTxn, row: Row, make: () => Slices<Row>): Slices<Row> {
   const at = txn.tableIndex(CONFIG_INDEX_KEY)
   const before = mergeCache.get(row)
   if (before?.at === at) return before.row as Row
-  const result = make()
+  const result = yield* make()
   mergeCache.set(row, { at, row: result })
   return result
 }
 
-function merged(txn: ReadTxn, service: NodeService): NodeService {
-  return isCentral(service) ? cached(txn, service, () => merge(txn, service)) : service
-}
-
-function merge(txn: ReadTxn, service: NodeService): NodeService {
-  const config = drain(serviceConfig(txn, centralConfigRequest(service, '', '')))
-  return mergedService(service, { ...config, UpstreamConfigs: withoutUnset(config.UpstreamConfigs) })
+function* merge(txn: ReadTxn, service: NodeService, pace: Pace): Slices<NodeService> {
+  const config = yield* serviceConfig(txn, centralConfigRequest(service, '', ''))
+  const configs = config.UpstreamConfigs
+  const UpstreamConfigs = Array.isArray(configs) ? yield* mapInSteps(configs, withoutUnset) : configs
+  if (pace.due(MERGE_UNITS + (service.Proxy.Upstreams?.length ?? 0))) yield
+  return mergedService(service, { ...config, UpstreamConfigs })
 }
 
 /**
  * Removes unset limits and passive health check fields. Consul sends them as null to agents but omits them when a
  * server merges.
  */
-function withoutUnset(configs: ServiceConfigResponse['UpstreamConfigs']): ServiceConfigResponse['UpstreamConfigs'] {
-  if (!Array.isArray(configs)) return configs
-  return configs.map((one) => {
-    const Config = { ...one.Config }
-    for (const name of ['limits', 'passive_health_check']) {
-      if (Config[name] !== undefined)
-        Config[name] = Object.fromEntries(Object.entries(Config[name] as object).filter(isSet))
-    }
-    return { ...one, Config }
-  })
+function withoutUnset(upstream: UpstreamServiceConfig): UpstreamServiceConfig {
+  const Config = { ...upstream.Config }
+  for (const name of ['limits', 'passive_health_check']) {
+    if (Config[name] !== undefined)
+      Config[name] = Object.fromEntries(Object.entries(Config[name] as object).filter(isSet))
+  }
+  return { ...upstream, Config }
 }
 
 function isSet([name, value]: [string, unknown]): boolean {
@@ -62,18 +62,40 @@ export function mergedIndex(txn: ReadTxn, index: number): number {
   return Math.max(index, txn.tableIndex(CONFIG_INDEX_KEY))
 }
 
-export function mergedServices(txn: ReadTxn, services: readonly NodeService[]): NodeService[] {
-  return services.map((service) => merged(txn, service))
+/** Merges all but the configuration of upstreams, of which there may be thousands. */
+export function mergedWithoutUpstreams(txn: ReadTxn, service: NodeService): NodeService {
+  if (!isCentral(service)) return service
+  const own = { ...service, Proxy: { ...service.Proxy, Upstreams: null } }
+  const config = proxyServiceConfig(txn, centralConfigRequest(own, '', '').Name)
+  return mergedService(own, { ...config, UpstreamConfigs: null, UpstreamIDConfigs: null })
 }
 
-export function mergedInstances(txn: ReadTxn, rows: readonly CheckServiceNode[]): CheckServiceNode[] {
-  return rows.map((row) => (isCentral(row.Service) ? { ...row, Service: merged(txn, row.Service) } : row))
+export function* mergedServices(txn: ReadTxn, services: readonly NodeService[]): Slices<NodeService[]> {
+  const pace = new Pace()
+  const merged: NodeService[] = []
+  for (const service of services) {
+    merged.push(isCentral(service) ? yield* cached(txn, service, () => merge(txn, service, pace)) : service)
+  }
+  return merged
 }
 
-export function mergedServiceNodes(txn: ReadTxn, rows: readonly ServiceNode[]): ServiceNode[] {
-  return rows.map((row) => {
+export function* mergedInstances(txn: ReadTxn, rows: readonly CheckServiceNode[]): Slices<CheckServiceNode[]> {
+  const services = yield* mergedServices(
+    txn,
+    rows.map(({ Service }) => Service),
+  )
+  return rows.map((row, n) => (services[n] === row.Service ? row : { ...row, Service: services[n]! }))
+}
+
+export function* mergedServiceNodes(txn: ReadTxn, rows: readonly ServiceNode[]): Slices<ServiceNode[]> {
+  const pace = new Pace()
+  const merged: ServiceNode[] = []
+  for (const row of rows) {
     const service = { ...NO_SERVICE, Kind: row.ServiceKind, Service: row.ServiceName, Proxy: row.ServiceProxy }
-    if (!isCentral(service)) return row
-    return cached(txn, row, () => ({ ...row, ServiceProxy: merge(txn, service).Proxy }))
-  })
+    const make = function* (): Slices<ServiceNode> {
+      return { ...row, ServiceProxy: (yield* merge(txn, service, pace)).Proxy }
+    }
+    merged.push(isCentral(service) ? yield* cached(txn, row, make) : row)
+  }
+  return merged
 }

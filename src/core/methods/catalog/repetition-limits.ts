@@ -1,16 +1,19 @@
 /** Refuses small writes whose values the state would repeat many times: names, tags, node checks, and parts of discovery chains. */
+
 import { quoteGo } from '../../../base/go-quote.ts'
+import type { Slices } from '../../../base/slices.ts'
 import type { NodeService } from '../../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { ConfigEntry } from '../../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import { COPIED_TAG_BYTES_MAX, COPIED_TAGS_PROBLEM, nameLengthError, tagBytes } from '../../../model/request-limits.ts'
 import { ChainBudget, ChainTooLarge } from '../../discovery-chain/chain-budget.ts'
-import { compileChain } from '../../discovery-chain/discovery-chain.ts'
+import { compileChainInSteps } from '../../discovery-chain/discovery-chain.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { checkKey, nodeKey, nodePrefix, nodeServicePrefix, serviceKey } from '../../store/engine/tables.ts'
 import { CHAIN_KINDS, chainEntries, entriesOf, validationRequest } from '../../store/mesh/chain-entries.ts'
 import { dependentsOf } from '../../store/mesh/config-index.ts'
+import type { Store } from '../../store/store.ts'
 import { refused } from '../errors.ts'
 
 /** The kinds that change a chain's size, or whether it compiles. */
@@ -119,16 +122,22 @@ function countUpTo(rows: Iterable<unknown>): number {
 }
 
 /** Compiles every chain that may read the written or deleted entry, within a budget. */
-export function limitChains(txn: ReadTxn, { Kind, Name }: ConfigEntry, next: ConfigEntry | undefined): void {
+export function* limitChains(
+  state: Pick<Store, 'read'>,
+  { Kind, Name }: ConfigEntry,
+  next: ConfigEntry | undefined,
+): Slices<void> {
   if (Kind === 'unknown' || !SIZING_KINDS.has(Kind)) return
   const budget = new ChainBudget()
-  const all = () => new Set(CHAIN_KINDS.flatMap((kind) => Array.from(entriesOf(txn, kind), (entry) => entry.Name)))
-  for (const service of Kind === 'proxy-defaults' ? all() : dependentsOf(txn, Name)) {
-    const entries = chainEntries(txn, service, { kind: Kind, name: Name, next })
+  const all = (txn: ReadTxn) =>
+    new Set(CHAIN_KINDS.flatMap((kind) => Array.from(entriesOf(txn, kind), (entry) => entry.Name)))
+  for (const service of state.read((txn) => (Kind === 'proxy-defaults' ? all(txn) : [...dependentsOf(txn, Name)]))) {
+    yield
+    const entries = state.read((txn) => chainEntries(txn, service, { kind: Kind, name: Name, next }))
     if (entries.routers.size + entries.splitters.size + entries.resolvers.size === 0) continue
     budget.start(service)
     try {
-      compileChain(validationRequest(service), entries, budget)
+      yield* compileChainInSteps(validationRequest(service), entries, budget)
     } catch (error) {
       // Whether an inconsistent chain refuses the entry is decided when it is applied.
       if (error instanceof ChainTooLarge || !(error instanceof ConsulError)) throw error

@@ -2,6 +2,7 @@
 
 import { quoteGo } from '../../../base/go-quote.ts'
 import type { Slices } from '../../../base/slices.ts'
+import { drain } from '../../../base/slices.ts'
 import type { EnvoyExtension } from '../../../model/config-entries/common.ts'
 import {
   type ConfigEntry,
@@ -12,9 +13,15 @@ import {
   type ServiceIntentions,
 } from '../../../model/config-entries/config-entry.ts'
 import { withHashInSteps } from '../../../model/config-entries/content-hash.ts'
-import { configEntryError, entryWarnings, normalizedEntry } from '../../../model/config-entries/rules.ts'
+import { entryErrorInSteps, entryWarnings, normalizedEntry } from '../../../model/config-entries/rules.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import { freeFormError, SUBSET_FILTER_CHARS_MAX, SUBSETS_MAX } from '../../../model/request-limits.ts'
+import {
+  ENTRY_LIST_MAX,
+  freeFormError,
+  hasLongerList,
+  SUBSET_FILTER_CHARS_MAX,
+  SUBSETS_MAX,
+} from '../../../model/request-limits.ts'
 import { timeOf } from '../../../model/time.ts'
 import type { Authorizer, Resource } from '../../acl/authorizer.ts'
 import { trackVisibility } from '../../acl/denial-tracker.ts'
@@ -84,7 +91,7 @@ export const configEntryMethods = {
         const Ops = rows.map((row) => ({ ...NO_OP, Intention: { Op: 'delete' as const, Intention: row } }))
         return { command: { type: 'Txn', body: { Datacenter, Ops } } }
       }
-      limitChains(txn, requested, undefined)
+      drain(limitChains({ read: (query) => query(txn) }, requested, undefined))
       // Consul 1.8 does not know `delete-cas`. A plain delete is safe because this write is serialized with the check
       // above.
       const Op = cas && env.olderServer?.() === undefined ? 'delete-cas' : 'delete'
@@ -157,9 +164,14 @@ function* proposeEntry(
   // Authorize before validating, unlike Consul: compiling the filters and patterns of a large entry is slow.
   state.read((txn) => demandWrite(txn, authorizer, args.Entry))
   yield
+  if (yield* hasLongerList(args.Entry, ENTRY_LIST_MAX))
+    throw refused(`A list in a config entry is limited to ${ENTRY_LIST_MAX} elements`)
   const normalized = normalizedEntry(args.Entry)
   limitEntryNames(normalized)
-  for (const errorOf of [freeFormValuesError, configEntryError, subsetsError, patternsError, certificateError]) {
+  yield
+  const invalid = freeFormValuesError(normalized) ?? (yield* entryErrorInSteps(normalized))
+  if (invalid !== undefined) throw refused(invalid)
+  for (const errorOf of [subsetsError, patternsError, certificateError]) {
     yield
     const problem = errorOf(normalized, env)
     if (problem !== undefined) throw refused(problem)
@@ -181,7 +193,7 @@ function* proposeEntry(
   const Op = args.Op === 'upsert-cas' ? args.Op : 'upsert'
   if (Op === 'upsert-cas' && (before?.ModifyIndex ?? 0) !== args.Entry.ModifyIndex) return { response: false }
   yield
-  state.read((txn) => limitChains(txn, Entry, withProtocol(Entry)))
+  yield* limitChains(state, Entry, withProtocol(Entry))
   const hashed = yield* withHashInSteps({ ...Entry, ModifyIndex })
   const validated = state.read((txn) => forValidation(txn, hashed, env))
   yield

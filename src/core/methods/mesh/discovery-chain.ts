@@ -1,7 +1,7 @@
 /** RPC method for discovery chains. Source: Consul's agent/consul/discovery_chain_endpoint.go. */
 
 import type { Authorizer } from '../../acl/authorizer.ts'
-import { compileChain, DEFAULT_NAMESPACE } from '../../discovery-chain/discovery-chain.ts'
+import { compileChainInSteps, DEFAULT_NAMESPACE } from '../../discovery-chain/discovery-chain.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { CA_CONFIG_KEY, configKey, serviceNamePrefix } from '../../store/engine/tables.ts'
 import { watchOnlyEntriesRead } from '../../store/engine/watch.ts'
@@ -11,7 +11,7 @@ import { addressOf, virtualIp } from '../../store/mesh/virtual-ip.ts'
 import { readIndex } from '../../store/read-indexes.ts'
 import { limitName } from '../catalog/repetition-limits.ts'
 import { refused, requirePermission } from '../errors.ts'
-import type { MethodTable } from '../table.ts'
+import { type MethodTable, sliced } from '../table.ts'
 import { authorizeServiceRead } from './stored-names.ts'
 
 /**
@@ -29,39 +29,36 @@ const DEFAULT_DATACENTER = 'dc1'
 const CHAIN_NAME_LENGTH_MAX = 64 << 10
 
 export const discoveryChainMethods = {
-  'DiscoveryChain.Get': {
-    kind: 'read',
-    run(txn, args, authorizer) {
-      watchOnlyEntriesRead(txn)
-      limitChainName(txn, authorizer, args.Name)
-      authorizeServiceRead(txn, authorizer, args.Name)
-      if (args.Name === '') throw refused('Must provide service name')
-      limitName('Datacenter', args.EvaluateInDatacenter ?? '')
-      limitName('OverrideMeshGateway.Mode', args.OverrideMeshGateway?.Mode ?? '')
-      const Index = Math.max(
-        txn.tableIndex(CONFIG_INDEX_KEY),
-        readIndex(txn, 'virtual IP', args.Name),
-        readIndex(txn, 'trust domain', ''),
-      )
-      const datacenter = args.Datacenter || DEFAULT_DATACENTER
-      const clusterId = txn.get('ca-config', CA_CONFIG_KEY)?.ClusterID || NO_CLUSTER_ID
-      const request = {
-        service: args.Name,
-        namespace: DEFAULT_NAMESPACE,
-        datacenter: args.EvaluateInDatacenter || datacenter,
-        useInDatacenter: datacenter,
-        trustDomain: `${clusterId}.consul`.toLowerCase(),
-        overrideMeshGateway: args.OverrideMeshGateway,
-        overrideProtocol: args.OverrideProtocol,
-        overrideConnectTimeout: args.OverrideConnectTimeout,
-      }
-      const Chain = compileChain(request, chainEntries(txn, args.Name))
-      const row = virtualIp(txn, args.Name)
-      if (row === undefined) return { Index, Chain }
-      const ManualVirtualIPs = row.ManualIPs ?? []
-      return { Index, Chain: { ...Chain, AutoVirtualIPs: [addressOf(row)], ManualVirtualIPs } }
-    },
-  },
+  'DiscoveryChain.Get': sliced<'DiscoveryChain.Get'>(function* (txn, args, authorizer) {
+    watchOnlyEntriesRead(txn)
+    limitChainName(txn, authorizer, args.Name)
+    authorizeServiceRead(txn, authorizer, args.Name)
+    if (args.Name === '') throw refused('Must provide service name')
+    limitName('Datacenter', args.EvaluateInDatacenter ?? '')
+    limitName('OverrideMeshGateway.Mode', args.OverrideMeshGateway?.Mode ?? '')
+    const Index = Math.max(
+      txn.tableIndex(CONFIG_INDEX_KEY),
+      readIndex(txn, 'virtual IP', args.Name),
+      readIndex(txn, 'trust domain', ''),
+    )
+    const datacenter = args.Datacenter || DEFAULT_DATACENTER
+    const clusterId = txn.get('ca-config', CA_CONFIG_KEY)?.ClusterID || NO_CLUSTER_ID
+    const request = {
+      service: args.Name,
+      namespace: DEFAULT_NAMESPACE,
+      datacenter: args.EvaluateInDatacenter || datacenter,
+      useInDatacenter: datacenter,
+      trustDomain: `${clusterId}.consul`.toLowerCase(),
+      overrideMeshGateway: args.OverrideMeshGateway,
+      overrideProtocol: args.OverrideProtocol,
+      overrideConnectTimeout: args.OverrideConnectTimeout,
+    }
+    const Chain = yield* compileChainInSteps(request, chainEntries(txn, args.Name))
+    const row = virtualIp(txn, args.Name)
+    if (row === undefined) return { Index, Chain }
+    const ManualVirtualIPs = row.ManualIPs ?? []
+    return { Index, Chain: { ...Chain, AutoVirtualIPs: [addressOf(row)], ManualVirtualIPs } }
+  }),
 } satisfies Partial<MethodTable>
 
 /** A chain repeats the name about ten times. An earlier version may have stored a service or entry with a longer one. */

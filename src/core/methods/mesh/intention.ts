@@ -330,6 +330,7 @@ function normalizeIntention(requested: Intention, byName = false): Intention {
   const row: Intention = withNamespaces({ ...requested, SourceType: requested.SourceType || CONSUL_SOURCE })
   limitName('SourceName', row.SourceName)
   limitName('DestinationName', row.DestinationName)
+  limitName('DefaultAddr', row.DefaultAddr)
   row.Precedence = precedenceOf(row)
   if (!byName && row.SourcePeer !== '') throw refused('SourcePeer can only be set in a service-intentions entry')
   if (!byName && (row.Permissions ?? []).length > 0) throw refused('Permissions must be set by name, or in an entry')

@@ -28,13 +28,27 @@ import { forEachService, mapInSteps } from '../../store/mesh/each-service.ts'
 const TRANSPARENT = 'transparent'
 
 export function* serviceConfig(txn: ReadTxn, args: ServiceConfigRequest): Slices<Found<ServiceConfigResponse>> {
-  const proxyDefaults = txn.get('config-entries', configKey('proxy-defaults', PROXY_CONFIG_GLOBAL)) as
-    | ProxyDefaults
-    | undefined
-  const serviceDefaults = defaultsOf(txn, args.Name)
+  const shared = proxyServiceConfig(txn, args.Name)
+  const proxyDefaults = globalDefaults(txn)
+  const names = args.UpstreamServiceNames ?? []
+  const isTransparent = args.Mode === TRANSPARENT || shared.Mode === TRANSPARENT
+  if (names.length > 0 || (isTransparent && !isLegacyRequest(args))) {
+    const configs = yield* upstreamConfigs(txn, args, proxyDefaults, defaultsOf(txn, args.Name), shared.MeshGateway)
+    return { ...shared, UpstreamConfigs: configs.length === 0 ? null : configs, UpstreamIDConfigs: null }
+  }
+  return { ...shared, ...(yield* protocols(txn, args, proxyDefaults)) }
+}
+
+/** The part that does not concern upstreams. */
+export function proxyServiceConfig(
+  txn: ReadTxn,
+  name: string,
+): Omit<Found<ServiceConfigResponse>, 'UpstreamConfigs' | 'UpstreamIDConfigs'> {
+  const proxyDefaults = globalDefaults(txn)
+  const serviceDefaults = defaultsOf(txn, name)
   const transparent = serviceDefaults?.TransparentProxy
   const extensions = [...(proxyDefaults?.EnvoyExtensions ?? []), ...(serviceDefaults?.EnvoyExtensions ?? [])]
-  const shared = {
+  return {
     Index: txn.tableIndex(CONFIG_INDEX_KEY),
     ProxyConfig: proxyConfig(proxyDefaults, serviceDefaults),
     MeshGateway: { Mode: serviceDefaults?.MeshGateway.Mode || (proxyDefaults?.MeshGateway.Mode ?? '') },
@@ -51,13 +65,10 @@ export function* serviceConfig(txn: ReadTxn, args: ServiceConfigRequest): Slices
     Meta: serviceDefaults?.Meta ?? null,
     EnvoyExtensions: extensions.length === 0 ? null : extensions,
   }
-  const names = args.UpstreamServiceNames ?? []
-  const isTransparent = args.Mode === TRANSPARENT || shared.Mode === TRANSPARENT
-  if (names.length > 0 || (isTransparent && !isLegacyRequest(args))) {
-    const configs = yield* upstreamConfigs(txn, args, proxyDefaults, serviceDefaults, shared.MeshGateway)
-    return { ...shared, UpstreamConfigs: configs.length === 0 ? null : configs, UpstreamIDConfigs: null }
-  }
-  return { ...shared, ...(yield* protocols(txn, args, proxyDefaults)) }
+}
+
+function globalDefaults(txn: ReadTxn): ProxyDefaults | undefined {
+  return txn.get('config-entries', configKey('proxy-defaults', PROXY_CONFIG_GLOBAL)) as ProxyDefaults | undefined
 }
 
 function defaultsOf(txn: ReadTxn, name: string): ServiceDefaults | undefined {

@@ -2,6 +2,7 @@
  * Collects the config entries that a service's discovery chain needs, optionally with a proposed entry in place of the
  * stored one.
  */
+import { drain, type Slices } from '../../../base/slices.ts'
 import {
   type ConfigEntry,
   type ConfigKind,
@@ -15,6 +16,7 @@ import {
   type ChainEntries,
   type CompileRequest,
   compileChain,
+  compileChainInSteps,
   DEFAULT_NAMESPACE,
   DEFAULT_PROTOCOL,
   globalProtocol,
@@ -150,12 +152,16 @@ export interface ChainSummary {
  * refused
  */
 export function summarizeChain(service: string, entries: ChainEntries): ChainSummary {
+  return drain(summarizeInSteps(service, entries))
+}
+
+export function* summarizeInSteps(service: string, entries: ChainEntries): Slices<ChainSummary> {
   const { routers, splitters, resolvers, services, globalProxy } = entries
   if (service !== '' && routers.size + splitters.size + resolvers.size === 0) {
     const protocol = services.get(service)?.Protocol ?? globalProtocol(globalProxy)
     return { protocol: protocol.toLowerCase() || DEFAULT_PROTOCOL, top: 'resolver' }
   }
-  const chain = compileChain(validationRequest(service), entries)
+  const chain = yield* compileChainInSteps(validationRequest(service), entries)
   return { protocol: chain.Protocol, top: chain.Nodes![chain.StartNode]!.Type }
 }
 

@@ -25,7 +25,7 @@ import {
   entriesOf,
   type Proposal,
   relatedServices,
-  summarizeChain,
+  summarizeInSteps,
 } from './chain-entries.ts'
 import { entriesReferencing, hasL7Permissions, intentionsToValidate } from './config-index.ts'
 import {
@@ -37,7 +37,7 @@ import {
   validateProvidersExist,
   validateProviderUnused,
 } from './config-links.ts'
-import { forEachService } from './each-service.ts'
+import { forEachService, SERVICES_PER_STEP } from './each-service.ts'
 
 /** @throws ConsulError refused */
 export function checkGraph(txn: ReadTxn, proposal: Proposal): void {
@@ -115,14 +115,15 @@ function* checkServices(txn: ReadTxn, proposal: Proposal): Slices<void> {
   for (const entry of withL7) chains.add(entry.Name)
 
   const compiled = new Map<string, ChainSummary>()
-  yield* forEachService(chains, (service) => {
+  for (const service of chains) {
+    if (compiled.size > 0 && compiled.size % SERVICES_PER_STEP === 0) yield
     const entries = chainEntries(txn, service, proposal)
-    const summary = summarizeChain(service, entries)
+    const summary = yield* summarizeInSteps(service, entries)
     compiled.set(service, summary)
-    if (!exported(service)) return
+    if (!exported(service)) continue
     validateChainIsLocal(service, entries)
     if (!isHttpLike(summary.protocol)) validateNoNewTargets(txn, service, entries)
-  })
+  }
   // Protocols are checked more strictly when the gateway is edited than when one of its services is.
   for (const gateway of gateways) checkListeners(gateway, compiled, kind === 'ingress-gateway')
   for (const { Name } of withL7) {

@@ -17,6 +17,8 @@ export interface PermissionContext {
   warn(message: string): void
 }
 
+const RULES_PER_STEP = 64
+
 interface Rule {
   allow: boolean
   condition: Permission
@@ -36,18 +38,21 @@ export function* exceptions(intention: Intention, context: PermissionContext): S
   if (effective.some(({ readsPath }) => readsPath)) {
     effective.unshift({ allow: false, condition: UNSAFE_PATH, readsPath: true })
   }
-  return firstMatchIs(!defaultAllow, effective)
+  return yield* firstMatchIs(!defaultAllow, effective)
 }
 
 /**
  * The requests whose first matching rule has the given action. Halving keeps the size at n log n, and the depth below
  * protobuf's recursion limit.
  */
-function firstMatchIs(allow: boolean, rules: readonly Rule[]): Permission {
+function* firstMatchIs(allow: boolean, rules: readonly Rule[]): Slices<Permission> {
   if (rules.length <= 1) return rules[0]?.allow === allow ? rules[0].condition : NEVER
   const earlier = rules.slice(0, rules.length >> 1)
   const overriding = earlier.filter((rule) => rule.allow !== allow).map(({ condition }) => condition)
-  return or(firstMatchIs(allow, earlier), and(not(or(...overriding)), firstMatchIs(allow, rules.slice(earlier.length))))
+  const first = yield* firstMatchIs(allow, earlier)
+  const second = yield* firstMatchIs(allow, rules.slice(earlier.length))
+  if (rules.length > RULES_PER_STEP) yield
+  return or(first, and(not(or(...overriding)), second))
 }
 
 function rulesOf({ Action, HTTP, JWT }: IntentionPermission, context: PermissionContext): Rule[] {
