@@ -70,3 +70,10 @@ test('the estimated size is never below that of the program', () => {
     { numRuns: 3000 },
   )
 })
+
+test('thousands of repeat operators exceed the compile budget, and a thousand do not', () => {
+  for (const operator of '?*+') {
+    assert.equal(compileBudgetError([`a${operator}`.repeat(1000)]), undefined)
+    assert.match(compileBudgetError([`a${operator}`.repeat(4000)])!, /compile budget/)
+  }
+})

@@ -20,6 +20,8 @@ const COST = {
   pattern: 40,
   char: 1.5,
   instruction: 1,
+  /** `*`, `+` and `?` are nodes of their own in every pass. */
+  operator: 10,
   /** Each optional copy of a counted repeat is a nested expression. */
   optionalCopy: 1,
   /** Case folding visits each code point of a range. */
@@ -180,6 +182,7 @@ class Estimator {
     const optional = max === undefined || max === ',' ? 0 : Math.max(0, count - Number(min))
     const branches = min === undefined || max === ',' ? 2 : optional
     this.#optionalCopies += optional
+    if (min === undefined) this.#parseCost += COST.operator
     this.#group.size -= this.#lastSize
     this.#add(Math.min(SIZE_MAX, this.#lastSize * count + branches), 0)
   }
