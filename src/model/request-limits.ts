@@ -17,16 +17,30 @@ export function nameLengthError(what: string, name: string): string | undefined 
   return name.length > NAME_LENGTH_MAX ? `${what} is longer than ${NAME_LENGTH_MAX} characters` : undefined
 }
 
-/** Of all free-form maps of a service or config entry. Subscriptions and xDS convert a row in one step. */
+/** Of all free-form maps of a service, or of its `service-defaults`. Subscriptions and xDS convert a row in one step. */
 export const FREE_FORM_VALUES_MAX = 32_768
+/** Smaller maps do not count, since the central defaults add one to each upstream. */
+const FREE_FORM_VALUES_FREE = 32
 
-export function freeFormError(maps: readonly unknown[]): string | undefined {
-  const given = maps.filter((map) => map !== null && map !== undefined)
-  if (!hasMoreValuesThan(given, FREE_FORM_VALUES_MAX + given.length)) return undefined
+export function freeFormValues(maps: readonly unknown[]): number {
+  let sum = 0
+  for (const map of maps) {
+    if (typeof map !== 'object' || map === null) continue
+    let count = 0
+    for (const pending = [map]; pending.length > 0; ) count += countNext(pending)
+    if (count > FREE_FORM_VALUES_FREE) sum += count
+  }
+  return sum
+}
+
+/** @param raisedMax is asked only above the usual limit */
+export function freeFormError(maps: readonly unknown[], raisedMax = () => 0): string | undefined {
+  const count = freeFormValues(maps)
+  if (count <= FREE_FORM_VALUES_MAX || count <= raisedMax()) return undefined
   return `Free-form fields, such as Config and Arguments, have more than ${FREE_FORM_VALUES_MAX} values in all`
 }
 
-/** The checks of one registration, and so of one service of an agent. Every server applies them in one step. */
+/** The checks of one registration, and so of one service of an agent. */
 export const CHECKS_MAX = 4096
 export const CHECKS_PROBLEM = `it has more than ${CHECKS_MAX} checks`
 

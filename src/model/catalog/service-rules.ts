@@ -21,15 +21,18 @@ export function isProxyOrGateway(kind: ServiceKind): boolean {
   return kind === 'connect-proxy' || GATEWAYS.has(kind)
 }
 
-/** @returns all validation errors in Consul's multierror format, or undefined */
-export function serviceError(given: NodeService): string | undefined {
+/**
+ * @param freeFormMax a higher limit of free-form values
+ * @returns all validation errors in Consul's multierror format, or undefined
+ */
+export function serviceError(given: NodeService, freeFormMax?: () => number): string | undefined {
   const errors = [
     nameLengthError('Service name', given.Service),
     nameLengthError('Service ID', given.ID),
     nameLengthError('Proxy.DestinationServiceName', given.Proxy.DestinationServiceName),
     nameLengthError('Proxy.MeshGateway.Mode', given.Proxy.MeshGateway.Mode),
     portsError(given),
-    freeFormError(freeFormMaps(given)),
+    freeFormError(freeFormMaps(given), freeFormMax),
   ].filter((error) => error !== undefined)
   const service = withDefaultPort(given)
   if (service.Kind === 'connect-proxy') validateProxy(service, errors)
@@ -38,7 +41,7 @@ export function serviceError(given: NodeService): string | undefined {
   return errors.length === 0 ? undefined : formatMultiError(errors)
 }
 
-function freeFormMaps({ Proxy: { Config, Upstreams, EnvoyExtensions }, Connect }: NodeService): unknown[] {
+export function freeFormMaps({ Proxy: { Config, Upstreams, EnvoyExtensions }, Connect }: NodeService): unknown[] {
   return [
     Config,
     Connect.SidecarService,

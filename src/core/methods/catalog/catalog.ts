@@ -42,6 +42,7 @@ import {
   services,
 } from '../../store/catalog/catalog-reads.ts'
 import { overwriteOps } from '../../store/catalog/overwrite.ts'
+import { freeFormAllowance } from '../../store/catalog/stored-nesting.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { filterRows, SliceCounter, type Slices } from '../../store/engine/slices.ts'
 import { connectNodes, gatewayServices } from '../../store/mesh/connect-reads.ts'
@@ -64,7 +65,7 @@ export const catalogMethods = withPeerReads({
   'Catalog.Register': {
     kind: 'write',
     propose(txn, args, authorizer, env) {
-      const body = registration(args, authorizer, env.datacenter)
+      const body = registration(txn, args, authorizer, env.datacenter)
       vetRegistration(txn, authorizer, body)
       limitRepetition(txn, body)
       if (body.Service && !env.envoyOverridesUnrestricted)
@@ -236,7 +237,12 @@ function* selectedServices(
 }
 
 /** Validates a registration, fills in its defaults and merges `Check` into `Checks`, as the log stores it. */
-function registration(args: RegisterRequest, authorizer: Authorizer, datacenter: string): RegisterRequest {
+function registration(
+  txn: ReadTxn,
+  args: RegisterRequest,
+  authorizer: Authorizer,
+  datacenter: string,
+): RegisterRequest {
   if ((args.Checks?.length ?? 0) > CHECKS_MAX)
     throw new ConsulError('too-large', `Registration too large: ${CHECKS_PROBLEM}`)
   const parts = [args, args.Service, args.Check, ...(args.Checks ?? [])]
@@ -246,7 +252,7 @@ function registration(args: RegisterRequest, authorizer: Authorizer, datacenter:
   const idError = args.ID ? uuidError(args.ID) : undefined
   if (idError !== undefined) throw refused(`Bad node ID: ${idError}`)
   if (!args.Address && !args.SkipNodeUpdate) throw refused('Must provide address if SkipNodeUpdate is not set')
-  const service = args.Service ? authorizeService(args.Service, authorizer) : null
+  const service = args.Service ? authorizeService(txn, args.Node, args.Service, authorizer) : null
   const checks = args.Check ? [...(args.Checks ?? []), args.Check] : (args.Checks ?? null)
   return {
     ...args,
@@ -273,8 +279,13 @@ function limitRepetition(txn: ReadTxn, { Node, Service, Checks }: RegisterReques
  * an instance of that service.
  * @throws ConsulError
  */
-export function authorizeService(requested: NodeService, authorizer: Authorizer): NodeService {
-  const service = vetService(requested)
+export function authorizeService(
+  txn: ReadTxn,
+  node: string,
+  requested: NodeService,
+  authorizer: Authorizer,
+): NodeService {
+  const service = vetService(requested, () => freeFormAllowance(txn, node, requested))
   requirePermission(authorizer, 'service', 'write', service.Service)
   if (service.Kind === 'connect-proxy')
     requirePermission(authorizer, 'service', 'write', service.Proxy.DestinationServiceName)
@@ -285,8 +296,8 @@ export function authorizeService(requested: NodeService, authorizer: Authorizer)
  * Validates a service and defaults its ID to its name and its port to the default of its named ports.
  * @throws ConsulError refused
  */
-export function vetService(given: NodeService): NodeService {
-  const problem = serviceError(given)
+export function vetService(given: NodeService, freeFormMax?: () => number): NodeService {
+  const problem = serviceError(given, freeFormMax)
   if (problem !== undefined) throw refused(problem)
   const requested = withDefaultPort(given)
   const service = requested.ID === '' && requested.Service !== '' ? { ...requested, ID: requested.Service } : requested

@@ -229,7 +229,7 @@ test("an instance's tags are read a few times, however many a request wants", ()
   assert.ok(reads > 0 && reads < 10 * names.length, `${reads} reads`)
 })
 
-test('the free-form values of a service or config entry are limited in all', () => {
+test('the free-form values of a service are limited in all, besides those of its defaults', () => {
   const { call, set } = mesh()
   const values = (count: number) => ({ a: Array(count - 1).fill(true) })
   const half = values(FREE_FORM_VALUES_MAX / 2)
@@ -244,10 +244,17 @@ test('the free-form values of a service or config entry are limited in all', () 
       }),
     )
   }
-  const defaults = (count: number) =>
-    set(completeEntry({ Kind: 'proxy-defaults', Name: 'global', Config: values(count) }))
+  const tooMany = { ...half, b: true }
   register(half)
-  defaults(FREE_FORM_VALUES_MAX)
-  assert.throws(() => register({ ...half, b: true }), /more than 32768 values/)
-  assert.throws(() => defaults(FREE_FORM_VALUES_MAX + 1), /more than 32768 values/)
+  assert.throws(() => register(tooMany), /more than 32768 values/)
+  const EnvoyExtensions = [{ Name: 'builtin/lua', Arguments: values(FREE_FORM_VALUES_MAX + 1) }]
+  const defaults = completeEntry({ Kind: 'service-defaults', Name: 'web', EnvoyExtensions })
+  assert.throws(() => set(defaults), /more than 32768 values/)
+
+  // Agents merge the defaults into their registrations, and repeat what is stored.
+  set(completeEntry({ Kind: 'proxy-defaults', Name: 'global', Config: values(100) }))
+  register(tooMany)
+  set(completeEntry({ Kind: 'proxy-defaults', Name: 'global' }))
+  register({ ...half, b: false })
+  assert.throws(() => register({ ...tooMany, c: true }), /more than 32768 values/)
 })

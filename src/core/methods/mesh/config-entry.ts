@@ -250,9 +250,8 @@ function extensionsOf(entry: ConfigEntry | undefined): readonly EnvoyExtension[]
 }
 
 function freeFormValuesError(entry: ConfigEntry): string | undefined {
-  if (entry.Kind !== 'proxy-defaults' && entry.Kind !== 'service-defaults') return undefined
-  const extensions = (entry.EnvoyExtensions ?? []).map(({ Arguments }) => Arguments)
-  return freeFormError(entry.Kind === 'proxy-defaults' ? [entry.Config, ...extensions] : extensions)
+  if (entry.Kind !== 'service-defaults') return undefined
+  return freeFormError((entry.EnvoyExtensions ?? []).map(({ Arguments }) => Arguments))
 }
 
 function certificateError(entry: ConfigEntry, env: Env): string | undefined {

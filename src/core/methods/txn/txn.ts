@@ -51,7 +51,7 @@ import { REPEATED_BYTES_MAX, RepeatedResults, ResultCollector } from './results.
 /** After the commit it is too late to refuse, so there is room for the transaction's own writes and concurrent ones. */
 const COMMITTED_BYTES_MAX = 8 * REPEATED_BYTES_MAX
 
-/** Every server applies them in one step. No agent sends as many, since the HTTP API accepts `TXN_OPS_MAX`. */
+/** The leader validates them in one step. No agent sends as many, since the HTTP API accepts `TXN_OPS_MAX`. */
 const CATALOG_OPS_MAX = 4 * TXN_OPS_MAX
 
 export const txnMethods = {
@@ -164,7 +164,7 @@ function prepareOp(txn: ReadTxn, op: TxnOp, authorizer: Authorizer, env: TxnEnv)
     authorizeImported(authorizer, op.Node.Node)
   } else if (op.Service !== null) {
     if (op.Service.Verb === 'get') return op
-    const Service: NodeService = authorizeService(op.Service.Service, authorizer)
+    const Service: NodeService = authorizeService(txn, op.Service.Node, op.Service.Service, authorizer)
     authorizeStoredService(txn, authorizer, op.Service.Node, Service.ID)
     authorizeImported(authorizer, Service)
     if (!isDelete(op.Service.Verb) && !env.envoyOverridesUnrestricted) {

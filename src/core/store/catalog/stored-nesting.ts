@@ -1,32 +1,45 @@
 /**
- * Finds how deeply a proxy's registration may be nested because of what an earlier version has stored. An agent sends its
- * whole service with every change of a check, and merges the central defaults into it.
+ * Finds how deep and how large the free-form values of a proxy's registration may be because of what is stored. An agent
+ * sends its whole service with every change of a check, and merges the central defaults into it.
  */
-import type { RegisterRequest } from '../../../model/catalog/catalog.ts'
+
+import type { NodeService, RegisterRequest } from '../../../model/catalog/catalog.ts'
+import { freeFormMaps } from '../../../model/catalog/service-rules.ts'
 import {
   PROXY_CONFIG_GLOBAL,
   type ProxyDefaults,
   type ServiceDefaults,
 } from '../../../model/config-entries/config-entry.ts'
+import { FREE_FORM_VALUES_MAX, freeFormValues } from '../../../model/request-limits.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { configKey, serviceKey } from '../engine/tables.ts'
 
 /** @returns the levels of the deepest value in a free-form map of the stored service or of its defaults */
 export function storedNesting(txn: ReadTxn, { Node, Service }: RegisterRequest): number {
   if (!Service) return 0
+  // Neither the list nor the maps themselves count.
+  return levelsOf([...defaultMaps(txn, Service), ...storedMaps(txn, Node, Service)]) - 2
+}
+
+/** The number of free-form values that a registration of the service may have. */
+export function freeFormAllowance(txn: ReadTxn, node: string, service: NodeService): number {
+  const merged = FREE_FORM_VALUES_MAX + freeFormValues(defaultMaps(txn, service))
+  return Math.max(merged, freeFormValues(storedMaps(txn, node, service)))
+}
+
+function defaultMaps(txn: ReadTxn, service: NodeService): unknown[] {
   const entry = (kind: string, name: string) => txn.get('config-entries', configKey(kind, name))
   const global = entry('proxy-defaults', PROXY_CONFIG_GLOBAL) as ProxyDefaults | undefined
-  const own = entry('service-defaults', Service.Proxy.DestinationServiceName || Service.Service) as
+  const own = entry('service-defaults', service.Proxy.DestinationServiceName || service.Service) as
     | ServiceDefaults
     | undefined
-  const stored = txn.get('services', serviceKey(Node, Service.ID))?.Service.Proxy
-  const extensions = [global, own, stored].flatMap((each) => each?.EnvoyExtensions ?? [])
-  const maps = [
-    ...[global, stored, ...(stored?.Upstreams ?? [])].map((each) => each?.Config),
-    ...extensions.map(({ Arguments }) => Arguments),
-  ]
-  // Neither the list nor the maps themselves count.
-  return levelsOf(maps) - 2
+  const extensions = [global, own].flatMap((each) => each?.EnvoyExtensions ?? [])
+  return [global?.Config, ...extensions.map(({ Arguments }) => Arguments)]
+}
+
+function storedMaps(txn: ReadTxn, node: string, { ID }: NodeService): unknown[] {
+  const stored = txn.get('services', serviceKey(node, ID))?.Service
+  return stored === undefined ? [] : freeFormMaps(stored)
 }
 
 function levelsOf(value: unknown): number {
