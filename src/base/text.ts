@@ -121,9 +121,8 @@ function escapeInvalid(bytes: Uint8Array): string {
  * (JavaScript's is context-sensitive). All invalid UTF-8 bytes compare equal.
  */
 export function fold(text: string): string {
-  if (isAscii(text)) return text.toLowerCase()
-  if (text.length <= LONG_NAME_CHARS) return foldUnicode(text)
-  if (lastLong.text !== text) lastLong = { text, folded: foldUnicode(text) }
+  if (text.length <= LONG_NAME_CHARS) return foldNow(text)
+  if (lastLong.text !== text) lastLong = { text, folded: foldNow(text) }
   return lastLong.folded
 }
 
@@ -131,7 +130,8 @@ const LONG_NAME_CHARS = 4096
 /** A request looks a name up in several tables, and folding two megabytes takes tens of milliseconds. */
 let lastLong = { text: '', folded: '' }
 
-function foldUnicode(text: string): string {
+function foldNow(text: string): string {
+  if (isAscii(text)) return text.toLowerCase()
   // JavaScript lowercases only U+0130 to two code points, of which Go returns the first, and only U+03A3 by context.
   // With a string as its pattern, V8 allocates two strings for each replacement.
   return byteKey(

@@ -2,7 +2,6 @@
 
 import { Buffer, isUtf8 } from 'node:buffer'
 import { textFromBytes } from '../../base/text.ts'
-import { NESTING_MAX } from '../../model/request-limits.ts'
 import { BAD, FIXED, isExceededLimit, MAP, MsgpackError, type MsgpackErrorReason, RAW, SHAPES } from './format.ts'
 import { INTERNED_BYTES_MAX, internedBytes } from './interned-bytes.ts'
 import type { ReadLimits } from './read-limits.ts'
@@ -29,6 +28,9 @@ export class Encoded extends Uint8Array {}
 
 /** How much slower it is to decode a string that is not UTF-8. */
 const INVALID_TEXT_COST = 4
+
+/** As deep as a request may be nested. */
+const PAUSING_DEPTH_MAX = 64
 
 /** Runs the loops over the elements of lists and maps, so that it can interrupt them (sliced-decoding.ts). */
 export interface Loops {
@@ -416,7 +418,7 @@ export class Reader {
 
   /** The loops take more stack, which the deepest values of earlier versions need for themselves. */
   #mayPause(): boolean {
-    return this.loops !== undefined && this.#depth <= NESTING_MAX
+    return this.loops !== undefined && this.#depth <= PAUSING_DEPTH_MAX
   }
 
   #nested<T>(read: () => T): T {

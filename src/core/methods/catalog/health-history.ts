@@ -11,7 +11,7 @@ import { catalogOf } from '../../store/peering/imported.ts'
 import { PEERING_INDEX_KEY, peeringNames } from '../../store/peering/peering.ts'
 import { readIndex } from '../../store/read-indexes.ts'
 import { type MethodTable, sliced } from '../table.ts'
-import { importedAuthorizer } from './imported.ts'
+import { importedAuthorizer, requestedCatalog } from './imported.ts'
 import { checkReader } from './visibility.ts'
 
 export const FAILING_MAX = 1000
@@ -33,7 +33,7 @@ export function healthHistoryMethods(
 
     txn.tableIndex(STATUS_CHANGES_KEY)
     // A new instance brings its node's checks with it.
-    const instances = args.ServiceName ? catalogOf(txn, args.PeerName).tableIndex('services') : 0
+    const instances = args.ServiceName ? requestedCatalog(txn, args.PeerName).tableIndex('services') : 0
     // ACL rules apply to a node's current spelling, and recorded changes outlive their node.
     const nodes = Complete ? 0 : Math.max(readIndex(txn, 'node spelling', ''), readIndex(txn, 'node count', ''))
     const Index = Math.max(record.index, instances, nodes, isNarrowed ? 0 : txn.tableIndex(PEERING_INDEX_KEY))

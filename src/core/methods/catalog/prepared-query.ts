@@ -26,7 +26,6 @@ import { templateBudgetError } from '../../store/catalog/query-template.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { CHEAP_ROWS_MAX, filterRows, type Slices } from '../../store/engine/slices.ts'
 import { connectInstancesInSlices } from '../../store/mesh/connect-reads.ts'
-import { catalogOf } from '../../store/peering/imported.ts'
 import { refused, requirePermission } from '../errors.ts'
 import {
   type Env,
@@ -36,7 +35,7 @@ import {
   type Failover as QueryFailover,
   slicedOnce,
 } from '../table.ts'
-import { importedAuthorizer } from './imported.ts'
+import { importedAuthorizer, requestedCatalog } from './imported.ts'
 import { sortByDistance } from './near.ts'
 
 const REDACTED_TOKEN = '<hidden>'
@@ -223,7 +222,7 @@ function* search(
 ): Slices<LocalResult> {
   const { Service: serviceQuery, DNS } = query
   const { Peer } = serviceQuery
-  const txn = catalogOf(state, Peer)
+  const txn = requestedCatalog(state, Peer)
   const token = query.Token || callerToken || ''
   const tokenAuthorizer = authorize(token)
   const reader = new DenialTracker(Peer ? importedAuthorizer(tokenAuthorizer) : tokenAuthorizer)

@@ -102,3 +102,8 @@ test("an intention's unused DefaultAddr, which is hashed, is limited like a name
   const Intention = { ...NO_INTENTION, ...names, DefaultAddr: 'a'.repeat(1025) }
   assert.throws(() => mesh().call('Intention.Apply', { Op: 'create', Intention }), /DefaultAddr is longer/)
 })
+
+test("a peer's name, which every key of its catalog repeats, is limited in reads too", () => {
+  const args = { ServiceName: 'web', PeerName: 'a'.repeat(1025) }
+  assert.throws(() => mesh().call('Health.ServiceNodes', args), /Peer name is longer/)
+})
