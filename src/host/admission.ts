@@ -12,6 +12,12 @@ export interface AdmissionLimits {
   leaseMs: Millis
 }
 
+/**
+ * The TLS handshakes in progress on a port. Each takes about a millisecond when its client's bytes arrive, and those of a
+ * crowd would arrive in one event loop tick.
+ */
+export const HANDSHAKES: AdmissionLimits = { slots: 16, leaseMs: 50 }
+
 interface Ticket {
   start(): void
 }

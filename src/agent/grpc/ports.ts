@@ -14,12 +14,13 @@ import { joinHostPort, socketPath } from '../../base/host-port.ts'
 import type { ReportLimit } from '../../base/limits.ts'
 import { limitReporter } from '../../base/limits.ts'
 import { messageOf } from '../../base/message-of.ts'
-import type { Conn, ConnHandler, Host, Listener } from '../../host/host.ts'
+import { Admission, HANDSHAKES } from '../../host/admission.ts'
+import type { Cancel, Conn, ConnHandler, Host, Listener } from '../../host/host.ts'
 import { withListenError } from '../../host/net/listen-error.ts'
 import { isWildcard, withoutCovered } from '../../host/net/wildcard.ts'
 import { lazyModule } from '../../host/process/descriptors.ts'
 import type { GrpcMethod, GrpcMethods } from '../../serve/grpc/call.ts'
-import { lazyGrpcServer, makePacer } from '../../serve/grpc/lazy-server.ts'
+import { lazyGrpcServer } from '../../serve/grpc/lazy-server.ts'
 import { DEFAULT_LIMITS, GRPC_LIMITS } from '../../serve/grpc/limits.ts'
 import type { GrpcServer } from '../../serve/grpc/server.ts'
 import type { Auditor } from '../../serve/http/framework/audit.ts'
@@ -84,7 +85,7 @@ export async function bindGrpcPorts(deps: GrpcPortsDeps): Promise<GrpcPorts> {
     return { ...options, methodAt, limits: { ...limits, streamsMax: PEER_STREAMS_MAX } }
   })
   const perClient = new Map<string, number>()
-  const paceHandshake = makePacer(host)
+  const handshakes = new Admission(host, HANDSHAKES)
   /** The connections that were accepted before `open`. */
   let early: (() => void)[] | undefined = []
 
@@ -101,44 +102,55 @@ export async function bindGrpcPorts(deps: GrpcPortsDeps): Promise<GrpcPorts> {
       if (left > 0) perClient.set(client, left)
       else perClient.delete(client)
     }
-    const start = secure
-      ? () => paceHandshake(() => serveTls(conn, release))
-      : () => conn.open(withClose(server.accept(conn), release))
+    const start = secure ? () => serveTls(conn, release) : () => conn.open(withClose(server.accept(conn), release))
     if (early === undefined) start()
     else early.push(start)
   }
 
-  /** The handshake waits for the client's first bytes, so that a TCP health check is not logged as a failure. */
+  /**
+   * The handshake waits for the client's first bytes, so that a TCP health check is not logged as a failure, and then for
+   * its turn. Meanwhile the connection is read, so that a client that gives up leaves the queue.
+   */
   function serveTls(conn: Conn, release: () => void): void {
     let isSecured = false
-    /** The start of the handshake; undefined once it is complete enough. */
+    /** The start of the handshake; undefined once it has begun. */
     let chunks: Uint8Array[] | undefined = []
     let missingBytes = 0
+    let leave: Cancel | undefined
+    async function secure(): Promise<void> {
+      const first = Buffer.concat(chunks!)
+      chunks = undefined
+      conn.pause()
+      conn.deadline(host.now() + limits.handshakeMs)
+      // The reason of a failure has been logged.
+      const accepted = await handshake(conn, first).catch(() => conn.destroy())
+      leave?.()
+      leave = undefined
+      if (accepted === undefined) return
+      const [secured, by] = accepted
+      isSecured = true
+      conn.deadline(null)
+      secured.open(by.accept(secured))
+    }
     conn.deadline(host.now() + limits.handshakeMs)
     conn.open({
       data(chunk) {
         if (chunks === undefined) return
         chunks.push(chunk)
+        // Clients wait for a response, so this is at most the rest of a hello.
+        if (leave !== undefined) return conn.pause()
         missingBytes -= chunk.length
         if (missingBytes > 0) return
         const first = Buffer.concat(chunks)
         missingBytes = credentialsFor === undefined ? 0 : helloBytesNeeded(first) - first.length
         if (missingBytes > 0) return
-        chunks = undefined
-        conn.pause()
-        handshake(conn, first).then(
-          ([secured, by]) => {
-            isSecured = true
-            conn.deadline(null)
-            secured.open(by.accept(secured))
-          },
-          // The reason has been logged.
-          () => conn.destroy(),
-        )
+        conn.deadline(null)
+        leave = handshakes.enter(() => void secure())
       },
       end: () => conn.destroy(),
       close(error) {
         release()
+        leave?.()
         if (!isSecured && codeOf(error) === 'ETIMEDOUT') {
           reportLimit(GRPC_LIMITS.handshake, { client: conn.remote.host })
         }

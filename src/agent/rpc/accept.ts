@@ -11,7 +11,7 @@ import type { Log } from '../../base/log.ts'
 import type { TransferLimits } from '../../base/transfer-budget.ts'
 import { afterOn, makeTransfers, type Transfers } from '../../base/transfers.ts'
 import type { Millis } from '../../base/units.ts'
-import { Admission, type AdmissionLimits } from '../../host/admission.ts'
+import { Admission, HANDSHAKES } from '../../host/admission.ts'
 import { guardedHandler, guardedTimers } from '../../host/guards.ts'
 import type { Address, Conn, ConnHandler, Host, Listener } from '../../host/host.ts'
 import { type Scheduler, schedulerOf } from '../../host/scheduler.ts'
@@ -45,12 +45,7 @@ const CROWD_CONNS = 64
 const MEMORY_PER_CONN = 128 << 10
 
 /**
- * TLS handshakes in progress, apart from those of servers. Each takes about a millisecond when its client's bytes arrive,
- * and those of a crowd would arrive in one event loop tick.
- */
-export const HANDSHAKES: AdmissionLimits = { slots: 16, leaseMs: 50 }
-/**
- * The longest wait for a turn. Agents give up after 10 s and dial again; a server that then performed the handshakes of
+ * The longest wait for a handshake's turn. Agents give up after 10 s and dial again; a server that then performed the handshakes of
  * those who have gone would never reach one that is still there.
  */
 const HANDSHAKE_WAIT_MS: Millis = 5_000

@@ -4,10 +4,11 @@ import { connect, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
 import { makeLog } from '../../base/log.ts'
+import { HANDSHAKES } from '../../host/admission.ts'
 import type { Host } from '../../host/host.ts'
 import { nodeHost } from '../../host/node.ts'
 import type { SecureConn } from '../../host/tls/secure-conn.ts'
-import { bindServerPort, HANDSHAKES } from './accept.ts'
+import { bindServerPort } from './accept.ts'
 
 const TLS = 3
 const HANDSHAKE_RECORD = 22

@@ -1,6 +1,6 @@
 /**
  * The entrance of a gRPC server. It loads the server's code with the first connection, since most agents never get one,
- * and starts connections a few at a time, since hundreds may arrive at once.
+ * and starts and ends connections a few at a time, since hundreds may come or go at once.
  */
 import { containment } from '../../base/containment.ts'
 import type { Log } from '../../base/log.ts'
@@ -8,13 +8,14 @@ import { messageOf } from '../../base/message-of.ts'
 import { guardedHandler } from '../../host/guards.ts'
 import type { ConnHandler, Host } from '../../host/host.ts'
 import { lazyModule } from '../../host/process/descriptors.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import type { GrpcServer, GrpcServerOptions } from './server.ts'
 
 /** The first requests of a connection are handled in the tick that starts it. */
 const STARTS_PER_TICK = 2
 
 /** @returns a function that runs tasks in order, a few per event loop tick */
-export function makePacer(host: Pick<Host, 'soon'>): (task: () => void) => void {
+function makePacer(host: Pick<Host, 'soon'>): (task: () => void) => void {
   const waiting: (() => void)[] = []
   function run(): void {
     const due = waiting.splice(0, STARTS_PER_TICK)
@@ -33,6 +34,7 @@ export function lazyGrpcServer(
   loadOptions: () => Promise<Omit<GrpcServerOptions, 'log'>>,
 ): GrpcServer {
   const pace = makePacer(host)
+  const scheduler = schedulerOf(host)
   let server: GrpcServer | undefined
   const contain = containment(host, log)
   let stopped = false
@@ -47,6 +49,8 @@ export function lazyGrpcServer(
       let handler: ConnHandler | undefined
       const buffered: ((to: ConnHandler) => void)[] = []
       const deliver = (event: (to: ConnHandler) => void) => (handler ? event(handler) : void buffered.push(event))
+      const deliverInTurn: typeof deliver = (event) =>
+        scheduler.hasTime() ? deliver(event) : scheduler.defer('admission', () => deliver(event))
       function start(loaded: GrpcServer): void {
         if (stopped) return conn.destroy()
         conn.resume()
@@ -66,9 +70,9 @@ export function lazyGrpcServer(
       )
       return {
         data: (chunk) => deliver((to) => to.data(chunk)),
-        end: () => deliver((to) => to.end()),
+        end: () => deliverInTurn((to) => to.end()),
         drain: () => deliver((to) => to.drain?.()),
-        close: (error) => deliver((to) => to.close(error)),
+        close: (error) => deliverInTurn((to) => to.close(error)),
       }
     },
     async stop() {

@@ -1,0 +1,42 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { silentLog } from '../../base/log.ts'
+import { NO_METRICS } from '../../base/metrics.ts'
+import type { Conn } from '../../host/host.ts'
+import { SLICE_MS } from '../../host/scheduler.ts'
+import { lazyGrpcServer } from './lazy-server.ts'
+import { DEFAULT_LIMITS } from './limits.ts'
+
+const CROWD = 100
+
+for (const event of ['end', 'close'] as const) {
+  test(`a crowd of connections that ${event} at once is handled over several ticks`, { timeout: 60_000 }, async () => {
+    const ticks: (() => void)[] = []
+    let [now, started, handled] = [0, 0, 0]
+    const soon = (run: () => void) => void ticks.push(run)
+    const host = { now: () => now, soon, wake: () => () => {}, metrics: NO_METRICS }
+    const work = () => {
+      while (ticks.length > 0) ticks.shift()!()
+    }
+    function handle(): void {
+      now += 1
+      handled += 1
+    }
+    const meters = { connection: () => handle, call: () => assert.fail('not expected') }
+    const limits = { ...DEFAULT_LIMITS, keepalive: { intervalMs: 30_000, timeoutMs: 20_000 } }
+    const options = { host, meters, limits, methodAt: () => undefined }
+    const server = lazyGrpcServer(host, silentLog, async () => options)
+    const remote = { host: '127.0.0.1', port: 1 }
+    const conn = { remote, pause() {}, resume: () => started++, write: () => true, destroy: handle }
+    const handlers = Array.from({ length: CROWD }, () => server.accept(conn as unknown as Conn))
+    while (started < CROWD) {
+      await new Promise(setImmediate)
+      work()
+    }
+
+    for (const handler of handlers) handler[event](undefined)
+    assert.equal(handled, SLICE_MS)
+    work()
+    assert.equal(handled, CROWD)
+  })
+}
