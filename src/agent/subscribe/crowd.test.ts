@@ -11,7 +11,7 @@ import { mayReadInstance } from '../../core/methods/catalog/health.ts'
 import { healthSnapshot } from '../../core/store/catalog/health-updates.ts'
 import { schedulerOf } from '../../host/scheduler.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
-import { SERVICE_HEALTH, type SubscribeEvent } from '../../model/catalog/subscribe.ts'
+import { REGISTER, SERVICE_HEALTH, type SubscribeEvent } from '../../model/catalog/subscribe.ts'
 import { makeUnframe } from '../../wire/grpc/frames.ts'
 import { subscribeEvent } from '../../wire/grpc/subscribe.ts'
 import { decode } from '../../wire/protobuf/protobuf.ts'
@@ -240,7 +240,7 @@ suite('a view from another server', () => {
 suite('after a change of the token', () => {
   for (const [outcome, next, ports] of [
     ['continues if it sees the same', nodeIdentity('n0', rule('service', 'db', 'write')), [1, 2]],
-    ['ends without another event if it sees less', nodeIdentity('n1'), [1]],
+    ['ends without another event if it cannot adapt', nodeIdentity('n1'), [1]],
   ] as const) {
     test(`a subscription ${outcome}`, async () => {
       const { connect, register, work, scheduler } = setup(2)
@@ -251,7 +251,7 @@ suite('after a change of the token', () => {
       guardPermissions(resolved, subscriber, {
         scheduler,
         resolve: () => promise,
-        seesSame: (one, other) => seesSame(one, other, WEB),
+        adapt: (one, other) => seesSame(one, other, WEB),
         onChange: () => void changes++,
       })
       work()
@@ -263,6 +263,72 @@ suite('after a change of the token', () => {
       await promise
       work()
       assert.deepEqual([instancesIn(events).map(({ Service }) => Service.Port), changes], [ports, 2 - ports.length])
+    })
+  }
+
+  const allBut = (node: string) => nodeIdentity('own', rule('node', '*'), rule('node', node, 'deny'))
+
+  /** Clients with complete views, and a later commit that stands for the change of their policy. */
+  function subscribed(instances: number, ...authorizers: Authorizer[]) {
+    const world = setup(instances)
+    const clients = authorizers.map((authorizer) => world.connect(authorizer))
+    world.work()
+    for (const { events } of clients) events.length = 0
+    world.register('n0', 1, 'db', 'db')
+    return { ...world, clients }
+  }
+
+  test('a crowd gets only the instances that it gains and loses, encoded once and at a later index', (t) => {
+    const { clients, publisher, work, expected } = subscribed(50, ...Array.from({ length: 20 }, () => allBut('n1')))
+    const encodings = countEncodings(t)
+    for (const { subscriber } of clients) assert.ok(publisher.reauthorize(WEB, subscriber, allBut('n2')))
+    work()
+    assert.equal(encodings(), 2)
+    for (const { events, view } of clients) {
+      assert.deepEqual([events.length, instancesIn(events).length, view.index, view.partial], [1, 2, 51, false])
+      assert.deepEqual(lines(view.instances), expected(allBut('n2')))
+    }
+  })
+
+  test('a subscriber whose instances are not concerned gets nothing, and later changes follow the new rules', () => {
+    const { clients, publisher, register, work } = subscribed(3, seesAll())
+    const { subscriber, events } = clients[0]!
+    assert.ok(publisher.reauthorize(WEB, subscriber, allBut('new')))
+    register('new')
+    register('n1', 2)
+    work()
+    assert.deepEqual(lines(instancesIn(events)), ['n1/web web 2'])
+  })
+
+  test('a subscriber that loses many instances gets the new index with the last of them', () => {
+    const { clients, publisher, work } = subscribed(100, seesAll())
+    const { subscriber, events, view } = clients[0]!
+    assert.ok(publisher.reauthorize(WEB, subscriber, tokenOf([])))
+    work()
+    assert.deepEqual([events.map(({ Index }) => Index), view.instances], [[100, 100, 100, 101], []])
+  })
+
+  const OBSTACLES: Record<string, (world: ReturnType<typeof subscribed>) => void> = {
+    'a change is not yet published': ({ register }) => void register('n1', 2),
+    'it has not been sent a published change': ({ register, work, clients }) => {
+      clients[0]!.subscriber.setSuspended(true)
+      register('n1', 2)
+      work()
+    },
+    'no later index exists': ({ register, work }) => {
+      register('n1', 2)
+      work()
+    },
+    'a frame is queued': ({ clients }) => {
+      clients[0]!.subscriber.setSuspended(true)
+      clients[0]!.subscriber.sendShared(new Uint8Array(1))
+    },
+  }
+  for (const [obstacle, cause] of Object.entries(OBSTACLES)) {
+    test(`a subscription cannot adapt if ${obstacle}`, () => {
+      const world = subscribed(3, seesAll())
+      cause(world)
+      assert.equal(world.publisher.reauthorize(WEB, world.clients[0]!.subscriber, allBut('n1')), false)
     })
   }
 })
@@ -322,6 +388,54 @@ suite('random tokens', () => {
       }),
       { numRuns: 30 },
     )
+  })
+
+  test('that replace each other converge too, and add no instance that the current one may not read', () => {
+    let adapted = 0
+    fc.assert(
+      fc.property(fc.nat(), fc.constantFrom('allow', 'deny'), (seed, policy) => {
+        const random = seededRandom(seed)
+        const { cluster, connect, register, expected, work, publisher } = setup()
+        const write = () =>
+          register(pick(random, NODES), random.int(99), `i${random.int(20)}`, pick(random, ['web', 'Web', 'db']))
+        for (let i = 0; i < 80; i++) write()
+        const clients = Array.from({ length: 3 }, () => connect(randomToken(random, policy)))
+        function assertOnlyReadable({ events, authorizer }: (typeof clients)[number]): void {
+          const updates = events.splice(0).flatMap((event) => event.EventBatch?.Events ?? [event])
+          const added = instancesIn(updates.filter(({ ServiceHealth }) => ServiceHealth?.Op === REGISTER))
+          assert.ok(added.every((instance) => mayReadInstance(authorizer, instance)))
+        }
+        for (let i = 0; i < 60; i++) {
+          const at = random.int(clients.length)
+          const client = clients[at]!
+          const action = random.int(6)
+          if (action === 0) write()
+          else if (action === 1) cluster.call('Catalog.Deregister', { Node: pick(random, NODES), ServiceID: `i${i}` })
+          else if (action === 2) {
+            client.writable = random.int(3) > 0
+            client.subscriber.drained()
+          } else {
+            assertOnlyReadable(client)
+            register('other', i, 'db', 'db')
+            client.authorizer = randomToken(random, policy)
+            if (publisher.reauthorize(WEB, client.subscriber, client.authorizer)) adapted += 1
+            else {
+              client.leave()
+              clients[at] = connect(client.authorizer)
+            }
+          }
+          work(random.int(6))
+        }
+        for (const client of clients) Object.assign(client, { writable: true }).subscriber.drained()
+        work()
+        for (const client of clients) {
+          assertOnlyReadable(client)
+          assert.deepEqual([lines(client.view.instances), client.view.partial], [expected(client.authorizer), false])
+        }
+      }),
+      { numRuns: 50 },
+    )
+    assert.ok(adapted > 200, `${adapted}`)
   })
 
   test('count as seeing the same only if they do', () => {

@@ -4,9 +4,12 @@
  * the visible events, made when it is ready to receive them.
  */
 import type { Index } from '../../base/units.ts'
-import type { ServiceHealthUpdate } from '../../model/catalog/subscribe.ts'
+import { DEREGISTER, type ServiceHealthUpdate } from '../../model/catalog/subscribe.ts'
 import { batchFrame, eventFrame } from '../../wire/grpc/event-frames.ts'
-import type { Visibility } from './visibility.ts'
+import { PREFIX_BYTES } from '../../wire/grpc/frames.ts'
+import { subscribeEvent } from '../../wire/grpc/subscribe.ts'
+import { decode } from '../../wire/protobuf/protobuf.ts'
+import { differenceOf, type Visibility } from './visibility.ts'
 
 /** Events per message or write. The cost per write exceeds the cost per byte. */
 const SEGMENT_EVENTS = 32
@@ -18,6 +21,8 @@ interface Event {
   readonly service: string
   /** The update, until it is encoded. */
   content: ServiceHealthUpdate | Uint8Array
+  /** The event that takes its instance out of a view, once a subscriber has needed it. */
+  removal?: Event
 }
 
 interface Segment {
@@ -79,13 +84,32 @@ export class EventList {
    * blocking query sees the whole change. They must be encoded.
    * @param before the subscriber's index
    */
-  *asChange(visibility: Visibility, before: Index): Output {
+  asChange(visibility: Visibility, before: Index): Output {
+    return this.#batches(this.#select(visibility), before, this.index)
+  }
+
+  /** For a snapshot: the change that turns its view under one visibility into that under another. */
+  asDifference(from: Visibility, to: Visibility, before: Index, index: Index): Output {
+    return this.#batches(this.#difference(from, to), before, index)
+  }
+
+  *#batches(segments: Iterable<Segment | undefined>, before: Index, index: Index): Output {
     let held: Segment | undefined
-    for (const segment of this.#select(visibility)) {
+    for (const segment of segments) {
       yield segment && held && this.#batch(held, before)
       held = segment ?? held
     }
-    if (held !== undefined) yield this.#batch(held, this.index)
+    if (held !== undefined) yield this.#batch(held, index)
+  }
+
+  *#difference(from: Visibility, to: Visibility): Generator<Segment | undefined> {
+    for (const segment of this.#select(differenceOf(from, to))) {
+      const events = segment?.events.map((event) =>
+        to.allows?.(event.node, event.service) === false ? removalOf(event) : event,
+      )
+      for (const _ of this.#encode(events ?? [])) yield
+      yield events && { events }
+    }
   }
 
   /** Yields undefined for a segment without visible events. */
@@ -127,6 +151,16 @@ export class EventList {
     }
     return segment.whole.bytes
   }
+}
+
+function removalOf(event: Event): Event {
+  if (event.removal !== undefined) return event.removal
+  const { node, service, content } = event
+  const update =
+    content instanceof Uint8Array ? decode(subscribeEvent, content.subarray(PREFIX_BYTES)).ServiceHealth! : content
+  const CheckServiceNode = { ...update.CheckServiceNode, Checks: [] }
+  event.removal = { node, service, content: { Op: DEREGISTER, CheckServiceNode } }
+  return event.removal
 }
 
 const encodingOf = ({ content }: Event) => content as Uint8Array

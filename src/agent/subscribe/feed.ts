@@ -11,7 +11,9 @@ import { REGISTER, type ServiceHealthUpdate } from '../../model/catalog/subscrib
 import { eventFrame, resumedFrame } from '../../wire/grpc/event-frames.ts'
 import { ChangeLog, type Link } from './change-log.ts'
 import { EventList } from './event-list.ts'
-import type { Reader, ReaderOwner, Snapshot } from './reader.ts'
+import { Reader, type ReaderOwner, type Snapshot } from './reader.ts'
+import type { Subscriber } from './subscriber.ts'
+import type { Visibility } from './visibility.ts'
 
 /** A point-in-time view of the instances. It is iterated incrementally and must be released afterwards. */
 export interface View {
@@ -45,7 +47,7 @@ const CROWD_MIN = 32
 
 export class Feed implements ReaderOwner {
   readonly key: string
-  readonly readers = new Set<Reader>()
+  readonly readers = new Map<Subscriber, Reader>()
   readonly #deps: FeedDeps
   readonly #log: ChangeLog
   /** Commits up to this index precede the feed. */
@@ -103,9 +105,27 @@ export class Feed implements ReaderOwner {
     reader.load(this.#snapshot, this.#isPublishing ? this.#log.lastIndex : 0, indexMin)
   }
 
-  remove(reader: Reader): void {
+  /**
+   * Gives a subscriber other permissions, and sends it the instances that it gains and loses.
+   * @param index of the current state, all of whose changes must have been enqueued
+   * @returns false unless the subscriber's view is of that state
+   */
+  changeVisibility(subscriber: Subscriber, visibility: Visibility, index: Index): boolean {
+    const before = this.readers.get(subscriber)
+    if (this.#isPublishing || !before?.isCurrentBefore(index)) return false
+    if (this.#snapshot?.link !== this.#log.end) this.#snapshot = this.#takeSnapshot(before)
+    this.remove(subscriber)
+    const reader = new Reader(this, subscriber, visibility)
+    this.#add(reader)
+    reader.succeed(before, this.#snapshot, index)
+    return true
+  }
+
+  remove(subscriber: Subscriber): void {
+    const reader = this.readers.get(subscriber)
+    if (reader === undefined) return
     reader.stop()
-    this.readers.delete(reader)
+    this.readers.delete(subscriber)
     this.#awake.delete(reader)
     if (this.readers.size === 0) this.#cancelTimer?.()
     for (const node of reader.visibility.nodes ?? []) {
@@ -152,7 +172,7 @@ export class Feed implements ReaderOwner {
   }
 
   #add(reader: Reader): void {
-    this.readers.add(reader)
+    this.readers.set(reader.subscriber, reader)
     this.#awake.add(reader)
     for (const node of reader.visibility.nodes ?? []) {
       this.#byNode.set(node, (this.#byNode.get(node) ?? new Set()).add(reader))

@@ -1,6 +1,6 @@
 /**
  * Keeps a subscription within its token's permissions. When the token, a role or a policy changes, nothing is sent until
- * the token is resolved again. Most changes leave what it may see as it is, and the subscription then continues.
+ * the token is resolved again. The subscription then continues if it can, and most changes do not concern it.
  */
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import type { Cancel } from '../../host/host.ts'
@@ -11,7 +11,8 @@ import type { Subscriber } from './subscriber.ts'
 export interface GuardDeps {
   scheduler: Scheduler
   resolve(): ResolvedToken | Promise<ResolvedToken>
-  seesSame(one: Authorizer, other: Authorizer): boolean
+  /** Puts the second permissions in place of the first. @returns false if the subscription cannot continue with them */
+  adapt(before: Authorizer, after: Authorizer): boolean
   /** The subscription must end. It stays suspended. */
   onChange(): void
 }
@@ -34,7 +35,7 @@ export function guardPermissions(
     if (unwatch === undefined) return
     const current = await deps.resolve()
     if (unwatch === undefined) return
-    if (!deps.seesSame(authorizer, current.authorizer)) return deps.onChange()
+    if (!deps.adapt(authorizer, current.authorizer)) return deps.onChange()
     authorizer = current.authorizer
     unwatch = current.onRevoke(suspend)
     subscriber.setSuspended(false)

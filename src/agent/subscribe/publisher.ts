@@ -97,6 +97,17 @@ export class Publisher {
     }
   }
 
+  /**
+   * Continues a subscription under other permissions. A reset would cost a snapshot, and with Consul's agents a new
+   * connection too.
+   * @returns false if it must be reset, because changes are on their way to the subscriber
+   */
+  reauthorize(subject: HealthSubject, subscriber: Subscriber, authorizer: Authorizer): boolean {
+    const feed = this.#subjects.get(healthSubject(subject))
+    if (feed === undefined || this.#tasks.length > 0) return false
+    return feed.changeVisibility(subscriber, visibilityOf(authorizer, subject), this.#store.applied)
+  }
+
   /** Ends all subscriptions with this error, in time slices. None gets another event. */
   endAll(reason: GrpcError): void {
     this.#epoch += 1
@@ -122,7 +133,7 @@ export class Publisher {
       if (feed.readers.size === 0) this.#drop(feed)
     }
     return () => {
-      feed.remove(reader)
+      feed.remove(subscriber)
       if (feed.readers.size === 0) this.#drop(feed)
     }
   }
@@ -134,9 +145,9 @@ export class Publisher {
 
   #end(feed: Feed, reason: GrpcError): void {
     if (this.#ending.size === 0) this.#scheduler.start('streams', this.#sendErrors(), (error) => this.#failAll(error))
-    for (const reader of feed.readers) {
-      this.#ending.set(reader.subscriber, reason)
-      feed.remove(reader)
+    for (const subscriber of feed.readers.keys()) {
+      this.#ending.set(subscriber, reason)
+      feed.remove(subscriber)
     }
     this.#drop(feed)
   }

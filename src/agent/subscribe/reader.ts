@@ -60,6 +60,8 @@ export class Reader {
   /** The index of the subscriber's view. */
   #index: Index = 0
   #loading: Loading | undefined
+  /** Set until the output of the difference from the subscriber's earlier permissions has begun. */
+  #adapting: { snapshot: Snapshot; from: Visibility } | undefined
   #output: Output | undefined
   /** The index of the batch in `#output`. */
   #outputIndex: Index = 0
@@ -88,8 +90,27 @@ export class Reader {
     this.schedule()
   }
 
+  /** Whether the subscriber has all that was published, and would take a change with this index for a new one. */
+  isCurrentBefore(index: Index): boolean {
+    return this.#link === undefined && !this.subscriber.hasQueuedFrames && this.#index < index
+  }
+
+  /**
+   * Continues the view of a reader with other permissions, beginning with the instances that only one of them sees.
+   * @param snapshot of the state that the other reader has sent
+   * @param index of that change; below those of all later batches
+   */
+  succeed(other: Reader, snapshot: Snapshot, index: Index): void {
+    this.#adapting = { snapshot, from: other.visibility }
+    this.#link = snapshot.link
+    this.#readIndex = snapshot.applied
+    this.#index = other.#index
+    this.#outputIndex = index
+    this.schedule()
+  }
+
   awaits(snapshot: Snapshot): boolean {
-    return this.#loading?.snapshot === snapshot
+    return (this.#loading ?? this.#adapting)?.snapshot === snapshot
   }
 
   /** @param link the position of a batch that has just been published */
@@ -107,7 +128,7 @@ export class Reader {
 
   stop(): void {
     this.#loading?.leave?.()
-    this.#loading = this.#link = this.#output = this.subscriber.onWritable = undefined
+    this.#loading = this.#adapting = this.#link = this.#output = this.subscriber.onWritable = undefined
   }
 
   #run(): void {
@@ -131,6 +152,7 @@ export class Reader {
   #step(): boolean {
     const loading = this.#loading
     if (loading !== undefined && !this.#mayLoad(loading)) return false
+    if (!this.#mayAdapt()) return false
     if (this.#output === undefined && !this.#nextBatch()) return loading !== undefined && this.#endSnapshot(loading)
     const { done, value } = this.#output!.next()
     if (done === true) {
@@ -141,6 +163,15 @@ export class Reader {
       if (loading !== undefined) loading.sentBytes += value.length
       this.subscriber.sendShared(value)
     }
+    return true
+  }
+
+  #mayAdapt(): boolean {
+    if (this.#adapting === undefined) return true
+    const { snapshot, from } = this.#adapting
+    if (snapshot.events === undefined) return false
+    this.#adapting = undefined
+    this.#output = snapshot.events.asDifference(from, this.visibility, this.#index, this.#outputIndex)
     return true
   }
 

@@ -72,8 +72,8 @@ const NO_LEADER = new GrpcError(GRPC.unknown, ERRORS['no-leader'].text)
 
 interface Source {
   subscribe(access: Access, subscriber: Subscriber, index: Index): Cancel
-  /** Whether a subscription may continue with the second permissions in place of the first. */
-  seesSame(one: Authorizer, other: Authorizer): boolean
+  /** @returns whether the subscription continues, with the second permissions in place of the first */
+  adapt(subscriber: Subscriber, before: Authorizer, after: Authorizer): boolean
 }
 
 export interface SubscribeDeps {
@@ -128,7 +128,8 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
       const subject = healthSubjectOf(request.Topic, request)
       return {
         subscribe: (...rest) => publisher.subscribe(subject, ...rest),
-        seesSame: (one, other) => seesSame(one, other, subject),
+        adapt: (subscriber, before, after) =>
+          seesSame(before, after, subject) || publisher.reauthorize(subject, subscriber, after),
       }
     }
     const { makeTopicPublisher } = await import('./topic-publisher.ts')
@@ -137,7 +138,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
     const subject = subjectOf(request)
     return {
       subscribe: (access, subscriber, index) => subscribe(subject, access, subscriber, index > 0),
-      seesSame: () => false,
+      adapt: () => false,
     }
   }
 
@@ -190,7 +191,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
     const stopWatchingToken = guardPermissions(resolved, subscriber, {
       scheduler,
       resolve: () => deps.resolveToken(token),
-      seesSame: source.seesSame,
+      adapt: (before, after) => source.adapt(subscriber, before, after),
       onChange() {
         recordAclChange(token)
         subscriber.end(ACL_CHANGED)

@@ -44,6 +44,10 @@ export class Subscriber {
     return this.#writable && !this.#suspended && !this.#closed && this.#queue.length === 0
   }
 
+  get hasQueuedFrames(): boolean {
+    return this.#queue.length > 0
+  }
+
   /** Sends a frame that does not count against the limit, because the caller bounds them. */
   sendShared(frame: Uint8Array): void {
     this.#send(frame, 0)

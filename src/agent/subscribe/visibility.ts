@@ -23,6 +23,13 @@ export function visibilityOf(authorizer: Authorizer, { peer }: HealthSubject): V
   return nodes.kind === 'listed' ? { allows, nodes: nodes.names } : { allows }
 }
 
+/** The instances that exactly one of the two shows. */
+export function differenceOf(one: Visibility, other: Visibility): Visibility {
+  const allows = (node: string, service: string) =>
+    (one.allows?.(node, service) ?? true) !== (other.allows?.(node, service) ?? true)
+  return one.nodes && other.nodes ? { allows, nodes: [...new Set([...one.nodes, ...other.nodes])] } : { allows }
+}
+
 /** True only if the two see the same instances, now and later. */
 export function seesSame(one: Authorizer, other: Authorizer, { peer }: HealthSubject): boolean {
   if (peer) return mayReadImported(one) === mayReadImported(other)

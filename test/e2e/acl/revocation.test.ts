@@ -105,6 +105,33 @@ suite('revocation', { timeout: 240_000 }, () => {
     }
   }
 
+  test('a streamed health query returns when its token gains or loses an instance', async () => {
+    const client = agents.get('client')!
+    for (const Node of ['one', 'two'])
+      await server.must('PUT', '/v1/catalog/register', { Node, Address: '10.0.0.1', Service: { Service: 'db' } })
+    const policyFor = (nodes: string[]) => ({
+      Name: 'some-nodes',
+      Rules: ['service "db"', ...nodes.map((node) => `node "${node}"`)]
+        .map((r) => `${r} { policy = "read" }`)
+        .join('\n'),
+    })
+    const { ID } = await server.must<{ ID: string }>('PUT', '/v1/acl/policy', policyFor(['one']))
+    const { SecretID } = await server.must<{ SecretID: string }>('PUT', '/v1/acl/token', { Policies: [{ ID }] })
+    let index = '1'
+    async function next(): Promise<string[]> {
+      const response = await get(client, `/v1/health/service/db?index=${index}&wait=10m`, SecretID)
+      assert.equal(response.headers.get('x-consul-query-backend'), 'streaming')
+      index = response.headers.get('x-consul-index')!
+      return ((await response.json()) as { Node: { Node: string } }[]).map(({ Node }) => Node.Node)
+    }
+    assert.deepEqual(await next(), ['one'])
+    for (const nodes of [['one', 'two'], ['two'], []]) {
+      const result = next()
+      await server.must('PUT', `/v1/acl/policy/${ID}`, policyFor(nodes))
+      assert.deepEqual(await result, nodes)
+    }
+  })
+
   test('a stream stays open if its token changes but keeps the permission', async () => {
     const client = agents.get('client')!
     const token = await server.must<{ AccessorID: string; SecretID: string }>('PUT', '/v1/acl/token', {
