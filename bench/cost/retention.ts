@@ -52,8 +52,8 @@ export async function checkRetention(session: Session, cases: readonly Case[]): 
   if (isFull) await session.replaceCluster()
 }
 
-/** The parameters that make an agent keep a result. */
-const CACHING = [{ cached: '' }, { index: '1' }, { stale: '' }]
+/** The parameters that make an agent keep a result. A read of an empty table would block on that index. */
+const CACHING = [{ cached: '' }, { index: '1', wait: '1ms' }, { stale: '' }]
 
 async function sendKeys(session: Session, cases: readonly Case[], turn: number): Promise<void> {
   for (const { operation, request, content, token } of cases) {
