@@ -37,6 +37,8 @@ const CONTENT_TYPE = /^application\/grpc($|[+;])/
 export interface ConnectionOwner extends ServerState {
   /** Calls `flush` at the end of this event loop tick. */
   flushSoon(connection: GrpcConnection): void
+  /** Whether this tick has time left for input. */
+  hasTime(): boolean
   onClosed(connection: GrpcConnection): void
 }
 
@@ -82,7 +84,10 @@ export class GrpcConnection implements ConnHandler, SessionHandler<StreamCall>, 
     if (this.#ready) this.#lastReadAt = this.server.host.now()
     this.#pingedAt = undefined
     this.session.append(Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length))
-    this.#readFrames()
+    if (this.server.hasTime()) return this.#readFrames()
+    // The requests of a thousand connections can arrive in one tick. `flush` reads them in its turn.
+    this.#setPaused(true)
+    this.scheduleFlush()
   }
 
   /** HTTP/2 has no use for a half-closed connection. */

@@ -71,6 +71,7 @@ export function makeGrpcServer({ host, methodAt, limits, meters, observe, log }:
       return method
     },
     flushSoon: (connection) => scheduler.defer('grpc', () => connection.flush()),
+    hasTime: () => scheduler.hasTime(),
     onClosed(connection) {
       connections.delete(connection)
       if (connections.size > 0) return
