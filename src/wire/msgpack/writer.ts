@@ -4,8 +4,8 @@
  */
 import { Buffer } from 'node:buffer'
 import { bytesFromText } from '../../base/text.ts'
-import { uninitialized } from '../uninitialized.ts'
 import { MsgpackError } from './format.ts'
+import { uninitialized } from './uninitialized.ts'
 
 const TWO_32 = 0x1_0000_0000
 const U64_MAX = 0xffff_ffff_ffff_ffffn

@@ -3,8 +3,8 @@
  * with a small protobuf in its `Extensions` field that identifies the chunk (docs/internals/fsm-and-snapshots.md).
  */
 import type { Term } from '../../base/units.ts'
+import { uninitialized } from '../msgpack/uninitialized.ts'
 import { decode, encode, message, ProtobufError, uint, uint64 } from '../protobuf/protobuf.ts'
-import { uninitialized } from '../uninitialized.ts'
 
 export const CHUNK_BYTES = 512 * 1024
 /** Consul limits values and transactions to 512 KiB by default, so real commands have only a few chunks. */
