@@ -149,7 +149,8 @@ suite('selects Node.js', () => {
   })
   test("with a heap limit for agents that follows the machine's memory", () => {
     const bin = published('heap')
-    const heapOn = (version: string) => launch(bin, pathWith(version), ['agent']).execArgv[1]
+    const heapOn = (version: string) =>
+      launch(bin, pathWith(version), ['agent']).execArgv.find((flag) => flag.includes('old-space'))
     assert.equal(heapOn('v26.1.0'), '--max-old-space-size-percentage=75')
     const bytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY)
     assert.equal(heapOn('v20.19.0'), `--max-old-space-size=${Math.floor((bytes * MEMORY_SHARE) / 2 ** 20)}`)
