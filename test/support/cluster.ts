@@ -72,7 +72,10 @@ export function makeCluster(options: { applied?: number } = {}): TestCluster {
 
   function proposal<M extends Method>(method: M, args: Args<M>, authorizer: Authorizer) {
     const definition = methods[method] as Write<M>
-    return store.read((txn) => definition.propose(txn, args, authorizer, env))
+    const first = store.read((txn) => definition.propose(txn, args, authorizer, env))
+    if ('response' in first || first.check === undefined) return first
+    const checked = store.read(first.check).drain()
+    return store.read((txn) => definition.propose(txn, args, authorizer, env, checked))
   }
 
   const cluster: TestCluster = {
@@ -109,7 +112,6 @@ export function makeCluster(options: { applied?: number } = {}): TestCluster {
       if (definition.kind === 'handler') throw new Error(`${method} is a handler, which this cluster cannot run`)
       const proposed = proposal(method, args, authorizer)
       if ('response' in proposed) return proposed.response
-      if (proposed.check !== undefined) store.read(proposed.check).drain()
       if (proposed.command.type === 'Txn') proposed.command.body.awaited = true
       const { result, index } = apply(proposed.command)
       if (result.kind === 'failed')

@@ -6,7 +6,7 @@
 import { startActivity } from '../../base/activity.ts'
 import type { Instant } from '../../base/units.ts'
 import { PendingWork } from '../../core/methods/pending-work.ts'
-import type { Env, Write } from '../../core/methods/table.ts'
+import type { Checked, Env, Write } from '../../core/methods/table.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
 import { ConsulError, kindFromText, refused } from '../../model/errors.ts'
@@ -69,7 +69,7 @@ export function makeLocalWrites(deps: LocalWritesDeps, leader: Pick<LeaderCalls,
     args: Args<M>,
     context: CallContext,
     waitingSince?: Instant,
-    isChecked = false,
+    checked?: Checked,
     delayedSince?: Instant,
   ): Promise<Reply<M>> {
     const found = resolveRequestToken(args)
@@ -79,19 +79,17 @@ export function makeLocalWrites(deps: LocalWritesDeps, leader: Pick<LeaderCalls,
     startActivity(context.activity)
     const proposal =
       definition.proposeInSteps === undefined
-        ? store.read((txn) => definition.propose(txn, args, authorizer, env))
+        ? store.read((txn) => definition.propose(txn, args, authorizer, env, checked))
         : await proposeInSteps(host, leader, definition.proposeInSteps(store, args, authorizer, env))
     if ('response' in proposal) return proposal.response
-    if (proposal.check !== undefined && !isChecked) {
-      await finishWork(host, store.read(proposal.check))
-      return writeNow(definition, args, context, waitingSince, true)
-    }
+    if (proposal.check !== undefined && checked === undefined)
+      return writeNow(definition, args, context, waitingSince, await finishWork(host, store.read(proposal.check)))
     const conflict = deps.pendingWrites?.conflict(proposal.command) ?? deps.kvRestores.conflict(proposal.command)
     if (conflict !== undefined) {
       const since = waitingSince ?? host.now()
       if (host.now() - since > config.rpcHoldTimeout) throw new ConsulError('refused', CONTENDED)
       await conflict
-      return writeNow(definition, args, context, since, isChecked, delayedSince)
+      return writeNow(definition, args, context, since, checked, delayedSince)
     }
     const delay = deps.logRoom?.delay(proposal.command, delayedSince)
     if (delay !== undefined) {
@@ -99,7 +97,7 @@ export function makeLocalWrites(deps: LocalWritesDeps, leader: Pick<LeaderCalls,
       await delay
       // Its caller may have written a newer value since it gave up.
       if (context.signal?.aborted) throw new ConsulError('shutting-down')
-      return writeNow(definition, args, context, undefined, isChecked, since)
+      return writeNow(definition, args, context, undefined, checked, since)
     }
     const outcome = replica.propose(proposal.command, authorizer.accessor)
     proposal.onProposed?.(outcome)

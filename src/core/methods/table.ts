@@ -92,8 +92,16 @@ export interface Proposal {
   command: Command
   /** Called as soon as the command is proposed. `outcome` settles once it is applied or has failed. */
   onProposed?(outcome: Promise<unknown>): void
-  /** Validation that needs time slices. It throws `ConsulError` to reject the request; otherwise `propose` runs again. */
-  check?(txn: ReadTxn): PendingWork<void>
+  /**
+   * Validation that needs time slices. It throws `ConsulError` to reject the request. Otherwise `propose` runs again,
+   * with its result, and that command replaces this one.
+   */
+  check?(txn: ReadTxn): PendingWork<Checked>
+}
+
+/** What a `check` has computed. The state may have changed since. */
+export interface Checked {
+  hashed?: { text: string; hash: Uint8Array }
 }
 
 export type Proposed<M extends Method> = (Proposal & { done?: Reply<M> }) | { response: Reply<M> }
@@ -112,7 +120,8 @@ export function inSteps<M extends Method>(
   return {
     serialized: true,
     proposeInSteps,
-    propose: (txn, ...rest) => drain(proposeInSteps({ read: (query) => query(txn) }, ...rest)),
+    propose: (txn, args, authorizer, env) =>
+      drain(proposeInSteps({ read: (query) => query(txn) }, args, authorizer, env)),
   }
 }
 
@@ -132,7 +141,7 @@ export type Write<M extends Method> = {
    * Returns the command to propose, with the reply in `done` if `reply` cannot derive it; or a response that needs no
    * command. Throws `ConsulError` to reject the request.
    */
-  propose(txn: ReadTxn, args: Args<M>, authorizer: Authorizer, env: Env): Proposed<M>
+  propose(txn: ReadTxn, args: Args<M>, authorizer: Authorizer, env: Env, checked?: Checked): Proposed<M>
   /** Set by `inSteps`. */
   proposeInSteps?: ProposeInSteps<M>
   /** Prefix for the error message when applying the command fails. */

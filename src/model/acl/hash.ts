@@ -9,7 +9,11 @@ import type { Covers } from '../field-tables.ts'
 import type { AclPolicy, AclRole, AclToken } from './acl.ts'
 import { variableOf } from './templates.ts'
 
-const hashOf = (parts: readonly string[]): Uint8Array => blake2b256(parts.map(bytesFromText))
+export const hashOf = (text: string): Uint8Array => blake2b256([bytesFromText(text)])
+
+export const tokenHash = (token: AclToken): Uint8Array => hashOf(hashedTokenText(token))
+export const policyHash = (policy: AclPolicy): Uint8Array => hashOf(hashedPolicyText(policy))
+export const roleHash = (role: AclRole): Uint8Array => hashOf(hashedRoleText(role))
 
 type Grants = Pick<AclRole, 'Policies' | 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
 
@@ -24,17 +28,17 @@ function identityParts({ ServiceIdentities, NodeIdentities, TemplatedPolicies }:
 
 const ids = (links: { ID: string }[] | null): string[] => (links ?? []).map(({ ID }) => ID)
 
-export function tokenHash(token: AclToken): Uint8Array {
+export function hashedTokenText(token: AclToken): string {
   const own = [token.Description, token.Type, token.Rules, token.Local ? 'local' : 'global']
-  return hashOf([...own, ...ids(token.Policies), ...ids(token.Roles), ...identityParts(token)])
+  return [...own, ...ids(token.Policies), ...ids(token.Roles), ...identityParts(token)].join('')
 }
 
-export function policyHash({ Name, Description, Rules, Datacenters }: AclPolicy): Uint8Array {
-  return hashOf([Name, Description, Rules, ...(Datacenters ?? [])])
+export function hashedPolicyText({ Name, Description, Rules, Datacenters }: AclPolicy): string {
+  return [Name, Description, Rules, ...(Datacenters ?? [])].join('')
 }
 
-export function roleHash(role: AclRole): Uint8Array {
-  return hashOf([role.Name, role.Description, ...ids(role.Policies), ...identityParts(role)])
+export function hashedRoleText(role: AclRole): string {
+  return [role.Name, role.Description, ...ids(role.Policies), ...identityParts(role)].join('')
 }
 
 // Compile-time check that no field is overlooked. A new field must be hashed above as Consul hashes it, or be excluded

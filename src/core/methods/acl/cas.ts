@@ -36,7 +36,7 @@ export const aclCasMethods = {
       requirePermission(authorizer, 'acl', 'write', '')
       await writeOf(args).before?.(state, args as Args<AclCasMethod>, authorizer, env)
     },
-    propose(txn, args, authorizer, env) {
+    propose(txn, args, authorizer, env, checked) {
       requirePermission(authorizer, 'acl', 'write', '')
       const write = writeOf(args)
       const { noun, row, isReplicated } = targetOf(txn, args)
@@ -49,7 +49,7 @@ export const aclCasMethods = {
         const found = row === undefined ? 'does not exist' : `has ModifyIndex ${row.ModifyIndex}`
         throw new ConsulError('acl-conflict', `${ERRORS['acl-conflict'].text}: the ${noun} ${found}`)
       }
-      const proposal = write.propose(txn, args as Args<AclCasMethod>, authorizer, env)
+      const proposal = write.propose(txn, args as Args<AclCasMethod>, authorizer, env, checked)
       if (!('command' in proposal)) return { response: {} }
       const { command, check } = proposal
       return check === undefined ? { command } : { command, check }

@@ -4,7 +4,7 @@ import { quoteGo } from '../../../base/go-quote.ts'
 import { Pace, type Slices } from '../../../base/slices.ts'
 import { uuidError } from '../../../base/uuid.ts'
 import type { AclPolicy, AclRole } from '../../../model/acl/acl.ts'
-import { policyHash, roleHash } from '../../../model/acl/hash.ts'
+import { hashedPolicyText, hashedRoleText } from '../../../model/acl/hash.ts'
 import { BUILTIN_POLICIES } from '../../../model/acl/policies.ts'
 import { POLICY_NAME, ROLE_NAME } from '../../acl/names.ts'
 import { parseRulesInSlices, repeatedKeyWarning, validateNewRules } from '../../acl/rules.ts'
@@ -13,9 +13,9 @@ import { linksIndex, policyByName, roleByName, roleWithCurrentLinks } from '../.
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { fold } from '../../store/engine/tables.ts'
 import { refused, requirePermission } from '../errors.ts'
-import { PendingWork } from '../pending-work.ts'
 import type { Env, MethodTable } from '../table.ts'
 import { normalizeLinks, normalizeNodeIdentities, normalizeServiceIdentities } from './grants.ts'
+import { hashedProposal } from './hashing.ts'
 import { vetId } from './ids.ts'
 import { notFound } from './token.ts'
 
@@ -36,7 +36,7 @@ export const aclPolicyMethods = {
     kind: 'write',
     serialized: true,
     errorPrefix: 'Failed to apply policy upsert request: ',
-    propose(txn, { Policy: requested }, authorizer, env) {
+    propose(txn, { Policy: requested }, authorizer, env, checked) {
       requirePermission(authorizer, 'acl', 'write', '')
       const ID = vetPolicy(txn, requested, env)
       const unchanged = policy(txn, ID)?.Rules === requested.Rules
@@ -48,10 +48,12 @@ export const aclPolicyMethods = {
         )
       }
       const Policy = { ...requested, ID, Rules }
-      return {
-        command: { type: 'ACLPolicySet', body: { Policies: [{ ...Policy, Hash: policyHash(Policy) }] } },
-        check: () => new PendingWork(validate(), () => {}),
-      }
+      return hashedProposal(
+        hashedPolicyText(Policy),
+        checked,
+        (Hash) => ({ type: 'ACLPolicySet', body: { Policies: [{ ...Policy, Hash }] } }),
+        validate,
+      )
     },
     reply(_result, command, _index, _authorizer, state) {
       const id = command.type === 'ACLPolicySet' ? (command.body.Policies?.[0]?.ID ?? '') : ''
@@ -120,7 +122,7 @@ export const aclRoleMethods = {
     kind: 'write',
     serialized: true,
     errorPrefix: 'Failed to apply role upsert request: ',
-    propose(txn, { Role: requested }, authorizer, env) {
+    propose(txn, { Role: requested }, authorizer, env, checked) {
       requirePermission(authorizer, 'acl', 'write', '')
       const normalized = {
         ...withNormalizedTemplates(requested),
@@ -129,8 +131,10 @@ export const aclRoleMethods = {
         ServiceIdentities: normalizeServiceIdentities(requested.ServiceIdentities, 'role'),
         NodeIdentities: normalizeNodeIdentities(requested.NodeIdentities, 'role'),
       }
-      const Roles = [{ ...normalized, Hash: roleHash(normalized) }]
-      return { command: { type: 'ACLRoleSet', body: { Roles, AllowMissingLinks: false } } }
+      return hashedProposal(hashedRoleText(normalized), checked, (Hash) => ({
+        type: 'ACLRoleSet',
+        body: { Roles: [{ ...normalized, Hash }], AllowMissingLinks: false },
+      }))
     },
     reply(_result, command, _index, _authorizer, state) {
       const id = command.type === 'ACLRoleSet' ? (command.body.Roles?.[0]?.ID ?? '') : ''

@@ -9,7 +9,7 @@ import { Pace, type Slices } from '../../../base/slices.ts'
 import { NANOS_PER_MS, NANOS_PER_SECOND, type Nanos, type WallMs } from '../../../base/units.ts'
 import { uuidError } from '../../../base/uuid.ts'
 import { type AclPolicy, type AclToken, ANONYMOUS_TOKEN_ID } from '../../../model/acl/acl.ts'
-import { policyHash, tokenHash } from '../../../model/acl/hash.ts'
+import { hashedTokenText, policyHash, tokenHash } from '../../../model/acl/hash.ts'
 import type { AclTokenListed, AclTokenListRequest, ExpandedToken } from '../../../model/acl/methods.ts'
 import { variableOf } from '../../../model/acl/templates.ts'
 import type { Command } from '../../../model/command.ts'
@@ -27,8 +27,9 @@ import { fold } from '../../store/engine/tables.ts'
 import type { Store } from '../../store/store.ts'
 import { refused, requireFeature, requirePermission } from '../errors.ts'
 import { tokenUse } from '../feature-uses.ts'
-import { type Env, type MethodTable, type Read, sliced } from '../table.ts'
+import { type Checked, type Env, type MethodTable, type Proposal, type Read, sliced } from '../table.ts'
 import { normalizeLinks, normalizeNodeIdentities, normalizeServiceIdentities } from './grants.ts'
+import { hashedProposal } from './hashing.ts'
 import { vetId } from './ids.ts'
 
 /** Prefix of the IDs reserved for Consul's built-in tokens. */
@@ -49,12 +50,12 @@ export const aclTokenMethods = {
     kind: 'write',
     serialized: true,
     errorPrefix: 'Failed to apply token write request: ',
-    propose(txn, { ACLToken, Create }, authorizer, env) {
+    propose(txn, { ACLToken, Create }, authorizer, env, checked) {
       requirePermission(authorizer, 'acl', 'write', '')
       const isNew = ACLToken.AccessorID === '' || Create === true
       if (isNew && ACLToken.AuthMethod !== '') throw refused('AuthMethod field is disallowed outside of login')
-      const token = isNew ? newToken(txn, ACLToken, env) : changedToken(txn, ACLToken, env)
-      return { command: tokenWrite(token) }
+      const token = isNew ? completedToken(txn, ACLToken, env) : changedToken(txn, ACLToken, env)
+      return tokenWrite(token, checked)
     },
     reply: (_result, command, _index, _authorizer, state) => writtenToken(state, command),
   },
@@ -63,7 +64,7 @@ export const aclTokenMethods = {
     kind: 'write',
     serialized: true,
     errorPrefix: 'Failed to apply token write request: ',
-    propose(txn, { ACLToken: requested }, authorizer, env) {
+    propose(txn, { ACLToken: requested }, authorizer, env, checked) {
       requirePermission(authorizer, 'acl', 'write', '')
       vetId('token', requested.AccessorID)
       const token = tokenByAccessor(txn, requested.AccessorID)
@@ -73,7 +74,7 @@ export const aclTokenMethods = {
       requireFeature(env, tokenUse(token), authorizer)
       const Description = requested.Description === '' ? token.Description : requested.Description
       const clone = { ...token, AccessorID: '', SecretID: '', Description, Hash: null, Type: '', Rules: '' }
-      return { command: tokenWrite(newToken(txn, clone, env)) }
+      return tokenWrite(completedToken(txn, clone, env), checked)
     },
     reply: (_result, command, _index, _authorizer, state) => writtenToken(state, command),
   },
@@ -213,9 +214,12 @@ export function visibleToken(token: AclToken, authorizer: Authorizer): AclToken 
   return untracked(authorizer).allowed('acl', 'write', '') ? token : { ...token, SecretID: HIDDEN }
 }
 
-function tokenWrite(token: AclToken): Command {
+function tokenWrite(token: AclToken, checked: Checked | undefined): Proposal {
   const options = { CAS: false, AllowMissingLinks: false, ProhibitUnprivileged: false, FromReplication: false }
-  return { type: 'ACLTokenSet', body: { ...options, Tokens: [token] } }
+  return hashedProposal(hashedTokenText(token), checked, (Hash) => ({
+    type: 'ACLTokenSet',
+    body: { ...options, Tokens: [{ ...token, Hash }] },
+  }))
 }
 
 /** Reads back the token that an applied command has written. */
@@ -234,6 +238,12 @@ export function writtenToken(state: Pick<Store, 'read'>, command: Command): AclT
  * @throws ConsulError refused
  */
 export function newToken(txn: ReadTxn, requested: AclToken, env: Env): AclToken {
+  const token = completedToken(txn, requested, env)
+  return { ...token, Hash: tokenHash(token) }
+}
+
+/** `newToken` without the hash. */
+function completedToken(txn: ReadTxn, requested: AclToken, env: Env): AclToken {
   requireWritableHere(requested, env)
   const AccessorID = unusedId(txn, requested.AccessorID, 'AccessorID', env)
   const SecretID = unusedId(txn, requested.SecretID, 'SecretID', env)
@@ -275,14 +285,13 @@ function changedToken(txn: ReadTxn, requested: AclToken, env: Env): AclToken {
 }
 
 function normalizeToken(txn: ReadTxn, token: AclToken): AclToken {
-  const normalized = {
+  return {
     ...withNormalizedTemplates(token),
     Roles: normalizeLinks(txn, 'role', token.Roles, 'token'),
     Policies: normalizeLinks(txn, 'policy', token.Policies, 'token'),
     ServiceIdentities: normalizeServiceIdentities(token.ServiceIdentities, 'token', token.Local),
     NodeIdentities: normalizeNodeIdentities(token.NodeIdentities, 'token'),
   }
-  return { ...normalized, Hash: tokenHash(normalized) }
 }
 
 function requireWritableHere({ Local }: AclToken, { tokens = 'all' }: Env): void {

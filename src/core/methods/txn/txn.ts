@@ -44,7 +44,7 @@ import { refused, requirePermission, requireUpgradedServers } from '../errors.ts
 import { txnProposal, validateExpireAfter } from '../kv/expiry.ts'
 import { authorizeIntentions } from '../mesh/stored-names.ts'
 import { PendingWork } from '../pending-work.ts'
-import type { Env, FoundOnce, MethodTable } from '../table.ts'
+import type { Checked, Env, FoundOnce, MethodTable } from '../table.ts'
 import { isDelete } from '../write-scope.ts'
 import { REPEATED_BYTES_MAX, RepeatedResults, ResultCollector } from './results.ts'
 
@@ -237,10 +237,15 @@ function isRead({ KV, Node, Service, Check }: TxnOp): boolean {
 }
 
 /** Refuses a write whose results would be too large, while nothing is committed yet. */
-function measureReads(txn: ReadTxn, reads: readonly TxnOp[], authorizer: Authorizer): PendingWork<void> {
+function measureReads(txn: ReadTxn, reads: readonly TxnOp[], authorizer: Authorizer): PendingWork<Checked> {
   const parts = previewReads(txn, reads)
   const collector = new ResultCollector(authorizer, REPEATED_BYTES_MAX)
-  return new PendingWork(collector.run(visible(txn, parts, authorizer), 'measure'), () => releaseReads(parts))
+  const visibleParts = visible(txn, parts, authorizer)
+  function* measure(): Slices<Checked> {
+    yield* collector.run(visibleParts, 'measure')
+    return {}
+  }
+  return new PendingWork(measure(), () => releaseReads(parts))
 }
 
 /** Deferred reads are filtered when they are performed. */
