@@ -4,7 +4,7 @@
  */
 import { Buffer } from 'node:buffer'
 import type { Slices } from '../../base/slices.ts'
-import { Writer } from './writer.ts'
+import { encodeWith, type Gap, Writer } from './writer.ts'
 
 /** About a millisecond of encoding small rows. */
 const SLICE_BYTES = 128 << 10
@@ -20,23 +20,31 @@ const writer = new Writer(4096)
 export function* encodeInSlices(write: Write, sliceBytes = SLICE_BYTES): Slices<Uint8Array> {
   const parts: Uint8Array[] = []
   /** What follows `parts`, last first. */
-  const rest: (Uint8Array | Write)[] = [write]
+  const rest: (Uint8Array | Gap)[] = [{ at: 0, fill: write }]
   for (let next = rest.pop(); next !== undefined; next = rest.pop()) {
     if (next instanceof Uint8Array) {
       parts.push(next)
       continue
     }
     if (parts.length > 0) yield
+    if (next.isEmbedded) {
+      const inner = yield* encodeInSlices(next.fill, sliceBytes)
+      parts.push(
+        encodeWith((w) => w.bytesHeader(inner.length)),
+        inner,
+      )
+      continue
+    }
     writer.clear()
     writer.deferFrom = sliceBytes
-    next(writer)
+    next.fill(writer)
     const gaps = writer.takeGaps()
     const bytes = writer.take()
     if (gaps.length === 0 && parts.length === 0) return bytes
     let end = bytes.length
-    for (const { at, fill } of gaps.reverse()) {
-      rest.push(bytes.subarray(at, end), fill)
-      end = at
+    for (const gap of gaps.reverse()) {
+      rest.push(bytes.subarray(gap.at, end), gap)
+      end = gap.at
     }
     parts.push(bytes.subarray(0, end))
   }

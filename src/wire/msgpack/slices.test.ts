@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
 import { drain } from '../../base/slices.ts'
 import { type Codec, int, list, map, struct, text, untyped } from '../schema.ts'
-import { decodeInSlices, encodeInSlices, encodeWith, Reader, ReadLimits, Writer } from './msgpack.ts'
+import { decodeInSlices, encodeInSlices, encodeWith, Reader, ReadLimits, type Writer } from './msgpack.ts'
 
 const row = struct({ A: list(list(int)), B: text, C: map(list(text)) })
 const reply = struct({ First: list(row), Index: int, Second: list(row) })
@@ -68,11 +68,7 @@ test('decoding in slices reads each element about once, also with two long lists
 /** As the requests of config entries are. */
 const embedded = <T>(codec: Codec<T>): Codec<T> => ({
   ...codec,
-  write(w, value) {
-    const inner = new Writer()
-    codec.write(inner, value)
-    w.bytes(inner.take())
-  },
+  write: (w, value) => w.embed((inner) => codec.write(inner, value)),
   read: (r) => codec.read(r.embedded(r.bytes()!)),
 })
 
@@ -83,6 +79,7 @@ test('embedded values are sliced too, and limits are charged as in one step', ()
   fc.assert(
     fc.property(values, fc.integer({ min: 1, max: 300 }), (value, sliceBytes) => {
       const bytes = encodeWith((w) => codec.write(w, value))
+      assert.deepEqual(Buffer.from(drain(encodeInSlices((w) => codec.write(w, value), sliceBytes))), Buffer.from(bytes))
       const limited = () => Object.assign(new Reader(bytes), { limits: new ReadLimits(allowance) })
       const [sliced, whole] = [limited(), limited()]
       assert.deepEqual(drain(decodeInSlices(sliced, codec.read, sliceBytes)), codec.read(whole))
@@ -92,6 +89,7 @@ test('embedded values are sliced too, and limits are charged as in one step', ()
   const long = embedded(list(int))
   const bytes = encodeWith((w) => long.write(w, Array(1000).fill(1)))
   assert.ok([...decodeInSlices(new Reader(bytes), long.read, 100)].length >= 10)
+  assert.ok([...encodeInSlices((w) => long.write(w, Array(1000).fill(1)), 100)].length >= 10)
 })
 
 test('a long string before a long list is not decoded for every slice', () => {

@@ -31,6 +31,8 @@ export type Dialect = 'plain' | 'event'
 export interface Gap {
   at: number
   fill(w: Writer): void
+  /** The content is a raw string of what `fill` writes. */
+  isEmbedded?: true
 }
 
 /** Appends values to a growing buffer. */
@@ -147,13 +149,32 @@ export class Writer {
 
   /** null is Go's nil slice, which is encoded differently from an empty one. */
   bytes(value: Uint8Array | null): void {
-    const length = value === null ? 0 : value.length
     if (value === null) this.nil()
-    else if (!this.#event) this.#rawHeader(length)
+    else {
+      this.bytesHeader(value.length)
+      this.append(value)
+    }
+  }
+
+  bytesHeader(length: number): void {
+    if (!this.#event) this.#rawHeader(length)
     else if (length < 0x100) this.#short(0xc4, length)
     else if (length < 0x10000) this.#header16(0xc5, length)
     else this.#header32(0xc6, length)
-    if (value !== null) this.append(value)
+  }
+
+  /** Writes a value inside a raw string. One that does not fit the slice becomes a gap as a whole, since its length comes first. */
+  embed(write: (w: Writer) => void): void {
+    const inner = new Writer(512)
+    inner.deferFrom = this.deferFrom - this.at
+    write(inner)
+    if (inner.#gaps === undefined) this.bytes(inner.take())
+    else {
+      this.#gaps ??= []
+      this.#gaps.push({ at: this.at, fill: write, isEmbedded: true })
+      // The attempt has used up the slice.
+      this.deferFrom = 0
+    }
   }
 
   arrayHeader(count: number): void {

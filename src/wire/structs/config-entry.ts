@@ -27,7 +27,7 @@ import {
 } from '../../model/config-entries/config-entry.ts'
 import { accessLogs } from '../../model/config-entries/proxy.ts'
 import type { QueryMeta } from '../../model/query.ts'
-import { encodeInSlices, MsgpackError, type Reader, Writer } from '../msgpack/msgpack.ts'
+import { encodeInSlices, MsgpackError, type Reader, type Writer } from '../msgpack/msgpack.ts'
 import {
   bool,
   type Codec,
@@ -56,11 +56,7 @@ const ENTRIES_MAX = 1 << 20
 /** A value that is nested in its own raw string. */
 function wrapped<T>(write: (w: Writer, value: T | undefined) => void, read: (r: Reader) => T, zero: () => T): Codec<T> {
   return {
-    write(w, value) {
-      const inner = new Writer(512)
-      write(inner, value)
-      w.bytes(inner.take())
-    },
+    write: (w, value) => w.embed((inner) => write(inner, value)),
     read(r) {
       const raw = r.bytes()
       if (raw === null) return zero()
