@@ -91,6 +91,16 @@ suite('a blocking query of the catalog follows', () => {
     assertFollows(cluster, ['Health.ChecksInState', { State: 'any', ...RACK }], register({ NodeMeta: {} }))
   })
 
+  test('the metadata of a node that has very many pairs, in one row of the read indexes', () => {
+    const { cluster, register } = setup()
+    const many = Object.fromEntries(Array.from({ length: 1000 }, (_, n) => [`k${n}`, 'v']))
+    const rows = () => cluster.store.read((txn) => [...txn.prefix('read-indexes', '')].length)
+    const before = rows()
+    assertFollows(cluster, ['Health.ChecksInState', { State: 'any', ...RACK }], register({ NodeMeta: many }))
+    assertFollows(cluster, ['Health.ChecksInState', { State: 'any', NodeMetaFilters: many }], register({}))
+    assert.ok(rows() - before < 5)
+  })
+
   test("a node's check that names a service on another node", () => {
     const { cluster, register } = setup()
     const Check = aCheck({ CheckID: 'stray', ServiceName: 'Web' })

@@ -16,6 +16,8 @@ import { destinationOf, fold, nameStem, nodePrefix, serviceKey, serviceNamePrefi
 import { catalogOf } from './peering/imported.ts'
 
 const ROWS_MAX = 1 << 14
+/** Twice the pairs of metadata that an agent allows its node. The catalog allows any number. */
+const TRACKED_PAIRS_MAX = 128
 
 /** What changed about a name. */
 export type ReadSubject =
@@ -40,7 +42,7 @@ export type ReadSubject =
   | 'node ID'
   /** Some node has changed in that respect. Its name is "". */
   | `node ${'count' | 'spelling' | 'fields'}`
-  /** A node with checks has got or lost the pair `key:value`. */
+  /** A node with checks has got or lost the pair `key:value`. With the name "": one with many pairs has changed. */
   | 'node metadata'
   /** The policy or role with that ID was created, renamed or deleted. */
   | 'ACL link'
@@ -67,6 +69,15 @@ export function raiseReadIndex(txn: WriteTxn, index: Index, subject: ReadSubject
 /** The index of the set of service names. Unlike that of all services, most registrations leave it unchanged. */
 export function serviceNamesIndex(txn: ReadTxn): Index {
   return readIndex(txn, 'service names', '') || txn.tableIndex('services')
+}
+
+/** The index of the set of nodes that have checks and all of these pairs. */
+export function nodeMetadataIndex(txn: ReadTxn, pairs: readonly [key: string, value: string][]): Index {
+  if (pairs.length === 0) return 0
+  let index = readIndex(txn, 'node metadata', '')
+  if (pairs.length > TRACKED_PAIRS_MAX) return index
+  for (const [key, value] of pairs) index = Math.max(index, readIndex(txn, 'node metadata', `${key}:${value}`))
+  return index
 }
 
 /** Must be called once per command, after all other writes. */
@@ -113,8 +124,14 @@ function ofNode(before: Node | undefined, after: Node | undefined, txn: ReadTxn)
   if (before === undefined || after === undefined) return [...keys, keyOf('node count', '')]
   if (before.Node !== after.Node) keys.push(keyOf('node spelling', ''))
   const [check] = catalogOf(txn, after.PeerName).prefix('checks', nodePrefix(after.Node))
-  if (check !== undefined) keys.push(...ofPairsOnlyIn(before, after), ...ofPairsOnlyIn(after, before))
+  if (check !== undefined) keys.push(...ofMetadata(before, after))
   return [...keys, keyOf('node fields', '')]
+}
+
+function ofMetadata(before: Node, after: Node): string[] {
+  if ([after, before].some(({ Meta }) => Object.keys(Meta ?? {}).length > TRACKED_PAIRS_MAX))
+    return [keyOf('node metadata', '')]
+  return [...ofPairsOnlyIn(before, after), ...ofPairsOnlyIn(after, before)]
 }
 
 function ofPairsOnlyIn(node: Node, other: Node): string[] {

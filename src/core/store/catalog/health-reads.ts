@@ -23,12 +23,13 @@ import {
   statusPrefix,
   tableIndexKey,
 } from '../engine/tables.ts'
-import { readIndex } from '../read-indexes.ts'
+import { nodeMetadataIndex, readIndex } from '../read-indexes.ts'
 import {
   foldTags,
   hasTags,
   type InstanceFilter,
   type MetaFilters,
+  type MetaPairs,
   matchesMeta,
   metaPairs,
   nodeOfService,
@@ -43,7 +44,8 @@ export function nodeChecks(txn: ReadTxn, nodeName: string): Found<IndexedHealthC
 /** Lists the checks of a service's instances, without node-level checks. */
 export function* serviceChecks(txn: ReadTxn, name: string, filters?: MetaFilters): Slices<Found<IndexedHealthChecks>> {
   const rows = txn.by('checks-by-service', serviceNamePrefix(name))
-  const isSelected = onNodes(txn, filters)
+  const wanted = metaPairs(filters)
+  const isSelected = onNodes(txn, wanted)
   if (isSelected === undefined)
     return { Index: txn.tableIndex('checks'), HealthChecks: orNull(yield* collectRows(rows)) }
   const index = Math.max(serviceIndex(txn, name, true, true), readIndex(txn, 'stray checks', name))
@@ -54,25 +56,18 @@ export function* serviceChecks(txn: ReadTxn, name: string, filters?: MetaFilters
     hasStray ||= owner?.Service.Service !== check.ServiceName
     return isSelected(check)
   })
-  return { Index: hasStray ? Math.max(index, metaIndex(txn, filters)) : index, HealthChecks: orNull(found) }
+  return { Index: hasStray ? Math.max(index, nodeMetadataIndex(txn, wanted)) : index, HealthChecks: orNull(found) }
 }
 
 /** @param state a status, or "any" */
 export function* checksInState(txn: ReadTxn, state: string, filters?: MetaFilters): Slices<Found<IndexedHealthChecks>> {
   const rows = state === 'any' ? txn.prefix('checks', '') : txn.by('checks-by-status', statusPrefix(state))
-  const index = Math.max(txn.tableIndex('checks'), metaIndex(txn, filters))
-  return { Index: index, HealthChecks: orNull(yield* collectRows(rows, onNodes(txn, filters))) }
-}
-
-function metaIndex(txn: ReadTxn, filters: MetaFilters): Index {
-  let index = 0
-  for (const [key, value] of metaPairs(filters))
-    index = Math.max(index, readIndex(txn, 'node metadata', `${key}:${value}`))
-  return index
-}
-
-function onNodes(txn: ReadTxn, filters: MetaFilters): ((check: HealthCheck) => boolean) | undefined {
   const wanted = metaPairs(filters)
+  const index = Math.max(txn.tableIndex('checks'), nodeMetadataIndex(txn, wanted))
+  return { Index: index, HealthChecks: orNull(yield* collectRows(rows, onNodes(txn, wanted))) }
+}
+
+function onNodes(txn: ReadTxn, wanted: MetaPairs): ((check: HealthCheck) => boolean) | undefined {
   if (wanted.length === 0) return undefined
   return (check) => matchesMeta(txn.get('nodes', nodeKey(check.Node))?.Meta ?? null, wanted)
 }
