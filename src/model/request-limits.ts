@@ -40,7 +40,7 @@ export function freeFormError(maps: readonly unknown[], raisedMax = () => 0): st
   return `Free-form fields, such as Config and Arguments, have more than ${FREE_FORM_VALUES_MAX} values in all`
 }
 
-/** The checks of one registration, and so of one service of an agent. */
+/** The checks of one registration, and so of one service of an agent; and each list of a session's checks. */
 export const CHECKS_MAX = 4096
 export const CHECKS_PROBLEM = `it has more than ${CHECKS_MAX} checks`
 

@@ -314,6 +314,11 @@ suite('Session.Apply', () => {
     test(`rejects: ${message}`, () => assert.throws(() => propose(fields), { code: 'refused', message }))
   }
 
+  test('rejects more checks than a registration may have', () => {
+    const ServiceChecks = Array.from({ length: 4097 }, (_, n) => ({ ID: `c${n}`, Namespace: '' }))
+    assert.throws(() => propose({ ServiceChecks }), { code: 'too-large', message: /more than 4096 checks/ })
+  })
+
   test('accepts any TTL within bounds, or none', () => {
     for (const TTL of ['', '0', '0s', '10s', '24h']) assert.equal(propose({ TTL }).TTL, TTL)
   })

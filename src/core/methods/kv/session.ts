@@ -6,8 +6,10 @@
 import { formatGoDuration, goDurationError, parseGoDuration } from '../../../base/go-duration.ts'
 import { quoteGo } from '../../../base/go-quote.ts'
 import { NANOS_PER_SECOND, type Nanos } from '../../../base/units.ts'
+import { ConsulError } from '../../../model/errors.ts'
 import type { IndexedSessions, Session, SessionRequest, SessionSpecificRequest } from '../../../model/kv/session.ts'
 import type { Found } from '../../../model/query.ts'
+import { CHECKS_MAX, CHECKS_PROBLEM } from '../../../model/request-limits.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { requireStoredPermission } from '../../acl/denied.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
@@ -83,6 +85,9 @@ function creation(txn: ReadTxn, args: SessionRequest, authorizer: Authorizer, en
     storedNodeName(txn, args.Session.Node),
     `node name ${quoteGo(args.Session.Node)}`,
   )
+  const { Checks, NodeChecks, ServiceChecks } = args.Session
+  if ([Checks, NodeChecks, ServiceChecks].some((checks) => (checks?.length ?? 0) > CHECKS_MAX))
+    throw new ConsulError('too-large', `Session too large: ${CHECKS_PROBLEM}`)
   const session = withBehavior(args.Session)
   if (session.TTL !== '') checkTtl(session.TTL, env.sessionTtlMin || TTL_MIN_NANOS)
   let id = env.uuid()
