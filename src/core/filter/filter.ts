@@ -13,7 +13,7 @@ import {
   totalCost,
 } from '../../base/go-regexp-budget.ts'
 import type { PatternCost } from '../../base/go-regexp-cost.ts'
-import { drain, type Slices } from '../../base/slices.ts'
+import type { Slices } from '../../base/slices.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { FilterError } from './errors.ts'
 import { compile } from './evaluate.ts'
@@ -230,10 +230,4 @@ export function* selectLazily<Row>(expression: string, fields: Fields, rows: rea
     return rows
   }
   return yield* new Filter(withConsulErrors(() => cached(expression, fields, () => false), '')).select(rows)
-}
-
-/** For callers that do not yield yet. */
-export function makeFilter(expression: string | undefined, fields: Fields): ((row: unknown) => boolean) | undefined {
-  const filter = compileFilter(expression, fields)
-  return filter && ((row) => drain(filter.select([row])).length > 0)
 }

@@ -78,6 +78,17 @@ export function findDuplicate(texts: readonly string[]): string | undefined {
   return undefined
 }
 
+/** Like `findDuplicate`, for a list that may be long. */
+export function* findDuplicateInSteps<T>(items: readonly T[], keyOf: (item: T) => string): Slices<string | undefined> {
+  const seen = new Set<string>()
+  for (const item of items) {
+    const key = keyOf(item)
+    if (seen.has(key)) return key
+    if (seen.add(key).size % ITEMS_PER_STEP === 0) yield
+  }
+  return undefined
+}
+
 /** Checks only the lengths of the name and its labels, not their characters. */
 export function isDomainName(name: string): boolean {
   const bare = name.endsWith('.') ? name.slice(0, -1) : name

@@ -4,7 +4,7 @@ import { PORT_MAX } from '../../base/host-port.ts'
 import { Pace, type Slices } from '../../base/slices.ts'
 import {
   countSet,
-  findDuplicate,
+  findDuplicateInSteps,
   firstError,
   firstErrorInSteps,
   isDomainName,
@@ -135,9 +135,11 @@ function hasInnerWildcard(host: string): boolean {
   return host.replace(/^\*\./, '').includes(WILDCARD)
 }
 
-export function terminatingGatewayError({ Services }: TerminatingGateway): string | undefined {
+export function* terminatingGatewayError({ Services }: TerminatingGateway): Slices<string | undefined> {
   const seen = new Set<string>()
+  const pace = new Pace()
   for (const { Name, CAFile, CertFile, KeyFile } of Services ?? []) {
+    if (pace.due(ITEM_UNITS)) yield
     if (Name === '') return 'Service name cannot be blank.'
     if (seen.has(Name)) return `Service "${Name}" was specified more than once within a namespace`
     seen.add(Name)
@@ -166,7 +168,7 @@ const LISTENER_LABEL = /^[a-z0-9]([-a-z0-9]*[a-z0-9])?$/
 export function* apiGatewayError({ Listeners }: ApiGateway): Slices<string | undefined> {
   const listeners = Listeners ?? []
   if (listeners.length === 0) return 'api gateway must have at least one listener'
-  const duplicate = findDuplicate(listeners.map(({ Name }) => Name))
+  const duplicate = yield* findDuplicateInSteps(listeners, ({ Name }) => Name)
   if (duplicate !== undefined) return `found multiple listeners with the name "${duplicate}"`
   yield
   const firstOnPort = new Map(listeners.toReversed().map((listener) => [listener.Port, listener]))
@@ -198,10 +200,10 @@ export function withParentKinds(parents: ResourceReference[] | null): ResourceRe
   return parents?.map((each) => ({ ...each, Kind: each.Kind || 'api-gateway' })) ?? null
 }
 
-export function parentsError(parents: ResourceReference[] | null): string | undefined {
+export function* parentsError(parents: ResourceReference[] | null): Slices<string | undefined> {
   const invalid = parents?.find(({ Kind }) => Kind !== 'api-gateway')
   if (invalid !== undefined) return `unsupported parent kind: "${invalid.Kind}", must be 'api-gateway'`
-  const duplicate = findDuplicate((parents ?? []).map(({ Name, SectionName }) => `${Name}/${SectionName}`))
+  const duplicate = yield* findDuplicateInSteps(parents ?? [], ({ Name, SectionName }) => `${Name}/${SectionName}`)
   return duplicate === undefined ? undefined : `route parents must be unique: ${duplicate}`
 }
 
@@ -230,7 +232,7 @@ export function* httpRouteError({ Hostnames, Parents, Rules }: HttpRoute): Slice
     if (host.includes(WILDCARD)) return `host "${host}" must not be a wildcard`
   }
   return (
-    parentsError(Parents) ??
+    (yield* parentsError(Parents)) ??
     (yield* firstErrorInSteps(Rules, 'Rules', ({ Matches }) => firstError(Matches, '.Matches', matchError)))
   )
 }

@@ -85,7 +85,7 @@ export function* entryErrorInSteps(entry: ConfigEntry): Slices<string | undefine
     case 'ingress-gateway':
       return metaError(entry.Meta) ?? (yield* ingressError(entry))
     case 'terminating-gateway':
-      return metaError(entry.Meta) ?? terminatingGatewayError(entry)
+      return metaError(entry.Meta) ?? (yield* terminatingGatewayError(entry))
     case 'service-intentions':
       return nameError(entry) ?? metaError(entry.Meta) ?? serviceIntentionsError(entry)
     case 'exported-services':
@@ -96,7 +96,7 @@ export function* entryErrorInSteps(entry: ConfigEntry): Slices<string | undefine
       return nameError(entry) ?? metaError(entry.Meta) ?? (yield* httpRouteError(entry))
     case 'tcp-route':
       if ((entry.Services ?? []).length > 1) return 'a tcp-route supports at most one service'
-      return nameError(entry) ?? metaError(entry.Meta) ?? parentsError(entry.Parents)
+      return nameError(entry) ?? metaError(entry.Meta) ?? (yield* parentsError(entry.Parents))
     case 'inline-certificate':
       return nameError(entry) ?? metaError(entry.Meta)
     case 'jwt-provider':

@@ -12,6 +12,7 @@ import type {
   ServiceTopology,
 } from '../../../model/catalog/internal.ts'
 import { byName, summarizeNodes, summarizeServices } from '../../../model/catalog/summarize.ts'
+import type { Intention } from '../../../model/mesh/intention.ts'
 import type { Found } from '../../../model/query.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { CHECK_SERVICE_NODE_FIELDS, compileFilter, NODE_INFO_FIELDS } from '../../filter/filter.ts'
@@ -22,7 +23,7 @@ import type { ReadTxn } from '../../store/engine/rows.ts'
 import { collectRows, filterRows, mapRows, SliceCounter, type Slices } from '../../store/engine/slices.ts'
 import { gatewayInstances, gatewayServices } from '../../store/mesh/connect-reads.ts'
 import { forEachService } from '../../store/mesh/each-service.ts'
-import { matchingIntentions } from '../../store/mesh/intention.ts'
+import { matchingIntentionsInSlices } from '../../store/mesh/intention.ts'
 import { serviceTopology } from '../../store/mesh/topology.ts'
 import { catalogOf } from '../../store/peering/imported.ts'
 import { PEERING_INDEX_KEY, peeringNames } from '../../store/peering/peering.ts'
@@ -100,23 +101,27 @@ export const internalMethods = {
     return yield* catalogOverview(txn)
   }),
 
-  'Internal.GatewayIntentions': {
-    kind: 'read',
-    run(txn, { Match }, authorizer) {
-      const [gateway, ...extra] = Match?.Entries ?? []
-      if (gateway === undefined || extra.length > 0) {
-        throw refused(`Expected 1 gateway name, got ${gateway === undefined ? 0 : extra.length + 1}`)
+  'Internal.GatewayIntentions': sliced<'Internal.GatewayIntentions'>(function* (txn, { Match }, authorizer) {
+    const [gateway, ...extra] = Match?.Entries ?? []
+    if (gateway === undefined || extra.length > 0) {
+      throw refused(`Expected 1 gateway name, got ${gateway === undefined ? 0 : extra.length + 1}`)
+    }
+    authorizeServiceRead(txn, authorizer, gateway.Name)
+    const { Index: listed, Services } = gatewayServices(txn, gateway.Name)
+    const Entries = (Services ?? []).map(({ Service }) => ({ Namespace: gateway.Namespace, Name: Service.Name }))
+    const { Index, Matches } = yield* matchingIntentionsInSlices(txn, { Type: 'destination', Entries })
+    // A wildcard intention matches once per service, so deduplicate.
+    const found = new Set<Intention>()
+    const slice = new SliceCounter()
+    for (const rows of Matches) {
+      for (const row of rows ?? []) {
+        found.add(row)
+        if (slice.full()) yield
       }
-      authorizeServiceRead(txn, authorizer, gateway.Name)
-      const { Index: listed, Services } = gatewayServices(txn, gateway.Name)
-      const Entries = (Services ?? []).map(({ Service }) => ({ Namespace: gateway.Namespace, Name: Service.Name }))
-      const { Index, Matches } = matchingIntentions(txn, { Type: 'destination', Entries })
-      // A wildcard intention matches once per service, so deduplicate.
-      const found = new Set(Matches.flatMap((rows) => rows ?? []))
-      const visibleRows = [...found].filter((row) => mayReadIntention(authorizer, row))
-      return { Index: Math.max(listed, Services === null ? 0 : Index), Intentions: visibleRows }
-    },
-  },
+    }
+    const visibleRows = yield* collectRows(found, (row) => mayReadIntention(authorizer, row))
+    return { Index: Math.max(listed, Services === null ? 0 : Index), Intentions: visibleRows }
+  }),
 
   'Internal.ServiceTopology': sliced<'Internal.ServiceTopology'>(function* (
     txn,

@@ -6,7 +6,13 @@ import type { NodeService } from '../../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { ConfigEntry } from '../../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import { COPIED_TAG_BYTES_MAX, COPIED_TAGS_PROBLEM, nameLengthError, tagBytes } from '../../../model/request-limits.ts'
+import {
+  COPIED_TAG_BYTES_MAX,
+  COPIED_TAGS_PROBLEM,
+  NAME_LENGTH_MAX,
+  nameLengthError,
+  tagBytes,
+} from '../../../model/request-limits.ts'
 import { ChainBudget, ChainTooLarge } from '../../discovery-chain/chain-budget.ts'
 import { compileChainInSteps } from '../../discovery-chain/discovery-chain.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
@@ -27,6 +33,13 @@ export function limitName(what: string, name: string): void {
 /** Protocols and gateway modes are free text, as in Consul, and are copied into every upstream and target. */
 export function limitEntryNames(entry: ConfigEntry): void {
   limitName('Name', entry.Name)
+  if (entry.Kind === 'service-intentions') {
+    for (const [i, { Name, Peer }] of (entry.Sources ?? []).entries()) {
+      if (Math.max(Name.length, Peer.length) <= NAME_LENGTH_MAX) continue
+      limitName(`Sources[${i}].Name`, Name)
+      limitName(`Sources[${i}].Peer`, Peer)
+    }
+  }
   if (entry.Kind !== 'service-defaults') return
   for (const settings of [entry, entry.UpstreamConfig?.Defaults]) {
     limitName('Protocol', settings?.Protocol ?? '')

@@ -29,16 +29,17 @@ import { timeOf } from '../../../model/time.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { trackVisibility, untracked } from '../../acl/denial-tracker.ts'
 import { requireStoredPermission } from '../../acl/denied.ts'
-import { INTENTION_FIELDS, makeFilter } from '../../filter/filter.ts'
+import { compileFilter, INTENTION_FIELDS } from '../../filter/filter.ts'
 import { deepEqual } from '../../store/catalog/same.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
+import { collectRows, filterRows, SliceCounter } from '../../store/engine/slices.ts'
 import {
   duplicateOf,
   intentionBetween,
   intentionById,
   intentions,
   intentionsCovering,
-  matchingIntentions,
+  matchingIntentionsInSlices,
   watchOnlyDestinations,
 } from '../../store/mesh/intention.ts'
 import {
@@ -50,7 +51,7 @@ import {
 } from '../../store/mesh/service-intentions.ts'
 import { limitName } from '../catalog/repetition-limits.ts'
 import { refused, requirePermission, requireUpgradedServers } from '../errors.ts'
-import { type Env, inSteps, type MethodTable } from '../table.ts'
+import { type Env, inSteps, type MethodTable, sliced } from '../table.ts'
 import { authorizeIntentions } from './stored-names.ts'
 
 const DEFAULT_NAMESPACE = 'default'
@@ -91,35 +92,32 @@ export const intentionMethods = {
     },
   },
 
-  'Intention.List': {
-    kind: 'read',
-    run(txn, args, authorizer) {
-      const filter = makeFilter(args.Filter, INTENTION_FIELDS)
-      const { Index, Intentions: all } = intentions(txn, args.Legacy)
-      const readable = authorizer.all ? all : all.filter((row) => mayReadIntention(authorizer, row))
-      const visibleRows = filter === undefined ? readable : readable.filter(filter)
-      return { Index, Intentions: args.Legacy === undefined ? visibleRows.flatMap(toLegacyRow) : visibleRows }
-    },
-  },
+  'Intention.List': sliced<'Intention.List'>(function* (txn, args, authorizer) {
+    const filter = compileFilter(args.Filter, INTENTION_FIELDS)
+    const { Index, Intentions: all } = intentions(txn, args.Legacy)
+    const readable = authorizer.all ? all : yield* filterRows(all, (row) => mayReadIntention(authorizer, row))
+    const visibleRows = filter === undefined ? readable : yield* filter.select(readable)
+    return { Index, Intentions: args.Legacy === undefined ? visibleRows.flatMap(toLegacyRow) : visibleRows }
+  }),
 
-  'Intention.Match': {
-    kind: 'read',
-    run(txn, { Match }, authorizer) {
-      if (Match === null || Match === undefined) throw refused('Match must be specified on args')
-      if ((Match.Entries?.length ?? 0) > MATCH_NAMES_MAX)
-        throw refused(`Too many names: at most ${MATCH_NAMES_MAX} can be matched in one request`)
-      for (const { Namespace } of Match.Entries ?? []) rejectNamespace('match entry', Namespace)
-      for (const { Name } of Match.Entries ?? []) if (Name !== '') authorizeIntentions(txn, authorizer, 'read', Name)
-      if (Match.Type === 'destination') watchOnlyDestinations(txn, Match.Entries ?? [])
-      const found = matchingIntentions(txn, Match)
-      if (authorizer.all) return found
-      // An intention that matched by wildcard is covered by the permission check above. Any other may differ in case
-      // from the requested name and needs its own check.
-      const end = (row: Intention) => (Match.Type === 'source' ? row.SourceName : row.DestinationName)
-      const readable = (row: Intention) => end(row) === WILDCARD || mayReadIntention(untracked(authorizer), row)
-      return { ...found, Matches: found.Matches.map((rows) => rows?.filter(readable) ?? null) }
-    },
-  },
+  'Intention.Match': sliced<'Intention.Match'>(function* (txn, { Match }, authorizer) {
+    if (Match === null || Match === undefined) throw refused('Match must be specified on args')
+    if ((Match.Entries?.length ?? 0) > MATCH_NAMES_MAX)
+      throw refused(`Too many names: at most ${MATCH_NAMES_MAX} can be matched in one request`)
+    for (const { Namespace } of Match.Entries ?? []) rejectNamespace('match entry', Namespace)
+    for (const { Name } of Match.Entries ?? []) if (Name !== '') authorizeIntentions(txn, authorizer, 'read', Name)
+    if (Match.Type === 'destination') watchOnlyDestinations(txn, Match.Entries ?? [])
+    const found = yield* matchingIntentionsInSlices(txn, Match)
+    if (authorizer.all) return found
+    // An intention that matched by wildcard is covered by the permission check above. Any other may differ in case
+    // from the requested name and needs its own check.
+    const end = (row: Intention) => (Match.Type === 'source' ? row.SourceName : row.DestinationName)
+    const readable = (row: Intention) => end(row) === WILDCARD || mayReadIntention(untracked(authorizer), row)
+    const slice = new SliceCounter()
+    const Matches: typeof found.Matches = []
+    for (const rows of found.Matches) Matches.push(rows && (yield* collectRows(rows, readable, slice)))
+    return { ...found, Matches }
+  }),
 
   'Intention.Check': {
     kind: 'read',

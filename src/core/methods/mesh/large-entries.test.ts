@@ -51,6 +51,8 @@ test('long lists are validated in slices', () => {
     overrides,
     completeEntry({ Kind: 'service-defaults', Name: 'web', Destination: { Addresses: hosts(), Port: 1 } }),
     completeEntry({ Kind: 'http-route', Name: 'web', Hostnames: hosts() }),
+    completeEntry({ Kind: 'tcp-route', Name: 'web', Parents: times((n) => ({ Kind: 'api-gateway', Name: `g${n}` })) }),
+    completeEntry({ Kind: 'terminating-gateway', Name: 'gw', Services: times((n) => ({ Name: `s${n}` })) }),
     completeEntry({
       Kind: 'api-gateway',
       Name: 'gw',
@@ -106,4 +108,27 @@ test("an intention's unused DefaultAddr, which is hashed, is limited like a name
 test("a peer's name, which every key of its catalog repeats, is limited in reads too", () => {
   const args = { ServiceName: 'web', PeerName: 'a'.repeat(1025) }
   assert.throws(() => mesh().call('Health.ServiceNodes', args), /Peer name is longer/)
+})
+
+test('the chains of many exported services are checked in slices', () => {
+  const Services = times((n) => ({ Name: `s${n}`, Consumers: [{ Peer: 'other' }] }))
+  const next = completeEntry({ Kind: 'exported-services', Name: 'default', Services })
+  mesh().store.read((txn) => assertSliced(checkGraphInSlices(txn, { kind: next.Kind, name: next.Name, next }), 'check'))
+})
+
+const intentions = (Name: string, names: string[]) =>
+  completeEntry({ Kind: 'service-intentions', Name, Sources: names.map((Name) => ({ Name, Action: 'allow' })) })
+
+test('many intentions are matched in slices', () => {
+  const { set, assertSlicedRead } = mesh()
+  set(intentions('web', hosts(2 * COUNT)))
+  set(completeEntry({ Kind: 'terminating-gateway', Name: 'gw', Services: [{ Name: 'web' }] }))
+  const to = (Name: string) => ({ Match: { Type: 'destination' as const, Entries: [{ Namespace: 'default', Name }] } })
+  assertSlicedRead('Intention.Match', to('web'))
+  assertSlicedRead('Internal.GatewayIntentions', to('gw'))
+})
+
+test("the sources of an entry's intentions are limited like names", () => {
+  const entry = intentions('web', ['db', 'a'.repeat(1025)])
+  assert.throws(() => mesh().set(entry), /Sources\[1\]\.Name is longer than 1024/)
 })

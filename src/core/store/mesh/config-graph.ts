@@ -73,7 +73,7 @@ export function* checkGraphInSlices(txn: ReadTxn, proposal: Proposal): Slices<vo
       if (next === undefined) validateProviderUnused(txn, name)
       return yield* checkServices(txn, proposal)
     case 'exported-services':
-      if (next !== undefined) checkExported(txn, next as ExportedServices)
+      if (next !== undefined) yield* checkExported(txn, next as ExportedServices)
       return
     case 'mesh':
       return

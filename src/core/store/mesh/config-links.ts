@@ -2,6 +2,8 @@
  * Validates references between config entries other than discovery chains: permissive mTLS, the JWT providers of
  * intentions, and the restrictions on exported services.
  */
+
+import { Pace, type Slices } from '../../../base/slices.ts'
 import {
   type ExportedServices,
   MESH_NAME,
@@ -71,8 +73,14 @@ function exportsOf(txn: ReadTxn, entry: ExportedServices): Set<string> {
   return names.add(entry.Name)
 }
 
-export function checkExported(txn: ReadTxn, entry: ExportedServices): void {
-  for (const name of exportsOf(txn, entry)) validateChainIsLocal(name, chainEntries(txn, name))
+const CHAIN_LOOKUP_UNITS = 4
+
+export function* checkExported(txn: ReadTxn, entry: ExportedServices): Slices<void> {
+  const pace = new Pace()
+  for (const name of exportsOf(txn, entry)) {
+    if (pace.due(CHAIN_LOOKUP_UNITS)) yield
+    validateChainIsLocal(name, chainEntries(txn, name))
+  }
 }
 
 /** The chain of an exported service must stay within this datacenter. */

@@ -15,6 +15,7 @@ import type {
 } from '../../../model/mesh/intention.ts'
 import { precedenceOf } from '../../../model/mesh/intention-rules.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
+import { collectRows, drain, SliceCounter, type Slices } from '../engine/slices.ts'
 import { setTableIndex } from '../engine/table-indexes.ts'
 import { configKey, fold, intentionEndPrefix, intentionEndsPrefix } from '../engine/tables.ts'
 import { watchOnlyEntriesRead } from '../engine/watch.ts'
@@ -136,17 +137,32 @@ export function intentions(txn: ReadTxn, legacy = false): { Index: Index; Intent
  * For each entry, returns the intentions that match it as source or destination, highest precedence first, or null if
  * none do.
  */
-export function matchingIntentions(
+export function matchingIntentions(txn: ReadTxn, match: IntentionQueryMatch): MatchingIntentions {
+  return drain(matchingIntentionsInSlices(txn, match))
+}
+
+interface MatchingIntentions {
+  Index: Index
+  Matches: (Intention[] | null)[]
+}
+
+export function* matchingIntentionsInSlices(
   txn: ReadTxn,
   { Type, Entries }: IntentionQueryMatch,
-): { Index: Index; Matches: (Intention[] | null)[] } {
-  const Matches = (Entries ?? []).map((entry) => {
-    const found = coveringEnds(entry).flatMap((end) =>
-      Type === 'source' ? fromSource(txn, end, entry.Name) : toDestination(txn, end),
-    )
-    return found.length === 0 ? null : found.sort(byPrecedence)
-  })
-  return { Index: intentionIndex(txn), Matches }
+): Slices<MatchingIntentions> {
+  const Index = intentionIndex(txn)
+  const slice = new SliceCounter()
+  const Matches: MatchingIntentions['Matches'] = []
+  for (const entry of Entries ?? []) {
+    let found: Intention[] = []
+    for (const end of coveringEnds(entry)) {
+      const rows = Type === 'source' ? fromSource(txn, end, entry.Name, slice) : toDestination(txn, end, slice)
+      found = found.concat(yield* rows)
+    }
+    Matches.push(found.length === 0 ? null : found.sort(byPrecedence))
+    if (slice.full()) yield
+  }
+  return { Index, Matches }
 }
 
 /** Narrows the watch of a read that only matches intentions by destination to the entries that they derive from. */
@@ -187,18 +203,25 @@ function coveringEnds({ Namespace, Name }: IntentionMatchEntry): IntentionMatchE
   return names
 }
 
-function toDestination(txn: ReadTxn, end: IntentionMatchEntry): Intention[] {
+function toDestination(txn: ReadTxn, end: IntentionMatchEntry, slice: SliceCounter): Slices<Intention[]> {
   const rows = txn.by('intentions-by-ends', intentionEndPrefix(end.Namespace, end.Name))
-  return [...rows].filter((row) => hasDestination(row, end))
+  return collectRows(rows, (row) => hasDestination(row, end), slice)
 }
 
 /** @param exactName sources of a config entry must match this case-sensitively */
-function fromSource(txn: ReadTxn, end: IntentionMatchEntry, exactName: string): Intention[] {
+function fromSource(
+  txn: ReadTxn,
+  end: IntentionMatchEntry,
+  exactName: string,
+  slice: SliceCounter,
+): Slices<Intention[]> {
   const prefix = intentionEndPrefix(end.Namespace, end.Name)
-  return [...txn.by('intentions-by-source', prefix)].filter(
+  return collectRows(
+    txn.by('intentions-by-source', prefix),
     ({ SourceNS, SourceName, fromEntry }) =>
       intentionEndPrefix(SourceNS, SourceName) === prefix &&
       (!fromEntry || SourceName === WILDCARD || SourceName === exactName),
+    slice,
   )
 }
 
