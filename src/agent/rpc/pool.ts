@@ -10,9 +10,9 @@ import { dialErrorMessage } from '../../host/net/dial-error.ts'
 import { schedulerOf } from '../../host/scheduler.ts'
 import { ConsulError, errorFromText } from '../../model/errors.ts'
 import type { Args, CancelSignal, Method, Reply } from '../../model/rpc.ts'
-import { decodeInSlices, MsgpackError } from '../../wire/msgpack/msgpack.ts'
+import { decodeInSlices, MsgpackError, type Writer } from '../../wire/msgpack/msgpack.ts'
 import { methodCodec } from '../../wire/rpc/methods.ts'
-import { encodeCall, type Received, type ResponseHeader, ResponseReader } from '../../wire/rpc/rpc.ts'
+import { encodeCallInSlices, type Received, type ResponseHeader, ResponseReader } from '../../wire/rpc/rpc.ts'
 import type { Codec } from '../../wire/schema.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
 import { Mux } from './mux.ts'
@@ -230,15 +230,34 @@ class CallStream implements DuplexHandler {
 
   call(seq: number, args: unknown, call: Call): void {
     const codec = methodCodec(call.method)!
-    let bytes: Uint8Array
-    try {
-      bytes = encodeCall(seq, call.method, (w) => codec.args.write(w, args as never), call.condition?.validator)
-    } catch (error) {
-      this.#release()
-      return call.reject(tooLarge(error))
-    }
+    const write = (w: Writer) => codec.args.write(w, args as never)
+    const slices = encodeCallInSlices(seq, call.method, write, call.condition?.validator)
     this.#current = call
-    this.#duplex?.write(bytes)
+    let first: IteratorResult<void, Uint8Array>
+    try {
+      first = slices.next()
+    } catch (error) {
+      return this.#failUnsent(call, error)
+    }
+    if (first.done === true) return this.#send(call, first.value)
+    schedulerOf(this.#host)
+      .run(slices)
+      .then(
+        (bytes) => this.#send(call, bytes),
+        (error) => this.#failUnsent(call, error),
+      )
+  }
+
+  /** The call may have been aborted while it was encoded. */
+  #send(call: Call, bytes: Uint8Array): void {
+    if (this.#current === call) this.#duplex?.write(bytes)
+  }
+
+  #failUnsent(call: Call, error: unknown): void {
+    if (this.#current !== call) return
+    this.#current = undefined
+    this.#release()
+    call.reject(tooLarge(error))
   }
 
   /** Fails the call and gives up the stream. That makes the server abort the call; a late response is discarded. */

@@ -152,6 +152,38 @@ suite('calls over the pool', { timeout: 120_000 }, () => {
     assert.equal(await pending, true)
   })
 
+  test('a long call is encoded over several ticks, and is not sent if it is aborted meanwhile', async () => {
+    const fixture = await open()
+    const answered = async (pending: Promise<unknown>, count: number, reply: unknown) => {
+      await until(() => fixture.calls.length === count)
+      fixture.calls.at(-1)!.resolve(reply)
+      await pending
+    }
+    await answered(fixture.pool.call(fixture.address, 'Status.Leader', {}), 1, '')
+    const controller = new AbortController()
+    let encoded = 0
+    const ServiceTags = new Proxy(Array(50_000).fill('twenty characters...'), {
+      get(tags, key) {
+        encoded += 1
+        return tags[key as never]
+      },
+    })
+    const { signal } = controller
+    const aborted = fixture.pool.call(
+      fixture.address,
+      'Health.ServiceNodes',
+      { ServiceName: 'a', ServiceTags },
+      { signal },
+    )
+    assert.ok(encoded > 0 && encoded < ServiceTags.length, `${encoded} reads in the first tick`)
+    controller.abort()
+    await assert.rejects(aborted, ConnectionLost)
+    const whole = fixture.pool.call(fixture.address, 'Health.ServiceNodes', { ServiceName: 'b', ServiceTags })
+    await answered(whole, 2, { Index: 1, Nodes: [] })
+    const received = fixture.calls[1]!.args as { ServiceName: string; ServiceTags: string[] }
+    assert.deepEqual([received.ServiceName, received.ServiceTags.length], ['b', 50_000])
+  })
+
   test('the error for a method that an older server lacks names the method and the server', async () => {
     const fixture = await open()
     const pending = fixture.pool.call(fixture.address, 'Operator.Usage', {})

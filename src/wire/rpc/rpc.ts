@@ -9,7 +9,7 @@ import { ByteCollector } from '../../base/byte-collector.ts'
 import { drain, type Slices } from '../../base/slices.ts'
 import { isAscii } from '../../base/text.ts'
 import type { QueryMeta } from '../../model/query.ts'
-import { encodeInSlices, encodeWith, MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
+import { encodeInSlices, encodeWith, MsgpackError, Reader, type Writer } from '../msgpack/msgpack.ts'
 import { ValueScanner } from '../msgpack/stream.ts'
 import { int, sparse, struct, text, textOf } from '../schema.ts'
 import { queryMeta } from './revalidation.ts'
@@ -53,14 +53,23 @@ const responseHeader = struct<ResponseHeader>({
   Meta: sparse(queryMeta),
 })
 
-const callWriter = new Writer(4096, 'plain', CALL_BYTES_MAX)
+export function encodeCall(seq: number, method: string, body: (w: Writer) => void, validator?: string): Uint8Array {
+  return drain(encodeCallInSlices(seq, method, body, validator))
+}
 
 /** Throws `MsgpackError` (too-large) for a request over the size limit. */
-export function encodeCall(seq: number, method: string, body: (w: Writer) => void, validator?: string): Uint8Array {
-  return encodeWith((w) => {
+export function* encodeCallInSlices(
+  seq: number,
+  method: string,
+  body: (w: Writer) => void,
+  validator?: string,
+): Slices<Uint8Array> {
+  const bytes = yield* encodeInSlices((w) => {
     callHeader.write(w, { Seq: seq, ServiceMethod: method, Validator: validator })
     body(w)
-  }, callWriter)
+  })
+  if (bytes.length > CALL_BYTES_MAX) throw new MsgpackError('too-large', `more than ${CALL_BYTES_MAX} bytes`, 0)
+  return bytes
 }
 
 export function encodeResponse(seq: number, method: string, body: (w: Writer) => void): Slices<Uint8Array> {
@@ -105,9 +114,9 @@ const ERROR_BYTES_MAX = 3900
 
 /** Omits the middle of a long error text, which is quoted input. Errors are recognized by the words around it. */
 export function shortError(error: string): string {
-  if (Buffer.byteLength(error) <= ERROR_BYTES_MAX) return error
+  if (error.length <= ERROR_BYTES_MAX && Buffer.byteLength(error) <= ERROR_BYTES_MAX) return error
   // A UTF-16 code unit takes up to three bytes.
-  const kept = isAscii(error) ? 1800 : 600
+  const kept = isAscii(error.slice(0, 1800)) && isAscii(error.slice(-1800)) ? 1800 : 600
   const omitted = `[${error.length - 2 * kept} characters omitted]`
   return `${error.slice(0, kept)}${omitted}${error.slice(-kept)}`.toWellFormed()
 }
