@@ -247,7 +247,10 @@ export class Tokens {
   }
 }
 
+const SURROGATE = /[\ud800-\udbff]/
+
 function charsIn(text: string): number {
+  if (!SURROGATE.test(text)) return text.length
   let count = 0
   for (const _ of text) count += 1
   return count
