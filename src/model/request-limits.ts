@@ -25,9 +25,7 @@ const FREE_FORM_VALUES_FREE = 32
 export function freeFormValues(maps: readonly unknown[]): number {
   let sum = 0
   for (const map of maps) {
-    if (typeof map !== 'object' || map === null) continue
-    let count = 0
-    for (const pending = [map]; pending.length > 0; ) count += countNext(pending)
+    const count = countValues(map)
     if (count > FREE_FORM_VALUES_FREE) sum += count
   }
   return sum
@@ -38,6 +36,25 @@ export function freeFormError(maps: readonly unknown[], raisedMax = () => 0): st
   const count = freeFormValues(maps)
   if (count <= FREE_FORM_VALUES_MAX || count <= raisedMax()) return undefined
   return `Free-form fields, such as Config and Arguments, have more than ${FREE_FORM_VALUES_MAX} values in all`
+}
+
+/** Of a service or check, counting every field: about 4,000 upstreams. Subscriptions and xDS convert a row in one step. */
+export const ROW_VALUES_MAX = 65_536
+
+/**
+ * @param stored returns the row that this one replaces. Agents repeat it in every sync, so its size stays allowed.
+ * @param count is asked only above the limit, and may leave out values that have a limit of their own
+ */
+export function rowSizeError<Row extends object>(
+  what: 'Service' | 'Check',
+  row: Row,
+  stored: () => Row | undefined,
+  count: (row: Row) => number = countValues,
+): string | undefined {
+  if (!hasMoreValuesThan(row, ROW_VALUES_MAX)) return undefined
+  const before = stored()
+  if (count(row) <= Math.max(ROW_VALUES_MAX, before === undefined ? 0 : count(before))) return undefined
+  return `${what} too large: it has more than ${ROW_VALUES_MAX} values, counting omitted fields`
 }
 
 /** The checks of one registration, and so of one service of an agent; and each list of a session's checks. */
@@ -95,12 +112,23 @@ export const ENTRY_LIST_MAX = 65_536
 /** The values of a decoded config entry, counting the fields that its body omits. Its cost to a server follows from them. */
 export const ENTRY_VALUES_MAX = 300_000
 
+/** Each route of a router is one in every proxy that calls it, and reads of the topology compile its chain in one step. */
+export const ROUTES_MAX = 10_000
+
 /** The subsets of a resolver, each of which is a cluster in every proxy that calls it, and the length of all their filters. */
 export const SUBSETS_MAX = 2048
 export const SUBSET_FILTER_CHARS_MAX = 64 << 10
 
 /** A message counts all the problems of a request, and lists this many. */
 export const LISTED_PROBLEMS_MAX = 100
+
+/** The list elements, fields and map entries at all levels. */
+export function countValues(value: unknown): number {
+  if (typeof value !== 'object' || value === null) return 0
+  let count = 0
+  for (const pending = [value]; pending.length > 0; ) count += countNext(pending)
+  return count
+}
 
 /** Whether the value holds more than `max` list elements, fields and map entries. It visits no more than that. */
 export function hasMoreValuesThan(value: object, max: number): boolean {

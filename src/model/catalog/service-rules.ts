@@ -6,7 +6,14 @@
  * they are accepted here so that 1.8 definitions keep working.
  */
 import { joinHostPort, PORT_MAX } from '../../base/host-port.ts'
-import { freeFormError, LISTED_PROBLEMS_MAX, nameLengthError } from '../request-limits.ts'
+import {
+  countValues,
+  freeFormError,
+  freeFormValues,
+  LISTED_PROBLEMS_MAX,
+  nameLengthError,
+  rowSizeError,
+} from '../request-limits.ts'
 import type { ExposePath, NodeService, ServiceKind, Upstream } from './catalog.ts'
 import { portsError, withDefaultPort } from './service-ports.ts'
 
@@ -21,18 +28,23 @@ export function isProxyOrGateway(kind: ServiceKind): boolean {
   return kind === 'connect-proxy' || GATEWAYS.has(kind)
 }
 
-/**
- * @param freeFormMax a higher limit of free-form values
- * @returns all validation errors in Consul's multierror format, or undefined
- */
-export function serviceError(given: NodeService, freeFormMax?: () => number): string | undefined {
+/** What raises the limits of a service in the catalog. Each is asked only above its limit. */
+export interface ServiceAllowance {
+  freeFormMax(): number
+  stored(): NodeService | undefined
+}
+
+/** @returns all validation errors in Consul's multierror format, or undefined */
+export function serviceError(given: NodeService, allowance?: ServiceAllowance): string | undefined {
+  const tooLarge = rowSizeError('Service', given, () => allowance?.stored(), declaredValues)
+  if (tooLarge !== undefined) return formatMultiError([tooLarge])
   const errors = [
     nameLengthError('Service name', given.Service),
     nameLengthError('Service ID', given.ID),
     nameLengthError('Proxy.DestinationServiceName', given.Proxy.DestinationServiceName),
     nameLengthError('Proxy.MeshGateway.Mode', given.Proxy.MeshGateway.Mode),
     portsError(given),
-    freeFormError(freeFormMaps(given), freeFormMax),
+    freeFormError(freeFormMaps(given), allowance?.freeFormMax),
   ].filter((error) => error !== undefined)
   const service = withDefaultPort(given)
   if (service.Kind === 'connect-proxy') validateProxy(service, errors)
@@ -49,6 +61,8 @@ export function freeFormMaps({ Proxy: { Config, Upstreams, EnvoyExtensions }, Co
     ...(EnvoyExtensions ?? []).map((each) => each.Arguments),
   ]
 }
+
+const declaredValues = (service: NodeService) => countValues(service) - freeFormValues(freeFormMaps(service))
 
 function isReachable({ Port, SocketPath = '' }: NodeService): boolean {
   return Port !== 0 || SocketPath !== ''

@@ -17,7 +17,7 @@ import type {
 import { checkType } from '../../../model/catalog/check-settings.ts'
 import type { HealthCheck } from '../../../model/catalog/health.ts'
 import { withDefaultPort } from '../../../model/catalog/service-ports.ts'
-import { serviceError } from '../../../model/catalog/service-rules.ts'
+import { type ServiceAllowance, serviceError } from '../../../model/catalog/service-rules.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { Found } from '../../../model/query.ts'
 import { CHECKS_MAX, CHECKS_PROBLEM } from '../../../model/request-limits.ts'
@@ -42,7 +42,7 @@ import {
   services,
 } from '../../store/catalog/catalog-reads.ts'
 import { overwriteOps } from '../../store/catalog/overwrite.ts'
-import { freeFormAllowance } from '../../store/catalog/stored-nesting.ts'
+import { serviceAllowance } from '../../store/catalog/stored-nesting.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { filterRows, SliceCounter, type Slices } from '../../store/engine/slices.ts'
 import { connectNodes, gatewayServices } from '../../store/mesh/connect-reads.ts'
@@ -54,7 +54,7 @@ import { wantedTags } from './health.ts'
 import { withPeerReads } from './imported.ts'
 import { mergedIndex, mergedServiceNodes, mergedServices } from './merge-central.ts'
 import { sortByDistance } from './near.ts'
-import { limitName, NodeGrowth, TagCopies } from './repetition-limits.ts'
+import { limitCheck, limitName, NodeGrowth, TagCopies } from './repetition-limits.ts'
 import { flagHidden, hasMeta, instanceRows, nodeReader, readsAll, serviceRowReader } from './visibility.ts'
 
 const ANY_ADDRESS = new Set(['0.0.0.0', '::', '[::]'])
@@ -271,7 +271,10 @@ function limitRepetition(txn: ReadTxn, { Node, Service, Checks }: RegisterReques
   if (!Checks?.length) return
   const copies = new TagCopies(txn, 'Registration')
   if (Service) copies.setService(Node, Service)
-  for (const check of Checks) copies.setCheck(check)
+  for (const check of Checks) {
+    limitCheck(txn, check)
+    copies.setCheck(check)
+  }
 }
 
 /**
@@ -285,7 +288,7 @@ export function authorizeService(
   requested: NodeService,
   authorizer: Authorizer,
 ): NodeService {
-  const service = vetService(requested, () => freeFormAllowance(txn, node, requested))
+  const service = vetService(requested, serviceAllowance(txn, node, requested))
   requirePermission(authorizer, 'service', 'write', service.Service)
   if (service.Kind === 'connect-proxy')
     requirePermission(authorizer, 'service', 'write', service.Proxy.DestinationServiceName)
@@ -296,8 +299,8 @@ export function authorizeService(
  * Validates a service and defaults its ID to its name and its port to the default of its named ports.
  * @throws ConsulError refused
  */
-export function vetService(given: NodeService, freeFormMax?: () => number): NodeService {
-  const problem = serviceError(given, freeFormMax)
+export function vetService(given: NodeService, allowance?: ServiceAllowance): NodeService {
+  const problem = serviceError(given, allowance)
   if (problem !== undefined) throw refused(problem)
   const requested = withDefaultPort(given)
   const service = requested.ID === '' && requested.Service !== '' ? { ...requested, ID: requested.Service } : requested

@@ -258,3 +258,46 @@ test('the free-form values of a service are limited in all, besides those of its
   register({ ...half, b: false })
   assert.throws(() => register({ ...tooMany, c: true }), /more than 32768 values/)
 })
+
+test('the values of a service and of a check are limited, unless the stored row has as many', () => {
+  const { call, apply } = makeCluster()
+  const proxy = (count: number) => {
+    const Upstreams = times(count, (i) => ({
+      ...withDefaults(upstream),
+      DestinationName: `s${i}`,
+      LocalBindPort: i + 1,
+    }))
+    const config = { ...NO_PROXY, DestinationServiceName: 'web', Upstreams }
+    return aService({ ID: 'p', Service: 'p', Kind: 'connect-proxy', Port: 1, Proxy: config })
+  }
+  const check = (count: number) => {
+    const { Definition, ...rest } = aCheck({ Node: 'n', CheckID: 'c' })
+    return { ...rest, Definition: { ...Definition, Header: { a: times(count, () => 'b') } } }
+  }
+  const registration = (upstreams: number, headers: number) =>
+    aRegistration({ Node: 'n', Service: proxy(upstreams), Checks: [check(headers)] })
+  const txnError = (op: Partial<TxnOp>) => {
+    try {
+      return call('Txn.Apply', { Ops: [{ ...NO_OP, ...op }] }).Errors?.[0]?.What ?? ''
+    } catch (error) {
+      return (error as Error).message
+    }
+  }
+  call('Catalog.Register', registration(4000, 60_000))
+  assert.throws(() => call('Catalog.Register', registration(6000, 1)), /Service too large: it has more than 65536/)
+  assert.throws(() => call('Catalog.Register', registration(1, 70_000)), /Check too large: it has more than 65536/)
+  assert.match(txnError({ Service: { Verb: 'set', Node: 'n', Service: proxy(6000) } }), /Service too large/)
+  assert.match(txnError({ Check: { Verb: 'set', Check: check(70_000) } }), /Check too large/)
+
+  apply({ type: 'Register', body: registration(6000, 70_000) })
+  call('Catalog.Register', registration(6000, 70_000))
+  assert.throws(() => call('Catalog.Register', registration(6001, 70_000)), /Service too large/)
+  assert.throws(() => call('Catalog.Register', registration(6000, 70_001)), /Check too large/)
+})
+
+test('the routes of a router are limited', () => {
+  const { set } = mesh()
+  const routes = (count: number) => router('web', Array(count).fill({}))
+  set(routes(10_000))
+  assert.throws(() => set(routes(10_001)), /Too many routes: a router may have 10000/)
+})

@@ -11,6 +11,7 @@ import {
   COPIED_TAGS_PROBLEM,
   NAME_LENGTH_MAX,
   nameLengthError,
+  rowSizeError,
   tagBytes,
 } from '../../../model/request-limits.ts'
 import { ChainBudget, ChainTooLarge } from '../../discovery-chain/chain-budget.ts'
@@ -28,6 +29,12 @@ const SIZING_KINDS = new Set<string>([...CHAIN_KINDS, 'service-defaults', 'proxy
 export function limitName(what: string, name: string): void {
   const problem = nameLengthError(what, name)
   if (problem !== undefined) throw refused(problem)
+}
+
+/** Every event of its service repeats a check. Its tags are those of the service, and are limited there. */
+export function limitCheck(txn: ReadTxn, { Node, CheckID, Definition }: HealthCheck): void {
+  const problem = rowSizeError('Check', Definition, () => txn.get('checks', checkKey(Node, CheckID))?.Definition)
+  if (problem !== undefined) throw new ConsulError('too-large', problem)
 }
 
 /** Protocols and gateway modes are free text, as in Consul, and are copied into every upstream and target. */

@@ -19,6 +19,7 @@ import {
   ENTRY_LIST_MAX,
   freeFormError,
   hasLongerList,
+  ROUTES_MAX,
   SUBSET_FILTER_CHARS_MAX,
   SUBSETS_MAX,
 } from '../../../model/request-limits.ts'
@@ -169,7 +170,7 @@ function* proposeEntry(
   const normalized = normalizedEntry(args.Entry)
   limitEntryNames(normalized)
   yield
-  const invalid = freeFormValuesError(normalized) ?? (yield* entryErrorInSteps(normalized))
+  const invalid = routesError(normalized) ?? freeFormValuesError(normalized) ?? (yield* entryErrorInSteps(normalized))
   if (invalid !== undefined) throw refused(invalid)
   for (const errorOf of [subsetsError, patternsError, certificateError]) {
     yield
@@ -229,6 +230,11 @@ function graphError(txn: ReadTxn, next: ConfigEntry): string | undefined {
 function sameContent(a: ConfigEntry, b: ConfigEntry): boolean {
   const content = (entry: ConfigEntry) => ({ ...entry, CreateIndex: 0, ModifyIndex: 0, Hash: 0n, Status: null })
   return deepEqual(content(a), content(b))
+}
+
+function routesError(entry: ConfigEntry): string | undefined {
+  const hasTooMany = entry.Kind === 'service-router' && (entry.Routes?.length ?? 0) > ROUTES_MAX
+  return hasTooMany ? `Too many routes: a router may have ${ROUTES_MAX}` : undefined
 }
 
 function subsetsError(entry: ConfigEntry): string | undefined {

@@ -39,7 +39,7 @@ import {
 } from '../catalog/acl.ts'
 import { authorizeService } from '../catalog/catalog.ts'
 import { importedAuthorizer } from '../catalog/imported.ts'
-import { limitName, NodeGrowth, TagCopies } from '../catalog/repetition-limits.ts'
+import { limitCheck, limitName, NodeGrowth, TagCopies } from '../catalog/repetition-limits.ts'
 import { refused, requirePermission, requireUpgradedServers } from '../errors.ts'
 import { txnProposal, validateExpireAfter } from '../kv/expiry.ts'
 import { authorizeIntentions } from '../mesh/stored-names.ts'
@@ -224,6 +224,7 @@ function limitRepetition(txn: ReadTxn, ops: readonly TxnOp[]): void {
   const counters = [new TagCopies(txn, 'Transaction'), growth]
   const isSet = (verb: string) => verb === 'set' || verb === 'cas'
   for (const { Service, Check } of ops) {
+    if (Check !== null && isSet(Check.Verb)) limitCheck(txn, Check.Check)
     for (const counter of counters) {
       if (Service !== null && isSet(Service.Verb)) counter.setService(Service.Node, Service.Service)
       if (Check !== null && isSet(Check.Verb)) counter.setCheck(Check.Check)

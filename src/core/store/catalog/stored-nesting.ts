@@ -4,7 +4,7 @@
  */
 
 import type { NodeService, RegisterRequest } from '../../../model/catalog/catalog.ts'
-import { freeFormMaps } from '../../../model/catalog/service-rules.ts'
+import { freeFormMaps, type ServiceAllowance } from '../../../model/catalog/service-rules.ts'
 import {
   PROXY_CONFIG_GLOBAL,
   type ProxyDefaults,
@@ -21,8 +21,12 @@ export function storedNesting(txn: ReadTxn, { Node, Service }: RegisterRequest):
   return levelsOf([...defaultMaps(txn, Service), ...storedMaps(txn, Node, Service)]) - 2
 }
 
+export function serviceAllowance(txn: ReadTxn, node: string, service: NodeService): ServiceAllowance {
+  return { freeFormMax: () => freeFormMax(txn, node, service), stored: () => storedService(txn, node, service) }
+}
+
 /** The number of free-form values that a registration of the service may have. */
-export function freeFormAllowance(txn: ReadTxn, node: string, service: NodeService): number {
+function freeFormMax(txn: ReadTxn, node: string, service: NodeService): number {
   const merged = FREE_FORM_VALUES_MAX + freeFormValues(defaultMaps(txn, service))
   return Math.max(merged, freeFormValues(storedMaps(txn, node, service)))
 }
@@ -37,8 +41,12 @@ function defaultMaps(txn: ReadTxn, service: NodeService): unknown[] {
   return [global?.Config, ...extensions.map(({ Arguments }) => Arguments)]
 }
 
-function storedMaps(txn: ReadTxn, node: string, { ID }: NodeService): unknown[] {
-  const stored = txn.get('services', serviceKey(node, ID))?.Service
+function storedService(txn: ReadTxn, node: string, { ID }: NodeService): NodeService | undefined {
+  return txn.get('services', serviceKey(node, ID))?.Service
+}
+
+function storedMaps(txn: ReadTxn, node: string, service: NodeService): unknown[] {
+  const stored = storedService(txn, node, service)
   return stored === undefined ? [] : freeFormMaps(stored)
 }
 
