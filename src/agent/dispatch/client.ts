@@ -80,6 +80,8 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
     const request = inDatacenter(args, config.datacenter)
     const use = requestUse(method, args)
     const transport = isRevalidated(method) ? sharedReads : pool
+    const lookup = leaderRoute.prepare(method, request as QueryOptions, router.of(config.datacenter))
+    if (lookup !== undefined) await lookup
     for (let tries = 1, skipped = 0; ; tries++) {
       if (stopped) throw new ConsulError('shutting-down')
       const servers = router.of(config.datacenter)

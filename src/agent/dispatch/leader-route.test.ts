@@ -75,3 +75,21 @@ test('the route follows an election, and avoids a leader that is unconfirmed, un
   servers[2]!.failed = true
   assert.equal(target(), undefined)
 })
+
+test('a list of the whole catalog waits for one lookup, and then goes to the leader', async () => {
+  const { servers, world, route, target } = setUp()
+  const prepare = (method: Method, args: QueryOptions = {}) =>
+    route.prepare(method, { Datacenter: 'dc1', ...args }, servers)
+  assert.equal(prepare('KVS.Get'), undefined)
+  assert.equal(prepare('Internal.NodeDump', { AllowStale: true }), undefined)
+  assert.equal(prepare('Health.ChecksInState', { MinQueryIndex: 1 }), undefined)
+  await Promise.all([prepare('Internal.NodeDump'), prepare('Health.ChecksInState')])
+  assert.equal(target('Internal.NodeDump'), 'b')
+  assert.equal(prepare('Internal.ServiceDump'), undefined)
+  assert.equal(world.lookups, 2)
+
+  world.now += ROUTE_MS
+  world.leaders = { a: 'b' }
+  await prepare('Internal.NodeDump')
+  assert.equal(target('Internal.NodeDump'), undefined)
+})

@@ -1,7 +1,8 @@
 /**
  * Lets a busy client agent send the calls that only the leader can serve straight to it, which spares a follower the
  * decoding and encoding of each. The route is only a hint: a server that no longer leads forwards the call as usual.
- * Other agents stay with their one server, so that a large datacenter does not connect to the leader as a whole.
+ * Other agents stay with their one server, so that a large datacenter does not connect to the leader as a whole,
+ * except to list the whole catalog: forwarding that costs a follower more than the leader spends on it.
  */
 import type { Instant, Millis } from '../../base/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
@@ -18,6 +19,12 @@ export const WINDOW_MS: Millis = 1_000
 export const ROUTE_MS: Millis = 3 * WINDOW_MS
 const LOOKUP_TIMEOUT_MS: Millis = 1_000
 
+const CATALOG_DUMPS: ReadonlySet<Method> = new Set([
+  'Health.ChecksInState',
+  'Internal.NodeDump',
+  'Internal.ServiceDump',
+] as const)
+
 export interface LeaderRouteDeps {
   host: Pick<Host, 'now'>
   datacenter: string
@@ -30,10 +37,20 @@ export class LeaderRoute {
   #expiresAt: Instant = 0
   #windowEnd: Instant = 0
   #calls = 0
-  #isLookingUp = false
+  #lookup: Promise<void> | undefined
 
   constructor(deps: LeaderRouteDeps) {
     this.#deps = deps
+  }
+
+  /** @returns the lookup for which the call should wait, if any */
+  prepare(
+    method: Method,
+    args: QueryOptions & ToDatacenter,
+    servers: readonly ServerInfo[],
+  ): Promise<void> | undefined {
+    if (!CATALOG_DUMPS.has(method) || !this.#mayRoute(method, args, servers)) return undefined
+    return this.#deps.host.now() < this.#expiresAt ? undefined : this.#sharedLookup(servers)
   }
 
   /**
@@ -42,13 +59,13 @@ export class LeaderRoute {
    * @returns the leader, if the call should go there
    */
   serverFor(method: Method, args: QueryOptions & ToDatacenter, servers: readonly ServerInfo[]): ServerInfo | undefined {
-    if (servers.length < 2 || args.Datacenter !== this.#deps.datacenter || !isForLeader(method, args)) return undefined
+    if (!this.#mayRoute(method, args, servers)) return undefined
     const now = this.#deps.host.now()
     if (now >= this.#windowEnd) {
       this.#windowEnd = now + WINDOW_MS
       this.#calls = 0
     }
-    if (++this.#calls === BUSY_CALLS && !this.#isLookingUp) void this.#lookUp(servers)
+    if (++this.#calls === BUSY_CALLS) void this.#sharedLookup(servers)
     return now < this.#expiresAt ? aliveAt(this.#address, servers) : undefined
   }
 
@@ -57,26 +74,35 @@ export class LeaderRoute {
     if (address === this.#address) this.#address = undefined
   }
 
+  #mayRoute(method: Method, args: QueryOptions & ToDatacenter, servers: readonly ServerInfo[]): boolean {
+    return servers.length > 1 && args.Datacenter === this.#deps.datacenter && isForLeader(method, args)
+  }
+
+  #sharedLookup(servers: readonly ServerInfo[]): Promise<void> {
+    this.#lookup ??= this.#lookUp(servers).then(() => {
+      this.#lookup = undefined
+    })
+    return this.#lookup
+  }
+
   /** The leader must confirm the address itself, which also shows that this agent can reach it. */
   async #lookUp(servers: readonly ServerInfo[]): Promise<void> {
     const { host, pool } = this.#deps
     const leaderOf = (address: string) => pool.call(address, 'Status.Leader', {}, { timeoutMs: LOOKUP_TIMEOUT_MS })
-    this.#isLookingUp = true
     try {
       const address = aliveAt(await leaderOf(servers[0]!.address), servers)?.address
       this.#address = address !== undefined && (await leaderOf(address)) === address ? address : undefined
       this.#expiresAt = host.now() + ROUTE_MS
     } catch {
       this.#address = undefined
-    } finally {
-      this.#isLookingUp = false
     }
   }
 }
 
 /** Blocking queries stay with the agent's server, since they would keep a connection to the leader open. */
 function isForLeader(method: Method, { AllowStale, MinQueryIndex }: QueryOptions): boolean {
-  return method === 'KVS.Apply' || (isRevalidated(method) && !AllowStale && !MinQueryIndex)
+  if (method === 'KVS.Apply') return true
+  return (isRevalidated(method) || CATALOG_DUMPS.has(method)) && !AllowStale && !MinQueryIndex
 }
 
 function aliveAt(address: string | undefined, servers: readonly ServerInfo[]): ServerInfo | undefined {
