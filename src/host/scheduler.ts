@@ -18,6 +18,7 @@ const SLICE_STEPS = 4096
 export type Lane =
   | 'http'
   | 'grpc'
+  | 'rpc'
   | 'requests'
   | 'replies'
   | 'watches'

@@ -225,6 +225,7 @@ class ProtocolSwitch {
       meters: portMeters(host.metrics),
       contain: containment(host, log),
       encoder,
+      scheduler: this.#scheduler,
       callers: host.callers,
     }
     this.#transfers = makeTransfers('RPC', reportLimit, afterOn(host), limits.transfers)

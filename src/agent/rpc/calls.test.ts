@@ -9,6 +9,7 @@ import { silentLog } from '../../base/log.ts'
 import { NO_METRICS } from '../../base/metrics.ts'
 import { TRANSFER_LIMITS } from '../../base/transfer-budget.ts'
 import type { Conn } from '../../host/host.ts'
+import { Scheduler, SLICE_MS } from '../../host/scheduler.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { METHOD_CODECS } from '../../wire/rpc/methods.ts'
 import { encodeCall, ResponseReader } from '../../wire/rpc/rpc.ts'
@@ -113,6 +114,37 @@ test('oversized arguments of an unauthenticated method are rejected without deco
   ])
   assert.deepEqual(called, ['ACL.Login', 'KVS.Get'])
   assert.deepEqual(reported, ['rpc_argument_size', 'rpc_argument_size'])
+})
+
+test('the calls of a crowd are served over several ticks, each stream in order', () => {
+  const ticks: (() => void)[] = []
+  let clock = 0
+  const scheduler = new Scheduler({ now: () => clock, soon: (run) => void ticks.push(run) })
+  const { args, reply } = METHOD_CODECS['KVS.Get']
+  const served: string[] = []
+  const caller = {
+    peek(_: string, { Key }: { Key: string }) {
+      clock += 1
+      served.push(Key)
+      return reply.zero()
+    },
+  } as unknown as Caller
+  const duplex = { from: 'x', unsent: 0, whenSent() {}, consumed() {}, destroy() {}, write() {}, end() {} }
+  const streams = Array.from(
+    { length: 100 },
+    () => new CallServer(duplex, { ...DEPS, caller, methods: 'all', scheduler }),
+  )
+  for (const [n, stream] of streams.entries())
+    for (const Key of [`${n}a`, `${n}b`]) stream.data(encodeCall(1, 'KVS.Get', (w) => args.write(w, { Key })))
+  streams[99]!.close()
+  assert.equal(served.length, SLICE_MS)
+  while (ticks.length > 0) {
+    const before = served.length
+    ticks.shift()!()
+    assert.ok(served.length - before <= SLICE_MS)
+  }
+  assert.equal(served.length, 198)
+  for (let n = 0; n < 99; n++) assert.ok(served.indexOf(`${n}a`) < served.indexOf(`${n}b`))
 })
 
 /** A stream on which each call lists that many keys. */

@@ -11,6 +11,7 @@ import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Slices } from '../../base/slices.ts'
 import { isIdempotent } from '../../core/methods/idempotent.ts'
+import type { Scheduler } from '../../host/scheduler.ts'
 import { Cancellation } from '../../model/cancellation.ts'
 import { ConsulError, ERRORS } from '../../model/errors.ts'
 import type { QueryMeta, QueryOptions } from '../../model/query.ts'
@@ -66,6 +67,8 @@ export interface CallsDeps {
   validators?: Validators
   /** If absent, requests are not counted. */
   requests?: PeerBudget | undefined
+  /** If absent, each call is served in the tick that reads it. */
+  scheduler?: Pick<Scheduler, 'hasTime' | 'defer'>
 }
 
 export class CallServer implements DuplexHandler {
@@ -157,23 +160,29 @@ export class CallServer implements DuplexHandler {
     this.#duplex.end()
   }
 
-  #run(): void {
-    while (!this.#busy && !this.#closed && !this.#blocked) {
+  /** @param hasTurn whether the scheduler has given this stream a turn, which is good for one call */
+  #run(hasTurn = false): void {
+    const { scheduler } = this.#deps
+    for (let isDue = hasTurn; !this.#busy && !this.#closed && !this.#blocked; isDue = false) {
       this.#activity = undefined
       this.#requests?.onServed()
-      if (this.#duplex.unsent > UNSENT_BYTES_MAX) {
-        this.#blocked = true
-        this.#duplex.whenSent(() => {
-          this.#blocked = false
-          this.#run()
-        })
-        return
-      }
-      const next = this.#waiting.shift()
-      if (next === undefined) return
+      if (this.#duplex.unsent > UNSENT_BYTES_MAX) return this.#duplex.whenSent(this.#block(false))
+      if (this.#waiting.length === 0) return
+      // The calls of thousands of agents can arrive in one tick, and Raft and gossip must not wait for them all.
+      if (!isDue && scheduler?.hasTime() === false) return scheduler.defer('rpc', this.#block(true))
+      const next = this.#waiting.shift()!
       this.#requests?.onServing(next)
       this.#credit()
       this.#serve(next)
+    }
+  }
+
+  /** @returns a function that continues serving */
+  #block(hasTurn: boolean): () => void {
+    this.#blocked = true
+    return () => {
+      this.#blocked = false
+      this.#run(hasTurn)
     }
   }
 
