@@ -146,7 +146,10 @@ function* httpFilters(
     return { callers, exceptions: bySource }
   })
   const rules = yield* rbacRules(sources, defaultAllow, denied)
-  config.clusters.push(...jwt.clusters.filter(({ name }) => !config.clusters.some((other) => other.name === name)))
+  if (jwt.clusters.length > 0) {
+    const existing = new Set(config.clusters.map(({ name }) => name))
+    config.clusters.push(...jwt.clusters.filter(({ name }) => !existing.has(name)))
+  }
   return [
     discovered(config, `consul.intentions.headers${suffix}`, headerCopier(permissions.flatMap(headersOf))),
     discovered(config, JWT_FILTER + suffix, jwt.filter),

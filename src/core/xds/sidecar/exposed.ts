@@ -13,6 +13,7 @@ export function addExposedPaths(sidecar: Sidecar, localCluster: string): void {
   const { reader, proxy, settings, config } = sidecar
   const { Expose, DestinationServiceID, LocalServicePort } = proxy.service.Proxy
   const checks = Expose.Checks ? reader.read('exposedChecks', { serviceId: DestinationServiceID }) : []
+  const clusters = new Set(config.clusters.map(({ name }) => name))
   for (const path of [...(Expose.Paths ?? []), ...checks.map(checkPath)]) {
     const { Path, ListenerPort, LocalPathPort } = path
     if (!isPort(ListenerPort) || !(isPort(LocalPathPort) || LocalPathPort === LocalServicePort)) {
@@ -22,8 +23,8 @@ export function addExposedPaths(sidecar: Sidecar, localCluster: string): void {
     const protocol = path.Protocol.toLowerCase() || 'http'
     const sharesCluster = LocalPathPort === LocalServicePort && (!isHttp2(protocol) || isHttp2(settings.protocol))
     const cluster = sharesCluster ? localCluster : `exposed_cluster_${LocalPathPort}`
-    if (!config.clusters.some(({ name }) => name === cluster))
-      config.clusters.push(appCluster(sidecar, cluster, LocalPathPort, protocol))
+    if (!clusters.has(cluster)) config.clusters.push(appCluster(sidecar, cluster, LocalPathPort, protocol))
+    clusters.add(cluster)
     config.listeners.push(exposedListener(sidecar, path, protocol, cluster))
   }
 }

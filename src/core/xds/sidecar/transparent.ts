@@ -139,10 +139,11 @@ function upstreamAddresses(reader: CatalogReader, request: ChainRequest): Addres
   const scope = { datacenter, trustDomain: reader.read('trustDomain', {}) }
   const instancesOf = (service: string) => reader.read('instances', { service, datacenter, connect: true })
   const targets = Object.values(chain.Targets ?? {}).filter((target) => target.Datacenter === datacenter)
-  const services = [...new Set([own, ...targets.map(({ Service }) => Service)])].sort()
+  const targetsOf = Map.groupBy(targets, ({ Service }) => Service)
+  const services = [...new Set([own, ...targetsOf.keys()])].sort()
 
   const direct = reader.each(services, (service): Addresses['direct'] => {
-    const target = targets.find(({ Service }) => Service === service)
+    const target = targetsOf.get(service)?.[0]
     const addresses: Record<string, number> = {}
     for (const instance of instancesOf(service)) {
       const { Node, Service } = instance
