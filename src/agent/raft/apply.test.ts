@@ -6,6 +6,7 @@ import { drain } from '../../core/store/engine/slices.ts'
 import { makeStore } from '../../core/store/store.ts'
 import { sampleCheck } from '../../core/store/testing/samples.ts'
 import type { Command } from '../../model/command.ts'
+import { completeEntry } from '../../model/config-entries/config-entry.ts'
 import { ChunkAssembler } from '../../wire/raft/chunking.ts'
 import { encodeCommand } from '../../wire/raft/command.ts'
 import { startEntry } from './apply.ts'
@@ -26,4 +27,31 @@ test('a small command is applied at once, and a large one in the tick after its 
   assert.deepEqual([store.applied, store.count('checks')], [1, 10])
   drain(slices)
   assert.deepEqual([store.applied, store.count('checks')], [2, 1000])
+})
+
+const many = <T>(make: (name: string) => T) => Array.from({ length: 20_000 }, (_, n) => make(`name-${n}`))
+const exported = completeEntry({
+  Kind: 'exported-services',
+  Name: 'default',
+  Services: many((Name) => ({ Name, Consumers: [{ Peer: 'p' }] })),
+})
+const Session = { ID: '00000000-0000-4000-8000-000000000001', ServiceChecks: many((ID) => ({ ID })) }
+
+for (const [type, body] of [
+  ['Txn', { Ops: [{ Session: { Verb: 'delete', Session } }] }],
+  ['PreparedQuery', { Op: 'delete', Query: { Service: { Failover: { Targets: many((Peer) => ({ Peer })) } } } }],
+] as const) {
+  test(`a long ${type} command is decoded in time slices`, () => {
+    const data = encodeCommand({ type, body } as unknown as Command)
+    const entry: Entry = { type: 'command', index: 1, term: 1, data, extensions: null }
+    const slices = startEntry(makeStore(memoryRows()), new ChunkAssembler(), entry)!
+    assert.ok(!('kind' in slices))
+    assert.ok([...slices].length > 5)
+  })
+}
+
+test('the chains of many exported services are validated in time slices', () => {
+  const slices = makeStore(memoryRows()).start(1, { type: 'ConfigEntry', body: { Op: 'upsert', Entry: exported } })
+  assert.ok(!('result' in slices))
+  assert.ok([...slices].length > 5)
 })

@@ -157,10 +157,12 @@ export function decodeCommand(data: Uint8Array): Command | OpaqueCommand {
   return withStamp(type, BODIES[type].read(reader), data, reader)
 }
 
+const DOCUMENT_TYPES: ReadonlySet<NumberedType> = new Set(['ConfigEntry', 'Register', 'Txn', 'PreparedQuery'] as const)
+
 /** Like `decodeCommand`, for the commands with a document that can have very many values. Undefined for the others. */
 export function decodeDocumentCommand(data: Uint8Array): Slices<Command> | undefined {
   const type = TYPES.get(data[0]!)
-  return type === 'ConfigEntry' || type === 'Register' ? decodeInSteps(type, data) : undefined
+  return type !== undefined && DOCUMENT_TYPES.has(type) ? decodeInSteps(type, data) : undefined
 }
 
 function* decodeInSteps(type: NumberedType, data: Uint8Array): Slices<Command> {

@@ -38,7 +38,12 @@ function servicesIn(state: State, entry: ConfigEntry): number {
 }
 
 /** An estimate of the other chains to validate. A service of an ingress gateway brings in all of the gateway's. */
-function servicesValidated(state: State, { Kind, Name }: ConfigEntry): number {
+function servicesValidated(state: State, entry: ConfigEntry): number {
+  const { Kind, Name } = entry
+  if (Kind === 'exported-services') {
+    const services = entry.Services ?? []
+    return services.length + (services.some((each) => each.Name === WILDCARD) ? state.count('config-entries') : 0)
+  }
   if (Kind === 'proxy-defaults') return state.count('config-entries') + state.count('config-references')
   if (Kind === 'service-intentions') return 0
   return state.read((txn) => isBehindIngress(txn, Name)) ? state.count('config-references') : 0
