@@ -108,6 +108,8 @@ test('long strings and wide maps are limited, and less so for a token that may w
   await read('Catalog.Register', { Token, Node: longest, Address: longest })
   await assert.rejects(read('Catalog.Register', { Node: longest, Address: longest }), { code: 'permission-denied' })
   await assert.rejects(read('Catalog.Register', { Token, Node: `${longest}a` }), /2097152 bytes per string/)
+  await read('Catalog.Register', { Token, Node: '\udcff'.repeat(TEXT_BYTES_MAX / 4) })
+  await assert.rejects(read('Catalog.Register', { Token, Node: '\udcff'.repeat(1 << 20) }), /bytes per string/)
   await read('ACL.PolicySet', { Token, Policy: { Rules: longest.repeat(3) } })
   await read('KVS.Get', { Key: 'a'.repeat(1 << 20) })
   await assert.rejects(read('KVS.Get', { Key: '\udcff'.repeat(1 << 20) }), /2097152 bytes of text/)

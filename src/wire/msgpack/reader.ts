@@ -445,8 +445,10 @@ export class Reader {
     const size = to - from
     if (size > limits.allowance.textBytes) throw this.#error('too-long', 'a string is too long')
     const isInvalid = size > HEAP_BYTES && !isUtf8(this.#bytes.subarray(from, to))
-    limits.allTextBytes -= isInvalid ? size * INVALID_TEXT_COST : size
+    const cost = isInvalid ? size * INVALID_TEXT_COST : size
+    limits.allTextBytes -= cost
     if (limits.allTextBytes < 0) throw this.#error('too-much-text', 'too much text')
+    if (cost > limits.allowance.textBytes) throw this.#error('too-long', 'a string is too long')
   }
 
   #next(): number {
