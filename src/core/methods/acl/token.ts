@@ -96,17 +96,22 @@ export const aclTokenMethods = {
     reply: () => '',
   },
 
-  'ACL.TokenBatchRead': {
-    kind: 'read',
-    run(txn, { AccessorIDs }, authorizer) {
-      const found = (AccessorIDs ?? []).flatMap((id) => tokenByAccessor(txn, id) ?? [])
-      const Index = Math.max(txn.tableIndex('acl-tokens'), linksIndex(txn, found))
-      if (!authorizer.allowed('acl', 'read', ''))
-        return { Index, Tokens: [], Redacted: false, Removed: found.length > 0 }
-      const Tokens = found.map((token) => visibleToken(tokenWithCurrentLinks(txn, token), authorizer))
-      return { Index, Tokens, Redacted: Tokens.some(({ SecretID }) => SecretID === HIDDEN), Removed: false }
-    },
-  },
+  'ACL.TokenBatchRead': sliced<'ACL.TokenBatchRead'>(function* (txn, { AccessorIDs }, authorizer) {
+    const mayRead = authorizer.allowed('acl', 'read', '')
+    const slice = new SliceCounter()
+    const Tokens: AclToken[] = []
+    let Index = txn.tableIndex('acl-tokens')
+    let Removed = false
+    for (const id of AccessorIDs ?? []) {
+      if (slice.full()) yield
+      const token = tokenByAccessor(txn, id)
+      if (token === undefined) continue
+      Index = Math.max(Index, linksIndex(txn, [token]))
+      if (mayRead) Tokens.push(visibleToken(tokenWithCurrentLinks(txn, token), authorizer))
+      else Removed = true
+    }
+    return { Index, Tokens, Redacted: Tokens.some(({ SecretID }) => SecretID === HIDDEN), Removed }
+  }),
 } satisfies Partial<MethodTable>
 
 /** Server settings that are included in an expanded token response. */

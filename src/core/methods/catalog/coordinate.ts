@@ -8,6 +8,7 @@ import { filterRows } from '../../store/engine/slices.ts'
 import { refused, requirePermission } from '../errors.ts'
 import { type MethodTable, sliced } from '../table.ts'
 import { authorizeNode, storedNodeName } from './acl.ts'
+import { limitName } from './repetition-limits.ts'
 
 export const coordinateMethods = {
   'Coordinate.ListDatacenters': { kind: 'handler' },
@@ -44,6 +45,7 @@ export function coordinateUpdate(
   const { Node, Segment, Coord } = args
   if (Coord === null || !isValid(Coord)) throw refused('invalid coordinate')
   if (Coord.Vec?.length !== own.Vec?.length) throw refused('incompatible coordinate')
+  limitName('Node name', Node)
   authorizeNode(txn, authorizer, Node)
   return { Node, Segment: Segment ?? '', Coord }
 }

@@ -84,7 +84,8 @@ function preferStale({ context, params, path }: RpcExchange, options: QueryOptio
 
 /** Reads three directives: must-revalidate, max-age and stale-if-error. Both values are integer seconds. */
 export function readCacheControl(header: string, options: QueryOptions): void {
-  for (const part of header.toLowerCase().split(',')) {
+  // No directive that matters is shorter than `max-age=`, and a header may hold a million commas.
+  for (const [part] of header.toLowerCase().matchAll(/[^,]{8,}/g)) {
     const directive = part.trim()
     if (directive === 'must-revalidate') options.MustRevalidate = true
     else if (directive.startsWith('max-age=')) {
