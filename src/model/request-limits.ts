@@ -38,12 +38,12 @@ export function freeFormError(maps: readonly unknown[], raisedMax = () => 0): st
   return `Free-form fields, such as Config and Arguments, have more than ${FREE_FORM_VALUES_MAX} values in all`
 }
 
-/** Of a service or check, counting every field: about 4,000 upstreams. Subscriptions and xDS convert a row in one step. */
+/** Of a service or check, counting every field: about 5,000 upstreams. Subscriptions and xDS convert a row in one step. */
 export const ROW_VALUES_MAX = 65_536
 
 /**
  * @param stored returns the row that this one replaces. Agents repeat it in every sync, so its size stays allowed.
- * @param count is asked only above the limit, and may leave out values that have a limit of their own
+ * @param count may leave out values that have a limit of their own
  */
 export function rowSizeError<Row extends object>(
   what: 'Service' | 'Check',
@@ -51,9 +51,10 @@ export function rowSizeError<Row extends object>(
   stored: () => Row | undefined,
   count: (row: Row) => number = countValues,
 ): string | undefined {
-  if (!hasMoreValuesThan(row, ROW_VALUES_MAX)) return undefined
+  const values = count(row)
+  if (values <= ROW_VALUES_MAX) return undefined
   const before = stored()
-  if (count(row) <= Math.max(ROW_VALUES_MAX, before === undefined ? 0 : count(before))) return undefined
+  if (before !== undefined && values <= count(before)) return undefined
   return `${what} too large: it has more than ${ROW_VALUES_MAX} values, counting omitted fields`
 }
 
@@ -122,11 +123,14 @@ export const SUBSET_FILTER_CHARS_MAX = 64 << 10
 /** A message counts all the problems of a request, and lists this many. */
 export const LISTED_PROBLEMS_MAX = 100
 
-/** The list elements, fields and map entries at all levels. */
-export function countValues(value: unknown): number {
+/** The list elements, fields and map entries at all levels, except for the content of `omitted`. */
+export function countValues(value: unknown, omitted?: ReadonlySet<unknown>): number {
   if (typeof value !== 'object' || value === null) return 0
   let count = 0
-  for (const pending = [value]; pending.length > 0; ) count += countNext(pending)
+  for (const pending = [value]; pending.length > 0; ) {
+    if (omitted?.has(pending.at(-1))) pending.pop()
+    else count += countNext(pending)
+  }
   return count
 }
 

@@ -6,14 +6,7 @@
  * they are accepted here so that 1.8 definitions keep working.
  */
 import { joinHostPort, PORT_MAX } from '../../base/host-port.ts'
-import {
-  countValues,
-  freeFormError,
-  freeFormValues,
-  LISTED_PROBLEMS_MAX,
-  nameLengthError,
-  rowSizeError,
-} from '../request-limits.ts'
+import { countValues, freeFormError, LISTED_PROBLEMS_MAX, nameLengthError, rowSizeError } from '../request-limits.ts'
 import type { ExposePath, NodeService, ServiceKind, Upstream } from './catalog.ts'
 import { portsError, withDefaultPort } from './service-ports.ts'
 
@@ -62,7 +55,7 @@ export function freeFormMaps({ Proxy: { Config, Upstreams, EnvoyExtensions }, Co
   ]
 }
 
-const declaredValues = (service: NodeService) => countValues(service) - freeFormValues(freeFormMaps(service))
+const declaredValues = (service: NodeService) => countValues(service, new Set(freeFormMaps(service)))
 
 function isReachable({ Port, SocketPath = '' }: NodeService): boolean {
   return Port !== 0 || SocketPath !== ''

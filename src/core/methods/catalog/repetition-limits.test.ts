@@ -288,6 +288,8 @@ test('the values of a service and of a check are limited, unless the stored row 
   assert.throws(() => call('Catalog.Register', registration(1, 70_000)), /Check too large: it has more than 65536/)
   assert.match(txnError({ Service: { Verb: 'set', Node: 'n', Service: proxy(6000) } }), /Service too large/)
   assert.match(txnError({ Check: { Verb: 'set', Check: check(70_000) } }), /Check too large/)
+  const tagged = { ...check(1), ServiceTags: times(70_000, () => 'a') }
+  assert.match(txnError({ Check: { Verb: 'set', Check: tagged } }), /Check too large/)
 
   apply({ type: 'Register', body: registration(6000, 70_000) })
   call('Catalog.Register', registration(6000, 70_000))

@@ -9,6 +9,7 @@ import { ConsulError } from '../../../model/errors.ts'
 import {
   COPIED_TAG_BYTES_MAX,
   COPIED_TAGS_PROBLEM,
+  countValues,
   NAME_LENGTH_MAX,
   nameLengthError,
   rowSizeError,
@@ -31,10 +32,20 @@ export function limitName(what: string, name: string): void {
   if (problem !== undefined) throw refused(problem)
 }
 
-/** Every event of its service repeats a check. Its tags are those of the service, and are limited there. */
-export function limitCheck(txn: ReadTxn, { Node, CheckID, Definition }: HealthCheck): void {
-  const problem = rowSizeError('Check', Definition, () => txn.get('checks', checkKey(Node, CheckID))?.Definition)
+/** Every event of its service repeats a check. */
+export function limitCheck(txn: ReadTxn, check: HealthCheck): void {
+  const problem = rowSizeError(
+    'Check',
+    check,
+    () => txn.get('checks', checkKey(check.Node, check.CheckID)),
+    checkValues,
+  )
   if (problem !== undefined) throw new ConsulError('too-large', problem)
+}
+
+/** The check of a service gets that service's tags, which are limited there. */
+function checkValues({ Definition, ServiceID, ServiceTags }: HealthCheck): number {
+  return countValues(Definition) + (ServiceID === '' ? (ServiceTags?.length ?? 0) : 0)
 }
 
 /** Protocols and gateway modes are free text, as in Consul, and are copied into every upstream and target. */
