@@ -65,6 +65,13 @@ async function storeValues(cluster: Cluster): Promise<void> {
   for (let n = 0; n < 12; n++) await cluster.must('server', 'PUT', `/v1/kv/app/${n}`, filler.subarray(0, MB / 2))
 }
 
+/** The first connection makes an agent load its gRPC server, which is a pause of its own. */
+async function loadGrpcServer({ ports }: Cluster): Promise<void> {
+  const session = connectHttp2(`http://127.0.0.1:${ports.server.grpc}`)
+  await once(session, 'remoteSettings')
+  session.destroy()
+}
+
 /** Each differs, so that the responses share no memory. */
 const listing = (n: number) => `/v1/kv/app/?recurse&page-size=${100 + n}`
 const REGISTER = '/v1/catalog/register'
@@ -96,6 +103,7 @@ export const LOADS: readonly Load[] = [
   },
   {
     id: 'load unfinished gRPC messages',
+    prepare: loadGrpcServer,
     open(cluster) {
       const headers = { ':method': 'POST', ':path': XDS_PATH, 'content-type': 'application/grpc' }
       const message = Buffer.concat([Buffer.of(0, 0, 0x10, 0, 0), filler.subarray(1)])

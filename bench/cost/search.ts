@@ -26,6 +26,8 @@ export interface SearchOptions {
   replays: boolean
   /** After this many findings in an operation, its other suspects are only counted. */
   findingsMax: number
+  /** Whether to list a write of which no case is accepted. */
+  expectsAcceptance?: boolean
 }
 
 export interface Totals {
@@ -67,7 +69,12 @@ export class Search {
     this.#totals.cases += cases.length
     this.#totals.accepted += accepted.length
     const { operation } = cases[0]!
-    if (operation.writes && accepted.length === 0 && !NEVER_WRITABLE.test(operation.id))
+    if (
+      this.#options.expectsAcceptance &&
+      operation.writes &&
+      accepted.length === 0 &&
+      !NEVER_WRITABLE.test(operation.id)
+    )
       this.#totals.neverAccepted.push(operation.id)
     if (operation.writes && accepted.length > 0)
       await this.#persist(operation.id, this.#options.replays && hasBody(accepted))

@@ -117,7 +117,9 @@ export async function runSuite(options: SuiteOptions): Promise<Totals> {
 
   for (const part of [SIZES, UNREADABLE]) {
     await runPart(part, LARGE_MEMORY_LIMIT_MB, (session, operations) => {
-      const search = new Search(session, new ReadBack(session, operations), options, totals)
+      // The other part has only a few cases of each operation, which may all be invalid.
+      const expectsAcceptance = part === SIZES
+      const search = new Search(session, new ReadBack(session, operations), { ...options, expectsAcceptance }, totals)
       return (cases) => search.run(cases)
     })
   }

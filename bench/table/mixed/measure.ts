@@ -19,7 +19,7 @@ const DNS_WARM_UP_FACTOR = 3
 
 export const MIXED_METHOD = [
   `Mixed: three secured servers and a client agent; ${SERVICES} services of ${INSTANCES} instances, ${KEYS} keys, and ${CHANGES_PER_SECOND} health changes a second, whose CPU time is included.`,
-  `Every mixed request is for a random name, over UDP or HTTPS (wrk), with default consistency. DNS warms up ${DNS_WARM_UP_FACTOR} times as long.`,
+  `Every mixed read is for a random name, and puts take their keys in turn, over UDP or HTTPS (wrk), with default consistency. DNS warms up ${DNS_WARM_UP_FACTOR} times as long.`,
   'Peak memory is VmHWM of one client agent after DNS lookups, health reads and KV gets.',
 ]
 
