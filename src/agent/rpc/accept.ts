@@ -208,7 +208,7 @@ interface SwitchDeps extends ServerPortDeps {
 class ProtocolSwitch {
   readonly #deps: SwitchDeps
   /** What the calls of all connections share. */
-  readonly #calls: Pick<CallsDeps, 'log' | 'meters' | 'contain' | 'encoder' | 'callers'>
+  readonly #calls: Pick<CallsDeps, 'log' | 'meters' | 'contain' | 'encoder' | 'callers' | 'scheduler'>
   readonly #validators = new Validators()
   readonly #transfers: Transfers
   readonly #handshakes: Admission

@@ -139,7 +139,7 @@ test('the calls of a crowd are served over several ticks, each stream in order',
   streams[99]!.close()
   assert.equal(served.length, SLICE_MS)
   while (ticks.length > 0) {
-    const before = served.length
+    const before: number = served.length
     ticks.shift()!()
     assert.ok(served.length - before <= SLICE_MS)
   }
