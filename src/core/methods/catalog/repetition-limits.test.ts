@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { aCheck, aRegistration, aService, makeCluster } from '../../../../test/support/cluster.ts'
 import { type ConfigEntry, completeEntry } from '../../../model/config-entries/config-entry.ts'
 import { withDefaults } from '../../../model/fields.ts'
+import { NO_SESSION } from '../../../model/kv/session.ts'
 import { NO_INTENTION } from '../../../model/mesh/intention.ts'
 import { NO_PROXY, upstream } from '../../../model/mesh/proxy.ts'
 import { FREE_FORM_VALUES_MAX } from '../../../model/request-limits.ts'
@@ -302,4 +303,10 @@ test('the routes of a router are limited', () => {
   const routes = (count: number) => router('web', Array(count).fill({}))
   set(routes(10_000))
   assert.throws(() => set(routes(10_001)), /Too many routes: a router may have 10000/)
+})
+
+test('the checks of a session are limited in a transaction too', () => {
+  const Session = { ...NO_SESSION, ID: '00000000-0000-4000-8000-000000000001', NodeChecks: times(4097, String) }
+  const { Errors } = makeCluster().call('Txn.Apply', { Ops: [{ ...NO_OP, Session: { Verb: 'delete', Session } }] })
+  assert.match(Errors?.[0]?.What ?? '', /Session too large: it has more than 4096 checks/)
 })

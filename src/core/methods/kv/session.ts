@@ -85,9 +85,7 @@ function creation(txn: ReadTxn, args: SessionRequest, authorizer: Authorizer, en
     storedNodeName(txn, args.Session.Node),
     `node name ${quoteGo(args.Session.Node)}`,
   )
-  const { Checks, NodeChecks, ServiceChecks } = args.Session
-  if ([Checks, NodeChecks, ServiceChecks].some((checks) => (checks?.length ?? 0) > CHECKS_MAX))
-    throw new ConsulError('too-large', `Session too large: ${CHECKS_PROBLEM}`)
+  limitSessionChecks(args.Session)
   const session = withBehavior(args.Session)
   if (session.TTL !== '') checkTtl(session.TTL, env.sessionTtlMin || TTL_MIN_NANOS)
   let id = env.uuid()
@@ -120,4 +118,10 @@ function visible(found: Found<IndexedSessions>, authorizer: Authorizer): Found<I
   if (authorizer.all || found.Sessions === null) return found
   const Sessions = found.Sessions.filter((session) => authorizer.allowed('session', 'read', session.Node))
   return { Index: found.Index, Sessions }
+}
+
+/** @throws ConsulError too-large */
+export function limitSessionChecks({ Checks, NodeChecks, ServiceChecks }: Session): void {
+  if ([Checks, NodeChecks, ServiceChecks].some((checks) => (checks?.length ?? 0) > CHECKS_MAX))
+    throw new ConsulError('too-large', `Session too large: ${CHECKS_PROBLEM}`)
 }

@@ -42,6 +42,7 @@ import { importedAuthorizer } from '../catalog/imported.ts'
 import { limitCheck, limitName, NodeGrowth, TagCopies } from '../catalog/repetition-limits.ts'
 import { refused, requirePermission, requireUpgradedServers } from '../errors.ts'
 import { txnProposal, validateExpireAfter } from '../kv/expiry.ts'
+import { limitSessionChecks } from '../kv/session.ts'
 import { authorizeIntentions } from '../mesh/stored-names.ts'
 import { PendingWork } from '../pending-work.ts'
 import type { Checked, Env, FoundOnce, MethodTable } from '../table.ts'
@@ -181,6 +182,7 @@ function prepareOp(txn: ReadTxn, op: TxnOp, authorizer: Authorizer, env: TxnEnv)
     authorizeImported(authorizer, Check)
     return { ...op, Check: { ...op.Check, Check } }
   } else if (op.Session !== null) {
+    limitSessionChecks(op.Session.Session)
     for (const { Node } of sessionGet(txn, op.Session.Session.ID).Sessions ?? [])
       requirePermission(authorizer, 'session', 'write', Node)
   }
