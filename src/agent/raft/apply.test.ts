@@ -8,7 +8,8 @@ import { sampleCheck } from '../../core/store/testing/samples.ts'
 import type { Command } from '../../model/command.ts'
 import { completeEntry } from '../../model/config-entries/config-entry.ts'
 import { ChunkAssembler } from '../../wire/raft/chunking.ts'
-import { encodeCommand } from '../../wire/raft/command.ts'
+import { decodeDocumentCommand, encodeCommand } from '../../wire/raft/command.ts'
+import { encodeRestore } from '../../wire/raft/restore.ts'
 import { startEntry } from './apply.ts'
 
 function registration(index: number, checks: number): Entry {
@@ -54,4 +55,10 @@ test('the chains of many exported services are validated in time slices', () => 
   const slices = makeStore(memoryRows()).start(1, { type: 'ConfigEntry', body: { Op: 'upsert', Entry: exported } })
   assert.ok(!('result' in slices))
   assert.ok([...slices].length > 5)
+})
+
+test('a restore is not decoded as the transaction whose type number it has', () => {
+  const stamp = { time: 1, accessor: 'a' }
+  const [data] = encodeRestore({ type: 'KVRestore', body: { Prefix: 'p', Count: 0, Runs: [] }, stamp })
+  assert.equal(decodeDocumentCommand(data!), undefined)
 })

@@ -161,6 +161,8 @@ const DOCUMENT_TYPES: ReadonlySet<NumberedType> = new Set(['ConfigEntry', 'Regis
 
 /** Like `decodeCommand`, for the commands with a document that can have very many values. Undefined for the others. */
 export function decodeDocumentCommand(data: Uint8Array): Slices<Command> | undefined {
+  // A restore has the type number of a transaction.
+  if (isRestore(data)) return undefined
   const type = TYPES.get(data[0]!)
   return type !== undefined && DOCUMENT_TYPES.has(type) ? decodeInSteps(type, data) : undefined
 }
