@@ -20,8 +20,11 @@ export interface DaemonOptions {
 
 export class Daemon {
   readonly name: string
-  /** Number of times it was started. */
-  starts = 0
+  /**
+   * Number of times it began to warm up: at each start, and when the process first leads. That loads and compiles the
+   * code of the leader's tasks, which stays in the heap.
+   */
+  warmUps = 0
   private readonly options: DaemonOptions
   private launched: Launched | undefined
 
@@ -39,10 +42,15 @@ export class Daemon {
     const launched = new Launched(executable, args, { env, outputCharsMax: OUTPUT_CHARS_MAX })
     const { child } = launched
     this.launched = launched
-    this.starts += 1
+    this.warmUps += 1
+    let hasLed = false
     for (const stream of ['stdout', 'stderr'] as const) {
       createInterface({ input: child[stream]! }).on('line', (line) => {
         appendFileSync(logFile, `${line}\n`)
+        if (!hasLed && line.includes('cluster leadership acquired')) {
+          hasLed = true
+          this.warmUps += 1
+        }
         onLine(line, stream)
       })
     }

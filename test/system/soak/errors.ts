@@ -3,6 +3,7 @@
  * if a window overlaps it in time and lists its text. A disruption opens a window, and so does a spontaneous election,
  * which an overloaded machine can cause at any time.
  */
+import { REPEAT_INTERVAL_MS } from '../../../src/base/repeated-errors.ts'
 
 /** What a client or an agent may report while the cluster has no leader or changes it. */
 export const ELECTION_ERRORS = [
@@ -29,6 +30,8 @@ export const OUTAGE_ERRORS = [
 /** How long before and after an election's log line its errors may appear. */
 const ELECTION_MARGIN_MS = 10_000
 const ELECTION_LINE = /entering candidate state|cluster leadership lost/
+/** Such a line ends an interval, and counts the errors that were not logged in it. */
+const SUMMARY_LINE = / omitted=\d+$/
 
 interface Span {
   from: number
@@ -68,7 +71,9 @@ export class ErrorLog {
       this.windows.push({ from: now - ELECTION_MARGIN_MS, to: now + ELECTION_MARGIN_MS, patterns: ELECTION_ERRORS })
     }
     if (stream === 'stdout' && !line.includes('[ERROR]')) return
-    if (!this.expectedLogs.some((pattern) => pattern.test(line))) this.add(source, line.trim())
+    if (this.expectedLogs.some((pattern) => pattern.test(line))) return
+    const message = line.trim()
+    this.add(source, message, this.now() - (SUMMARY_LINE.test(message) ? REPEAT_INTERVAL_MS : 0))
   }
 
   /** Log lines that are never errors. */

@@ -21,11 +21,11 @@ export class Usage {
   readonly memoryKind: 'heap' | 'resident memory'
   /** The first sample is the baseline, taken before any load. */
   readonly descriptors: number[] = []
-  /** In bytes, since the process last started. */
+  /** In bytes, since the process last began to warm up. */
   memory: number[] = []
   descriptorLeak: string | undefined
   private readonly datacenter: Datacenter
-  private starts = 0
+  private warmUps = 0
 
   constructor(datacenter: Datacenter, daemon: Daemon) {
     this.datacenter = datacenter
@@ -35,8 +35,8 @@ export class Usage {
 
   async sample(): Promise<void> {
     await this.sampleDescriptors()
-    if (this.starts !== this.daemon.starts) this.memory = []
-    this.starts = this.daemon.starts
+    if (this.warmUps !== this.daemon.warmUps) this.memory = []
+    this.warmUps = this.daemon.warmUps
     this.memory.push(await this.readMemory())
   }
 

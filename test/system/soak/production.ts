@@ -115,7 +115,7 @@ class Run {
     }
     await datacenter.replicated()
     this.usages = datacenter.daemons.map((daemon) => new Usage(datacenter, daemon))
-    await Promise.all(this.usages.map((usage) => usage.sample()))
+    await this.sampleUsages()
     endStartup(0)
     return soak
   }
@@ -136,7 +136,12 @@ class Run {
       const entries = await datacenter.call<{ Key: string; Value: string }[]>(server, 'GET', path)
       for (const write of this.ledger.missingFrom(entries)) this.lostWrites.add(`${server.name}: ${write}`)
     }
-    await Promise.all(this.usages.map((usage) => usage.sample()))
+    await this.sampleUsages()
+  }
+
+  /** In turn: simultaneous garbage collections starve the leader on a small machine, and cause an election. */
+  private async sampleUsages(): Promise<void> {
+    for (const usage of this.usages) await usage.sample()
   }
 
   private printProgress(disruption: string): void {

@@ -38,6 +38,20 @@ test('an error is tolerated only if a disruption or an election explains its tim
   assert.deepEqual(sources, ['before', 'other kind', 'after', 'log', 'stderr'])
 })
 
+test('a count of repeated errors is judged by the interval that it ends', () => {
+  let now = 0
+  const errors = new ErrorLog(() => now)
+  const line = '[ERROR] agent.client: RPC failed to server: error="the server has failed"'
+  errors.tolerate(OUTAGE_ERRORS)(5000)
+  now = 10_000
+  errors.logged('count', `${line} omitted=15`, 'stdout')
+  errors.logged('single', line, 'stdout')
+  now = 20_000
+  errors.logged('later count', `${line} omitted=15`, 'stdout')
+  const sources = errors.judge(true).map((each) => /Z ([^:]+):/.exec(each)![1])
+  assert.deepEqual(sources, ['single', 'later count'])
+})
+
 test('steady growth counts, while a warm-up, a spike and a sawtooth do not', () => {
   assert.equal(sustainedGrowth([10, 20, 30, 40, 50, 60, 70, 80, 90]), 40)
   assert.equal(sustainedGrowth([10, 20, 30, 40, 40, 40, 40, 40, 40]), 0)
