@@ -15,8 +15,10 @@ export function freesSpace({ type, body }: Command): boolean {
     case 'SystemMetadata':
       return removes(body.Op)
     case 'Txn':
-      return (body.Ops ?? []).every(({ KV, Node, Service, Check, Session }) =>
-        [KV, Node, Service, Check, Session].every((op) => op === null || removes(op.Verb)),
+      return (body.Ops ?? []).every(({ KV, Intention, Node, Service, Check, Session }) =>
+        [KV?.Verb, Intention?.Op, Node?.Verb, Service?.Verb, Check?.Verb, Session?.Verb].every(
+          (verb) => verb === undefined || removes(verb),
+        ),
       )
     // Retention rules are small, and lowering them is the way to free the history's space.
     case 'KVHistory':

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
 import type { Command } from '../../model/command.ts'
+import { NO_TXN_OP } from '../../model/txn.ts'
 import { PRESSURES } from '../telemetry/memory.ts'
 import { isAllowed } from './growth.ts'
 
@@ -29,6 +30,7 @@ const txn = (...ops: [verb: string, key: string][]) => ({
     })),
   },
 })
+const intentionTxn = (Op: string) => ({ type: 'Txn', body: { Ops: [{ ...NO_TXN_OP, Intention: { Op } }] } })
 const register = (Node: string, more = {}) => ({ type: 'Register', body: { Node, Address: '127.0.0.1', ...more } })
 const policies = (ID: string) => ({ type: 'ACLPolicySet', body: { Policies: [{ ID, Name: ID }] } })
 
@@ -58,6 +60,8 @@ const CASES = {
   'deleting a tree': [kv('delete-tree', ''), 'critical'],
   'a transaction with a new key': [txn(['delete', 'known'], ['set', 'new']), 'high'],
   'a transaction that reads and updates': [txn(['get', 'new'], ['set', 'known']), 'full'],
+  'a transaction with a new intention': [intentionTxn('create'), 'high'],
+  'a transaction that deletes an intention': [intentionTxn('delete'), 'critical'],
   'a new node': [register('n2'), 'high'],
   'a new service': [register('n1', { Service: { ID: 'web' } }), 'high'],
   'a new check': [register('n1', { Checks: [{ CheckID: 'c1' }, { CheckID: 'c2' }] }), 'high'],
