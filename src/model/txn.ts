@@ -66,6 +66,14 @@ export interface TxnOp {
 
 export const NO_TXN_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 
+const OP_FIELDS = Object.keys(NO_TXN_OP) as (keyof TxnOp)[]
+
+/** The operation without the fields that the first one overrides. */
+export function withoutIgnoredFields(op: TxnOp): TxnOp {
+  const [first, second] = OP_FIELDS.filter((field) => op[field] !== null)
+  return first === undefined || second === undefined ? op : { ...NO_TXN_OP, [first]: op[first] }
+}
+
 /** Maximum number of operations in a transaction that a client sends. */
 export const TXN_OPS_MAX = 128
 

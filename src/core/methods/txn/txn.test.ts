@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { anEntry, aRegistration, aService, makeCluster } from '../../../../test/support/cluster.ts'
+import { aCheck, anEntry, aRegistration, aService, makeCluster } from '../../../../test/support/cluster.ts'
 import { NO_TXN_OP, TXN_OPS_MAX, type TxnKVVerb, type TxnOp } from '../../../model/txn.ts'
 import { denied } from '../../acl/denied.ts'
 import { refused } from '../errors.ts'
@@ -71,4 +71,14 @@ test('the errors of refused operations capture no stack trace', () => {
   for (const error of [denied(authorizer, 'key', 'write', 'a'), refused('Must provide key')])
     assert.doesNotMatch(error.stack!, /\n +at /)
   assert.match(new Error('other').stack!, /\n +at /)
+})
+
+test('fields that an operation overrides do not reach the log', () => {
+  const { propose } = makeCluster()
+  const Service = { Verb: 'set' as const, Node: 'n', Service: aService({ ID: 'web', Service: 'web' }) }
+  const Check = { Verb: 'set' as const, Check: aCheck({ Node: 'other', CheckID: 'c' }) }
+  const authorizer = { all: false, allowed: (resource: string) => resource === 'service' }
+  const command = propose('Txn.Apply', { Ops: [{ ...NO_TXN_OP, Service, Check }] }, authorizer)
+  const [logged] = command?.type === 'Txn' ? command.body.Ops! : []
+  assert.deepEqual([logged?.Service?.Service.ID, logged?.Check], ['web', null])
 })

@@ -19,6 +19,7 @@ import {
   type TxnOp,
   type TxnPart,
   type TxnResult,
+  withoutIgnoredFields,
 } from '../../../model/txn.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { requireStoredPermission } from '../../acl/denied.ts'
@@ -118,10 +119,12 @@ type TxnEnv = Pick<Env, 'lockDelayed' | 'envoyOverridesUnrestricted'>
 /** Returns the operations with their defaults filled in, and their errors. */
 function prepare(
   txn: ReadTxn,
-  requested: readonly TxnOp[],
+  received: readonly TxnOp[],
   authorizer: Authorizer,
   env: TxnEnv,
 ): { ops: TxnOp[]; errors: TxnError[] } {
+  // Ignored fields pass no limit or authorization, so they must not reach the log.
+  const requested = received.map(withoutIgnoredFields)
   // Reads are compared pairwise for overlaps. Writes of keys are bounded by the size of the request.
   const reads = requested.filter(isRead).length
   if (reads > TXN_OPS_MAX)
