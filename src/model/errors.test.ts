@@ -26,3 +26,19 @@ test('a local error has the kind that it was given or that of its cause, whateve
   const cause = refused('not yet', 'ca-uninitialized')
   assert.equal(kindOf(new ConsulError('refused', 'wrapped', { cause })), 'ca-uninitialized')
 })
+
+test("a server's refusal of a size has the same status through a client agent", () => {
+  const codeOf = (text: string) => errorFromText(`rpc error making call: ${text}`).code
+  for (const text of [
+    'Transaction results too large: its operations return more than 16777216 bytes repeatedly',
+    'Transaction contains too many operations (513 > 512)',
+    'Transaction too large: its checks would hold more than 16777216 bytes',
+    'RPC request too large: the arguments of KVS.Get are limited to 65536 values',
+    'Registration too large: it has more than 4096 checks',
+    'Session too large: it has more than 4096 checks',
+    'Check too large: it has more than 65536 values',
+    'Node "n" too large: it would have too many instances',
+  ])
+    assert.equal(codeOf(text), 'too-large', text)
+  assert.equal(codeOf('error parsing regexp: expression too large: `a`'), 'refused')
+})

@@ -131,12 +131,23 @@ export const isShuttingDown = (error: unknown): boolean =>
 
 const KNOWN_TEXTS = (Object.entries(ERRORS) as [ErrorCode, { text: string }][]).filter(([, { text }]) => text !== '')
 
+/** The refusals of a server's limits on size, which have no common text. */
+const TOO_LARGE = [
+  ...['RPC request', 'Registration', 'Check', 'Session', 'Transaction', 'Transaction results'].map(
+    (subject) => `${subject} too large: `,
+  ),
+  // After the name of a node.
+  '" too large: ',
+  'Transaction contains too many operations',
+]
+
 /**
  * Converts the error text of an RPC response to a `ConsulError` by substring match, as Consul does. The default code is
  * `refused`.
  */
 export function errorFromText(text: string, options?: ErrorOptions): ConsulError {
-  const code = KNOWN_TEXTS.find(([, known]) => text.includes(known.text))?.[0] ?? 'refused'
+  const known = KNOWN_TEXTS.find(([, each]) => text.includes(each.text))?.[0]
+  const code = known ?? (TOO_LARGE.some((each) => text.includes(each)) ? 'too-large' : 'refused')
   return new ConsulError(code, text, { ...options, kind: kindFromText(text) })
 }
 
