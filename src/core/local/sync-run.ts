@@ -35,12 +35,14 @@ export interface SyncRunDeps extends LocalContext {
 type Stage = 'read' | 'restored' | 'node' | 'services' | 'checks'
 const NEXT_STAGE = { read: 'restored', restored: 'node', node: 'services', services: 'checks', checks: null } as const
 
+type Omission = 'refused' | 'tag-override'
+
 /** What a write sent. An entry that has changed since then stays dirty. */
 type Write =
   | { kind: 'node' }
   | { kind: 'service'; id: string; entry: ServiceEntry; checks: Map<string, HealthCheck> }
   /** `alone`: why it was sent without its service, if it was. */
-  | { kind: 'check'; id: string; check: HealthCheck; alone: 'refused' | 'tag-override' | undefined }
+  | { kind: 'check'; id: string; check: HealthCheck; alone: Omission | undefined }
   | { kind: 'delete-service'; id: string; entry: ServiceEntry }
   | { kind: 'delete-check'; id: string; entry: CheckEntry }
 type Sent = Write | { kind: 'read' } | { kind: 'read-restored' } | { kind: 'evict'; id: string }
@@ -130,13 +132,23 @@ export class SyncRun {
     else if (sent.kind === 'delete-check' && errorKind === 'unknown-check') this.#onWritten(sent)
     else if (sent.kind === 'check' && sent.alone !== undefined && lacksService) {
       if (sent.alone === 'refused') this.#markClean(sent)
-      else this.#syncCheck(sent.id, true)
+      else this.#syncCheck(sent.id, 'missing')
     } else if (isAclError(code)) this.#onDenied(sent, { accessorID: accessor, error })
     else {
       log('warn', `${WORDING[sent.kind].failed} failed.`, { ...subjectOf(sent), error })
-      // If only this service or check was refused, the node's others must still be synced.
-      this[sent.kind !== 'node' && REFUSALS.has(code) ? 'refusal' : 'failure'] ??= error
+      if (sent.kind !== 'node' && REFUSALS.has(code)) this.#onRefused(sent, error)
+      else this.failure ??= error
     }
+  }
+
+  /** The node's other services and checks must still be synced. A full sync follows soon, and tries again. */
+  #onRefused(sent: Write, error: string): void {
+    const { state } = this.#deps
+    this.refusal ??= error
+    // Otherwise every change on this node would send it again.
+    if (sent.kind === 'service') this.#markClean({ ...sent, checks: new Map() })
+    else if (sent.kind === 'check' && sent.alone === undefined && state.service(sent.check.ServiceID) !== undefined)
+      this.#syncCheck(sent.id, 'refused')
   }
 
   #planStage(): (() => void)[] {
@@ -205,25 +217,26 @@ export class SyncRun {
     this.#register(token, { Service, ...piggybacked }, { kind: 'service', id, entry, checks })
   }
 
-  /** @param isServiceMissing the catalog has just rejected the check for lack of its service */
-  #syncCheck(id: string, isServiceMissing = false): void {
+  /** @param serviceWas why the catalog has just rejected the check: for lack of its service, or together with it */
+  #syncCheck(id: string, serviceWas?: 'missing' | 'refused'): void {
     const { state, settings } = this.#deps
     const entry = state.checks.get(id)
     if (entry === undefined) return
     const { check, deleted } = entry
     if (deleted || check === null) return this.#deregister({ CheckID: id }, { kind: 'delete-check', id, entry })
     const Service = state.service(check.ServiceID)
-    const alone = Service && this.#reasonToOmit(Service, isServiceMissing)
+    const alone = Service && this.#reasonToOmit(Service, serviceWas)
     const rows = Service === undefined || alone !== undefined ? { Check: check } : { Check: check, Service }
     this.#register(registrationToken(entry, settings.tokens), rows, { kind: 'check', id, check, alone })
   }
 
-  #reasonToOmit(service: NodeService, isMissing: boolean): 'refused' | 'tag-override' | undefined {
+  #reasonToOmit(service: NodeService, was: 'missing' | 'refused' | undefined): Omission | undefined {
     const { state, settings } = this.#deps
     // If the catalog has the service from earlier, its health must stay current.
-    if (settings.refusal?.(service) !== undefined) return 'refused'
+    if (was === 'refused' || settings.refusal?.(service) !== undefined) return 'refused'
     // Its tags may have been changed in the catalog since the last full sync.
-    return service.EnableTagOverride && !isMissing && !state.dirtyServices.has(service.ID) ? 'tag-override' : undefined
+    const isInSync = was !== 'missing' && !state.dirtyServices.has(service.ID)
+    return service.EnableTagOverride && isInSync ? 'tag-override' : undefined
   }
 
   #read(

@@ -204,3 +204,43 @@ for (const code of ['refused', 'memory-full'] as const) {
     assert.ok(bench.catalog.services.has('bad19'))
   })
 }
+
+test('when the servers refuse a changed service, its health stays current and other changes do not resend it', () => {
+  const bench = new Harness()
+  const register = (name: string, Port: number) =>
+    bench.request({
+      kind: 'register-service',
+      registration: web({ service: service(name, { Port }), checks: [unnamed(ttl(600))] }),
+    })
+  const report = (name: string, status: string) =>
+    bench.request({ kind: 'update-check', id: `service:${name}`, status, output: '', date: 0 })
+  /** @returns the number of refused calls */
+  const settle = () => {
+    let refusals = 0
+    for (let call = bench.calls.shift(); call !== undefined; call = bench.calls.shift()) {
+      if ((call.args as Partial<RegisterRequest>).Service?.Port !== 666) bench.respond(call)
+      else {
+        refusals += 1
+        bench.step({ kind: 'failed', id: call.id, code: 'refused', message: 'Service too large' })
+      }
+    }
+    return refusals
+  }
+  register('web', 80)
+  register('db', 80)
+  bench.step({ kind: 'start' })
+  report('web', 'passing')
+  settle()
+  register('web', 666)
+  assert.ok(settle() > 0)
+
+  report('web', 'warning')
+  settle()
+  assert.equal(bench.catalog.checks.get('service:web')?.Status, 'warning')
+  report('db', 'passing')
+  assert.equal(settle(), 0)
+
+  bench.wake().settle()
+  assert.ok(bench.now <= 30_000)
+  assert.equal(bench.catalog.services.get('web')?.Port, 666)
+})
