@@ -65,7 +65,9 @@ const regexpEngine: Plugin = {
 
 /** Emits the declarations that the entry points refer to. Others may name libraries that a user does not have. */
 function buildTypes(): void {
-  execFileSync(join(ROOT, 'node_modules/.bin/tsc'), ['-p', join(ROOT, 'tsconfig.build.json')], { stdio: 'inherit' })
+  // `npm run types` checks them. Several threads would each resolve the same types, at twice the CPU time.
+  const args = ['-p', join(ROOT, 'tsconfig.build.json'), '--noCheck', '--singleThreaded']
+  execFileSync(join(ROOT, 'node_modules/.bin/tsc'), args, { stdio: 'inherit' })
   const used = new Set(ENTRY_POINTS.map((name) => join(OUT, `${name}.d.ts`)))
   for (const path of used) {
     const text = readFileSync(path, 'utf8')

@@ -5,7 +5,8 @@
  *                              [TIER | FILE | FOLDER]...
  *
  * Arguments take the place of `--tier`. `--verbose` prints each test and its output, and is the default for a single
- * file. PROCONSUL_TEST_RESULTS names a file to write the results to, for verdict.ts.
+ * file. PROCONSUL_TEST_RESULTS names a file to write the results to, for verdict.ts. PROCONSUL_TEST_CACHE names
+ * a folder in which several runs share their compile cache.
  */
 import { createWriteStream, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
@@ -18,11 +19,12 @@ import { parseArgs } from 'node:util'
 import { fillCompileCache } from './compile-cache.ts'
 import { Progress } from './progress.ts'
 import { noResults, record, summary } from './results.ts'
-import { batches, isTier, ROOT, select, tierOf } from './tiers.ts'
+import { batches, isBackground, isTier, ROOT, select, tierOf } from './tiers.ts'
 
 const TEST_TIMEOUT_MS = 600_000
 const SLOWEST_SHOWN = 5
 const EXEC_ARGV = ['--conditions=proconsul-source']
+const LOWEST_PRIORITY = `--import=${import.meta.resolve('./lowest-priority.ts')}`
 /** Progress is also printed at this interval, so that a log shows which file hangs. */
 const PROGRESS_MS = 60_000
 /** With fewer files, filling the compile cache in advance costs more than it saves. */
@@ -78,19 +80,25 @@ async function runVerbosely(): Promise<void> {
 async function runWithProgress(): Promise<void> {
   const progress = new Progress(files, console.log)
   using _timer = setInterval(() => progress.report(), PROGRESS_MS)
-  for (const batch of batches(files)) for await (const event of runBatch(batch)) progress.record(event)
+  const runInTurn = async (groups: string[][], inBackground: boolean) => {
+    for (const batch of groups) for await (const event of runBatch(batch, inBackground)) progress.record(event)
+  }
+  const hasBackground = values.concurrency === undefined
+  const background = files.filter((file) => hasBackground && isBackground(file))
+  const foreground = files.filter((file) => !background.includes(file))
+  await Promise.all([runInTurn(batches(foreground), false), runInTurn(batches(background), true)])
   // Prints the table of coverage, if there is one.
   await pipeline(Readable.from(coverage), new spec(), process.stdout, { end: false })
 }
 
-async function* runBatch(batch: string[]): AsyncGenerator<TestEvent> {
+async function* runBatch(batch: string[], inBackground = false): AsyncGenerator<TestEvent> {
   const events: AsyncIterable<TestEvent> = run({
     files: batch,
     cwd: ROOT,
     env: environment(),
-    execArgv: EXEC_ARGV,
+    execArgv: inBackground ? [...EXEC_ARGV, LOWEST_PRIORITY] : EXEC_ARGV,
     concurrency: Number(values.concurrency ?? defaultConcurrency(batch)),
-    timeout: TEST_TIMEOUT_MS,
+    timeout: inBackground ? Number.POSITIVE_INFINITY : TEST_TIMEOUT_MS,
     testNamePatterns: values.name,
     ...(values.coverage && COVERAGE),
   })
@@ -123,6 +131,6 @@ function environment(): NodeJS.ProcessEnv {
     npm_config_cache: join(home, 'npm'),
     npm_config_update_notifier: 'false',
     // Saves each process the type stripping and compilation of the sources. Cached code has coarser coverage.
-    ...(!values.coverage && { NODE_COMPILE_CACHE: join(home, 'compile-cache') }),
+    ...(!values.coverage && { NODE_COMPILE_CACHE: process.env.PROCONSUL_TEST_CACHE ?? join(home, 'compile-cache') }),
   }
 }

@@ -13,6 +13,24 @@ export const SOURCE_FOLDERS = ['test', 'src', 'ui', 'scripts', 'bench']
 /** These load the machine and have timeouts of their own, so each runs alone after the rest of its tier. */
 const EXCLUSIVE = ['test/interop/clients/go-api.test.ts', 'test/system/soak/run.ts']
 
+/** Started last, these would leave a core idle at the end of their tier. */
+const STARTED_FIRST = [
+  'test/interop/tls/auto-encrypt.test.ts',
+  'test/interop/tls/auto-config.test.ts',
+  'test/interop/vault/storage.test.ts',
+  'test/interop/raft/quorum.test.ts',
+]
+
+/**
+ * These only compute, and have no timeouts. They run beside all others at the lowest priority, in the time that those
+ * spend waiting.
+ */
+const BACKGROUND = [
+  'test/system/regexps/linear-time.test.ts',
+  'test/system/sim/gossip.test.ts',
+  'test/system/sim/mutants.test.ts',
+]
+
 export function tierOf(file: string): Tier {
   if (LONG_FILES.includes(file)) return 'long'
   return TIERS.find((tier) => file.startsWith(`test/${tier}/`)) ?? 'default'
@@ -26,7 +44,8 @@ export function isTier(name: string): name is Tier {
 export function allTestFiles(): string[] {
   const found = SOURCE_FOLDERS.flatMap((folder) => globSync(`${folder}/**/*.test.ts`, { cwd: ROOT }).sort())
   const paths = found.map((file) => file.replaceAll(sep, '/'))
-  return [...new Set([...LONG_FILES.filter((file) => paths.includes(file)), ...paths, ...EXCLUSIVE])]
+  const first = [...LONG_FILES, ...STARTED_FIRST].filter((file) => paths.includes(file))
+  return [...new Set([...first, ...paths, ...EXCLUSIVE])]
 }
 
 /** @param selectors names of tiers, and paths of files or folders from the root */
@@ -43,4 +62,8 @@ export function batches(files: readonly string[]): string[][] {
   const alone = files.filter((file) => EXCLUSIVE.includes(file))
   const together = files.filter((file) => !alone.includes(file))
   return [together, ...alone.map((file) => [file])].filter((batch) => batch.length > 0)
+}
+
+export function isBackground(file: string): boolean {
+  return BACKGROUND.includes(file)
 }

@@ -49,7 +49,7 @@ test('the check finds quadratic patterns, also with lookarounds', async () => {
   )
 })
 
-test('all regular expressions in src match in linear time', { timeout: 600_000 }, async () => {
+test('all regular expressions in src match in linear time', async () => {
   const found = await findRegexps()
   assert.ok(
     found.some(({ where }) => where === 'src/core/mesh/ids.ts'),
