@@ -40,10 +40,14 @@ const LOCAL_CHECKS = { place: /^PUT \/v1\/agent\/service\/register .*\.Checks co
  * of the request, or change the cluster, must never get a token that is accepted.
  */
 const OPERATOR_WRITES = [
-  /^(PUT \/v1\/config|rpc ConfigEntry\.Apply) (?!service-)/,
-  /^PUT \/v1\/(acl\/(policy|role|token)$|kv-retention|internal\/service-virtual-ip)/,
-  /^rpc (ACL\.(Policy|Role|Token)Set|KVS\.RetentionApply|Internal\.AssignManualServiceVIPs)$/,
+  /^(PUT \/v1\/config|rpc ConfigEntry\.(Apply|Delete)) (?!service-)/,
+  /^(PUT|POST|DELETE) \/v1\/acl\/(policy|role|token|auth-method|binding-rule|templated-policy)/,
+  /^(PUT|DELETE) \/v1\/(kv-retention|internal\/service-virtual-ip|connect\/ca\/configuration)/,
+  /^rpc ACL\.((Policy|Role|Token|AuthMethod|BindingRule)(Set|Delete)|TokenClone|CheckAndSet)$/,
+  /^rpc (KVS\.RetentionApply|Internal\.AssignManualServiceVIPs|ConnectCA\.ConfigurationSet)$/,
 ]
+/** A login ignores a token, or is refused for it. */
+const LOGINS = /login$/i
 let salts = 0
 
 /** Hands out the repetitive contents in turn to the fields with one name, so that together they get all of them. */
@@ -66,12 +70,11 @@ export class ContentDealer {
 }
 
 export function casesOf(operation: Operation, dealer: ContentDealer): Case[] {
-  const needsOperator = OPERATOR_WRITES.some((pattern) => pattern.test(operation.id))
-  return placesOf(operation.shape, []).flatMap(([path, shape]) =>
+  const roots: [Path, Shape][] = [[[], operation.shape], ...(operation.morePlaces ?? [])]
+  const places = roots.flatMap(([path, shape]) => placesOf(shape, path))
+  return places.flatMap(([path, shape]) =>
     growthsOf(shape, path, dealer).flatMap(({ make, ...growth }) => {
-      // An anonymous request is refused before a narrow one, so it gets only the plainest content.
-      const tokens: TokenName[] = growth.content === 'run' ? ['narrow'] : ['narrow', 'anonymous']
-      if (needsOperator) tokens.push('operator')
+      const tokens = tokensFor(operation, growth)
       const isLocalChecks = LOCAL_CHECKS.place.test(`${operation.id} ${path.join('.')} ${growth.dimension}`)
       return examplesFor(operation, path, growth).flatMap(([n, example]) =>
         tokens.map((token) => ({
@@ -87,6 +90,13 @@ export function casesOf(operation: Operation, dealer: ContentDealer): Case[] {
       )
     }),
   )
+}
+
+function tokensFor({ id }: Operation, { content }: Pick<Growth, 'content'>): TokenName[] {
+  if (LOGINS.test(id)) return ['anonymous']
+  // An anonymous request is refused before a narrow one, so it gets only the plainest content.
+  const tokens: TokenName[] = content === 'run' ? ['narrow'] : ['narrow', 'anonymous']
+  return OPERATOR_WRITES.some((pattern) => pattern.test(id)) ? [...tokens, 'operator'] : tokens
 }
 
 function placesOf(shape: Shape, path: Path): [Path, Shape][] {

@@ -1,6 +1,7 @@
 /** The rows that a cluster starts with, the narrow token, and the way back to them after a write. */
-import { fixedUuid, type Ids } from '../../test/e2e/authorization/inputs.ts'
+import { fixedUuid, type Ids, OTHER_ACCESSOR } from '../../test/e2e/authorization/inputs.ts'
 import { type Cluster, ROLES } from './cluster.ts'
+import { AUTH_METHOD, BINDING_RULE } from './jwt.ts'
 
 export const TOKENS = { anonymous: '', narrow: fixedUuid(0x11), operator: fixedUuid(0x12) }
 export type TokenName = keyof typeof TOKENS
@@ -30,13 +31,22 @@ export const PROXY = {
   Proxy: { DestinationServiceName: 'web', Upstreams: [{ DestinationName: 'web2', LocalBindPort: 3 }] },
 }
 
-export async function seed(cluster: Cluster): Promise<Ids> {
+export interface SeededIds extends Ids {
+  bindingRule: string
+}
+
+export async function seed(cluster: Cluster): Promise<SeededIds> {
   const write = (path: string, body: unknown, method = 'PUT') => cluster.must('server', method, `/v1/${path}`, body)
-  const policy = await write('acl/policy', { Name: 'narrow', Rules: NARROW_RULES })
-  const role = await write('acl/role', { Name: 'other' })
-  await write('acl/token', { SecretID: TOKENS.narrow, Policies: [{ ID: policy.ID }] })
+  const narrow = await write('acl/policy', { Name: 'narrow', Rules: NARROW_RULES })
+  await write('acl/token', { SecretID: TOKENS.narrow, Policies: [{ ID: narrow.ID }] })
   const operator = await write('acl/policy', { Name: 'operator', Rules: OPERATOR_RULES })
   await write('acl/token', { SecretID: TOKENS.operator, Policies: [{ ID: operator.ID }] })
+  // The cases change and delete these, on which neither token depends.
+  const policy = await write('acl/policy', { Name: 'other' })
+  const role = await write('acl/role', { Name: 'other' })
+  await write('acl/token', { AccessorID: OTHER_ACCESSOR })
+  await write('acl/auth-method', AUTH_METHOD)
+  const rule = await write('acl/binding-rule', BINDING_RULE)
   const node = { Node: 'mine', Address: '127.0.0.9', NodeMeta: { k: 'alpha' } }
   const Service = { Service: 'web', Port: 1, Tags: ['alpha'], Meta: { k: 'alpha' } }
   await write('catalog/register', { ...node, Service, Check: { CheckID: 'c1', Name: 'c1', Status: 'passing' } })
@@ -50,7 +60,8 @@ export async function seed(cluster: Cluster): Promise<Ids> {
   const intention = { SourceName: 'db', DestinationName: 'web3', Action: 'allow' }
   const { ID } = await write('connect/intentions', intention, 'POST')
   await resetLocalState(cluster)
-  return { sessions: [session.ID], queries: [query.ID], intentions: [ID], policies: [policy.ID], roles: [role.ID] }
+  const acl = { policies: [policy.ID], roles: [role.ID], bindingRule: rule.ID }
+  return { sessions: [session.ID], queries: [query.ID], intentions: [ID], ...acl }
 }
 
 /** Adds what the narrow token may not read: 10 MB of values, 5,000 small keys and 2,000 instances with a check each. */

@@ -66,6 +66,7 @@ export const MORE_BODIES: Record<string, (Fields | Fields[])[]> = {
   ),
   'Txn.Read': [{ Ops: [rpcGetTree] }],
   'PUT /v1/acl/token': [token],
+  'PUT /v1/acl/token/': [token],
   'POST /v1/query': [template],
   'PreparedQuery.Apply': [{ Op: 'create', Query: template }],
 }
@@ -78,8 +79,15 @@ const match = { PathPrefix: '/', Header: [{ Name: 'a', Present: true }], QueryPa
 const parent = { Kind: 'api-gateway', Name: 'web' }
 const keyPair = await selfSigned()
 
-/** Only the leader writes this kind, so there is nothing behind its refusal to measure. */
-export const NEVER_WRITABLE = / bound-api-gateway$/
+/** The writes of which only the refusal is measured. */
+export const NEVER_ACCEPTED = [
+  // Only the leader writes this kind, and the others refuse every request once ACLs are bootstrapped.
+  / bound-api-gateway$|\/v1\/acl\/(bootstrap|create|update|clone\/|destroy\/|rules\/translate)$/,
+  // These make an agent connect to an address, or need an auth method that does.
+  /\/v1\/(agent\/join|peering|acl\/oidc)\/|^rpc FederationState/,
+  // These change the agents or the cluster, which the search goes on using.
+  /\/v1\/(agent\/(force-leave|leave|maintenance|reload|token)|operator|snapshot)|\/debug\/pprof/,
+]
 
 /** The content of config entries, by kind, besides their kind and name. */
 const ENTRIES: Record<string, Fields[]> = {

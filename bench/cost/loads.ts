@@ -144,12 +144,17 @@ export async function runLoad(session: Session, { id, prepare, open }: Load, tim
       await prepare?.(session.cluster)
       const serverBytes = async () => (await session.liveBytes())[0]!
       const start = await serverBytes()
+      // A load is not repeated, so its only run is profiled.
+      const server = session.cluster.agents[0]!
+      if (timed) await server.ask('startProfile')
       const connections = await open(session.cluster)
       try {
         const [, { pauseMs }] = await session.measure(() => untilIdle(session))
+        const stacks = timed ? await server.ask('stopProfile') : []
         const held = (await serverBytes()) - start
         if (held > HELD_BYTES_MAX) session.report({ kind: 'held', id, detail: `${formatBytes(held)} on the server` })
-        if (timed && pauseMs > PAUSE_MS_MAX) session.report({ kind: 'pause', id, detail: `${Math.round(pauseMs)} ms` })
+        if (timed && pauseMs > PAUSE_MS_MAX)
+          session.report({ kind: 'pause', id, detail: [`${Math.round(pauseMs)} ms`, ...stacks].join('\n') })
       } finally {
         for (const connection of connections) connection.destroy()
       }

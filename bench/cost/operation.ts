@@ -8,6 +8,8 @@ export interface Operation {
   id: string
   /** All that a client can choose in a request. */
   shape: Shape
+  /** Places inside a value that the shape leaves open. */
+  morePlaces?: readonly [Path, Shape][]
   /** Valid requests, which the search changes in one place at a time. */
   examples: readonly Value[]
   /** Whether an accepted request may store something. */

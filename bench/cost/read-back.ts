@@ -8,6 +8,9 @@ const MESH_READS = 'grpc (Subscribe|Delta|GetEnvoy)|GET /v1/(discovery-chain|int
 
 /** Writes, and the reads that show their rows. A write that is not listed gets all reads. */
 const SUBJECTS: [writes: RegExp, reads: RegExp][] = [
+  [/auth-?method|binding-?rule/i, /^(GET \/v1\/acl\/(auth-method|binding-rule)|POST \/v1\/acl\/login)/],
+  [/acl|login/i, /^GET \/v1\/acl\/(tokens|token\/|policies|policy\/|roles|role\/)$/],
+  [/connect\/?ca/i, /^(GET \/v1\/(agent\/)?connect\/ca\/|grpc WatchRoots)/],
   [/kv/i, /^GET \/v1\/kv\//],
   [/session/i, /^GET \/v1\/session/],
   [/query/i, /^GET \/v1\/query|^dns query/],

@@ -6,7 +6,7 @@
 import type { Case } from './cases.ts'
 import { Climb } from './climb.ts'
 import { TOKENS } from './data.ts'
-import { NEVER_WRITABLE } from './examples.ts'
+import { NEVER_ACCEPTED } from './examples.ts'
 import type { Outcome } from './operation.ts'
 import type { ReadBack } from './read-back.ts'
 import { clockMs, type Session, type Span } from './session.ts'
@@ -73,7 +73,7 @@ export class Search {
       this.#options.expectsAcceptance &&
       operation.writes &&
       accepted.length === 0 &&
-      !NEVER_WRITABLE.test(operation.id)
+      !NEVER_ACCEPTED.some((pattern) => pattern.test(operation.id))
     )
       this.#totals.neverAccepted.push(operation.id)
     if (operation.writes && accepted.length > 0)

@@ -1,9 +1,8 @@
 /** Sends requests to a cluster and measures them. It replaces the cluster after a crash or a freeze. */
 import { setTimeout as delay } from 'node:timers/promises'
-import type { Ids } from '../../test/e2e/authorization/inputs.ts'
 import { AgentLost } from './agent.ts'
 import { Cluster, type ClusterOptions, type Role } from './cluster.ts'
-import { resetLocalState, restoreSnapshot, saveSnapshot, seed, seedUnreadable } from './data.ts'
+import { resetLocalState, restoreSnapshot, type SeededIds, saveSnapshot, seed, seedUnreadable } from './data.ts'
 import type { Report } from './findings.ts'
 import type { Encoded, Outcome, Target } from './operation.ts'
 
@@ -37,13 +36,13 @@ export const clockMs = () => Number(process.hrtime.bigint()) / 1e6
 
 export class Session implements Target {
   readonly via: Role
-  readonly ids: Ids
+  readonly ids: SeededIds
   readonly report: Report
   #cluster: Cluster
   readonly #options: SessionOptions
   readonly #baseline: Uint8Array
 
-  private constructor(options: SessionOptions, report: Report, cluster: Cluster, ids: Ids, baseline: Uint8Array) {
+  private constructor(options: SessionOptions, report: Report, cluster: Cluster, ids: SeededIds, baseline: Uint8Array) {
     this.via = options.via
     this.ids = ids
     this.report = report

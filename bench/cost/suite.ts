@@ -1,8 +1,9 @@
 /** The parts of a run, each on clusters of its own. */
 import { seededRandom } from '../../src/base/random.ts'
-import type { Ids } from '../../test/e2e/authorization/inputs.ts'
+import { withAmendments } from './amendments.ts'
 import { type Case, ContentDealer, casesOf } from './cases.ts'
 import type { Role } from './cluster.ts'
+import type { SeededIds } from './data.ts'
 import { typicalInputs } from './examples.ts'
 import type { Report } from './findings.ts'
 import { LOADS, runLoad } from './loads.ts'
@@ -34,11 +35,19 @@ export interface SuiteOptions extends SearchOptions {
 
 /** High enough that no request of the search is refused for it. */
 const LARGE_MEMORY_LIMIT_MB = 4096
-const NO_IDS: Ids = { sessions: [''], queries: [''], intentions: [''], policies: [''], roles: [''] }
+const NO_IDS: SeededIds = {
+  sessions: [''],
+  queries: [''],
+  intentions: [''],
+  policies: [''],
+  roles: [''],
+  bindingRule: '',
+}
 
-export function allOperations(ids: Ids = NO_IDS): Operation[] {
+export function allOperations(ids = NO_IDS): Operation[] {
   const inputs = typicalInputs(ids)
-  return [...httpOperations(inputs), ...rpcOperations(inputs), ...grpcOperations(), ...dnsOperations()]
+  const declared = [...httpOperations(inputs), ...rpcOperations(inputs), ...grpcOperations(), ...dnsOperations()]
+  return withAmendments(declared, ids)
 }
 
 interface Part {

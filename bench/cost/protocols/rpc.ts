@@ -17,7 +17,7 @@ import { type Fields, Series, type Value, valueAt, withValueAt } from '../value.
 import { dialServerPort } from './server-port.ts'
 
 const CALL_BYTES_MAX = 128 << 20
-const WRITES = /Apply|Set$|Register|Deregister|Delete|Update|Assign|Restore|Purge|Fire/
+const WRITES = /Apply|Set$|Register|Deregister|Delete|Update|Assign|Restore|Purge|Fire|Clone/
 
 export function rpcOperations(inputs: Inputs): Operation[] {
   return (Object.keys(METHOD_CODECS) as Method[]).flatMap((method) => {
