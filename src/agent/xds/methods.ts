@@ -1,5 +1,6 @@
 /** Envoy's aggregated discovery service (ADS) as gRPC methods. The implementation is loaded with the first stream. */
 import { lazyModule } from '../../host/process/descriptors.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import type { EnvoyExtension } from '../../model/config-entries/common.ts'
 import type { GrpcMethods } from '../../serve/grpc/call.ts'
 import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
@@ -15,7 +16,12 @@ export function xdsMethods(deps: XdsDeps): GrpcMethods {
   return {
     [`${SERVICE}/DeltaAggregatedResources`]: {
       messageBytesMax: REQUEST_BYTES_MAX,
-      open: async (call) => (await load()).open(call),
+      async open(call) {
+        const server = await load()
+        // All streams that have waited for the code, or that one connection has opened at once, continue in one tick.
+        await schedulerOf(deps.host).turn('admission')
+        return server.open(call)
+      },
     },
     [`${SERVICE}/StreamAggregatedResources`]: {
       messageBytesMax: REQUEST_BYTES_MAX,
