@@ -17,7 +17,7 @@ import { DOWN_ACCESSOR, RevocableToken } from '../acl/resolved-token.ts'
 import type { ProxyListener, ProxyRequest } from '../proxycfg/proxy-watch.ts'
 import { drainsPerSecond, StreamLimiter, streamsMax } from './capacity.ts'
 import { makeXdsServer } from './server.ts'
-import { UNREGISTERED_MS_MAX } from './stream.ts'
+import { ONE_STEP_CLUSTERS_MAX, UNREGISTERED_MS_MAX } from './stream.ts'
 
 const EMPTY = Object.fromEntries(RESOURCE_TYPES.map((type) => [type, new Map()])) as unknown as ResourceSet
 const AGENTLESS: Node = { metadata: { node_name: 'pod' } }
@@ -157,6 +157,16 @@ function setUp({ isServer = true, updatesPerSecond = 0 } = {}) {
     },
   }
 }
+
+test('an update of many clusters is compared and sent in separate steps', async () => {
+  const proxy = await setUp().configured()
+  const cluster = withVersion('clusters', 2).clusters.get('a')!
+  const names = Array.from({ length: ONE_STEP_CLUSTERS_MAX + 1 }, (_, n) => `c${n}`)
+  proxy.watch.resources({ ...EMPTY, clusters: new Map(names.map((name) => [name, { ...cluster, name }])) })
+  assert.deepEqual(proxy.received, ['1'])
+  await settle()
+  assert.deepEqual(proxy.received, ['1', '2'])
+})
 
 describe('authorization', () => {
   test('an unknown token, or one that may write no service, starts no watch', async () => {

@@ -34,6 +34,8 @@ import type { UpdateThrottle } from './throttle.ts'
 export const UNREGISTERED_MS_MAX = 10_000
 /** Limits the text from a proxy that is logged. Envoy's reasons have up to 4,096 characters, and end with the cause. */
 const LOGGED_CHARS_MAX = 4_200
+/** An update of a proxy with more clusters is sent in a step of its own. */
+export const ONE_STEP_CLUSTERS_MAX = 256
 
 /** Consul's text. The status makes consul-dataplane switch servers. */
 const OVERLOADED = new GrpcError(
@@ -251,8 +253,15 @@ export class AdsStream implements CallListener {
     const outer = currentActivity()
     startActivity(this.#call.activity)
     this.#session.update(this.#latest!)
-    this.#flush()
+    // Comparing and sending the resources of thousands of upstreams each take tens of milliseconds.
+    if (this.#latest!.clusters.size <= ONE_STEP_CLUSTERS_MAX) this.#flush()
+    else schedulerOf(this.#deps.host).defer('xds', this.#flushLater)
     startActivity(outer)
+  }, this.#fail)
+
+  readonly #flushLater = guarded(() => {
+    startActivity(this.#call.activity)
+    this.#flush()
   }, this.#fail)
 
   #flush(): void {
