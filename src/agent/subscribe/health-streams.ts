@@ -4,13 +4,15 @@
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
+import type { Slices } from '../../base/slices.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { Http2ClientCall, Http2Peer } from '../../host/http2/client.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import type { ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
-import { SERVICE_HEALTH, SERVICE_HEALTH_CONNECT } from '../../model/catalog/subscribe.ts'
+import { SERVICE_HEALTH, SERVICE_HEALTH_CONNECT, type SubscribeEvent } from '../../model/catalog/subscribe.ts'
 import { errorFromText, isAclError } from '../../model/errors.ts'
 import type { QueryMeta } from '../../model/query.ts'
 import { frame, GRPC, GRPC_HEADERS, makeUnframe } from '../../wire/grpc/frames.ts'
@@ -22,6 +24,8 @@ import { View } from './view.ts'
 
 /** Maximum event size. A Consul server puts all instances of a node into one event. */
 const EVENT_BYTES_MAX = 64 << 20
+/** A larger event takes milliseconds to decode, and all streams of its node or service may get one in the same tick. */
+const IMMEDIATE_EVENT_BYTES_MAX = 32 << 10
 /** Timeout for a server's first event. The server may first have to catch up with the requested index. */
 const FIRST_EVENT_MS: Millis = 15_000
 /** A server without streaming is tried again after this long, or sooner if there is a gossip event about it. */
@@ -52,7 +56,7 @@ export class StreamEnded extends Error {
 }
 
 export interface HealthStreamsDeps {
-  host: Pick<Host, 'now' | 'wake'>
+  host: Pick<Host, 'now' | 'soon' | 'wake'>
   datacenter: string
   peers: Peers
   router: Pick<Router, 'of' | 'failed'>
@@ -145,6 +149,8 @@ export class HealthStream {
   #incoming: View | undefined
   /** Whether the view has changed since `next` last returned it. */
   #changed = false
+  /** A large event and those after it, which are applied in time slices. The call is paused meanwhile. */
+  readonly #backlog: Uint8Array[] = []
   #reader: PromiseWithResolvers<StreamedInstances> | undefined
   #call: Http2ClientCall | undefined
   #cancelTimeout: Cancel | undefined
@@ -193,16 +199,26 @@ export class HealthStream {
     if (this.ended !== undefined) return
     const unframe = makeUnframe(EVENT_BYTES_MAX)
     const onLost = () => this.close(peer.handshakeDone ? 'lost' : 'unserved')
+    const onError = (error: unknown) => {
+      log.error('failed to decode event stream', { server: server.name, error: messageOf(error) })
+      this.close('lost')
+    }
     const data = (chunk: Uint8Array) => {
       if (this.ended !== undefined) return
       this.#cancelTimeout?.()
       this.#cancelTimeout = undefined
       try {
-        for (const bytes of unframe(chunk)) this.#apply(bytes)
+        for (const bytes of unframe(chunk)) {
+          if (this.#backlog.length === 0 && bytes.length <= IMMEDIATE_EVENT_BYTES_MAX) {
+            this.#apply(decode(subscribeEvent, bytes))
+          } else if (this.#backlog.push(bytes) === 1) {
+            this.#call?.pause()
+            schedulerOf(host).start('streams', this.#applyBacklog(), onError)
+          }
+        }
         this.#deliver()
       } catch (error) {
-        log.error('failed to decode event stream', { server: server.name, error: messageOf(error) })
-        this.close('lost')
+        onError(error)
       }
     }
     // A Consul server sends nothing if the view that it resumes is current. Gossip tells whether it has failed.
@@ -219,8 +235,25 @@ export class HealthStream {
     }
   }
 
-  #apply(bytes: Uint8Array): void {
-    const event = decode(subscribeEvent, bytes)
+  /** What is left when the stream ends is dropped, like events that were still on their way. */
+  *#applyBacklog(): Slices<void> {
+    try {
+      for (const bytes of this.#backlog) {
+        if (this.ended !== undefined) return
+        const event = decode(subscribeEvent, bytes)
+        yield
+        if (this.ended !== undefined) return
+        this.#apply(event)
+        yield
+      }
+      this.#deliver()
+    } finally {
+      this.#backlog.length = 0
+      this.#call?.resume()
+    }
+  }
+
+  #apply(event: SubscribeEvent): void {
     if (event.NewSnapshotToFollow) this.#incoming = new View()
     else if ((this.#incoming ?? this.view!).apply(event)) {
       this.view = this.#incoming ?? this.view

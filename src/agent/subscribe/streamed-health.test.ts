@@ -25,6 +25,7 @@ interface Subscription {
   send(...events: SubscribeEvent[]): void
   end(status?: number, message?: string): void
   cancelled: boolean
+  paused: boolean
 }
 
 const settled = () => new Promise((done) => setImmediate(done))
@@ -55,11 +56,16 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true } = {}
         end: (status, message = '') =>
           close(status === undefined ? undefined : { 'grpc-status': String(status), 'grpc-message': message }),
         cancelled: false,
+        paused: false,
       }
       subscriptions.push(each)
       return {
-        pause() {},
-        resume() {},
+        pause() {
+          each.paused = true
+        },
+        resume() {
+          each.paused = false
+        },
         cancel() {
           each.cancelled = true
         },
@@ -118,6 +124,11 @@ const event = (Index: number, Node: string, Op: typeof REGISTER | typeof DEREGIS
     CheckServiceNode: { Node: { ...NODE, Node }, Service: aService({ Service: 'web' }), Checks: [] },
   },
 })
+function largeEvent(Index: number, Node: string): SubscribeEvent {
+  const large = event(Index, Node)
+  large.ServiceHealth!.CheckServiceNode.Node.Address = 'a'.repeat(40_000)
+  return large
+}
 const snapshotOf = (Index: number, ...nodes: string[]): SubscribeEvent[] => [
   ...nodes.map((node) => event(Index, node)),
   { Index, EndOfSnapshot: true },
@@ -136,6 +147,32 @@ suite('streamed health', () => {
     send(event(6, 'x', DEREGISTER))
     assert.equal(await next, '6 y')
     assert.equal(await shows(), '6 y')
+  })
+
+  test('applies a large event in time slices, before those that follow it', async () => {
+    const { asked: subscription, shows } = setup()
+    const stream = await subscription()
+    stream.send(...snapshotOf(5, 'x'))
+    stream.send(largeEvent(6, 'y'), largeEvent(7, 'z'), event(8, 'y', DEREGISTER))
+    assert.equal(stream.paused, true)
+    assert.equal(await shows(7), '8 x z')
+    await settled()
+    assert.equal(stream.paused, false)
+    stream.send(event(9, 'x', DEREGISTER))
+    assert.equal(await shows(8), '9 z')
+  })
+
+  test('resumes before a large event that was not applied when its stream ended', async () => {
+    const { asked: subscription, shows } = setup()
+    const first = await subscription()
+    first.send(...snapshotOf(5, 'x'))
+    assert.equal(await shows(), '5 x')
+    first.send(largeEvent(6, 'y'))
+    first.end()
+    const second = await subscription()
+    assert.deepEqual([second.server, second.index, first.paused], ['b', 5, false])
+    second.send(event(7, 'z'))
+    assert.equal(await shows(5), '7 x z')
   })
 
   test('fails over with its index, and serves the old view until the new snapshot is complete', async () => {
