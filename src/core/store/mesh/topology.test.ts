@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { NO_SERVICE, type NodeService, type ServiceKind } from '../../../model/catalog/catalog.ts'
+import { completeEntry } from '../../../model/config-entries/config-entry.ts'
 import { memoryRows } from '../engine/memory.ts'
 import { drain } from '../engine/slices.ts'
 import { makeStore, type Store } from '../store.ts'
@@ -91,6 +92,15 @@ suite('service topology', () => {
         assert.ok(mock.callCount() < 3000, `${mock.callCount()} lookups`)
       }
     })
+  })
+
+  test('many intentions are read in slices', () => {
+    const { store } = mesh()
+    const Sources = Array.from({ length: 3000 }, (_, n) => ({ Name: `db${n}`, Action: 'allow' as const }))
+    const Entry = completeEntry({ Kind: 'service-intentions', Name: 'web', Sources })
+    store.apply(20, { type: 'ConfigEntry', body: { Op: 'upsert', Entry } })
+    const pauses = store.read((txn) => [...serviceTopology(txn, 'web', '', true)].length)
+    assert.ok(pauses >= 4, `${pauses} pauses`)
   })
 
   test('a large catalog is scanned in slices, once per version', () => {

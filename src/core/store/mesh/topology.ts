@@ -32,7 +32,7 @@ import { CONFIG_INDEX_KEY } from './config-entry.ts'
 import { connectInstancesInSlices, connectRows } from './connect-reads.ts'
 import { forEachService } from './each-service.ts'
 import { GATEWAY_INDEX_KEY, gatewayMappings, gatewaysOf } from './gateway-services.ts'
-import { matchingIntentions } from './intention.ts'
+import { matchingIntentionsInSlices } from './intention.ts'
 import { meshLinks, upstreamServices } from './mesh-links.ts'
 import { VIRTUAL_IP_INDEX_KEY, virtualServices } from './virtual-ip.ts'
 
@@ -58,13 +58,15 @@ interface IntentionRules {
  * @param intentions the service's intentions in one direction, highest precedence first
  * @param end the field that names the other service
  */
-function rulesOf(
+function* rulesOf(
   intentions: readonly Intention[] | null | undefined,
   end: 'SourceName' | 'DestinationName',
   defaultAllow: boolean,
-): IntentionRules {
+): Slices<IntentionRules> {
   const deciding = new Map<string, Intention>()
+  const slice = new SliceCounter()
   for (const row of intentions ?? []) {
+    if (slice.full()) yield
     if (row.SourcePeer !== '' || deciding.has(row[end])) continue
     deciding.set(row[end], row)
     if (row[end] === WILDCARD) break
@@ -80,10 +82,11 @@ export function* serviceTopology(
   defaultAllow: boolean,
 ): Slices<{ Index: Index; ServiceTopology: ServiceTopology }> {
   const links = yield* meshLinks(txn)
-  const outbound = matchingIntentions(txn, { Type: 'source', Entries: [{ Namespace: 'default', Name: service }] })
-  const inbound = matchingIntentions(txn, { Type: 'destination', Entries: [{ Namespace: 'default', Name: service }] })
-  const upstreamRules = rulesOf(outbound.Matches[0], 'DestinationName', defaultAllow)
-  const downstreamRules = rulesOf(inbound.Matches[0], 'SourceName', defaultAllow)
+  const Entries = [{ Namespace: 'default', Name: service }]
+  const outbound = yield* matchingIntentionsInSlices(txn, { Type: 'source', Entries })
+  const inbound = yield* matchingIntentionsInSlices(txn, { Type: 'destination', Entries })
+  const upstreamRules = yield* rulesOf(outbound.Matches[0], 'DestinationName', defaultAllow)
+  const downstreamRules = yield* rulesOf(inbound.Matches[0], 'SourceName', defaultAllow)
   const proxies = kind === '' ? connectRows(txn, service).rows.map((row) => row.Service) : []
   const isUnrestricted = proxies.some((proxy) => proxy.Connect.Native || proxy.Proxy.Mode === 'transparent')
 
