@@ -40,7 +40,7 @@ test('the child is stopped after a second, unless it was needed again soon', asy
     t.mock.timers.tick(ms)
     return children.map(({ killed }) => killed)
   }
-  await assert.rejects(signer.run('factsOf', 'no certificate'))
+  await assert.rejects(signer.run('factsOf', 'no certificate'), { code: 'refused' })
   assert.deepEqual(killedAfter(1_000), [true])
   t.mock.method(performance, 'now', () => 0)
   await assert.rejects(signer.run('factsOf', 'no certificate'))

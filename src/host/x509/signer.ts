@@ -65,7 +65,8 @@ export function makeCertSigner(): CertSigner {
       child = undefined
       for (const id of pending.keys()) settle({ id, fault: reason }, errorOf)
     }
-    started.on('message', (response) => settle(response as TaskResponse))
+    // A task fails because of its input, such as a malformed key, so that is not logged as a bug.
+    started.on('message', (response) => settle(response as TaskResponse, refused))
     // An operational error, such as too many open files, which is not logged as a bug.
     started.on('error', (error) => onExit(`failed to start the certificate signing process: ${error.message}`, refused))
     started.on('exit', () => onExit('the certificate signing process exited unexpectedly'))
