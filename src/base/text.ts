@@ -132,13 +132,17 @@ let lastLong = { text: '', folded: '' }
 
 function foldNow(text: string): string {
   if (isAscii(text)) return text.toLowerCase()
-  // JavaScript lowercases only U+0130 to two code points, of which Go returns the first, and only U+03A3 by context.
-  // With a string as its pattern, V8 allocates two strings for each replacement.
-  return byteKey(
-    text
-      .toWellFormed()
-      .replace(/\u0130/g, 'i')
-      .replace(/\u03a3/g, '\u03c3')
-      .toLowerCase(),
-  )
+  return byteKey(lowerIrregular(text.toWellFormed()).toLowerCase())
+}
+
+/** JavaScript lowercases only U+0130 to two code points, of which Go returns the first, and only U+03A3 by context. */
+function lowerIrregular(text: string): string {
+  if (!/[\u0130\u03a3]/.test(text)) return text
+  // `replace` allocates for each match, which takes several times as long.
+  const units = new Uint16Array(text.length)
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i)
+    units[i] = code === 0x130 ? 0x69 : code === 0x3a3 ? 0x3c3 : code
+  }
+  return fromCodeUnits(units)
 }

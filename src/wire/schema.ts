@@ -230,9 +230,10 @@ function writeUntyped(w: Writer, value: unknown): void {
     w.arrayHeader(value.length)
     writeElements(w, value, 0)
   } else if (typeof value === 'object' && value !== null) {
-    const entries = Object.entries(value)
-    w.mapHeader(entries.length)
-    writeEntries(w, entries, 0)
+    // For a large map, `Object.entries` takes three times as long.
+    const keys = Object.keys(value)
+    w.mapHeader(keys.length)
+    writeEntries(w, { map: value as Record<string, unknown>, keys }, 0)
   } else w.nil()
 }
 
@@ -243,11 +244,12 @@ function writeElements(w: Writer, elements: unknown[], from: number): void {
   }
 }
 
-function writeEntries(w: Writer, entries: [string, unknown][], from: number): void {
-  for (let i = from; i < entries.length; i++) {
+function writeEntries(w: Writer, entries: { map: Record<string, unknown>; keys: string[] }, from: number): void {
+  const { map, keys } = entries
+  for (let i = from; i < keys.length; i++) {
     if (w.at >= w.deferFrom) return w.defer(writeEntries, entries, i)
-    w.text(entries[i]![0])
-    writeUntyped(w, entries[i]![1])
+    w.text(keys[i]!)
+    writeUntyped(w, map[keys[i]!])
   }
 }
 

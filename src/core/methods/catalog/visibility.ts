@@ -11,7 +11,7 @@ import type { ServiceRow } from '../../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { untracked } from '../../acl/denial-tracker.ts'
-import { type MetaFilters, metaPairs } from '../../store/catalog/catalog-reads.ts'
+import type { MetaFilters } from '../../store/catalog/catalog-reads.ts'
 import type { Visibility } from '../../store/catalog/summaries.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { SliceCounter, type Slices } from '../../store/engine/slices.ts'
@@ -42,7 +42,7 @@ export function* flagHidden<Row>(
 }
 
 export function hasMeta({ NodeMetaFilters }: { NodeMetaFilters?: MetaFilters }): boolean {
-  return metaPairs(NodeMetaFilters).length > 0
+  return Object.keys(NodeMetaFilters ?? {}).length > 0
 }
 
 /** All instances of a service or, with `connect`, all that accept its mesh connections. */
