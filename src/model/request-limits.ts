@@ -120,6 +120,17 @@ export const ROUTES_MAX = 10_000
 export const SUBSETS_MAX = 2048
 export const SUBSET_FILTER_CHARS_MAX = 64 << 10
 
+/** Of the `Config` of an auth method or a CA provider, which is parsed and rendered in one step. */
+export const PROVIDER_VALUES_MAX = 8192
+
+export function providerConfigError(config: object | null): string | undefined {
+  if (config === null || !hasMoreValuesThan(config, PROVIDER_VALUES_MAX)) return undefined
+  return `Config has more than ${PROVIDER_VALUES_MAX} values`
+}
+
+/** Of the name or variable of a binding rule, which each login interpolates in one step. */
+export const BIND_NAME_CHARS_MAX = 64 << 10
+
 /** A message counts all the problems of a request, and lists this many. */
 export const LISTED_PROBLEMS_MAX = 100
 
@@ -171,11 +182,22 @@ const VALUES_PER_UNIT = 16
 /** Replaces the last object by those in it. @returns its number of values */
 function countNext(pending: object[]): number {
   const next = pending.pop()!
-  const items: unknown[] = Array.isArray(next) ? next : Object.values(next)
-  for (const item of items)
-    if (typeof item === 'object' && item !== null && !ArrayBuffer.isView(item)) pending.push(item)
-  return items.length
+  if (Array.isArray(next)) {
+    for (const item of next) if (hasValues(item)) pending.push(item)
+    return next.length
+  }
+  let count = 0
+  // For a large map, `Object.values` takes twice as long.
+  for (const key in next) {
+    const item = (next as Record<string, unknown>)[key]
+    if (hasValues(item)) pending.push(item)
+    count += 1
+  }
+  return count
 }
+
+const hasValues = (item: unknown): item is object =>
+  typeof item === 'object' && item !== null && !ArrayBuffer.isView(item)
 
 /** Whether the value has more than `levels` levels of lists and maps. It recurses no deeper than that. */
 export function nestsDeeperThan(value: unknown, levels: number): boolean {

@@ -19,6 +19,7 @@ import type { CertSigner } from '../../host/x509/signer.ts'
 import type { Command, Result } from '../../model/command.ts'
 import { ConsulError, refused } from '../../model/errors.ts'
 import type { CaConfiguration, CaRoot } from '../../model/mesh/connect-ca.ts'
+import { providerConfigError } from '../../model/request-limits.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -153,6 +154,8 @@ export class CaManager {
       const isStateUnchanged = isEmpty(requested.State) || isDeepStrictEqual(requested.State, before.State)
       if (!isStateUnchanged) throw refused('CA Provider State is read-only', 'ca-state-read-only')
       if (isSameConfiguration(requested, before)) return this.#syncRoot(startedTerm)
+      const tooLarge = providerConfigError(requested.Config)
+      if (tooLarge !== undefined) throw refused(`error configuring provider: ${tooLarge}`)
       // The cluster ID is immutable, and callers need not send it.
       const ClusterID = this.#primaryRoot?.ExternalTrustDomain ?? before.ClusterID
       const next = { ...requested, ClusterID, State: stateOf(requested, before) }

@@ -5,8 +5,10 @@ import { makeCluster } from '../../../test/support/cluster.ts'
 import { makeLog } from '../../base/log.ts'
 import { seededRandom } from '../../base/random.ts'
 import { identityOfAccount } from '../../core/login/identity.ts'
+import { Scheduler } from '../../host/scheduler.ts'
+import { tokenHash } from '../../model/acl/hash.ts'
 import type { Caller } from '../../model/rpc.ts'
-import { loginHandlers } from './handlers.ts'
+import { LOGIN_CHARS_MAX, loginHandlers } from './handlers.ts'
 import type { CodeFlow } from './oidc.ts'
 import { pendingLogins } from './pending.ts'
 
@@ -80,6 +82,24 @@ suite('logins', () => {
       world.store.read((txn) => [...txn.prefix('acl-tokens', '')].length),
       1,
     )
+  })
+
+  test('a login over the size of an HTTP one is refused before its token is parsed', async () => {
+    const { acts: handlers, login } = setup()
+    const withMeta = (chars: number) =>
+      handlers['ACL.Login']({ Auth: { AuthMethod: 'm', BearerToken: 'web', Meta: { k: 'a'.repeat(chars - 4) } } })
+    await withMeta(LOGIN_CHARS_MAX)
+    await assert.rejects(withMeta(LOGIN_CHARS_MAX + 1), /Login request too large/)
+    await assert.rejects(login('a'.repeat(LOGIN_CHARS_MAX + 1)), /Login request too large/)
+  })
+
+  test('long metadata is hashed in time slices, to the same hash', async (t) => {
+    const { acts: handlers } = setup()
+    const deferred = t.mock.method(Scheduler.prototype, 'defer')
+    const Meta = { k: '<'.repeat(100_000) }
+    const token = await handlers['ACL.Login']({ Auth: { AuthMethod: 'm', BearerToken: 'web', Meta } })
+    assert.ok(deferred.mock.callCount() >= 18, `${deferred.mock.callCount()} slices`)
+    assert.deepEqual(token.Hash, tokenHash(token))
   })
 
   test('login and logout fail without token replication', async () => {

@@ -26,6 +26,9 @@ import type { CodeFlow } from './oidc.ts'
 import { pendingLogins } from './pending.ts'
 import type { Validators } from './validators.ts'
 
+/** Of the bearer token and the metadata, which are parsed and escaped in one step. It is the size of an HTTP login. */
+export const LOGIN_CHARS_MAX = 128 << 10
+
 type LoginMethod = 'ACL.Login' | 'ACL.Logout' | 'ACL.OIDCAuthURL' | 'ACL.OIDCCallback'
 
 export type LoginHandlers = {
@@ -63,8 +66,11 @@ export function loginHandlers({
   }
 
   async function tokenFor(method: AclAuthMethod, identity: Identity, description: string): Promise<AclToken> {
-    const rules = await schedulerOf(host).run(store.read((txn) => loginRules(txn, method, identity)))
-    const command = store.read((txn) => loginCommand(txn, method, identity, rules, description, env))
+    const scheduler = schedulerOf(host)
+    const rules = await scheduler.run(store.read((txn) => loginRules(txn, method, identity)))
+    const command = await scheduler.run(
+      store.read((txn) => loginCommand(txn, method, identity, rules, description, env)),
+    )
     const { result } = await replica.propose(command)
     if (result.kind !== 'failed') return writtenToken(store, command)
     if (kindFromText(result.message) === 'unprivileged-token') throw new ConsulError('permission-denied')
@@ -82,6 +88,7 @@ export function loginHandlers({
       requireLocalTokens(env)
       if (Auth === null) throw refused('Invalid Login request: Missing auth parameters')
       if (Token) throw refused('do not provide a token when logging in')
+      limitSize(Auth.BearerToken, Auth.Meta)
       const method = methodNamed(Auth.AuthMethod)
       const identity = await (await validators.get(method)).identify(Auth.BearerToken)
       return tokenFor(method, identity, describe('token created via login', Auth.Meta))
@@ -131,6 +138,13 @@ export function loginHandlers({
       return tokenFor(method, identity, describe('token created via OIDC login', Meta ?? login.Meta))
     },
   }
+}
+
+function limitSize(bearer: string, meta: Record<string, string> | null): void {
+  let chars = bearer.length
+  for (const key in meta) chars += key.length + meta[key]!.length
+  if (chars <= LOGIN_CHARS_MAX) return
+  throw refused(`Login request too large: its bearer token and metadata have more than ${LOGIN_CHARS_MAX} characters`)
 }
 
 function describe(prefix: string, meta: Record<string, string> | null): string {

@@ -8,6 +8,7 @@ import type { JWK } from 'jose'
 import { messageOf } from '../../base/message-of.ts'
 import { pemBlocks } from '../../base/pem.ts'
 import { type Payload, type RegisteredClaims, registeredOf } from '../../core/login/claims.ts'
+import { threadScheduler } from '../../host/scheduler.ts'
 import { decodeJson, untypedMap } from '../../wire/json/decode.ts'
 
 export type { JWK } from 'jose'
@@ -41,7 +42,7 @@ export function readKey(pem: string): KeyObject | string {
 
 /** Like go-jose, ignore whitespace anywhere in a JWT: token files usually end with a newline. */
 export function withoutWhitespace(token: string): string {
-  return token.replace(/\p{White_Space}/gu, '')
+  return token.replace(/\p{White_Space}+/gu, '')
 }
 
 /** @returns an error message if the text is not a well-formed compact JWS */
@@ -90,7 +91,9 @@ export function jsonOf(bytes: Uint8Array): Record<string, unknown> {
 /** Whether one of the keys verifies the token's signature. */
 export async function isSignedBy(token: string, keys: readonly Key[]): Promise<boolean> {
   const { compactVerify } = await import('jose')
-  for (const key of keys) {
+  for (const [n, key] of keys.entries()) {
+    // Each attempt parses the header again, and one with a key of another type fails without leaving this tick.
+    if (n > 0) await threadScheduler.turn('requests')
     try {
       await compactVerify(token, key, { algorithms: ALGORITHMS })
       return true

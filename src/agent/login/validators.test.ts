@@ -1,11 +1,13 @@
 /** Auth method validators on a virtual clock: the JWKS cache, Kubernetes retries and provider quirks. */
 import assert from 'node:assert/strict'
+import { generateKeyPairSync } from 'node:crypto'
 import { suite, test } from 'node:test'
 import { selfSigned } from '../../../test/support/certificates.ts'
 import { newKey, publicJwk, type SigningKey, sign } from '../../../test/support/identity-providers.ts'
 import { makeLog } from '../../base/log.ts'
 import { seededRandom } from '../../base/random.ts'
 import type { OutboundRequest, OutboundResponse } from '../../host/host.ts'
+import { threadScheduler } from '../../host/scheduler.ts'
 import { makeValidators } from './validators.ts'
 
 interface Reply {
@@ -45,11 +47,34 @@ function setUp(
   )
   const validators = makeValidators(host, log)
   const method = { Name: 'm', Type, Config, DisplayName: '', Description: '', MaxTokenTTL: 0, TokenLocality: '' }
-  const validator = () => validators.get({ ...method, CreateIndex: 1, ModifyIndex: 1 })
+  const validator = (ModifyIndex = 1) => validators.get({ ...method, CreateIndex: 1, ModifyIndex })
   return { clock, requests, validator, login: async (jwt: string) => (await validator()).identify(jwt) }
 }
 
 const BAD_SIGNATURE = /failed to verify id token signature/
+
+suite('static keys', () => {
+  const pem = String(generateKeyPairSync('ed25519').publicKey.export({ type: 'spki', format: 'pem' }))
+  const withKeys = (count: number) =>
+    setUp('jwt', { JWTValidationPubKeys: Array(count).fill(pem) }, () => assert.fail('needs no network'))
+
+  test('are parsed and tried in time slices', async (t) => {
+    const { validator, login } = withKeys(20)
+    const { mock } = t.mock.method(threadScheduler, 'defer')
+    await validator()
+    assert.equal(mock.callCount(), 19)
+    await assert.rejects(login(await sign(newKey(), {})), /no known key/)
+    assert.equal(mock.callCount(), 38)
+  })
+
+  test('are cached for the latest revision of their auth method only', async () => {
+    const { validator } = withKeys(1)
+    const first = await validator(1)
+    assert.equal(await validator(1), first)
+    assert.notEqual(await validator(2), first)
+    assert.notEqual(await validator(1), first)
+  })
+})
 
 suite('the JWKS cache', () => {
   const [one, two] = [newKey('one'), newKey('two')]

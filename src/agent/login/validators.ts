@@ -2,21 +2,32 @@
  * Auth method validators, which turn a bearer token into an identity. A validator, with its keys and provider metadata,
  * is created once and cached until its auth method changes.
  */
+import { deepEqual } from '../../base/deep-equal.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
+import type { Slices } from '../../base/slices.ts'
 import type { Instant } from '../../base/units.ts'
 import { claimsError, claimsFrom, type Payload, refused } from '../../core/login/claims.ts'
 import { configOf, type KubernetesConfig, type TokenConfig } from '../../core/login/config.ts'
 import { type Identity, identityOfAccount, identityOfClaims } from '../../core/login/identity.ts'
 import type { Host } from '../../host/host.ts'
+import { threadScheduler } from '../../host/scheduler.ts'
 import type { AclAuthMethod } from '../../model/acl/acl.ts'
 import { hasCertificate } from './certificates.ts'
 import { type KeySet, remoteKeySet, type SendRequest } from './key-set.ts'
 import { hostError, serviceAccount } from './kubernetes.ts'
 import { type CodeFlow, codeFlow } from './oidc.ts'
 import { discover, type Provider, verifyIdToken } from './provider.ts'
-import { isSignedBy, jwtFormatError, type ParsedClaims, readClaims, readKey, withoutWhitespace } from './signatures.ts'
+import {
+  isSignedBy,
+  jwtFormatError,
+  type Key,
+  type ParsedClaims,
+  readClaims,
+  readKey,
+  withoutWhitespace,
+} from './signatures.ts'
 
 export interface Validator {
   /** Rejects with ConsulError refused if the token is invalid. */
@@ -36,8 +47,8 @@ export interface Validators {
 const CACHE_SIZE_MAX = 100
 
 export function makeValidators(host: Pick<Host, 'fetch' | 'date' | 'now' | 'wake' | 'random'>, log: Log): Validators {
-  /** By revision of the auth method, in least-recently-used order. */
-  const cache = new Map<string, Promise<Validator>>()
+  /** By name, in least-recently-used order. */
+  const cache = new Map<string, { method: AclAuthMethod; validator: Promise<Validator> }>()
   const now = () => host.date() / 1000
   const send: SendRequest = (request) => {
     if (host.fetch === undefined) return Promise.reject(new Error('outbound HTTP requests are not available'))
@@ -105,12 +116,8 @@ export function makeValidators(host: Pick<Host, 'fetch' | 'date' | 'now' | 'wake
     })
   }
 
-  function staticKeysValidator(config: TokenConfig): Validator {
-    const keys = config.JWTValidationPubKeys.map((pem, i) => {
-      const key = readKey(pem)
-      if (typeof key !== 'string') return key
-      throw new Error(`error parsing public key JWTValidationPubKeys[${i}]: ${key}`)
-    })
+  async function staticKeysValidator(config: TokenConfig): Promise<Validator> {
+    const keys = await threadScheduler.run(readKeys(config.JWTValidationPubKeys))
     return jwtValidator(config, async (bearer) => {
       const problem = jwtFormatError(bearer)
       if (problem !== undefined) throw refused(`error parsing token: ${problem}`)
@@ -134,19 +141,19 @@ export function makeValidators(host: Pick<Host, 'fetch' | 'date' | 'now' | 'wake
       ),
 
     async get(method) {
-      const { Name, Type, Config, ModifyIndex } = method
-      // The key includes `ModifyIndex`, so updating or recreating an auth method discards its cached signing keys, even
-      // if its configuration is the same.
-      const cacheKey = JSON.stringify([Name, ModifyIndex, Type, Config])
-      const found = cache.get(cacheKey) ?? open(method)
-      cache.delete(cacheKey)
-      cache.set(cacheKey, found)
+      const { Name } = method
+      const cached = cache.get(Name)
+      // The comparison includes `ModifyIndex`, so updating or recreating an auth method discards its cached signing
+      // keys, even if its configuration is the same.
+      const validator = cached !== undefined && deepEqual(cached.method, method) ? cached.validator : open(method)
+      cache.delete(Name)
+      cache.set(Name, { method, validator })
       if (cache.size > CACHE_SIZE_MAX) cache.delete(cache.keys().next().value!)
       try {
-        return await found
+        return await validator
       } catch (error) {
         // Failures are not cached: the server may be reachable at the next login.
-        cache.delete(cacheKey)
+        if (cache.get(Name)?.validator === validator) cache.delete(Name)
         throw refused(
           `auth method validator for ${quoteGo(Name)} could not be initialized: ${messageOf(error)}`,
           'server-failure',
@@ -164,6 +171,17 @@ function jwtValidator(config: TokenConfig, verify: (bearer: string) => Promise<P
       return identityOfClaims(config, claimsFrom(await verify(withoutWhitespace(bearer)), config))
     },
   }
+}
+
+function* readKeys(pems: readonly string[]): Slices<Key[]> {
+  const keys: Key[] = []
+  for (const [i, pem] of pems.entries()) {
+    if (i > 0) yield
+    const key = readKey(pem)
+    if (typeof key === 'string') throw new Error(`error parsing public key JWTValidationPubKeys[${i}]: ${key}`)
+    keys.push(key)
+  }
+  return keys
 }
 
 function checkCaCert(key: string, certificates: string): void {

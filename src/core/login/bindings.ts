@@ -14,6 +14,7 @@ import type {
   AclTemplatedPolicy,
 } from '../../model/acl/acl.ts'
 import { refused } from '../../model/errors.ts'
+import { BIND_NAME_CHARS_MAX } from '../../model/request-limits.ts'
 import { IDENTITY_NAME, POLICY_NAME, ROLE_NAME } from '../acl/names.ts'
 import { templatedPolicyError } from '../acl/templated.ts'
 import { filterValidationError, matchesStored } from '../filter/filter.ts'
@@ -41,6 +42,9 @@ export function bindingRuleError(rule: AclBindingRule, blank: Identity): string 
   const invalid = (reason: string) => `Invalid Binding Rule: ${reason}`
   if (BindType === '') return invalid('no BindType is set')
   if (BindName === '') return invalid('no BindName is set')
+  if (BindName.length + (BindVars?.Name?.length ?? 0) > BIND_NAME_CHARS_MAX) {
+    return invalid(`BindName and BindVars are longer than ${BIND_NAME_CHARS_MAX} characters`)
+  }
   const names = Object.fromEntries(Object.keys(blank.names).map((name) => [name, 'fake']))
   if (BindType === TEMPLATED) {
     const bound = boundTemplate(rule, names)

@@ -40,11 +40,11 @@ export function readConfig<const Shape extends Record<string, Kind>>(
   config: Record<string, unknown> | null,
 ): Decoded<Shape> | string {
   const unused = new Map(Object.entries(config ?? {}))
+  // Reversed, so that the first spelling wins.
+  const byLowerCase = new Map([...unused.keys()].reverse().map((key) => [key.toLowerCase(), key]))
   const errors: string[] = []
   const values = Object.entries(shape).map(([name, kind]) => {
-    const matchedKey = unused.has(name)
-      ? name
-      : [...unused.keys()].find((key) => key.toLowerCase() === name.toLowerCase())
+    const matchedKey = unused.has(name) ? name : byLowerCase.get(name.toLowerCase())
     const value = matchedKey === undefined ? undefined : unused.get(matchedKey)
     if (matchedKey !== undefined) unused.delete(matchedKey)
     return [

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeCluster } from '../../../../test/support/cluster.ts'
-import type { AclPolicy, AclToken } from '../../../model/acl/acl.ts'
+import { type AclPolicy, type AclToken, aclAuthMethod, aclBindingRule } from '../../../model/acl/acl.ts'
+import { withDefaults } from '../../../model/fields.ts'
 import { ZERO_TIME } from '../../../model/time.ts'
 import { allowAll } from '../../acl/authorizer.ts'
 import { makeCompiler } from '../../acl/compile.ts'
+import { normalizeServiceIdentities } from './grants.ts'
 import { tokenReadMethods } from './token.ts'
 
 const NO_LINKS = { Policies: null, Roles: null, ServiceIdentities: null, NodeIdentities: null, Hash: null }
@@ -25,7 +27,31 @@ const TOKEN: AclToken = {
   ...INDEXES,
 }
 
+test('auth methods and binding rules over their limits are refused', () => {
+  const { call } = makeCluster()
+  const setMethod = (audiences: number) => {
+    const Config = { JWTValidationPubKeys: ['key'], BoundAudiences: Array(audiences).fill('a') }
+    call('ACL.AuthMethodSet', { AuthMethod: withDefaults(aclAuthMethod, { Name: 'm', Type: 'jwt', Config }) })
+  }
+  setMethod(8189)
+  assert.throws(() => setMethod(8190), /Invalid Auth Method: Config has more than 8192 values/)
+  const setRule = (empties: number) => {
+    const rule = { AuthMethod: 'm', BindType: 'service', BindName: `a${'\x24{""}'.repeat(empties)}` }
+    call('ACL.BindingRuleSet', { BindingRule: withDefaults(aclBindingRule, rule) })
+  }
+  setRule(13_107)
+  assert.throws(() => setRule(13_108), /longer than 65536 characters/)
+})
+
 suite('tokens and policies', () => {
+  test('the datacenters of repeated service identities are merged in linear time', (t) => {
+    const identities = ['c', 'a', 'b', 'a'].map((name) => ({ ServiceName: 'web', Datacenters: [name] }))
+    const { mock } = t.mock.method(Set.prototype, 'add')
+    const merged = normalizeServiceIdentities(identities, 'token')
+    assert.equal(mock.callCount(), identities.length)
+    assert.deepEqual(merged, [{ ServiceName: 'web', Datacenters: ['a', 'b', 'c'] }])
+  })
+
   test('a byte order mark is stripped from the rules', () => {
     const { call } = makeCluster()
     const { Rules } = call('ACL.PolicySet', { Policy: { ...POLICY, Rules: '\ufeffacl = "read"' } })

@@ -49,7 +49,7 @@ export function normalizeServiceIdentities(
   owner: 'token' | 'role',
   local = false,
 ): AclServiceIdentity[] | null {
-  const found = new Map<string, AclServiceIdentity>()
+  const found = new Map<string, Set<string>>()
   for (const { ServiceName, Datacenters } of identities ?? []) {
     if (ServiceName === '') throw refused(`Service identity is missing the service name field on this ${owner}`)
     if (local && Datacenters !== null && Datacenters.length > 0) {
@@ -58,13 +58,15 @@ export function normalizeServiceIdentities(
     if (!IDENTITY_NAME.test(ServiceName)) {
       throw refused(`Service identity ${quoteGo(ServiceName)} has an invalid name. ${NAME_RULE}`)
     }
-    const datacenters = [...(found.get(ServiceName)?.Datacenters ?? []), ...(Datacenters ?? [])]
-    found.set(ServiceName, {
-      ServiceName,
-      Datacenters: datacenters.length === 0 ? null : [...new Set(datacenters)].sort(),
-    })
+    const datacenters = found.get(ServiceName) ?? new Set()
+    for (const datacenter of Datacenters ?? []) datacenters.add(datacenter)
+    found.set(ServiceName, datacenters)
   }
-  return found.size === 0 ? null : [...found.values()]
+  if (found.size === 0) return null
+  return Array.from(found, ([ServiceName, all]) => ({
+    ServiceName,
+    Datacenters: all.size === 0 ? null : [...all].sort(),
+  }))
 }
 
 export function normalizeNodeIdentities(

@@ -3,8 +3,11 @@
  * the identity.
  */
 
+import { blake2b256InSlices } from '../../../base/blake2b.ts'
+import { bytesFromText } from '../../../base/text.ts'
 import type { AclAuthMethod, AclBindingRule, AclToken } from '../../../model/acl/acl.ts'
 import { EMPTY_TOKEN } from '../../../model/acl/empty-token.ts'
+import { hashedTokenText } from '../../../model/acl/hash.ts'
 import type { Command } from '../../../model/command.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
@@ -17,7 +20,7 @@ import { fold } from '../../store/engine/tables.ts'
 import { requireFeature } from '../errors.ts'
 import { tokenUse } from '../feature-uses.ts'
 import type { Env } from '../table.ts'
-import { newToken } from './token.ts'
+import { completedToken } from './token.ts'
 
 /** The caller of a login has no token yet. */
 const NO_PERMISSIONS: Authorizer = { all: false, allowed: () => false }
@@ -29,7 +32,10 @@ export function loginRules(txn: ReadTxn, method: AclAuthMethod, identity: Identi
   return matchingRules(rules, identity)
 }
 
-/** @throws ConsulError permission-denied if the rules bind nothing */
+/**
+ * The slices only hash the token, and no longer use `txn`.
+ * @throws ConsulError permission-denied if the rules bind nothing
+ */
 export function loginCommand(
   txn: ReadTxn,
   method: AclAuthMethod,
@@ -37,7 +43,7 @@ export function loginCommand(
   rules: readonly AclBindingRule[],
   Description: string,
   env: Env,
-): Command {
+): Slices<Command> {
   const bindings = bindingsFor(
     rules,
     identity,
@@ -54,7 +60,12 @@ export function loginCommand(
     ExpirationTTL: method.MaxTokenTTL,
   }
   requireFeature(env, tokenUse(draft), NO_PERMISSIONS)
+  return hashedCommand(completedToken(txn, draft, env))
+}
+
+function* hashedCommand(token: AclToken): Slices<Command> {
+  const Hash = yield* blake2b256InSlices(bytesFromText(hashedTokenText(token)))
   // A role or policy may be deleted before the command is applied. A token left without any permission is rejected.
   const options = { CAS: false, AllowMissingLinks: true, ProhibitUnprivileged: true, FromReplication: false }
-  return { type: 'ACLTokenSet', body: { ...options, Tokens: [newToken(txn, draft, env)] } }
+  return { type: 'ACLTokenSet', body: { ...options, Tokens: [{ ...token, Hash }] } }
 }

@@ -6,6 +6,7 @@ import { formatGoDuration } from '../../../base/go-duration.ts'
 import { quoteGo } from '../../../base/go-quote.ts'
 import { uuidError } from '../../../base/uuid.ts'
 import type { AclAuthMethod, AclBindingRule } from '../../../model/acl/acl.ts'
+import { providerConfigError } from '../../../model/request-limits.ts'
 import { bindingRuleError } from '../../login/bindings.ts'
 import { configOf } from '../../login/config.ts'
 import { blankIdentity } from '../../login/identity.ts'
@@ -203,7 +204,7 @@ function normalizeMethod(txn: ReadTxn, requested: AclAuthMethod, env: Env): AclA
   if (TokenLocality === 'global' && env.tokens === 'local') {
     throw refused("Invalid Auth Method: TokenLocality 'global' can only be used in the primary datacenter")
   }
-  const config = configOf({ ...requested, Type })
+  const config = providerConfigError(requested.Config) ?? configOf({ ...requested, Type })
   if (typeof config === 'string') throw refused(`Invalid Auth Method: ${config}`)
   return { ...requested, Type }
 }

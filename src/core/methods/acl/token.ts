@@ -248,7 +248,7 @@ export function newToken(txn: ReadTxn, requested: AclToken, env: Env): AclToken 
 }
 
 /** `newToken` without the hash. */
-function completedToken(txn: ReadTxn, requested: AclToken, env: Env): AclToken {
+export function completedToken(txn: ReadTxn, requested: AclToken, env: Env): AclToken {
   requireWritableHere(requested, env)
   const AccessorID = unusedId(txn, requested.AccessorID, 'AccessorID', env)
   const SecretID = unusedId(txn, requested.SecretID, 'SecretID', env)
