@@ -31,6 +31,7 @@ export interface Load {
   open(cluster: Cluster): Promise<Connection[]>
 }
 
+const XDS_HEADERS = { ':method': 'POST', ':path': XDS_PATH, 'content-type': 'application/grpc' }
 const filler = Buffer.alloc(MB, ' ')
 const times = <T>(count: number, make: (n: number) => Promise<T>) =>
   Promise.all(Array.from({ length: count }, (_, n) => make(n)))
@@ -65,10 +66,10 @@ async function storeValues(cluster: Cluster): Promise<void> {
   for (let n = 0; n < 12; n++) await cluster.must('server', 'PUT', `/v1/kv/app/${n}`, filler.subarray(0, MB / 2))
 }
 
-/** The first connection makes an agent load its gRPC server, which is a pause of its own. */
+/** The first connection makes an agent load its gRPC server, and the first stream its xDS server: pauses of their own. */
 async function loadGrpcServer({ ports }: Cluster): Promise<void> {
   const session = connectHttp2(`http://127.0.0.1:${ports.server.grpc}`)
-  await once(session, 'remoteSettings')
+  await once(session.request(XDS_HEADERS), 'response')
   session.destroy()
 }
 
@@ -105,9 +106,8 @@ export const LOADS: readonly Load[] = [
     id: 'load unfinished gRPC messages',
     prepare: loadGrpcServer,
     open(cluster) {
-      const headers = { ':method': 'POST', ':path': XDS_PATH, 'content-type': 'application/grpc' }
       const message = Buffer.concat([Buffer.of(0, 0, 0x10, 0, 0), filler.subarray(1)])
-      return times(2, () => http2(cluster, 'grpc', () => headers, message))
+      return times(2, () => http2(cluster, 'grpc', () => XDS_HEADERS, message))
     },
   },
   {
