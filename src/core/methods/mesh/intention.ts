@@ -37,8 +37,8 @@ import {
   duplicateOf,
   intentionBetween,
   intentionById,
-  intentions,
   intentionsCovering,
+  intentionsInSlices,
   matchingIntentionsInSlices,
   watchOnlyDestinations,
 } from '../../store/mesh/intention.ts'
@@ -94,7 +94,7 @@ export const intentionMethods = {
 
   'Intention.List': sliced<'Intention.List'>(function* (txn, args, authorizer) {
     const filter = compileFilter(args.Filter, INTENTION_FIELDS)
-    const { Index, Intentions: all } = intentions(txn, args.Legacy)
+    const { Index, Intentions: all } = yield* intentionsInSlices(txn, args.Legacy)
     const readable = authorizer.all ? all : yield* filterRows(all, (row) => mayReadIntention(authorizer, row))
     const visibleRows = filter === undefined ? readable : yield* filter.select(readable)
     return { Index, Intentions: args.Legacy === undefined ? visibleRows.flatMap(toLegacyRow) : visibleRows }

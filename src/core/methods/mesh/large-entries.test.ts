@@ -119,13 +119,14 @@ test('the chains of many exported services are checked in slices', () => {
 const intentions = (Name: string, names: string[]) =>
   completeEntry({ Kind: 'service-intentions', Name, Sources: names.map((Name) => ({ Name, Action: 'allow' })) })
 
-test('many intentions are matched in slices', () => {
+test('many intentions are matched and listed in slices', () => {
   const { set, assertSlicedRead } = mesh()
   set(intentions('web', hosts(2 * COUNT)))
   set(completeEntry({ Kind: 'terminating-gateway', Name: 'gw', Services: [{ Name: 'web' }] }))
   const to = (Name: string) => ({ Match: { Type: 'destination' as const, Entries: [{ Namespace: 'default', Name }] } })
   assertSlicedRead('Intention.Match', to('web'))
   assertSlicedRead('Internal.GatewayIntentions', to('gw'))
+  assertSlicedRead('Intention.List', {})
 })
 
 test("the sources of an entry's intentions are limited like names", () => {

@@ -15,7 +15,7 @@ import type {
 } from '../../../model/mesh/intention.ts'
 import { precedenceOf } from '../../../model/mesh/intention-rules.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
-import { collectRows, drain, SliceCounter, type Slices } from '../engine/slices.ts'
+import { CHEAP_ROWS_MAX, collectRows, drain, SliceCounter, type Slices } from '../engine/slices.ts'
 import { setTableIndex } from '../engine/table-indexes.ts'
 import { configKey, fold, intentionEndPrefix, intentionEndsPrefix } from '../engine/tables.ts'
 import { watchOnlyEntriesRead } from '../engine/watch.ts'
@@ -127,10 +127,21 @@ export function intentionBetween(
 }
 
 /** Lists all intentions, highest precedence first. @param legacy only those stored as separate rows */
-export function intentions(txn: ReadTxn, legacy = false): { Index: Index; Intentions: Intention[] } {
+export function intentions(txn: ReadTxn, legacy = false): ListedIntentions {
+  return drain(intentionsInSlices(txn, legacy))
+}
+
+interface ListedIntentions {
+  Index: Index
+  Intentions: Intention[]
+}
+
+export function* intentionsInSlices(txn: ReadTxn, legacy = false): Slices<ListedIntentions> {
   const Index = intentionIndex(txn)
-  const all = [...txn.prefix('intentions', '')]
-  return { Index, Intentions: (legacy ? all.filter((row) => !row.fromEntry) : all).sort(byPrecedence) }
+  const Intentions = yield* collectRows(txn.prefix('intentions', ''), (row) => !(legacy && row.fromEntry))
+  Intentions.sort(byPrecedence)
+  if (Intentions.length > CHEAP_ROWS_MAX) yield
+  return { Index, Intentions }
 }
 
 /**
