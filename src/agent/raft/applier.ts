@@ -23,9 +23,7 @@ const APPLY_SLICE_MS = 4
  * still counts towards the quorum.
  */
 const STALLED_BYTES_MAX = 512 << 20
-/** Number of entries applied between clock checks. */
-const APPLY_STRIDE = 32
-/** The observer copies entries once per thread, so it gets them in batches that end at this size, between clock checks. */
+/** The observer copies entries once per thread, so it gets them in batches that end at this size. */
 const OBSERVED_BYTES_MAX = 256 << 10
 
 /** Mirrors the replica in other threads. Both functions are called before anything else can observe the change. */
@@ -152,15 +150,11 @@ export class Applier {
     const { host } = this.#deps
     const queue = this.#queue
     const deadline = host.now() + APPLY_SLICE_MS
-    let sinceClockCheck = 0
     for (let batch = queue[0]; batch !== undefined; batch = queue[0]) {
       let at = 0
       const bytesEnd = this.observer === undefined ? Number.POSITIVE_INFINITY : this.#bytesApplied + OBSERVED_BYTES_MAX
       for (; at < batch.length && this.#bytesApplied < bytesEnd; at++) {
-        if (++sinceClockCheck > APPLY_STRIDE) {
-          if (host.now() > deadline) break
-          sinceClockCheck = 0
-        }
+        if (at > 0 && host.now() > deadline) break
         if (!this.#apply(batch[at]!)) break
       }
       const last = batch[at - 1]
