@@ -135,6 +135,7 @@ test("a node's instances times its own checks are limited, and its existing rows
   register({ Service: instance('stored'), Check: check('c0', { Status: 'warning' }) })
   register({ Check: check('own', { ServiceID: 'w0' }) })
   assert.throws(() => register({ Check: check('own') }), tooLarge)
+  register({ Check: check('_node_maintenance', { Status: 'critical' }) })
 })
 
 test('a failover is counted for each subset that it applies to', () => {

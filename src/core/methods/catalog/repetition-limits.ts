@@ -3,7 +3,7 @@
 import { quoteGo } from '../../../base/go-quote.ts'
 import type { Slices } from '../../../base/slices.ts'
 import type { NodeService } from '../../../model/catalog/catalog.ts'
-import type { HealthCheck } from '../../../model/catalog/health.ts'
+import { type HealthCheck, NODE_MAINTENANCE } from '../../../model/catalog/health.ts'
 import type { ConfigEntry } from '../../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import {
@@ -121,7 +121,8 @@ export class NodeGrowth {
   }
 
   setCheck({ Node, CheckID, ServiceID }: HealthCheck): void {
-    if (ServiceID !== '') return
+    // A node at its limit must still be able to leave service.
+    if (ServiceID !== '' || CheckID === NODE_MAINTENANCE) return
     const key = checkKey(Node, CheckID)
     if (this.#txn.get('checks', key)?.ServiceID !== '') this.#addedTo(Node).checks.add(key)
   }
