@@ -19,6 +19,7 @@ export type Lane =
   | 'http'
   | 'grpc'
   | 'rpc'
+  | 'input'
   | 'requests'
   | 'replies'
   | 'watches'

@@ -7,6 +7,7 @@ import type { Slices } from '../../base/slices.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Address, Cancel, Host } from '../../host/host.ts'
 import { dialErrorMessage } from '../../host/net/dial-error.ts'
+import { PacedConn } from '../../host/net/paced-conn.ts'
 import { schedulerOf } from '../../host/scheduler.ts'
 import { ConsulError, errorFromText } from '../../model/errors.ts'
 import type { Args, CancelSignal, Method, Reply } from '../../model/rpc.ts'
@@ -88,6 +89,8 @@ interface Server {
   usedAt: number
 }
 
+const RECEIVING = { method: 'replies of servers' }
+
 /** Parses `host:port`, with an IPv6 host in brackets. @throws ConnectionLost */
 export function parseHostPort(address: string): Address {
   const colon = address.lastIndexOf(':')
@@ -122,7 +125,7 @@ export function makePool(
     let to: Address = { host: address, port: 0 }
     try {
       to = parseHostPort(address)
-      conn = await dialServer(host, to, 'consul/rpc-multi')
+      conn = new PacedConn(await dialServer(host, to, 'consul/rpc-multi'), schedulerOf(host), RECEIVING)
     } catch (error) {
       const reason = dialErrorMessage(error, to, '<nil>->')
       throw new ConnectionLost(`rpc error getting client: failed to get conn: ${reason}`, false, { cause: error })

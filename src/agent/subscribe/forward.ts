@@ -22,7 +22,10 @@ export interface Forwarding {
   stop(): void
 }
 
-export function makeForwarding(host: Pick<Host, 'dial'>, router: Pick<Router, 'of' | 'failed'>): Forwarding {
+export function makeForwarding(
+  host: Pick<Host, 'dial' | 'now' | 'soon'>,
+  router: Pick<Router, 'of' | 'failed'>,
+): Forwarding {
   const peers = makePeers(host)
 
   function relay(call: FramedCall, peer: Http2Peer, message: Uint8Array): ResponseListener {

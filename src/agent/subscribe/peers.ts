@@ -1,7 +1,11 @@
 /** Pool of gRPC connections to servers: one per server, opened on first use and shared by all calls. */
 import { type Http2Peer, openHttp2 } from '../../host/http2/client.ts'
+import { PacedConn } from '../../host/net/paced-conn.ts'
+import { type EventLoop, schedulerOf } from '../../host/scheduler.ts'
 import { parseHostPort } from '../rpc/pool.ts'
 import { dialServer, type ServerDialer } from '../rpc/protocols.ts'
+
+const RECEIVING = { method: 'events of subscriptions' }
 
 export interface Peers {
   /** @param address `host:port`. Rejects if the server is unreachable */
@@ -11,12 +15,13 @@ export interface Peers {
   stop(): void
 }
 
-export function makePeers(host: ServerDialer): Peers {
+export function makePeers(host: ServerDialer & EventLoop): Peers {
   const peers = new Map<string, Promise<Http2Peer>>()
   let stopped = false
 
   async function open(address: string): Promise<Http2Peer> {
-    const peer = openHttp2(await dialServer(host, parseHostPort(address), 'consul/rpc-grpc'))
+    const conn = await dialServer(host, parseHostPort(address), 'consul/rpc-grpc')
+    const peer = openHttp2(new PacedConn(conn, schedulerOf(host), RECEIVING))
     if (stopped) peer.destroy()
     return peer
   }
