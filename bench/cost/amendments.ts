@@ -73,6 +73,8 @@ export function withAmendments(operations: readonly Operation[], { bindingRule }
     'DELETE /v1/acl/binding-rule/': amend({ path: bindingRule }),
     'rpc ACL.BindingRuleSet': amend({ BindingRule: { ...BINDING_RULE, ID: bindingRule } }),
     'rpc ACL.BindingRuleDelete': amend({ BindingRuleID: bindingRule }),
+    'PUT /v1/connect/intentions/': amend({ body: { SourceName: 'db', DestinationName: 'web3', Action: 'deny' } }),
+    'PUT /v1/internal/service-virtual-ip': amend({ body: { Service: 'web', ManualVIPs: ['127.0.0.7'] } }),
     'PUT /v1/connect/ca/configuration': amend({ body: BUILT_IN_CA }, ['body', 'Config'], CA_CONFIG),
     'rpc ConnectCA.ConfigurationSet': amend({ Config: BUILT_IN_CA }, ['Config', 'Config'], CA_CONFIG),
   }
