@@ -36,8 +36,15 @@ function entryOperations(method: Method): Operation[] {
   return CONFIG_KINDS.map((kind) => {
     const shape = structOf({ Op: TEXT, Datacenter: TEXT, Entry: codecOf(ENTRY_FIELDS[kind]).shape })
     const examples = exampleEntries(kind).map((Entry) => ({ Op, Entry }))
-    return operationOf(method, ` ${kind}`, shape, examples, (request) => toMsgpack(kind, request))
+    return operationOf(method, ` ${kind}`, shape, examples, (request) =>
+      toMsgpack(kind, kind === 'proxy-defaults' ? withEncodedEntry(request) : request),
+    )
   })
+}
+
+/** Consul encodes a `proxy-defaults` entry once more, as bytes. */
+function withEncodedEntry(request: Value): Value {
+  return withValueAt(request, ['Entry'], toMsgpack(valueAt(request, ['Entry']) ?? null))
 }
 
 function operationOf(

@@ -189,7 +189,7 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
     const Sources = entry.Kind === 'service-intentions' ? [{ Name: i.service(), Action: 'deny' }] : undefined
     return { body: { Kind: entry.Kind, Name: entry.Name, Meta: entry.Meta, Sources } }
   },
-  'PUT /v1/internal/service-virtual-ip': (i) => ({ body: { ServiceName: i.service(), ManualVIPs: ['127.0.0.7'] } }),
+  'PUT /v1/internal/service-virtual-ip': (i) => ({ body: { Service: i.service(), ManualVIPs: ['127.0.0.7'] } }),
 
   'GET /v1/connect/intentions': (i) => ({ query: { filter: i.filter('Description') } }),
   'POST /v1/connect/intentions': (i) => ({ body: intention(i) }),
