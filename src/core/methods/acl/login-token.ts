@@ -33,7 +33,7 @@ export function loginRules(txn: ReadTxn, method: AclAuthMethod, identity: Identi
 }
 
 /**
- * The slices only hash the token, and no longer use `txn`.
+ * The slices only hash the token, and do not read `txn`.
  * @throws ConsulError permission-denied if the rules bind nothing
  */
 export function loginCommand(
