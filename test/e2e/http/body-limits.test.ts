@@ -198,8 +198,15 @@ suite('request bodies', { timeout: 180_000 }, () => {
       'a long list of maps in an auth method',
       'PUT',
       'acl/auth-method',
-      { Name: 'a', Type: 'jwt', Config: { ClaimMappings: emptyMaps } },
+      { Name: 'a', Type: 'jwt', Config: { ClaimMappings: emptyMaps.slice(0, 8191) } },
       /exactly one of/,
+    ],
+    [
+      'a list of maps over the limit of an auth method',
+      'PUT',
+      'acl/auth-method',
+      { Name: 'a', Type: 'jwt', Config: { ClaimMappings: emptyMaps } },
+      /more than 8192 values/,
     ],
     ['a long sum in a query template', 'POST', 'query', template('sum', `\${${'1+'.repeat(32_000)}1}`), /"ID"/],
     [
@@ -213,8 +220,15 @@ suite('request bodies', { timeout: 180_000 }, () => {
       'a long sum in a bind name',
       'PUT',
       'acl/binding-rule',
-      { AuthMethod: 'jwt', BindType: 'role', BindName: `\${${'1+'.repeat(200_000)}1}` },
+      { AuthMethod: 'jwt', BindType: 'role', BindName: `\${${'1+'.repeat(32_000)}1}` },
       /"ID"/,
+    ],
+    [
+      'a sum over the limit of a bind name',
+      'PUT',
+      'acl/binding-rule',
+      { AuthMethod: 'jwt', BindType: 'role', BindName: `\${${'1+'.repeat(200_000)}1}` },
+      /longer than 65536 characters/,
     ],
     [
       'a listener name of many labels',
