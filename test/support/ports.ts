@@ -1,10 +1,8 @@
 /** Picks free ports of 127.0.0.1 for the agents of tests and benchmarks. */
 import { randomInt } from 'node:crypto'
 import { createSocket } from 'node:dgram'
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { once } from 'node:events'
 import { createServer } from 'node:net'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 
 export interface Ports {
   http: number
@@ -23,26 +21,49 @@ export interface Ports {
  */
 const PORTS = { from: 12_000, to: 31_999 }
 
+/** The default ports of sidecars and exposed checks, and Envoy's admin port, which tests bind without picking them. */
+const isReserved = (port: number) => (port >= 21_000 && port <= 21_755) || port === 19_000 || port === 19_001
+
 /**
- * Test files run concurrently in separate processes. Each process uses only the ports congruent to its PID modulo this
- * number, and claims them against processes with the same remainder, so that a port stays free until the agent binds or
- * rebinds it.
+ * Test files run concurrently in separate processes. Each process owns one share, the ports with one remainder modulo
+ * this number, so that a port stays free until its agent binds or rebinds it.
  */
 const SHARES = 50
+const PORTS_PER_SHARE = (PORTS.to - PORTS.from + 1) / SHARES
+let ownShare: Promise<number> | undefined
 const handedOut = new Set<number>()
 
 export async function pickPorts(count: number): Promise<number[]> {
+  ownShare ??= lockShare()
+  const share = await ownShare
   const found = new Set<number>()
-  const each = Math.floor((PORTS.to - PORTS.from + 1) / SHARES)
   while (found.size < count) {
-    const port = PORTS.from + randomInt(each) * SHARES + (process.pid % SHARES)
-    if (handedOut.has(port)) continue
+    const port = PORTS.from + randomInt(1, PORTS_PER_SHARE) * SHARES + share
+    if (handedOut.has(port) || isReserved(port)) continue
     handedOut.add(port)
-    if (claim(port) && (await isFree(port))) found.add(port)
+    if (await isFree(port)) found.add(port)
     // Only the oldest becomes available again: recent ones may not be bound yet.
-    if (handedOut.size > each / 2) handedOut.delete(handedOut.values().next().value!)
+    if (handedOut.size > PORTS_PER_SHARE / 2) handedOut.delete(handedOut.values().next().value!)
   }
   return [...found]
+}
+
+/**
+ * The lock of a share is a listener on its first port. Unlike a file, it is released however the process ends, and it
+ * excludes exactly the processes that share the ports: those of all users, in one network namespace.
+ */
+async function lockShare(): Promise<number> {
+  for (let n = 0; n < SHARES; n++) {
+    const share = (process.pid + n) % SHARES
+    const lock = createServer((socket) => socket.destroy()).unref()
+    try {
+      await once(lock.listen(PORTS.from + share, '127.0.0.1'), 'listening')
+      return share
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error
+    }
+  }
+  throw new Error(`no free ports: ${SHARES} other processes have locked them all`)
 }
 
 /** Picks the ports of one agent. */
@@ -68,45 +89,6 @@ export function portFlags(ports: Pick<Ports, 'http' | 'dns' | 'server' | 'serfLa
     `-serf-lan-port=${ports.serfLan}`,
     ...(ports.serfWan === undefined ? [] : [`-serf-wan-port=${ports.serfWan}`]),
   ]
-}
-
-/** Holds one claim file per port with the owner's PID. Claims of exited processes are ignored. */
-const CLAIMS = join(tmpdir(), 'proconsul-ports')
-const claimed: string[] = []
-
-/** Claims a port for this process until it exits. */
-function claim(port: number): boolean {
-  const path = join(CLAIMS, String(port))
-  const own = String(process.pid)
-  try {
-    if (claimed.length === 0) mkdirSync(CLAIMS, { recursive: true })
-    if (existsSync(path)) {
-      const owner = readFileSync(path, 'utf8')
-      if (owner === own) return true
-      if (isAlive(Number(owner))) return false
-      rmSync(path, { force: true })
-    }
-    writeFileSync(path, own, { flag: 'wx' })
-    if (claimed.length === 0) {
-      process.once('exit', () => {
-        for (const each of claimed) rmSync(each, { force: true })
-      })
-    }
-    claimed.push(path)
-    return true
-  } catch (error) {
-    // EEXIST means that another process won. Other errors mean that the folder is another user's, so proceed without a
-    // claim.
-    return (error as NodeJS.ErrnoException).code !== 'EEXIST'
-  }
-}
-
-function isAlive(pid: number): boolean {
-  try {
-    return pid === 0 || process.kill(pid, 0)
-  } catch (error) {
-    return (error as NodeJS.ErrnoException).code === 'EPERM'
-  }
 }
 
 /** Checks both TCP and UDP, since DNS and gossip need both. */
