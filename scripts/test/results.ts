@@ -17,8 +17,11 @@ export interface Results {
   skips: Skip[]
 }
 
-/** The summary is all that some CI systems show, so it has the start of each failure's message. */
-const CAUSE_CHARS_MAX = 300
+/**
+ * The summary is all that some CI systems show, so it has the start and the end of each failure's message. Many end with
+ * the output of a process, whose last lines say why it failed.
+ */
+const CAUSE_CHARS = { head: 150, tail: 550 }
 
 export const noResults = (): Results => ({ passed: 0, failures: [], skips: [] })
 
@@ -30,11 +33,16 @@ export function record(results: Results, event: TestEvent): void {
   if (event.type === 'test:fail' && !todo) {
     // A parent that fails only because of its subtests is not a further failure.
     const { failureType, message } = event.data.details.error as { failureType?: string; message: string }
-    const cause = String(message).replace(/\s+/g, ' ').slice(0, CAUSE_CHARS_MAX)
-    if (failureType !== 'subtestsFailed') results.failures.push(`${file}: ${name} (${cause})`)
+    if (failureType !== 'subtestsFailed') results.failures.push(`${file}: ${name} (${shorten(String(message))})`)
   } else if (skipReason !== undefined && skipReason !== false) {
     results.skips.push({ file, reason: skipReason === true ? 'no reason given' : skipReason })
   } else if (details.type !== 'suite') results.passed++
+}
+
+function shorten(message: string): string {
+  const line = message.replace(/\s+/g, ' ')
+  const { head, tail } = CAUSE_CHARS
+  return line.length <= head + tail ? line : `${line.slice(0, head)} … ${line.slice(-tail)}`
 }
 
 export function merge(all: readonly Results[]): Results {

@@ -72,6 +72,7 @@ test('results and progress show each failure once, and results record the reason
       suite('setup', () => { before(() => { throw new Error() }) })
       suite('skipped', { skip: 'for a suite' }, () => {})
       test('skips itself', (t) => t.skip('at run time'))
+      test('verbose', () => { throw new Error('exited: ' + 'banner '.repeat(500) + 'the reason') })
       test('silent', { skip: true }, () => {})
       test('later', { todo: 'not yet' }, () => { throw new Error() })`,
     'crashes.mjs': `console.log('last words'); throw new Error('at load')`,
@@ -93,12 +94,14 @@ test('results and progress show each failure once, and results record the reason
     progress.record(event)
   }
   progress.report()
-  assert.equal(printed.length, 4, printed.join('\n'))
+  assert.equal(printed.length, 5, printed.join('\n'))
   assert.match(printed[0]!, /mixed\.mjs:4: fails\n {2}Error: two\n {3}lines\n +at /)
   assert.match(printed[1]!, /mixed\.mjs:6: setup\n/)
-  assert.match(printed[2]!, /last words.*Error: at load/s)
-  assert.match(printed[3]!, /^2 of 2 files, \d+ s$/)
+  assert.match(printed[3]!, /last words.*Error: at load/s)
+  assert.match(printed[4]!, /^2 of 2 files, \d+ s$/)
   assert.equal(results.passed, 1)
+  const [shortened] = results.failures.splice(2, 1)
+  assert.match(shortened!, /: verbose \(exited: .{0,200} … .{0,600} the reason\)$/)
   assert.deepEqual(
     results.failures.map((failure) => basename(failure)),
     ['mixed.mjs: fails (two lines)', 'mixed.mjs: setup (failed running before hook)', 'crashes.mjs (test failed)'],
