@@ -24,6 +24,8 @@ const MISSED_CHANGES =
 
 /** An intention without metadata has this field only in Proconsul (docs/reference/compatibility.md). */
 const EMPTY_META = '"Meta":{},'
+/** In these reads Consul ignores the intentions to a service with a `Destination` (docs/reference/compatibility.md). */
+const BY_SOURCE = /^\/v1\/connect\/intentions\/(match\?by=source|check)/
 
 /** Tries sequences until the time is up. If one differs, fails with its shortest form that still does. */
 async function fuzz(level: Level, share: number, differ: (steps: readonly Step[]) => Promise<string[]>): Promise<void> {
@@ -75,12 +77,14 @@ suite('followers with the same log', { skip: missing('1.16.4'), timeout: SECONDS
         await Promise.all(followers.map((each) => each.applied()))
         const [ours, theirs] = await Promise.all(followers.map(({ agent }) => readAll(agent)))
         const isMigrated = steps.some(({ command }) => command.type === 'Intention' && command.body.Op === 'delete-all')
+        const hasDestination = theirs!.get('/v1/config/service-defaults')!.body.includes('"Destination"')
         return [...ours!]
           .filter(([path, response]) => {
             const expected = theirs!.get(path)!
             // Consul cannot compile discovery chains without a cluster ID, and Proconsul shows legacy intentions as
             // entries.
             if (expected.status === 500 || (!isMigrated && path.includes('intentions'))) return false
+            if (hasDestination && BY_SOURCE.test(path)) return false
             const isLater = MISSED_CHANGES.test(path) && Number(response.index) > Number(expected.index)
             const body = path.startsWith('/v1/connect/intentions')
               ? response.body.replaceAll(EMPTY_META, '')

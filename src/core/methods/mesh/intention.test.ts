@@ -47,6 +47,21 @@ suite('intentions', () => {
     apply('delete', {})
   })
 
+  test('to a destination outside the catalog decide checks and match their source', () => {
+    const { call, setEntry, allowed } = cluster()
+    const Destination = { Addresses: ['db.example.com'], Port: 443 }
+    call('ConfigEntry.Apply', {
+      Op: 'upsert',
+      Entry: completeEntry({ Kind: 'service-defaults', Name: 'db', Destination }),
+    })
+    setEntry([{ Name: 'web', Action: 'deny' }])
+    assert.equal(allowed('web'), false)
+    const { Matches } = call('Intention.Match', {
+      Match: { Type: 'source', Entries: [{ Namespace: 'default', Name: 'web' }] },
+    })
+    assert.equal(Matches![0]![0]!.DestinationName, 'db')
+  })
+
   test('keep their ID after moving into a config entry', () => {
     const { apply, byId, exact, entry, setEntry, list } = cluster()
     const ID = apply('create', { Action: 'allow', Meta: { owner: 'me' } })
