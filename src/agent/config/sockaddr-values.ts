@@ -1,6 +1,6 @@
 /** The values that address templates compute from an interface: its attributes, and arithmetic on its address. */
 import { quoteGo } from '../../base/go-flags.ts'
-import { formatIp, hexOfIp, ipFromHex, parseIp } from '../../core/dns/ip.ts'
+import { formatIp, hexOfIp, ipFromHex, parseIp } from '../../base/ip.ts'
 
 export interface Interface {
   name: string

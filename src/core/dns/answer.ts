@@ -3,11 +3,12 @@
  * resolution start in `resolve.ts`. Source: agent/dns.go and agent/translate_addr.go of Consul 1.8.7; RFC 1464 for
  * attributes in TXT records.
  */
+
+import { formatIp, hexOfIp, parseIp } from '../../base/ip.ts'
 import { byteKey } from '../../base/text.ts'
 import type { Node, ServiceAddress } from '../../model/catalog/catalog.ts'
 import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/catalog/health.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
-import { formatIp, hexOfIp, parseIp } from './ip.ts'
 import { type Resource, type SRVRecord, TYPE } from './message.ts'
 import { isPeer } from './name.ts'
 import type { Zone } from './zone.ts'

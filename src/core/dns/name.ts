@@ -3,7 +3,7 @@
  * exists. Source of the forms: agent/dns.go and dns_ce.go of Consul.
  */
 import { BoundedCache } from '../../base/bounded-cache.ts'
-import { ipFromHex, mappedIpv4, parseIpv4, parseIpv6 } from './ip.ts'
+import { ipFromHex, mappedIpv4, parseIpv4, parseIpv6 } from '../../base/ip.ts'
 import { TYPE } from './message.ts'
 
 /** A parsed name. `datacenter` is "" if the name has none; for services and nodes it may be a peer (`isPeer`). */

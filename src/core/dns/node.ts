@@ -1,9 +1,10 @@
 /** Node lookups: address records, and node metadata as TXT records. */
+
+import { parseIp } from '../../base/ip.ts'
 import type { Node } from '../../model/catalog/catalog.ts'
 import type { Args } from '../../model/rpc.ts'
 import { resolveAlias } from './alias.ts'
 import { addressRecord, metaRecords, nodeAddress, toFqdn } from './answer.ts'
-import { parseIp } from './ip.ts'
 import { type Resource, TYPE } from './message.ts'
 import { withLocality } from './name.ts'
 import { callWithMaxStale, nameError, type Resolution, setErrorCode, type Task } from './task.ts'

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { formatIp } from '../../base/ip.ts'
 import { seededRandom } from '../../base/random.ts'
 import type { Node } from '../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { weightOf } from './answer.ts'
-import { formatIp } from './ip.ts'
 import { FLAG, RCODE, type Resource, rcodeOf, TYPE } from './message.ts'
 import {
   type Answer,

@@ -1,8 +1,9 @@
 /**
  * Reverse (PTR) lookups: matches node addresses first, then service addresses. Unknown addresses go to the recursors.
  */
+
+import { formatIp, parseIp, sameIp } from '../../base/ip.ts'
 import { nodeName } from './answer.ts'
-import { formatIp, parseIp, sameIp } from './ip.ts'
 import { FLAG, RCODE, TYPE } from './message.ts'
 import { addressOfReverse } from './name.ts'
 import { callRpc, type Resolution, rcodeOfError, soa, type Task } from './task.ts'

@@ -1,11 +1,12 @@
 /** Service and prepared query lookups: healthy instances as address or SRV records. */
+
+import { formatIp, formatIpv4 } from '../../base/ip.ts'
 import { RandomOrder } from '../../base/random.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
 import { aliasRecords } from './alias.ts'
 import { addressRecord, type Endpoint, metaRecords, nodeName, srvRecord } from './answer.ts'
 import { type Candidate, candidatesOf, healthyCandidates } from './candidates.ts'
-import { formatIp, formatIpv4 } from './ip.ts'
 import { type Resource, TYPE } from './message.ts'
 import { peerLocality, withLocality } from './name.ts'
 import { callWithMaxStale, nameError, type Query, type Resolution, secondsOf, setErrorCode, type Task } from './task.ts'

@@ -1,6 +1,7 @@
 /** Virtual IP lookups. A service without a virtual IP gets NOERROR with no records. */
+
+import { parseIpv4 } from '../../base/ip.ts'
 import { addressRecord } from './answer.ts'
-import { parseIpv4 } from './ip.ts'
 import { TYPE } from './message.ts'
 import { callRpc, type Resolution, setErrorCode, type Task } from './task.ts'
 

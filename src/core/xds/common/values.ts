@@ -1,8 +1,9 @@
 /** Small values that occur in all kinds of Envoy resources. */
+
+import { formatIp, parseIp } from '../../../base/ip.ts'
 import { trimTrailing } from '../../../base/trim.ts'
 import { type Millis, NANOS_PER_MS, NANOS_PER_SECOND, type Nanos } from '../../../base/units.ts'
 import type { Address, CidrRange, ConfigSource } from '../../../model/envoy/types.ts'
-import { formatIp, parseIp } from '../../dns/ip.ts'
 
 export const UINT32_MAX = 0xffff_ffff
 /** The longest duration that Envoy accepts. */

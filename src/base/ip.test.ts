@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { isIPv6 } from 'node:net'
 import { suite, test } from 'node:test'
-import fc from '../../../test/support/fast-check.ts'
+import fc from '../../test/support/fast-check.ts'
 import { formatIp, formatIpv6, hexOfIp, ipFromHex, parseIp, parseIpv4, parseIpv6, sameIp } from './ip.ts'
 
 suite('IP addresses', () => {
