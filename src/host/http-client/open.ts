@@ -5,7 +5,7 @@
 import type { Socket } from 'node:net'
 import type { Millis } from '../../base/units.ts'
 import type { ProbeTls } from '../../model/catalog/check-settings.ts'
-import { dialTcp } from '../net/dial.ts'
+import { type DialTarget, dialTcp } from '../net/dial.ts'
 import { upgradeToTls } from '../tls/tls.ts'
 import { DEFAULT_PORTS, fullAddress, type ProxySelector, proxyFor } from './proxies.ts'
 import { ResponseReader } from './response-reader.ts'
@@ -68,8 +68,12 @@ export async function openTunnel(url: HttpUrl, options: OpenOptions): Promise<So
 }
 
 function dial(url: HttpUrl, { timeoutMs, signal }: OpenOptions): Promise<Socket> {
+  return dialTcp(dialTargetOf(url), timeoutMs, signal)
+}
+
+export function dialTargetOf(url: HttpUrl): DialTarget {
   const { name, port } = hostAndPort(url)
-  return dialTcp({ host: name, port: port === '' ? DEFAULT_PORTS[url.scheme]! : Number(port) }, timeoutMs, signal)
+  return { host: name, port: port === '' ? DEFAULT_PORTS[url.scheme]! : Number(port) }
 }
 
 async function dialProxy(proxy: HttpUrl, options: OpenOptions): Promise<Socket> {

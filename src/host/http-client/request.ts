@@ -47,7 +47,8 @@ export interface PreparedRequest {
   acceptsGzip: boolean
 }
 
-export function prepareRequest({ method, url, headers, body }: HttpRequest): PreparedRequest {
+/** @param mayCompress whether to ask for a compressed response */
+export function prepareRequest({ method, url, headers, body }: HttpRequest, mayCompress = true): PreparedRequest {
   const provided = new Map(Object.entries(headers).map(([name, values]) => [name.toLowerCase(), values[0] ?? '']))
   const content = bytesFromText(body)
   const fields: PreparedRequest['fields'] = []
@@ -61,7 +62,7 @@ export function prepareRequest({ method, url, headers, body }: HttpRequest): Pre
   const authorization = authorizationOf(url)
   if (authorization !== '' && !provided.get('authorization')) fields.push(['Authorization', authorization])
   // A caller that sets Accept-Encoding itself gets the response body undecoded.
-  const acceptsGzip = !provided.get('accept-encoding') && !provided.get('range') && method !== 'HEAD'
+  const acceptsGzip = mayCompress && !provided.get('accept-encoding') && !provided.get('range') && method !== 'HEAD'
   if (acceptsGzip) fields.push(['Accept-Encoding', 'gzip'])
   return { host: hostHeader(provided.get('host') || url.host), fields, content, acceptsGzip }
 }
@@ -84,11 +85,15 @@ export function requestBytes(
   return content.length === 0 ? head : Buffer.concat([head, content])
 }
 
+/** More than any name that fits into DNS, with a port. */
+const IDN_LENGTH_MAX = 1024
 const HOST = /^[\w!$%&'()*+,\-.:;=[\]~]*$/
 
 /** Returns the Host header value, without an IPv6 zone; empty for an invalid host. */
 function hostHeader(host: string): string {
   if (!isAscii(host)) {
+    // Punycode takes quadratic time.
+    if (host.length > IDN_LENGTH_MAX) return ''
     const { name, port } = hostAndPort({ host })
     return domainToASCII(name) + (port === '' ? '' : `:${port}`)
   }

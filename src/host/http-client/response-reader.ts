@@ -16,6 +16,14 @@ const QUOTED_MAX = 4096
 /** Maximum length of a chunk size line. */
 const CHUNK_LINE_BYTES_MAX = 4096
 
+export interface ResponseLimits {
+  headBytesMax: number
+  /** Of the head and of chunked encoding together. Parsing a line costs as much as passing on kilobytes of a body. */
+  linesMax: number
+}
+
+const GO_LIMITS: ResponseLimits = { headBytesMax: HEAD_BYTES_MAX, linesMax: Number.POSITIVE_INFINITY }
+
 /** A malformed response. The message is Go's. */
 export class ResponseError extends Error {
   override name = 'ResponseError'
@@ -39,6 +47,8 @@ export class ResponseReader implements ResponseHead {
   headersDone = false
   readonly #bodiless: boolean
   readonly #onChunk: (chunk: Uint8Array) => void
+  readonly #limits: ResponseLimits
+  #lines = 0
   #state: State = 'status'
   #version = ''
   #headBytes = 0
@@ -52,7 +62,8 @@ export class ResponseReader implements ResponseHead {
   #remaining = 0
 
   /** @param onChunk receives the body in chunks, each valid only during the call */
-  constructor(method: string, onChunk: (chunk: Uint8Array) => void) {
+  constructor(method: string, onChunk: (chunk: Uint8Array) => void, limits = GO_LIMITS) {
+    this.#limits = limits
     this.#bodiless = method === 'HEAD'
     this.#onChunk = onChunk
   }
@@ -99,6 +110,7 @@ export class ResponseReader implements ResponseHead {
   }
 
   #readLine(bytes: Buffer, at: number): number {
+    const { headBytesMax, linesMax } = this.#limits
     const newline = bytes.indexOf(10, at)
     const end = newline < 0 ? bytes.length : newline
     const capacity = LINE_BYTES_MAX - this.#line.length
@@ -106,15 +118,17 @@ export class ResponseReader implements ResponseHead {
     this.#lineBytes += end - at
     if (!this.headersDone) {
       this.#headBytes += end - at + 1
-      if (this.#headBytes > HEAD_BYTES_MAX) {
-        throw new ResponseError(`net/http: server response headers exceeded ${HEAD_BYTES_MAX} bytes; aborted`)
+      if (this.#headBytes > headBytesMax) {
+        throw new ResponseError(`net/http: server response headers exceeded ${headBytesMax} bytes; aborted`)
       }
     } else if (this.#lineBytes > CHUNK_LINE_BYTES_MAX) this.#state = 'done'
     if (newline < 0) return end
     const line = this.#line.endsWith('\r') ? this.#line.slice(0, -1) : this.#line
     this.#line = ''
     this.#lineBytes = 0
-    this.#parseLine(line)
+    if (++this.#lines <= linesMax) this.#parseLine(line)
+    else if (this.headersDone) this.#state = 'done'
+    else throw new ResponseError(`net/http: server response headers exceeded ${linesMax} lines; aborted`)
     return newline + 1
   }
 

@@ -1,7 +1,8 @@
 /** Sends one request over HTTP/2, for servers that do not support HTTP/1. The connection is closed afterwards. */
 import { STATUS_CODES } from 'node:http'
 import { connect, type IncomingHttpHeaders } from 'node:http2'
-import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { CLIENT_OPTIONS } from '../http2/session.ts'
 import type { HttpRequest, PreparedRequest } from './request.ts'
 import type { ResponseHead } from './response-reader.ts'
 import type { RoundTripOptions } from './round-trip.ts'
@@ -12,7 +13,7 @@ const HTTP1_ONLY_HEADERS = /^(?:connection|keep-alive|proxy-connection|upgrade|t
 
 /** The HTTP/2 counterpart of `roundTrip`. @param onChunk receives each body chunk, with the response head */
 export function roundTripHttp2(
-  socket: Socket,
+  socket: Duplex,
   { method, url }: HttpRequest,
   { host, fields, content }: PreparedRequest,
   onChunk: (chunk: Uint8Array, response: ResponseHead) => void,
@@ -20,7 +21,7 @@ export function roundTripHttp2(
 ): Promise<ResponseHead> {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted()
-    const session = connect('https://localhost', { createConnection: () => socket, maxSessionMemory: 1 })
+    const session = connect('https://localhost', { ...CLIENT_OPTIONS, createConnection: () => socket })
     let response: ResponseHead | undefined
     const end = (error?: unknown) => {
       signal.removeEventListener('abort', stop)

@@ -1,5 +1,5 @@
 /** Sends one HTTP/1 request on a connection and reads its response. */
-import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
 import type { ResponseHead, ResponseReader } from './response-reader.ts'
 
 export interface RoundTripOptions {
@@ -14,7 +14,7 @@ export interface RoundTripOptions {
  * @throws ResponseError, the system error, or the signal's reason
  */
 export function roundTrip(
-  socket: Socket,
+  socket: Duplex,
   request: Uint8Array,
   reader: ResponseReader,
   { signal, skipBody }: RoundTripOptions,

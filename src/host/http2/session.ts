@@ -1,9 +1,12 @@
-/** Socket shutdown for all of the agent's HTTP/2 sessions. */
+/** What the agent's HTTP/2 sessions share: socket shutdown, and the options of short-lived clients. */
 import type { Duplex } from 'node:stream'
 import type { Millis } from '../../base/units.ts'
 
 /** How long the peer has to close its side after ours, so that it can still read the GOAWAY. */
 const LINGER_MS: Millis = 500
+
+/** Push is disabled: a pushed stream has no 'error' listener, so its reset would be an uncaught exception. */
+export const CLIENT_OPTIONS = { maxSessionMemory: 1, settings: { enablePush: false } }
 
 /**
  * Closes a session's socket once either side has ended. HTTP/2 has no half-close, but Node's sessions ignore a FIN on a

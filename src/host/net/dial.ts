@@ -14,7 +14,7 @@ const HEAD_START_MS = 300
 /** Minimum timeout per address when the total is split among several. */
 const ATTEMPT_MS_MIN = 2_000
 /** An empty host means localhost. */
-const LOOPBACK = '127.0.0.1'
+export const LOOPBACK = '127.0.0.1'
 /** A dotted quad with a leading zero: octal to some parsers and decimal to others, so it is rejected. */
 const AMBIGUOUS = /^(?=.*(?:^|\.)0\d)\d+(?:\.\d+){3}$/
 
@@ -33,7 +33,7 @@ export async function dialTcp(
   signal: AbortSignal,
   resolve: (name: string) => Promise<string[]> = resolveHost,
 ): Promise<Socket> {
-  if (port > PORT_MAX) throw new Error(`dial tcp: address ${port}: invalid port`)
+  validatePort(port)
   if (host === '') {
     return connectTo(LOOPBACK, port, signal).catch((error: Error) => {
       // Report the address as the caller specified it.
@@ -41,7 +41,21 @@ export async function dialTcp(
     })
   }
   if (isIP(host) !== 0) return connectTo(host, port, signal)
-  const addresses = await untilAborted(resolve(host), signal)
+  return dialAddresses(await untilAborted(resolve(host), signal), port, timeoutMs, signal)
+}
+
+function validatePort(port: number): void {
+  if (port > PORT_MAX) throw new Error(`dial tcp: address ${port}: invalid port`)
+}
+
+/** `dialTcp` for a resolved host. @param addresses at least one IP address */
+export async function dialAddresses(
+  addresses: string[],
+  port: number,
+  timeoutMs: Millis,
+  signal: AbortSignal,
+): Promise<Socket> {
+  validatePort(port)
   const family = isIP(addresses[0]!)
   const first = addresses.filter((address) => isIP(address) === family)
   const others = addresses.filter((address) => isIP(address) !== family)
@@ -53,11 +67,14 @@ export async function dialTcp(
   )
 }
 
-/** @throws ENOTFOUND and other resolver errors, with `syscall` "getaddrinfo" */
-export async function resolveHost(name: string): Promise<string[]> {
+/**
+ * @param signal withdraws the lookup, if it has no thread yet and no other caller
+ * @throws ENOTFOUND and other resolver errors, with `syscall` "getaddrinfo"
+ */
+export async function resolveHost(name: string, signal?: AbortSignal): Promise<string[]> {
   try {
     if (AMBIGUOUS.test(name)) throw Object.assign(new Error(`${name} is not a host name`), { code: 'ENOTFOUND' })
-    return await lookUp(name, resolveName)
+    return await lookUp(name, () => resolveName(name, signal))
   } catch (error) {
     throw Object.assign(error as Error, { syscall: 'getaddrinfo', hostname: name })
   }

@@ -63,7 +63,7 @@ test('other names resolve, however many lookups are stalled', async (t) => {
     'api.eu': '10.0.0.3',
     six: 'fd00::6',
   }
-  const found = await Promise.all(Object.keys(EXPECTED).map(resolve))
+  const found = await Promise.all(Object.keys(EXPECTED).map((name) => resolve(name)))
   assert.deepEqual(found.flat(), Object.values(EXPECTED))
   await assert.rejects(resolve('db.'), { code: 'ENOTFOUND' })
   await assert.rejects(resolve('none'), { code: 'EAI_AGAIN' })
@@ -109,4 +109,22 @@ test('sources that know only local names do not hold up the others', () => {
     assert.deepEqual(complete(`hosts: ${sources}`), ['db.corp.test'])
   for (const sources of ['dns files', 'files mdns4 dns', 'files myhostname resolve [!UNAVAIL=return] dns'])
     assert.deepEqual(complete(`hosts: ${sources}`), [])
+})
+
+test('a lookup that waits for a thread is withdrawn when its last caller gives up', async (t) => {
+  const { resolve, system } = await stalledResolver(t)
+  const leaving = new AbortController()
+  const names = ['silent0.test', 'silent1.test', 'silent2.test', 'silent3.test']
+  for (const name of names) resolve(name, leaving.signal).catch(() => {})
+  const wanted = resolve('silent3.test')
+  leaving.abort()
+  await setImmediate()
+  // One that has a thread is still shared, so that a name never takes both.
+  const running = resolve('silent1.test')
+  system.get('silent0.test')!([])
+  await setImmediate()
+  assert.deepEqual([...system.keys()], ['silent0.test', 'silent1.test', 'silent3.test'])
+  system.get('silent1.test')!(['10.0.0.1'])
+  system.get('silent3.test')!(['10.0.0.3'])
+  assert.deepEqual([await running, await wanted], [['10.0.0.1'], ['10.0.0.3']])
 })

@@ -23,10 +23,21 @@ export interface ResolverSources {
   settings(): ResolverSettings
 }
 
-/** @returns a function that gives a name's addresses, and rejects with ENOTFOUND or EAI_AGAIN */
-export function makeResolver(sources: ResolverSources): (name: string) => Promise<string[]> {
+interface Lookup {
+  result: Promise<string[]>
+  /** Those whose signal has not been aborted. */
+  callers: number
+  /** Ends the lookup, unless it already has a thread. */
+  withdraw(): void
+}
+
+/**
+ * @returns a function that gives a name's addresses, and rejects with ENOTFOUND or EAI_AGAIN. A lookup is withdrawn when
+ *   the signals of all its callers are aborted, so that abandoned lookups do not pile up behind stalled ones.
+ */
+export function makeResolver(sources: ResolverSources): (name: string, signal?: AbortSignal) => Promise<string[]> {
   /** Concurrent lookups of one name share their result. */
-  const pending = new Map<string, Promise<string[]>>()
+  const pending = new Map<string, Lookup>()
   const waiting = new Set<() => void>()
   let running = 0
 
@@ -42,9 +53,7 @@ export function makeResolver(sources: ResolverSources): (name: string) => Promis
     return sources.settings().hosts.get(name.toLowerCase().replace(/\.$/, ''))
   }
 
-  async function resolve(name: string): Promise<string[]> {
-    const known = running >= THREADS ? listed(name) : undefined
-    if (known !== undefined) return [...known]
+  function begin(name: string): Lookup {
     const { promise, resolve: succeed, reject: fail } = Promise.withResolvers<string[]>()
     let direct: AbortController | undefined
 
@@ -76,19 +85,34 @@ export function makeResolver(sources: ResolverSources): (name: string) => Promis
     const timer = setTimeout(bypassSystem, STALL_MS)
     waiting.add(askSystem)
     startWaiting()
-    try {
-      return await promise
-    } finally {
+    const result = promise.finally(() => {
+      pending.delete(name)
       clearTimeout(timer)
       waiting.delete(askSystem)
       direct?.abort()
+    })
+    const withdraw = () => {
+      if (waiting.has(askSystem)) fail(Object.assign(new Error(`getaddrinfo EAI_AGAIN ${name}`), { code: 'EAI_AGAIN' }))
     }
+    return { result, callers: 0, withdraw }
   }
 
-  return (name) => {
-    const result = pending.get(name) ?? resolve(name).finally(() => pending.delete(name))
-    pending.set(name, result)
-    return result
+  return async (name, signal) => {
+    const known = running >= THREADS && !pending.has(name) ? listed(name) : undefined
+    if (known !== undefined) return [...known]
+    const shared = pending.get(name) ?? begin(name)
+    pending.set(name, shared)
+    shared.callers += 1
+    const leave = () => {
+      if (--shared.callers === 0) shared.withdraw()
+    }
+    signal?.addEventListener('abort', leave, { once: true })
+    if (signal?.aborted) leave()
+    try {
+      return await shared.result
+    } finally {
+      signal?.removeEventListener('abort', leave)
+    }
   }
 }
 

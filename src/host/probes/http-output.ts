@@ -1,15 +1,15 @@
 /** Captures the tail of an HTTP response body, decompressing it if necessary. */
-import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
 import { createGunzip, type Gunzip } from 'node:zlib'
 import { Tail } from './tail.ts'
 
 export class HttpOutput {
   readonly #tail: Tail
-  readonly #socket: Socket
+  readonly #socket: Duplex
   #gunzip: Gunzip | undefined
 
   /** @param socket the response's socket, which is paused when decompression falls behind */
-  constructor(max: number, socket: Socket) {
+  constructor(max: number, socket: Duplex) {
     this.#tail = new Tail(max)
     this.#socket = socket
   }

@@ -4,32 +4,40 @@
  * followed as in Go's net/http (client.go).
  */
 
+import type { Duplex } from 'node:stream'
 import { systemErrorMessage } from '../../base/errno.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
-import { openConnection } from '../http-client/open.ts'
+import { dialTargetOf, type Opened, type OpenOptions, openConnection } from '../http-client/open.ts'
 import { prepareRequest, requestBytes, validateHeaders, validateMethod } from '../http-client/request.ts'
 import { describeRequestError } from '../http-client/request-error.ts'
-import { type ResponseHead, ResponseReader } from '../http-client/response-reader.ts'
+import { type ResponseHead, type ResponseLimits, ResponseReader } from '../http-client/response-reader.ts'
 import { roundTrip } from '../http-client/round-trip.ts'
 import { type HttpUrl, hostAndPort, parseUrl, resolveUrl, urlText } from '../http-client/url.ts'
 import { HttpOutput } from './http-output.ts'
+import type { Restriction } from './restriction.ts'
 
 const USER_AGENT = 'Consul Health Check'
 const ACCEPT = 'text/plain, text/*, */*'
 const REDIRECTS_MAX = 10
 const TIMEOUT_MESSAGE = 'context deadline exceeded (Client.Timeout exceeded while awaiting headers)'
+/** For each response of a target that is not trusted. */
+const RESTRICTED_LIMITS: ResponseLimits = { headBytesMax: 32 << 10, linesMax: 1024 }
 
 type HttpProbe = Probe & { kind: 'http' }
 
-export async function probeHttp(probe: HttpProbe, signal: AbortSignal): Promise<ProbeResult> {
+export async function probeHttp(
+  probe: HttpProbe,
+  signal: AbortSignal,
+  restriction?: Restriction,
+): Promise<ProbeResult> {
   const controller = new AbortController()
   const timer = setTimeout(() => controller.abort(new Error(TIMEOUT_MESSAGE)), probe.timeout)
   const stop = () => controller.abort(new Error('abandoned'))
   signal.addEventListener('abort', stop, { once: true })
   if (signal.aborted) stop()
   try {
-    return await follow(probe, controller.signal)
+    return await follow(probe, controller.signal, restriction)
   } finally {
     clearTimeout(timer)
     signal.removeEventListener('abort', stop)
@@ -44,7 +52,7 @@ interface Hop {
   body: string
 }
 
-async function follow(probe: HttpProbe, signal: AbortSignal): Promise<ProbeResult> {
+async function follow(probe: HttpProbe, signal: AbortSignal, restriction?: Restriction): Promise<ProbeResult> {
   const critical = (output: string): ProbeResult => ({ status: 'critical', output })
   const { method, body } = probe
   const invalid = validateMethod(method)
@@ -58,7 +66,7 @@ async function follow(probe: HttpProbe, signal: AbortSignal): Promise<ProbeResul
   const failed = (url: string, reason: string) => critical(`${verb(method)} ${quoteGo(url)}: ${reason}`)
   for (let count = 1; ; count++) {
     try {
-      const { response, output } = await sendRequest(hop, probe, signal)
+      const { response, output } = await sendRequest(hop, probe, signal, restriction)
       const location = probe.redirects ? locationOf(response) : undefined
       if (location === undefined) {
         const { status, reason } = response
@@ -77,6 +85,7 @@ async function sendRequest(
   hop: Hop,
   probe: HttpProbe,
   signal: AbortSignal,
+  restriction?: Restriction,
 ): Promise<{ response: ResponseHead; output: HttpOutput }> {
   const { tls, timeout, outputMax, redirects } = probe
   const { url } = hop
@@ -84,12 +93,13 @@ async function sendRequest(
   if (invalid !== undefined) throw new Error(invalid)
   const options = { tls, timeoutMs: timeout, signal }
   // Try HTTP/1.1 first: most servers support both versions, and it is much cheaper.
-  const http1 = await openConnection(url, { ...options, protocol: 'http/1.1' }).catch((error: unknown) => {
+  const http1 = await open(url, { ...options, protocol: 'http/1.1' }, restriction).catch((error: unknown) => {
     if (!isAlpnError(error)) throw error
   })
-  const { socket, proxy } = http1 ?? (await openConnection(url, { ...options, protocol: 'h2' }))
+  const { socket, proxy } = http1 ?? (await open(url, { ...options, protocol: 'h2' }, restriction))
   try {
-    const prepared = prepareRequest(hop)
+    // Decompression would multiply the input of an untrusted target, in the thread pool that also writes the Raft log.
+    const prepared = prepareRequest(hop, restriction === undefined)
     const output = new HttpOutput(outputMax, socket)
     const onChunk = (chunk: Uint8Array, response: ResponseHead) =>
       output.add(chunk, prepared.acceptsGzip && response.header('content-encoding')?.toLowerCase() === 'gzip')
@@ -98,12 +108,26 @@ async function sendRequest(
       const { roundTripHttp2 } = await import('../http-client/round-trip-http2.ts')
       return { response: await roundTripHttp2(socket, hop, prepared, onChunk, { signal, skipBody }), output }
     }
-    const reader = new ResponseReader(hop.method, (chunk) => onChunk(chunk, reader))
+    const reader: ResponseReader = new ResponseReader(
+      hop.method,
+      (chunk) => onChunk(chunk, reader),
+      restriction && RESTRICTED_LIMITS,
+    )
     await roundTrip(socket, requestBytes(hop, prepared, proxy), reader, { signal, skipBody })
     return { response: reader, output }
   } finally {
     socket.destroy()
   }
+}
+
+async function open(
+  url: HttpUrl,
+  options: OpenOptions,
+  restriction?: Restriction,
+): Promise<Pick<Opened, 'proxy'> & { socket: Duplex }> {
+  if (restriction === undefined) return openConnection(url, options)
+  const tls = url.scheme === 'https' ? options.tls : null
+  return { socket: await restriction.connect(dialTargetOf(url), { ...options, tls }) }
 }
 
 function isAlpnError(error: unknown): boolean {

@@ -6,7 +6,7 @@
 
 import { STATUS_CODES } from 'node:http'
 import { type ClientHttp2Session, connect } from 'node:http2'
-import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
 import { attempt } from '../../base/attempt.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { joinHostPort } from '../../base/host-port.ts'
@@ -15,10 +15,11 @@ import type { Millis } from '../../base/units.ts'
 import type { Probe, ProbeResult, ProbeTls } from '../../model/catalog/check-settings.ts'
 import * as protobuf from '../../wire/protobuf/protobuf.ts'
 import { openTunnel } from '../http-client/open.ts'
-import { closeWithPeer } from '../http2/session.ts'
+import { CLIENT_OPTIONS, closeWithPeer } from '../http2/session.ts'
 import { type DialTarget, dialTcp } from '../net/dial.ts'
 import { upgradeToTls } from '../tls/tls.ts'
 import { dialErrorText, dialTarget, errorFields, handshakeErrorText } from './errors.ts'
+import type { Restriction } from './restriction.ts'
 
 const METHOD = '/grpc.health.v1.Health/Check'
 /** Maximum size of a response. A valid health response has two bytes. */
@@ -39,6 +40,7 @@ const CODES = [
 export function probeGrpc(
   { target, tls, timeout }: Probe & { kind: 'grpc' },
   cancel: AbortSignal,
+  restriction?: Restriction,
 ): Promise<ProbeResult> {
   const slash = target.indexOf('/')
   const address = slash < 0 ? target : target.slice(0, slash)
@@ -50,7 +52,7 @@ export function probeGrpc(
     failed: (reason: string) => `${UNAVAILABLE} = "transport: Error while dialing: ${reason}"`,
     handshakeFailed: (reason: string) => `${UNAVAILABLE} = "transport: authentication handshake failed: ${reason}"`,
   }
-  return withSession(address, { tls, timeout, cancel, messages, useProxy: true }, (session, end) => {
+  return withSession(address, { tls, timeout, cancel, messages, useProxy: true, restriction }, (session, end) => {
     const stream = session.request({
       ':method': 'POST',
       ':scheme': tls === null ? 'http' : 'https',
@@ -127,7 +129,11 @@ function checkGrpcHeaders(status: number, type: string | undefined): string | un
   return `rpc error: code = ${CODES_BY_HTTP_STATUS[status] ?? 'Unknown'} desc = ${problems.join('; ')}`
 }
 
-export function probeH2Ping({ address, tls, timeout }: Probe & { kind: 'h2ping' }, cancel: AbortSignal) {
+export function probeH2Ping(
+  { address, tls, timeout }: Probe & { kind: 'h2ping' },
+  cancel: AbortSignal,
+  restriction?: Restriction,
+) {
   const messages = {
     timedOut: 'HTTP2 ping failed: context deadline exceeded',
     broken: 'HTTP2 ping failed: unexpected EOF',
@@ -135,7 +141,7 @@ export function probeH2Ping({ address, tls, timeout }: Probe & { kind: 'h2ping' 
     failed: (reason: string) => `Failed to dial to ${address}: ${reason}`,
     handshakeFailed: (reason: string) => `Failed to dial to ${address}: ${reason}`,
   }
-  return withSession(address, { tls, timeout, cancel, messages, useProxy: false }, (session, end) => {
+  return withSession(address, { tls, timeout, cancel, messages, useProxy: false, restriction }, (session, end) => {
     session.ping((error) => {
       end(error === null ? undefined : `HTTP2 ping failed: ${error.message}`, 'HTTP2 ping was successful')
     })
@@ -149,6 +155,7 @@ interface SessionOptions {
   messages: ErrorMessages
   /** Whether to use HTTPS_PROXY, as gRPC's own client does. */
   useProxy: boolean
+  restriction: Restriction | undefined
 }
 
 interface ErrorMessages {
@@ -165,7 +172,7 @@ interface ErrorMessages {
 /** Opens a session and passes it to `use`. Resolves when `use` ends the check, or on the first error. */
 async function withSession(
   address: string,
-  { tls, timeout, cancel, messages, useProxy }: SessionOptions,
+  { tls, timeout, cancel, messages, useProxy, restriction }: SessionOptions,
   use: (session: ClientHttp2Session, end: (failure: string | undefined, passed?: string) => void) => void,
 ): Promise<ProbeResult> {
   let target: DialTarget
@@ -191,16 +198,18 @@ async function withSession(
     cancel.addEventListener('abort', stop, { once: true })
     const host = joinHostPort(target.host || 'localhost', target.port)
 
-    async function dial(): Promise<Socket> {
+    async function dial(): Promise<Duplex> {
+      if (restriction !== undefined)
+        return restriction.connect(target, { tls, protocol: 'h2', timeoutMs: timeout, signal })
       const url = { scheme: 'https', host, path: '', opaque: '' }
       const options = { tls: tls ?? NO_TLS, protocol: 'h2', timeoutMs: timeout, signal }
       const socket = await (useProxy ? openTunnel(url, options) : dialTcp(target, timeout, signal))
       return tls === null ? socket : upgradeToTls(socket, { host: target.host, ...tls, protocol: 'h2' }, signal)
     }
 
-    function open(socket: Socket): void {
+    function open(socket: Duplex): void {
       // The socket is already connected. The URL is a placeholder, since not every check address is a valid URL.
-      const opened = connect('http://localhost', { maxSessionMemory: 1, createConnection: () => socket })
+      const opened = connect('http://localhost', { ...CLIENT_OPTIONS, createConnection: () => socket })
       session = opened
       closeWithPeer(socket)
       let connected = false
@@ -208,7 +217,12 @@ async function withSession(
       opened.on('remoteSettings', () => {
         if (connected) return
         connected = true
-        use(opened, end)
+        try {
+          use(opened, end)
+        } catch (error) {
+          // Node rejects some requests at once, such as one with an invalid authority.
+          end(messageOf(error))
+        }
       })
       opened.on('error', (error) => {
         if (connected) end(messages.broken)

@@ -5,36 +5,40 @@ import { probeDocker } from './docker.ts'
 import { probeHttp } from './http.ts'
 import { probeGrpc, probeH2Ping } from './http2.ts'
 import { probeOsService } from './os-service.ts'
+import { HTTP_INPUT_BYTES_MAX, INPUT_BYTES_MAX, Restriction } from './restriction.ts'
 import { runScript } from './script.ts'
 import { probeTcp, probeUdp } from './socket.ts'
 
 /** Never rejects. If `signal` is aborted, it resolves promptly with a meaningless result. */
 export async function runProbe(probe: Probe, signal: AbortSignal): Promise<ProbeResult> {
   try {
-    return await attempt(probe, signal)
+    if (!('networks' in probe) || probe.networks === undefined) return await attempt(probe, signal)
+    const restriction = new Restriction(probe.networks, probe.kind === 'http' ? HTTP_INPUT_BYTES_MAX : INPUT_BYTES_MAX)
+    const target = probe.kind === 'http' ? probe.url : probe.kind === 'grpc' ? probe.target : probe.address
+    return restriction.explain(target, await attempt(probe, signal, restriction))
   } catch (error) {
     // An unexpected error, such as an argument that Node rejects, fails the check rather than crashing the agent.
     return { status: 'critical', output: messageOf(error) }
   }
 }
 
-function attempt(probe: Probe, signal: AbortSignal): Promise<ProbeResult> {
+function attempt(probe: Probe, signal: AbortSignal, restriction?: Restriction): Promise<ProbeResult> {
   switch (probe.kind) {
     case 'script':
       return runScript(probe, signal)
     case 'docker':
       return probeDocker(probe, signal)
     case 'http':
-      return probeHttp(probe, signal)
+      return probeHttp(probe, signal, restriction)
     case 'tcp':
-      return probeTcp(probe, signal)
+      return probeTcp(probe, signal, restriction)
     case 'udp':
-      return probeUdp(probe, signal)
+      return probeUdp(probe, signal, restriction)
     case 'os_service':
       return probeOsService(probe, signal)
     case 'grpc':
-      return probeGrpc(probe, signal)
+      return probeGrpc(probe, signal, restriction)
     case 'h2ping':
-      return probeH2Ping(probe, signal)
+      return probeH2Ping(probe, signal, restriction)
   }
 }

@@ -4,18 +4,24 @@
  */
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { isIP, type Socket } from 'node:net'
+import { isIP } from 'node:net'
+import type { Duplex } from 'node:stream'
 import { systemErrorMessage } from '../../base/errno.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
-import { type DialTarget, dialTcp, resolveHost, untilAborted } from '../net/dial.ts'
+import { type DialTarget, dialTcp, LOOPBACK, resolveHost, untilAborted } from '../net/dial.ts'
 import { dialTls } from '../tls/tls.ts'
 import { dialErrorText, dialTarget, errorFields, handshakeErrorText } from './errors.ts'
+import type { Restriction } from './restriction.ts'
 
 type TcpProbe = Probe & { kind: 'tcp' }
 type UdpProbe = Probe & { kind: 'udp' }
 
-export async function probeTcp({ address, tls, timeout }: TcpProbe, signal: AbortSignal): Promise<ProbeResult> {
+export async function probeTcp(
+  { address, tls, timeout }: TcpProbe,
+  signal: AbortSignal,
+  restriction?: Restriction,
+): Promise<ProbeResult> {
   const critical = (output: string): ProbeResult => ({ status: 'critical', output })
   let target: DialTarget
   try {
@@ -29,10 +35,11 @@ export async function probeTcp({ address, tls, timeout }: TcpProbe, signal: Abor
   signal.addEventListener('abort', stop, { once: true })
   if (signal.aborted) stop()
   try {
-    const dialled: Promise<Socket> =
-      tls === null
+    const dialled: Promise<Duplex> =
+      restriction?.connect(target, { tls, protocol: '', timeoutMs: timeout, signal: controller.signal }) ??
+      (tls === null
         ? dialTcp(target, timeout, controller.signal)
-        : dialTls({ ...target, ...tls, protocol: '' }, timeout, controller.signal)
+        : dialTls({ ...target, ...tls, protocol: '' }, timeout, controller.signal))
     const socket = await dialled
     socket.destroy()
     return { status: 'passing', output: `${tls === null ? 'TCP' : 'TCP+TLS'} connect ${address}: Success` }
@@ -47,14 +54,18 @@ export async function probeTcp({ address, tls, timeout }: TcpProbe, signal: Abor
 }
 
 /** No response within the timeout counts as passing, because a closed port would have caused an ICMP error. */
-export async function probeUdp({ address, timeout }: UdpProbe, signal: AbortSignal): Promise<ProbeResult> {
+export async function probeUdp(
+  { address, timeout }: UdpProbe,
+  signal: AbortSignal,
+  restriction?: Restriction,
+): Promise<ProbeResult> {
   const critical = (output: string): ProbeResult => ({ status: 'critical', output })
   let socket: UdpSocket
   try {
     const { host, port } = await dialTarget('udp', address)
     // The kernel would report this error, but Node rejects port 0 before trying.
     if (port === 0) return critical(`read udp ${address}: read: connection refused`)
-    socket = await connectUdp(await addressesOf(host, timeout), port)
+    socket = await connectUdp(await addressesOf(host, timeout, restriction), port)
   } catch (error) {
     return critical(errorFields(error).syscall === undefined ? messageOf(error) : dialErrorText('udp', address, error))
   }
@@ -78,11 +89,12 @@ export async function probeUdp({ address, timeout }: UdpProbe, signal: AbortSign
   })
 }
 
-async function addressesOf(host: string, timeoutMs: number): Promise<string[]> {
-  if (host === '' || isIP(host) !== 0) return [host || '127.0.0.1']
+async function addressesOf(host: string, timeoutMs: number, restriction?: Restriction): Promise<string[]> {
+  if (restriction === undefined && (host === '' || isIP(host) !== 0)) return [host || LOOPBACK]
   const expiry = new AbortController()
   const timer = setTimeout(() => expiry.abort(new Error(`dial udp: lookup ${host}: i/o timeout`)), timeoutMs)
-  return untilAborted(resolveHost(host), expiry.signal).finally(() => clearTimeout(timer))
+  const addresses = restriction?.addressesOf(host, expiry.signal) ?? untilAborted(resolveHost(host), expiry.signal)
+  return addresses.finally(() => clearTimeout(timer))
 }
 
 /** Connects to the first routable address. @throws the system error for the first address */

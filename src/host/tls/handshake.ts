@@ -1,5 +1,6 @@
 /** The client side of a TLS handshake, and verification of the peer on either side. Nothing is sent to an unverified peer. */
-import { isIP, type Socket } from 'node:net'
+import { isIP } from 'node:net'
+import type { Duplex } from 'node:stream'
 import { connect, type SecureContext, type TLSSocket } from 'node:tls'
 import { CertificateError, type TrustStore, type VerifiedPath, type VerifyOptions } from '../x509/trust-store.ts'
 import { alertOf } from './alerts.ts'
@@ -26,7 +27,7 @@ export interface Connected {
  * Never resumes a session, so the server always presents its whole chain. Closes `plain` on failure.
  * @throws CertificateError; the peer's alert; OpenSSL's or the socket's error; the signal's reason
  */
-export function connectTls(plain: Socket, options: ConnectOptions): Promise<Connected> {
+export function connectTls(plain: Duplex, options: ConnectOptions): Promise<Connected> {
   const { context, trust, name, protocol, signal } = options
   return new Promise((resolve, reject) => {
     if (plain.destroyed) throw plain.errored ?? new Error('EOF')

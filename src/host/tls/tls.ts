@@ -2,7 +2,7 @@
  * Outbound TLS to anything but Consul servers: checks, identity providers, Vault and the API client. Chooses the trust anchors
  * and the context for a connection. The system's certificates are read once, when first needed.
  */
-import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
 import tls, { type SecureContext, type TLSSocket } from 'node:tls'
 import type { Millis } from '../../base/units.ts'
 import type { ProbeCredentials } from '../../model/catalog/check-settings.ts'
@@ -35,7 +35,7 @@ export async function dialTls(
 }
 
 /** Performs the handshake on an open connection, which is closed on failure. */
-export async function upgradeToTls(plain: Socket, options: TlsClientOptions, signal: AbortSignal): Promise<TLSSocket> {
+export async function upgradeToTls(plain: Duplex, options: TlsClientOptions, signal: AbortSignal): Promise<TLSSocket> {
   try {
     const trust = options.skipVerify ? undefined : await trustOf(options)
     const name = options.serverName || options.host

@@ -2,6 +2,7 @@
  * How an agent runs a check: the registered settings (`CheckSettings`), and the probe that the host performs (`Probe`).
  * Source: agent/structs/check_type.go.
  */
+import type { AllowedNetworks } from '../../base/allowed-networks.ts'
 import type { Millis } from '../../base/units.ts'
 import { boolean, defaultsTo, type Infer, integer, plainStruct, zeroOf } from '../fields.ts'
 import { ADDED_CHECK_SETTINGS, BASE_CHECK_SETTINGS, type CheckStatus, type HealthCheckDefinition } from './health.ts'
@@ -68,7 +69,10 @@ export interface ProbeTls {
   credentials?: ProbeCredentials
 }
 
-/** One execution of a check. Output beyond `outputMax` bytes is dropped from the start. */
+/**
+ * One execution of a check. Output beyond `outputMax` bytes is dropped from the start. With `networks`, the target is
+ * not trusted: the probe connects only to those networks, uses no proxy, and reads a limited amount.
+ */
 export type Probe =
   | { kind: 'script'; args: string[]; timeout: Millis; outputMax: number }
   | { kind: 'docker'; container: string; args: string[]; timeout: Millis; outputMax: number }
@@ -82,13 +86,14 @@ export type Probe =
       tls: ProbeTls
       timeout: Millis
       outputMax: number
+      networks?: AllowedNetworks
     }
-  | { kind: 'tcp'; address: string; tls: ProbeTls | null; timeout: Millis }
-  | { kind: 'udp'; address: string; timeout: Millis }
+  | { kind: 'tcp'; address: string; tls: ProbeTls | null; timeout: Millis; networks?: AllowedNetworks }
+  | { kind: 'udp'; address: string; timeout: Millis; networks?: AllowedNetworks }
   | { kind: 'os_service'; name: string; timeout: Millis }
   /** `target` is "host:port", optionally followed by "/service". */
-  | { kind: 'grpc'; target: string; tls: ProbeTls | null; timeout: Millis }
-  | { kind: 'h2ping'; address: string; tls: ProbeTls | null; timeout: Millis }
+  | { kind: 'grpc'; target: string; tls: ProbeTls | null; timeout: Millis; networks?: AllowedNetworks }
+  | { kind: 'h2ping'; address: string; tls: ProbeTls | null; timeout: Millis; networks?: AllowedNetworks }
 
 export interface ProbeResult {
   status: CheckStatus
@@ -98,4 +103,6 @@ export interface ProbeResult {
    * `FailuresBeforeCritical`.
    */
   final?: boolean
+  /** The target, or that of a redirect, has no address in the probe's `networks`. */
+  refused?: true
 }
