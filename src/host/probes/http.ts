@@ -23,6 +23,7 @@ const REDIRECTS_MAX = 10
 const TIMEOUT_MESSAGE = 'context deadline exceeded (Client.Timeout exceeded while awaiting headers)'
 /** For each response of a target that is not trusted. */
 const RESTRICTED_LIMITS: ResponseLimits = { headBytesMax: 32 << 10, linesMax: 1024 }
+const RESTRICTED_LOCATION_LENGTH_MAX = 4096
 
 type HttpProbe = Probe & { kind: 'http' }
 
@@ -72,6 +73,9 @@ async function follow(probe: HttpProbe, signal: AbortSignal, restriction?: Restr
         const { status, reason } = response
         const health = status >= 200 && status <= 299 ? 'passing' : status === 429 ? 'warning' : 'critical'
         return { status: health, output: `HTTP ${method} ${probe.url}: ${reason} Output: ${await output.text(signal)}` }
+      }
+      if (restriction !== undefined && location.length > RESTRICTED_LOCATION_LENGTH_MAX) {
+        throw new Error(`Location header exceeds ${RESTRICTED_LOCATION_LENGTH_MAX} characters`)
       }
       if (count >= REDIRECTS_MAX) return failed(location, `stopped after ${REDIRECTS_MAX} redirects`)
       hop = redirected(hop, probe, response.status, location)

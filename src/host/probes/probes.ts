@@ -5,7 +5,7 @@ import { probeDocker } from './docker.ts'
 import { probeHttp } from './http.ts'
 import { probeGrpc, probeH2Ping } from './http2.ts'
 import { probeOsService } from './os-service.ts'
-import { HTTP_INPUT_BYTES_MAX, INPUT_BYTES_MAX, Restriction } from './restriction.ts'
+import { Restriction } from './restriction.ts'
 import { runScript } from './script.ts'
 import { probeTcp, probeUdp } from './socket.ts'
 
@@ -13,7 +13,7 @@ import { probeTcp, probeUdp } from './socket.ts'
 export async function runProbe(probe: Probe, signal: AbortSignal): Promise<ProbeResult> {
   try {
     if (!('networks' in probe) || probe.networks === undefined) return await attempt(probe, signal)
-    const restriction = new Restriction(probe.networks, probe.kind === 'http' ? HTTP_INPUT_BYTES_MAX : INPUT_BYTES_MAX)
+    const restriction = new Restriction(probe.networks)
     const target = probe.kind === 'http' ? probe.url : probe.kind === 'grpc' ? probe.target : probe.address
     return restriction.explain(target, await attempt(probe, signal, restriction))
   } catch (error) {

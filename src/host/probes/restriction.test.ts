@@ -251,6 +251,16 @@ suite('hostile targets', LINUX, () => {
     }
   })
 
+  test('a huge Location is not followed', async (t) => {
+    const location = '/'.padEnd(4097, 'x')
+    const { address, sockets } = await listen(
+      t,
+      createHttp((_, response) => response.writeHead(302, { location }).end()),
+    )
+    assert.match((await run(http(`http://${address}`))).output, /Location header exceeds 4096 characters$/)
+    assert.equal(sockets.length, 1)
+  })
+
   test('a response that drips byte by byte is cut off', async (t) => {
     const server = createTcp({ noDelay: true }, (socket) => {
       const drip = (error?: Error | null) => void (error || setImmediate(() => socket.write('x', drip)))

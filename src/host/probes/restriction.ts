@@ -13,8 +13,9 @@ import { type InputBudget, LimitedInput } from '../net/limited-input.ts'
 import { upgradeToTls } from '../tls/tls.ts'
 
 /** Limits of what a probe reads on all its connections, TLS handshakes included. */
-export const HTTP_INPUT_BYTES_MAX = 256 << 10
-export const INPUT_BYTES_MAX = 32 << 10
+const BYTES_MAX = 256 << 10
+/** Lower, since its frames can be tiny and are not counted. */
+const HTTP2_BYTES_MAX = 32 << 10
 const READS_MAX = 256
 /** How many addresses of a name are checked, and how many of the allowed ones are tried. */
 const CHECKED_MAX = 64
@@ -25,16 +26,17 @@ const NAME_LENGTH_MAX = 254
 export class Restriction {
   readonly #networks: AllowedNetworks
   readonly #budget: InputBudget
+  #bytesMax = BYTES_MAX
   #refusal: string | undefined
   #excess: string | undefined
 
-  constructor(networks: AllowedNetworks, bytesMax: number) {
+  constructor(networks: AllowedNetworks) {
     this.#networks = networks
     const exceeded = () => {
-      this.#excess = `response exceeded ${this.#budget.reads < 0 ? `${READS_MAX} reads` : `${bytesMax} bytes`}`
+      this.#excess = `response exceeded ${this.#budget.reads < 0 ? `${READS_MAX} reads` : `${this.#bytesMax} bytes`}`
       return new Error(this.#excess)
     }
-    this.#budget = { bytes: bytesMax, reads: READS_MAX, exceeded }
+    this.#budget = { bytes: BYTES_MAX, reads: READS_MAX, exceeded }
   }
 
   /** Resolves the host once. @returns its allowed addresses, at least one. @throws if it has none */
@@ -52,6 +54,10 @@ export class Restriction {
   /** @throws the errors of `addressesOf`, of the dial and of the TLS handshake */
   async connect({ host, port }: DialTarget, { tls, protocol, timeoutMs, signal }: ConnectOptions): Promise<Duplex> {
     const socket = await dialAddresses(await this.addressesOf(host, signal), port, timeoutMs, signal)
+    if (protocol === 'h2' && this.#budget.bytes > HTTP2_BYTES_MAX) {
+      this.#bytesMax = HTTP2_BYTES_MAX
+      this.#budget.bytes = HTTP2_BYTES_MAX
+    }
     const stream = new LimitedInput(socket, this.#budget)
     return tls === null ? stream : upgradeToTls(stream, { host, ...tls, protocol }, signal)
   }
