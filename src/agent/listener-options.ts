@@ -1,6 +1,7 @@
 /** The set-up of the HTTP and DNS handlers that is the same in every thread. */
-import { makeServiceTtls, type Zone } from '../core/dns/zone.ts'
+import { makeServiceTtls, withoutWeights, type Zone } from '../core/dns/zone.ts'
 import type { UdpReceiver } from '../host/net/udp.ts'
+import type { InstanceSelection } from '../model/catalog/selection.ts'
 import type { RpcBackend } from '../serve/backend.ts'
 import type { Dns, DnsOptions } from '../serve/dns.ts'
 import type { HttpOptions } from '../serve/http/index.ts'
@@ -18,6 +19,7 @@ export function httpOptionsOf(config: RuntimeConfig): HttpOptions {
     ...(config.http.allowWriteFrom.length === 0 ? {} : { mayWrite: withinCidrs(config.http.allowWriteFrom) }),
     printableOnly: config.http.printableOnly,
     translateWanAddrs: config.translateWanAddrs,
+    selection: selectionOf(config),
     useCache: config.http.useCache,
     streams: config.server && config.streamingBackend,
     discoveryMaxStale: config.http.discoveryMaxStale,
@@ -32,8 +34,16 @@ export function dnsOptionsOf(config: RuntimeConfig, backend: RpcBackend): Pick<D
   return { zone: zoneOf(config, backend), cache: useCache ? { MaxAge: cacheMaxAge } : undefined }
 }
 
+/** Undefined if the agent has no policies. */
+export function selectionOf({ dns, locality }: Pick<RuntimeConfig, 'dns' | 'locality'>): InstanceSelection | undefined {
+  if (dns.selectionPolicies.length === 0) return undefined
+  return { Region: locality?.Region ?? '', Zone: locality?.Zone ?? '', Policies: dns.selectionPolicies }
+}
+
 /** DNS queries carry no token, so the agent's current DNS or default token is used. */
-function zoneOf({ dns, datacenter, translateWanAddrs, nodeName }: RuntimeConfig, { tokens }: RpcBackend): Zone {
+function zoneOf(config: RuntimeConfig, { tokens }: RpcBackend): Zone {
+  const { dns, datacenter, translateWanAddrs, nodeName } = config
+  const selection = selectionOf(config)
   const { soa } = dns
   return {
     domain: dns.domain,
@@ -45,6 +55,8 @@ function zoneOf({ dns, datacenter, translateWanAddrs, nodeName }: RuntimeConfig,
     },
     nodeTtlSeconds: dns.nodeTtlSeconds,
     serviceTtls: makeServiceTtls(dns.serviceTtlSeconds),
+    selection,
+    srvSelection: selection && withoutWeights(selection),
     onlyPassing: dns.onlyPassing,
     aRecordLimit: dns.aRecordLimit,
     udpAnswerLimit: dns.udpAnswerLimit,

@@ -30,7 +30,7 @@ import { bodyBytesMax, makeHttpHandler } from '../serve/http/index.ts'
 import type { OnReload } from './config/reload.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import type { GrpcPorts } from './grpc/ports.ts'
-import { dnsOptionsOf, httpOptionsOf, udpReceiver } from './listener-options.ts'
+import { dnsOptionsOf, httpOptionsOf, selectionOf, udpReceiver } from './listener-options.ts'
 import type { RunningNode } from './node.ts'
 import { makeRecursors } from './recursors.ts'
 import type { AgentTls } from './tls/tls.ts'
@@ -84,6 +84,7 @@ export async function openHttp(
   onReload((fresh) => {
     for (const each of [limits, secured]) each.connsPerClientMax = fresh.httpMaxConnsPerClient
     options.enableDebug = fresh.http.debug
+    options.selection = selectionOf({ dns: fresh.dns, locality: config.locality })
     options.metrics = fresh.ui.metrics.proxy
   })
 

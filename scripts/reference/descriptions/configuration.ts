@@ -37,6 +37,13 @@ export const BLOCK_KEYS: Readonly<Record<string, Descriptions>> = {
     name: "Has no effect: the sink's name is its key in the map.",
   },
   'ui_config.metrics_proxy.add_headers': { name: 'Name of the header.', value: 'Its value.' },
+  'proconsul.instance_selection': {
+    prefer: "`zone` or `region`: prefers instances in that part of the agent's `locality`. `none` by default.",
+    min_healthy: 'Number of healthy instances that a zone or region needs to be preferred; 1 by default.',
+    min_healthy_percent: 'Percentage of its own instances that must also be healthy; 0 by default.',
+    weighted: 'Orders addresses and the results of prepared queries by a random draw with their `Weights`.',
+    fail_open: 'Returns unhealthy instances if there is no healthy one.',
+  },
   'proconsul.snapshot_agent.aws_storage': S3,
   'proconsul.snapshot_agent.backup_destinations': {
     local_storage: ['Directories.', { path: 'Directory in which the leader stores backups.' }],

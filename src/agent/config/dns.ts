@@ -9,6 +9,7 @@ import { readDuration } from './duration.ts'
 import { ConfigError } from './error.ts'
 import type { Reader } from './reader.ts'
 import type { DnsConfig } from './runtime.ts'
+import { buildSelectionPolicies } from './selection.ts'
 import { type Settings, settingAt } from './settings.ts'
 
 export function buildDns(settings: Settings, read: Reader, reader: AddressReader, problems: string[]): DnsConfig {
@@ -24,6 +25,7 @@ export function buildDns(settings: Settings, read: Reader, reader: AddressReader
         seconds(readDuration(`dns_config.service_ttl[${quoteGo(name)}]`, text, problems)),
       ]),
     ),
+    selectionPolicies: buildSelectionPolicies(settings, problems),
     onlyPassing: read.isEnabled('dns_config.only_passing'),
     aRecordLimit: read.integer('dns_config.a_record_limit'),
     udpAnswerLimit: read.integer('dns_config.udp_answer_limit'),

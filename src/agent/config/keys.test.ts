@@ -47,6 +47,7 @@ const SAMPLES: Record<string, Setting> = {
   'config_entries.bootstrap': [{ kind: 'service-defaults', name: 'a' }],
   'dns_config.recursor_strategy': 'random',
   'limits.request_limits.mode': 'enforcing',
+  'proconsul.instance_selection': { a: { weighted: true } },
   'telemetry.prefix_filter': ['+a'],
   'ui_config.dashboard_url_templates': { service: 'http://a' },
   'ui_config.metrics_provider_options_json': '{}',

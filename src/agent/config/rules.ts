@@ -13,6 +13,7 @@ import { autoJoinWarning } from './auto-join.ts'
 import { bootstrapEntries } from './bootstrap-entries.ts'
 import { validateCaConfig } from './ca.ts'
 import type { RuntimeConfig } from './runtime.ts'
+import { missingLocalityWarning } from './selection.ts'
 import { type Settings, settingAt } from './settings.ts'
 import { misplacedTls } from './tls.ts'
 import { uiError } from './ui.ts'
@@ -199,6 +200,7 @@ const WARNINGS: readonly Rule[] = [
     config.dev &&
     config.encryption.keyFile !== '' &&
     'proconsul.encryption has no effect with -dev, which keeps nothing on disk',
+  ({ settings }) => missingLocalityWarning(settings),
   ({ string }) =>
     string('proconsul.state_engine') !== '' &&
     'proconsul.state_engine has no effect, since the state is always kept in memory: remove it',

@@ -8,6 +8,7 @@ import type { Millis, Nanos } from '../../base/units.ts'
 import type { MemberlistConfig } from '../../core/gossip/config.ts'
 import type { DiskEncryption } from '../../host/host.ts'
 import type { Locality } from '../../model/catalog/node.ts'
+import type { SelectionPolicy } from '../../model/catalog/selection.ts'
 import type { AutopilotConfig } from '../../model/cluster/autopilot.ts'
 import type { ConfigEntry } from '../../model/config-entries/config-entry.ts'
 import type { PortRange } from '../../model/mesh/sidecar.ts'
@@ -47,6 +48,8 @@ export interface DnsConfig {
   nodeTtlSeconds: number
   /** By service name; "*" and "prefix*" are patterns. */
   serviceTtlSeconds: Record<string, number>
+  /** In order of precedence. They also apply to prepared queries over HTTP. */
+  selectionPolicies: SelectionPolicy[]
   onlyPassing: boolean
   aRecordLimit: number
   udpAnswerLimit: number

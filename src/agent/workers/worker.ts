@@ -22,7 +22,7 @@ import { adoptSocket } from '../../host/workers/sockets.ts'
 import { busyMeter } from '../../host/workers/thread.ts'
 import { type DnsOptions, makeDns } from '../../serve/dns.ts'
 import { bodyBytesMax, makeWorkerHttpHandler } from '../../serve/http/index.ts'
-import { dnsOptionsOf, httpOptionsOf, udpReceiver } from '../listener-options.ts'
+import { dnsOptionsOf, httpOptionsOf, selectionOf, udpReceiver } from '../listener-options.ts'
 import { makeHandshakeLog } from '../tls/handshake-log.ts'
 import type { HandedOver, MainApi, Report, WorkerApi, WorkerData } from './protocol.ts'
 import { closeAfter, isLocalRead, isMovable, ReadMeter } from './requests.ts'
@@ -119,6 +119,9 @@ export async function runWorker(data: WorkerData): Promise<void> {
   })
 
   const httpOptions = httpOptionsOf(config)
+  state.onReload(({ dns }) => {
+    httpOptions.selection = selectionOf({ dns, locality: config.locality })
+  })
   const serve = makeWorkerHttpHandler(backend, httpOptions)
   const relay = relayingHandler(channel)
   const handle: HttpHandler = (request) => {

@@ -9,28 +9,29 @@ import { byteKey } from '../../base/text.ts'
 import type { Node, ServiceAddress } from '../../model/catalog/catalog.ts'
 import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/catalog/health.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
+import { isHealthy } from '../../model/catalog/selection.ts'
 import { type Resource, type SRVRecord, TYPE } from './message.ts'
 import { isPeer } from './name.ts'
 import type { Zone } from './zone.ts'
 
 /** Returns a new array of the instances without a critical check, or with `onlyPassing` those whose checks all pass. */
 export function healthy(instances: CheckServiceNode[], onlyPassing: boolean): CheckServiceNode[] {
-  return instances.filter(({ Checks }) => {
-    for (const check of Checks ?? []) {
-      if (check.Status === 'critical' || (onlyPassing && check.Status !== 'passing')) return false
-    }
-    return true
-  })
+  const rule = { onlyPassing }
+  return instances.filter((instance) => isHealthy(instance, rule))
 }
 
-/** The SRV weight of an instance, according to its health status. */
-export function weightOf({ Service, Checks }: CheckServiceNode): number {
+/**
+ * The SRV weight of an instance, according to its health status.
+ * @param failsOpen gives a critical instance its passing weight instead of 0
+ */
+export function weightOf({ Service, Checks }: CheckServiceNode, failsOpen = false): number {
   let warning = false
   let maintenance = false
   for (const check of Checks ?? []) {
     if (check.ServiceName !== Service.Service && check.ServiceName !== '') continue
     if (check.CheckID === NODE_MAINTENANCE || check.CheckID.startsWith(SERVICE_MAINTENANCE_PREFIX)) maintenance = true
     else if (check.Status === 'warning') warning = true
+    else if (check.Status === 'critical' && failsOpen) return (Service.Weights?.Passing ?? 1) & 0xffff
     // A custom status has no configured weight.
     else if (check.Status !== 'passing') return check.Status === 'critical' ? 0 : 1
   }
@@ -172,14 +173,8 @@ function addrName(address: number | Uint8Array, datacenter: string): string {
   return isPeer(datacenter) ? `${hex}.addr.` : `${hex}.addr.${datacenter}.`
 }
 
-export function srvRecord(
-  name: string,
-  ttl: number,
-  instance: CheckServiceNode,
-  port: number,
-  target: string,
-): SRVRecord {
-  return { type: 'SRV', name, ttl, priority: 1, weight: weightOf(instance), port: port & 0xffff, target }
+export function srvRecord(name: string, ttl: number, weight: number, port: number, target: string): SRVRecord {
+  return { type: 'SRV', name, ttl, priority: 1, weight, port: port & 0xffff, target }
 }
 
 /** One TXT record per node metadata entry: `key=value`, or only the value for keys that start with "rfc1035-". */

@@ -2,15 +2,17 @@
 
 import { formatIp, formatIpv4 } from '../../base/ip.ts'
 import { RandomOrder } from '../../base/random.ts'
+import { WeightedOrder } from '../../base/weighted-order.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
+import { policyFor, type SelectionPolicy } from '../../model/catalog/selection.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
 import { aliasRecords } from './alias.ts'
-import { addressRecord, type Endpoint, metaRecords, nodeName, srvRecord } from './answer.ts'
+import { addressRecord, type Endpoint, metaRecords, nodeName, srvRecord, weightOf } from './answer.ts'
 import { type Candidate, candidatesOf, healthyCandidates } from './candidates.ts'
 import { type Resource, TYPE } from './message.ts'
 import { peerLocality, withLocality } from './name.ts'
 import { callWithMaxStale, nameError, type Query, type Resolution, secondsOf, setErrorCode, type Task } from './task.ts'
-import { serviceTtl, type Zone } from './zone.ts'
+import { selectionFor, serviceTtl, type Zone } from './zone.ts'
 
 /** Selects instances: those with a tag, the service's mesh endpoints, or its ingress gateways. */
 export interface InstanceFilter {
@@ -27,16 +29,17 @@ export interface InstanceFilter {
 const ADDITIONAL_MAX = 4096
 
 /** The instances to answer with. */
-interface Selection {
+interface Picks {
   /** Returns them one by one, and then undefined. */
   order: { next(): Candidate | undefined }
   /** Number of answers after which the remaining instances are skipped. */
   answersMax: number
   ttl: number
   datacenter: string
+  policy: SelectionPolicy | undefined
 }
 
-/** Answers with the healthy instances in random order. */
+/** Answers with the healthy instances, or those that the service's policy selects, in random order. */
 export function* serviceLookup(
   task: Task,
   service: string,
@@ -52,16 +55,18 @@ export function* serviceLookup(
     setErrorCode(task, error)
     return
   }
-  const lookup = { zone, type: query.question.type, datacenter, tag: filter.tag ?? '', port: filter.port }
-  const { list, hasAliases } = healthyCandidates(instances, lookup)
+  const { type } = query.question
+  const policy = policyFor(selectionFor(zone, type), service)
+  const lookup = { zone, type, datacenter, tag: filter.tag ?? '', port: filter.port, policy }
+  const { list, hasAliases, weighted } = healthyCandidates(instances, lookup)
   if (list.length === 0) {
     if (filter.orTag === undefined) return nameError(task)
     return yield* serviceLookup(task, service, { tag: filter.orTag }, datacenter)
   }
   // The records that one alias resolves to may serve another, so with aliases every instance counts.
   const answersMax = hasAliases ? Number.POSITIVE_INFINITY : task.answersMax
-  const order = new RandomOrder(list, env.random)
-  yield* answerInstances(task, { order, answersMax, ttl: serviceTtl(zone, service), datacenter })
+  const order = weighted === undefined ? new RandomOrder(list, env.random) : new WeightedOrder(weighted, env.random)
+  yield* answerInstances(task, { order, answersMax, ttl: serviceTtl(zone, service), datacenter, policy })
 }
 
 export function healthArgs(
@@ -93,6 +98,8 @@ export function* queryLookup(task: Task, name: string, datacenter: string, port?
     Source: { Ip: clientIp(task.query) },
     Agent: { Datacenter: zone.datacenter, Node: zone.nodeName, Segment: '' },
   }
+  const selection = selectionFor(zone, task.query.question.type)
+  if (selection !== undefined) args.Selection = selection
   // The query may sort by distance from the client, and only the servers know whether it does.
   task.answer.local = true
   let reply: Reply<'PreparedQuery.Execute'>
@@ -108,8 +115,9 @@ export function* queryLookup(task: Task, name: string, datacenter: string, port?
   const { list, hasAliases } = candidatesOf(reply.Nodes ?? [], lookup)
   if (list.length === 0) return nameError(task)
   const answersMax = hasAliases ? Number.POSITIVE_INFINITY : task.answersMax
+  const policy = policyFor(selection, reply.Service)
   let taken = 0
-  yield* answerInstances(task, { order: { next: () => list[taken++] }, answersMax, ttl, datacenter: where })
+  yield* answerInstances(task, { order: { next: () => list[taken++] }, answersMax, ttl, datacenter: where, policy })
 }
 
 function clientIp({ clientIp: sourceIp, subnet }: Query): string {
@@ -118,8 +126,8 @@ function clientIp({ clientIp: sourceIp, subnet }: Query): string {
   return formatIpv4(subnet.reduce((address, byte) => address * 256 + byte, 0))
 }
 
-function answerInstances(task: Task, selection: Selection): Resolution<void> {
-  return task.query.question.type === TYPE.SRV ? srvRecords(task, selection) : serviceRecords(task, selection)
+function answerInstances(task: Task, picks: Picks): Resolution<void> {
+  return task.query.question.type === TYPE.SRV ? srvRecords(task, picks) : serviceRecords(task, picks)
 }
 
 function endpointFor({ endpoint }: Candidate, queried: string): Endpoint | undefined {
@@ -127,7 +135,7 @@ function endpointFor({ endpoint }: Candidate, queried: string): Endpoint | undef
 }
 
 /** For all types except SRV: one address per instance, or a CNAME if no instance has an address. */
-function* serviceRecords(task: Task, { order, answersMax, ttl }: Selection): Resolution<void> {
+function* serviceRecords(task: Task, { order, answersMax, ttl }: Picks): Resolution<void> {
   const { zone, query, answer } = task
   const { name, type } = query.question
   const seen = new Set<string | number>()
@@ -150,7 +158,7 @@ function* serviceRecords(task: Task, { order, answersMax, ttl }: Selection): Res
   if (answer.answers.length === 0 && aliased !== undefined) answer.answers = aliased
 }
 
-function* srvRecords(task: Task, { order, answersMax, ttl, datacenter }: Selection): Resolution<void> {
+function* srvRecords(task: Task, { order, answersMax, ttl, datacenter, policy }: Picks): Resolution<void> {
   const { zone, query, answer, domain } = task
   const { name } = query.question
   const seen = new Set<string>()
@@ -162,7 +170,7 @@ function* srvRecords(task: Task, { order, answersMax, ttl, datacenter }: Selecti
     const endpoint = endpointFor(candidate, name)
     if (endpoint !== undefined) {
       const target = endpoint.kind === 'address' ? endpoint.below + domain : endpoint.target
-      answer.answers.push(srvRecord(name, ttl, instance, port, target))
+      answer.answers.push(srvRecord(name, ttl, weightOf(instance, policy?.FailOpen), port, target))
       if (endpoint.kind === 'address') {
         answer.additional.push(addressRecord(TYPE.SRV, target, endpoint.address, ttl) as Resource)
       } else if (!aliases?.has(target) || answer.additional.length <= ADDITIONAL_MAX) {

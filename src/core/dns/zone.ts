@@ -1,5 +1,7 @@
 /** Configuration of the agent's DNS server: domains, TTLs and limits. Source: dns_config of Consul 1.8.7. */
 import type { Millis } from '../../base/units.ts'
+import type { InstanceSelection } from '../../model/catalog/selection.ts'
+import { TYPE } from './message.ts'
 
 export interface Zone {
   /** Lower case, with trailing dot: `consul.` */
@@ -13,6 +15,10 @@ export interface Zone {
   token: string
   nodeTtlSeconds: number
   serviceTtls: ServiceTtls
+  /** Undefined if the agent has no policies. */
+  selection: InstanceSelection | undefined
+  /** The same for SRV lookups; see `withoutWeights`. */
+  srvSelection: InstanceSelection | undefined
   /** Also omit instances with a warning status. */
   onlyPassing: boolean
   /** Maximum address records per name; 0 for no limit. */
@@ -43,6 +49,8 @@ export const DEFAULT_ZONE: Zone = {
   token: '',
   nodeTtlSeconds: 0,
   serviceTtls: makeServiceTtls({}),
+  selection: undefined,
+  srvSelection: undefined,
   onlyPassing: false,
   aRecordLimit: 0,
   udpAnswerLimit: 3,
@@ -54,6 +62,15 @@ export const DEFAULT_ZONE: Zone = {
   hasRecursors: false,
   allowStale: true,
   maxStaleMs: 87600 * 3600 * 1000,
+}
+
+export function selectionFor(zone: Zone, type: number): InstanceSelection | undefined {
+  return type === TYPE.SRV ? zone.srvSelection : zone.selection
+}
+
+/** Clients draw among SRV records by their weights. Drawing the records too would apply the weights twice. */
+export function withoutWeights(selection: InstanceSelection): InstanceSelection {
+  return { ...selection, Policies: selection.Policies?.map(({ Weighted: _, ...policy }) => policy) ?? null }
 }
 
 /** TTLs of service answers, in seconds. */

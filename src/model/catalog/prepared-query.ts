@@ -3,6 +3,7 @@
 import type { QueryMeta, QueryOptions, QuerySource, RaftIndex, ToDatacenter, WriteRequest } from '../query.ts'
 import type { DCSpecificRequest } from './catalog.ts'
 import type { CheckServiceNode } from './health-methods.ts'
+import type { InstanceSelection } from './selection.ts'
 
 /** Where to fail over if this datacenter has no healthy instance. */
 export interface QueryFailover {
@@ -106,6 +107,8 @@ export interface PreparedQueryExecuteRequest extends QueryOptions, ToDatacenter 
   Source?: QuerySource
   /** The agent that received the request. */
   Agent?: QuerySource
+  /** That agent's settings. Consul's servers ignore them. */
+  Selection?: InstanceSelection
 }
 
 export interface PreparedQueryExecuteRemoteRequest extends QueryOptions, ToDatacenter {
@@ -113,6 +116,8 @@ export interface PreparedQueryExecuteRemoteRequest extends QueryOptions, ToDatac
   Query: PreparedQuery
   Limit?: number
   Connect?: boolean
+  /** A failover target does not fail open. */
+  Selection?: InstanceSelection
 }
 
 export interface IndexedPreparedQueries extends QueryMeta {

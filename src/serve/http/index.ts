@@ -15,6 +15,7 @@ import type { Log } from '../../base/log.ts'
 import type { Instrument } from '../../base/metrics.ts'
 import { type Instant, NANOS_PER_MS, type Nanos } from '../../base/units.ts'
 import type { Host, HttpHandler, HttpRequest, HttpResponse } from '../../host/host.ts'
+import type { InstanceSelection } from '../../model/catalog/selection.ts'
 import { isShuttingDown } from '../../model/errors.ts'
 import { acceptsGzip, gzipChunks } from '../../wire/archive/gzip.ts'
 import type { Backend, RpcBackend } from '../backend.ts'
@@ -70,6 +71,8 @@ export interface HttpOptions {
   printableOnly?: boolean
   /** Whether responses about other datacenters use WAN addresses (translate_wan_addrs). */
   translateWanAddrs?: boolean
+  /** Sent with prepared queries (proconsul.instance_selection). Read per request, so that a reload can replace it. */
+  selection?: InstanceSelection | undefined
   /** False disables network coordinates (disable_coordinates). */
   coordinates?: boolean
   /** Whether `?cached` is honoured (http_config.use_cache). */
@@ -157,6 +160,9 @@ function httpContext<B extends RpcBackend>(backend: B, options: HttpOptions, sub
     // A getter, because a reload may change it.
     get debug() {
       return options.enableDebug ?? backend.self.dev
+    },
+    get selection() {
+      return options.selection
     },
     hasUi: options.ui !== undefined,
     get metrics() {

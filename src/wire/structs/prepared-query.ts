@@ -14,6 +14,7 @@ import type {
   QueryTemplate,
   ServiceQuery,
 } from '../../model/catalog/prepared-query.ts'
+import type { InstanceSelection, SelectionPolicy } from '../../model/catalog/selection.ts'
 import {
   bool,
   int,
@@ -74,7 +75,22 @@ export const preparedQuerySpecificRequest = struct<PreparedQuerySpecificRequest>
   QueryID: text,
 })
 
-const EXECUTE = { ...QUERY_OPTIONS, ...TO_DATACENTER, Limit: int, Connect: bool }
+const selection = struct<InstanceSelection>({
+  Region: text,
+  Zone: text,
+  Policies: list(
+    struct<SelectionPolicy>({
+      Service: text,
+      Prefer: sparse(textOf<NonNullable<SelectionPolicy['Prefer']>>()),
+      MinHealthy: sparse(int),
+      MinHealthyPercent: sparse(int),
+      Weighted: sparse(bool),
+      FailOpen: sparse(bool),
+    }),
+  ),
+})
+
+const EXECUTE = { ...QUERY_OPTIONS, ...TO_DATACENTER, Limit: int, Connect: bool, Selection: sparse(selection) }
 
 export const preparedQueryExecuteRequest = struct<PreparedQueryExecuteRequest>({
   ...EXECUTE,

@@ -50,6 +50,6 @@ test('the agent configurations are valid', async () => {
   const base = join(folder, 'base.json')
   const server = { server: true, bind_addr: '127.0.0.1', data_dir: folder, enable_local_script_checks: true }
   writeFileSync(base, JSON.stringify(server))
-  const pages = ['services', 'watches', 'datacenters'].map((name) => `docs/guides/${name}.md`)
+  const pages = ['services', 'watches', 'datacenters', 'prepared-queries'].map((name) => `docs/guides/${name}.md`)
   await consul('validate', base, ...pages.flatMap(examplesOf))
 })

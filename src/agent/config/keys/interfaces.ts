@@ -11,6 +11,14 @@ export const INTERFACE_KEYS = [
     'TTL of service records by service name; `*` and `prefix*` are wildcards.',
     { reload: 'dns' },
   ),
+  ofType('map of objects', {
+    kind: 'map',
+    of: struct({ string: 'prefer', int: 'min_healthy min_healthy_percent', bool: 'weighted fail_open' }),
+  })(
+    'proconsul.instance_selection',
+    'How DNS and prepared queries [select instances](dns.md#instance-selection), by service name; `*` and `prefix*` are wildcards.',
+    { reload: 'dns' },
+  ),
   uint32('dns_config.soa.refresh', 'Refresh field of the SOA record, in seconds.', { fallback: 3600, reload: 'dns' }),
   uint32('dns_config.soa.retry', 'Retry field of the SOA record, in seconds.', { fallback: 600, reload: 'dns' }),
   uint32('dns_config.soa.expire', 'Expire field of the SOA record, in seconds.', { fallback: 86400, reload: 'dns' }),

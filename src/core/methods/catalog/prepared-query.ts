@@ -4,18 +4,29 @@
  */
 
 import { goDurationError, parseGoDuration } from '../../../base/go-duration.ts'
-import { shuffle } from '../../../base/random.ts'
+import { type Random, shuffle } from '../../../base/random.ts'
+import { WeightedOrder, weighItems } from '../../../base/weighted-order.ts'
 import { isAuthenticated } from '../../../model/acl/acl.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import type {
   PreparedQuery,
+  PreparedQueryExecuteRemoteRequest,
   PreparedQueryExecuteRequest,
   PreparedQueryRequest,
   QueryFailoverTarget,
   ServiceQuery,
 } from '../../../model/catalog/prepared-query.ts'
+import {
+  drawWeight,
+  fallbackInstances,
+  type HealthRule,
+  isHealthy,
+  policyFor,
+  preferredInstances,
+  type SelectionPolicy,
+} from '../../../model/catalog/selection.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import type { QueryOptions, QuerySource } from '../../../model/query.ts'
+import type { QuerySource } from '../../../model/query.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { DenialTracker, untracked } from '../../acl/denial-tracker.ts'
 import { foldTags, hasTags, matchesMeta, metaPairs } from '../../store/catalog/catalog-reads.ts'
@@ -24,7 +35,7 @@ import { metadataError } from '../../store/catalog/metadata.ts'
 import { queryGet, queryList, resolveQuery } from '../../store/catalog/prepared-query.ts'
 import { templateBudgetError } from '../../store/catalog/query-template.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
-import { CHEAP_ROWS_MAX, filterRows, type Slices } from '../../store/engine/slices.ts'
+import { CHEAP_ROWS_MAX, filterRows, mapRows, SliceCounter, type Slices } from '../../store/engine/slices.ts'
 import { connectInstancesInSlices } from '../../store/mesh/connect-reads.ts'
 import { refused, requirePermission } from '../errors.ts'
 import {
@@ -89,14 +100,16 @@ export const preparedQueryMethods = {
 
   'PreparedQuery.Execute': slicedOnce<'PreparedQuery.Execute'>(function* (txn, args, _authorizer, context) {
     const query = requireQuery(txn, args)
-    const found = yield* search(txn, query, args, context)
+    const { found, fallback } = yield* search(txn, query, args, context)
+    const hasHealthy = found.Nodes.length > 0
+    if (!hasHealthy && fallback !== undefined) found.Nodes = yield* fallback()
     yield* sortNearest(txn, query, args, found, context)
     if (args.Limit && args.Limit > 0) found.Nodes = found.Nodes.slice(0, args.Limit)
-    return found.Nodes.length > 0 ? found : failover(query, args, found, context)
+    return hasHealthy ? found : failover(query, args, found, context)
   }),
 
   'PreparedQuery.ExecuteRemote': slicedOnce<'PreparedQuery.ExecuteRemote'>(function* (txn, args, _authorizer, context) {
-    const found = yield* search(txn, args.Query, args, context)
+    const { found } = yield* search(txn, args.Query, args, context)
     if (args.Limit && args.Limit > 0) found.Nodes = found.Nodes.slice(0, args.Limit)
     return found
   }),
@@ -210,16 +223,22 @@ function requireQuery(txn: ReadTxn, args: PreparedQueryExecuteRequest): Prepared
 /** A result whose instance list is non-null and may be modified. */
 type LocalResult = ExecuteResult & { Nodes: CheckServiceNode[] }
 
+interface Search {
+  found: LocalResult
+  /** Set if the service fails open: the instances to return if no healthy one is found, here or by failover. */
+  fallback: (() => Slices<CheckServiceNode[]>) | undefined
+}
+
 /**
- * Finds the healthy instances that match the query, in random order. The query's own token, if set, takes precedence
- * over the caller's.
+ * Finds the healthy instances that match the query and that the agent's policy prefers, in random order. The query's own
+ * token, if set, takes precedence over the caller's.
  */
 function* search(
   state: ReadTxn,
   query: PreparedQuery,
-  { Connect: connect, Token: callerToken }: QueryOptions & { Connect?: boolean },
+  { Connect: connect, Token: callerToken, Selection: selection }: Omit<PreparedQueryExecuteRemoteRequest, 'Query'>,
   { datacenter, random, authorize }: QueryContext,
-): Slices<LocalResult> {
+): Slices<Search> {
   const { Service: serviceQuery, DNS } = query
   const { Peer } = serviceQuery
   const txn = requestedCatalog(state, Peer)
@@ -229,15 +248,48 @@ function* search(
   const matches = instanceFilter(serviceQuery)
   const inMesh = serviceQuery.Connect || connect
   const all = yield* (inMesh ? connectInstancesInSlices : checkServiceNodesInSlices)(txn, serviceQuery.Service)
-  const Nodes = yield* filterRows(all.Nodes ?? [], (instance) => mayRead(reader, instance) && matches(instance))
+  const rule = { onlyPassing: serviceQuery.OnlyPassing, ignoredChecks: new Set(serviceQuery.IgnoreCheckIDs ?? []) }
+  const policy = policyFor(selection, serviceQuery.Service)
+  // A policy also looks at the unhealthy instances.
+  const matching = yield* filterRows(
+    all.Nodes ?? [],
+    (instance) => mayRead(reader, instance) && (policy !== undefined || isHealthy(instance, rule)) && matches(instance),
+  )
+  const selected = selection && policy ? yield* preferredInstances(matching, selection, policy, rule) : matching
   const found = {
     Service: serviceQuery.Service,
-    Nodes: shuffle(Nodes, random),
+    Nodes: yield* inRandomOrder(selected, policy, rule, random),
     DNS,
     Failovers: 0,
     ...(Peer ? { Datacenter: '', PeerName: Peer } : { Datacenter: datacenter }),
   }
-  return reader.denied && isAuthenticated(token) ? { ...found, ResultsFilteredByACLs: true } : found
+  return {
+    found: reader.denied && isAuthenticated(token) ? { ...found, ResultsFilteredByACLs: true } : found,
+    fallback: policy?.FailOpen
+      ? function* () {
+          return yield* inRandomOrder(yield* fallbackInstances(matching, policy, rule), policy, rule, random)
+        }
+      : undefined,
+  }
+}
+
+/** May reorder `instances` in place. */
+function* inRandomOrder(
+  instances: CheckServiceNode[],
+  policy: SelectionPolicy | undefined,
+  rule: HealthRule,
+  random: Random,
+): Slices<CheckServiceNode[]> {
+  if (!policy?.Weighted) return shuffle(instances, random)
+  const weights = yield* mapRows(instances, (instance) => drawWeight(instance, rule))
+  const order = new WeightedOrder(weighItems(instances, weights), random)
+  const slice = new SliceCounter()
+  const drawn: CheckServiceNode[] = []
+  for (let next = order.next(); next !== undefined; next = order.next()) {
+    drawn.push(next)
+    if (slice.full()) yield
+  }
+  return drawn
 }
 
 function mayRead(authorizer: Authorizer, { Node, Service }: CheckServiceNode): boolean {
@@ -245,17 +297,12 @@ function mayRead(authorizer: Authorizer, { Node, Service }: CheckServiceNode): b
 }
 
 function instanceFilter(serviceQuery: ServiceQuery): (instance: CheckServiceNode) => boolean {
-  const ignored = new Set(serviceQuery.IgnoreCheckIDs ?? [])
   const nodeMeta = metaPairs(serviceQuery.NodeMeta)
   const serviceMeta = metaPairs(serviceQuery.ServiceMeta)
   const tags = foldTags(serviceQuery.Tags ?? [])
   const requiredTags = tags.filter((tag) => !tag.startsWith('!'))
   const excludedTags = new Set(tags.filter((tag) => tag.startsWith('!')).map((tag) => tag.slice(1)))
-  return ({ Node, Service, Checks }) =>
-    Checks.every(
-      ({ CheckID, Status }) =>
-        ignored.has(CheckID) || (Status !== 'critical' && (Status === 'passing' || !serviceQuery.OnlyPassing)),
-    ) &&
+  return ({ Node, Service }) =>
     matchesMeta(Node.Meta, nodeMeta) &&
     matchesMeta(Service.Meta, serviceMeta) &&
     hasTags(Service, requiredTags) &&
@@ -307,6 +354,7 @@ function candidates({ Failover }: ServiceQuery, others: readonly string[]): Quer
   return [...nearest.map(within), ...listed]
 }
 
+/** @param found the result if no target has instances; empty unless the service fails open */
 function failover(
   query: PreparedQuery,
   args: PreparedQueryExecuteRequest,
@@ -338,10 +386,14 @@ function queryTargets(
       const Query = Peer || query.Service.Peer ? { ...query, Service: { ...query.Service, Peer } } : query
       return { ...rest, Datacenter, Query }
     }),
-    isFinal: ({ Nodes }) => Nodes !== null && Nodes.length > 0,
-    result: (replies) => ({
-      ...(replies.findLast((reply) => reply !== undefined) ?? found),
-      Failovers: replies.length,
-    }),
+    isFinal: hasInstances,
+    result(replies) {
+      const last = replies.findLast((reply) => reply !== undefined) ?? found
+      return { ...(hasInstances(found) && !hasInstances(last) ? found : last), Failovers: replies.length }
+    },
   }
+}
+
+function hasInstances({ Nodes }: ExecuteResult): boolean {
+  return Nodes !== null && Nodes.length > 0
 }

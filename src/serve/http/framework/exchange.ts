@@ -6,6 +6,7 @@ import { currentActivity } from '../../../base/activity.ts'
 import type { Nanos } from '../../../base/units.ts'
 import type { Host, HttpRequest, HttpResponse } from '../../../host/host.ts'
 import { isAuthenticated } from '../../../model/acl/acl.ts'
+import type { InstanceSelection } from '../../../model/catalog/selection.ts'
 import type { QueryMeta } from '../../../model/query.ts'
 import { COMPACT, type Depth, indentJson } from '../../../wire/json/json.ts'
 import type { Backend, RpcBackend } from '../../backend.ts'
@@ -30,6 +31,8 @@ export interface HttpContext<B extends RpcBackend = Backend> {
   scriptsAllowed: boolean
   /** Responses about other datacenters use their WAN addresses (translate_wan_addrs). */
   translateWanAddrs: boolean
+  /** Sent with prepared queries (proconsul.instance_selection). */
+  selection?: InstanceSelection | undefined
   /** `?cached` is honored (http_config.use_cache). */
   useCache: boolean
   /**

@@ -141,6 +141,8 @@ function execute(exchange: RpcExchange, id: string): HttpResponse | Promise<Http
   const args = executeArgs(exchange, id)
   const connect = exchange.params.get('connect')
   if (connect !== '') args.Connect = requireBool(connect)
+  const { selection } = exchange.context
+  if (selection !== undefined) args.Selection = selection
   const respond = (_: RpcExchange, reply: PreparedQueryExecuteResponse, options: QueryOptions = args) => {
     // Translate addresses for the datacenter of the results, which may be a failover target.
     const instances = translateInstances(exchange, reply.Datacenter, reply.Nodes ?? [])
