@@ -93,14 +93,16 @@ export function healthyCandidates(instances: CheckServiceNode[], lookup: Lookup)
 function selectedCandidates(instances: CheckServiceNode[], lookup: Lookup, policy: SelectionPolicy): Candidates {
   const { zone, type } = lookup
   const all = candidatesOf(instances, lookup).list
-  const selected = new Set(selectInstances(all, type, zone, policy))
-  const list = all.filter(({ instance }) => selected.has(instance))
+  const selected = selectInstances(all, type, zone, policy)
+  const list: Candidate[] = []
+  for (const candidate of all) if (candidate.instance === selected[list.length]) list.push(candidate)
   const candidates = { list, hasAliases: list.some(isAlias) }
   if (!policy.Weighted) return candidates
   const weights = list.map(({ instance }) => drawWeight(instance, zone))
   return { ...candidates, weighted: weighItems(list, weights) }
 }
 
+/** @returns instances of `all`, in the same order */
 function selectInstances(all: Candidate[], type: number, zone: Zone, policy: SelectionPolicy): CheckServiceNode[] {
   // Near instances that have no address of the requested family must not hide far ones that do.
   const suitable = all.filter(({ endpoint }) => suits(endpoint, type)).map(({ instance }) => instance)
