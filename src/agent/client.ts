@@ -11,6 +11,7 @@
  * Writes cross nothing else. Between 1 and 2, a blocking or cached read passes subscribe/streamed-health.ts and
  * acl/revocable-reads.ts. Between 2 and 3, identical reads are merged (rpc/shared-*.ts).
  */
+
 import { stop } from '../base/disposables.ts'
 import { hasConsulServer } from '../core/gossip/older-server.ts'
 import { isServer } from '../core/gossip/pools.ts'
@@ -20,6 +21,7 @@ import type { Caller } from '../model/rpc.ts'
 import type { ResolveToken } from './acl/resolved-token.ts'
 import { clientResolver } from './acl/resolver.ts'
 import { revocableReads } from './acl/revocable-reads.ts'
+import { openChecker } from './agentless/checker.ts'
 import { type AclChangeListener, watchAclChanges } from './dispatch/acl-watcher.ts'
 import { clientDispatch } from './dispatch/client.ts'
 import { makeFeatureGate } from './dispatch/feature-gate.ts'
@@ -100,6 +102,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     features,
     roleInfo: () => ({ kind: 'client', servers: router.of(datacenter).length }),
   })
+  openChecker(agent, { caller: direct, token: tokens.forAgent })
   // Servers reset the feed of ACL changes when they restore a snapshot.
   watchChanges(({ Reset }) => Reset && cache.expire())
   // A server that joins may unblock a failed anti-entropy sync.

@@ -6,6 +6,10 @@
 import { stop } from '../base/disposables.ts'
 import type { Millis } from '../base/units.ts'
 import type { Server } from '../core/raft/messages.ts'
+import { serverManagementToken } from './acl/resolver.ts'
+import { openChecker } from './agentless/checker.ts'
+import { agentlessHandlers } from './agentless/handlers.ts'
+import { openMonitor } from './agentless/monitor.ts'
 import { openServerBackups } from './backup/open.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { makeFeatureGate } from './dispatch/feature-gate.ts'
@@ -65,6 +69,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const serialize = writeQueue()
   const streams = openPeeringStreams(agent, { raft, pools, features, serialize })
   const keyExpiry = disposables.adopt(keyExpiryDuty(agent, raft), (duty) => duty.end())
+  const monitor = openMonitor(agent, { raft, pools, features })
   const rpc = openDispatch(agent, {
     raft,
     pools,
@@ -74,6 +79,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     serialize,
     streams,
     keyExpiry,
+    registering: monitor.registering,
     validateExtension,
   })
   const { dispatch } = rpc
@@ -109,10 +115,18 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
 
   // The leader's duties, and the RPC handlers, many of which call them.
   const backups = await openServerBackups(agent, { raft, pools, snapshots, local, internalToken })
-  const duties = [disposables.adopt(streams, stop), keyExpiry, backups, { start: local.leaderChanged, stop() {} }]
+  const duties = [
+    disposables.adopt(streams, stop),
+    keyExpiry,
+    monitor,
+    backups,
+    { start: local.leaderChanged, stop() {} },
+  ]
   const leader = openLeader(agent, { raft, pools, forwarding, dispatch, serialize, internalToken, duties })
   snapshots.afterRestore(leader.reassert)
-  dispatch.register(serverHandlers(agent, { raft, pools, forwarding, acls, rpc, leader, peering }))
+  const agentless = agentlessHandlers(agent, { raft, monitor, resolveToken, leader })
+  dispatch.register(serverHandlers(agent, { raft, pools, forwarding, acls, rpc, leader, peering, agentless }))
+  openChecker(agent, { caller: dispatch, token: () => serverManagementToken(raft.store) })
   startMonitors(agent, { raft, pools, dispatch, leader, internalToken })
 
   // Remote callers are let in last, so that at shutdown they are shut out before the components that serve them stop.

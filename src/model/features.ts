@@ -19,7 +19,7 @@ export interface FeatureInfo {
 /** The Serf tag in which a Proconsul server advertises `FEATURE_LEVEL`. Earlier releases lack it: their level is 0. */
 export const FEATURE_TAG = 'proconsul_ft'
 /** Raise it with the first release that adds a feature below. */
-export const FEATURE_LEVEL = 3
+export const FEATURE_LEVEL = 4
 /** From this level on, every change of a result raises its index, and wakes its blocking queries and streams. */
 export const EXACT_WATCHES_LEVEL = 3
 
@@ -31,6 +31,7 @@ export const FEATURES = {
   'kv-expiry': { title: 'expiring keys', level: 2 },
   'kv-paging': { title: 'KV pages and counts', level: 2 },
   'cluster-peering': { title: 'cluster peerings', consul: [1, 14], level: 2 },
+  agentless: { title: 'leases and external checks', level: 4 },
   'acl-cas': { title: 'conditional ACL writes' },
 } as const satisfies Record<string, FeatureInfo>
 

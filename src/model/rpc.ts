@@ -2,6 +2,7 @@
 
 import type { Activity } from '../base/activity.ts'
 import type { AclMethods } from './acl/methods.ts'
+import type { AgentlessMethods } from './catalog/agentless.ts'
 import type { CatalogMethods } from './catalog/catalog.ts'
 import type { CoordinateMethods } from './catalog/coordinate.ts'
 import type { HealthMethods } from './catalog/health-methods.ts'
@@ -35,6 +36,7 @@ export interface Methods
     KVHistoryMethods,
     KVPageMethods,
     CatalogMethods,
+    AgentlessMethods,
     HealthMethods,
     SessionMethods,
     StatusMethods,

@@ -43,6 +43,7 @@ export const FURTHER_METRICS: Descriptions = {
 
 /** By the first pattern that matches. Otherwise a description that starts with "Time" means ms, and any other a count. */
 export const UNITS: readonly (readonly [RegExp, string])[] = [
+  [/^agentless\.deregistration_paused$/, '0 or 1'],
   [/_ns$/, 'ns'],
   [/-ms$/, 'ms'],
   [/[._]expiry$|^backup\.age|^host\.uptime|_seconds/, 'seconds'],
@@ -58,6 +59,7 @@ const LEAF = ['datacenter', 'partition', 'namespace', 'service', 'kind']
 
 /** By the first pattern that matches. test/e2e/docs/reference.test.ts compares them with those of running agents. */
 export const LABELS: readonly (readonly [RegExp, readonly string[]])[] = [
+  [/^agentless\.(checks|deregistration_paused)$/, ['kind']],
   [/^api\.http$/, ['method', 'path']],
   [/^backup\./, ['source']],
   [/^cache\.(TYPE\.)?fetch_success/, ['result_not_modified']],

@@ -124,7 +124,7 @@ const SERVER_ACCESS = staticToken({ allowed: () => true, all: true, accessor: SE
  * The server management token that the leader created, which Consul servers use for internal requests; "" if there is
  * none.
  */
-function serverManagementToken(store: Store): string {
+export function serverManagementToken(store: Store): string {
   return store.read((txn) => txn.get('system-metadata', exactKey(SERVER_TOKEN)))?.Value ?? ''
 }
 

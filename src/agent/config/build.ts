@@ -2,12 +2,14 @@
  * Builds the runtime configuration from the merged sources (sources.ts), converting values and resolving addresses.
  * validate.ts checks the result. Source: agent/config/builder.go.
  */
+
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import type { Level } from '../../base/log.ts'
 import { NANOS_PER_MS, NANOS_PER_SECOND, type Nanos } from '../../base/units.ts'
 import { buildAcl } from './acl.ts'
 import { type AddressReader, type Interface, makeAddressReader } from './addresses.ts'
+import { buildAgentless, buildExternalChecks } from './agentless.ts'
 import { buildAudit } from './audit.ts'
 import { buildAutoConfig } from './auto-config.ts'
 import { buildServerBackup } from './backup.ts'
@@ -28,7 +30,7 @@ import type { RequestLimits, RuntimeConfig } from './runtime.ts'
 import { type Settings, settingAt } from './settings.ts'
 import { gatherSettings } from './sources.ts'
 import { buildTelemetry } from './telemetry.ts'
-import { buildTls, tlsProblems } from './tls.ts'
+import { buildTls, type TlsBuildInput, tlsProblems } from './tls.ts'
 import { buildUi } from './ui.ts'
 import { type Validation, validateConfig } from './validate.ts'
 
@@ -96,6 +98,17 @@ function buildConfig(
   const nodeName = (read.string('node_name') || sources.hostname).trim()
   const datacenter = (read.string('datacenter') ?? '').toLowerCase()
   const handshakeMs = millis(read, 'limits.https_handshake_timeout')
+  const tlsInput = {
+    settings,
+    read,
+    disk: sources.disk,
+    nodeName,
+    server,
+    handshakeMs,
+    warnings,
+    problems: certificateProblems,
+    serverName: `server.${datacenter}.${dns.domain.replace(/\.$/, '')}`,
+  }
   return {
     settings,
     dev,
@@ -139,17 +152,8 @@ function buildConfig(
     audit: buildAudit(settings, problems, warnings),
     autoConfig: buildAutoConfig(read, settings),
     connect: buildConnect(settings, read, problems),
-    tls: buildTls({
-      settings,
-      read,
-      disk: sources.disk,
-      nodeName,
-      server,
-      handshakeMs,
-      warnings,
-      problems: certificateProblems,
-      serverName: `server.${datacenter}.${dns.domain.replace(/\.$/, '')}`,
-    }),
+    ...buildTlsUsers(tlsInput, problems),
+    agentless: buildAgentless(read, nodeName, problems),
     centralConfig: read.isEnabled('enable_central_service_config'),
     watches: (settings.watches ?? []) as Settings[],
     ...definitions,
@@ -161,6 +165,11 @@ function buildConfig(
     rpcHoldTimeout: millis(read, 'performance.rpc_hold_timeout'),
     leaveDrainTime: millis(read, 'performance.leave_drain_time'),
   }
+}
+
+function buildTlsUsers(input: TlsBuildInput, problems: string[]) {
+  const tls = buildTls(input)
+  return { tls, externalChecks: buildExternalChecks(input, tls, problems) }
 }
 
 function buildNode(read: Reader, dev: boolean) {

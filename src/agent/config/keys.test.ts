@@ -47,6 +47,7 @@ const SAMPLES: Record<string, Setting> = {
   'config_entries.bootstrap': [{ kind: 'service-defaults', name: 'a' }],
   'dns_config.recursor_strategy': 'random',
   'limits.request_limits.mode': 'enforcing',
+  'proconsul.external_checks.allowed_networks': ['10.0.0.0/8'],
   'proconsul.instance_selection': { a: { weighted: true } },
   'telemetry.prefix_filter': ['+a'],
   'ui_config.dashboard_url_templates': { service: 'http://a' },
@@ -55,7 +56,8 @@ const SAMPLES: Record<string, Setting> = {
   'ui_config.metrics_proxy.base_url': 'http://a',
 }
 /** These need certificate files or a second key to change anything. */
-const DEPENDENT = /^(tls\.|proconsul\.snapshot_agent\.|server_name$|telemetry\.disable_hostname$)/
+const DEPENDENT =
+  /^(tls\.|proconsul\.(snapshot_agent\.|external_checks\.(?!allowed))|server_name$|telemetry\.disable_hostname$)/
 
 function sampleOf({ name, type, default: initial, devDefault }: ConfigKey): Setting {
   if (name in SAMPLES) return SAMPLES[name]!

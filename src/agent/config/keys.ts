@@ -3,7 +3,9 @@
  * decoder's shape, the defaults, the warnings about keys without effect, the fields that a reload passes on and the
  * key reference (`npm run docs`) all derive from the declarations in `keys/`.
  */
+
 import { ACL_KEYS } from './keys/acl.ts'
+import { AGENTLESS_KEYS } from './keys/agentless.ts'
 import { BACKUP_KEYS } from './keys/backup.ts'
 import { DEPRECATED_KEYS } from './keys/deprecated.ts'
 import { INACTIVE_KEYS } from './keys/inactive.ts'
@@ -21,6 +23,7 @@ const DECLARATIONS = [
   ...NETWORK_KEYS,
   ...SERVER_KEYS,
   ...BACKUP_KEYS,
+  ...AGENTLESS_KEYS,
   ...ACL_KEYS,
   ...TLS_KEYS,
   ...INTERFACE_KEYS,

@@ -13,6 +13,7 @@ import type { AutopilotConfig } from '../../model/cluster/autopilot.ts'
 import type { ConfigEntry } from '../../model/config-entries/config-entry.ts'
 import type { PortRange } from '../../model/mesh/sidecar.ts'
 import type { AclConfig } from './acl.ts'
+import type { AgentlessConfig, ExternalChecksConfig } from './agentless.ts'
 import type { AuditSink } from './audit.ts'
 import type { AutoConfigSettings } from './auto-config.ts'
 import type { BackupSettings } from './backup.ts'
@@ -216,6 +217,9 @@ export interface RuntimeConfig extends Definitions {
   readWorkers: { min: number; max: number | undefined }
   /** Scheduled backups; undefined on client agents and without the block. */
   backup: BackupSettings | undefined
+  agentless: AgentlessConfig
+  /** Undefined unless this agent runs the checks of external nodes. */
+  externalChecks: ExternalChecksConfig | undefined
   bindAddr: string
   advertiseAddr: string
   advertiseAddrWan: string

@@ -42,6 +42,7 @@ export function contactText({ role, lastContact }: RaftStatus, now: Instant): st
 }
 
 export type PeeringHandlers = Pick<Handlers, 'Peering.GenerateToken' | 'Peering.Establish'>
+export type AgentlessHandlers = Pick<Handlers, `Agentless.${'Renew' | 'Poll' | 'Monitors' | 'Status'}`>
 
 /** Services of the leader, called only while this server leads. */
 export interface Leader {
@@ -70,10 +71,11 @@ interface Components {
   rpc: OpenDispatch
   leader: Leader
   peering: { handlers: PeeringHandlers }
+  agentless: AgentlessHandlers
 }
 
 export function serverHandlers({ config, host, disk, tls, callers }: HandlersDeps, components: Components): Handlers {
-  const { raft, pools, forwarding, acls, rpc, leader, peering } = components
+  const { raft, pools, forwarding, acls, rpc, leader, peering, agentless } = components
   const { datacenter, primaryDatacenter } = config
   const { store, replica } = raft
   const { resolveToken, authorize, feed } = acls
@@ -97,6 +99,7 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
     ...loginHandlers({ primaryDatacenter, host, store, replica, validators, env, call, log: log.named('login') }),
     ...bootstrapHandlers({ config, store, replica, pools, validators, env, authorize, ca, tls }),
     ...caHandlers({ config, authorize, ca }),
+    ...agentless,
     ...peering.handlers,
     'KVS.Restore': rpc.kvRestores.restore,
     'Operator.Top': (args) => clusterTop(topDeps, args),

@@ -42,6 +42,7 @@ interface Components extends Pick<DispatchDeps, 'serialize'> {
   features: FeatureGate
   streams: { view: StreamLookup }
   keyExpiry: { env: Env['expiry'] }
+  registering: Env['registering'] & {}
   validateExtension: Env['validateExtension'] & {}
 }
 
@@ -98,7 +99,7 @@ export function openDispatch(agent: OpenDispatchDeps, components: Components): O
 /** Builds the environment of write methods: everything that they need besides the state. */
 function environment(
   { config, host, disposables }: OpenDispatchDeps,
-  { raft, pools, forwarding, features, keyExpiry, validateExtension }: Components,
+  { raft, pools, forwarding, features, keyExpiry, registering, validateExtension }: Components,
   validators: Validators,
 ): Env {
   const lockDelays = makeLockDelays()
@@ -111,6 +112,7 @@ function environment(
     uuid: () => uuid(host.random),
     lockDelayed: (key) => lockDelays.delayed(host.now(), key),
     expiry: keyExpiry.env,
+    registering,
     datacenter: config.datacenter,
     node: config.nodeName,
     sessionTtlMin: config.sessionTtlMin,

@@ -23,6 +23,7 @@ const REQUEST_RATE: Limit = {
 
 const WRITE_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'Session.Renew',
+  'Agentless.Renew',
   'Coordinate.Update',
   'Internal.EventFire',
   'KVS.Restore',
@@ -93,5 +94,7 @@ export function limitedServer(
 /** @returns undefined for exempt methods */
 function operationOf(method: Method, methods: MethodTable): 'read' | 'write' | undefined {
   if (method.startsWith('Status.') || method.startsWith('Operator.')) return undefined
+  // Otherwise a flood of reads would stop the external checks.
+  if (method === 'Agentless.Poll') return undefined
   return methods[method].kind === 'write' || WRITE_HANDLERS.has(method) ? 'write' : 'read'
 }

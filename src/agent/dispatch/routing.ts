@@ -24,6 +24,10 @@ export type HandlerMethod =
   | 'ACL.Authorize'
   | 'ACL.ReplicationStatus'
   | 'ACL.WatchChanges'
+  | 'Agentless.Renew'
+  | 'Agentless.Poll'
+  | 'Agentless.Monitors'
+  | 'Agentless.Status'
   | 'ConnectCA.Sign'
   | 'ConnectCA.SignIntermediate'
   | 'ConnectCA.ConfigurationSet'
@@ -178,7 +182,7 @@ export function belongsToPrimary(txn: ReadTxn, method: Method, args: unknown): b
   }
 }
 
-/** Handlers that run only on the leader, which owns session timers, coordinate batches, token creation and the CA. */
+/** Handlers that run only on the leader, which owns session and lease timers, coordinate batches, token creation and the CA. */
 export const LEADER_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'ACL.BootstrapTokens',
   'ACL.Login',
@@ -186,6 +190,10 @@ export const LEADER_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'ACL.OIDCAuthURL',
   'ACL.OIDCCallback',
   'ACL.ReplicationStatus',
+  'Agentless.Renew',
+  'Agentless.Poll',
+  'Agentless.Monitors',
+  'Agentless.Status',
   'ConnectCA.Sign',
   'ConnectCA.SignIntermediate',
   'ConnectCA.ConfigurationSet',

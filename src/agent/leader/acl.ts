@@ -44,6 +44,7 @@ export class AclInitDuty implements Duty {
   readonly #deps: AclInitDeps
   readonly #isAclPrimary: boolean
   #leading = false
+  #hasServerChecker = false
   #queue: Promise<void> = Promise.resolve()
   #unsubscribe = () => {}
 
@@ -70,6 +71,13 @@ export class AclInitDuty implements Duty {
   recheck(): void {
     if (!this.#leading || !this.#deps.config.acl.enabled) return
     this.#queue = this.#queue.then(() => this.#adapt())
+  }
+
+  /** Call when a server runs external checks. */
+  requireServerToken(): void {
+    if (this.#hasServerChecker) return
+    this.#hasServerChecker = true
+    this.recheck()
   }
 
   start(): void {
@@ -138,12 +146,13 @@ export class AclInitDuty implements Duty {
 
   /**
    * Writes a new server management token. Consul servers need it, and their leaders replace it at each election.
-   * Proconsul's followers need it only to get their certificate for peers. It is never written while a server older than
-   * 1.9 is present: that would crash on the command and on the row in a snapshot.
+   * Proconsul's followers need it only to get their certificate for peers, and to run external checks. It is never
+   * written while a server older than 1.9 is present: that would crash on the command and on the row in a snapshot.
    */
   async #writeServerToken(): Promise<void> {
     const { config, host, store, replica, olderServer, newerServer } = this.#deps
-    if (olderServer() !== undefined || (!newerServer() && store.count('peerings') === 0)) return
+    const isNeeded = newerServer() || store.count('peerings') > 0 || this.#hasServerChecker
+    if (olderServer() !== undefined || !isNeeded) return
     const Entry = { Key: SERVER_TOKEN, Value: uuid(host.random), CreateIndex: 0, ModifyIndex: 0 }
     await replica.propose({ type: 'SystemMetadata', body: { Datacenter: config.datacenter, Op: 'upsert', Entry } })
   }

@@ -61,6 +61,8 @@ interface Components {
 
 export interface RunningLeader extends Leader, Pick<Leadership, 'reassert'> {
   healthSummary: Autopilot['summary']
+  /** Creates the server management token, if there is none yet and this node is a server. */
+  requireServerToken(node: string): void
 }
 
 export function openLeader(agent: LeaderDeps, components: Components): RunningLeader {
@@ -141,6 +143,9 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   reloads.onReload((fresh) => leadership.setBootstrapEntries(fresh.bootstrapEntries))
   return {
     aclReplication: () => aclReplication.status(),
+    requireServerToken(node) {
+      if (members().some(({ name }) => name === node)) aclInit.requireServerToken()
+    },
     renewSession: timers.renew,
     queueCoordinate: timers.queueCoordinate,
     health: () => autopilot.health(),

@@ -168,6 +168,11 @@ export const DESCRIPTIONS = {
     'runtime.total_gc_pause_ns': 'Total garbage collection time, in nanoseconds.',
     'runtime.total_gc_runs': 'Number of garbage collections.',
     'server.isLeader': '1 on the leader, 0 elsewhere.',
+    'agentless.checkers': 'Agents that run external checks, on the leader.',
+    'agentless.checks': 'Leases, and external checks that have a checker, on the leader.',
+    'agentless.deregistration_paused':
+      '1 while a mass failure of leases or external checks pauses deregistration, on the leader.',
+    'agentless.probes_waiting': 'External checks that are due and wait for a checker, on the leader.',
     'kvs.expiring': 'Keys with an expiry, on each server.',
     'session_ttl.active': 'Sessions with a TTL, on the leader.',
     ...STATE,
@@ -179,6 +184,8 @@ export const DESCRIPTIONS = {
     'xds.server.streamsUnauthenticated': 'Open xDS streams without a token.',
   },
   counter: {
+    'agentless.probes': 'External checks that this agent has started.',
+    'agentless.renewals': 'Renewals of leases, on the leader.',
     'leaf_certs.renewal.failed': 'Failed renewals of leaf certificates, except those that were rate limited.',
     'leaf_certs.renewal.failed.rate_limited': 'Renewals of leaf certificates that the servers rate limited.',
     'leaf_certs.renewal.success': 'Renewals of leaf certificates.',

@@ -99,6 +99,11 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Catalog.VirtualIPForService': requires('service:read'),
   'Catalog.GatewayServices': { ...requires('service:read'), ...filters('service:read') },
 
+  'Agentless.Renew': requires('node:write', 'service:write'),
+  'Agentless.Poll': requires('node:write', 'service:write'),
+  'Agentless.Monitors': INSTANCES,
+  'Agentless.Status': OPERATOR_READ,
+
   'Health.ChecksInState': INSTANCES,
   'Health.NodeChecks': INSTANCES,
   'Health.ServiceChecks': INSTANCES,

@@ -224,7 +224,7 @@ export function earliest(...times: (Instant | null)[]): Instant | null {
   return first
 }
 
-function truncated(output: string, bytesMax: number): string {
+export function truncated(output: string, bytesMax: number): string {
   // Each UTF-16 code unit takes at most three bytes in UTF-8.
   if (output.length * 3 <= bytesMax) return output
   const bytes = bytesFromText(output)

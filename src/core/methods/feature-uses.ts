@@ -35,6 +35,8 @@ function txnUse({ KV, Service: op }: TxnOp): FeatureUse | undefined {
 /** An earlier Proconsul stores peerings, but does not run them while it leads. */
 const PEERING_USE: FeatureUse = { feature: 'cluster-peering' }
 const historyUse = (): FeatureUse => ({ feature: 'kv-history' })
+const AGENTLESS_USE: FeatureUse = { feature: 'agentless' }
+const agentlessUse = () => AGENTLESS_USE
 
 const REQUEST_USES: { readonly [M in Method]?: (args: Args<M>) => FeatureUse | undefined } = {
   'ACL.TokenSet': ({ ACLToken }) => tokenUse(ACLToken),
@@ -51,6 +53,10 @@ const REQUEST_USES: { readonly [M in Method]?: (args: Args<M>) => FeatureUse | u
     const uses = Ops?.map(txnUse) ?? []
     return uses.includes(EXPIRY_USE) ? EXPIRY_USE : uses.find(Boolean)
   },
+  'Agentless.Renew': agentlessUse,
+  'Agentless.Poll': agentlessUse,
+  'Agentless.Monitors': agentlessUse,
+  'Agentless.Status': agentlessUse,
   'KVS.History': historyUse,
   'KVS.Deleted': historyUse,
   'KVS.GetAt': historyUse,
@@ -83,5 +89,7 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   'kv-history': {},
   'kv-expiry': { index: ({ Key }) => (Key === EXPIRY_CLOCK_KEY ? EXPIRY_USE : undefined) },
   'kv-paging': {},
+  // Catalog checks may have a definition that nothing runs.
+  agentless: {},
   'acl-cas': {},
 }

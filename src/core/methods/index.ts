@@ -1,6 +1,7 @@
 /** The complete RPC method table. */
 
 import { aclMethods } from './acl/acl.ts'
+import { agentlessMethods } from './catalog/agentless.ts'
 import { catalogMethods } from './catalog/catalog.ts'
 import { coordinateMethods } from './catalog/coordinate.ts'
 import { healthMethods } from './catalog/health.ts'
@@ -35,6 +36,7 @@ export const methods: MethodTable = {
   ...kvPageMethods(false),
   ...kvChangesMethods(),
   ...catalogMethods,
+  ...agentlessMethods,
   ...healthMethods,
   ...healthHistoryMethods(),
   ...sessionMethods,

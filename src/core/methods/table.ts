@@ -7,6 +7,7 @@
 import type { Random } from '../../base/random.ts'
 import type { Index, Nanos, WallMs } from '../../base/units.ts'
 import type { AclAuthMethod } from '../../model/acl/acl.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { Command, Result } from '../../model/command.ts'
 import type { EnvoyExtension } from '../../model/config-entries/common.ts'
 import type { FeatureUse } from '../../model/features.ts'
@@ -34,6 +35,8 @@ export interface Env {
     /** Reports such a write. */
     writing(keys: readonly string[], outcome: Promise<unknown>): void
   }
+  /** Reports a proposed registration, which restarts the timers of these checks even if it changes no row. */
+  registering?(checks: readonly HealthCheck[]): void
   /** The server's own datacenter and node name. */
   datacenter: string
   node: string

@@ -127,6 +127,7 @@ import { session, sessionRequest } from '../structs/session.ts'
 import { topReport, topRequest } from '../structs/top.ts'
 import { txnReadRequest, txnReadResponse, txnRequest, txnResponse } from '../structs/txn.ts'
 import { assignVirtualIpsRequest, assignVirtualIpsResponse, virtualIpRequest } from '../structs/virtual-ip.ts'
+import { AGENTLESS_CODECS } from './agentless.ts'
 import type { GrpcOnlyMethod } from './grpc-methods.ts'
 import { KV_HISTORY_CODECS } from './kv-history.ts'
 
@@ -244,6 +245,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   'KVS.Apply': { args: kvsRequest, reply: kvsReply },
   ...KV_PAGE_CODECS,
   ...KV_HISTORY_CODECS,
+  ...AGENTLESS_CODECS,
   'KVS.Get': { args: key, reply: indexedDirEntries },
   'KVS.List': { args: key, reply: indexedDirEntries },
   'KVS.ListKeys': { args: keyList, reply: indexedKeyList },

@@ -5,7 +5,15 @@ import { NO_PEERING } from '../../../src/model/peering/peering.ts'
 import type { Args, Method } from '../../../src/model/rpc.ts'
 import { ZERO_TIME } from '../../../src/model/time.ts'
 import type { TxnOp } from '../../../src/model/txn.ts'
-import { COORDINATE, EVENTS, fixedUuid, type Inputs, NO_OP, OTHER_ACCESSOR } from '../../e2e/authorization/inputs.ts'
+import {
+  CHECK_IDS,
+  COORDINATE,
+  EVENTS,
+  fixedUuid,
+  type Inputs,
+  NO_OP,
+  OTHER_ACCESSOR,
+} from '../../e2e/authorization/inputs.ts'
 import { anEntry, aSession } from '../../support/cluster.ts'
 
 const none = () => ({})
@@ -111,6 +119,19 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
 
   'Catalog.Register': (i) => i.registration(),
   'Catalog.Deregister': (i) => i.deregistration(),
+  'Agentless.Renew': (i) => ({ Node: i.node(), CheckID: i.pick(CHECK_IDS), Status: 'warning', Output: '' }),
+  'Agentless.Poll': (i) => ({
+    Node: i.node(),
+    Server: i.chance(0.5),
+    Instance: '',
+    Settings: { NodeMeta: {}, PassingThreshold: 0, CriticalThreshold: 0, ESMService: i.service() },
+    Epoch: '',
+    Sequence: 0,
+    Capacity: 1,
+    Reports: [],
+  }),
+  'Agentless.Monitors': (i) => ({ Node: i.pick(['', i.node()]), ServiceName: i.service(), ServiceID: '' }),
+  'Agentless.Status': none,
   'Catalog.ListDatacenters': none,
   'Catalog.ListNodes': (i) => i.selection('Meta.k'),
   'Catalog.ListServices': (i) => i.selection('ServiceMeta.k', 'NodeMeta.k'),

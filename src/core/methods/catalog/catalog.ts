@@ -71,8 +71,9 @@ export const catalogMethods = withPeerReads({
       if (body.Service && !env.envoyOverridesUnrestricted)
         authorizeProxyOverrides(txn, authorizer, body.Node, body.Service)
       const Ops = overwriteOps(txn, body)
-      if (Ops !== undefined) return { command: { type: 'Txn', body: { Datacenter: body.Datacenter, Ops } } }
-      return { command: { type: 'Register', body } }
+      const onProposed = () => env.registering?.(body.Checks ?? [])
+      if (Ops === undefined) return { command: { type: 'Register', body }, onProposed }
+      return { command: { type: 'Txn', body: { Datacenter: body.Datacenter, Ops } }, onProposed }
     },
     reply(result) {
       const error = result.kind === 'txn' ? result.response.Errors?.[0] : undefined

@@ -1,0 +1,121 @@
+/** Makes this agent a checker while its configuration lists networks: drives core/agentless/checker.ts. */
+import { AllowedNetworks } from '../../base/allowed-networks.ts'
+import { deepEqual } from '../../base/deep-equal.ts'
+import type { Disposables } from '../../base/disposables.ts'
+import { messageOf } from '../../base/message-of.ts'
+import { uuid } from '../../base/random.ts'
+import { CheckerCore, type Progress } from '../../core/agentless/checker.ts'
+import { networkProbe } from '../../core/agentless/definition.ts'
+import { truncated } from '../../core/local/checks.ts'
+import { drive } from '../../host/drive.ts'
+import type { Host } from '../../host/host.ts'
+import type { ProbeJob } from '../../model/catalog/agentless.ts'
+import type { ProbeResult } from '../../model/catalog/check-settings.ts'
+import { ConsulError, isAclError } from '../../model/errors.ts'
+import type { Caller } from '../../model/rpc.ts'
+import type { ExternalChecksConfig } from '../config/agentless.ts'
+import type { OnReload } from '../config/reload.ts'
+import type { RuntimeConfig } from '../config/runtime.ts'
+
+/** Room in an output for the request and the status line, beside the response's body. */
+const OUTPUT_HEAD_BYTES = 512
+/** Errors that last for less than this are usual during an election. */
+const QUIET_MS = 3_000
+
+export interface CheckerDeps {
+  config: Pick<
+    RuntimeConfig,
+    'datacenter' | 'nodeName' | 'server' | 'externalChecks' | 'checkOutputMaxSize' | 'discardCheckOutput'
+  >
+  /** Its probes must not present the agent's certificate. */
+  host: Pick<Host, 'now' | 'wake' | 'soon' | 'random' | 'metrics' | 'log' | 'probe'>
+  reloads: { onReload: OnReload }
+  disposables: Disposables
+}
+
+interface Cluster {
+  caller: Pick<Caller, 'call'>
+  /** Unless the configuration has one. */
+  token(): string
+}
+
+export function openChecker(agent: CheckerDeps, cluster: Cluster): void {
+  let current = agent.config.externalChecks
+  let stop = current && runChecker(agent, cluster, current)
+  let isClosed = false
+  agent.reloads.onReload(({ externalChecks }) => {
+    if (isClosed || deepEqual(externalChecks, current)) return
+    stop?.()
+    current = externalChecks
+    stop = current && runChecker(agent, cluster, current)
+  })
+  agent.disposables.defer(() => {
+    isClosed = true
+    stop?.()
+  })
+}
+
+/** @returns a function that stops it */
+function runChecker({ config, host }: CheckerDeps, cluster: Cluster, checks: ExternalChecksConfig): () => void {
+  const log = host.log.named('agent').named('external_checks')
+  const probes = host.metrics.counter('agentless.probes')
+  const networks = new AllowedNetworks(checks.allowedNetworks)
+  const { datacenter: Datacenter, nodeName: Node, server: Server, checkOutputMaxSize } = config
+  const identity = { Datacenter, Node, Server, Instance: uuid(host.random), Settings: checks.settings }
+  const pending = new Map<number, AbortController>()
+  let outage: { since: number; logged: string } | undefined
+
+  const driven = drive(new CheckerCore(host.now(), checks.perSecondMax), host, (effect) => {
+    if (effect.kind === 'abandon') pending.get(effect.id)?.abort()
+    else if (effect.kind === 'poll') track(effect.poll, (signal) => poll(effect.poll, effect.progress, signal))
+    else {
+      const { attempt, job } = effect
+      track(attempt, async (signal) => driven.send({ kind: 'result', attempt, result: await run(job, signal) }))
+    }
+  })
+
+  function track(id: number, work: (signal: AbortSignal) => Promise<void>): void {
+    const controller = new AbortController()
+    pending.set(id, controller)
+    void work(controller.signal).finally(() => pending.delete(id))
+  }
+
+  async function poll(id: number, progress: Progress, signal: AbortSignal): Promise<void> {
+    const args = { ...identity, ...progress, Token: checks.token || cluster.token() }
+    try {
+      const reply = await cluster.caller.call('Agentless.Poll', args, { signal })
+      if (outage?.logged) log.info('running external checks again')
+      outage = undefined
+      driven.send({ kind: 'reply', poll: id, reply })
+    } catch (error) {
+      if (!signal.aborted) reportOutage(error)
+      driven.send({ kind: 'poll-failed', poll: id })
+    }
+  }
+
+  function reportOutage(error: unknown): void {
+    outage ??= { since: host.now(), logged: '' }
+    const message = messageOf(error)
+    if (message === outage.logged || host.now() - outage.since < QUIET_MS) return
+    outage.logged = message
+    const isDenied = error instanceof ConsulError && isAclError(error.code)
+    const advice = isDenied ? ': set proconsul.external_checks.token to one that may write all nodes and services' : ''
+    log.error(`cannot run external checks${advice}`, { error: message })
+  }
+
+  async function run({ Definition }: ProbeJob, signal: AbortSignal): Promise<ProbeResult> {
+    const probe = networkProbe(Definition, checkOutputMaxSize)
+    if (probe === undefined) return { status: 'critical', output: 'this kind of check is not supported', refused: true }
+    probes.add(1)
+    const tls = 'tls' in probe && probe.tls !== null ? { tls: { ...probe.tls, credentials: checks.credentials } } : {}
+    const result = await host.probe({ ...probe, ...tls, networks }, signal)
+    if (config.discardCheckOutput && !result.refused) return { ...result, output: '' }
+    return { ...result, output: truncated(result.output, checkOutputMaxSize + OUTPUT_HEAD_BYTES) }
+  }
+
+  log.info('running external checks', { allowed_networks: checks.allowedNetworks.join(',') })
+  return () => {
+    driven.stop()
+    for (const controller of pending.values()) controller.abort()
+  }
+}

@@ -1,0 +1,91 @@
+/** The RPC handlers of leases and external checks. They run on the leader. */
+import type { Authorizer } from '../../core/acl/authorizer.ts'
+import { CHECKERS_MAX } from '../../core/agentless/checkers.ts'
+import { listMonitors, statusOf } from '../../core/agentless/reports.ts'
+import { truncated } from '../../core/local/checks.ts'
+import { authorizeRenewal, vetPoll } from '../../core/methods/catalog/agentless.ts'
+import { refused, requirePermission } from '../../core/methods/errors.ts'
+import { checkKey } from '../../core/store/engine/tables.ts'
+import type { Host } from '../../host/host.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
+import type { RenewReply, RenewRequest } from '../../model/catalog/agentless.ts'
+import type { ResolveToken } from '../acl/resolved-token.ts'
+import type { RuntimeConfig } from '../config/runtime.ts'
+import type { AgentlessHandlers } from '../dispatch/handlers.ts'
+import type { RunningLeader } from '../leader/open.ts'
+import type { RaftState } from '../raft/open.ts'
+import type { RunningMonitor } from './monitor.ts'
+
+/** A renewal starts over if someone else writes its check while it waits. */
+const RENEWAL_TRIES = 5
+
+export interface AgentlessHandlersDeps {
+  config: Pick<RuntimeConfig, 'agentless' | 'checkOutputMaxSize' | 'discardCheckOutput'>
+  host: Pick<Host, 'now' | 'soon'>
+}
+
+interface Components {
+  raft: Pick<RaftState, 'store' | 'replica'>
+  monitor: RunningMonitor
+  resolveToken: ResolveToken
+  /** It creates the token with which servers poll. */
+  leader: Pick<RunningLeader, 'requireServerToken'>
+}
+
+export function agentlessHandlers({ config, host }: AgentlessHandlersDeps, components: Components): AgentlessHandlers {
+  const { raft, monitor, resolveToken, leader } = components
+  const { store, replica } = raft
+
+  function renewOnce(args: RenewRequest, authorizer: Authorizer) {
+    const key = checkKey(args.Node, args.CheckID)
+    const check = store.read((txn) => authorizeRenewal(txn, key, args, authorizer))
+    if (check === undefined) return 'unknown'
+    const { OutputMaxSize } = check.Definition
+    const bytesMax = Math.min(OutputMaxSize > 0 ? OutputMaxSize : Infinity, config.checkOutputMaxSize)
+    return monitor.renew(key, args.Status, config.discardCheckOutput ? '' : truncated(args.Output, bytesMax))
+  }
+
+  return {
+    async 'Agentless.Renew'(args): Promise<RenewReply> {
+      if (!config.agentless.leases)
+        throw refused('leases are off: set proconsul.agentless.leases = true on all servers')
+      const token = resolveToken(args.Token ?? '')
+      const { authorizer } = token instanceof Promise ? await token : token
+      for (let tries = 0; tries < RENEWAL_TRIES; tries++) {
+        const started = renewOnce(args, authorizer)
+        const Outcome = started instanceof Promise ? await started : started
+        if (Outcome === 'retry') continue
+        // A successor's timers start after this moment only if this server still leads.
+        if (!replica.leaseHolds()) await replica.verify()
+        return { Outcome }
+      }
+      throw refused('the check keeps being rewritten by another client: renew it again')
+    },
+
+    async 'Agentless.Poll'(args) {
+      if (args.Server) leader.requireServerToken(args.Node)
+      vetPoll(args, (await resolveToken(args.Token ?? '')).authorizer)
+      const checkers = monitor.reportContext().tenure.probes?.checkers
+      if (checkers?.size === CHECKERS_MAX && !checkers.has(args.Node))
+        throw refused(`a datacenter is limited to ${CHECKERS_MAX} checkers`)
+      return monitor.poll(args)
+    },
+
+    async 'Agentless.Monitors'(args, context) {
+      if (args.Node === '' && args.ServiceName === '') throw refused('Must provide a node or a service name')
+      const { authorizer } = await resolveToken(args.Token ?? '')
+      const report = monitor.reportContext()
+      const { rows } = store.snapshot()
+      try {
+        return await schedulerOf(host).run(listMonitors(rows, args, authorizer, report), context?.signal)
+      } finally {
+        rows.release()
+      }
+    },
+
+    async 'Agentless.Status'(args) {
+      requirePermission((await resolveToken(args.Token ?? '')).authorizer, 'operator', 'read', '')
+      return statusOf(monitor.reportContext())
+    },
+  }
+}

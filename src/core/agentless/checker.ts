@@ -1,0 +1,151 @@
+/**
+ * A checker, as a pure core: it polls the leader for jobs, runs each once, and reports the results with a later poll.
+ * It knows nothing of schedules or thresholds (probes.ts).
+ */
+import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
+import type { Core, Tick } from '../../base/core.ts'
+import { Deadlines } from '../../base/deadlines.ts'
+import type { Instant, Millis } from '../../base/units.ts'
+import {
+  type PollReply,
+  type PollRequest,
+  type ProbeJob,
+  type ProbeReport,
+  REPORTS_MAX,
+} from '../../model/catalog/agentless.ts'
+import type { ProbeResult } from '../../model/catalog/check-settings.ts'
+
+/** Each probe holds a file descriptor. */
+export const RUNNING_MAX = 4_096
+/** A frozen leader keeps its connections open. */
+const POLL_TIMEOUT_MS: Millis = 3_000
+const BACKOFF: BackoffPolicy = { firstMs: 200, maxMs: 2_000 }
+/** A changed status is reported this soon. */
+const PROMPT_MS: Millis = 20
+/** Probes that start in one tick, which then takes about 3 ms. */
+const STARTS_MAX = 16
+
+export type Progress = Pick<PollRequest, 'Epoch' | 'Sequence' | 'Capacity' | 'Reports'>
+
+export type CheckerInput =
+  | { kind: 'reply'; poll: number; reply: PollReply }
+  | { kind: 'poll-failed'; poll: number }
+  | { kind: 'result'; attempt: number; result: ProbeResult }
+
+export type CheckerEffect =
+  | { kind: 'poll'; poll: number; progress: Progress }
+  | { kind: 'probe'; attempt: number; job: ProbeJob }
+  /** Cancels a poll or a probe. They share their numbers. */
+  | { kind: 'abandon'; id: number }
+
+export class CheckerCore implements Core<CheckerInput, CheckerEffect> {
+  readonly #perSecond: number
+  readonly #out: CheckerEffect[] = []
+  readonly #waiting = new Deadlines<ProbeJob>()
+  readonly #running = new Map<number, ProbeJob>()
+  /** Kept until a reply shows that they have arrived. */
+  #reports: ProbeReport[] = []
+  #hasNews = false
+  #poll: { id: number; reports: number; until: Instant } | undefined
+  #pollAt: Instant
+  #failures = 0
+  #epoch = ''
+  #sequence = 0
+  #lastId = 0
+  #allowance: number
+  #lastInputAt: Instant
+  #lastTickAt: Instant = -Infinity
+
+  constructor(now: Instant, perSecond: number) {
+    this.#perSecond = perSecond
+    this.#allowance = perSecond
+    this.#pollAt = now
+    this.#lastInputAt = now
+  }
+
+  step(now: Instant, input: CheckerInput | Tick): void {
+    this.#allowance = Math.min(this.#perSecond, this.#allowance + ((now - this.#lastInputAt) * this.#perSecond) / 1_000)
+    this.#lastInputAt = now
+    switch (input.kind) {
+      case 'reply':
+        return input.poll === this.#poll?.id ? this.#receive(now, input.reply) : undefined
+      case 'poll-failed':
+        return input.poll === this.#poll?.id ? this.#backOff(now) : undefined
+      case 'result':
+        return this.#record(now, input.attempt, input.result)
+      case 'tick':
+        return this.#tick(now)
+    }
+  }
+
+  take(): CheckerEffect[] {
+    return this.#out.splice(0)
+  }
+
+  wakeAt(): Instant {
+    return Math.max(this.#lastTickAt + 1, Math.min(this.#poll?.until ?? this.#pollAt, this.#waiting.next() ?? Infinity))
+  }
+
+  #tick(now: Instant): void {
+    this.#lastTickAt = now
+    for (let count = 0; count < STARTS_MAX; count++) {
+      const job = this.#waiting.takeDue(now)
+      if (job === undefined) break
+      this.#running.set(++this.#lastId, job)
+      this.#out.push({ kind: 'probe', attempt: this.#lastId, job })
+    }
+    if (this.#poll === undefined) {
+      if (now >= this.#pollAt) this.#send(now)
+    } else if (now >= this.#poll.until) {
+      this.#out.push({ kind: 'abandon', id: this.#poll.id })
+      this.#backOff(now)
+    }
+  }
+
+  #send(now: Instant): void {
+    const Reports = this.#reports.slice(0, REPORTS_MAX)
+    const slots = RUNNING_MAX - this.#running.size - this.#waiting.size - this.#reports.length + Reports.length
+    const Capacity = Math.max(0, Math.min(slots, Math.floor(this.#allowance)))
+    this.#hasNews = false
+    this.#poll = { id: ++this.#lastId, reports: Reports.length, until: now + POLL_TIMEOUT_MS }
+    const progress = { Epoch: this.#epoch, Sequence: this.#sequence, Capacity, Reports }
+    this.#out.push({ kind: 'poll', poll: this.#poll.id, progress })
+  }
+
+  #receive(now: Instant, { Epoch, Sequence, Jobs, NextPollMs }: PollReply): void {
+    this.#reports.splice(0, this.#poll!.reports)
+    this.#poll = undefined
+    this.#failures = 0
+    if (Epoch !== this.#epoch) this.#dropJobs()
+    this.#epoch = Epoch
+    this.#sequence = Sequence
+    this.#allowance -= Jobs.length
+    for (const job of Jobs) this.#waiting.set(job, now + job.DelayMs)
+    const isUrgent = this.#hasNews || this.#reports.length >= REPORTS_MAX
+    this.#pollAt = now + (isUrgent ? Math.min(PROMPT_MS, NextPollMs) : NextPollMs)
+  }
+
+  #backOff(now: Instant): void {
+    this.#poll = undefined
+    this.#pollAt = now + backoffMs(BACKOFF, ++this.#failures)
+  }
+
+  #record(now: Instant, attempt: number, { status, output, refused }: ProbeResult): void {
+    const job = this.#running.get(attempt)
+    if (job === undefined) return
+    this.#running.delete(attempt)
+    const Refused = refused === true
+    const OutputOmitted = status === job.KnownStatus && !Refused
+    this.#reports.push({ ID: job.ID, Status: status, Output: OutputOmitted ? '' : output, OutputOmitted, Refused })
+    if (OutputOmitted) return
+    this.#hasNews = true
+    if (this.#failures === 0) this.#pollAt = Math.min(this.#pollAt, now + PROMPT_MS)
+  }
+
+  #dropJobs(): void {
+    for (const id of this.#running.keys()) this.#out.push({ kind: 'abandon', id })
+    this.#running.clear()
+    this.#waiting.clear()
+    this.#reports = []
+  }
+}

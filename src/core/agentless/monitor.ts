@@ -1,0 +1,123 @@
+/**
+ * The leader's monitor of services without an agent, as a pure core (docs/internals/agentless.md): leases, external
+ * checks and deregistration. Its state is in memory only. Each leader starts all timers anew.
+ */
+import type { Core, Tick } from '../../base/core.ts'
+import type { Instant, Millis, WallMs } from '../../base/units.ts'
+import type { PollReply, PollRequest } from '../../model/catalog/agentless.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
+import { checkKey } from '../store/engine/tables.ts'
+import type { Change } from '../store/store.ts'
+import type { MonitorContext, MonitorEffect, MonitorSettings, MonitorTime } from './messages.ts'
+import { Tenure } from './tenure.ts'
+import type { WriteOutcome } from './writes.ts'
+
+const TICK_MS: Millis = 250
+/** A longer time between two inputs is a stall, during which no renewal or poll could be read. It does not count. */
+const GAP_MS_MAX: Millis = 500
+
+export type MonitorInput =
+  /** This server leads, and has applied all earlier entries. `epoch` is unique. */
+  | { kind: 'lead'; epoch: string; date: WallMs }
+  | { kind: 'follow' }
+  | { kind: 'commit'; changes: readonly Change[] }
+  /** A registration of these checks has been proposed. */
+  | { kind: 'registering'; checks: readonly HealthCheck[] }
+  | { kind: 'outcome'; id: number; outcome: WriteOutcome }
+
+export class AgentlessMonitor implements Core<MonitorInput, MonitorEffect> {
+  readonly #context: MonitorContext
+  readonly #out: MonitorEffect[] = []
+  #tenure: Tenure | undefined
+  #time: MonitorTime = 0
+  #lastInputAt: Instant = 0
+  #lastTickAt: Instant = 0
+  #lastId = 0
+
+  constructor(state: MonitorContext['state'], settings: MonitorSettings) {
+    const emit = (effect: MonitorEffect) => void this.#out.push(effect)
+    const log: MonitorContext['log'] = (level, message, fields = {}) => emit({ kind: 'log', level, message, fields })
+    this.#context = { state, settings, emit, log }
+  }
+
+  /** For reports; undefined unless this server leads. */
+  get tenure(): Tenure | undefined {
+    return this.#tenure
+  }
+
+  /** Advances the monitor's clock. */
+  time(now: Instant): MonitorTime {
+    this.#time += Math.min(now - this.#lastInputAt, this.#tenure?.isIdle ? Infinity : GAP_MS_MAX)
+    this.#lastInputAt = now
+    return this.#time
+  }
+
+  step(now: Instant, input: MonitorInput | Tick): void {
+    const time = this.time(now)
+    const tenure = this.#tenure
+    switch (input.kind) {
+      case 'lead':
+        this.#stop()
+        this.#time = input.date
+        this.#tenure = new Tenure(this.#context, input.epoch, () => ++this.#lastId)
+        return
+      case 'follow':
+        return this.#stop()
+      case 'commit':
+        for (const { table, key, after } of input.changes)
+          if (table === 'checks') tenure?.changed(time, key, after as HealthCheck | undefined)
+        return
+      case 'registering':
+        for (const { Node, CheckID } of input.checks) this.#restart(time, checkKey(Node, CheckID))
+        return
+      case 'outcome':
+        return tenure?.writes.settle(input.id, input.outcome)
+      case 'tick':
+        this.#lastTickAt = now
+        return tenure?.tick(time)
+    }
+  }
+
+  /** @returns `later` if an `answer` with this ticket follows */
+  renew(now: Instant, key: string, status: string, output: string, ticket: number): 'renewed' | 'later' | 'no-ttl' {
+    const time = this.time(now)
+    const lease = this.#tenure?.lease(time, key)
+    if (lease === undefined) return 'no-ttl'
+    return this.#tenure!.leases!.renew(time, lease, status, output, ticket) ? 'renewed' : 'later'
+  }
+
+  /** Call only while leading. */
+  poll(now: Instant, request: PollRequest): PollReply {
+    return this.#tenure!.poll(this.time(now), request)
+  }
+
+  take(): MonitorEffect[] {
+    this.#tenure?.writes.flush()
+    return this.#out.splice(0)
+  }
+
+  wakeAt(): Instant | null {
+    const tenure = this.#tenure
+    if (tenure === undefined || tenure.isIdle) return null
+    const dueAt = tenure.isScanning ? -Infinity : (tenure.leases?.nextAt() ?? Infinity) - this.#time + this.#lastInputAt
+    // Other work gets a turn between two slices.
+    return Math.max(this.#lastTickAt + 1, Math.min(dueAt, this.#lastTickAt + TICK_MS))
+  }
+
+  #restart(time: MonitorTime, key: string): void {
+    const { leases, probes, writes } = this.#tenure ?? {}
+    const lease = leases?.get(key)
+    const watched = lease ?? probes?.get(key)
+    if (watched === undefined) return
+    writes!.cancel(key)
+    if (lease !== undefined) leases!.restart(time, lease)
+    else watched.criticalSince &&= time
+  }
+
+  #stop(): void {
+    const unsent = this.#out.splice(0).filter(({ kind }) => kind !== 'propose')
+    this.#out.push(...unsent)
+    this.#tenure?.stop()
+    this.#tenure = undefined
+  }
+}

@@ -1,0 +1,316 @@
+/**
+ * Schedules the external checks. The leader hands out each execution as a job and judges its result, so checkers keep
+ * no state, and a handover loses none. All work happens in polls: without a checker there is nothing to do.
+ */
+import { Deadlines } from '../../base/deadlines.ts'
+import type { Millis } from '../../base/units.ts'
+import type { PollReply, PollRequest, ProbeJob, ProbeReport } from '../../model/catalog/agentless.ts'
+import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
+import { checkKey, nodeKey } from '../store/engine/tables.ts'
+import { Checker, choose, hasHealthyInstance, WITNESS_WAIT_MS } from './checkers.ts'
+import { approximateBytes, timeoutMs } from './definition.ts'
+import type { MonitorContext, MonitorTime, Watched } from './messages.ts'
+import { type Origin, Reaper } from './reaper.ts'
+import { Tally } from './verdicts.ts'
+import { fraction, hash, nextOutputAt, watch } from './watched.ts'
+import type { Writes } from './writes.ts'
+
+const POLL_MS = { backlog: 20, busy: 200, idle: 500 }
+/** Longer than the time between polls, so that jobs start on time. */
+const LOOKAHEAD_MS: Millis = 250
+/** Bounds of one poll, which then takes about 2 ms. */
+const DEALT_MAX = 1_024
+const JOBS_MAX = 256
+const JOB_BYTES_MAX = 512 << 10
+/** A job without a result this long after its timeout is handed out again. */
+const LOST_AFTER_MS: Millis = 5_000
+/** How long a check stays with the checker that reached its target after another had failed to. */
+const PIN_MS: Millis = 300_000
+
+export interface ExternalCheck extends Watched {
+  readonly hash: number
+  readonly tally: Tally
+  /** When the next or current execution starts. */
+  startAt: MonitorTime
+  /** The checker that has it now, and its job once fetched. */
+  holder: Checker<ExternalCheck> | undefined
+  jobId: number
+  lastChecker: string
+  isCovered: boolean
+  pin: { checker: Checker<ExternalCheck>; until: MonitorTime } | undefined
+  /** The checkers that may not contact its target. */
+  refusedBy: Set<Checker<ExternalCheck>> | undefined
+  isRefused: boolean
+}
+
+export class Probes {
+  readonly reaper: Reaper
+  readonly checkers = new Map<string, Checker<ExternalCheck>>()
+  readonly #context: MonitorContext
+  readonly #writes: Writes
+  readonly #epoch: string
+  readonly #startedAt: MonitorTime
+  readonly #checks = new Map<string, ExternalCheck>()
+  /** When a check is due, or its job counts as lost. */
+  readonly #timers = new Deadlines<ExternalCheck>()
+  #covered = 0
+  #lastJobId = 0
+
+  constructor(now: MonitorTime, epoch: string, context: MonitorContext, writes: Writes) {
+    this.#startedAt = now
+    this.#epoch = epoch
+    this.#context = context
+    this.#writes = writes
+    this.reaper = new Reaper(context, 'probe')
+  }
+
+  /** The number of checks that had a checker when they were last due. */
+  get size(): number {
+    return this.#covered
+  }
+
+  get(key: string): ExternalCheck | undefined {
+    return this.#checks.get(key)
+  }
+
+  add(now: MonitorTime, key: string, row: HealthCheck, origin: Origin): void {
+    const check: ExternalCheck = {
+      ...watch(now, key, row, this.#context.settings),
+      hash: hash(key),
+      tally: new Tally(),
+      startAt: now,
+      holder: undefined,
+      jobId: 0,
+      lastChecker: '',
+      isCovered: false,
+      pin: undefined,
+      refusedBy: undefined,
+      isRefused: false,
+    }
+    this.#checks.set(key, check)
+    this.#cover(now, check, this.#eligible(check).length > 0, origin)
+    this.#schedule(check, origin === 'found' ? nextSlot(check, now) : now)
+  }
+
+  /** The row has changed, but not its definition. */
+  update(now: MonitorTime, key: string, row: HealthCheck): void {
+    const check = this.#checks.get(key)!
+    if (check.check.Status !== row.Status) check.tally.reset()
+    check.check = row
+    if (check.isCovered) this.reaper.observe(now, check, 'changed')
+  }
+
+  delete(key: string): void {
+    const check = this.#checks.get(key)
+    if (check === undefined) return
+    this.#checks.delete(key)
+    this.#timers.delete(check)
+    this.#release(check)
+    this.reaper.forget(check)
+    if (check.isCovered) this.#covered -= 1
+  }
+
+  poll(now: MonitorTime, request: PollRequest): PollReply {
+    const checker = this.#admit(now, request)
+    this.tick(now)
+    if (request.Epoch === this.#epoch) for (const report of request.Reports) this.#judge(now, checker, report)
+    if (request.Epoch !== this.#epoch || request.Sequence !== checker.sequence)
+      this.#reassign(checker.lastJobs.flatMap((id) => checker.running.get(id) ?? []))
+    const hasBacklog = this.#deal(now)
+    const Jobs = this.#takeJobs(now, checker, request.Capacity)
+    checker.lastJobs = Jobs.map(({ ID }) => ID)
+    const hasMore = hasBacklog || (Jobs.length < request.Capacity && checker.waiting.size + checker.urgent.size > 0)
+    const NextPollMs = hasMore ? POLL_MS.backlog : this.#checks.size > 0 ? POLL_MS.busy : POLL_MS.idle
+    return { Epoch: this.#epoch, Sequence: ++checker.sequence, Jobs, NextPollMs }
+  }
+
+  tick(now: MonitorTime): void {
+    this.reaper.assess(now, this.#covered)
+    for (const checker of this.checkers.values()) {
+      if (checker.isForgotten(now)) this.checkers.delete(checker.name)
+      if (checker.isSilent || !checker.isOverdue(now)) continue
+      checker.isSilent = true
+      this.#relieve(checker)
+      this.#context.log('warn', 'a checker has stopped polling: moving its external checks', { node: checker.name })
+    }
+  }
+
+  #admit(now: MonitorTime, request: PollRequest): Checker<ExternalCheck> {
+    const { state, log } = this.#context
+    const { Node: node, Instance, Settings } = request
+    let checker = this.checkers.get(node)
+    if (checker?.instance !== Instance) {
+      if (checker !== undefined) this.#relieve(checker)
+      checker = new Checker(now, request)
+      this.checkers.set(node, checker)
+      log('info', 'a checker has joined', { node })
+    } else if (checker.isSilent) log('info', 'a checker has returned', { node })
+    checker.seen(now)
+    const mustStandDown = state.read((txn) => hasHealthyInstance(txn, Settings.ESMService))
+    if (mustStandDown !== checker.isStandingDown) {
+      checker.isStandingDown = mustStandDown
+      this.#relieve(checker)
+      const change = mustStandDown ? 'stands down while consul-esm is healthy' : 'takes over from consul-esm'
+      log('info', `a checker ${change}`, { node, service: Settings.ESMService })
+    }
+    return checker
+  }
+
+  /** Gives the due checks to checkers. @returns whether more are due */
+  #deal(now: MonitorTime): boolean {
+    for (let count = 0; count < DEALT_MAX; count++) {
+      const check = this.#timers.takeDue(now + LOOKAHEAD_MS)
+      if (check === undefined) return false
+      this.#release(check)
+      const active = this.#eligible(check).filter(({ isActive }) => isActive)
+      this.#cover(now, check, active.length > 0, 'found')
+      if (active.length === 0) {
+        this.#schedule(check, nextSlot(check, now + LOOKAHEAD_MS))
+        continue
+      }
+      const willing = active.filter((each) => !check.refusedBy?.has(each))
+      if (willing.length === 0) check.refusedBy = undefined
+      const { pin, tally } = check
+      const isPinned = pin !== undefined && now < pin.until && willing.includes(pin.checker)
+      check.holder = isPinned ? pin.checker : choose(willing.length > 0 ? willing : active, check.hash, tally.failedAt)
+      const isConfirmation = tally.failedAt !== undefined && check.check.Status !== 'critical'
+      check.holder[isConfirmation ? 'urgent' : 'waiting'].add(check)
+    }
+    return true
+  }
+
+  #takeJobs(now: MonitorTime, checker: Checker<ExternalCheck>, capacity: number): ProbeJob[] {
+    const jobs: ProbeJob[] = []
+    let bytes = 0
+    for (const queue of [checker.urgent, checker.waiting]) {
+      for (const check of queue) {
+        if (jobs.length >= Math.min(capacity, JOBS_MAX) || bytes >= JOB_BYTES_MAX) return jobs
+        const { Definition, Status, Output } = check.check
+        const DelayMs = Math.max(0, Math.ceil(check.startAt - now))
+        const needsOutput = Output === '' || check.isRefused || now >= check.outputAt
+        queue.delete(check)
+        check.jobId = ++this.#lastJobId
+        checker.running.set(check.jobId, check)
+        this.#timers.set(check, now + DelayMs + timeoutMs(Definition) + LOST_AFTER_MS)
+        jobs.push({ ID: check.jobId, DelayMs, Definition, KnownStatus: needsOutput ? '' : Status })
+        bytes += approximateBytes(Definition)
+      }
+    }
+    return jobs
+  }
+
+  #judge(now: MonitorTime, checker: Checker<ExternalCheck>, report: ProbeReport): void {
+    const check = checker.running.get(report.ID)
+    if (check === undefined) return
+    this.#release(check)
+    check.lastAt = now
+    check.lastChecker = checker.name
+    const others = this.#eligible(check).filter((each) => each !== checker && !check.refusedBy?.has(each))
+    const retryMs = report.Refused
+      ? this.#judgeRefusal(now, check, checker, others, report)
+      : this.#judgeResult(now, check, checker, others, report)
+    this.#schedule(check, Math.min(now + retryMs, nextSlot(check, Math.max(now, check.startAt))))
+  }
+
+  /** @returns the time until an extra execution */
+  #judgeResult(
+    now: MonitorTime,
+    check: ExternalCheck,
+    checker: Checker<ExternalCheck>,
+    others: Checker<ExternalCheck>[],
+    { Status, Output, OutputOmitted }: ProbeReport,
+  ): Millis {
+    const { tally, check: row } = check
+    if (Status === 'critical') check.pin = undefined
+    else if (tally.failedAt !== undefined) check.pin = { checker, until: now + PIN_MS }
+    const expectsOthers =
+      now - this.#startedAt < WITNESS_WAIT_MS ||
+      others.some(({ lastSeenAt, isStandingDown }) => !isStandingDown && now - lastSeenAt < WITNESS_WAIT_MS)
+    const verdict = tally.add(row.Status, Status, checker.name, checker.settings, !expectsOthers)
+    if (verdict === 'unconfirmed') return others.some(({ isActive }) => isActive) ? 0 : WITNESS_WAIT_MS / 5
+    // Someone else has changed the status since the job was handed out.
+    if (verdict === 'change' && OutputOmitted) return 0
+    if (tally.isConfirmed && now >= (this.reaper.removalAt(check) ?? Infinity)) {
+      this.#writes.add(check, { kind: 'deregister' })
+    } else if (verdict === 'change' || (verdict === 'same' && !OutputOmitted)) {
+      check.isRefused = false
+      this.#write(now, check, Status, Output)
+    }
+    return Infinity
+  }
+
+  /** A refusal says nothing about the instance, so it never leads to a deregistration. */
+  #judgeRefusal(
+    now: MonitorTime,
+    check: ExternalCheck,
+    checker: Checker<ExternalCheck>,
+    others: Checker<ExternalCheck>[],
+    { Output }: ProbeReport,
+  ): Millis {
+    check.refusedBy ??= new Set()
+    check.refusedBy.add(checker)
+    if (others.some(({ isActive }) => isActive)) return 0
+    if (now - this.#startedAt < WITNESS_WAIT_MS) return WITNESS_WAIT_MS / 5
+    check.criticalSince &&= now
+    // The output may name a different address each time.
+    const status = others.length > 0 ? check.check.Status : 'critical'
+    if (!check.isRefused || status !== check.check.Status || now >= check.outputAt)
+      this.#write(now, check, status, Output)
+    check.isRefused = true
+    return Infinity
+  }
+
+  #write(now: MonitorTime, check: ExternalCheck, status: string, output: string): void {
+    check.outputAt = nextOutputAt(now, check.key, this.#context.settings)
+    this.#writes.add(check, { kind: 'status', status, output })
+  }
+
+  /** The checkers, active or not, whose settings select the check's node. An agent runs its own checks. */
+  #eligible({ check: { Node } }: ExternalCheck): Checker<ExternalCheck>[] {
+    return this.#context.state.read((txn) => {
+      const node = txn.get('nodes', nodeKey(Node))
+      if (node === undefined || txn.get('checks', checkKey(Node, SERF_HEALTH)) !== undefined) return []
+      return [...this.checkers.values()].filter((checker) => checker.covers(node))
+    })
+  }
+
+  /** Only the checks that are being run count for the reaper, and time without a checker does not. */
+  #cover(now: MonitorTime, check: ExternalCheck, isCovered: boolean, origin: Origin): void {
+    if (isCovered === check.isCovered) return
+    check.isCovered = isCovered
+    this.#covered += isCovered ? 1 : -1
+    if (isCovered) this.reaper.observe(now, check, origin)
+    else this.reaper.forget(check)
+  }
+
+  #schedule(check: ExternalCheck, at: MonitorTime): void {
+    check.startAt = at
+    this.#timers.set(check, at)
+  }
+
+  #release(check: ExternalCheck): void {
+    const { holder } = check
+    holder?.urgent.delete(check)
+    holder?.waiting.delete(check)
+    holder?.running.delete(check.jobId)
+    check.holder = undefined
+  }
+
+  #relieve({ urgent, waiting, running }: Checker<ExternalCheck>): void {
+    this.#reassign([...urgent, ...waiting, ...running.values()])
+  }
+
+  #reassign(checks: ExternalCheck[]): void {
+    for (const check of checks) {
+      this.#release(check)
+      this.#schedule(check, check.startAt)
+    }
+  }
+}
+
+/** The first regular start after `after`. It depends on the wall clock, so a new leader keeps the rhythm. */
+function nextSlot({ hash: hashed, periodMs }: ExternalCheck, after: MonitorTime): MonitorTime {
+  const phase = fraction(hashed) * periodMs
+  // The margin keeps rounding from yielding the slot `after` itself.
+  return phase + (Math.floor((after + 1 - phase) / periodMs) + 1) * periodMs
+}

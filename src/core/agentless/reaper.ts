@@ -1,0 +1,86 @@
+/**
+ * Decides when a critical check may deregister its service, for one kind of check. When many fail together, the cause
+ * is more likely the network than the instances, so deregistration pauses. A pause delays each by a bounded time.
+ */
+import { Deadlines } from '../../base/deadlines.ts'
+import type { MonitorKind } from '../../model/catalog/agentless.ts'
+import { deregisterAfterMs } from './definition.ts'
+import type { MonitorContext, MonitorTime, Watched } from './messages.ts'
+
+/** Fewer failures are no evidence of a common cause, whatever their share. */
+const PAUSE_FAILURES_MIN = 5
+const NOUNS: Record<MonitorKind, string> = { lease: 'leases', probe: 'external checks' }
+
+/** How the monitor learned of a row. */
+export type Origin = 'found' | 'registered' | 'changed'
+
+export class Reaper {
+  readonly #context: MonitorContext
+  readonly #kind: MonitorKind
+  /** The checks that failed within `pauseMaxMs` and are still critical, by when they cease to count. */
+  readonly #recent = new Deadlines<string>()
+  #isPaused = false
+  #lastPausedAt: MonitorTime = -Infinity
+
+  constructor(context: MonitorContext, kind: MonitorKind) {
+    this.#context = context
+    this.#kind = kind
+  }
+
+  get isPaused(): boolean {
+    return this.#isPaused
+  }
+
+  get recentlyFailed(): number {
+    return this.#recent.size
+  }
+
+  /** Follows the stored status. */
+  observe(now: MonitorTime, watched: Watched, origin: Origin): void {
+    if (watched.check.Status !== 'critical') return this.forget(watched)
+    if (watched.criticalSince !== undefined) return
+    watched.criticalSince = now
+    // A new leader cannot tell when a check failed, and its predecessor may have paused.
+    const hasFailed = origin === 'changed' || (origin === 'found' && deregisterAfterMs(watched.check) > 0)
+    if (hasFailed) this.#recent.set(watched.key, now + this.#context.settings.pauseMaxMs)
+  }
+
+  forget(watched: Watched): void {
+    watched.criticalSince = undefined
+    this.#recent.delete(watched.key)
+  }
+
+  /** Starts or ends a pause. Call before `removalAt`. @param total the number of checks of this kind */
+  assess(now: MonitorTime, total: number): void {
+    while (this.#recent.takeDue(now) !== undefined);
+    const { settings, log } = this.#context
+    const failed = this.#recent.size
+    const isPaused =
+      settings.pausePercent > 0 && failed >= PAUSE_FAILURES_MIN && failed * 100 >= settings.pausePercent * total
+    if (isPaused || this.#isPaused) this.#lastPausedAt = now
+    if (isPaused === this.#isPaused) return
+    this.#isPaused = isPaused
+    const noun = NOUNS[this.#kind]
+    if (!isPaused) return log('info', `resumed the deregistration of services with critical ${noun}`, { failed, total })
+    const advice = 'Check the network between the instances and the cluster'
+    log('warn', `many ${noun} failed at once: pausing the deregistration of their services. ${advice}`, {
+      failed,
+      total,
+    })
+  }
+
+  /** When the service would be removed without a pause; undefined if never. */
+  dueAt({ check, criticalSince, periodMs }: Watched): MonitorTime | undefined {
+    const afterMs = deregisterAfterMs(check)
+    if (criticalSince === undefined || afterMs === 0) return undefined
+    // Within one period, the other victims of a common cause have failed too.
+    return criticalSince + (this.#kind === 'lease' ? Math.max(afterMs, periodMs) : afterMs)
+  }
+
+  /** The earliest removal, as far as is known now. After a pause, a check gets one more period to recover. */
+  removalAt(watched: Watched): MonitorTime | undefined {
+    const dueAt = this.dueAt(watched)
+    if (dueAt === undefined) return undefined
+    return Math.min(Math.max(dueAt, this.#lastPausedAt + watched.periodMs), dueAt + this.#context.settings.pauseMaxMs)
+  }
+}

@@ -1,0 +1,128 @@
+/** Describes the monitor's state for operators: its totals, and who watches a check. */
+import { SliceCounter, type Slices } from '../../base/slices.ts'
+import type { WallMs } from '../../base/units.ts'
+import {
+  type AgentlessStatus,
+  MONITORS_MAX,
+  type Monitor,
+  type MonitorsReply,
+  type MonitorsRequest,
+  type MonitorTotals,
+} from '../../model/catalog/agentless.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
+import type { Authorizer } from '../acl/authorizer.ts'
+import { checkReader } from '../methods/catalog/visibility.ts'
+import type { ReadTxn } from '../store/engine/rows.ts'
+import { checkKey, fold, nodePrefix, nodeServicePrefix, serviceNamePrefix } from '../store/engine/tables.ts'
+import type { MonitorTime, Watched } from './messages.ts'
+import type { ExternalCheck } from './probes.ts'
+import type { Reaper } from './reaper.ts'
+import type { Tenure } from './tenure.ts'
+
+/** The last time that RFC 3339 can express. */
+const DATE_MAX = Date.UTC(9999, 11, 31)
+
+export interface ReportContext {
+  tenure: Tenure
+  leader: string
+  /** The same moment on both clocks. */
+  time: MonitorTime
+  date: WallMs
+}
+
+export function statusOf({ tenure: { leases, probes }, leader }: ReportContext): AgentlessStatus {
+  const checkers = [...(probes?.checkers.values() ?? [])].filter(({ isSilent }) => !isSilent)
+  const totals = (Enabled: boolean, of?: { size: number; reaper: Reaper }): MonitorTotals => ({
+    Enabled,
+    Total: of?.size ?? 0,
+    RecentlyFailed: of?.reaper.recentlyFailed ?? 0,
+    DeregistrationPaused: of?.reaper.isPaused ?? false,
+  })
+  return {
+    Leader: leader,
+    Leases: totals(leases !== undefined, leases),
+    Probes: totals(
+      checkers.some(({ isActive }) => isActive),
+      probes,
+    ),
+    Checkers: checkers
+      .sort((a, b) => (a.name < b.name ? -1 : 1))
+      .map(({ name, isServer, isStandingDown, running, urgent, waiting }) => ({
+        Node: name,
+        Server: isServer,
+        StandingDown: isStandingDown,
+        Running: running.size,
+        Waiting: urgent.size + waiting.size,
+      })),
+  }
+}
+
+export function* listMonitors(
+  txn: ReadTxn,
+  request: MonitorsRequest,
+  authorizer: Authorizer,
+  context: ReportContext,
+): Slices<MonitorsReply> {
+  const Monitors: Monitor[] = []
+  if (context.tenure.isIdle) return { Monitors, Truncated: false }
+  const mayRead = checkReader(txn, authorizer)
+  const service = fold(request.ServiceName)
+  const slice = new SliceCounter()
+  for (const check of selectedChecks(txn, request)) {
+    if (slice.full()) yield
+    if (service !== '' && check.ServiceID !== '' && fold(check.ServiceName) !== service) continue
+    const monitor = mayRead(check) ? monitorOf(check, context) : undefined
+    if (monitor === undefined) continue
+    if (Monitors.length === MONITORS_MAX) return { Monitors, Truncated: true }
+    Monitors.push(monitor)
+  }
+  return { Monitors, Truncated: false }
+}
+
+function* selectedChecks(txn: ReadTxn, { Node, ServiceName, ServiceID }: MonitorsRequest): Iterable<HealthCheck> {
+  if (Node === '') return yield* txn.by('checks-by-service', serviceNamePrefix(ServiceName))
+  if (ServiceID === '') return yield* txn.prefix('checks', nodePrefix(Node))
+  yield* txn.by('checks-by-node-service', nodeServicePrefix(Node, ''))
+  yield* txn.by('checks-by-node-service', nodeServicePrefix(Node, ServiceID))
+}
+
+function monitorOf(check: HealthCheck, { tenure, leader, time, date }: ReportContext): Monitor | undefined {
+  const { Node, CheckID, ServiceID, ServiceName, Status } = check
+  const key = checkKey(Node, CheckID)
+  const text = (at: MonitorTime | undefined) =>
+    at === undefined ? '' : new Date(Math.min(at - time + date, DATE_MAX)).toISOString()
+  const common = (watched: Watched, reaper: Reaper) => {
+    const removalAt = reaper.removalAt(watched)
+    const isHeld = reaper.isPaused && removalAt !== undefined
+    return {
+      Node,
+      CheckID,
+      ServiceID,
+      ServiceName,
+      Status,
+      LastAt: text(watched.lastAt),
+      DeregisterAt: text(removalAt),
+      Problem: isHeld ? 'deregistration is paused, because many checks failed at once' : '',
+    }
+  }
+  const { leases, probes } = tenure
+  const lease = leases?.get(key)
+  if (lease !== undefined)
+    return { ...common(lease, leases!.reaper), Kind: 'lease', Checker: leader, NextAt: text(leases!.expiresAt(lease)) }
+  const external = probes?.get(key)
+  if (external === undefined) return undefined
+  const found = { ...common(external, probes!.reaper), Kind: 'probe', Checker: external.lastChecker } as const
+  const Problem = problemOf(external, tenure)
+  if (Problem === undefined) return { ...found, NextAt: text(external.startAt) }
+  return { ...found, NextAt: '', DeregisterAt: '', Problem }
+}
+
+function problemOf({ isCovered, isRefused }: ExternalCheck, { probes }: Tenure): string | undefined {
+  const present = [...probes!.checkers.values()].filter(({ isSilent }) => !isSilent)
+  if (present.length === 0) return 'no checker is running'
+  if (!isCovered || present.every(({ isStandingDown }) => isStandingDown)) {
+    if (present.some(({ isStandingDown }) => isStandingDown)) return 'left to consul-esm, which is healthy'
+    return "no checker selects this node: it has an agent, or lacks the metadata of the checkers' node_meta"
+  }
+  return isRefused ? "its target is outside the checkers' allowed_networks" : undefined
+}

@@ -1,0 +1,127 @@
+/** What one leader knows between its election, or a restore, and its end: it keeps leases and probes in step with the catalog. */
+import { deepEqual } from '../../base/deep-equal.ts'
+import type { Slices } from '../../base/slices.ts'
+import type { PollReply, PollRequest } from '../../model/catalog/agentless.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
+import { checkKey } from '../store/engine/tables.ts'
+import { monitorKind } from './definition.ts'
+import { type Lease, Leases } from './leases.ts'
+import type { MonitorContext, MonitorTime } from './messages.ts'
+import { Probes } from './probes.ts'
+import type { Origin } from './reaper.ts'
+import { Writes } from './writes.ts'
+
+/** Rows per tick of a scan, which then takes about 1 ms. */
+const SCAN_ROWS = 256
+/** The check that consul-esm maintains by ICMP for nodes with `external-probe`. */
+const ESM_PING_CHECK = 'externalNodeHealth'
+
+export class Tenure {
+  readonly writes: Writes
+  readonly leases: Leases | undefined
+  /** Created by the first poll. */
+  probes: Probes | undefined
+  readonly #context: MonitorContext
+  readonly #epoch: string
+  #scan: Slices<void> | undefined
+  #scanTime: MonitorTime = 0
+  #hasWarnedOfPings = false
+
+  constructor(context: MonitorContext, epoch: string, nextId: () => number) {
+    this.#context = context
+    this.#epoch = epoch
+    this.writes = new Writes(context, nextId)
+    this.leases = context.settings.leases ? new Leases(context, this.writes) : undefined
+    if (this.leases !== undefined) this.#scan = this.#scanAll()
+  }
+
+  get isIdle(): boolean {
+    return this.leases === undefined && this.probes === undefined
+  }
+
+  get isScanning(): boolean {
+    return this.#scan !== undefined
+  }
+
+  poll(now: MonitorTime, request: PollRequest): PollReply {
+    if (this.probes === undefined) {
+      this.probes = new Probes(now, this.#epoch, this.#context, this.writes)
+      this.#scan?.return()
+      this.#scan = this.#scanAll()
+    }
+    return this.probes.poll(now, request)
+  }
+
+  /** Also finds a lease that the scan has not reached. */
+  lease(now: MonitorTime, key: string): Lease | undefined {
+    const known = this.leases?.get(key)
+    if (known !== undefined || this.#scan === undefined) return known
+    this.#discover(now, key)
+    return this.leases?.get(key)
+  }
+
+  /** A commit has written or deleted the check. */
+  changed(now: MonitorTime, key: string, row: HealthCheck | undefined): void {
+    const owner = this.leases?.get(key) ? this.leases : this.probes?.get(key) ? this.probes : undefined
+    if (owner !== undefined) {
+      const isSame = row !== undefined && isSameCheck(owner.get(key)!.check, row)
+      if (!isSame || !this.writes.explains(key, row)) this.writes.cancel(key)
+      if (isSame) return owner.update(now, key, row)
+      owner.delete(key)
+    }
+    if (row !== undefined) this.#add(now, key, row, 'registered')
+  }
+
+  tick(now: MonitorTime): void {
+    this.#scanTime = now
+    if (this.#scan?.next().done) this.#scan = undefined
+    this.leases?.tick(now)
+    this.probes?.tick(now)
+  }
+
+  stop(): void {
+    this.#scan?.return()
+    this.writes.stop()
+  }
+
+  *#scanAll(): Slices<void> {
+    const { rows } = this.#context.state.snapshot()
+    try {
+      let count = 0
+      for (const { Node, CheckID, Definition } of rows.prefix('checks', '')) {
+        if (monitorKind(Definition) !== undefined) this.#discover(this.#scanTime, checkKey(Node, CheckID))
+        else if (CheckID === ESM_PING_CHECK) this.#warnOfPings(Node)
+        if (++count % SCAN_ROWS === 0) yield
+      }
+    } finally {
+      rows.release()
+    }
+  }
+
+  #discover(now: MonitorTime, key: string): void {
+    if (this.leases?.get(key) || this.probes?.get(key)) return
+    const row = this.#context.state.read((txn) => txn.get('checks', key))
+    if (row !== undefined) this.#add(now, key, row, 'found')
+  }
+
+  #add(now: MonitorTime, key: string, row: HealthCheck, origin: Origin): void {
+    const kind = monitorKind(row.Definition)
+    if (kind === 'lease') this.leases?.add(now, key, row, origin)
+    else if (kind === 'probe') this.probes?.add(now, key, row, origin)
+  }
+
+  #warnOfPings(node: string): void {
+    if (this.probes === undefined || this.#hasWarnedOfPings) return
+    this.#hasWarnedOfPings = true
+    const message = `only consul-esm pings nodes with external-probe: without it, their check ${ESM_PING_CHECK} keeps its status. Replace it with a TCP check`
+    this.#context.log('warn', message, { example: node })
+  }
+}
+
+function isSameCheck(before: HealthCheck, after: HealthCheck): boolean {
+  return (
+    before.CreateIndex === after.CreateIndex &&
+    before.ServiceID === after.ServiceID &&
+    deepEqual(before.Definition, after.Definition)
+  )
+}

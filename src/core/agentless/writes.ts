@@ -1,0 +1,147 @@
+/**
+ * Turns the monitor's decisions into batches of ordinary transactions. Each operation is a check-and-set on the row
+ * that the decision was about, so it neither recreates a deleted check nor overwrites a newer one. A check has at most
+ * one write in flight, and one queued behind it. A failed write is dropped: its owner decides again.
+ */
+import type { HealthCheck } from '../../model/catalog/health.ts'
+import { NO_TXN_OP, type TxnOp } from '../../model/txn.ts'
+import { serviceKey } from '../store/engine/tables.ts'
+import { approximateBytes } from './definition.ts'
+import type { MonitorContext, Watched } from './messages.ts'
+
+/** A batch then applies in about 2 ms. */
+const BATCH_WRITES_MAX = 64
+const BATCH_BYTES_MAX = 256 << 10
+const BATCHES_MAX = 4
+
+export type Change = { kind: 'status'; status: string; output: string } | { kind: 'deregister' }
+
+interface Write {
+  watched: Watched
+  change: Change
+  /** The renewals that wait for it. */
+  tickets: number[]
+  /** Set in flight, if it must not be proposed again. */
+  isCancelled?: true
+}
+
+/** The positions of the operations that failed, in which case none was applied; or that the proposal itself failed. */
+export type WriteOutcome = readonly number[] | 'failed'
+
+export class Writes {
+  readonly #context: MonitorContext
+  readonly #nextId: () => number
+  readonly #queued = new Map<string, Write>()
+  readonly #inFlight = new Map<string, Write>()
+  /** The write of each operation, by proposal. */
+  readonly #batches = new Map<number, Write[]>()
+
+  constructor(context: MonitorContext, nextId: () => number) {
+    this.#context = context
+    this.#nextId = nextId
+  }
+
+  isPending(key: string): boolean {
+    return (this.#queued.size > 0 && this.#queued.has(key)) || (this.#inFlight.size > 0 && this.#inFlight.has(key))
+  }
+
+  /** Replaces the check's queued write, and inherits its renewals. */
+  add(watched: Watched, change: Change, ticket?: number): void {
+    const tickets = this.#queued.get(watched.key)?.tickets ?? []
+    if (ticket !== undefined) tickets.push(ticket)
+    this.#queued.set(watched.key, { watched, change, tickets })
+  }
+
+  /** Whether a changed row is the result of the write in flight. */
+  explains(key: string, { Status, Output }: HealthCheck): boolean {
+    const change = this.#inFlight.get(key)?.change
+    return change?.kind === 'status' && change.status === Status && change.output === Output
+  }
+
+  /** Drops what has not been proposed yet, because someone else has written the check. */
+  cancel(key: string): void {
+    const proposed = this.#inFlight.get(key)
+    if (proposed !== undefined) proposed.isCancelled = true
+    const queued = this.#queued.get(key)
+    if (queued === undefined) return
+    this.#queued.delete(key)
+    this.#answer(queued, 'retry')
+  }
+
+  /** Proposes what is queued, as far as there is room. */
+  flush(): void {
+    while (this.#queued.size > 0 && this.#batches.size < BATCHES_MAX && this.#proposeBatch());
+  }
+
+  settle(id: number, outcome: WriteOutcome): void {
+    const batch = this.#batches.get(id) ?? []
+    this.#batches.delete(id)
+    const conflicts = new Set(outcome === 'failed' ? [] : outcome.map((at) => batch[at]))
+    for (const write of new Set(batch)) {
+      const { key, check } = write.watched
+      this.#inFlight.delete(key)
+      if (outcome === 'failed') this.#answer(write, 'failed')
+      else if (outcome.length === 0) {
+        if (write.change.kind === 'deregister') this.#logDeregistration(check)
+        this.#answer(write, 'renewed')
+      } else if (conflicts.has(write) || write.isCancelled || this.#queued.has(key)) this.#answer(write, 'retry')
+      else this.#queued.set(key, write)
+    }
+  }
+
+  stop(): void {
+    for (const write of [...this.#queued.values(), ...this.#inFlight.values()]) this.#answer(write, 'failed')
+  }
+
+  #proposeBatch(): boolean {
+    const Ops: TxnOp[] = []
+    const batch: Write[] = []
+    let bytes = 0
+    for (const [key, write] of this.#queued) {
+      if (this.#inFlight.has(key)) continue
+      this.#queued.delete(key)
+      const ops = this.#operations(write)
+      if (ops.length === 0) {
+        this.#answer(write, 'renewed')
+        continue
+      }
+      this.#inFlight.set(key, write)
+      for (const op of ops) {
+        Ops.push(op)
+        batch.push(write)
+      }
+      bytes += approximateBytes(ops)
+      if (batch.length >= BATCH_WRITES_MAX || bytes >= BATCH_BYTES_MAX) break
+    }
+    if (batch.length === 0) return false
+    const id = this.#nextId()
+    this.#batches.set(id, batch)
+    const body = { Datacenter: this.#context.settings.datacenter, Token: '', Ops }
+    this.#context.emit({ kind: 'propose', id, command: { type: 'Txn', body } })
+    return true
+  }
+
+  #operations({ watched: { check }, change }: Write): TxnOp[] {
+    if (change.kind === 'status') {
+      if (check.Status === change.status && check.Output === change.output) return []
+      return [
+        { ...NO_TXN_OP, Check: { Verb: 'cas', Check: { ...check, Status: change.status, Output: change.output } } },
+      ]
+    }
+    const row = this.#context.state.read((txn) => txn.get('services', serviceKey(check.Node, check.ServiceID)))
+    if (row === undefined) return []
+    return [
+      { ...NO_TXN_OP, Check: { Verb: 'delete-cas', Check: check } },
+      { ...NO_TXN_OP, Service: { Verb: 'delete-cas', Node: row.Node, Service: row.Service } },
+    ]
+  }
+
+  #answer({ tickets }: Write, outcome: 'renewed' | 'retry' | 'failed'): void {
+    for (const ticket of tickets) this.#context.emit({ kind: 'answer', ticket, outcome })
+  }
+
+  #logDeregistration({ Node, ServiceID, CheckID }: HealthCheck): void {
+    const fields = { node: Node, service: ServiceID, check: CheckID }
+    this.#context.log('info', 'deregistered service with critical health', fields)
+  }
+}

@@ -1,0 +1,90 @@
+/** Codecs of the RPC methods for services without an agent (docs/internals/agentless.md). */
+import type {
+  AgentlessStatus,
+  CheckerSettings,
+  CheckerStatus,
+  Monitor,
+  MonitorKind,
+  MonitorsReply,
+  MonitorsRequest,
+  MonitorTotals,
+  PollReply,
+  PollRequest,
+  ProbeJob,
+  ProbeReport,
+  RenewReply,
+  RenewRequest,
+} from '../../model/catalog/agentless.ts'
+import { type CheckStatus, healthCheckDefinition } from '../../model/catalog/health.ts'
+import type { ToDatacenter, WriteRequest } from '../../model/query.ts'
+import { bool, type Codec, filled, int, list, map, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
+import { codecOf } from '../structs/fields.ts'
+
+const listOf = <T>(element: Codec<T>) => filled(list(element), (): T[] => [])
+const status = textOf<CheckStatus>()
+
+const pollRequest = struct<PollRequest>({
+  ...WRITE_REQUEST,
+  Node: text,
+  Server: bool,
+  Instance: text,
+  Settings: struct<CheckerSettings>({
+    NodeMeta: filled(map(text), (): Record<string, string> => ({})),
+    PassingThreshold: int,
+    CriticalThreshold: int,
+    ESMService: text,
+  }),
+  Epoch: text,
+  Sequence: int,
+  Capacity: int,
+  Reports: listOf(struct<ProbeReport>({ ID: int, Status: status, Output: text, OutputOmitted: bool, Refused: bool })),
+})
+
+const probeJob = struct<ProbeJob>({
+  ID: int,
+  DelayMs: int,
+  Definition: codecOf(healthCheckDefinition),
+  KnownStatus: text,
+})
+
+const monitor = struct<Monitor>({
+  Node: text,
+  CheckID: text,
+  ServiceID: text,
+  ServiceName: text,
+  Status: text,
+  Kind: textOf<MonitorKind>(),
+  Checker: text,
+  LastAt: text,
+  NextAt: text,
+  DeregisterAt: text,
+  Problem: text,
+})
+
+const totals = struct<MonitorTotals>({ Enabled: bool, Total: int, RecentlyFailed: int, DeregistrationPaused: bool })
+
+export const AGENTLESS_CODECS = {
+  'Agentless.Renew': {
+    args: struct<RenewRequest>({ ...WRITE_REQUEST, Node: text, CheckID: text, Status: status, Output: text }),
+    reply: struct<RenewReply>({ Outcome: textOf<RenewReply['Outcome']>() }),
+  },
+  'Agentless.Poll': {
+    args: pollRequest,
+    reply: struct<PollReply>({ Epoch: text, Sequence: int, Jobs: listOf(probeJob), NextPollMs: int }),
+  },
+  'Agentless.Monitors': {
+    args: struct<MonitorsRequest>({ ...WRITE_REQUEST, Node: text, ServiceName: text, ServiceID: text }),
+    reply: struct<MonitorsReply>({ Monitors: listOf(monitor), Truncated: bool }),
+  },
+  'Agentless.Status': {
+    args: struct<WriteRequest & ToDatacenter>(WRITE_REQUEST),
+    reply: struct<AgentlessStatus>({
+      Leader: text,
+      Leases: totals,
+      Probes: totals,
+      Checkers: listOf(
+        struct<CheckerStatus>({ Node: text, Server: bool, StandingDown: bool, Running: int, Waiting: int }),
+      ),
+    }),
+  },
+}
