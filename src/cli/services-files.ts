@@ -57,16 +57,17 @@ const DURATIONS = new Set(
     .filter(([, { kind }]) => kind === 'duration' || kind === 'nanos')
     .map(([name]) => name),
 )
-/** This field defaults to true, so it is sent only for H2PING checks: Consul 1.8.7 does not know it. */
+/** This field defaults to true, so false is sent too, but only for H2PING checks: Consul 1.8.7 does not know it. */
 const ON_BY_DEFAULT = 'H2PingUseTLS'
 
 function apiCheck({ id, name, notes, status, run }: CheckDefinition): ApiCheck {
   const fields = Object.entries(run).map(([field, value]) => {
     if (DURATIONS.has(field)) return [field, value === 0 ? '' : formatGoDuration(Number(value))]
-    if (field === ON_BY_DEFAULT) return [field, run.H2PING === '' ? false : value]
+    if (field === ON_BY_DEFAULT) return [field, undefined]
     return [field === 'ScriptArgs' ? 'Args' : field, value]
   })
-  return omitEmpty({ CheckID: id, Name: name, Notes: notes, Status: status, ...Object.fromEntries(fields) })
+  const check = omitEmpty({ CheckID: id, Name: name, Notes: notes, Status: status, ...Object.fromEntries(fields) })
+  return run.H2PING === '' ? check : { ...check, [ON_BY_DEFAULT]: run[ON_BY_DEFAULT] }
 }
 
 /** Omits fields with zero values. */

@@ -182,3 +182,9 @@ test('the first export creates the entry, and reports a concurrent write', async
   })
   assert.equal((await run(['services', 'export', '-consumer-peers=west'], { env })).err, '-name is required\n')
 })
+
+test('sends an H2PING check without TLS as such, although the agent defaults to TLS', async () => {
+  const check = { h2ping: '127.0.0.1:1', h2ping_use_tls: false, interval: '1s' }
+  await services(['register', file('h2ping.json', { service: { name: 'web', check } })])
+  assert.equal(JSON.parse(agent.requests.at(-1)!.body).Checks[0].H2PingUseTLS, false)
+})
