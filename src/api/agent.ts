@@ -39,8 +39,15 @@ export interface CheckDefinition {
   Method?: string
   Header?: Record<string, string[]>
   Body?: string
+  DisableRedirects?: boolean
+  TLSServerName?: string
   TLSSkipVerify?: boolean
   TCP?: string
+  TCPUseTLS?: boolean
+  UDP?: string
+  H2PING?: string
+  /** Default: true. */
+  H2PingUseTLS?: boolean
   GRPC?: string
   GRPCUseTLS?: boolean
   Args?: string[]
@@ -126,17 +133,7 @@ true satisfies Covers<
 >
 true satisfies Covers<
   CheckSettings,
-  | keyof CheckDefinition
-  | 'ScriptArgs'
-  | 'OutputMaxSize'
-  | 'FailuresBeforeWarning'
-  | 'UDP'
-  | 'H2PING'
-  | 'H2PingUseTLS'
-  | 'OSService'
-  | 'TCPUseTLS'
-  | 'TLSServerName'
-  | 'DisableRedirects'
+  keyof CheckDefinition | 'ScriptArgs' | 'OutputMaxSize' | 'FailuresBeforeWarning' | 'OSService'
 >
 
 /** A service as the agent stores it, without the catalog's indexes. */

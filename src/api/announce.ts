@@ -4,7 +4,7 @@
  * registered again.
  *
  * A service without an ID gets its name as ID, unless another instance on the agent has that. Instances recognize each
- * other by the notes of their checks.
+ * other by the notes of their checks. announce-on-node.ts has the registration without an agent.
  */
 /// <reference lib="esnext.disposable" preserve="true" />
 import { parseGoDuration } from '../base/go-duration.ts'
@@ -15,18 +15,23 @@ import { Backoff, pause } from './retry.ts'
 import { disposable } from './signals.ts'
 
 const NANOS_PER_MS = 1e6
-const TTL_DEFAULT = '15s'
+export const TTL_DEFAULT = '15s'
 /** A heartbeat may take as long as the interval, but at least this long. */
 const HEARTBEAT_TIMEOUT_MS_MIN = 1000
 /** An ID that was derived from a port or from chance may never be used again, so a crash must not leave it behind. */
-const DERIVED_ID_DEREGISTER_AFTER = '10m'
+export const DERIVED_ID_DEREGISTER_AFTER = '10m'
 const NOTES_PREFIX = 'Instance '
 
 /** The signal aborts only the first registration. */
 export interface AnnounceOptions extends RequestOptions {
+  /**
+   * Registers the service in the catalog, on this node without an agent, and with a lease as its check. Heartbeats may
+   * then go through any agent. A missing node is created.
+   */
+  node?: string
   /** The service becomes critical after this long without a heartbeat. Default: "15s". */
   ttl?: string
-  /** The service is deregistered after being critical for this long (at least "1m"). Default: never, or "10m" with a derived ID. */
+  /** The service is deregistered after being critical for this long (at least "1m"). Default: never, or "10m" with `node` or a derived ID. */
   deregisterAfter?: string
   /** Called before each heartbeat to get the status. Default: passing. */
   check?(): Health | Promise<Health>
@@ -37,7 +42,7 @@ export interface AnnounceOptions extends RequestOptions {
 export type Health = CheckStatus | { status: CheckStatus; output: string }
 
 export interface Announced extends AsyncDisposable {
-  /** The given ID, or else the name. If another instance on the agent has that, an ID derived from address and port. */
+  /** The given ID, or else the name. With `node`, or if another instance on the agent has that, one derived from address and port. */
   readonly id: string
   /** Reports a status immediately, in addition to the regular heartbeats. */
   report(health: Health): Promise<void>
@@ -45,10 +50,29 @@ export interface Announced extends AsyncDisposable {
   stop(): Promise<void>
 }
 
-export async function announce(agent: Agent, service: ServiceDefinition, options: AnnounceOptions): Promise<Announced> {
+/** One instance's entry, in an agent or in the catalog. */
+export interface Registration {
+  readonly id: string
+  /** Runs once, before the first registration. */
+  prepare(request: RequestOptions): Promise<void>
+  register(request: RequestOptions): Promise<void>
+  /** Sends a heartbeat, and calls `registerAgain` if the entry is gone. */
+  update(
+    status: CheckStatus,
+    output: string,
+    request: RequestOptions,
+    registerAgain: () => Promise<void>,
+  ): Promise<void>
+  deregister(request: RequestOptions): Promise<void>
+}
+
+export function announce(agent: Agent, service: ServiceDefinition, options: AnnounceOptions): Promise<Announced> {
+  return keepAnnounced(new AgentRegistration(agent, service, options), options)
+}
+
+export async function keepAnnounced(registration: Registration, options: AnnounceOptions): Promise<Announced> {
   const { ttl = TTL_DEFAULT, check = () => 'passing' as const, onError = () => {} } = options
   const periodMs = (parseGoDuration(ttl) ?? 0) / NANOS_PER_MS / 3
-  const registration = new Registration(agent, service, ttl, options)
   const stopped = new AbortController()
   const request = { ...requestOptions(options), signal: undefined }
   const timeoutMs = Math.min(options.timeoutMs || Infinity, Math.max(periodMs, HEARTBEAT_TIMEOUT_MS_MIN))
@@ -68,15 +92,7 @@ export async function announce(agent: Agent, service: ServiceDefinition, options
 
   async function report(health: Health): Promise<void> {
     const { status, output } = typeof health === 'string' ? { status: health, output: '' } : health
-    const update = () => agent.updateCheck(checkIdOf(registration.id), status, output, beat)
-    if (await registration.yieldName(beat)) await registerAgain()
-    try {
-      await update()
-    } catch (error) {
-      if (!isUnknown(error)) throw error
-      await registerAgain()
-      await update()
-    }
+    await registration.update(status, output, beat, registerAgain)
   }
 
   /** @returns the delay before the next one */
@@ -110,7 +126,7 @@ export async function announce(agent: Agent, service: ServiceDefinition, options
     return stopping
   }
 
-  await registration.chooseId(requestOptions(options))
+  await registration.prepare(requestOptions(options))
   await registration.register(requestOptions(options))
   void keepBeating(await heartbeat())
   const announced = {
@@ -123,15 +139,24 @@ export async function announce(agent: Agent, service: ServiceDefinition, options
   return disposable(announced, stop)
 }
 
-const checkIdOf = (id: string) => `proconsul:${id}`
+export const checkIdOf = (id: string) => `proconsul:${id}`
 
 /** Older versions of Consul report these with the status 500. */
-function isUnknown(error: unknown): boolean {
+export function isUnknown(error: unknown): boolean {
   return error instanceof ApiError && /does not have associated TTL|Unknown (check|service)/i.test(error.body)
 }
 
+/** The address and port, or the socket, as a part of an ID; "" if there is none. */
+export function endpointOf({ Address, Port, Ports, SocketPath }: ServiceDefinition): string {
+  const port = Port || Ports?.find(({ Default }) => Default)?.Port
+  const words = (port ? [Address, port] : [SocketPath]).join('-').match(/[\w.]+/g)
+  return words?.join('-') ?? ''
+}
+
+export const randomInstance = () => Math.random().toString(36).slice(2, 10)
+
 /** One instance's entry in its agent. */
-class Registration {
+class AgentRegistration implements Registration {
   id: string
   readonly #agent: Agent
   readonly #service: ServiceDefinition
@@ -141,20 +166,14 @@ class Registration {
   /** Tells this instance from others. With an endpoint, it is the same after a restart. */
   readonly #instance: string
 
-  constructor(agent: Agent, service: ServiceDefinition, ttl: string, { deregisterAfter }: AnnounceOptions) {
+  constructor(agent: Agent, service: ServiceDefinition, { ttl = TTL_DEFAULT, deregisterAfter }: AnnounceOptions) {
     this.id = service.ID || service.Name
     this.#agent = agent
     this.#service = service
     this.#ttl = ttl
     this.#deregisterAfter = deregisterAfter
-    const port = service.Port || service.Ports?.find(({ Default }) => Default)?.Port
-    const parts = port ? [service.Address, port] : [service.SocketPath]
-    this.#endpoint =
-      parts
-        .join('-')
-        .match(/[\w.]+/g)
-        ?.join('-') ?? ''
-    this.#instance = this.#endpoint || Math.random().toString(36).slice(2, 10)
+    this.#endpoint = endpointOf(service)
+    this.#instance = this.#endpoint || randomInstance()
   }
 
   get #derivedId(): string {
@@ -167,10 +186,10 @@ class Registration {
   }
 
   /**
-   * An instance without an endpoint takes the name in any case, since its holder may be this program before a crash. If
+   * Chooses the ID. An instance without an endpoint takes the name in any case, since its holder may be this program before a crash. If
    * not, that one yields at its next heartbeat.
    */
-  async chooseId(request: RequestOptions): Promise<void> {
+  async prepare(request: RequestOptions): Promise<void> {
     if (!this.#hasName || this.#endpoint === '') return
     const { rival, ids } = await this.#look(request)
     const isTaken = rival !== undefined && !rival.Output.startsWith('TTL expired')
@@ -178,7 +197,7 @@ class Registration {
   }
 
   /** Changes the ID if another instance has registered under it, as when two start at once. @returns true if so */
-  async yieldName(request: RequestOptions): Promise<boolean> {
+  async #yieldName(request: RequestOptions): Promise<boolean> {
     if (!this.#hasName || (await this.#look(request)).rival === undefined) return false
     this.id = this.#derivedId
     return true
@@ -197,8 +216,25 @@ class Registration {
     return this.#agent.registerService({ ...this.#service, ID: this.id, Checks: [...Checks, own] }, request)
   }
 
+  async update(
+    status: CheckStatus,
+    output: string,
+    request: RequestOptions,
+    registerAgain: () => Promise<void>,
+  ): Promise<void> {
+    const update = () => this.#agent.updateCheck(checkIdOf(this.id), status, output, request)
+    if (await this.#yieldName(request)) await registerAgain()
+    try {
+      await update()
+    } catch (error) {
+      if (!isUnknown(error)) throw error
+      await registerAgain()
+      await update()
+    }
+  }
+
   async deregister(request: RequestOptions): Promise<void> {
-    if (await this.yieldName(request)) return
+    if (await this.#yieldName(request)) return
     await this.#agent.deregisterService(this.id, request).catch((error) => {
       if (!isUnknown(error)) throw error
     })

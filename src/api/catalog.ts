@@ -1,14 +1,48 @@
 /** The catalog API: the nodes and services of a datacenter, as stored on the servers. */
+import type { MonitorsReply } from '../model/catalog/agentless.ts'
 import type { DeregisterRequest, Node, NodeService, RegisterRequest, ServiceNode } from '../model/catalog/catalog.ts'
+import type { CheckStatus, HealthCheck, HealthCheckDefinition } from '../model/catalog/health.ts'
 import type { DeepPartial } from '../model/fields.ts'
 import type { GatewayService } from '../model/mesh/gateway.ts'
-import { type Caller, escapePath, expectOk, type ReadOptions, type Reply, type RequestOptions } from './client.ts'
+import {
+  bodyText,
+  type Caller,
+  decodeJson,
+  escapePath,
+  expectOk,
+  type ReadOptions,
+  type Reply,
+  type RequestOptions,
+} from './client.ts'
 
 export type { Node, NodeService, ServiceNode } from '../model/catalog/catalog.ts'
 
 /** The body of a registration or deregistration, without the fields that the transport adds. */
 export type CatalogRegistration = Omit<RegisterRequest, 'WriteRequest' | 'Datacenter'> & { Datacenter?: string }
 export type CatalogDeregistration = Omit<DeregisterRequest, 'WriteRequest' | 'Datacenter'> & { Datacenter?: string }
+
+type CheckDuration = 'TTL' | 'Interval' | 'Timeout' | 'DeregisterCriticalServiceAfter'
+
+/** A check to register. Its durations are strings such as "30s", or nanoseconds. */
+export interface CatalogCheck extends DeepPartial<Omit<HealthCheck, 'Definition'>> {
+  Definition?: DeepPartial<Omit<HealthCheckDefinition, CheckDuration>> & { [Name in CheckDuration]?: string | number }
+}
+
+export interface CatalogRegistrationInput extends DeepPartial<Omit<CatalogRegistration, 'Check' | 'Checks'>> {
+  Node: string
+  Check?: CatalogCheck | null
+  Checks?: CatalogCheck[] | null
+}
+
+export interface RenewOptions extends RequestOptions {
+  /** Default: passing. */
+  status?: CheckStatus
+  /** The check's output. */
+  note?: string
+}
+
+/** `serviceId` selects one instance of the node, and the node's own checks. */
+export type MonitorSelector = { service: string; node?: string } | { node: string; serviceId?: string }
 
 /** Fields with zero values are omitted. */
 export type GatewayServiceRow = Pick<
@@ -38,8 +72,15 @@ export interface Catalog {
     name: string,
     options?: ReadOptions & { mergeCentralConfig?: boolean },
   ): Promise<Reply<{ Node: Node | null; Services: NodeService[] | null } | null>>
-  register(registration: DeepPartial<CatalogRegistration> & { Node: string }, options?: RequestOptions): Promise<void>
+  register(registration: CatalogRegistrationInput, options?: RequestOptions): Promise<void>
   deregister(deregistration: CatalogDeregistration, options?: RequestOptions): Promise<void>
+  /**
+   * Renews a lease: a check that was registered with `Definition.TTL`. A Proconsul extension.
+   * @returns false if the node has no such check, which must then be registered again
+   */
+  renew(node: string, checkId: string, options?: RenewOptions): Promise<boolean>
+  /** Who watches the selected leases and external checks, and when. A Proconsul extension. */
+  monitors(selector: MonitorSelector, options?: RequestOptions): Promise<MonitorsReply>
 }
 
 export function makeCatalog(caller: Caller): Catalog {
@@ -64,6 +105,18 @@ export function makeCatalog(caller: Caller): Catalog {
     },
     async deregister(deregistration, options) {
       expectOk(await caller.send('PUT', '/v1/catalog/deregister', options, {}, JSON.stringify(deregistration)))
+    },
+    async renew(node, checkId, options) {
+      const parameters = { node, status: options?.status, note: options?.note || undefined }
+      const response = await caller.send('PUT', `/v1/catalog/renew/${escapePath(checkId)}`, options, parameters)
+      // An agent without the endpoint responds with 404 too.
+      if (response.status === 404 && bodyText(response).startsWith('Unknown check')) return false
+      expectOk(response)
+      return true
+    },
+    async monitors({ node, service, serviceId }: { node?: string; service?: string; serviceId?: string }, options) {
+      const parameters = { node, service, 'service-id': serviceId }
+      return decodeJson(expectOk(await caller.send('GET', '/v1/catalog/monitors', options, parameters)))
     },
   }
 }

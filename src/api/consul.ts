@@ -72,7 +72,7 @@ export interface Consul {
   lock(key: string, options?: LockOptions): Promise<Held | null>
   /** Acquires one of `limit` slots of the semaphore at a prefix; null if `tryMs` expires first. */
   semaphore(prefix: string, limit: number, options?: LockOptions): Promise<Held | null>
-  /** Registers a service with a TTL check and sends its heartbeats until stopped. */
+  /** Registers a service with a TTL check and sends its heartbeats until stopped. With `node`, it needs no agent. */
   announce(service: ServiceDefinition, options?: AnnounceOptions): Promise<Announced>
   /** Keeps the healthy instances of a service in memory. Resolves once it has them. */
   discover(service: string, options?: DiscoverOptions): Promise<Discovery>
@@ -92,12 +92,13 @@ export function makeConsul(options: ClientOptions = {}, routes?: AgentRoute[]): 
     timeoutMs: callOptions?.timeoutMs ?? options.timeoutMs ?? RETRIED_TIMEOUT_MS,
   })
   const health = makeHealth(caller)
+  const catalog = makeCatalog(caller)
   const kv = makeKV(caller)
   const agent = makeAgent(caller)
   const session = makeSessions(caller)
   return {
     kv,
-    catalog: makeCatalog(caller),
+    catalog,
     health,
     agent,
     watch: (plan, run) => runWatch(caller, plan, run),
@@ -125,7 +126,10 @@ export function makeConsul(options: ClientOptions = {}, routes?: AgentRoute[]): 
     lock: async (key, callOptions) => (await helpers()).acquireLock({ kv, session }, key, callOptions),
     semaphore: async (prefix, limit, callOptions) =>
       (await helpers()).acquireSemaphore({ kv, session }, prefix, limit, callOptions),
-    announce: (service, callOptions) => announce(agent, service, retried(callOptions)),
+    announce: async (service, callOptions) =>
+      callOptions?.node === undefined
+        ? announce(agent, service, retried(callOptions))
+        : (await helpers()).announceOnNode(catalog, callOptions.node, service, retried(callOptions)),
     discover: async (service, callOptions) => (await helpers()).discover(health, service, retried(callOptions)),
     watchPrefix: async (prefix, callOptions) => (await helpers()).watchPrefix(kv, prefix, retried(callOptions)),
     elect: async (key, callOptions) => (await helpers()).elect({ kv, session }, key, retried(callOptions)),

@@ -9,6 +9,14 @@
 import type { ClientOptions } from './client.ts'
 import { type Consul, makeConsul } from './consul.ts'
 
+export type {
+  AgentlessStatus,
+  CheckerStatus,
+  Monitor,
+  MonitorKind,
+  MonitorsReply,
+  MonitorTotals,
+} from '../model/catalog/agentless.ts'
 export type { ServicePort } from '../model/catalog/service.ts'
 export type { BackupSource, BackupStatus, SavedBackup } from '../model/cluster/backup.ts'
 export type * from '../model/cluster/certificates.ts'
@@ -27,11 +35,15 @@ export type {
 export type { Announced, AnnounceOptions } from './announce.ts'
 export type {
   Catalog,
+  CatalogCheck,
   CatalogDeregistration,
   CatalogRegistration,
+  CatalogRegistrationInput,
   GatewayServiceRow,
+  MonitorSelector,
   Node,
   NodeService,
+  RenewOptions,
   ServiceNode,
 } from './catalog.ts'
 export type {

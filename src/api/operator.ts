@@ -1,6 +1,7 @@
 /** The operator API: Raft peers, autopilot configuration, and server health. */
 
 import type { Index } from '../base/units.ts'
+import type { AgentlessStatus } from '../model/catalog/agentless.ts'
 import type { BackupStatus } from '../model/cluster/backup.ts'
 import type { TopReport } from '../model/cluster/top.ts'
 import {
@@ -124,6 +125,8 @@ export interface Operator {
   top(options?: TopOptions & { node?: string }): Promise<TopReport>
   /** The status of scheduled backups: those of the servers, and of a snapshot agent with the default lock key. */
   backups(options?: ReadOptions): Promise<Reply<BackupStatus[]>>
+  /** The status of leases, external checks and their checkers. A Proconsul extension. */
+  agentless(options?: RequestOptions): Promise<AgentlessStatus>
   /** Transfers leadership to the given server, or by default to the most up-to-date one. */
   transferLeader(options?: RequestOptions & { id?: string }): Promise<void>
 }
@@ -168,6 +171,9 @@ export function makeOperator(caller: Caller): Operator {
     async backups(options) {
       const response = expectOk(await caller.send('GET', '/v1/operator/backups', options))
       return { value: decodeJson<BackupStatus[]>(response), meta: queryMeta(response) }
+    },
+    async agentless(options) {
+      return decodeJson<AgentlessStatus>(expectOk(await caller.send('GET', '/v1/operator/agentless', options)))
     },
     async transferLeader(options) {
       const parameters = { id: options?.id }

@@ -121,6 +121,11 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'catalog.nodeServices': ({ catalog }) => catalog.nodeServices('n'),
   'catalog.register': ({ catalog }) => catalog.register({ Node: 'n', Address: '10.0.0.1' }),
   'catalog.deregister': ({ catalog }) => catalog.deregister({ Node: 'n' }),
+  'catalog.renew': ({ catalog }) => catalog.renew('n', 'c', { status: 'warning', note: 'n' }),
+  'catalog.monitors': ({ catalog }) => [
+    catalog.monitors({ service: 's' }),
+    catalog.monitors({ node: 'n', serviceId: 's' }),
+  ],
 
   'config.get': ({ config }) => config.get('service-defaults', 's'),
   'config.list': ({ config }) => config.list('service-defaults'),
@@ -207,6 +212,7 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'operator.setAutopilot': ({ operator }) => operator.setAutopilot({ CleanupDeadServers: true }, { cas: 1 }),
   'operator.health': ({ operator }) => operator.health(),
   'operator.autopilotState': ({ operator }) => operator.autopilotState(),
+  'operator.agentless': ({ operator }) => operator.agentless(),
   'operator.backups': ({ operator }) => operator.backups(),
   'operator.top': ({ operator }) => operator.top({ groupBy: ['method'], sort: 'bytes', limit: 5, node: 'n' }),
   'operator.usage': ({ operator }) => operator.usage({ global: true }),

@@ -18,6 +18,7 @@ export const troubleshootEnvoy = () => import('./commands/troubleshoot-envoy.ts'
 export const validate = () => import('./commands/validate.ts')
 
 // Small, but rarely run.
+export const agentless = () => import('./commands/agentless.ts')
 export const connectCa = () => import('./commands/connect-ca.ts')
 export const connectExpose = () => import('./commands/connect-expose.ts')
 export const keyring = () => import('./commands/keyring.ts')

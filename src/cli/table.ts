@@ -60,6 +60,7 @@ const large =
   (name: Exclude<keyof typeof import('./large.ts'), 'loginAws' | 'readWorker'>) => async (): Promise<Module> =>
     (await import('./large.ts'))[name]()
 const agent = large('agent')
+const agentless = large('agentless')
 const connectCa = large('connectCa')
 const connectEnvoy = large('connectEnvoy')
 const connectExpose = large('connectExpose')
@@ -129,7 +130,9 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   agent: { synopsis: 'Runs a Consul agent', module: agent },
   catalog: { synopsis: 'Interact with the catalog', module: catalog },
   'catalog datacenters': { synopsis: 'List datacenters, nearest first', module: catalog },
+  'catalog monitors': { synopsis: 'List who checks services without an agent, and when', module: agentless },
   'catalog nodes': { synopsis: "List a datacenter's nodes", module: catalog },
+  'catalog renew': { synopsis: 'Renew the lease of a service without an agent', module: agentless },
   'catalog services': { synopsis: "List a datacenter's services", module: catalog },
   config: { synopsis: "Interact with Consul's Centralized Configurations", module: config },
   'config delete': { synopsis: 'Delete a config entry', module: config },
@@ -192,6 +195,7 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'migrate data': { synopsis: 'Converts a Consul data directory for use by Proconsul', module: migrate },
   monitor: { synopsis: 'Stream logs from a Consul agent', module: monitor },
   operator: { synopsis: 'Provides cluster-level tools for Consul operators', module: operator },
+  'operator agentless': { synopsis: 'Show the status of leases and external checks', module: agentless },
   'operator autopilot': { synopsis: 'Inspect and configure Autopilot', module: operator },
   'operator autopilot get-config': { synopsis: "Show Autopilot's settings", module: operator },
   'operator autopilot set-config': { synopsis: "Change Autopilot's settings", module: operator },

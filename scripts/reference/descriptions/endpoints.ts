@@ -14,6 +14,9 @@ export const ENDPOINT_NOTES: Readonly<Record<string, string>> = {
     'The agent runs its checks and keeps it in the catalog. A service with the same ID is replaced.',
   'PUT /v1/catalog/register':
     'This is for nodes without an agent: an agent removes from its node whatever it does not know.',
+  'PUT /v1/catalog/renew/{check}':
+    'It needs `proconsul.agentless.leases` on the servers. The status is 400 if the check is not a lease.',
+  'GET /v1/catalog/monitors': 'It needs `service` or `node`, and returns up to 1,000 checks.',
   'PUT /v1/event/fire/{name}': 'The body is the payload. Events are gossiped: they are not stored, and may be lost.',
   'GET /v1/follow': 'See [event streams](../http-api.md#event-streams).',
   'PUT /v1/acl/bootstrap': 'It works only once in a cluster.',
@@ -29,6 +32,9 @@ export const PARAMETER_NOTES: Readonly<Record<string, string>> = {
   'GET /v1/kv/{key}?limit': 'With history: maximum number of versions',
   'GET /v1/kv-changes/{prefix}?after': 'Start after this index, like `Last-Event-ID`',
   'GET /v1/follow?after': 'Resume after the event with this ID, like `Last-Event-ID`',
+  'PUT /v1/catalog/renew/{check}?node': "Name of the check's node; required",
+  'GET /v1/catalog/monitors?node': 'Return only the checks of this node',
+  'GET /v1/catalog/monitors?service': 'Return only the checks of this service',
   'GET /v1/acl/explain?name': 'Name of the key, service or other object',
   'GET /v1/event/list?name': 'Return only events with this name',
   'PUT /v1/event/fire/{name}?tag': "Regular expression on that service's tags",
@@ -47,6 +53,11 @@ export const OBJECT_NOTES: Partial<Record<SchemaName, string>> = {
   CheckServiceNode:
     '`Checks` has those of the node and of the instance. Connect to `Service.Address`, or if that is empty to `Node.Address`.',
   ServiceNode: 'Connect to `ServiceAddress`, or if that is empty to `Address`.',
+  Monitor:
+    '`Checker` is the agent that last ran the probe, or the leader that holds the lease. `LastAt` is the last probe or renewal, `NextAt` the next probe or the expiry, and `DeregisterAt` the earliest deregistration: RFC 3339 times, or empty. `Problem` says why the check is not watched, or its deregistration is held.',
+  MonitorTotals: '`RecentlyFailed` counts towards a pause of deregistration.',
+  CheckerStatus:
+    "`StandingDown` means that a consul-esm is healthy. `Waiting` counts the probes that are due, but exceed the checker's capacity.",
   Member:
     '`Status` is 1 for alive, 2 for leaving, 3 for left and 4 for failed. Servers have the tag `role` = `consul`.',
   TxnResponse: '`OpIndex` is the position of a failed operation, from 0. Writes return no `Value`.',

@@ -12,7 +12,7 @@ import { listed, listedRows, printColumns } from '../terminal.ts'
 
 const catalog = group(
   'consul catalog <subcommand> [options] [args]',
-  `Reads the catalog. Some examples:
+  `Reads the catalog, and renews its leases. Some examples:
 
 List the datacenters:
 

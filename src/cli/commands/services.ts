@@ -1,10 +1,11 @@
-/** `consul services`: registers and deregisters services with the agent, from flags or definition files. */
+/** `consul services`: registers and deregisters services with the agent or on a node without one, from flags or definition files. */
 import type { ServiceDefinition } from '../../api/agent.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { command, fail, group, type Io } from '../command.ts'
-import { pairsFlag } from '../flag-kinds.ts'
+import { pairsFlag, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
+import { deregisterFromNode, registerOnNode } from '../node-services.ts'
 
 const services = group(
   'consul services <subcommand> [options] [args]',
@@ -22,7 +23,11 @@ const register = command({
   about: `Registers services with the agent, from files or from flags. Files are HCL or JSON configuration files with a "service" or "services" key. A service stays registered until it is deregistered.
 
     $ consul services register web.json
-    $ consul services register -name=web -port=8080 -tag=v1`,
+    $ consul services register -name=web -port=8080 -tag=v1
+
+With -node, they are registered in the catalog instead, on a node without an agent. If the cluster is set up for it, a TTL check is then a lease (see "consul catalog renew"), and it runs the HTTP, TCP, UDP, gRPC and H2PING checks itself.
+
+    $ consul services register -node=db-1 db.hcl`,
   flags: [
     ...ALL_HTTP_FLAGS,
     { name: 'address', kind: 'string', help: "Address of the service. Defaults to the agent's address." },
@@ -30,6 +35,7 @@ const register = command({
     { name: 'kind', kind: 'string', help: 'Kind of the service, for proxies and gateways.' },
     pairsFlag('meta', 'Metadata of the service, as key=value. May be repeated.'),
     { name: 'name', kind: 'string', help: 'Name of the service.' },
+    stringFlag('node', "Register on this node without an agent. A missing one is created, with the service's address."),
     { name: 'port', kind: 'int', help: 'Port of the service.' },
     { name: 'socket', kind: 'string', help: "Path of the service's Unix socket, instead of an address and port." },
     { name: 'tag', kind: 'strings', help: 'A tag of the service. May be repeated.' },
@@ -67,7 +73,7 @@ const register = command({
     return withAgent(io, flags, 'Error registering services', async (consul) => {
       for (const service of definitions) {
         try {
-          await consul.agent.registerService(service)
+          await (flags.node ? registerOnNode(io, consul, flags.node, service) : consul.agent.registerService(service))
         } catch (error) {
           return fail(io, `Error registering service ${JSON.stringify(service.Name ?? '')}: ${messageOf(error)}`)
         }
@@ -80,13 +86,18 @@ const register = command({
 
 const deregister = command({
   usage: 'consul services deregister [options] [FILE...]',
-  about: `Deregisters the services in the given files, or the one given by -id. Run it against the agent that they were registered with.
+  about: `Deregisters the services in the given files, or the one given by -id. Run it against the agent that they were registered with, or with -node against any agent.
 
     $ consul services deregister web.json db.json
-    $ consul services deregister -id=web`,
-  flags: [...ALL_HTTP_FLAGS, { name: 'id', kind: 'string', help: 'ID of the service. Cannot be combined with files.' }],
+    $ consul services deregister -id=web
+    $ consul services deregister -node=db-1 db.hcl`,
+  flags: [
+    ...ALL_HTTP_FLAGS,
+    { name: 'id', kind: 'string', help: 'ID of the service. Cannot be combined with files.' },
+    stringFlag('node', 'Deregister from this node without an agent. The node stays.'),
+  ],
   async run(io, flags, args) {
-    const { id = '' } = flags
+    const { id = '', node } = flags
     if (args.length === 0 && id === '') {
       return fail(io, 'Service deregistration requires at least one argument or -id.')
     }
@@ -102,15 +113,17 @@ const deregister = command({
     if (ids.includes('')) return fail(io, 'Error: a service in the files has neither an id nor a name')
     return withAgent(io, flags, 'Error deregistering services', async (consul) => {
       // The agent reports success for an unknown ID too.
-      const known = await consul.agent.services().catch(() => undefined)
+      const known = node ? undefined : await consul.agent.services().catch(() => undefined)
       for (const each of ids) {
+        let existed = known === undefined || Object.hasOwn(known, each)
         try {
-          await consul.agent.deregisterService(each)
+          if (node) existed = await deregisterFromNode(consul, node, each)
+          else await consul.agent.deregisterService(each)
         } catch (error) {
           return fail(io, `Error deregistering service ${JSON.stringify(each)}: ${messageOf(error)}`)
         }
         io.out(`Deregistered service: ${each}`)
-        if (known !== undefined && !Object.hasOwn(known, each)) io.err(unknownServiceWarning(each))
+        if (!existed) io.err(unknownServiceWarning(each, node))
       }
       return 0
     })
@@ -147,7 +160,8 @@ function taggedAddresses(given: Record<string, string>): ServiceDefinition['Tagg
   )
 }
 
-function unknownServiceWarning(id: string): string {
+function unknownServiceWarning(id: string, node: string | undefined): string {
+  if (node) return `Warning: node ${JSON.stringify(node)} had no service with the ID ${JSON.stringify(id)}.`
   return `Warning: this agent had no service with the ID ${JSON.stringify(id)}. Pass the service's ID, not its name, to the agent that it was registered with.`
 }
 

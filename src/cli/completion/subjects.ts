@@ -94,6 +94,7 @@ const FLAGS: Readonly<Record<string, Subject>> = {
   'acl templated-policy read -name': TEMPLATES,
   'acl templated-policy preview -name': TEMPLATES,
   'acl templated-policy preview -file': files,
+  'catalog renew -status': words('passing', 'warning', 'critical'),
   'config list -kind': CONFIG_KINDS,
   'config read -kind': CONFIG_KINDS,
   'config delete -kind': CONFIG_KINDS,

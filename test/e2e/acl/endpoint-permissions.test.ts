@@ -28,7 +28,7 @@ const DENIAL_ONLY: Record<string, string> = {
 }
 /** Needs a metrics backend; metrics-proxy.test.ts tests its permissions. */
 const METRICS_PROXY = 'GET /v1/internal/ui/metrics-proxy/'
-const DENIED = /lacks permission|^Permission denied$/
+const DENIED = /lacks permission|^Permission denied($|: check ID .* may not write)/
 
 interface Sample {
   /** The rest of the path after the pattern, including query parameters. */
@@ -63,6 +63,8 @@ const SAMPLES: Record<string, Sample> = {
   'PUT /v1/agent/service/deregister/': { end: 'other' },
   'PUT /v1/catalog/register': { body: { Node: NAME, Address: '127.0.0.1', Service: { Service: NAME } } },
   'PUT /v1/catalog/deregister': { body: { Node: NAME, ServiceID: 'spare' } },
+  'PUT /v1/catalog/renew/': { end: 'lease?node=external' },
+  'GET /v1/catalog/monitors': { end: '?node=external' },
   'GET /v1/catalog/gateway-services/': { end: GATE },
   'GET /v1/health/state/': { end: 'any' },
   'PUT /v1/config': { body: entry },
@@ -169,6 +171,12 @@ suite('endpoint permissions', () => {
       Address: '127.0.0.1',
       Check: { Name: NAME, Status: 'passing', ServiceID: NAME },
     })
+    await manage('PUT', '/v1/catalog/register', {
+      Node: 'external',
+      Address: '127.0.0.1',
+      Service: { Service: NAME },
+      Check: { Name: 'lease', Status: 'passing', ServiceID: NAME, Definition: { TTL: '1h' } },
+    })
     for (const each of [service, { Name: 'other', Check: { TTL: '1h' } }]) {
       await manage('PUT', '/v1/agent/service/register', each)
     }
@@ -199,7 +207,11 @@ suite('endpoint permissions', () => {
   before(async () => {
     const agentTokens = `tokens { initial_management = "${MANAGEMENT}" agent = "${MANAGEMENT}" }`
     const acl = `-hcl=acl { enabled = true default_policy = "deny" ${agentTokens} }`
-    agent = await startAgentProcess(['-dev', `-node=${NAME}`, '-log-level=err', acl], { token: MANAGEMENT, grpc: true })
+    const leases = '-hcl=proconsul { agentless { leases = true } }'
+    agent = await startAgentProcess(['-dev', `-node=${NAME}`, '-log-level=err', acl, leases], {
+      token: MANAGEMENT,
+      grpc: true,
+    })
     await populate()
   })
   after(() => agent.kill())

@@ -11,7 +11,7 @@ import type { Request } from '../harness/request-table.ts'
 /** Routes of later Consul versions are left out. */
 const ROUTES = ALL_ROUTES.filter(
   ({ pattern }) =>
-    !/^\/v1\/(acl\/templated-|internal\/ui\/(oidc-|health-history)|agent\/metrics\/certificates|exported-services|operator\/backups|(agent|operator)\/top|kv-)/.test(
+    !/^\/v1\/(acl\/templated-|internal\/ui\/(oidc-|health-history)|agent\/metrics\/certificates|exported-services|catalog\/(renew|monitors)|operator\/(agentless|backups)|(agent|operator)\/top|kv-)/.test(
       pattern,
     ),
 )
@@ -33,6 +33,9 @@ export const NOT_COVERED: Record<string, string> = {
   'GET /v1/agent/connect/ca/leaf/': 'each agent has its own CA',
   'GET /v1/connect/ca/roots': 'each agent has its own CA',
   'GET /v1/snapshot': 'the archives differ; covered by restoring each in the other agent',
+  'PUT /v1/catalog/renew/': "is Proconsul's own",
+  'GET /v1/catalog/monitors': "is Proconsul's own",
+  'GET /v1/operator/agentless': "is Proconsul's own",
   'GET /v1/kv-changes/': "is Proconsul's own",
   'PUT /v1/kv-restore/': "is Proconsul's own",
   'DELETE /v1/kv-history/': "is Proconsul's own",

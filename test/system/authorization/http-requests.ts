@@ -65,7 +65,7 @@ const WITHOUT_ROWS = [
     ['connect/ca/configuration', 'operator/autopilot/configuration', 'snapshot'].map((path) => `${method} /v1/${path}`),
   ),
   ...['GET', 'POST', 'PUT', 'DELETE'].map((method) => `${method} /v1/operator/keyring`),
-  ...['raft/configuration', 'autopilot/health', 'autopilot/state', 'usage', 'backups', 'top'].map(
+  ...['raft/configuration', 'autopilot/health', 'autopilot/state', 'usage', 'agentless', 'backups', 'top'].map(
     (path) => `GET /v1/operator/${path}`,
   ),
   ...['catalog/datacenters', 'coordinate/datacenters', 'coordinate/nodes', 'session/list', 'query', 'event/list']
@@ -147,6 +147,15 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
     return { body: { ...node, Service: Service && serviceBody(Service), Check: Check && checkBody(Check) } }
   },
   'PUT /v1/catalog/deregister': (i) => ({ body: i.deregistration() }),
+  'PUT /v1/catalog/renew/': (i) => ({
+    rest: i.checkId(),
+    query: { node: i.node(), status: i.status(), note: i.content() },
+  }),
+  'GET /v1/catalog/monitors': (i) => ({
+    query: i.chance(0.5)
+      ? { service: i.service(), ...maybe(i, 'node', i.node()) }
+      : { node: i.node(), ...maybe(i, 'service-id', i.serviceId()) },
+  }),
   'PUT /v1/txn': (i) => ({ body: i.some(3, () => operationBody(i.operation())) }),
   'GET /v1/catalog/nodes': (i) => ({ query: selecting(i, 'Meta.k') }),
   'GET /v1/catalog/services': (i) => ({ query: selecting(i, 'ServiceMeta.k', 'NodeMeta.k') }),

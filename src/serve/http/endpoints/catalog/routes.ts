@@ -16,6 +16,7 @@ import {
   READ_PARAMS,
   workerGet,
 } from '../common.ts'
+import { monitors, renewLease } from './agentless.ts'
 import {
   connectNodes,
   datacenters,
@@ -56,6 +57,18 @@ export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
     permission: viaRpc('Catalog.Deregister'),
     body: 'CatalogDeregistration',
     response: 'Boolean',
+  }),
+  put('/v1/catalog/renew/{check}', renewLease, SMALL_BODY, {
+    summary: 'Renew a lease: a catalog check with a TTL',
+    permission: viaRpc('Agentless.Renew'),
+    parameters: ['dc', 'node', 'status', 'note'],
+    statuses: { 404: { description: 'The node has no such check; register it again', response: 'text' } },
+  }),
+  get('/v1/catalog/monitors', monitors, {
+    summary: 'List who watches the leases and external checks of a service or node, and when',
+    permission: viaRpc('Agentless.Monitors'),
+    parameters: ['dc', 'service', 'node', 'service-id'],
+    response: 'Monitors',
   }),
   workerGet('/v1/catalog/datacenters', counted('catalog_datacenters', datacenters), {
     summary: 'List datacenters, nearest first',

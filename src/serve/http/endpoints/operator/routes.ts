@@ -3,6 +3,7 @@
 import { SMALL_BODY, STREAMED_BODY } from '../../framework/body-limits.ts'
 import { type Endpoint, NO_PERMISSION, requires, viaRpc } from '../../framework/endpoint.ts'
 import { BLOCKING_PARAMS, CONSISTENCY_HEADERS, get, post, QUERY_HEADERS, READ_PARAMS } from '../common.ts'
+import { agentlessStatus } from './agentless.ts'
 import { autopilotConfiguration, autopilotState, serverHealth } from './autopilot.ts'
 import { backups } from './backups.ts'
 import { keyring } from './keyring.ts'
@@ -100,6 +101,12 @@ export const OPERATOR_ENDPOINTS: readonly Endpoint[] = [
     permission: viaRpc('Operator.AutopilotState'),
     parameters: ['dc'],
     response: 'AutopilotState',
+  }),
+  get('/v1/operator/agentless', agentlessStatus, {
+    summary: 'Read the status of leases, external checks and their checkers',
+    permission: viaRpc('Agentless.Status'),
+    parameters: ['dc'],
+    response: 'AgentlessStatus',
   }),
   get('/v1/operator/backups', backups, {
     summary: 'Read the status of scheduled backups',

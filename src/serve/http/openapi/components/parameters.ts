@@ -48,6 +48,8 @@ export const PARAMETERS = {
   global: present('Include all datacenters'),
   kind: parameter('Service kind: ingress-gateway, api-gateway, or empty for a regular service'),
   note: parameter('Output to store with the check'),
+  status: parameter('Status of the check; defaults to passing', { enum: ['passing', 'warning', 'critical'] }),
+  'service-id': parameter("With node: return only the checks of this instance, and the node's own"),
   'replace-existing-checks': parameter('true removes the checks of the service that are not in the request'),
   cas: parameter('Check-and-set: apply only if ModifyIndex equals this value; 0 only creates', integer),
   'expire-after': parameter('Delete the key after this time; a put without it clears the expiry', goDuration),
@@ -75,10 +77,10 @@ export const PARAMETERS = {
   debug: parameter('Any value other than 0 returns text instead of the binary format', integer),
   seconds: parameter('Duration of the profile in seconds', integer),
   node: parameter(
-    'Regular expression that selects the nodes that receive an event; in the health history, a node name; for callers, the name of one server',
+    'Regular expression that selects the nodes that receive an event; in the health history and the catalog, a node name; for callers, the name of one server',
   ),
   service: parameter(
-    'Regular expression on service names that selects the nodes that receive an event; in the health history, a service name',
+    'Regular expression on service names that selects the nodes that receive an event; in the health history and the catalog, a service name',
   ),
   recurse: present('Treat the key as a prefix'),
   keys: present('Return only the key names with this prefix'),

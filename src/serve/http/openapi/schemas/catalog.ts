@@ -18,6 +18,7 @@ import {
   anything,
   body,
   boolean,
+  choice,
   goDuration,
   integer,
   list,
@@ -128,6 +129,20 @@ export const CATALOG_SCHEMAS = {
   ServiceTags: map(list(string)),
   GatewayService: row(gatewayService, {
     optional: ['Port', 'Protocol', 'Hosts', 'CAFile', 'CertFile', 'KeyFile', 'SNI', 'FromWildcard', 'ServiceKind'],
+  }),
+  Monitors: object({ Monitors: list(ref('Monitor')), Truncated: boolean }),
+  Monitor: object({
+    Node: string,
+    CheckID: string,
+    ServiceID: string,
+    ServiceName: string,
+    Status: string,
+    Kind: choice('lease', 'probe'),
+    Checker: string,
+    LastAt: string,
+    NextAt: string,
+    DeregisterAt: string,
+    Problem: string,
   }),
   HealthHistory: object({
     Failing: list(object(TIMED_CHECK)),

@@ -71,6 +71,14 @@ export const OPERATOR_SCHEMAS = {
   }),
   ServiceUsage: row(serviceUsage, { as: { ConnectServiceInstances: map(integer) } }),
   TopReport: row(topReport),
+  AgentlessStatus: object({
+    Leader: string,
+    Leases: ref('MonitorTotals'),
+    Probes: ref('MonitorTotals'),
+    Checkers: list(ref('CheckerStatus')),
+  }),
+  MonitorTotals: object({ Enabled: boolean, Total: integer, RecentlyFailed: integer, DeregistrationPaused: boolean }),
+  CheckerStatus: object({ Node: string, Server: boolean, StandingDown: boolean, Running: integer, Waiting: integer }),
   BackupStatuses: list(ref('BackupStatus')),
   BackupStatus: object({
     Source: string,

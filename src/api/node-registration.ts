@@ -1,0 +1,70 @@
+/** Converts a service definition, as an agent takes it, to a registration on a catalog node without an agent. */
+import { EXTERNAL_NODE_META } from '../model/catalog/agentless.ts'
+import type { CheckDefinition, ServiceDefinition } from './agent.ts'
+import type { Catalog, CatalogCheck, CatalogRegistrationInput, NodeService } from './catalog.ts'
+import type { RequestOptions } from './client.ts'
+
+/** Only an agent runs these, and the catalog has no place for the thresholds. */
+const AGENT_ONLY = new Set([
+  ...['Args', 'DockerContainerID', 'AliasNode', 'AliasService', 'OSService'],
+  ...['SuccessBeforePassing', 'FailuresBeforeWarning', 'FailuresBeforeCritical'],
+])
+
+/**
+ * It creates a missing node, with the service's address and as an external node. An existing one stays as it is, so
+ * that the token needs no permission for it.
+ * @throws RangeError if the definition needs an agent
+ */
+export function nodeRegistration(node: string, definition: ServiceDefinition): CatalogRegistrationInput {
+  const { Name, Kind, Check, Checks = [], Connect, ...settings } = definition
+  if (Connect?.SidecarService) throw new RangeError('a sidecar service needs an agent: register the proxy separately')
+  const ID = definition.ID || Name
+  const checks = Check === undefined ? Checks : [Check, ...Checks]
+  return {
+    Node: node,
+    Address: definition.Address ?? '',
+    NodeMeta: EXTERNAL_NODE_META,
+    SkipNodeUpdate: true,
+    Service: {
+      ...settings,
+      ID,
+      Service: Name,
+      Kind: Kind as NodeService['Kind'],
+      Connect: { Native: Connect?.Native ?? false },
+    },
+    Checks: checks.map((check, at) => ({
+      ...catalogCheck(check),
+      // An agent's defaults. model/catalog/health.ts has them too, but would bring its field tables into the client.
+      CheckID: check.CheckID || `service:${ID}${checks.length > 1 ? `:${at + 1}` : ''}`,
+      Name: check.Name || `Service '${Name}' check`,
+      ServiceID: ID,
+    })),
+  }
+}
+
+function catalogCheck({ CheckID: _, Name: __, Notes, Status, ...run }: CheckDefinition): CatalogCheck {
+  const [unsupported] = Object.entries(run).find(([name, value]) => AGENT_ONLY.has(name) && value) ?? []
+  if (unsupported !== undefined) throw new RangeError(`a check with ${unsupported} needs an agent`)
+  if (!(run.TTL || run.HTTP || run.TCP || run.UDP || run.GRPC || run.H2PING))
+    throw new RangeError('a check needs one of TTL, HTTP, TCP, UDP, GRPC and H2PING')
+  return {
+    Notes,
+    Status: Status ?? 'critical',
+    // An agent defaults to TLS here, and the catalog does not.
+    Definition: run.H2PING ? { ...run, H2PingUseTLS: run.H2PingUseTLS ?? true } : run,
+  }
+}
+
+/** @throws RangeError if neither the service nor its node has an address at which clients could reach it */
+export async function requireAddress(
+  catalog: Catalog,
+  node: string,
+  { Address, SocketPath }: ServiceDefinition,
+  options?: RequestOptions,
+): Promise<void> {
+  if (Address || SocketPath) return
+  // The filter keeps the node's services out of the response.
+  const { value } = await catalog.nodeServices(node, { ...options, filter: 'ID == ""' })
+  if (value?.Node?.Address) return
+  throw new RangeError(`the service needs an address, since node "${node}" is unknown, unreadable or has none`)
+}
