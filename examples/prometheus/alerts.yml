@@ -81,6 +81,33 @@ groups:
         labels: { severity: warning }
         annotations: { summary: 'ACLs keep the node or services of {{ $labels.instance }} out of the catalog' }
 
+  # These need `proconsul.health_metrics` on the servers.
+  - name: consul-services
+    rules:
+      - alert: ConsulServiceNoHealthyInstance
+        # Only the leader reports. The range bridges an election, so that the alert neither resolves nor starts again.
+        expr: >-
+          max by (cluster, service_name) (max_over_time(consul_health_service_instances{status=~"passing|warning"}[1m])) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: '{{ $labels.service_name }} has no healthy instance in {{ $labels.cluster }}' }
+
+      - alert: ConsulServiceGone
+        # The last line requires a leader that reports all services.
+        expr: >-
+          max by (cluster, service_name) (max_over_time(consul_health_service_instances[1h])) > 0
+          unless on (cluster, service_name) consul_health_service_instances
+          and on (cluster) consul_health_omitted{kind="services"} == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: '{{ $labels.service_name }} is no longer registered in {{ $labels.cluster }}' }
+
+      - alert: ConsulHealthMetricsIncomplete
+        expr: max by (cluster, kind) (consul_health_omitted) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: 'The health metrics of {{ $labels.cluster }} leave out {{ $value }} {{ $labels.kind }}' }
+
   - name: consul-expiry
     rules:
       - alert: ConsulCertificateExpiring

@@ -4,3 +4,9 @@ bootstrap_expect = 3
 ports {
   http = -1
 }
+
+proconsul {
+  health_metrics {
+    enabled = true
+  }
+}

@@ -8,6 +8,10 @@ import { anchor, byName, code, codes, escaped, grouped, type Page, page, table }
 const SUBJECTS = (
   [
     ['Cluster health', /^(autopilot|server|members|backup|exception|limit|version)\b/],
+    [
+      'Service health',
+      /^(catalog\.service(s|\.node\.healthy)|health\.(omitted|\w+\.(instances|status))|service\.\w+)$/,
+    ],
     ['Raft', /^raft\./],
     ['Leader tasks', /^(leader|session_ttl)\./],
     ['State store', /^(state|fsm)\./],
@@ -88,6 +92,9 @@ export function metricPages(): Page[] {
       ...subjects.flatMap(([{ title }, members]) => [
         `## ${title}`,
         title === 'Host' ? 'Reported only with `telemetry.enable_host_metrics`.' : '',
+        title === 'Service health'
+          ? 'Reported only by the leader, with [`proconsul.health_metrics`](telemetry.md#service-health).'
+          : '',
         table(['name', 'type', 'unit', 'labels', 'meaning'], members.map(row)),
       ]),
       '## Legacy names',

@@ -24,6 +24,7 @@ import { Snapshots } from './dispatch/snapshots.ts'
 import type { Pools } from './gossip/pools.ts'
 import { openPools } from './gossip/pools.ts'
 import { grpcServices } from './grpc/open.ts'
+import { healthMetricsDuty } from './leader/health-metrics.ts'
 import { keyExpiryDuty } from './leader/kv-expiry.ts'
 import { openLeader } from './leader/open.ts'
 import type { NodeDeps, RunningNode } from './node.ts'
@@ -120,6 +121,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     keyExpiry,
     monitor,
     backups,
+    disposables.adopt(healthMetricsDuty(agent, raft.store), stop),
     { start: local.leaderChanged, stop() {} },
   ]
   const leader = openLeader(agent, { raft, pools, forwarding, dispatch, serialize, internalToken, duties })

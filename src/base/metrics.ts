@@ -122,6 +122,27 @@ export interface Interval {
  */
 export type Tap = (series: Series, value: number) => void
 
+/** One series of a collected gauge. */
+export interface GaugeValue {
+  labels: Labels
+  value: number
+  /** What a token must be allowed to read to see the series. */
+  service?: string
+  node?: string
+}
+
+/** A gauge of the whole datacenter, with too many series to register or to read in one tick. Its name has no hostname. */
+export interface CollectedGauges {
+  name: string
+  help: string
+  /** False if only Prometheus gets it. */
+  isPushed: boolean
+  /** Short and immutable lists. One that has not changed is the same object in the next collection. */
+  batches: readonly (readonly GaugeValue[])[]
+}
+
+export type Collector = () => Promise<readonly CollectedGauges[]>
+
 /** Naming and filtering rules. */
 export interface MetricsNaming {
   /** "" for none. */
@@ -230,6 +251,7 @@ class SeriesState implements Series, Instrument {
 export class Registry implements Metrics {
   readonly #seriesByKey = new Map<string, SeriesState>()
   readonly #taps: Tap[] = []
+  readonly #collectors: Collector[] = []
   readonly #help = new Map<string, string>()
   /** Cache of the allowed series sorted by name; undefined when invalidated. */
   #sorted: readonly SeriesState[] | undefined
@@ -307,6 +329,20 @@ export class Registry implements Metrics {
 
   tap(tap: Tap): void {
     this.#taps.push(tap)
+  }
+
+  addCollector(collector: Collector): void {
+    this.#collectors.push(collector)
+  }
+
+  /** The allowed gauges of all collectors, under their full names. They are not part of `series` or of intervals. */
+  async collected(): Promise<CollectedGauges[]> {
+    const all = await Promise.all(this.#collectors.map((collect) => collect()))
+    const { prefix } = this.#naming
+    return all
+      .flat()
+      .map((gauges) => (prefix === '' ? gauges : { ...gauges, name: `${prefix}.${gauges.name}` }))
+      .filter(({ name }) => isAllowed(name, this.#naming))
   }
 
   /** Finishes the current interval. Call it at multiples of INTERVAL_MS. */

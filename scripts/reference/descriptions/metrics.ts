@@ -1,9 +1,11 @@
 /** What the reference says of metrics beyond agent/telemetry/descriptions.ts, which every agent loads. */
 import type { Descriptions } from '../../../src/base/metrics.ts'
+import { HEALTH_GAUGES } from '../../../src/core/store/catalog/health-series.ts'
 
 /** Metrics that exist only once they have a value. A part in capitals is variable. */
 export const FURTHER_METRICS: Descriptions = {
   gauge: {
+    ...Object.fromEntries(Object.entries(HEALTH_GAUGES).map(([name, { help }]) => [name, help])),
     process_max_fds:
       'Limit on open file descriptors. Like all `process_*`, only in Prometheus, and without the prefix.',
     process_open_fds: 'Open file descriptors.',
@@ -51,6 +53,7 @@ export const UNITS: readonly (readonly [RegExp, string])[] = [
   [/[._]bytes$|^host\.(disk|memory)|^memberlist\.(size|(tcp|udp)\.(sent|received))|^serf\.msgs/, 'bytes'],
   [/_utilization$/, '0 to 1'],
   [/\.(healthy|status|isLeader|cert_renewal_failure)$/, '0 or 1'],
+  [/^service\./, 'always 1'],
   [/[._]index$/, 'Raft index'],
   [/^(serf|memberlist)\.queue\./, 'count'],
 ]
@@ -70,6 +73,13 @@ export const LABELS: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^client\.rpc\.failed/, ['server']],
   [/^fsm\.(?!persist|register|deregister|txn|autopilot|coordinate)/, ['op']],
   [/^grpc\.server\./, ['server_type']],
+  [/^catalog\.service\.node\.healthy/, ['node', 'service_id', 'service_name']],
+  [/^health\.node\.status/, ['check', 'node', 'status']],
+  [/^health\.omitted/, ['kind']],
+  [/^health\.service\.instances/, ['service_name', 'status']],
+  [/^health\.service\.status/, ['check', 'node', 'service_id', 'service_name', 'status']],
+  [/^service\.checks/, ['check_id', 'check_name', 'node', 'service_id', 'service_name']],
+  [/^service\.tag/, ['node', 'service_id', 'tag']],
   [/^host\.cpu\./, ['cpu']],
   [/^host\.disk\./, ['path']],
   [/^leaf_certs\.cert_expiry/, LEAF],

@@ -1,6 +1,8 @@
 /** The `telemetry` block. Source: Consul's agent/config/builder.go, lib/telemetry.go. */
 import { quoteGo } from '../../base/go-quote.ts'
 import { type Millis, NANOS_PER_MS, type Nanos } from '../../base/units.ts'
+import type { HealthGaugeSettings } from '../../core/store/catalog/health-gauges.ts'
+import { ConfigError } from './error.ts'
 
 export interface TelemetryConfig {
   /** telemetry.metrics_prefix; "" for none. */
@@ -25,6 +27,8 @@ export interface TelemetryConfig {
   /** URL of an OpenTelemetry collector, "" for none. */
   otlpEndpoint: string
   certificate: CertificateTelemetry
+  /** The block `proconsul.health_metrics`. */
+  health: HealthGaugeSettings & { enabled: boolean }
 }
 
 /** The block `telemetry.certificate`. Source: the documentation of Consul 2.0. */
@@ -80,6 +84,7 @@ export function buildTelemetry(read: Reader, warnings: string[]): TelemetryConfi
     dogstatsdTags: read.list('telemetry.dogstatsd_tags'),
     retryFailedConnection: read.isEnabled('telemetry.retry_failed_connection'),
     hostMetrics: read.isEnabled('telemetry.enable_host_metrics'),
+    health: buildHealthMetrics(read),
     certificate: {
       enabled: read.isEnabled('telemetry.certificate.enabled'),
       cacheMs: read.duration('telemetry.certificate.cache_duration') / NANOS_PER_MS,
@@ -88,5 +93,22 @@ export function buildTelemetry(read: Reader, warnings: string[]): TelemetryConfi
       infoDays: read.integer('telemetry.certificate.info_threshold_days'),
       excludeAutoRenewable: read.isEnabled('telemetry.certificate.exclude_auto_renewable'),
     },
+  }
+}
+
+function buildHealthMetrics(read: Reader): TelemetryConfig['health'] {
+  const limit = (key: string) => {
+    const value = read.integer(key)
+    if (value < 1) throw new ConfigError(`${key} cannot be ${value}. Must be positive`)
+    return value
+  }
+  const services = read.list('proconsul.health_metrics.services')
+  return {
+    enabled: read.isEnabled('proconsul.health_metrics.enabled'),
+    services: services.length === 0 ? ['*'] : services,
+    excludedServices: read.list('proconsul.health_metrics.exclude_services'),
+    servicesMax: limit('proconsul.health_metrics.max_services'),
+    perInstance: read.isEnabled('proconsul.health_metrics.per_instance'),
+    instanceSeriesMax: limit('proconsul.health_metrics.max_instance_series'),
   }
 }

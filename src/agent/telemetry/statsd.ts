@@ -7,9 +7,11 @@
 import { isIP } from 'node:net'
 import { type Limit, limitReporter } from '../../base/limits.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { INTERVAL_MS, type Registry, type Series } from '../../base/metrics.ts'
+import { type CollectedGauges, INTERVAL_MS, type Registry, type Series } from '../../base/metrics.ts'
+import { Pace, type Slices } from '../../base/slices.ts'
 import type { Address, Cancel, Host, UdpPort } from '../../host/host.ts'
 import { loadLibc, openDatagrams, unixAddress } from '../../host/net/unix-datagram.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 
 /** Maximum datagram size, below common MTUs, and the flush interval. */
 const DATAGRAM_BYTES_MAX = 1400
@@ -35,10 +37,13 @@ interface Outgoing extends Frame {
 }
 /** Durations are rounded to microseconds to keep lines short. */
 const ROUNDING = 1000
-type Format = (series: Series) => Frame
+type Named = Pick<Series, 'name' | 'nameWithoutHost' | 'kind' | 'labels'>
+type Format = (series: Named) => Frame
+/** The cost of a collected gauge's line, in units of `Pace`. */
+const LINE_UNITS = 4
 
 /** Labels are appended to the name, since plain statsd has none. */
-export function statsdFormat({ name, kind, labels }: Series): Frame {
+export function statsdFormat({ name, kind, labels }: Named): Frame {
   const parts = [name, ...Object.values(labels)].map((part) => part.replaceAll(/[:\s|@]/g, '_'))
   return { name, head: `${parts.join('.')}:`, tail: `|${KINDS[kind]}\n` }
 }
@@ -95,16 +100,39 @@ function bufferLines(registry: Registry, host: Host, format: Format, send: (line
     cancelFlush ??= host.wake(host.now() + FLUSH_MS, flush)
   }
   registry.tap(add)
+  const closing = { aborted: false }
+  function* writeCollected(collected: readonly CollectedGauges[]): Slices<void> {
+    const pace = new Pace()
+    for (const { name, isPushed, batches } of collected) {
+      for (const batch of isPushed ? batches : []) {
+        for (const { labels, value } of batch)
+          write(format({ name, nameWithoutHost: name, kind: 'gauge', labels }), value)
+        if (pace.due(batch.length * LINE_UNITS)) yield
+      }
+    }
+    flush()
+  }
+  async function sendCollected(): Promise<void> {
+    try {
+      const collected = await registry.collected()
+      if (collected.length > 0 && !closing.aborted)
+        await schedulerOf(host).run(writeCollected(collected), closing, 'background')
+    } catch (error) {
+      if (!closing.aborted) host.log.error('failed to collect the health metrics', { error: messageOf(error) })
+    }
+  }
   let cancelGauges: Cancel = () => {}
   const sendGauges = () => {
     for (const series of registry.series()) {
       const value = series.kind === 'gauge' ? series.read() : Number.NaN
       if (!Number.isNaN(value)) add(series, value)
     }
+    void sendCollected()
     cancelGauges = host.wake(host.now() + INTERVAL_MS, sendGauges)
   }
   sendGauges()
   return () => {
+    closing.aborted = true
     cancelGauges()
     flush()
     cancelFlush?.()

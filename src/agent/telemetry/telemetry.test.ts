@@ -23,6 +23,14 @@ const MSG_DONTWAIT = 0x40
 
 const CONFIG: TelemetryConfig = {
   certificate: CERTIFICATE_TELEMETRY,
+  health: {
+    enabled: false,
+    services: [],
+    excludedServices: [],
+    servicesMax: 1,
+    perInstance: false,
+    instanceSeriesMax: 1,
+  },
   prefix: 'consul',
   disableHostname: true,
   allow: [],
@@ -89,6 +97,23 @@ test('DogStatsD receives labels as tags, after the configured tags', async (t) =
   const { registry } = await started(t, { dogstatsdAddress: server.address, dogstatsdTags: ['env:test'] })
   registry.sample('fsm.kvs', { op: 'set' }).add(2)
   await server.until(/^consul\.fsm\.kvs:2\|ms\|#env:test,op:set$/)
+})
+
+test('collected gauges are pushed without the hostname, unless they are filtered or only for Prometheus', async (t) => {
+  const server = await datagrams(t)
+  const timers: (() => void)[] = []
+  const wake: Host['wake'] = (_, run) => {
+    timers.push(run)
+    return () => {}
+  }
+  const config = { statsdAddress: server.address, disableHostname: false, block: ['consul.blocked'] }
+  const { registry } = await started(t, config, { wake })
+  const batches = Array.from({ length: 300 }, (_, value) => [{ labels: { service_name: `a:b|${value}` }, value }])
+  const names = ['scraped', 'blocked', 'pushed']
+  registry.addCollector(async () => names.map((name) => ({ name, help: '', isPushed: name !== 'scraped', batches })))
+  for (const run of timers.splice(0)) run()
+  const lines = await server.until(/^consul\.pushed\.a_b_299:299\|g$/)
+  assert.deepEqual(new Set(lines.flatMap((line) => /(\w+)\.a_b_/.exec(line)?.[1] ?? [])), new Set(['pushed']))
 })
 
 const library = loadLibc()

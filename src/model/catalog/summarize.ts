@@ -158,6 +158,11 @@ function* sidecarSeverities(instances: readonly CheckServiceNode[], slice: Slice
 
 const instanceKey = ({ Node }: CheckServiceNode, id: string) => `${Node.PeerName ?? ''}\0${Node.Node}\0${id}`
 
+/** The worst state of an instance's own checks and those of its node. */
+export function stateOf(instance: CheckServiceNode): (typeof STATES)[number] {
+  return STATES[severityOf(instance)]!
+}
+
 /** @returns the index in `STATES` */
 function severityOf({ Checks }: CheckServiceNode): number {
   let worst = 0

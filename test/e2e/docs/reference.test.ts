@@ -24,7 +24,10 @@ suite('the reference and a running agent', () => {
       enable_host_metrics: true,
       prefix_filter: ['+consul.rpc.server.call'],
     }
-    agent = await startTestAgent({ config: { node_name: 'a', telemetry, check: { name: 'alive', ttl: '1h' } } })
+    const proconsul = { health_metrics: { enabled: true, per_instance: true } }
+    agent = await startTestAgent({
+      config: { node_name: 'a', telemetry, proconsul, check: { name: 'alive', ttl: '1h' } },
+    })
     consul = connect({ address: agent.http })
     await consul.catalog.register({
       Node: 'n',

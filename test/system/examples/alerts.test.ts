@@ -16,7 +16,11 @@ const DAY_SECONDS = 86_400
 const steady = (value: number) => `${value}+0x30`
 const rising = (perMinute: number) => `0+${perMinute}x30`
 
-/** The series of a healthy leader. A second label, if any, follows the name. */
+const web = (status: string, instance = 'a') =>
+  `consul_health_service_instances service_name="web",status="${status}",instance="${instance}"`
+const OMITTED = 'consul_health_omitted kind="services"'
+
+/** The series of a healthy leader. Further labels, if any, follow the name. */
 const HEALTHY: Record<string, string> = {
   up: steady(1),
   consul_server_isLeader: steady(1),
@@ -38,6 +42,8 @@ const HEALTHY: Record<string, string> = {
   consul_backup_age: steady(0),
   'consul_backup_age source="servers"': steady(3000),
   consul_peering_healthy: steady(0),
+  [web('passing')]: steady(2),
+  [OMITTED]: steady(0),
 }
 
 const FAULTS: [alerts: string[], series: Record<string, string>][] = [
@@ -62,6 +68,14 @@ const FAULTS: [alerts: string[], series: Record<string, string>][] = [
   [['ConsulNoRecentBackup'], { 'consul_backup_age source="servers"': steady(DAY_SECONDS) }],
   [['ConsulNoRecentBackup'], { 'consul_backup_age source="servers"': '_' }],
   [['ConsulPeeringDown'], { 'consul_peering_healthy peer_name="east"': steady(0) }],
+  [['ConsulServiceNoHealthyInstance'], { [web('passing')]: '2+0x20 0+0x9', [web('critical')]: '0+0x20 2+0x9' }],
+  [[], { [web('passing')]: steady(0), [web('warning')]: steady(1) }],
+  // Elections: one during an outage, one with a former leader that cannot be scraped, and one that does not end.
+  [['ConsulServiceNoHealthyInstance'], { [web('passing')]: '0+0x29 stale', [web('passing', 'b')]: '_x30 0' }],
+  [[], { [web('passing')]: '0+0x26', [web('passing', 'b')]: '_x28 2+0x2' }],
+  [[], { [web('passing')]: '2+0x10 stale', [OMITTED]: '0+0x10 stale' }],
+  [['ConsulServiceGone'], { [web('passing')]: '2+0x10 stale' }],
+  [['ConsulHealthMetricsIncomplete'], { [web('passing')]: '2+0x10 stale', [OMITTED]: steady(1) }],
 ]
 
 const { groups }: { groups: { rules: { alert: string; labels: { severity: string } }[] }[] } = parse(
@@ -90,7 +104,8 @@ test('promtool accepts the files, and each fault fires its alerts', {
     interval: '1m',
     input_series: Object.entries({ ...HEALTHY, ...changed }).map(([key, values]) => {
       const [name, label = ''] = key.split(' ')
-      return { series: `${name}{job="consul",cluster="dc1",role="server",instance="a",${label}}`, values }
+      const instance = label.includes('instance=') ? '' : 'instance="a",'
+      return { series: `${name}{job="consul",cluster="dc1",role="server",${instance}${label}}`, values }
     }),
     promql_expr_test: [
       {

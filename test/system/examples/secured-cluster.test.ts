@@ -75,7 +75,8 @@ test('Prometheus scrapes it, and alerts on real faults', { skip: !PROMETHEUS && 
   await until('followers also report the tolerance', async () => (await query(tolerant)).length === 3)
   await untilFiring('ConsulNoRecentBackup')
 
-  // Fix that, and cause other faults: a peer that never connects, a body over its limit, and a stopped server.
+  // Fix that, and cause other faults: a peer that never connects, a body over its limit, a failed service and a
+  // stopped server.
   const backups = `proconsul { snapshot_agent { local_storage { path = "${cluster.directory}/backups" } } }`
   for (const node of ['server-1', 'server-2', 'server-3']) {
     writeFileSync(join(cluster.directory, node, 'backups.hcl'), backups)
@@ -83,8 +84,19 @@ test('Prometheus scrapes it, and alerts on real faults', { skip: !PROMETHEUS && 
   }
   await shell.shows('consul peering generate-token -name=absent >/dev/null 2>&1 && echo generated', 'generated')
   await shell.shows(`head -c 600000 /dev/zero | consul kv put big - 2>&1 | grep -o 'too large'`, 'too large')
+  // The check is critical until its first update. The name needs escaping.
+  const service = join(cluster.directory, 'failed.json')
+  const name = 'a "b" \\ c\r\n} 1'
+  writeFileSync(service, JSON.stringify({ service: { id: 'failed', name, check: { ttl: '1h' } } }))
+  await shell.must(`consul services register ${service}`)
   await shell.must(killServer!)
-  await untilFiring('ConsulAgentDown', 'ConsulLimitReached', 'ConsulNoFailureTolerance', 'ConsulPeeringDown')
+  const unhealthy = 'ConsulServiceNoHealthyInstance'
+  await untilFiring('ConsulAgentDown', 'ConsulLimitReached', 'ConsulNoFailureTolerance', 'ConsulPeeringDown', unhealthy)
+  const alerts = await query(`ALERTS{alertname="${unhealthy}"}`)
+  assert.deepEqual(
+    alerts.map(({ metric }) => metric.service_name),
+    [name],
+  )
 
   // NaN fails every comparison, so a series that only ever had it does not count.
   for (const metric of new Set(readPage('examples/prometheus/alerts.yml').match(/\bconsul_\w+/g)))

@@ -31,6 +31,32 @@ export const TELEMETRY_KEYS = [
     'telemetry.certificate.exclude_auto_renewable',
     'Omits certificates that renew automatically from the report and the leaf gauges, unless their renewal fails.',
   ),
+  boolean(
+    'proconsul.health_metrics.enabled',
+    'The leader reports [instances per service and status](telemetry.md#service-health).',
+    { reload: 'telemetry' },
+  ),
+  stringList(
+    'proconsul.health_metrics.services',
+    'Services to report; `*` matches any text. One that is listed by its full name is reported even without instances.',
+    { defaultText: 'all', reload: 'telemetry' },
+  ),
+  stringList('proconsul.health_metrics.exclude_services', 'Services not to report, such as `*-sidecar-proxy`.', {
+    reload: 'telemetry',
+  }),
+  integer('proconsul.health_metrics.max_services', 'Maximum number of reported services. Each has four series.', {
+    fallback: 2000,
+    reload: 'telemetry',
+  }),
+  boolean(
+    'proconsul.health_metrics.per_instance',
+    "Also reports consul_exporter's series for each instance and check, to Prometheus.",
+    { reload: 'telemetry' },
+  ),
+  integer('proconsul.health_metrics.max_instance_series', 'Maximum number of series that `per_instance` adds.', {
+    fallback: 50_000,
+    reload: 'telemetry',
+  }),
   string('telemetry.circonus_api_app', 'Application name for the Circonus API token.', { inactive: MISSING.CIRCONUS }),
   string('telemetry.circonus_api_token', 'Circonus API token.', { inactive: MISSING.CIRCONUS }),
   string('telemetry.circonus_api_url', 'Base URL of the Circonus API.', { inactive: MISSING.CIRCONUS }),

@@ -72,6 +72,16 @@ export class PerService<T> {
   }
 }
 
+/** The name of each service that has instances, by lower-case name in ascending order. */
+export function* serviceNames(txn: ReadTxn, slice: SliceCounter): Slices<Map<string, string>> {
+  const names = new Map<string, string>()
+  for (let name = nextName(txn); name !== undefined; name = nextName(txn, name)) {
+    names.set(fold(name), name)
+    if (slice.full(NAME_BYTES)) yield
+  }
+  return names
+}
+
 function nextName(txn: ReadTxn, previous?: string): string | undefined {
   const [row] = txn.by('services-by-name', '', previous === undefined ? undefined : serviceNamePrefix(previous))
   return row && nameStem(row.Service.Service)

@@ -10,12 +10,13 @@ import { permitAgent } from '../../framework/permit.ts'
 import { openAgentStream } from '../../framework/stream.ts'
 
 export async function metrics(exchange: Exchange): Promise<HttpResponse> {
-  await permitAgent(exchange, 'read')
+  const authorizer = await permitAgent(exchange, 'read')
   const { backend, context, params } = exchange
   if (params.get('format') === 'prometheus' || prefersPrometheus(exchange)) {
     if (!context.prometheus) return plain(415, 'Prometheus is not enabled since its retention time is not positive')
     const { prometheusText } = await import('./prometheus.ts')
-    const body = prometheusText(backend.registry.series())
+    const collected = await backend.registry.collected()
+    const body = prometheusText(backend.registry.series(), collected, authorizer)
     return { status: 200, headers: ['Content-Type', 'text/plain; version=0.0.4; charset=utf-8'], body }
   }
   return jsonCompact(exchange, intervalJson(backend.registry.latest()))

@@ -2,7 +2,8 @@
  * Formats the agent's metrics in the Prometheus text format 0.0.4, with cumulative totals and quantiles over the last
  * 10 to 20 seconds. Names follow github.com/armon/go-metrics, prometheus/prometheus.go.
  */
-import { type Labels, quantiles, type Series } from '../../../../base/metrics.ts'
+import { type CollectedGauges, type GaugeValue, type Labels, quantiles, type Series } from '../../../../base/metrics.ts'
+import type { Authorizer } from '../../../../core/acl/authorizer.ts'
 import { processText } from '../../../../host/process/prometheus.ts'
 
 const TYPES = { gauge: 'gauge', counter: 'counter', sample: 'summary' }
@@ -14,14 +15,46 @@ const SERIES_PER_TICK = 250
 const SAMPLE_COST = 25
 
 /** @param list sorted by name */
-export function* prometheusText(list: readonly Series[]): Generator<string> {
+export function* prometheusText(
+  list: readonly Series[],
+  collected: readonly CollectedGauges[],
+  authorizer: Authorizer,
+): Generator<string> {
   yield* formatSeries(list, ({ name }) => name)
   // Also write gauges without the host name prefix, which dashboards query. Consul lists those but never sets them.
   const hosted = list.filter(
     ({ kind, name, nameWithoutHost, help }) => kind === 'gauge' && help !== '' && name !== nameWithoutHost,
   )
   yield* formatSeries(hosted, ({ nameWithoutHost }) => nameWithoutHost)
+  for (const gauges of collected) yield* formatCollected(gauges, authorizer)
   yield processText()
+}
+
+/** The text after the name for each value of a batch, kept until the batch changes. */
+const lineEnds = new WeakMap<readonly GaugeValue[], string[]>()
+
+function* formatCollected(gauges: CollectedGauges, authorizer: Authorizer): Generator<string> {
+  const name = metricName(gauges.name)
+  const mayRead = ({ service, node }: GaugeValue) =>
+    (service === undefined || authorizer.allowed('service', 'read', service)) &&
+    (node === undefined || authorizer.allowed('node', 'read', node))
+  let text = `# HELP ${name} ${gauges.help}\n# TYPE ${name} gauge\n`
+  let work = 0
+  for (const batch of gauges.batches) {
+    const ends = lineEnds.get(batch) ?? batch.map(({ labels, value }) => `${labelText(labels)} ${value}\n`)
+    lineEnds.set(batch, ends)
+    for (const [i, gauge] of batch.entries()) if (authorizer.all || mayRead(gauge)) text += name + ends[i]
+    work += batch.length
+    if (work < SERIES_PER_TICK) continue
+    work = 0
+    yield text
+    text = ''
+  }
+  yield text
+}
+
+function metricName(name: string): string {
+  return name.replaceAll(/[^a-zA-Z0-9_:]/g, '_')
 }
 
 function* formatSeries(list: readonly Series[], nameOf: (series: Series) => string): Generator<string> {
@@ -31,7 +64,7 @@ function* formatSeries(list: readonly Series[], nameOf: (series: Series) => stri
   for (const [i, series] of list.entries()) {
     const value = currentValue(series)
     if (value === undefined && !(series.isDescribed && isAlone(list, i))) continue
-    const name = nameOf(series).replaceAll(/[^a-zA-Z0-9_:]/g, '_')
+    const name = metricName(nameOf(series))
     if (name !== last) {
       text += `# HELP ${name} ${series.help === '' ? name : series.help}\n# TYPE ${name} ${TYPES[series.kind]}\n`
     }
