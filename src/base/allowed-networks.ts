@@ -4,12 +4,14 @@
  */
 import { hexOfIp, parseIp } from './ip.ts'
 
-/** Both families share one space of 128 bits, in which IPv4 has its mapped form. An address is a network of length 128. */
+/** Both families share one space of 128 bits, in which IPv4 has its mapped form. An address is a network of one. */
 interface Network {
-  bits: bigint
-  length: number
+  first: bigint
+  last: bigint
 }
 
+/** ::ffff:0.0.0.0 */
+const MAPPED_START = 0xffff_0000_0000
 const IPV4 = networkOf('0.0.0.0/0')
 
 /** An address in one of these ranges is allowed only by a listed network that lies inside the range. */
@@ -40,8 +42,8 @@ export class AllowedNetworks {
     const host = addressOf(address.includes(':') ? address.split('%', 1)[0]! : address)
     if (host === undefined) return false
     if (TRANSLATED.some((prefix) => contains(prefix, host))) {
-      const target = { bits: IPV4.bits | BigInt.asUintN(32, host.bits), length: 128 }
-      if (SPECIAL.some((range) => contains(range, target))) return false
+      const target = IPV4.first | BigInt.asUintN(32, host.first)
+      if (SPECIAL.some((range) => contains(range, { first: target, last: target }))) return false
     }
     // An IPv6 network, even ::/0, includes no IPv4 address.
     const ranges = [IPV4, ...SPECIAL].filter((range) => contains(range, host))
@@ -50,7 +52,7 @@ export class AllowedNetworks {
 }
 
 function contains(outer: Network, inner: Network): boolean {
-  return inner.length >= outer.length && (outer.bits ^ inner.bits) >> BigInt(128 - outer.length) === 0n
+  return outer.first <= inner.first && inner.last <= outer.last
 }
 
 function networkOf(cidr: string): Network {
@@ -60,12 +62,14 @@ function networkOf(cidr: string): Network {
   if (address === undefined || length > 128) {
     throw new Error(`invalid network ${JSON.stringify(cidr)}: use CIDR notation, such as 10.0.0.0/8 or 10.1.2.3/32`)
   }
-  return { bits: address.bits, length }
+  const hostBits = (1n << BigInt(128 - length)) - 1n
+  return { first: address.first & ~hostBits, last: address.first | hostBits }
 }
 
 function addressOf(text: string): Network | undefined {
   // A part of a dotted quad with a leading zero is octal to some parsers and decimal to others.
   const ip = /(?:^|[:.])0\d+\.|\.0\d/.test(text) ? undefined : parseIp(text)
   if (ip === undefined) return undefined
-  return { bits: BigInt(`0x${typeof ip === 'number' ? 'ffff' : ''}${hexOfIp(ip)}`), length: 128 }
+  const bits = BigInt(typeof ip === 'number' ? MAPPED_START + ip : `0x${hexOfIp(ip)}`)
+  return { first: bits, last: bits }
 }
