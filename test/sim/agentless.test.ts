@@ -344,6 +344,26 @@ suite('external checks', () => {
     model.until(() => statusOf(model, instance) === 'critical', 4_000)
   })
 
+  test('a probe with TLS counts as ten, and they start evenly', () => {
+    const model = new AgentlessModel(1)
+    model.addChecker('only')
+    const instances = addMany(model, 'probe', 300, { periodMs: 1_000, definition: { TCPUseTLS: true } })
+    model.run(6_000)
+    const starts = instances.flatMap(({ probes }) => probes.map(({ at }) => at))
+    assert.ok(starts.length > 500 && starts.length <= 610, `${starts.length} probes`)
+    const tenths = Map.groupBy(starts, (at) => Math.floor(at / 100))
+    assert.ok([...tenths.values()].every(({ length }) => length <= 16))
+  })
+
+  test('a huge definition is not handed out, and its check says so', () => {
+    const model = new AgentlessModel(1)
+    model.addChecker('only')
+    const huge = model.add('a', 'probe', { mayFail: true, definition: { Body: 'x'.repeat(20_000) } })
+    model.run(20_000)
+    assert.deepEqual([huge.probes, statusOf(model, huge), model.writes], [[], 'critical', 1])
+    assert.match(model.check(huge)!.Output, /limited to 16 KiB/)
+  })
+
   test('a checker keeps to its rate, and every check gets its turn', () => {
     const model = new AgentlessModel(1)
     model.addChecker('slow', { perSecond: 10 })

@@ -39,6 +39,8 @@ export interface Instance {
   periodMs: number
   deregisterAfterMs: number
   meta: Record<string, string>
+  /** Further fields of the check's definition. */
+  definition?: object
   /** It answers probes, or sends renewals. */
   isUp: boolean
   /** It has been down, or cut off, since it was last seen passing. */
@@ -141,13 +143,14 @@ export class AgentlessModel {
     return instance
   }
 
-  register({ name, kind, periodMs, deregisterAfterMs, meta }: Instance, Status = 'passing'): void {
+  register({ name, kind, periodMs, deregisterAfterMs, meta, definition }: Instance, Status = 'passing'): void {
     if (!this.hasLeader) return
     const period = periodMs * NANOS_PER_MS
     const Definition = {
       ...NO_DEFINITION,
       ...(kind === 'lease' ? { TTL: period } : { TCP: name, Interval: period, Timeout: 300 * NANOS_PER_MS }),
       DeregisterCriticalServiceAfter: deregisterAfterMs * NANOS_PER_MS,
+      ...definition,
     }
     const Checks = [aCheck({ Node: name, CheckID: 'c', ServiceID: 's', Status, Definition })]
     const Service = aService({ ID: 's', Service: 'web' })
@@ -296,7 +299,10 @@ export class AgentlessModel {
   }
 
   #apply({ command, settle }: Entry): void {
-    const { result, changes } = this.store.apply(this.store.applied + 1, decodeCommand(encodeCommand(command)))
+    const { result, changes } = this.store.apply(
+      this.store.applied + 1,
+      decodeCommand(encodeCommand(command)) as Command,
+    )
     if (settle === undefined) return
     this.writes += 1
     if (changes.length === 0) this.conflicts += 1

@@ -4,7 +4,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import { type CheckerSettings, EXTERNAL_NODE_META } from '../../model/catalog/agentless.ts'
 import type { ProbeCredentials } from '../../model/catalog/check-settings.ts'
-import { CertificateReader } from './certificates.ts'
+import { CertificateReader, isValidFor } from './certificates.ts'
 import type { Reader } from './reader.ts'
 import type { TlsBuildInput, TlsConfig } from './tls.ts'
 
@@ -77,8 +77,11 @@ export function buildExternalChecks(
     keyFile: text('key_file'),
   })
   // Whoever registers a check chooses its request, and could otherwise send it to the cluster as this agent.
-  if (key !== '' && [own.internalRpc, own.https, own.grpc].some(({ options }) => options.key === key))
-    problems.push(`${CHECKS}.cert_file cannot be the agent's own certificate: create one for the checks`)
+  const isOwn = [own.internalRpc, own.https, own.grpc].some(({ options }) => leafOf(options.cert) === leafOf(cert))
+  if (cert !== '' && (isOwn || isValidFor(cert, files.serverName))) {
+    const advice = 'create one for the checks, from another CA'
+    problems.push(`${CHECKS}.cert_file cannot be the agent's own certificate, or that of a server: ${advice}`)
+  }
   return {
     allowedNetworks,
     settings: {
@@ -91,4 +94,9 @@ export function buildExternalChecks(
     token: text('token'),
     credentials: { ca, cert, key },
   }
+}
+
+/** The first certificate of a chain in PEM, however its lines are broken. */
+function leafOf(chain: string): string {
+  return chain.split('-----END')[0]!.replace(/\s/g, '')
 }

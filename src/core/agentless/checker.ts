@@ -14,6 +14,7 @@ import {
   REPORTS_MAX,
 } from '../../model/catalog/agentless.ts'
 import type { ProbeResult } from '../../model/catalog/check-settings.ts'
+import { probeCost } from './definition.ts'
 
 /** Each probe holds a file descriptor. */
 export const RUNNING_MAX = 4_096
@@ -24,6 +25,9 @@ const BACKOFF: BackoffPolicy = { firstMs: 200, maxMs: 2_000 }
 const PROMPT_MS: Millis = 20
 /** Probes that start in one tick, which then takes about 3 ms. */
 const STARTS_MAX = 16
+/** The rate limit's burst, and the work that is fetched ahead, as times at the full rate. */
+const BURST_MS: Millis = 50
+const BACKLOG_MS: Millis = 500
 
 export type Progress = Pick<PollRequest, 'Epoch' | 'Sequence' | 'Capacity' | 'Reports'>
 
@@ -52,20 +56,18 @@ export class CheckerCore implements Core<CheckerInput, CheckerEffect> {
   #epoch = ''
   #sequence = 0
   #lastId = 0
-  #allowance: number
-  #lastInputAt: Instant
+  /** The cost of the jobs that wait. */
+  #backlog = 0
+  /** By the rate limit, no probe starts before. */
+  #freeAt: Instant = -Infinity
   #lastTickAt: Instant = -Infinity
 
   constructor(now: Instant, perSecond: number) {
     this.#perSecond = perSecond
-    this.#allowance = perSecond
     this.#pollAt = now
-    this.#lastInputAt = now
   }
 
   step(now: Instant, input: CheckerInput | Tick): void {
-    this.#allowance = Math.min(this.#perSecond, this.#allowance + ((now - this.#lastInputAt) * this.#perSecond) / 1_000)
-    this.#lastInputAt = now
     switch (input.kind) {
       case 'reply':
         return input.poll === this.#poll?.id ? this.#receive(now, input.reply) : undefined
@@ -83,14 +85,18 @@ export class CheckerCore implements Core<CheckerInput, CheckerEffect> {
   }
 
   wakeAt(): Instant {
-    return Math.max(this.#lastTickAt + 1, Math.min(this.#poll?.until ?? this.#pollAt, this.#waiting.next() ?? Infinity))
+    const startAt = Math.max(this.#waiting.next() ?? Infinity, this.#freeAt)
+    return Math.max(this.#lastTickAt + 1, Math.min(this.#poll?.until ?? this.#pollAt, startAt))
   }
 
   #tick(now: Instant): void {
     this.#lastTickAt = now
-    for (let count = 0; count < STARTS_MAX; count++) {
+    for (let count = 0; count < STARTS_MAX && now >= this.#freeAt; count++) {
       const job = this.#waiting.takeDue(now)
       if (job === undefined) break
+      const cost = probeCost(job.Definition)
+      this.#backlog -= cost
+      this.#freeAt = Math.max(this.#freeAt, now - BURST_MS) + (cost * 1_000) / this.#perSecond
       this.#running.set(++this.#lastId, job)
       this.#out.push({ kind: 'probe', attempt: this.#lastId, job })
     }
@@ -105,7 +111,7 @@ export class CheckerCore implements Core<CheckerInput, CheckerEffect> {
   #send(now: Instant): void {
     const Reports = this.#reports.slice(0, REPORTS_MAX)
     const slots = RUNNING_MAX - this.#running.size - this.#waiting.size - this.#reports.length + Reports.length
-    const Capacity = Math.max(0, Math.min(slots, Math.floor(this.#allowance)))
+    const Capacity = Math.max(0, Math.min(slots, Math.ceil((this.#perSecond * BACKLOG_MS) / 1_000 - this.#backlog)))
     this.#hasNews = false
     this.#poll = { id: ++this.#lastId, reports: Reports.length, until: now + POLL_TIMEOUT_MS }
     const progress = { Epoch: this.#epoch, Sequence: this.#sequence, Capacity, Reports }
@@ -119,8 +125,10 @@ export class CheckerCore implements Core<CheckerInput, CheckerEffect> {
     if (Epoch !== this.#epoch) this.#dropJobs()
     this.#epoch = Epoch
     this.#sequence = Sequence
-    this.#allowance -= Jobs.length
-    for (const job of Jobs) this.#waiting.set(job, now + job.DelayMs)
+    for (const job of Jobs) {
+      this.#waiting.set(job, now + job.DelayMs)
+      this.#backlog += probeCost(job.Definition)
+    }
     const isUrgent = this.#hasNews || this.#reports.length >= REPORTS_MAX
     this.#pollAt = now + (isUrgent ? Math.min(PROMPT_MS, NextPollMs) : NextPollMs)
   }
@@ -146,6 +154,7 @@ export class CheckerCore implements Core<CheckerInput, CheckerEffect> {
     for (const id of this.#running.keys()) this.#out.push({ kind: 'abandon', id })
     this.#running.clear()
     this.#waiting.clear()
+    this.#backlog = 0
     this.#reports = []
   }
 }

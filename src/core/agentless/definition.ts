@@ -12,6 +12,9 @@ const PERIOD_MS_MIN: Millis = 1_000
 const TIMEOUT_DEFAULT_MS: Millis = 10_000
 /** A probe holds one of its checker's slots for this long at most. */
 const TIMEOUT_MS_MAX: Millis = 60_000
+const TLS_COST = 10
+/** A definition is sent with each job. */
+export const DEFINITION_BYTES_MAX = 16 << 10
 
 /** @returns undefined for a check that the cluster never runs, such as a script */
 export function monitorKind({ HTTP, TCP, GRPC, UDP, H2PING, TTL }: HealthCheckDefinition): MonitorKind | undefined {
@@ -32,6 +35,11 @@ export function timeoutMs({ Timeout }: HealthCheckDefinition): Millis {
 /** @returns 0 if the check never deregisters a service */
 export function deregisterAfterMs({ ServiceID, Definition }: HealthCheck): Millis {
   return ServiceID === '' ? 0 : Math.max(0, Definition.DeregisterCriticalServiceAfter / NANOS_PER_MS)
+}
+
+/** A probe's CPU time, relative to a plain one. A TLS handshake takes about ten times as long. */
+export function probeCost({ HTTP, TCPUseTLS, GRPCUseTLS, H2PING, H2PingUseTLS }: HealthCheckDefinition): number {
+  return /^https:/i.test(HTTP) || TCPUseTLS || GRPCUseTLS || (H2PING && H2PingUseTLS) ? TLS_COST : 1
 }
 
 export type NetworkProbe = Exclude<Probe, { kind: 'script' | 'docker' | 'os_service' }>

@@ -8,7 +8,7 @@ import type { PollReply, PollRequest, ProbeJob, ProbeReport } from '../../model/
 import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
 import { checkKey, nodeKey } from '../store/engine/tables.ts'
 import { Checker, choose, hasHealthyInstance, WITNESS_WAIT_MS } from './checkers.ts'
-import { approximateBytes, timeoutMs } from './definition.ts'
+import { approximateBytes, DEFINITION_BYTES_MAX, timeoutMs } from './definition.ts'
 import type { MonitorContext, MonitorTime, Watched } from './messages.ts'
 import { type Origin, Reaper } from './reaper.ts'
 import { Tally } from './verdicts.ts'
@@ -26,9 +26,12 @@ const JOB_BYTES_MAX = 512 << 10
 const LOST_AFTER_MS: Millis = 5_000
 /** How long a check stays with the checker that reached its target after another had failed to. */
 const PIN_MS: Millis = 300_000
+const TOO_LARGE = `not run: an external check's URL, headers and body are limited to ${DEFINITION_BYTES_MAX >> 10} KiB`
 
 export interface ExternalCheck extends Watched {
   readonly hash: number
+  /** Of its definition. */
+  readonly bytes: number
   readonly tally: Tally
   /** When the next or current execution starts. */
   startAt: MonitorTime
@@ -77,6 +80,7 @@ export class Probes {
     const check: ExternalCheck = {
       ...watch(now, key, row, this.#context.settings),
       hash: hash(key),
+      bytes: approximateBytes(row.Definition),
       tally: new Tally(),
       startAt: now,
       holder: undefined,
@@ -164,7 +168,8 @@ export class Probes {
       this.#release(check)
       const active = this.#eligible(check).filter(({ isActive }) => isActive)
       this.#cover(now, check, active.length > 0, 'found')
-      if (active.length === 0) {
+      if (active.length === 0 || check.bytes > DEFINITION_BYTES_MAX) {
+        if (active.length > 0) this.#write(now, check, 'critical', TOO_LARGE)
         this.#schedule(check, nextSlot(check, now + LOOKAHEAD_MS))
         continue
       }
@@ -193,7 +198,7 @@ export class Probes {
         checker.running.set(check.jobId, check)
         this.#timers.set(check, now + DelayMs + timeoutMs(Definition) + LOST_AFTER_MS)
         jobs.push({ ID: check.jobId, DelayMs, Definition, KnownStatus: needsOutput ? '' : Status })
-        bytes += approximateBytes(Definition)
+        bytes += check.bytes
       }
     }
     return jobs

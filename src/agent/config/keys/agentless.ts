@@ -33,10 +33,14 @@ export const AGENTLESS_KEYS = [
   }),
   integer(`${CHECKS}.passing_threshold`, 'Further successes that a critical external check needs to recover.', RELOAD),
   integer(`${CHECKS}.critical_threshold`, 'Further failures that an external check needs to become critical.', RELOAD),
-  integer(`${CHECKS}.max_per_second`, 'Maximum number of external checks that this agent starts per second.', {
-    fallback: 1_000,
-    ...RELOAD,
-  }),
+  integer(
+    `${CHECKS}.max_per_second`,
+    'Maximum number of external checks that this agent starts per second. One with TLS counts as ten.',
+    {
+      fallback: 1_000,
+      ...RELOAD,
+    },
+  ),
   string(`${CHECKS}.esm_service`, 'This agent stands down while the service of that name has a healthy instance.', {
     fallback: ESM_SERVICE,
     ...RELOAD,
