@@ -102,6 +102,12 @@ groups:
         labels: { severity: warning }
         annotations: { summary: '{{ $labels.service_name }} is no longer registered in {{ $labels.cluster }}' }
 
+      - alert: ConsulDeregistrationPaused
+        expr: max by (cluster, kind) (consul_agentless_deregistration_paused) == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations: { summary: 'Many services without an agent failed at once in {{ $labels.cluster }}' }
+
       - alert: ConsulHealthMetricsIncomplete
         expr: max by (cluster, kind) (consul_health_omitted) > 0
         for: 10m

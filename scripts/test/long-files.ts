@@ -20,6 +20,7 @@ export const LONG_FILES: readonly string[] = [
   'test/e2e/acl/revocation.test.ts',
   'test/e2e/acl/secret-redaction.test.ts',
   'test/e2e/acl/token-isolation.test.ts',
+  'test/e2e/agent/agentless.test.ts',
   'test/e2e/agent/bootstrap-config-entries.test.ts',
   'test/e2e/agent/client-agent.test.ts',
   'test/e2e/agent/client-views.test.ts',
