@@ -355,6 +355,15 @@ suite('external checks', () => {
     assert.ok([...tenths.values()].every(({ length }) => length <= 16))
   })
 
+  test('probes that hang take a quarter of the file descriptors at most', () => {
+    const model = new AgentlessModel(1)
+    model.addChecker('only', { descriptorsMax: 40, isIsolated: true })
+    addMany(model, 'probe', 100, { mayFail: true })
+    let most = 0
+    model.run(2_000, () => (most = Math.max(most, model.status().Checkers[0]?.Running ?? 0)))
+    assert.equal(most, 10)
+  })
+
   test('a huge definition is not handed out, and its check says so', () => {
     const model = new AgentlessModel(1)
     model.addChecker('only')

@@ -58,6 +58,7 @@ export interface CheckerNode {
   isServer: boolean
   settings: CheckerSettings
   perSecond: number
+  descriptorsMax: number
   core: CheckerCore
   instance: string
   state: 'up' | 'crashed' | 'paused' | 'partitioned'
@@ -110,7 +111,13 @@ export class AgentlessModel {
 
   addChecker(name: string, options: Partial<Omit<CheckerNode, 'settings'>> & { settings?: object } = {}): CheckerNode {
     const settings = { ...SETTINGS, ...options.settings }
-    const defaults = { isServer: true, perSecond: 1_000, isIsolated: false, refuses: () => false }
+    const defaults = {
+      isServer: true,
+      perSecond: 1_000,
+      descriptorsMax: Infinity,
+      isIsolated: false,
+      refuses: () => false,
+    }
     const checker = { name, ...defaults, ...options, settings } as CheckerNode
     this.checkers.push(checker)
     this.restart(checker)
@@ -118,7 +125,7 @@ export class AgentlessModel {
   }
 
   restart(checker: CheckerNode): void {
-    checker.core = new CheckerCore(this.now, checker.perSecond)
+    checker.core = new CheckerCore(this.now, checker.perSecond, checker.descriptorsMax)
     checker.instance = String(++this.#serial)
     checker.state = 'up'
   }

@@ -9,6 +9,7 @@ import { networkProbe } from '../../core/agentless/definition.ts'
 import { truncated } from '../../core/local/checks.ts'
 import { drive } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
+import { descriptorLimit } from '../../host/process/descriptors.ts'
 import type { ProbeJob } from '../../model/catalog/agentless.ts'
 import type { ProbeResult } from '../../model/catalog/check-settings.ts'
 import { ConsulError, isAclError } from '../../model/errors.ts'
@@ -65,7 +66,7 @@ function runChecker({ config, host }: CheckerDeps, cluster: Cluster, checks: Ext
   const pending = new Map<number, AbortController>()
   let outage: { since: number; logged: string } | undefined
 
-  const driven = drive(new CheckerCore(host.now(), checks.perSecondMax), host, (effect) => {
+  const driven = drive(new CheckerCore(host.now(), checks.perSecondMax, descriptorLimit()), host, (effect) => {
     if (effect.kind === 'abandon') pending.get(effect.id)?.abort()
     else if (effect.kind === 'poll') track(effect.poll, (signal) => poll(effect.poll, effect.progress, signal))
     else {

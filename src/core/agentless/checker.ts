@@ -16,8 +16,9 @@ import {
 import type { ProbeResult } from '../../model/catalog/check-settings.ts'
 import { probeCost } from './definition.ts'
 
-/** Each probe holds a file descriptor. */
-export const RUNNING_MAX = 4_096
+const RUNNING_MAX = 4_096
+/** Each probe holds a file descriptor. Targets that never respond must not take those of the Raft log. */
+const DESCRIPTOR_SHARE = 1 / 4
 /** A frozen leader keeps its connections open. */
 const POLL_TIMEOUT_MS: Millis = 3_000
 const BACKOFF: BackoffPolicy = { firstMs: 200, maxMs: 2_000 }
@@ -44,6 +45,7 @@ export type CheckerEffect =
 
 export class CheckerCore implements Core<CheckerInput, CheckerEffect> {
   readonly #perSecond: number
+  readonly #runningMax: number
   readonly #out: CheckerEffect[] = []
   readonly #waiting = new Deadlines<ProbeJob>()
   readonly #running = new Map<number, ProbeJob>()
@@ -62,7 +64,8 @@ export class CheckerCore implements Core<CheckerInput, CheckerEffect> {
   #freeAt: Instant = -Infinity
   #lastTickAt: Instant = -Infinity
 
-  constructor(now: Instant, perSecond: number) {
+  constructor(now: Instant, perSecond: number, descriptorsMax: number) {
+    this.#runningMax = Math.min(RUNNING_MAX, Math.floor(descriptorsMax * DESCRIPTOR_SHARE))
     this.#perSecond = perSecond
     this.#pollAt = now
   }
@@ -110,7 +113,7 @@ export class CheckerCore implements Core<CheckerInput, CheckerEffect> {
 
   #send(now: Instant): void {
     const Reports = this.#reports.slice(0, REPORTS_MAX)
-    const slots = RUNNING_MAX - this.#running.size - this.#waiting.size - this.#reports.length + Reports.length
+    const slots = this.#runningMax - this.#running.size - this.#waiting.size - this.#reports.length + Reports.length
     const Capacity = Math.max(0, Math.min(slots, Math.ceil((this.#perSecond * BACKLOG_MS) / 1_000 - this.#backlog)))
     this.#hasNews = false
     this.#poll = { id: ++this.#lastId, reports: Reports.length, until: now + POLL_TIMEOUT_MS }

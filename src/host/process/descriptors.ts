@@ -48,7 +48,7 @@ export function descriptorOfSocket(socket: Socket): number | undefined {
 }
 
 /** Returns Infinity if the limit is unknown. */
-function descriptorLimit(): number {
+export function descriptorLimit(): number {
   if (performance.now() - readAt < REREAD_MS) return limit
   readAt = performance.now()
   try {
