@@ -139,6 +139,21 @@ suite('leases', () => {
     assert.deepEqual([statusOf(model, first), statusOf(model, second), model.conflicts], ['warning', 'critical', 1])
   })
 
+  test('an expiry that waits for its batch is dropped when someone writes the check', () => {
+    const model = new AgentlessModel(1)
+    const leases = addMany(model, 'lease', 300, { isUp: false })
+    model.run(100)
+    model.pace = 0
+    for (const lease of leases) {
+      const Check = { ...model.check(lease)!, Status: 'warning' }
+      model.propose({ type: 'Register', body: aRegistration({ Node: lease.name, SkipNodeUpdate: true, Check }) })
+    }
+    model.run(3_100)
+    model.pace = 1
+    model.run(1_000)
+    assert.ok(leases.every((each) => statusOf(model, each) === 'warning'))
+  })
+
   test('an election and a stall each leave a lease at least the time that it had', () => {
     const model = new AgentlessModel(1)
     const lease = model.add('a', 'lease', { isUp: false })
@@ -268,6 +283,25 @@ suite('external checks', () => {
     model.until(() => instances.every((each) => statusOf(model, each) === 'critical'), 5_000)
     for (const each of instances) each.isUp = true
     model.until(() => instances.every((each) => statusOf(model, each) === 'passing'), 13_000)
+  })
+
+  test('the jobs of a lost reply are handed out again at once', () => {
+    const model = new AgentlessModel(1)
+    model.addChecker('only')
+    const instances = addMany(model, 'probe', 30)
+    model.loss = 0.05
+    model.run(60_000)
+    for (const { probes } of instances)
+      assert.ok(probes.slice(1).every(({ at }, index) => at - probes[index]!.at < 5_000))
+  })
+
+  test('the time during which a target was refused does not count towards its deregistration', () => {
+    const model = new AgentlessModel(1)
+    const checker = model.addChecker('only', { refuses: () => true })
+    const instance = model.add('a', 'probe', { deregisterAfterMs: 20_000, isUp: false, mayFail: true, isGone: true })
+    model.run(60_000)
+    checker.refuses = () => false
+    assert.ok(model.until(() => model.check(instance) === undefined) > 16_000)
   })
 
   test('a single checker is believed', () => {
