@@ -177,6 +177,7 @@ export const PARTS = [
   'kv-paging',
   'peering',
   'workers',
+  'agentless',
 ]
 
 export async function runPart(
@@ -187,6 +188,7 @@ export async function runPart(
   mkdirSync(CACHE, { recursive: true })
   if (part === 'kv-history') return (await import('./kv-history.ts')).benchKvHistory(stagePackage(), options)
   if (part === 'workers') return (await import('./workers.ts')).benchWorkers(options)
+  if (part === 'agentless') return (await import('./agentless/run.ts')).benchAgentless(options)
   if (part === 'kv-expiry') return (await import('./kv-expiry.ts')).benchKvExpiry()
   if (part === 'kv-paging') return (await import('./kv-paging.ts')).benchKvPaging(stagePackage())
   if (!['envoy', 'streams', 'start', 'peering'].includes(part)) for (const tool of ['wrk', 'dnsperf']) requireTool(tool)

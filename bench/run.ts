@@ -22,6 +22,7 @@ ${COMMON_HELP}
   --build              only build the command; the build is cached until a source file changes
   --only mixed         the same as --rows mixed
   --only PART          run another benchmark instead: ${PARTS.join(', ')}
+  --scale X            with --only agentless: multiplies its sizes (1). Its rows are load and cost
 
 ${ROWS_HELP}
 
@@ -38,6 +39,7 @@ const { values } = parseArgs({
     profile: { type: 'string' },
     build: { type: 'boolean', default: false },
     only: { type: 'string' },
+    scale: { type: 'string' },
   },
 })
 

@@ -1,0 +1,113 @@
+/**
+ * Renews leases at a fixed rate over HTTPS, as a load balancer would send them: to the servers in turn, and to another
+ * after a failure. It writes prepared bytes, since Node's HTTP client takes more CPU time than the servers.
+ */
+import { connect, type TLSSocket } from 'node:tls'
+import { clockMs } from '../datacenter/clock.ts'
+import type { Cluster } from './cluster.ts'
+
+/** Each has one request in flight. */
+const CONNECTIONS_PER_SERVER = 64
+const OK = 'HTTP/1.1 200'
+
+interface Renewal {
+  request: Buffer
+  dueMs: number
+}
+
+export interface RenewalCounts {
+  renewed: number
+  /** Attempts with an error status or a lost connection. They are repeated. */
+  failed: number
+  /** The longest time from when a renewal was due until it was acknowledged. */
+  delayMsMax: number
+  /** When the first renewal was acknowledged that became due after the counts were reset. */
+  firstAtMs: number | undefined
+}
+
+export class Renewer {
+  /** Only this many leases are renewed, while the others are being registered. */
+  registered = 0
+  readonly #requests: Buffer[]
+  readonly #sockets: TLSSocket[] = []
+  readonly #idle: ((renewal: Renewal) => void)[] = []
+  readonly #waiting: Renewal[] = []
+  readonly #timer: NodeJS.Timeout
+  #counts = noCounts()
+  #countsFromMs = 0
+
+  constructor({ servers, token }: Cluster, paths: string[], periodMs: number) {
+    const headers = `Host: 127.0.0.1\r\nX-Consul-Token: ${token}\r\nContent-Length: 0`
+    this.#requests = paths.map((path) => Buffer.from(`PUT ${path} HTTP/1.1\r\n${headers}\r\n\r\n`))
+    for (let i = 0; i < CONNECTIONS_PER_SERVER; i++) for (const { ports } of servers) this.#connect(ports.https)
+    const [startMs, gapMs] = [clockMs(), periodMs / paths.length]
+    let sent = 0
+    this.#timer = setInterval(() => {
+      for (const nowMs = clockMs(); startMs + sent * gapMs <= nowMs; sent++) {
+        const n = sent % paths.length
+        if (n < this.registered) this.#waiting.push({ request: this.#requests[n]!, dueMs: startMs + sent * gapMs })
+      }
+      this.#pump()
+    }, 1)
+  }
+
+  /** @returns the counts since the previous call */
+  takeCounts(): RenewalCounts {
+    const counts = this.#counts
+    this.#counts = noCounts()
+    this.#countsFromMs = clockMs()
+    return counts
+  }
+
+  stop(): void {
+    clearInterval(this.#timer)
+    for (const socket of this.#sockets) socket.destroy()
+  }
+
+  #pump(): void {
+    while (this.#idle.length > 0 && this.#waiting.length > 0) this.#idle.shift()!(this.#waiting.shift()!)
+  }
+
+  /** A connection that closes is not replaced: its server has been killed. */
+  #connect(port: number): void {
+    // Like the other load generators, it does not verify the server's certificate.
+    const socket = connect({ host: '127.0.0.1', port, rejectUnauthorized: false }).setNoDelay()
+    let current: Renewal | undefined
+    const send = (renewal: Renewal) => {
+      current = renewal
+      socket.write(renewal.request)
+    }
+    const settle = (isRenewed: boolean) => {
+      if (current !== undefined) this.#settle(current, isRenewed)
+      current = undefined
+    }
+    socket.once('secureConnect', () => this.#idle.push(send))
+    socket.on('data', (response: Buffer) => {
+      // The body of an error may arrive on its own.
+      if (response.toString('latin1', 0, 5) !== 'HTTP/') return
+      settle(response.toString('latin1', 0, OK.length) === OK)
+      this.#idle.push(send)
+      this.#pump()
+    })
+    socket.on('error', () => {})
+    socket.on('close', () => {
+      if (this.#idle.includes(send)) this.#idle.splice(this.#idle.indexOf(send), 1)
+      settle(false)
+    })
+    this.#sockets.push(socket)
+  }
+
+  #settle(renewal: Renewal, isRenewed: boolean): void {
+    const [counts, nowMs] = [this.#counts, clockMs()]
+    if (!isRenewed) {
+      counts.failed += 1
+      this.#waiting.push(renewal)
+      return
+    }
+    counts.renewed += 1
+    counts.delayMsMax = Math.max(counts.delayMsMax, nowMs - renewal.dueMs)
+    if (renewal.dueMs > this.#countsFromMs) counts.firstAtMs ??= nowMs
+  }
+}
+
+const noCounts = (): RenewalCounts => ({ renewed: 0, failed: 0, delayMsMax: 0, firstAtMs: undefined })
