@@ -416,4 +416,22 @@ suite('external checks', () => {
     assert.ok(instances.every(({ probes }) => probes.length >= 2))
     assert.ok(model.status().Checkers[0]!.Waiting > 80)
   })
+
+  test('the backlog of a failed checker moves in parts, without the checks that are deleted meanwhile', () => {
+    const model = new AgentlessModel(1)
+    const slow = model.addChecker('slow', { perSecond: 1 })
+    const instances = addMany(model, 'probe', 700, { periodMs: 60_000 })
+    model.until(() => model.status().Checkers.some(({ Waiting }) => Waiting > 690))
+    slow.state = 'crashed'
+    model.until(() => model.status().Checkers.length === 0)
+    const deleted = instances.splice(-50).filter(({ probes }) => probes.length === 0)
+    for (const each of deleted) {
+      model.stop(each)
+      model.propose({ type: 'Deregister', body: { Datacenter: 'dc1', Node: each.name, ServiceID: 's' } })
+    }
+    model.run(100)
+    model.addChecker('fast')
+    model.run(3_000)
+    assert.deepEqual([instances.filter(({ probes }) => probes.length === 0), checkersOf(deleted)], [[], []])
+  })
 })

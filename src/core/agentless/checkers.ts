@@ -26,8 +26,8 @@ export class Checker<Work> {
   readonly #hash: number
   readonly #meta: [string, string][]
   /** Due checks that it has not fetched yet. Confirmations go first. */
-  readonly urgent = new Set<Work>()
-  readonly waiting = new Set<Work>()
+  urgent = new Set<Work>()
+  waiting = new Set<Work>()
   /** By job ID. */
   readonly running = new Map<number, Work>()
   /** The last reply, which may be lost. */

@@ -19,7 +19,7 @@ const POLL_MS = { backlog: 20, busy: 200, idle: 500 }
 /** Longer than the time between polls, so that jobs start on time. */
 const LOOKAHEAD_MS: Millis = 250
 /** Bounds of one poll, which then takes about 2 ms. */
-const DEALT_MAX = 1_024
+const DEALT_MAX = 256
 const JOBS_MAX = 256
 const JOB_BYTES_MAX = 512 << 10
 /** A job without a result this long after its timeout is handed out again. */
@@ -54,8 +54,10 @@ export class Probes {
   readonly #epoch: string
   readonly #startedAt: MonitorTime
   readonly #checks = new Map<string, ExternalCheck>()
-  /** When a check is due, or its job counts as lost. */
+  /** When a check is due, or its job counts as lost. Never, while it waits in a checker's queue. */
   readonly #timers = new Deadlines<ExternalCheck>()
+  /** The queues of checkers that were relieved. They can hold most checks, so each poll reassigns a part. */
+  readonly #orphans: Set<ExternalCheck>[] = []
   #covered = 0
   #lastJobId = 0
 
@@ -120,7 +122,8 @@ export class Probes {
     if (request.Epoch === this.#epoch) for (const report of request.Reports) this.#judge(now, checker, report)
     if (request.Epoch !== this.#epoch || request.Sequence !== checker.sequence)
       this.#reassign(checker.lastJobs.flatMap((id) => checker.running.get(id) ?? []))
-    const hasBacklog = this.#deal(now)
+    this.#reassignOrphans()
+    const hasBacklog = this.#deal(now) || this.#orphans.length > 0
     const Jobs = this.#takeJobs(now, checker, request.Capacity)
     checker.lastJobs = Jobs.map(({ ID }) => ID)
     const hasMore = hasBacklog || (Jobs.length < request.Capacity && checker.waiting.size + checker.urgent.size > 0)
@@ -163,8 +166,9 @@ export class Probes {
   /** Gives the due checks to checkers. @returns whether more are due */
   #deal(now: MonitorTime): boolean {
     for (let count = 0; count < DEALT_MAX; count++) {
-      const check = this.#timers.takeDue(now + LOOKAHEAD_MS)
+      const check = this.#timers.due(now + LOOKAHEAD_MS)
       if (check === undefined) return false
+      this.#timers.set(check, Infinity)
       this.#release(check)
       const active = this.#eligible(check).filter(({ isActive }) => isActive)
       this.#cover(now, check, active.length > 0, 'found')
@@ -210,7 +214,9 @@ export class Probes {
     this.#release(check)
     check.lastAt = now
     check.lastChecker = checker.name
-    const others = this.#eligible(check).filter((each) => each !== checker && !check.refusedBy?.has(each))
+    // Only a failure or a refusal depends on other checkers.
+    const candidates = report.Status === 'critical' || report.Refused ? this.#eligible(check) : []
+    const others = candidates.filter((each) => each !== checker && !check.refusedBy?.has(each))
     const retryMs = report.Refused
       ? this.#judgeRefusal(now, check, checker, others, report)
       : this.#judgeResult(now, check, checker, others, report)
@@ -301,8 +307,27 @@ export class Probes {
     check.holder = undefined
   }
 
-  #relieve({ urgent, waiting, running }: Checker<ExternalCheck>): void {
-    this.#reassign([...urgent, ...waiting, ...running.values()])
+  #relieve(checker: Checker<ExternalCheck>): void {
+    this.#reassign([...checker.running.values()])
+    for (const queue of ['urgent', 'waiting'] as const) {
+      if (checker[queue].size === 0) continue
+      this.#orphans.push(checker[queue])
+      checker[queue] = new Set()
+    }
+  }
+
+  #reassignOrphans(): void {
+    const checks: ExternalCheck[] = []
+    while (this.#orphans.length > 0 && checks.length < DEALT_MAX) {
+      const queue = this.#orphans[0]!
+      for (const check of queue) {
+        queue.delete(check)
+        if (checks.push(check) === DEALT_MAX) break
+      }
+      if (queue.size === 0) this.#orphans.shift()
+    }
+    // A check that was deleted meanwhile has no holder.
+    this.#reassign(checks.filter(({ holder }) => holder !== undefined))
   }
 
   #reassign(checks: ExternalCheck[]): void {

@@ -9,6 +9,8 @@ import type { MonitorContext, MonitorTime, Watched } from './messages.ts'
 
 /** Fewer failures are no evidence of a common cause, whatever their share. */
 const PAUSE_FAILURES_MIN = 5
+/** Old failures dropped per assessment, which then takes about 1 ms. Those that a new leader found end together. */
+const FORGOTTEN_MAX = 1_024
 const NOUNS: Record<MonitorKind, string> = { lease: 'leases', probe: 'external checks' }
 
 /** How the monitor learned of a row. */
@@ -52,7 +54,7 @@ export class Reaper {
 
   /** Starts or ends a pause. Call before `removalAt`. @param total the number of checks of this kind */
   assess(now: MonitorTime, total: number): void {
-    while (this.#recent.takeDue(now) !== undefined);
+    for (let count = 0; count < FORGOTTEN_MAX && this.#recent.takeDue(now) !== undefined; count++);
     const { settings, log } = this.#context
     const failed = this.#recent.size
     const isPaused =

@@ -12,7 +12,7 @@ import type { Origin } from './reaper.ts'
 import { Writes } from './writes.ts'
 
 /** Rows per tick of a scan, which then takes about 1 ms. */
-const SCAN_ROWS = 256
+const SCAN_ROWS = 128
 /** The check that consul-esm maintains by ICMP for nodes with `external-probe`. */
 const ESM_PING_CHECK = 'externalNodeHealth'
 
