@@ -8,7 +8,7 @@ import type { Millis } from '../base/units.ts'
 import type { Server } from '../core/raft/messages.ts'
 import { serverManagementToken } from './acl/resolver.ts'
 import { openChecker } from './agentless/checker.ts'
-import { agentlessHandlers } from './agentless/handlers.ts'
+import { agentlessHandlers, immediateRenewals } from './agentless/handlers.ts'
 import { openMonitor } from './agentless/monitor.ts'
 import { openServerBackups } from './backup/open.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
@@ -127,7 +127,10 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const leader = openLeader(agent, { raft, pools, forwarding, dispatch, serialize, internalToken, duties })
   snapshots.afterRestore(leader.reassert)
   const agentless = agentlessHandlers(agent, { raft, monitor, resolveToken, leader })
-  dispatch.register(serverHandlers(agent, { raft, pools, forwarding, acls, rpc, leader, peering, agentless }))
+  dispatch.register(
+    serverHandlers(agent, { raft, pools, forwarding, acls, rpc, leader, peering, agentless }),
+    immediateRenewals(agent, { raft, monitor, resolveToken }),
+  )
   openChecker(agent, { caller: dispatch, token: () => serverManagementToken(raft.store) })
   startMonitors(agent, { raft, pools, dispatch, leader, internalToken })
 

@@ -85,8 +85,8 @@ export interface Caller {
   /** Rejects with a `ConsulError`. */
   call<M extends Method>(method: M, args: Args<M>, context?: CallContext): Promise<Reply<M>>
   /**
-   * Serves a read synchronously from local state. Returns undefined if that is not possible (a write, a query that must
-   * block, no leader, or a required quorum check); use `call` then.
+   * Serves a read, or the renewal of a lease, synchronously from local state. Returns undefined if that is not
+   * possible (a write, a query that must block, no leader, or a required quorum check); use `call` then.
    */
   peek<M extends Method>(method: M, args: Args<M>): Reply<M> | undefined
 }

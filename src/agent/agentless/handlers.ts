@@ -3,21 +3,25 @@ import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { CHECKERS_MAX } from '../../core/agentless/checkers.ts'
 import { listMonitors, statusOf } from '../../core/agentless/reports.ts'
 import { truncated } from '../../core/local/checks.ts'
-import { authorizeRenewal, vetPoll } from '../../core/methods/catalog/agentless.ts'
+import { authorizeRenewal, isCheckStatus, vetPoll } from '../../core/methods/catalog/agentless.ts'
 import { refused, requirePermission } from '../../core/methods/errors.ts'
 import { checkKey } from '../../core/store/engine/tables.ts'
 import type { Host } from '../../host/host.ts'
 import { schedulerOf } from '../../host/scheduler.ts'
 import type { RenewReply, RenewRequest } from '../../model/catalog/agentless.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { ResolveToken } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { AgentlessHandlers } from '../dispatch/handlers.ts'
+import type { ImmediateHandlers } from '../dispatch/routing.ts'
 import type { RunningLeader } from '../leader/open.ts'
 import type { RaftState } from '../raft/open.ts'
 import type { RunningMonitor } from './monitor.ts'
 
 /** A renewal starts over if someone else writes its check while it waits. */
 const RENEWAL_TRIES = 5
+
+const RENEWED: RenewReply = Object.freeze({ Outcome: 'renewed' })
 
 export interface AgentlessHandlersDeps {
   config: Pick<RuntimeConfig, 'agentless' | 'checkOutputMaxSize' | 'discardCheckOutput'>
@@ -39,10 +43,7 @@ export function agentlessHandlers({ config, host }: AgentlessHandlersDeps, compo
   function renewOnce(args: RenewRequest, authorizer: Authorizer) {
     const key = checkKey(args.Node, args.CheckID)
     const check = store.read((txn) => authorizeRenewal(txn, key, args, authorizer))
-    if (check === undefined) return 'unknown'
-    const { OutputMaxSize } = check.Definition
-    const bytesMax = Math.min(OutputMaxSize > 0 ? OutputMaxSize : Infinity, config.checkOutputMaxSize)
-    return monitor.renew(key, args.Status, config.discardCheckOutput ? '' : truncated(args.Output, bytesMax))
+    return check === undefined ? 'unknown' : monitor.renew(key, args.Status, storedOutput(config, check, args))
   }
 
   return {
@@ -88,4 +89,28 @@ export function agentlessHandlers({ config, host }: AgentlessHandlersDeps, compo
       return statusOf(monitor.reportContext())
     },
   }
+}
+
+/** Serves the usual renewal, which is permitted and repeats the stored status. `Agentless.Renew` serves all others. */
+export function immediateRenewals(
+  { config }: AgentlessHandlersDeps,
+  { raft: { replica }, monitor, resolveToken }: Omit<Components, 'leader'>,
+): ImmediateHandlers {
+  return {
+    'Agentless.Renew'(args) {
+      const token = resolveToken(args.Token ?? '')
+      if (token instanceof Promise || !isCheckStatus(args.Status) || !replica.leaseHolds()) return undefined
+      const key = checkKey(args.Node, args.CheckID)
+      const check = monitor.steadyCheck(key, args.Status, token.authorizer)
+      if (check === undefined) return undefined
+      monitor.renew(key, args.Status, storedOutput(config, check, args))
+      return RENEWED
+    },
+  }
+}
+
+function storedOutput(config: AgentlessHandlersDeps['config'], check: HealthCheck, { Output }: RenewRequest): string {
+  if (config.discardCheckOutput) return ''
+  const { OutputMaxSize } = check.Definition
+  return truncated(Output, Math.min(OutputMaxSize > 0 ? OutputMaxSize : Infinity, config.checkOutputMaxSize))
 }

@@ -1,6 +1,7 @@
 /** Drives the leader's monitor of services without an agent (core/agentless/monitor.ts). */
 import type { Disposables } from '../../base/disposables.ts'
 import { uuid } from '../../base/random.ts'
+import type { Authorizer } from '../../core/acl/authorizer.ts'
 import type { MonitorEffect } from '../../core/agentless/messages.ts'
 import { AgentlessMonitor } from '../../core/agentless/monitor.ts'
 import type { ReportContext } from '../../core/agentless/reports.ts'
@@ -9,6 +10,7 @@ import type { Env } from '../../core/methods/table.ts'
 import { drive } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
 import type { PollReply, PollRequest } from '../../model/catalog/agentless.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { FeatureGate } from '../dispatch/feature-gate.ts'
@@ -33,6 +35,8 @@ export interface RunningMonitor extends Duty {
   registering: NonNullable<Env['registering']>
   /** @returns `retry` if the check changed while the renewal waited for a write */
   renew(key: string, status: string, output: string): 'renewed' | 'no-ttl' | Promise<'renewed' | 'retry'>
+  /** The stored check of a lease, if a renewal with this status is permitted and `renew` would accept it at once. */
+  steadyCheck(key: string, status: string, authorizer: Authorizer): HealthCheck | undefined
   poll(request: PollRequest): PollReply
   reportContext(): ReportContext
 }
@@ -115,6 +119,12 @@ export function openMonitor({ config, host, disposables }: MonitorDeps, componen
       const outcome = core.renew(host.now(), key, status, output, ticket)
       if (writes.isPending(key)) host.soon(driven.flush)
       return outcome === 'later' ? new Promise((resolve, reject) => waiting.set(ticket, { resolve, reject })) : outcome
+    },
+    steadyCheck(key, status, authorizer) {
+      const leases = core.tenure?.leases
+      const lease = leases?.get(key)
+      const isSteady = lease !== undefined && !leases!.mustWait(lease, status) && leases!.permits(lease, authorizer)
+      return isSteady ? lease.check : undefined
     },
     poll(request) {
       tenure()

@@ -29,6 +29,7 @@ import {
   belongsToPrimary,
   type HandlerMethod,
   type Handlers,
+  type ImmediateHandlers,
   LEADER_HANDLERS,
   LEADER_READS,
   type RoutingContext,
@@ -64,6 +65,7 @@ export class Dispatch implements Caller {
   readonly #write: LocalWrite
   readonly #routing: RoutingContext
   #handlers: Handlers | undefined
+  #immediate: ImmediateHandlers = {}
 
   constructor(deps: DispatchDeps) {
     const { host, config, store, replica, resolveToken, pool, env } = deps
@@ -98,8 +100,9 @@ export class Dispatch implements Caller {
   }
 
   /** Handlers call the components that are built on the dispatch, so they come later. Call before the ports open. */
-  register(handlers: Handlers): void {
+  register(handlers: Handlers, immediate: ImmediateHandlers = {}): void {
     this.#handlers = handlers
+    this.#immediate = immediate
   }
 
   // `call` and `peek` are bound, like those of every `Caller`.
@@ -141,7 +144,8 @@ export class Dispatch implements Caller {
     const { config, methods, features } = this.#deps
     const args = routeArgs(method, rawArgs, this.#routing)
     const definition = methods[method]
-    if (definition.kind !== 'read' && definition.kind !== 'once') return undefined
+    if (definition.kind === 'handler') return this.#peekHandler(method, args)
+    if (definition.kind === 'write') return undefined
     const options = args as QueryOptions
     if (!(this.#leader.ready || this.#freshness.canServeStale(method, options))) return undefined
     if (this.#freshness.needsQuorum(options) || remoteDatacenter(args, config.datacenter) !== undefined)
@@ -206,6 +210,15 @@ export class Dispatch implements Caller {
       LEADER_HANDLERS.has(method) ||
       (LEADER_READS.has(method) && !this.#freshness.canServeStale(method, args as QueryOptions))
     return needsLeader ? this.#leader.call(method, args, context, runLocal) : runLocal()
+  }
+
+  #peekHandler<M extends Method>(method: M, args: Args<M>): Reply<M> | undefined {
+    const { config, features } = this.#deps
+    const run = this.#immediate[method]
+    if (run === undefined || !this.#leader.ready || remoteDatacenter(args, config.datacenter) !== undefined)
+      return undefined
+    const use = requestUse(method, args)
+    return use !== undefined && features?.refusal(use) !== undefined ? undefined : run(args)
   }
 
   #belongsToPrimary(method: Method, args: unknown): boolean {

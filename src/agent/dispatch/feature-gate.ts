@@ -43,8 +43,11 @@ export interface FeatureGate {
 export function makeFeatureGate({ datacenter, pools, resolveToken }: FeatureGateDeps): FeatureGate {
   /** Cached until a server's membership changes, since the LAN may have thousands of members. */
   let lanServers: readonly TaggedMember[] | undefined
+  const lanLacking = new Map<Feature, TaggedMember | null>()
   pools.onMember('lan', (_, { name, tags }) => {
-    if (isServer(tags) || lanServers?.some((server) => server.name === name)) lanServers = undefined
+    if (!isServer(tags) && !lanServers?.some((server) => server.name === name)) return
+    lanServers = undefined
+    lanLacking.clear()
   })
 
   function localServers(): readonly TaggedMember[] {
@@ -52,14 +55,22 @@ export function makeFeatureGate({ datacenter, pools, resolveToken }: FeatureGate
     return lanServers
   }
 
+  function localLacking(feature: Feature): TaggedMember | undefined {
+    let server = lanLacking.get(feature)
+    if (server === undefined) {
+      server = localServers().find((member) => lacksFeature(member, feature)) ?? null
+      lanLacking.set(feature, server)
+    }
+    return server ?? undefined
+  }
+
   /** A client agent knows only its own servers. The one that it calls checks the other datacenters. */
   function lackingServer({ feature, federated }: FeatureUse, target: string): TaggedMember | undefined {
-    const lacks = (member: TaggedMember) => lacksFeature(member, feature)
     const isLocal = target === datacenter
-    const local = isLocal || federated || pools.wan === undefined ? localServers().find(lacks) : undefined
+    const local = isLocal || federated || pools.wan === undefined ? localLacking(feature) : undefined
     if (local !== undefined || (isLocal && !federated)) return local
     const isAffected = ({ tags: { dc } }: TaggedMember) => dc !== datacenter && (federated || dc === target)
-    return pools.wan?.serf.members().find((member) => isAffected(member) && lacks(member))
+    return pools.wan?.serf.members().find((member) => isAffected(member) && lacksFeature(member, feature))
   }
 
   function reason({ feature }: FeatureUse, server: TaggedMember, authorizer?: Authorizer): string {

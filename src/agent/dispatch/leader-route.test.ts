@@ -51,6 +51,7 @@ test('stale, blocking and remote calls keep their server', async () => {
   const { window, target } = setUp()
   await window(2 * BUSY_CALLS)
   assert.equal(target('KVS.Apply'), 'b')
+  assert.equal(target('Agentless.Renew'), 'b')
   assert.equal(target('Health.ServiceNodes', { RequireConsistent: true }), 'b')
   for (const args of [{ AllowStale: true }, { MinQueryIndex: 1 }, { Datacenter: 'dc2' }])
     assert.equal(target('KVS.Get', args), undefined)

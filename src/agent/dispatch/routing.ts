@@ -13,6 +13,8 @@ import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
 
 /** The methods that are implemented by handlers instead of by the method table. */
 export type Handlers = { [M in HandlerMethod]: (args: Args<M>, context?: CallContext) => Reply<M> | Promise<Reply<M>> }
+/** Synchronous variants of the leader's handlers, for `peek`. One that returns undefined has had no effect. */
+export type ImmediateHandlers = { [M in Method]?: (args: Args<M>) => Reply<M> | undefined }
 export type HandlerMethod =
   | 'ACL.BootstrapTokens'
   | 'ACL.PolicyResolve'

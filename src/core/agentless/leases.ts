@@ -5,6 +5,8 @@
 import { Deadlines } from '../../base/deadlines.ts'
 import type { Millis } from '../../base/units.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
+import type { Authorizer } from '../acl/authorizer.ts'
+import { checkOwner } from '../methods/catalog/acl.ts'
 import type { MonitorContext, MonitorTime, Watched } from './messages.ts'
 import { type Origin, Reaper } from './reaper.ts'
 import { nextOutputAt, watch } from './watched.ts'
@@ -13,11 +15,14 @@ import type { Writes } from './writes.ts'
 const EXPIRED = 'TTL expired'
 const RETRY_MS: Millis = 500
 /** Timers per tick, which then takes about 1 ms. */
-const SLICE_TIMERS = 1_024
+const SLICE_TIMERS = 512
 
 export interface Lease extends Watched {
   /** The TTL counts from here. */
   startedAt: MonitorTime
+  /** The name of its service, or else its node, as of that number of renames. */
+  owner: string
+  ownerAsOf: number
 }
 
 export class Leases {
@@ -26,6 +31,7 @@ export class Leases {
   readonly #writes: Writes
   readonly #leases = new Map<string, Lease>()
   readonly #timers = new Deadlines<Lease>()
+  #renames = 0
 
   constructor(context: MonitorContext, writes: Writes) {
     this.#context = context
@@ -42,7 +48,7 @@ export class Leases {
   }
 
   add(now: MonitorTime, key: string, check: HealthCheck, origin: Origin): void {
-    const lease = { ...watch(now, key, check, this.#context.settings), startedAt: now }
+    const lease = { ...watch(now, key, check, this.#context.settings), startedAt: now, owner: '', ownerAsOf: -1 }
     this.#leases.set(key, lease)
     this.reaper.observe(now, lease, origin)
     this.#schedule(lease)
@@ -72,13 +78,31 @@ export class Leases {
     this.#schedule(lease)
   }
 
+  /** A service or a node has a new name, which the rows of its checks need not show. */
+  renamed(): void {
+    this.#renames += 1
+  }
+
+  /** Whether a renewal is permitted. It spares the lookups of `authorizeRenewal`, which cost more than the renewal. */
+  permits(lease: Lease, authorizer: Authorizer): boolean {
+    if (lease.ownerAsOf !== this.#renames) {
+      lease.owner = this.#context.state.read((txn) => checkOwner(txn, lease.check))[2]
+      lease.ownerAsOf = this.#renames
+    }
+    return authorizer.allowed(lease.check.ServiceID === '' ? 'node' : 'service', 'write', lease.owner)
+  }
+
+  /** Whether a renewal with this status needs a write first. An expiry in flight would otherwise follow it. */
+  mustWait({ check, key }: Lease, status: string): boolean {
+    return check.Status !== status || this.#writes.isPending(key) || isExpired(check)
+  }
+
   /** @returns false if the renewal is answered later, by its ticket */
   renew(now: MonitorTime, lease: Lease, status: string, output: string, ticket: number): boolean {
     const { check, key } = lease
     lease.startedAt = now
     lease.lastAt = now
-    // An expiry in flight would follow this renewal.
-    if (check.Status !== status || this.#writes.isPending(key) || isExpired(check)) {
+    if (this.mustWait(lease, status)) {
       this.#writes.add(lease, { kind: 'status', status, output }, ticket)
       this.#schedule(lease)
       return false
@@ -102,7 +126,7 @@ export class Leases {
   tick(now: MonitorTime): void {
     this.reaper.assess(now, this.#leases.size)
     for (let count = 0; count < SLICE_TIMERS; count++) {
-      const lease = this.#timers.takeDue(now)
+      const lease = this.#timers.due(now)
       if (lease === undefined) return
       const hasExpired = now >= (this.expiresAt(lease) ?? Infinity)
       if (!hasExpired && now < (this.reaper.removalAt(lease) ?? Infinity)) {

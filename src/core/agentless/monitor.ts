@@ -6,6 +6,7 @@ import type { Core, Tick } from '../../base/core.ts'
 import type { Instant, Millis, WallMs } from '../../base/units.ts'
 import type { PollReply, PollRequest } from '../../model/catalog/agentless.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
+import type { Tables } from '../store/engine/rows.ts'
 import { checkKey } from '../store/engine/tables.ts'
 import type { Change } from '../store/store.ts'
 import type { MonitorContext, MonitorEffect, MonitorSettings, MonitorTime } from './messages.ts'
@@ -13,6 +14,8 @@ import { Tenure } from './tenure.ts'
 import type { WriteOutcome } from './writes.ts'
 
 const TICK_MS: Millis = 250
+/** The timers of many leases share a tick, which delays an expiry by up to this much. */
+const TIMER_SLACK_MS: Millis = 20
 /** A longer time between two inputs is a stall, during which no renewal or poll could be read. It does not count. */
 const GAP_MS_MAX: Millis = 500
 
@@ -64,8 +67,10 @@ export class AgentlessMonitor implements Core<MonitorInput, MonitorEffect> {
       case 'follow':
         return this.#stop()
       case 'commit':
-        for (const { table, key, after } of input.changes)
-          if (table === 'checks') tenure?.changed(time, key, after as HealthCheck | undefined)
+        for (const change of input.changes) {
+          if (change.table === 'checks') tenure?.changed(time, change.key, change.after as HealthCheck | undefined)
+          else if (isRename(change)) tenure?.leases?.renamed()
+        }
         return
       case 'registering':
         for (const { Node, CheckID } of input.checks) this.#restart(time, checkKey(Node, CheckID))
@@ -101,7 +106,8 @@ export class AgentlessMonitor implements Core<MonitorInput, MonitorEffect> {
     if (tenure === undefined || tenure.isIdle) return null
     const dueAt = tenure.isScanning ? -Infinity : (tenure.leases?.nextAt() ?? Infinity) - this.#time + this.#lastInputAt
     // Other work gets a turn between two slices.
-    return Math.max(this.#lastTickAt + 1, Math.min(dueAt, this.#lastTickAt + TICK_MS))
+    if (dueAt <= this.#lastTickAt) return this.#lastTickAt + 1
+    return Math.max(this.#lastTickAt + TIMER_SLACK_MS, Math.min(dueAt, this.#lastTickAt + TICK_MS))
   }
 
   #restart(time: MonitorTime, key: string): void {
@@ -120,4 +126,11 @@ export class AgentlessMonitor implements Core<MonitorInput, MonitorEffect> {
     this.#tenure?.stop()
     this.#tenure = undefined
   }
+}
+
+function isRename({ table, before, after }: Change): boolean {
+  if (before === undefined || after === undefined) return false
+  if (table === 'nodes') return (before as Tables['nodes']).Node !== (after as Tables['nodes']).Node
+  const nameOf = (row: unknown) => (row as Tables['services']).Service.Service
+  return table === 'services' && nameOf(before) !== nameOf(after)
 }

@@ -44,6 +44,26 @@ suite('services without an agent', () => {
   })
   after(() => cluster.stop())
 
+  test('the permission to renew follows the name of the service or node', async () => {
+    const rules = 'service "old" { policy = "write" }\nnode "Renamed" { policy = "write" }'
+    const { catalog } = connect({ address: urlOf(server), token: await tokenWith('renamed', rules) })
+    const lease = { Status: 'passing', Definition: { TTL: '1h' } }
+    const node = { Node: 'Renamed', Address: ADDRESS }
+    const Checks = [
+      { ...lease, Name: 'of-service', ServiceID: 'id' },
+      { ...lease, Name: 'of-node' },
+    ]
+    await direct.catalog.register({ ...node, Service: { ID: 'id', Service: 'old' }, Checks })
+    const renew = (id: string) => catalog.renew('renamed', id)
+    for (const id of ['of-service', 'of-node', 'of-service', 'of-node']) assert.equal(await renew(id), true)
+    await direct.catalog.register({ ...node, Service: { ID: 'id', Service: 'new' } })
+    await assert.rejects(renew('of-service'), /Permission denied/)
+    assert.equal(await renew('of-node'), true)
+    await direct.catalog.register({ Node: 'renamed', Address: '127.0.0.8' })
+    await assert.rejects(renew('of-node'), /Permission denied/)
+    await direct.catalog.deregister({ Node: 'renamed' })
+  })
+
   test('a renewal sets the status and output, and says why it failed', async () => {
     const id = 'a/b c?d'
     await direct.catalog.register({

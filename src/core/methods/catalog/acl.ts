@@ -137,7 +137,7 @@ export function authorizeCheckSet(txn: ReadTxn, authorizer: Authorizer, check: H
 }
 
 /** A check belongs to its service, whose name may have changed since the check was written, or else to its node. */
-function checkOwner(txn: ReadTxn, check: HealthCheck): ['node' | 'service', 'write', string] {
+export function checkOwner(txn: ReadTxn, check: HealthCheck): ['node' | 'service', 'write', string] {
   if (check.ServiceID === '') return ['node', 'write', storedNodeName(txn, check.Node)]
   const service = txn.get('services', serviceKey(check.Node, check.ServiceID))?.Service
   return ['service', 'write', service?.Service ?? check.ServiceName]
