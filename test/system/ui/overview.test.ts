@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, suite, test } from 'node:test'
-import type { BackupStatus, HealthHistory } from '../../../src/api/index.ts'
+import { type BackupStatus, connect, type HealthHistory } from '../../../src/api/index.ts'
 import { makeTestCa, writeAll } from '../../support/certificates.ts'
 import { settled, startAgentProcess } from '../../support/process.ts'
 import { MANAGEMENT, missing, PATIENT_GOSSIP, secured } from '../../support/secured.ts'
@@ -12,6 +12,7 @@ import { makeUntil } from '../../support/until.ts'
 import { checkAccessible } from './accessibility.ts'
 import { browsing, skip } from './browser.ts'
 import { startSecuredUi } from './secured.ts'
+import { pageSettled } from './settled.ts'
 import { expectRows, rowOf, visit } from './tables.ts'
 
 const WAIT_MS = 90_000
@@ -19,7 +20,14 @@ const FAILING = {
   Node: 'n1',
   Address: '10.0.0.1',
   Service: { Service: 'web' },
-  Check: { CheckID: 'web', Name: 'HTTP', ServiceID: 'web', Status: 'critical', Output: 'connection refused' },
+  Check: {
+    CheckID: 'web',
+    Name: 'HTTP',
+    ServiceID: 'web',
+    Status: 'critical',
+    Output: 'connection refused',
+    Definition: { TTL: '1h' },
+  },
 }
 
 suite('the overview', { skip, timeout: 600_000 }, () => {
@@ -155,6 +163,46 @@ suite('the overview', { skip, timeout: 600_000 }, () => {
     await checkAccessible(page)
   })
 
+  test('shows who watches services without an agent and when, and warns while deregistration is paused', async (t) => {
+    const settings = 'agentless { leases = true } external_checks { allowed_networks = ["127.0.0.1/32"] }'
+    const agent = await startAgentProcess(['-dev', '-node=x', `-hcl=proconsul { ${settings} }`])
+    t.after(() => agent.kill())
+    await settled(agent)
+    const address = `http://127.0.0.1:${agent.ports.http}`
+    const { catalog } = connect({ address })
+    const node = { Node: 'tasks', Address: '127.0.0.1', NodeMeta: { 'external-node': 'true' } }
+    const ids = ['a', 'b', 'c', 'd', 'e']
+    for (const ID of ids) {
+      const Definition = { TTL: '1h', DeregisterCriticalServiceAfter: '3h' }
+      const Check = { Name: `lease-${ID}`, ServiceID: ID, Status: 'passing', Definition }
+      await catalog.register({ ...node, Service: { ID, Service: 'job' }, Check })
+    }
+    const probe = { TCP: `127.0.0.1:${agent.ports.http}`, Interval: '2s' }
+    await catalog.register({ ...node, Check: { Name: 'port', Definition: probe } })
+
+    const page = await open(`${address}/ui/dc1/services/job/instances/tasks/a/health-checks`)
+    t.after(() => page.context().close())
+    page.setDefaultTimeout(WAIT_MS)
+    const check = (hasText: RegExp) =>
+      page.getByRole('list', { name: 'Health checks' }).getByRole('listitem').filter({ hasText }).waitFor()
+    await check(/port.*Checked byx.*Last checked.*Next check/)
+    await catalog.renew('tasks', 'lease-a')
+    await check(/lease-a.*Watched byx.*Last renewed.*Expiresin \d+ minutes/)
+
+    for (const id of ids) await catalog.renew('tasks', `lease-${id}`, { status: 'critical' })
+    const warning = page.getByRole('status').filter({ hasText: /Deregistration is paused.*5 of 5 leases failed/ })
+    await warning.waitFor()
+    await visit(page, `${address}/ui/dc1/nodes/tasks`)
+    await check(/lease-e.*Earliest deregistrationin \d hours.*deregistration is paused/)
+    await checkAccessible(page)
+    await visit(page, `${address}/ui/dc1/overview`)
+    await page.getByRole('list', { name: 'Failing services' }).waitFor()
+    await warning.waitFor()
+    await catalog.renew('tasks', 'lease-a')
+    await warning.waitFor({ state: 'detached' })
+    assert.deepEqual(errors, [])
+  })
+
   for (const serverKind of ['1.8.7', '1.16.4'] as const) {
     test(`works without times in front of Consul ${serverKind}`, { skip: missing(serverKind) }, async (t) => {
       const cluster = secured()
@@ -179,6 +227,14 @@ suite('the overview', { skip, timeout: 600_000 }, () => {
       await page.getByText('these servers do not report backups').waitFor()
       await web.getByRole('link', { name: 'web on n1' }).click()
       await page.getByRole('list', { name: 'Health checks' }).getByText('connection refused').waitFor()
+      await pageSettled(page)
+      assert.equal(
+        await page
+          .locator('main')
+          .getByText(/Watched by|Agentless/)
+          .count(),
+        0,
+      )
       await visit(page, `${origin}/ui/dc1/nodes`)
       await rowOf(page, 'server').getByText('Leader').waitFor()
       assert.deepEqual(errors, [])

@@ -25,8 +25,11 @@ function formatsOf(language: string) {
   return formats.get(language)!
 }
 
-/** @param time an RFC 3339 time, or milliseconds since 1970 */
-export function RelativeTime({ time }: { time: string | number | Date }) {
+/**
+ * @param time an RFC 3339 time, or milliseconds since 1970
+ * @param soon replaces "just now", for what has yet to happen
+ */
+export function RelativeTime({ time, soon }: { time: string | number | Date; soon?: string }) {
   const texts = useCommonTexts()
   const { relative, exact } = formatsOf(useLanguage())
   const [, rerender] = useState({})
@@ -42,7 +45,7 @@ export function RelativeTime({ time }: { time: string | number | Date }) {
   const [unit, unitMs] = UNITS.find(([name, ms]) => distanceMs >= (name === 'minute' ? ms : 2 * ms)) ?? UNITS[4]
   return (
     <time dateTime={date.toISOString()} title={exact.format(date)}>
-      {distanceMs < JUST_NOW_MS ? texts.justNow : relative.format(Math.trunc(aheadMs / unitMs), unit)}
+      {distanceMs < JUST_NOW_MS ? (soon ?? texts.justNow) : relative.format(Math.trunc(aheadMs / unitMs), unit)}
     </time>
   )
 }

@@ -1,7 +1,7 @@
 /** Health checks with their definition and latest output, the failing ones first. */
 import { HeartPulse } from 'lucide-preact'
 import { useState } from 'preact/hooks'
-import type { HealthCheck } from '../../../src/api/index.ts'
+import type { HealthCheck, Monitor } from '../../../src/api/index.ts'
 import {
   Badge,
   Button,
@@ -22,6 +22,7 @@ import type { Failures } from './failures.ts'
 import { CHECK_SEARCH, isSelected, tally, typeOfCheck } from './filters.ts'
 import { conditionOf, HEALTHS, healthOfCheck } from './health.ts'
 import { checkLink } from './links.ts'
+import { MonitorFacts, PausedNotice, useMonitors } from './monitors.tsx'
 import {
   CheckOutput,
   ConditionStatus,
@@ -62,6 +63,7 @@ export function CheckList({ datacenter, checks, failures }: CheckListProps) {
   const matches = useSearch(CHECK_SEARCH)
   const orders = useOrders('Name')
   const [limit, setLimit] = useState(PAGE_SIZE)
+  const monitors = useMonitors(datacenter, checks)
   if (checks.length === 0) {
     return (
       <Empty icon={HeartPulse} title={texts.noChecks}>
@@ -81,6 +83,7 @@ export function CheckList({ datacenter, checks, failures }: CheckListProps) {
           {texts.agentDownHelp}
         </Notice>
       )}
+      {monitors.size > 0 && <PausedNotice datacenter={datacenter} />}
       <Toolbar count={[shown.length, checks.length]}>
         <Search properties={CHECK_SEARCH} placeholder={texts.checkSearch} />
         <HealthFilter counts={tally(checks, statusOf)} />
@@ -99,7 +102,13 @@ export function CheckList({ datacenter, checks, failures }: CheckListProps) {
         <Card flush>
           <ul class="item-list" aria-label={texts.checks}>
             {shown.slice(0, limit).map((check) => (
-              <Check key={check.CheckID} datacenter={datacenter} check={check} failures={failures} />
+              <Check
+                key={check.CheckID}
+                datacenter={datacenter}
+                check={check}
+                failures={failures}
+                monitor={monitors.get(check.CheckID)}
+              />
             ))}
           </ul>
         </Card>
@@ -113,7 +122,14 @@ export function CheckList({ datacenter, checks, failures }: CheckListProps) {
   )
 }
 
-function Check({ datacenter, check, failures }: { datacenter: string; check: HealthCheck; failures: Failures }) {
+interface CheckProps {
+  datacenter: string
+  check: HealthCheck
+  failures: Failures
+  monitor: Monitor | undefined
+}
+
+function Check({ datacenter, check, failures, monitor }: CheckProps) {
   const texts = useTexts()
   const common = useCommonTexts()
   const { Name, CheckID, ServiceID, Node, Notes, Output, Interval, Timeout, ExposedPort } = check
@@ -138,6 +154,7 @@ function Check({ datacenter, check, failures }: { datacenter: string; check: Hea
           [texts.notes, Notes],
         ]}
       />
+      {monitor && <MonitorFacts monitor={monitor} />}
       {Output && <CheckOutput text={Output} copies />}
     </li>
   )

@@ -19,7 +19,7 @@ export function useRead<T>(datacenter: string, path: string | undefined, params:
   return useLive<T>(path === undefined ? undefined : `/v1/${path}?${query}`)
 }
 
-const UNSUPPORTED = /runs a version without|can't find (method|service)|must be enabled/
+const UNSUPPORTED = /runs a version without|cannot be used yet|can't find (method|service)|must be enabled/
 /** Servers may be upgraded while the page is open. */
 const RETRY_MS = 300_000
 const unsupportedUntil = new Map<string, number>()

@@ -8,6 +8,7 @@ import { usePreference } from '../../session.ts'
 import { settings } from '../../settings.ts'
 import { availabilityOfService, severityOf } from '../catalog/availability.ts'
 import { conditionOf } from '../catalog/health.ts'
+import { PausedNotice } from '../catalog/monitors.tsx'
 import { lastBackupTime, severityOfPeering, type Verdict, worstVerdict } from './assess.ts'
 import { BackupsCard, CertificatesCard, PeeringsCard } from './cards.tsx'
 import { Changes } from './changes.tsx'
@@ -48,6 +49,7 @@ export function Overview({ route: { datacenter } }: { route: Route }) {
     <>
       <PageHeader title={texts.overview} />
       <Headline parts={parts} />
+      {parts.checks.failures.checks.length > 0 && <PausedNotice datacenter={datacenter} />}
       <Figures datacenter={datacenter} parts={parts} />
       <div class="columns-aside">
         <div class="stack">
