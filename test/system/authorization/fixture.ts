@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import { seededRandom } from '../../../src/base/random.ts'
+import { NANOS_PER_SECOND } from '../../../src/base/units.ts'
 import { NO_SERVICE } from '../../../src/model/catalog/catalog.ts'
+import { NO_DEFINITION } from '../../../src/model/catalog/health.ts'
 import type { Args, Method, Reply } from '../../../src/model/rpc.ts'
 import { type Agent, startTestAgent } from '../../../src/testing.ts'
 import {
@@ -29,6 +31,8 @@ import { Rules } from './rules.ts'
 const MANAGEMENT = fixedUuid(0x10)
 export const TOKEN = fixedUuid(0x11)
 const POLL_MS = 5
+/** It outlasts the test. */
+const LEASE = { ...NO_DEFINITION, TTL: 3600 * NANOS_PER_SECOND }
 
 export class World {
   readonly ids: Ids = { sessions: [], queries: [], intentions: [], policies: [], roles: [] }
@@ -47,7 +51,8 @@ export class World {
   /** Worlds with the same seed differ only in `hidden`, the content of everything that the token may not read. */
   static async start(seed: number, hidden: Content): Promise<World> {
     const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT, agent: MANAGEMENT } }
-    const agent = await startTestAgent({ config: { node_name: LOCAL, node_id: fixedUuid(0x20), acl } })
+    const proconsul = { agentless: { leases: true } }
+    const agent = await startTestAgent({ config: { node_name: LOCAL, node_id: fixedUuid(0x20), acl, proconsul } })
     const world = new World(agent, seed, hidden)
     try {
       await world.#fill()
@@ -158,7 +163,11 @@ export class World {
       const ServiceID = chance(0.3) ? '' : pick([...names.keys()])
       const Output = ServiceID === '' ? nodeContent : this.#contentOf('service', names.get(ServiceID)!)
       const Status = Output === 'alpha' ? 'passing' : 'critical'
-      await this.call('Catalog.Register', { ...update, Check: aCheck({ CheckID, ServiceID, Output, Status }) })
+      const Definition = CheckID === CHECK_IDS.at(-1) ? NO_DEFINITION : LEASE
+      await this.call('Catalog.Register', {
+        ...update,
+        Check: aCheck({ CheckID, ServiceID, Output, Status, Definition }),
+      })
     }
     await this.call('Coordinate.Update', { Node, Coord: { ...COORDINATE, Error: nodeContent.length } })
     const Session = aSession({ Node, Name: this.#contentOf('session', Node), Behavior: pick(['release', 'delete']) })
