@@ -157,7 +157,11 @@ export class Cluster {
         tokens: { agent: MANAGEMENT, ...(isServer && { initial_management: MANAGEMENT }) },
       },
       // Workers would take reads off the thread that is measured.
-      proconsul: { memory_limit_mb: this.#options.memoryLimitMb, read_workers: { max: 0 } },
+      proconsul: {
+        memory_limit_mb: this.#options.memoryLimitMb,
+        read_workers: { max: 0 },
+        agentless: { leases: isServer },
+      },
     }
     const file = join(this.#folder, `${role}.json`)
     writeFileSync(file, JSON.stringify(config))

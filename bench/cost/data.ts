@@ -49,7 +49,8 @@ export async function seed(cluster: Cluster): Promise<SeededIds> {
   const rule = await write('acl/binding-rule', BINDING_RULE)
   const node = { Node: 'mine', Address: '127.0.0.9', NodeMeta: { k: 'alpha' } }
   const Service = { Service: 'web', Port: 1, Tags: ['alpha'], Meta: { k: 'alpha' } }
-  await write('catalog/register', { ...node, Service, Check: { CheckID: 'c1', Name: 'c1', Status: 'passing' } })
+  const lease = { CheckID: 'c1', Name: 'c1', Status: 'passing', Definition: { TTL: '24h' } }
+  await write('catalog/register', { ...node, Service, Check: lease })
   await write('catalog/register', { ...node, Service: { ...PROXY, Service: PROXY.ID } })
   // Only HTTP services can share a gateway's listener.
   await write('config', { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } })
