@@ -261,6 +261,10 @@ export class Datacenter {
       raft_snapshot_threshold: 512,
       raft_snapshot_interval: '5s',
       raft_trailing_logs: 512,
+      proconsul: {
+        agentless: { leases: true },
+        external_checks: { allowed_networks: this.clients.map(({ host }) => `${host}/32`) },
+      },
       autopilot: { server_stabilization_time: '1s' },
     }
   }
