@@ -26,6 +26,7 @@ export const LONG_FILES: readonly string[] = [
   'test/e2e/agent/client-views.test.ts',
   'test/e2e/agent/restart-checks.test.ts',
   'test/e2e/agent/service-definitions.test.ts',
+  'test/e2e/agent/shared-node.test.ts',
   'test/e2e/agent/subscribe.test.ts',
   'test/e2e/agent/watch-listeners.test.ts',
   'test/e2e/agent/wildcard-addresses.test.ts',

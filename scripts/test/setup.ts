@@ -100,6 +100,7 @@ const RECIPES: Record<Program, Recipe> = {
   },
   'consul-template': goCommand('github.com/hashicorp/consul-template', 'test/interop/integrations/consul-template'),
   traefik: conda(['traefik=3.7.1']),
+  haproxy: debian(['haproxy', 'liblua5.3-0', 'libopentracing-c-wrapper0', 'libopentracing1']),
   'vault-nomad': conda(['vault=2.0', 'nomad=1.11']),
   opentofu: conda(['opentofu=1.11', 'terraform-provider-consul=2.23']),
   coredns: conda(['coredns=1.8.4']),

@@ -14,6 +14,7 @@ export function httpOptionsOf(config: RuntimeConfig): HttpOptions {
     txnMaxReqLen: config.txnMaxReqLen,
     responseHeaders: config.httpResponseHeaders,
     enableScriptChecks: config.enableScriptChecks,
+    sharedNode: config.agentless.agentApi ? config.agentless.nodeName : undefined,
     prometheus: config.telemetry.prometheusRetention > 0,
     blockEndpoints: config.http.blockEndpoints,
     ...(config.http.allowWriteFrom.length === 0 ? {} : { mayWrite: withinCidrs(config.http.allowWriteFrom) }),

@@ -8,6 +8,7 @@ import type { CoordinateMethods } from './catalog/coordinate.ts'
 import type { HealthMethods } from './catalog/health-methods.ts'
 import type { InternalMethods } from './catalog/internal.ts'
 import type { PreparedQueryMethods } from './catalog/prepared-query.ts'
+import type { SharedNodeMethods } from './catalog/shared-node.ts'
 import type { AutoConfigMethods } from './cluster/auto-config.ts'
 import type { AutoEncryptMethods } from './cluster/auto-encrypt.ts'
 import type { EventMethods } from './cluster/event.ts'
@@ -38,6 +39,7 @@ export interface Methods
     CatalogMethods,
     AgentlessMethods,
     HealthMethods,
+    SharedNodeMethods,
     SessionMethods,
     StatusMethods,
     EventMethods,

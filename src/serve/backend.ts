@@ -30,6 +30,8 @@ export interface LocalService {
   token: string
   /** Set on a restored or configured proxy or gateway until the servers have sent its central configuration. */
   awaitingDefaults?: true
+  /** Set if the configuration files define it. */
+  configured?: true
 }
 
 export interface LocalCheck {

@@ -8,6 +8,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { healthHistoryMethods } from '../../src/core/methods/catalog/health-history.ts'
+import { sharedNodeMethods } from '../../src/core/methods/catalog/shared-node.ts'
 import { methods } from '../../src/core/methods/index.ts'
 import type { MethodTable, Read } from '../../src/core/methods/table.ts'
 import { STATUS_CHANGES_KEY, StatusChanges } from '../../src/core/store/catalog/status-changes.ts'
@@ -40,7 +41,7 @@ interface Follower {
 function serverMethods(store: Store): MethodTable {
   const record = new StatusChanges({ date: () => 0, timeliness: () => 'live', nodeName: ({ Node }) => Node }, 0)
   store.onCommit((commit) => record.record(commit) && store.notify(STATUS_CHANGES_KEY))
-  return { ...methods, ...healthHistoryMethods(record) }
+  return { ...methods, ...healthHistoryMethods(record), ...sharedNodeMethods('n1') }
 }
 
 /** A state from a snapshot lacks the rows that are derived from commits. */

@@ -16,6 +16,7 @@ export type Program =
   | 'spring'
   | 'consul-template'
   | 'traefik'
+  | 'haproxy'
   | 'vault-nomad'
   | 'opentofu'
   | 'envoy'

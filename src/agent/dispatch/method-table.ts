@@ -1,6 +1,7 @@
 /** Selects the variants of the RPC methods that the configuration calls for. */
 import { aclDisabledMethods } from '../../core/methods/acl/acl.ts'
 import { tokenReadMethods } from '../../core/methods/acl/token.ts'
+import { sharedNodeMethods } from '../../core/methods/catalog/shared-node.ts'
 import { methods as allMethods } from '../../core/methods/index.ts'
 import { kvChangesMethods } from '../../core/methods/kv/changes.ts'
 import { treeHistoryMethods } from '../../core/methods/kv/history.ts'
@@ -22,6 +23,7 @@ export function methodTable(config: RuntimeConfig, host: Pick<Host, 'date'>): Me
     ...(config.acl.keyListPolicy && keyListPolicyMethods),
     ...(config.acl.keyListPolicy && treeHistoryMethods(true)),
     ...(config.acl.keyListPolicy && kvPageMethods(true)),
+    ...sharedNodeMethods(config.agentless.agentApi ? config.agentless.nodeName : undefined),
     ...kvChangesMethods({ needsList: config.acl.keyListPolicy, retainsByDefault: config.dev }),
   }
 }

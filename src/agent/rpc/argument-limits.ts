@@ -31,6 +31,8 @@ const SMALL: ReadonlySet<string> = new Set([...UNAUTHENTICATED, ...SIGNING])
 /** They carry registrations, config entries or policies, which may be generated. */
 const DOCUMENTS: ReadonlySet<string> = new Set<Method>([
   'Catalog.Register',
+  'Agentless.RegisterService',
+  'Agentless.RegisterCheck',
   'FederationState.Apply',
   'ConfigEntry.Apply',
   'ConfigEntry.Delete',

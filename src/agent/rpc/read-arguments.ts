@@ -46,6 +46,8 @@ const ENTRY_WRITE: Allowance = { ...WRITE, values: ENTRY_VALUES_MAX + ANY_CALLER
 const POLICY_WRITE: Allowance = { ...WRITE, textBytes: 8 << 20 }
 const WRITES: Partial<Record<Method, Allowance>> = {
   'Catalog.Register': CATALOG_WRITE,
+  'Agentless.RegisterService': CATALOG_WRITE,
+  'Agentless.RegisterCheck': CATALOG_WRITE,
   'Txn.Apply': CATALOG_WRITE,
   'FederationState.Apply': CATALOG_WRITE,
   'ConfigEntry.Apply': ENTRY_WRITE,

@@ -110,6 +110,12 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   // Connect and ingress queries are denied instead of filtered.
   'Health.ServiceNodes': INSTANCES,
 
+  'Agentless.RegisterService': requires('service:write'),
+  'Agentless.RegisterCheck': requires('service:write'),
+  'Agentless.Deregister': requires('service:write'),
+  'Agentless.Maintenance': requires('service:write'),
+  'Agentless.Instances': { ...requires('service:read'), ...filters('service:read') },
+
   'Session.Apply': requires('session:write'),
   'Session.Get': filters('session:read'),
   'Session.List': filters('session:read'),

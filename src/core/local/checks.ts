@@ -10,17 +10,14 @@ import { bytesFromText, textFromBytes } from '../../base/text.ts'
 import { type Instant, type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import { type CheckSettings, checkType } from '../../model/catalog/check-settings.ts'
 import { type HealthCheck, NO_DEFINITION } from '../../model/catalog/health.ts'
+import { REAP_AFTER_MS_MIN } from '../../model/catalog/registration-defaults.ts'
 import { type Aliases, makeAliases } from './aliases.ts'
 import type { LocalContext } from './messages.ts'
 import { makeProbes, type Probes } from './probes.ts'
 import type { LocalState } from './state.ts'
 
-/**
- * Interval of the scan for critical services, and the minimum `DeregisterCriticalServiceAfter`. Source:
- * agent/config/default.go.
- */
+/** Interval of the scan for critical services. Source: agent/config/default.go. */
 const REAP_INTERVAL_MS = 30_000
-const REAP_AFTER_MS_MIN = 60_000
 
 export class Checks {
   readonly probes: Probes

@@ -1,7 +1,5 @@
-/** Normalizes service and check definitions for the registry: default IDs and fields, and duplicates merged by ID. */
-import type { NodeService, ServiceAddress } from '../../model/catalog/catalog.ts'
-import { type HealthCheck, serviceCheckId } from '../../model/catalog/health.ts'
-import { withDefaultPort } from '../../model/catalog/service-ports.ts'
+/** Normalizes service and check definitions for the registry: default IDs, and duplicates merged by ID. */
+import { serviceCheckId } from '../../model/catalog/health.ts'
 import type { LocalCheckRegistration, LocalServiceRegistration } from './messages.ts'
 
 /** If two definitions have the same ID, the last wins and gets the checks of both. */
@@ -54,34 +52,4 @@ export function namedChecks(service: string, checks: LocalCheckRegistration[]): 
       registration,
     ]),
   )
-}
-
-export function checkOfService(check: HealthCheck, CheckID: string, service: NodeService): HealthCheck {
-  return ofService({ ...check, CheckID, Name: check.Name || `Service '${service.Service}' check` }, service)
-}
-
-export function ofService(check: HealthCheck, service: NodeService): HealthCheck {
-  return { ...check, ServiceID: service.ID, ServiceName: service.Service, ServiceTags: service.Tags }
-}
-
-/** Fills in the fields that a registration may omit. Source: agent/agent.go (validateService, addServiceInternal). */
-export function withServiceDefaults(given: NodeService): NodeService {
-  const service = withDefaultPort(given)
-  return {
-    ...service,
-    ID: service.ID || service.Service,
-    Weights: service.Weights ?? { Passing: 1, Warning: 1 },
-    TaggedAddresses: taggedAddresses(service),
-  }
-}
-
-const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)(?:\.(?!$)|$)){4}$/
-const IPV6 = /^(?=[^:]*:[^:]*:)[0-9a-f:]+(?:\d\.\d+\.\d+\.\d+)?$/i
-
-/** If the service's address is an IP, adds it as the default LAN and WAN tagged address of its family. */
-function taggedAddresses({ Address, Port, TaggedAddresses }: NodeService): Record<string, ServiceAddress> {
-  const family = IPV4.test(Address) ? 'ipv4' : IPV6.test(Address) ? 'ipv6' : undefined
-  if (family === undefined) return TaggedAddresses ?? {}
-  const own = { Address, Port }
-  return { [`lan_${family}`]: own, [`wan_${family}`]: own, ...TaggedAddresses }
 }

@@ -60,6 +60,8 @@ export interface LocalService {
    * responded since it was restored or loaded.
    */
   awaitingDefaults?: true
+  /** Set if the configuration files define it. */
+  configured?: true
 }
 
 export class Local implements Core<LocalInput, LocalEffect> {
@@ -117,7 +119,9 @@ export class Local implements Core<LocalInput, LocalEffect> {
     const found: LocalService[] = []
     for (const entry of this.#state.services.values()) {
       if (entry.service === null || entry.deleted) continue
-      const one = { service: withVirtualAddresses(entry.service, entry.virtualAddresses), token: entry.token }
+      const service = withVirtualAddresses(entry.service, entry.virtualAddresses)
+      const one: LocalService = { service, token: entry.token }
+      if (entry.definition !== undefined) one.configured = true
       found.push(entry.awaitingDefaults ? { ...one, awaitingDefaults: true } : one)
     }
     return found

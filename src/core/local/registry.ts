@@ -6,7 +6,13 @@ import { quoteGo } from '../../base/go-flags.ts'
 import { type Instant, NANOS_PER_MS, type WallMs } from '../../base/units.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import { type CheckSettings, NO_CHECK_SETTINGS } from '../../model/catalog/check-settings.ts'
-import { type HealthCheck, NO_CHECK, NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/catalog/health.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
+import {
+  checkOfService,
+  maintenanceCheck,
+  ofService,
+  withServiceDefaults,
+} from '../../model/catalog/registration-defaults.ts'
 import {
   type CentralDefaults,
   centralConfigRequest,
@@ -17,15 +23,7 @@ import {
 import { sidecarId } from '../../model/mesh/sidecar.ts'
 import { hasDefaultsFor, sameDestination, withStateOf } from './carry-over.ts'
 import { type Checks, catalogCheck } from './checks.ts'
-import {
-  byId,
-  checkOfService,
-  type DefinedCheck,
-  definedChecks,
-  namedChecks,
-  ofService,
-  withServiceDefaults,
-} from './definitions.ts'
+import { byId, type DefinedCheck, definedChecks, namedChecks } from './definitions.ts'
 import type { LocalCheckRegistration, LocalContext, LocalDefinitions, LocalServiceRegistration } from './messages.ts'
 import { persistedCheck, persistedDefaults, persistedService, persistedState } from './persisted.ts'
 import { sameData, sameService } from './same.ts'
@@ -159,15 +157,12 @@ export class Registry {
     const service = id === '' ? undefined : this.#state.service(id)
     if (id !== '' && service === undefined) return `No service registered with ID ${quoteGo(id)}`
     const what = service === undefined ? 'Node' : 'Service'
-    const CheckID = service === undefined ? NODE_MAINTENANCE : `${SERVICE_MAINTENANCE_PREFIX}${id}`
+    const check = maintenanceCheck(id, reason)
+    const { CheckID } = check
     const enabled = this.#state.check(CheckID) !== undefined
     if (enabled === enable) return undefined
-    if (enable) {
-      const Notes = reason || noReason(what)
-      const Name = `${what} Maintenance Mode`
-      const check = { ...NO_CHECK, CheckID, Name, Status: 'critical', Notes, Type: 'maintenance', ServiceID: id }
-      this.addCheck(now, { check, run: NO_CHECK_SETTINGS, token })
-    } else this.removeCheck(CheckID)
+    if (enable) this.addCheck(now, { check, run: NO_CHECK_SETTINGS, token })
+    else this.removeCheck(CheckID)
     this.#context.log('info', `${what} ${enable ? 'entered' : 'left'} maintenance mode`, service && { service: id })
     return undefined
   }
@@ -337,8 +332,4 @@ function dnsNameProblem(name: string): string | undefined {
   if (NOT_DNS.test(name)) return 'invalid characters. Valid characters include all alpha-numerics and dashes.'
   if (name.length <= DNS_LABEL_BYTES_MAX) return undefined
   return 'it being too long. Valid lengths are between 1 and 63 bytes.'
-}
-
-function noReason(what: 'Node' | 'Service'): string {
-  return `Maintenance mode is enabled for this ${what.toLowerCase()}, but no reason was provided. This is a default message.`
 }

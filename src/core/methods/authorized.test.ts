@@ -6,7 +6,9 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { aCheck, aRegistration, aService, aSession, makeCluster } from '../../../test/support/cluster.ts'
 import type { AclAuthMethod, AclBindingRule, AclPolicy, AclRole, AclToken } from '../../model/acl/acl.ts'
+import { NO_DEFINITION } from '../../model/catalog/health.ts'
 import { NO_QUERY, type PreparedQuery } from '../../model/catalog/prepared-query.ts'
+import { SHARED_NODE_DEFAULT } from '../../model/catalog/shared-node.ts'
 import { type ConfigEntry, completeEntry } from '../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { DirEntry } from '../../model/kv/kv.ts'
@@ -53,6 +55,15 @@ const ENTRIES: readonly ConfigEntry[] = [
   completeEntry({ Kind: 'terminating-gateway', Name: GATEWAY, Services: [{ Name: SECRET }] }),
 ]
 
+const SHARED = { Node: SHARED_NODE_DEFAULT, ServiceID: SECRET }
+const LEASE = aCheck({ CheckID: SECRET, ServiceID: SECRET, Definition: { ...NO_DEFINITION, TTL: 1e10 } })
+const SHARED_SERVICE = {
+  ...SHARED,
+  Service: aService({ ID: SECRET, Service: SECRET, Address: '10.0.0.3' }),
+  Checks: [LEASE],
+  ReplaceChecks: false,
+}
+
 /** A cluster with one object of each readable kind, all with the same name. */
 function withData() {
   const cluster = makeCluster({ applied: 9 })
@@ -63,6 +74,7 @@ function withData() {
       Check: aCheck({ CheckID: Kind || SECRET, Name: SECRET, ServiceID: Kind || SECRET, Status: 'warning' }),
     })
   }
+  cluster.call('Agentless.RegisterService', SHARED_SERVICE)
   const { Nodes: MeshGateways } = cluster.call('Health.ServiceNodes', { ServiceName: SECRET })
   const State = { Datacenter: 'dc1', MeshGateways, UpdatedAt: ZERO_TIME, PrimaryModifyIndex: 0 }
   const indexes = { CreateIndex: 0, ModifyIndex: 0 }
@@ -172,6 +184,12 @@ const SAMPLES: Samples = {
   ],
   'Catalog.Deregister': () => [{ Node: SECRET, ServiceID: SECRET }],
   'Catalog.GatewayServices': () => [{ ServiceName: GATEWAY }],
+  'Agentless.RegisterService': () => [SHARED_SERVICE],
+  'Agentless.RegisterCheck': () => [{ ...SHARED, Check: { ...LEASE, CheckID: 'another' } }],
+  'Agentless.Deregister': () => [SECRET, ''].map((ServiceID) => ({ ...SHARED, ServiceID, CheckID: SECRET })),
+  'Agentless.Maintenance': () => [true, false].map((Enable) => ({ ...SHARED, Enable, Reason: '' })),
+  'Agentless.Instances': () =>
+    [SECRET, ''].map((ServiceID) => ({ ...SHARED, ServiceID, ServiceName: SECRET, WithChecks: true })),
   'Session.Apply': ({ session }) => [
     { Op: 'create', Session: aSession({ Node: SECRET }) },
     { Op: 'destroy', Session: aSession({ ID: session }) },

@@ -26,7 +26,15 @@ const IDEMPOTENT_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'Operator.Top',
 ])
 
+/** Repeating them changes nothing. Their clients expect an agent, on which they do not fail in an election. */
+const IDEMPOTENT_WRITES: ReadonlySet<Method> = new Set<Method>([
+  'Agentless.RegisterService',
+  'Agentless.RegisterCheck',
+  'Agentless.Deregister',
+  'Agentless.Maintenance',
+])
+
 export function isIdempotent(method: Method): boolean {
   const { kind } = methods[method]
-  return kind === 'read' || kind === 'once' || IDEMPOTENT_HANDLERS.has(method)
+  return kind === 'read' || kind === 'once' || IDEMPOTENT_HANDLERS.has(method) || IDEMPOTENT_WRITES.has(method)
 }

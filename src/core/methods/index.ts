@@ -1,5 +1,6 @@
 /** The complete RPC method table. */
 
+import { SHARED_NODE_DEFAULT } from '../../model/catalog/shared-node.ts'
 import { aclMethods } from './acl/acl.ts'
 import { agentlessMethods } from './catalog/agentless.ts'
 import { catalogMethods } from './catalog/catalog.ts'
@@ -8,6 +9,7 @@ import { healthMethods } from './catalog/health.ts'
 import { healthHistoryMethods } from './catalog/health-history.ts'
 import { internalMethods } from './catalog/internal.ts'
 import { preparedQueryMethods } from './catalog/prepared-query.ts'
+import { sharedNodeMethods } from './catalog/shared-node.ts'
 import { eventMethods } from './cluster/event.ts'
 import { operatorMethods } from './cluster/operator.ts'
 import { statusMethods } from './cluster/status.ts'
@@ -39,6 +41,7 @@ export const methods: MethodTable = {
   ...agentlessMethods,
   ...healthMethods,
   ...healthHistoryMethods(),
+  ...sharedNodeMethods(SHARED_NODE_DEFAULT),
   ...sessionMethods,
   ...statusMethods,
   ...eventMethods,

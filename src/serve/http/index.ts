@@ -60,6 +60,8 @@ export interface HttpOptions {
   responseHeaders?: Record<string, string>
   /** Whether script checks may be registered over HTTP (enable_script_checks). */
   enableScriptChecks?: boolean
+  /** The catalog node on which the agent API acts instead of this server (proconsul.agentless.agent_api). */
+  sharedNode?: string | undefined
   /** Path prefixes that are rejected (http_config.block_endpoints). */
   blockEndpoints?: readonly string[]
   /**
@@ -150,6 +152,7 @@ function httpContext<B extends RpcBackend>(backend: B, options: HttpOptions, sub
     pretty: backend.self.dev,
     ...configuredLimits(options),
     scriptsAllowed: options.enableScriptChecks ?? false,
+    sharedNode: options.sharedNode,
     useCache: options.useCache ?? true,
     streams: options.streams ?? true,
     discoveryMaxStale: options.discoveryMaxStale ?? 0,

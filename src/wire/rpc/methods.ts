@@ -130,6 +130,7 @@ import { assignVirtualIpsRequest, assignVirtualIpsResponse, virtualIpRequest } f
 import { AGENTLESS_CODECS } from './agentless.ts'
 import type { GrpcOnlyMethod } from './grpc-methods.ts'
 import { KV_HISTORY_CODECS } from './kv-history.ts'
+import { SHARED_NODE_CODECS } from './shared-node.ts'
 
 const empty: Codec<Empty> = struct<Empty>({} as Record<string, never>)
 const read = struct<QueryOptions>(QUERY_OPTIONS)
@@ -246,6 +247,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   ...KV_PAGE_CODECS,
   ...KV_HISTORY_CODECS,
   ...AGENTLESS_CODECS,
+  ...SHARED_NODE_CODECS,
   'KVS.Get': { args: key, reply: indexedDirEntries },
   'KVS.List': { args: key, reply: indexedDirEntries },
   'KVS.ListKeys': { args: keyList, reply: indexedKeyList },

@@ -13,6 +13,8 @@ import { aCheck, anEntry, aService, aSession } from '../../support/cluster.ts'
 /** The node of the agent under test. Only its own endpoints write it. */
 export const LOCAL = 'local'
 export const NODES = ['mine', 'other', 'Third']
+/** The shared node, in a world with `agent_api`. */
+export const SHARED = 'mine'
 export const SERVICES = ['web', 'db', 'Api']
 export const GATEWAY = 'gate'
 export const SERVICE_IDS = ['web', 'db', 'one', 'Two']

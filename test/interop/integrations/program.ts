@@ -11,6 +11,8 @@ export const GUIDE = readPage('docs/guides/integrations.md')
 const OUTPUT_CHARS_MAX = 8_000
 const JAVA_STACK_FRAMES = /^\tat .*\n/gm
 
+type Endpoint = Omit<HttpsDatacenter, 'env'>
+
 /** A program that follows the service `web` and, if it reads KV, a greeting. */
 export interface Integration<Running extends Consumer = Consumer> {
   name: string
@@ -18,7 +20,7 @@ export interface Integration<Running extends Consumer = Consumer> {
   /** The key from which it reads the greeting. */
   greetingKey?: string
   /** Returns before the program is ready. */
-  start(datacenter: HttpsDatacenter): Promise<Running>
+  start(datacenter: Endpoint): Promise<Running>
 }
 
 export interface Consumer extends Process {
@@ -31,6 +33,7 @@ export interface Process {
   exited(): boolean
   /** The end of its log. */
   output(): string
+  clearOutput(): void
   /** @param signal SIGKILL by default */
   stop(signal?: NodeJS.Signals): Promise<void>
 }
@@ -39,7 +42,7 @@ export interface Process {
  * Creates a token with the rules in a section of the guide, and a folder with that section's files and `ca.pem`.
  * @returns the folder
  */
-export async function configure({ mesh, address, caFile }: HttpsDatacenter, heading: string): Promise<string> {
+export async function configure({ mesh, address, caFile }: Endpoint, heading: string): Promise<string> {
   const blocks = blocksOf(sectionOf(GUIDE, heading))
   const token = await mesh.token({ rules: blocks.find(({ text }) => text.includes('{ policy = '))!.text })
   const folder = mkdtempSync(join(mesh.folder, 'program-'))
@@ -64,6 +67,9 @@ export function startProcess(folder: string, command: string, args: string[]): P
   return {
     exited: () => child.exitCode !== null || child.signalCode !== null,
     output: () => output,
+    clearOutput() {
+      output = ''
+    },
     async stop(signal = 'SIGKILL') {
       child.kill(signal)
       await closed

@@ -23,9 +23,14 @@ export interface Shop extends Consumer {
   setReady(ready: boolean): Promise<unknown>
 }
 
-/** @param settings further properties under `spring.cloud.consul`, as `NAME=VALUE` */
+const inFull = (setting: string) =>
+  /^(spring|management)\./.test(setting) ? setting : `spring.cloud.consul.${setting}`
+
+/** @param settings further properties as `NAME=VALUE`, in full or below `spring.cloud.consul` */
 export function spring(release: string, settings: string[] = []): Integration<Shop> {
   const classes = installed('spring', release)
+  // Spring would join the values of a repeated name.
+  const byName = new Map([...SETTINGS, ...settings].map(inFull).map((setting) => [setting.split('=')[0], setting]))
   return {
     name: `${HEADING} ${release}`,
     skip: classes === undefined && needs('spring'),
@@ -46,7 +51,7 @@ export function spring(release: string, settings: string[] = []): Integration<Sh
         '--management.endpoint.health.probes.enabled=true',
         // Otherwise it looks up the names of the machine's addresses.
         '--spring.cloud.inetutils.preferred-networks=127.0.0.1',
-        ...[...SETTINGS, ...settings].map((setting) => `--spring.cloud.consul.${setting}`),
+        ...[...byName.values()].map((setting) => `--${setting}`),
       ]
       return {
         ...startProcess(folder, 'java', args),

@@ -140,6 +140,12 @@ export const QUERIES: { [M in Method]?: (gen: Gen) => Partial<Args<M>> } = {
   'Health.NodeChecks': (gen) => ({ Node: node(gen), ...checkFilter(gen), ...peer(gen) }),
   'Health.ServiceChecks': (gen) => ({ ServiceName: service(gen), ...meta(gen), ...checkFilter(gen), ...peer(gen) }),
   'Health.ServiceNodes': (gen) => ({ ...instances(gen), ...instanceFilter(gen) }),
+  'Agentless.Instances': (gen) => ({
+    Node: 'n1',
+    ServiceID: gen.mostly('', ['a', 'b'], 0.5),
+    ServiceName: gen.mostly('', MESH_SERVICES, 0.5),
+    WithChecks: gen.chance(0.5),
+  }),
   'Coordinate.ListNodes': none,
   'Coordinate.Node': (gen) => ({ Node: node(gen) }),
   'Session.Get': (gen) => ({ SessionID: gen.one(names.SESSIONS) }),

@@ -24,6 +24,8 @@ export interface DatacenterOptions extends LeakOptions {
   settings?: Settings
   serverSettings?: Settings
   clientSettings?: Settings
+  /** Further keys for one server, by its position in `servers`. */
+  settingsOfServer?(index: number): Settings
   /** Whether the servers of a secondary datacenter join the primary's on the WAN; true by default. */
   joinWan?: boolean
 }
@@ -78,7 +80,10 @@ export async function startDatacenter(
     const pair = await ca.issue({ names, ips: [...new Set(['127.0.0.1', address])] })
     const files = writeAll(join(cluster.folder, `${node}-tls`), { ca: ca.cert, cert: pair.cert, key: pair.key })
     const grpcPort = (shares && servers[0]?.grpcPort) || (await freePort())
-    const own = { ...options.settings, ...(server ? options.serverSettings : options.clientSettings) }
+    const ofRole = server
+      ? { ...options.serverSettings, ...options.settingsOfServer?.(servers.length) }
+      : options.clientSettings
+    const own = { ...options.settings, ...ofRole }
     const { acl, ports, connect, ...settings } = own as Record<string, Settings | undefined>
     const tokens = { agent: token, ...(server && primary && { replication: MANAGEMENT, master: '' }) }
     const agentOptions: SecuredAgentOptions = {

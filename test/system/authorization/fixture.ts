@@ -24,6 +24,7 @@ import {
   QUERIES,
   SERVICE_IDS,
   SERVICES,
+  SHARED,
 } from '../../e2e/authorization/inputs.ts'
 import { aCheck, aService, aSession } from '../../support/cluster.ts'
 import { Rules } from './rules.ts'
@@ -34,15 +35,20 @@ const POLL_MS = 5
 /** It outlasts the test. */
 const LEASE = { ...NO_DEFINITION, TTL: 3600 * NANOS_PER_SECOND }
 
+const isShared = (seed: number) => seed % 3 === 0
+
 export class World {
   readonly ids: Ids = { sessions: [], queries: [], intentions: [], policies: [], roles: [] }
   readonly agent: Agent
   readonly rules: Rules
+  /** Whether the agent API acts on the node `SHARED`, in which case the agent has no services of its own. */
+  readonly isShared: boolean
   readonly #inputs: Inputs
   readonly #hidden: Content
 
   private constructor(agent: Agent, seed: number, hidden: Content) {
     this.agent = agent
+    this.isShared = isShared(seed)
     this.#inputs = new Inputs(seededRandom(seed), this.ids)
     this.rules = new Rules(this.#inputs)
     this.#hidden = hidden
@@ -51,7 +57,7 @@ export class World {
   /** Worlds with the same seed differ only in `hidden`, the content of everything that the token may not read. */
   static async start(seed: number, hidden: Content): Promise<World> {
     const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT, agent: MANAGEMENT } }
-    const proconsul = { agentless: { leases: true } }
+    const proconsul = { agentless: { leases: true, agent_api: isShared(seed), node_name: SHARED } }
     const agent = await startTestAgent({ config: { node_name: LOCAL, node_id: fixedUuid(0x20), acl, proconsul } })
     const world = new World(agent, seed, hidden)
     try {
@@ -92,7 +98,7 @@ export class World {
   async #fill(): Promise<void> {
     await this.#fillAcl()
     for (const node of NODES) await this.#fillNode(node)
-    await this.#fillLocal()
+    if (!this.isShared) await this.#fillLocal()
     await this.#fillMesh()
     const { pick, chance } = this.#inputs
     for (const key of KEYS) {
@@ -117,9 +123,9 @@ export class World {
     const ca = await this.call('ConnectCA.Roots', {}).catch(() => undefined)
     const events = await this.http<unknown[]>('GET', '/v1/event/list')
     return (
-      HealthChecks?.length === CHECK_IDS.length + 1 &&
+      HealthChecks?.length === (this.isShared ? 0 : CHECK_IDS.length) + 1 &&
       (await this.call('Catalog.NodeServiceList', { Node: LOCAL })).NodeServices.Services?.length ===
-        SERVICE_IDS.length + 1 &&
+        (this.isShared ? 0 : SERVICE_IDS.length) + 1 &&
       NODES.every((node) => Coordinates?.some(({ Node }) => Node === node)) &&
       Boolean(ca?.Roots?.length) &&
       events.length === EVENTS.length

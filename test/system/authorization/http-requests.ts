@@ -124,7 +124,7 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
   'PUT /v1/agent/service/register': (i) => {
     const { Service: Name, ...service } = serviceBody(i.instance())
     const Check = i.chance(0.6) ? { TTL: '1h', CheckID: i.chance(0.7) ? localCheckId(i) : '' } : undefined
-    return { query: maybe(i, 'replace-existing-checks'), body: { ...service, Name, Check } }
+    return { query: maybe(i, 'replace-existing-checks'), body: { ...service, Name, Address: '127.0.0.7', Check } }
   },
   'PUT /v1/agent/check/register': (i) => ({
     body: { ID: localCheckId(i), Name: 'check', TTL: '1h', ServiceID: i.chance(0.3) ? '' : i.serviceId() },

@@ -2,7 +2,7 @@
 import { fold } from '../../../src/core/store/engine/tables.ts'
 import type { NodeService } from '../../../src/model/catalog/catalog.ts'
 import type { HealthCheck } from '../../../src/model/catalog/health.ts'
-import { LOCAL } from '../../e2e/authorization/inputs.ts'
+import { LOCAL, SHARED } from '../../e2e/authorization/inputs.ts'
 import type { World } from './fixture.ts'
 import type { Rules } from './rules.ts'
 
@@ -48,13 +48,15 @@ export async function rowsOf(world: World, rules: Pick<Rules, 'may'>): Promise<R
   const nodeNames = new Map<string, string>()
   for (const { Services, Checks, ...node } of (await world.call('Internal.NodeDump', {})).Dump ?? []) {
     nodeNames.set(fold(node.Node), node.Node)
+    // The cluster creates the shared node, without an address, for any service's registration.
+    const isAutomatic = world.isShared && node.Node === SHARED && node.Address === ''
     // The agent may write its own node at any time.
-    if (node.Node !== LOCAL) add(`node ${fold(node.Node)}`, node, may('node', node.Node))
+    if (node.Node !== LOCAL) add(`node ${fold(node.Node)}`, node, isAutomatic || may('node', node.Node))
     addInstances(`catalog ${fold(node.Node)}`, node.Node, Services ?? [], Checks ?? [])
   }
   const stored = (node: string) => nodeNames.get(fold(node)) ?? node
   const local = async <T>(path: string) => Object.values(await world.http<Record<string, T>>('GET', path))
-  addInstances('agent', LOCAL, await local('/v1/agent/services'), await local('/v1/agent/checks'))
+  if (!world.isShared) addInstances('agent', LOCAL, await local('/v1/agent/services'), await local('/v1/agent/checks'))
 
   for (const row of (await world.call('Coordinate.ListNodes', {})).Coordinates ?? []) {
     if (row.Node !== LOCAL) add(`coordinate ${fold(row.Node)}`, row, may('node', stored(row.Node)))

@@ -1,6 +1,7 @@
 /** A generator for each method of the method table. */
 
 import type { AclAuthMethod, AclBindingRule, AclPolicy, AclRole, AclToken } from '../../../src/model/acl/acl.ts'
+import { NO_DEFINITION } from '../../../src/model/catalog/health.ts'
 import { NO_PEERING } from '../../../src/model/peering/peering.ts'
 import type { Args, Method } from '../../../src/model/rpc.ts'
 import { ZERO_TIME } from '../../../src/model/time.ts'
@@ -13,12 +14,14 @@ import {
   type Inputs,
   NO_OP,
   OTHER_ACCESSOR,
+  SHARED,
 } from '../../e2e/authorization/inputs.ts'
 import { anEntry, aSession } from '../../support/cluster.ts'
 
 const none = () => ({})
 const byNode = (i: Inputs) => ({ Node: i.node() })
 const nodeServices = (i: Inputs) => ({ Node: i.node(), Filter: i.filter('Meta.k') })
+const lease = (i: Inputs) => ({ ...i.check(SHARED), Definition: { ...NO_DEFINITION, TTL: 3600e9 } })
 const byGateway = (i: Inputs) => ({ ServiceName: i.gateway() })
 const bySession = (i: Inputs) => ({ SessionID: i.recased(i.id('sessions')) })
 const byQueryName = (i: Inputs) => ({ QueryIDOrName: i.queryName() })
@@ -154,6 +157,22 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
     ...i.selection('Service.Meta.k', 'Node.Meta.k', 'Checks.Output'),
     ...i.tags(),
     ...i.pick([{}, { Connect: true }, { Ingress: true }]),
+  }),
+
+  'Agentless.RegisterService': (i) => ({
+    Node: SHARED,
+    Service: { ...i.instance(), Address: '127.0.0.7' },
+    Checks: i.chance(0.7) ? [lease(i)] : [],
+    ReplaceChecks: i.chance(0.5),
+  }),
+  'Agentless.RegisterCheck': (i) => ({ Node: SHARED, Check: lease(i) }),
+  'Agentless.Deregister': (i) => ({ ServiceID: '', CheckID: '', ...i.deregistration(), Node: SHARED }),
+  'Agentless.Maintenance': (i) => ({ Node: SHARED, ServiceID: i.serviceId(), Enable: i.chance(0.7), Reason: '' }),
+  'Agentless.Instances': (i) => ({
+    Node: SHARED,
+    ServiceID: i.pick(['', i.serviceId()]),
+    ServiceName: i.pick(['', i.service()]),
+    WithChecks: true,
   }),
 
   'Session.Apply': (i) =>

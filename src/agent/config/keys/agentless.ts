@@ -1,5 +1,6 @@
 /** Configuration keys: services without an agent. */
 import { ESM_SERVICE } from '../../../model/catalog/agentless.ts'
+import { SHARED_NODE_DEFAULT } from '../../../model/catalog/shared-node.ts'
 import { boolean, duration, integer, string, stringList, stringMap } from './key.ts'
 
 const SERVERS = 'proconsul.agentless'
@@ -15,7 +16,9 @@ export const AGENTLESS_KEYS = [
     `${SERVERS}.agent_api`,
     'On servers: makes their agent API [act on the datacenter](../guides/agentless.md). It implies `leases`.',
   ),
-  string(`${SERVERS}.node_name`, 'The catalog node that holds the services of `agent_api`.', { fallback: 'agentless' }),
+  string(`${SERVERS}.node_name`, 'The catalog node that holds the services of `agent_api`.', {
+    fallback: SHARED_NODE_DEFAULT,
+  }),
   integer(
     `${SERVERS}.pause_percent`,
     'On servers: the share of failures that [pauses deregistration](../guides/agentless.md#mass-failures); 0 never pauses.',

@@ -49,7 +49,7 @@ import { connectNodes, gatewayServices } from '../../store/mesh/connect-reads.ts
 import { refused, requirePermission } from '../errors.ts'
 import { authorizeServiceRead } from '../mesh/stored-names.ts'
 import { type MethodTable, sliced } from '../table.ts'
-import { authorizeProxyOverrides, vetDeregistration, vetRegistration } from './acl.ts'
+import { authorizeNode, authorizeProxyOverrides, vetDeregistration, vetRegistration } from './acl.ts'
 import { wantedTags } from './health.ts'
 import { withPeerReads } from './imported.ts'
 import { mergedIndex, mergedServiceNodes, mergedServices } from './merge-central.ts'
@@ -264,7 +264,7 @@ function registration(
   }
 }
 
-function limitRepetition(txn: ReadTxn, { Node, Service, Checks }: RegisterRequest): void {
+export function limitRepetition(txn: ReadTxn, { Node, Service, Checks }: RegisterRequest): void {
   const growth = new NodeGrowth(txn)
   if (Service) growth.setService(Node, Service)
   for (const check of Checks ?? []) growth.setCheck(check)
@@ -291,6 +291,8 @@ export function authorizeService(
 ): NodeService {
   const service = vetService(requested, serviceAllowance(txn, node, requested))
   requirePermission(authorizer, 'service', 'write', service.Service)
+  // The store's keys end an ID with this character, so the checks would count for the node or for another service.
+  if (service.ID.includes('\0')) authorizeNode(txn, authorizer, node)
   if (service.Kind === 'connect-proxy')
     requirePermission(authorizer, 'service', 'write', service.Proxy.DestinationServiceName)
   return service

@@ -45,7 +45,7 @@ export const healthMethods = withPeerReads({
 
   'Health.NodeChecks': sliced<'Health.NodeChecks'>(function* (txn, args, authorizer) {
     const filter = checkFilter(args)
-    return yield* visible(txn, nodeChecks(txn, args.Node), authorizer, filter)
+    return yield* visible(txn, yield* nodeChecks(txn, args.Node), authorizer, filter)
   }),
 
   'Health.ServiceChecks': sliced<'Health.ServiceChecks'>(function* (txn, args, authorizer) {

@@ -37,8 +37,9 @@ import {
 } from './catalog-reads.ts'
 import { serviceIndex, serviceIndexKey } from './service-indexes.ts'
 
-export function nodeChecks(txn: ReadTxn, nodeName: string): Found<IndexedHealthChecks> {
-  return { Index: txn.tableIndex('checks'), HealthChecks: orNull([...txn.prefix('checks', nodePrefix(nodeName))]) }
+export function* nodeChecks(txn: ReadTxn, nodeName: string): Slices<Found<IndexedHealthChecks>> {
+  const Index = txn.tableIndex('checks')
+  return { Index, HealthChecks: orNull(yield* collectRows(txn.prefix('checks', nodePrefix(nodeName)))) }
 }
 
 /** Lists the checks of a service's instances, without node-level checks. */

@@ -29,6 +29,8 @@ export interface HttpContext<B extends RpcBackend = Backend> {
   txnBytesMax: number
   /** Script checks may be registered over HTTP (enable_script_checks). */
   scriptsAllowed: boolean
+  /** The catalog node on which the agent API acts instead of this server (proconsul.agentless.agent_api). */
+  sharedNode?: string | undefined
   /** Responses about other datacenters use their WAN addresses (translate_wan_addrs). */
   translateWanAddrs: boolean
   /** Sent with prepared queries (proconsul.instance_selection). */

@@ -10,7 +10,7 @@ import {
 } from '../../../../core/filter/filter.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { NodeService } from '../../../../model/catalog/catalog.ts'
-import { serviceCheckId } from '../../../../model/catalog/health.ts'
+import { type CheckStatus, type HealthCheck, serviceCheckId } from '../../../../model/catalog/health.ts'
 import { isProxyOrGateway } from '../../../../model/catalog/service-rules.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import {
@@ -55,6 +55,9 @@ import {
 } from '../../framework/permit.ts'
 import { runSlices } from '../../framework/slicer.ts'
 import { authorizeCheckRegistration, authorizeLocalOverrides, authorizeServiceRegistration } from './permit-local.ts'
+import { listWithShared } from './shared-lists.ts'
+import { sharesCheck, sharesService } from './shared-node.ts'
+import { deregisterShared, registerSharedCheck, registerSharedService, renewShared } from './shared-writes.ts'
 
 /** Sections of the response that are Go structs and keep their field order. The others are maps with sorted keys. */
 const STRUCT_SECTIONS = new Set(['Config', 'Coord', 'Member'])
@@ -107,6 +110,19 @@ export async function localServices(exchange: Exchange): Promise<HttpResponse> {
   const filter = compileFilter(exchange.params.get('filter'), AGENT_SERVICE_FIELDS)
   const all = exchange.backend.self.services().map(({ service }) => service)
   const readable = all.filter(({ Service }) => can.allowed('service', 'read', Service))
+  if (exchange.context.sharedNode !== undefined) {
+    return listWithShared(exchange, {
+      local: readable,
+      hidesLocal: readable.length < all.length,
+      withChecks: false,
+      rowsOf: ({ Service }) => [Service],
+      idOf: ({ ID }) => ID,
+      *select(rows) {
+        return filter === undefined ? rows : yield* filter.select(rows, agentView)
+      },
+      json: (service) => agentServiceJson(service, exchange.backend.self.datacenter),
+    })
+  }
   const shown = filter === undefined ? readable : await runSlices(exchange, filter.select(readable, agentView))
   const byId = Object.fromEntries(shown.map((service) => [service.ID, service]))
   const response = compactDocument(exchange, shown, () =>
@@ -132,7 +148,20 @@ export async function checks(exchange: Exchange): Promise<HttpResponse> {
   const { self } = exchange.backend
   const all = self.checks().map(({ check }) => check)
   const readable = all.filter((check) => mayRead(can, check, self.nodeName))
-  const shown = await runSlices(exchange, selectLazily(exchange.params.get('filter'), HEALTH_CHECK_FIELDS, readable))
+  const select = (rows: readonly HealthCheck[]) =>
+    selectLazily(exchange.params.get('filter'), HEALTH_CHECK_FIELDS, rows)
+  if (exchange.context.sharedNode !== undefined) {
+    return listWithShared(exchange, {
+      local: readable,
+      hidesLocal: readable.length < all.length,
+      withChecks: true,
+      rowsOf: ({ Checks }) => Checks,
+      idOf: ({ CheckID }) => CheckID,
+      select,
+      json: (check) => healthCheckJson(check, -1),
+    })
+  }
+  const shown = await runSlices(exchange, select(readable))
   const byId = Object.fromEntries(shown.map((check) => [check.CheckID, check]))
   const response = compactDocument(exchange, shown, () => jsonMap(byId, (check) => healthCheckJson(check, -1)))
   return markFiltered(response, readable.length < all.length, token(exchange))
@@ -175,9 +204,11 @@ export async function serviceRegister(exchange: Exchange): Promise<HttpResponse>
   const { params, backend, context } = exchange
   const definition = (await decodeBody(exchange, serviceDefinitionBody))!
   const replace = params.get('replace-existing-checks')
+  const replaceExistingChecks = params.has('replace-existing-checks') && (replace === '' || replace === 'true')
+  if (context.sharedNode !== undefined) return registerSharedService(exchange, definition, replaceExistingChecks)
   const expand = () =>
     serviceRegistrations(definition, token(exchange), {
-      replaceExistingChecks: params.has('replace-existing-checks') && (replace === '' || replace === 'true'),
+      replaceExistingChecks,
       scriptsAllowed: context.scriptsAllowed,
       services: backend.self.services().map(({ service }) => service),
       sidecarPorts: backend.self.sidecarPorts,
@@ -193,7 +224,7 @@ export async function serviceRegister(exchange: Exchange): Promise<HttpResponse>
       const can = each === sidecar ? sidecarOwner : caller
       authorizeServiceRegistration(can, backend.self, each)
       if (!context.acl.envoyOverridesUnrestricted) authorizeLocalOverrides(can, backend.self, each.service)
-      const { service, checks, replaceExistingChecks } = each
+      const { service, checks } = each
       const id = service.ID || service.Service
       const checkIds = checks.map(({ check }, at) => serviceCheckId(id, check.CheckID, at, checks.length))
       limitChecks(service.Tags, replaceExistingChecks ? checkIds : [...checkIds, ...checkIdsOf(backend.self, id)])
@@ -211,6 +242,8 @@ export async function serviceRegister(exchange: Exchange): Promise<HttpResponse>
 export async function serviceDeregister(exchange: Exchange): Promise<HttpResponse> {
   refuseNamespace(exchange)
   if (exchange.rest === '') throw new HttpError(404, 'ServiceID missing')
+  const shared = sharesService(exchange, exchange.rest) && (await deregisterShared(exchange, exchange.rest, ''))
+  if (shared) return shared
   vetServiceUpdate(await authorizer(exchange), exchange, exchange.rest)
   await ignoreNotFound(exchange.backend.self.deregisterService(exchange.rest))
   return done()
@@ -219,6 +252,8 @@ export async function serviceDeregister(exchange: Exchange): Promise<HttpRespons
 export async function checkRegister(exchange: Exchange): Promise<HttpResponse> {
   refuseNamespace(exchange)
   const definition = (await decodeBody(exchange, checkDefinitionBody))!
+  const shared = sharesService(exchange, definition.serviceId) && (await registerSharedCheck(exchange, definition))
+  if (shared) return shared
   const { scriptsAllowed } = exchange.context
   const registration = standaloneCheckRegistration(definition, token(exchange), { scriptsAllowed })
   const { self } = exchange.backend
@@ -251,6 +286,8 @@ function checkIdsOf(self: Self, serviceId: string): string[] {
 export async function checkDeregister(exchange: Exchange): Promise<HttpResponse> {
   refuseNamespace(exchange)
   if (exchange.rest === '') throw new HttpError(404, 'CheckID missing')
+  const shared = sharesCheck(exchange, exchange.rest) && (await deregisterShared(exchange, '', exchange.rest))
+  if (shared) return shared
   vetCheckUpdate(await authorizer(exchange), exchange, exchange.rest)
   await ignoreNotFound(exchange.backend.self.deregisterCheck(exchange.rest))
   return done()
@@ -290,8 +327,10 @@ export async function checkUpdate(exchange: Exchange): Promise<HttpResponse> {
   return reportCheck(exchange, Status, Output)
 }
 
-async function reportCheck(exchange: Exchange, status: string, output: string): Promise<HttpResponse> {
+async function reportCheck(exchange: Exchange, status: CheckStatus, output: string): Promise<HttpResponse> {
   refuseNamespace(exchange)
+  const shared = sharesCheck(exchange, exchange.rest) && (await renewShared(exchange, status, output))
+  if (shared) return shared
   vetCheckUpdate(await authorizer(exchange), exchange, exchange.rest)
   const { rest: id, backend } = exchange
   await backend.self.updateCheck(id, status, output).catch((error: unknown) => {

@@ -3,18 +3,22 @@
  * passing, 429 warning, 503 critical or in maintenance, 404 unknown (agent/agent_endpoint.go).
  */
 
+import { SliceCounter, type Slices } from '../../../../base/slices.ts'
 import type { Authorizer } from '../../../../core/acl/authorizer.ts'
 import { requirePermission } from '../../../../core/acl/denied.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { NodeService } from '../../../../model/catalog/catalog.ts'
 import { type HealthCheck, NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../../../model/catalog/health.ts'
-import { jsonItems, jsonText } from '../../../../wire/json/json.ts'
+import type { SharedInstance, SharedInstancesRequest } from '../../../../model/catalog/shared-node.ts'
+import { atDepth, type Depth, jsonItems, jsonText } from '../../../../wire/json/json.ts'
 import { agentHealthCheckJson, agentServiceJson } from '../../../../wire/json/rows.ts'
 import type { Self } from '../../../backend.ts'
 import { HttpError } from '../../framework/errors.ts'
-import { type Exchange, jsonCompact, refuseNamespace } from '../../framework/exchange.ts'
-import { compactDocument } from '../../framework/lists.ts'
+import { type Exchange, json, jsonCompact, refuseNamespace } from '../../framework/exchange.ts'
+import { COLLECTION, compactDocument, withCollection } from '../../framework/lists.ts'
 import { authorizer, mayRead, permit } from '../../framework/permit.ts'
+import { runSlices } from '../../framework/slicer.ts'
+import { readShared, sharesService } from './shared-node.ts'
 
 const STATUS_CODES: Record<string, number> = { passing: 200, warning: 429 }
 const UNHEALTHY = 503
@@ -34,17 +38,18 @@ export async function serviceHealthById(exchange: Exchange): Promise<HttpRespons
   if (rest === '') throw new HttpError(500, 'Missing serviceID')
   refuseNamespace(exchange)
   const can = await authorizer(exchange)
-  const found = backend.self.services().find(({ service }) => service.ID === rest)
+  const [shared] = sharesService(exchange, rest) ? await sharedInstances(exchange, { ServiceID: rest }) : []
+  const found = shared ?? localInstances(backend.self, ({ ID }) => ID === rest)[0]
   if (found === undefined) {
     const reason = `ServiceId ${rest} not found`
     const unknown = '{"AggregatedStatus":"critical","Service":null,"Checks":null}'
     const response = wantsText(exchange) ? text(NOT_FOUND, reason) : jsonCompact(exchange, unknown, NOT_FOUND)
     return withReason(response, reason)
   }
-  requirePermission(can, 'service', 'read', found.service.Service)
-  const { code, status, json } = healthOf(backend.self, can, found.service)
+  requirePermission(can, 'service', 'read', found.Service.Service)
+  const { code, status, json: encode } = healthOf(backend.self, can, found)
   return withReason(
-    wantsText(exchange) ? text(code, status) : compactDocument(exchange, found.service, json, code),
+    wantsText(exchange) ? text(code, status) : compactDocument(exchange, found.Service, encode, code),
     status,
   )
 }
@@ -56,22 +61,52 @@ export async function serviceHealthByName(exchange: Exchange): Promise<HttpRespo
   const authorizer = await permit(exchange, 'service', 'read', rest)
   let code = NOT_FOUND
   let status = `ServiceName ${rest} Not Found`
-  const instances: ServiceHealth[] = []
-  for (const { service } of backend.self.services()) {
-    if (service.Service !== rest) continue
-    const health = healthOf(backend.self, authorizer, service)
-    instances.push(health)
+  const shared = await sharedInstances(exchange, { ServiceName: rest })
+  const found = localInstances(backend.self, ({ Service }) => Service === rest).concat(shared)
+  const instances = await runSlices(exchange, healthOfAll(backend.self, authorizer, found))
+  for (const health of instances) {
     // The worst instance wins; higher codes are worse.
     if (code === NOT_FOUND || code < health.code) {
       code = health.code
       status = health.status
     }
   }
-  const encode = () => `[${instances.map(({ json }) => json()).join(',')}]`
-  return withReason(
-    wantsText(exchange) ? text(code, status) : compactDocument(exchange, instances, encode, code),
-    status,
+  if (wantsText(exchange)) return withReason(text(code, status), status)
+  const encode = (health: ServiceHealth, depth: Depth) => atDepth(health.json(), depth)
+  const response = withCollection(
+    () => COLLECTION,
+    { brackets: '[]', items: instances, encode, depth: exchange.depth },
+    (body) => ({ ...json(exchange, '', code), body }),
   )
+  return withReason(response, status)
+}
+
+function* healthOfAll(self: Self, authorizer: Authorizer, instances: SharedInstance[]): Slices<ServiceHealth[]> {
+  const found: ServiceHealth[] = []
+  const slice = new SliceCounter()
+  for (const instance of instances) {
+    found.push(healthOf(self, authorizer, instance))
+    if (slice.full()) yield
+  }
+  return found
+}
+
+/** Each has the node's checks too. */
+function localInstances(self: Self, isSelected: (service: NodeService) => boolean): SharedInstance[] {
+  const checks = self.checks().map(({ check }) => check)
+  const services = self.services().map(({ service }) => service)
+  return services.filter(isSelected).map((Service) => ({
+    Service,
+    Checks: checks.filter(({ ServiceID }) => ServiceID === Service.ID || ServiceID === ''),
+  }))
+}
+
+async function sharedInstances(
+  exchange: Exchange,
+  selection: Partial<SharedInstancesRequest>,
+): Promise<SharedInstance[]> {
+  if (exchange.context.sharedNode === undefined) return []
+  return (await readShared(exchange, { ...selection, WithChecks: true })).Instances
 }
 
 function wantsText({ request, params }: Exchange): boolean {
@@ -92,11 +127,11 @@ function withReason(response: HttpResponse, reason: string): HttpResponse {
 /**
  * Aggregates the service's checks and the node's. Node checks always affect the status but are listed only if readable.
  */
-function healthOf(self: Self, authorizer: Authorizer, service: NodeService): ServiceHealth {
-  const checks = self
-    .checks()
-    .map(({ check }) => check)
-    .filter(({ ServiceID }) => ServiceID === service.ID || ServiceID === '')
+function healthOf(
+  self: Self,
+  authorizer: Authorizer,
+  { Service: service, Checks: checks }: SharedInstance,
+): ServiceHealth {
   const status = aggregate(checks)
   const code = STATUS_CODES[status] ?? UNHEALTHY
   const readable = checks.filter((check) => mayRead(authorizer, check, self.nodeName))

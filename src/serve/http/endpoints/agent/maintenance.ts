@@ -12,6 +12,8 @@ import { done, type Exchange, refuseNamespace } from '../../framework/exchange.t
 import { token } from '../../framework/options.ts'
 import { authorizer, permitAgent, unknownService, vetServiceUpdate } from '../../framework/permit.ts'
 import { authorizeCheckIds } from './permit-local.ts'
+import { sharesService } from './shared-node.ts'
+import { maintainShared } from './shared-writes.ts'
 
 export async function reload(exchange: Exchange): Promise<HttpResponse> {
   const { backend } = exchange
@@ -31,6 +33,8 @@ export async function serviceMaintenance(exchange: Exchange): Promise<HttpRespon
   if (id === '') throw new HttpError(400, 'Missing service ID')
   const enable = readEnable(exchange)
   refuseNamespace(exchange)
+  const shared = sharesService(exchange, id) && (await maintainShared(exchange, enable))
+  if (shared) return shared
   const can = await authorizer(exchange)
   vetServiceUpdate(can, exchange, id)
   authorizeCheckIds(can, backend.self, [SERVICE_MAINTENANCE_PREFIX + id])
