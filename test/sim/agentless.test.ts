@@ -361,6 +361,19 @@ suite('external checks', () => {
     assert.deepEqual(checkersOf([plain]), ['default'])
   })
 
+  test('each leader warns once of nodes that ask for pings', () => {
+    const model = new AgentlessModel(1)
+    withServers(model)
+    model.run(1_000)
+    addMany(model, 'probe', 2, { meta: { 'external-node': 'true', 'external-probe': 'true' } })
+    const warnings = () => model.logs.filter((message) => message.includes('external-probe')).length
+    model.run(1_000)
+    assert.equal(warnings(), 1)
+    model.elect()
+    model.run(1_000)
+    assert.equal(warnings(), 2)
+  })
+
   test('stand down while a consul-esm is healthy', () => {
     const model = new AgentlessModel(1)
     withServers(model)

@@ -70,6 +70,7 @@ export class AgentlessMonitor implements Core<MonitorInput, MonitorEffect> {
         for (const change of input.changes) {
           if (change.table === 'checks') tenure?.changed(time, change.key, change.after as HealthCheck | undefined)
           else if (isRename(change)) tenure?.leases?.renamed()
+          if (change.table === 'nodes' && change.after) tenure?.nodeChanged(change.after as Tables['nodes'])
         }
         return
       case 'registering':

@@ -2,6 +2,7 @@
 import { deepEqual } from '../../base/deep-equal.ts'
 import type { Slices } from '../../base/slices.ts'
 import type { PollReply, PollRequest } from '../../model/catalog/agentless.ts'
+import type { Node } from '../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import { checkKey } from '../store/engine/tables.ts'
 import { monitorKind } from './definition.ts'
@@ -13,8 +14,8 @@ import { Writes } from './writes.ts'
 
 /** Rows per tick of a scan, which then takes about 1 ms. */
 const SCAN_ROWS = 128
-/** The check that consul-esm maintains by ICMP for nodes with `external-probe`. */
-const ESM_PING_CHECK = 'externalNodeHealth'
+const NO_PINGS =
+  'only consul-esm pings nodes with external-probe: without it, their check externalNodeHealth is not updated. Replace it with a TCP check'
 
 export class Tenure {
   readonly writes: Writes
@@ -72,6 +73,12 @@ export class Tenure {
     if (row !== undefined) this.#add(now, key, row, 'registered')
   }
 
+  nodeChanged({ Node, Meta }: Node): void {
+    if (this.probes === undefined || this.#hasWarnedOfPings || Meta?.['external-probe'] !== 'true') return
+    this.#hasWarnedOfPings = true
+    this.#context.log('warn', NO_PINGS, { example: Node })
+  }
+
   tick(now: MonitorTime): void {
     this.#scanTime = now
     if (this.#scan?.next().done) this.#scan = undefined
@@ -90,7 +97,10 @@ export class Tenure {
       let count = 0
       for (const { Node, CheckID, Definition } of rows.prefix('checks', '')) {
         if (monitorKind(Definition) !== undefined) this.#discover(this.#scanTime, checkKey(Node, CheckID))
-        else if (CheckID === ESM_PING_CHECK) this.#warnOfPings(Node)
+        if (++count % SCAN_ROWS === 0) yield
+      }
+      for (const node of this.probes === undefined ? [] : rows.prefix('nodes', '')) {
+        this.nodeChanged(node)
         if (++count % SCAN_ROWS === 0) yield
       }
     } finally {
@@ -108,13 +118,6 @@ export class Tenure {
     const kind = monitorKind(row.Definition)
     if (kind === 'lease') this.leases?.add(now, key, row, origin)
     else if (kind === 'probe') this.probes?.add(now, key, row, origin)
-  }
-
-  #warnOfPings(node: string): void {
-    if (this.probes === undefined || this.#hasWarnedOfPings) return
-    this.#hasWarnedOfPings = true
-    const message = `only consul-esm pings nodes with external-probe: without it, their check ${ESM_PING_CHECK} keeps its status. Replace it with a TCP check`
-    this.#context.log('warn', message, { example: node })
   }
 }
 
