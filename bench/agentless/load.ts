@@ -28,6 +28,8 @@ const PERIOD_MS = 10_000
 /** One late renewal expires a lease. */
 const TTL_MS = 2 * PERIOD_MS
 const DETECTION_MS_MAX = PERIOD_MS + 1_000
+/** Of the planned probes and renewals, this share must take place. */
+const RATE_SHARE_MIN = 0.98
 const MASS_EXPIRY_MS_MAX = 300_000
 const SETTINGS = { agentless: { leases: true }, external_checks: { allowed_networks: ['127.0.0.0/8'] } }
 
@@ -73,9 +75,12 @@ async function steadyState(run: Run): Promise<void> {
   const { seconds, lines } = await stop()
   const after = await raftOf(leader)
   const rate = (count: number, of: number) => `${Math.round(count / seconds)} of ${(of * 1000) / PERIOD_MS}`
-  printSection(`${checks} HTTP checks and ${leases} leases, for ${seconds.toFixed(0)} s`, [
-    `elections: ${after.term - before.term}${verdict(after.term === before.term)}`,
-    `checks and leases that changed: ${await checksWrittenAfter(leader, before.index)}`,
+  const changed = await checksWrittenAfter(leader, before.index)
+  const share = Math.min(probes / checks, renewed / leases) / ((seconds * 1000) / PERIOD_MS)
+  const isMet = after.term === before.term && changed === 0 && share >= RATE_SHARE_MIN
+  printSection(`${checks} HTTP checks and ${leases} leases, for ${seconds.toFixed(0)} s${verdict(isMet)}`, [
+    `elections: ${after.term - before.term}`,
+    `checks and leases that changed: ${changed}`,
     `Raft entries, including those of coordinates: ${after.index - before.index}`,
     `probes per second: ${rate(probes, checks)}`,
     `renewals per second: ${rate(renewed, leases)}; ${failed} failed; the slowest took ${delayMsMax.toFixed(0)} ms`,

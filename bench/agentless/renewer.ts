@@ -4,10 +4,12 @@
  */
 import { connect, type TLSSocket } from 'node:tls'
 import { clockMs } from '../datacenter/clock.ts'
+import type { Agent } from '../table/agents.ts'
 import type { Cluster } from './cluster.ts'
 
 /** Each has one request in flight. */
 const CONNECTIONS_PER_SERVER = 64
+const RECONNECT_MS = 100
 const OK = 'HTTP/1.1 200'
 
 interface Renewal {
@@ -29,17 +31,18 @@ export class Renewer {
   /** Only this many leases are renewed, while the others are being registered. */
   registered = 0
   readonly #requests: Buffer[]
-  readonly #sockets: TLSSocket[] = []
+  readonly #sockets = new Set<TLSSocket>()
   readonly #idle: ((renewal: Renewal) => void)[] = []
   readonly #waiting: Renewal[] = []
   readonly #timer: NodeJS.Timeout
   #counts = noCounts()
   #countsFromMs = 0
+  #isStopped = false
 
   constructor({ servers, token }: Cluster, paths: string[], periodMs: number) {
     const headers = `Host: 127.0.0.1\r\nX-Consul-Token: ${token}\r\nContent-Length: 0`
     this.#requests = paths.map((path) => Buffer.from(`PUT ${path} HTTP/1.1\r\n${headers}\r\n\r\n`))
-    for (let i = 0; i < CONNECTIONS_PER_SERVER; i++) for (const { ports } of servers) this.#connect(ports.https)
+    for (let i = 0; i < CONNECTIONS_PER_SERVER; i++) for (const server of servers) this.#connect(server)
     const [startMs, gapMs] = [clockMs(), periodMs / paths.length]
     let sent = 0
     this.#timer = setInterval(() => {
@@ -60,6 +63,7 @@ export class Renewer {
   }
 
   stop(): void {
+    this.#isStopped = true
     clearInterval(this.#timer)
     for (const socket of this.#sockets) socket.destroy()
   }
@@ -68,10 +72,10 @@ export class Renewer {
     while (this.#idle.length > 0 && this.#waiting.length > 0) this.#idle.shift()!(this.#waiting.shift()!)
   }
 
-  /** A connection that closes is not replaced: its server has been killed. */
-  #connect(port: number): void {
+  /** A server closes a connection that sends nothing at first, so it is replaced while the server runs. */
+  #connect(server: Agent): void {
     // Like the other load generators, it does not verify the server's certificate.
-    const socket = connect({ host: '127.0.0.1', port, rejectUnauthorized: false }).setNoDelay()
+    const socket = connect({ host: '127.0.0.1', port: server.ports.https, rejectUnauthorized: false }).setNoDelay()
     let current: Renewal | undefined
     const send = (renewal: Renewal) => {
       current = renewal
@@ -93,8 +97,10 @@ export class Renewer {
     socket.on('close', () => {
       if (this.#idle.includes(send)) this.#idle.splice(this.#idle.indexOf(send), 1)
       settle(false)
+      this.#sockets.delete(socket)
+      setTimeout(() => this.#isStopped || server.child.killed || this.#connect(server), RECONNECT_MS)
     })
-    this.#sockets.push(socket)
+    this.#sockets.add(socket)
   }
 
   #settle(renewal: Renewal, isRenewed: boolean): void {
