@@ -14,7 +14,8 @@ const OK = 'HTTP/1.1 200'
 
 interface Renewal {
   request: Buffer
-  dueMs: number
+  /** Set until it is acknowledged. Meanwhile, its lease gets no further one. */
+  dueMs: number | undefined
 }
 
 export interface RenewalCounts {
@@ -30,10 +31,12 @@ export interface RenewalCounts {
 export class Renewer {
   /** Only this many leases are renewed, while the others are being registered. */
   registered = 0
-  readonly #requests: Buffer[]
+  readonly #renewals: Renewal[]
   readonly #sockets = new Set<TLSSocket>()
   readonly #idle: ((renewal: Renewal) => void)[] = []
-  readonly #waiting: Renewal[] = []
+  /** A queue in two parts, since `shift` copies a long array. `#next` is in reverse order. */
+  #waiting: Renewal[] = []
+  #next: Renewal[] = []
   readonly #timer: NodeJS.Timeout
   #counts = noCounts()
   #countsFromMs = 0
@@ -41,14 +44,20 @@ export class Renewer {
 
   constructor({ servers, token }: Cluster, paths: string[], periodMs: number) {
     const headers = `Host: 127.0.0.1\r\nX-Consul-Token: ${token}\r\nContent-Length: 0`
-    this.#requests = paths.map((path) => Buffer.from(`PUT ${path} HTTP/1.1\r\n${headers}\r\n\r\n`))
+    this.#renewals = paths.map((path) => ({
+      request: Buffer.from(`PUT ${path} HTTP/1.1\r\n${headers}\r\n\r\n`),
+      dueMs: undefined,
+    }))
     for (let i = 0; i < CONNECTIONS_PER_SERVER; i++) for (const server of servers) this.#connect(server)
     const [startMs, gapMs] = [clockMs(), periodMs / paths.length]
     let sent = 0
     this.#timer = setInterval(() => {
       for (const nowMs = clockMs(); startMs + sent * gapMs <= nowMs; sent++) {
         const n = sent % paths.length
-        if (n < this.registered) this.#waiting.push({ request: this.#requests[n]!, dueMs: startMs + sent * gapMs })
+        const renewal = this.#renewals[n]!
+        if (n >= this.registered || renewal.dueMs !== undefined) continue
+        renewal.dueMs = startMs + sent * gapMs
+        this.#waiting.push(renewal)
       }
       this.#pump()
     }, 1)
@@ -69,7 +78,10 @@ export class Renewer {
   }
 
   #pump(): void {
-    while (this.#idle.length > 0 && this.#waiting.length > 0) this.#idle.shift()!(this.#waiting.shift()!)
+    while (this.#idle.length > 0 && this.#next.length + this.#waiting.length > 0) {
+      if (this.#next.length === 0) [this.#next, this.#waiting] = [this.#waiting.reverse(), this.#next]
+      this.#idle.shift()!(this.#next.pop()!)
+    }
   }
 
   /** A server closes a connection that sends nothing at first, so it is replaced while the server runs. */
@@ -111,8 +123,9 @@ export class Renewer {
       return
     }
     counts.renewed += 1
-    counts.delayMsMax = Math.max(counts.delayMsMax, nowMs - renewal.dueMs)
-    if (renewal.dueMs > this.#countsFromMs) counts.firstAtMs ??= nowMs
+    counts.delayMsMax = Math.max(counts.delayMsMax, nowMs - renewal.dueMs!)
+    if (renewal.dueMs! > this.#countsFromMs) counts.firstAtMs ??= nowMs
+    renewal.dueMs = undefined
   }
 }
 
