@@ -5,33 +5,40 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
 const KEYRING = '/usr/share/keyrings/debian-archive-keyring.gpg'
-const TIMEOUT_MS = 180_000
+const EXEC_OPTIONS = { stdio: 'inherit', timeout: 300_000 } as const
+
+/** The folders with a current package index, by release. */
+const indexes = new Map<string | undefined, string>()
 
 /** @param release another release than this machine's, such as `bullseye`; it comes from the same mirror */
 export function unpackDebian(packages: readonly string[], folder: string, release?: string): void {
+  const index = indexes.get(release) ?? fetchIndex(release)
+  // A failure may be due to the index, so the next attempt fetches it again.
+  indexes.delete(release)
+  const downloads = mkdtempSync(join(index, 'downloads-'))
+  const options = { ...EXEC_OPTIONS, cwd: downloads }
+  execFileSync('apt-get', ['-c', join(index, 'apt.conf'), '-qq', 'download', ...packages], options)
+  for (const name of readdirSync(downloads)) execFileSync('dpkg-deb', ['--extract', name, folder], options)
+  indexes.set(release, index)
+}
+
+/** @returns a folder with the index and its `apt.conf`, which lasts until this process exits */
+function fetchIndex(release?: string): string {
   const work = mkdtempSync(join(tmpdir(), 'proconsul-apt-'))
-  try {
-    for (const name of ['lists/partial', 'archives/partial']) mkdirSync(join(work, name), { recursive: true })
-    const settings = [
-      ...['#clear APT::Update::Post-Invoke;', '#clear APT::Update::Post-Invoke-Success;'],
-      ...['#clear Acquire::IndexTargets::deb::DEP-11;', 'Acquire::Languages "none";', 'Acquire::Retries "3";'],
-      ...[`Dir::State::lists "${work}/lists";`, `Dir::Cache "${work}";`, 'APT::Sandbox::User "root";'],
-    ]
-    if (release !== undefined) {
-      writeFileSync(join(work, 'sources.list'), `deb [signed-by=${KEYRING}] ${mirror()} ${release} main\n`)
-      settings.push(`Dir::Etc::sourcelist "${work}/sources.list";`, 'Dir::Etc::sourceparts "-";')
-    }
-    writeFileSync(join(work, 'apt.conf'), settings.join('\n'))
-    const options = { cwd: work, stdio: 'inherit', timeout: TIMEOUT_MS } as const
-    for (const args of [['update'], ['download', ...packages]]) {
-      execFileSync('apt-get', ['-c', join(work, 'apt.conf'), '-qq', ...args], options)
-    }
-    for (const name of readdirSync(work).filter((each) => each.endsWith('.deb'))) {
-      execFileSync('dpkg-deb', ['--extract', name, folder], options)
-    }
-  } finally {
-    rmSync(work, { recursive: true, force: true })
+  process.once('exit', () => rmSync(work, { recursive: true, force: true }))
+  for (const name of ['lists/partial', 'archives/partial']) mkdirSync(join(work, name), { recursive: true })
+  const settings = [
+    ...['#clear APT::Update::Post-Invoke;', '#clear APT::Update::Post-Invoke-Success;'],
+    ...['#clear Acquire::IndexTargets::deb::DEP-11;', 'Acquire::Languages "none";', 'Acquire::Retries "3";'],
+    ...[`Dir::State::lists "${work}/lists";`, `Dir::Cache "${work}";`, 'APT::Sandbox::User "root";'],
+  ]
+  if (release !== undefined) {
+    writeFileSync(join(work, 'sources.list'), `deb [signed-by=${KEYRING}] ${mirror()} ${release} main\n`)
+    settings.push(`Dir::Etc::sourcelist "${work}/sources.list";`, 'Dir::Etc::sourceparts "-";')
   }
+  writeFileSync(join(work, 'apt.conf'), settings.join('\n'))
+  execFileSync('apt-get', ['-c', join(work, 'apt.conf'), '-qq', 'update'], EXEC_OPTIONS)
+  return work
 }
 
 /** The Debian mirror in this machine's apt configuration. */

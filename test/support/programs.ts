@@ -55,17 +55,23 @@ export function needs(program: Program): string {
   return `needs ${program}: npm run test:setup -- ${program}`
 }
 
-/** The environment in which `go` uses the module and build caches in `folder`. */
-export function goCaches(folder: string): Record<string, string> {
+/**
+ * The environment in which `go` keeps its modules in `folder`. All builds have the same cache and settings, so that the
+ * standard library is compiled once.
+ */
+export function goEnvironment(folder: string): Record<string, string> {
   return {
     GOMODCACHE: join(folder, 'modules'),
-    GOCACHE: join(folder, 'build'),
-    GOFLAGS: '-buildvcs=false -modcacherw -trimpath',
+    GOCACHE: join(PROGRAMS, 'go-build'),
+    GOFLAGS: '-buildvcs=false -modcacherw -trimpath -gcflags=all=-dwarf=false -ldflags=-w',
+    CGO_ENABLED: '0',
+    // The compiler spends much of its time collecting garbage.
+    GOGC: '400',
     GOTOOLCHAIN: 'local',
   }
 }
 
 /** The environment in which `go` uses the installed modules and never the network. */
-export const GO_OFFLINE = { ...goCaches(join(PROGRAMS, 'go')), GOPROXY: 'off', GOSUMDB: 'off' }
+export const GO_OFFLINE = { ...goEnvironment(join(PROGRAMS, 'go')), GOPROXY: 'off', GOSUMDB: 'off' }
 
 export const NO_GO = installed('go') === undefined && needs('go')
