@@ -6,6 +6,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { pollPauseMs } from './until.ts'
 
 export const ROOT = resolve(import.meta.dirname, '../..')
 export const CONSUL = resolve(ROOT, 'bin/consul')
@@ -115,21 +116,23 @@ export class Launched {
    * Polls until `check` is true; an error counts as false. If the process exits or the time passes first, it is killed
    * and the error has its output.
    * @param what completes "waiting for", such as "a leader"
+   * @param options.pollMs a fixed pause between polls; by default it grows with the wait
    */
   readonly until = async (
     what: string,
     check: () => Promise<boolean>,
-    { timeoutMs = TIMEOUT_MS, pollMs = POLL_MS } = {},
+    { timeoutMs = TIMEOUT_MS, pollMs }: { timeoutMs?: number; pollMs?: number } = {},
   ): Promise<void> => {
-    const deadline = performance.now() + timeoutMs
-    for (let cause: unknown; ; await sleep(pollMs)) {
+    const startedAt = performance.now()
+    const waitedMs = () => performance.now() - startedAt
+    for (let cause: unknown; ; await sleep(pollMs ?? pollPauseMs(waitedMs(), POLL_MS))) {
       try {
         if (await check()) return
       } catch (error) {
         cause = error
       }
       if (this.hasExited()) await this.exited
-      else if (performance.now() < deadline) continue
+      else if (waitedMs() < timeoutMs) continue
       const failure = this.#failure(what, cause)
       await this.kill()
       throw failure

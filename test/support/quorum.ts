@@ -16,6 +16,7 @@ import type { LeakOptions } from './leaks.ts'
 import { portFlags } from './ports.ts'
 import { CONSUL, realConsul } from './process.ts'
 import { isFrozen } from './sockets.ts'
+import { pollPauseMs } from './until.ts'
 
 export type Kind = 'ours' | 'real'
 
@@ -145,18 +146,19 @@ export async function startQuorum(kinds: Kind[], options: QuorumOptions = {}): P
   }
 
   async function until(what: string, condition: () => Promise<boolean> | boolean, timeoutMs = WAIT_MS): Promise<void> {
-    const end = performance.now() + timeoutMs
+    const startedAt = performance.now()
     for (;;) {
       try {
         if (await condition()) return
       } catch {
         // Retry.
       }
-      if (performance.now() > end) {
+      const waitedMs = performance.now() - startedAt
+      if (waitedMs > timeoutMs) {
         const tails = [...servers, ...clients].map((server) => `${server.name}:\n${server.output().slice(-3000)}`)
         throw new Error(`timed out waiting for: ${what}\n${tails.join('\n')}`)
       }
-      await new Promise((done) => setTimeout(done, POLL_MS))
+      await new Promise((done) => setTimeout(done, pollPauseMs(waitedMs, POLL_MS)))
     }
   }
 

@@ -1,6 +1,14 @@
 /** Polling helper for conditions that have no event to await. */
 
 const POLL_MS = 50
+const PAUSE_MS_MAX = 100
+/** The share of its length by which a pause may prolong a wait. */
+const OVERSHOOT = 0.1
+
+/** The pause before the next poll. It grows with the wait, since each poll takes CPU time from what it waits for. */
+export function pollPauseMs(waitedMs: number, minMs: number): number {
+  return Math.max(minMs, Math.min(waitedMs * OVERSHOOT, PAUSE_MS_MAX))
+}
 
 /** Resolves once the condition is true. An error counts as false. */
 export type Until = (what: string, condition: () => Promise<boolean>) => Promise<void>

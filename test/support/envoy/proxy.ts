@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CONSUL, freePorts } from '../process.ts'
+import { pollPauseMs } from '../until.ts'
 import { http } from './apps.ts'
 import { type EnvoyVersion, envoyBinary } from './binaries.ts'
 
@@ -144,15 +145,16 @@ export async function startEnvoy(options: EnvoyOptions): Promise<Envoy> {
       return new Map(cluster_statuses.map((cluster) => [cluster.name, hostsOf(cluster)]))
     },
     async until(what, condition) {
-      const end = Date.now() + WAIT_MS
+      const startedAt = Date.now()
       let last: unknown = ''
       const failed = (error: unknown) => {
         last = error
       }
       while (!(await condition().catch(failed))) {
         if (exited) throw new Error(`Envoy exited while waiting for: ${what}\n${report()}`)
-        if (Date.now() > end) throw new Error(`timed out waiting for: ${what} (${last})\n${report()}`)
-        await sleep(POLL_MS)
+        const waitedMs = Date.now() - startedAt
+        if (waitedMs > WAIT_MS) throw new Error(`timed out waiting for: ${what} (${last})\n${report()}`)
+        await sleep(pollPauseMs(waitedMs, POLL_MS))
       }
     },
     listening: (...ports) =>
