@@ -8,6 +8,7 @@ import { mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, afterEach, before, suite, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import {
   type AgentProcess,
   CONSUL,
@@ -27,6 +28,7 @@ const VERSIONS = {
 }
 const WAIT_MS = 90_000
 const POLL_MS = 50
+const REQUEST_PAUSE_MS = 15
 const WRITES_EACH = 30
 const LOG_TAIL_CHARS = 6000
 /** Takes snapshots during the test, but retains enough log for a server that was down for a few seconds. */
@@ -52,7 +54,7 @@ function startApplication(servers: readonly Server[]) {
       const { agent } = servers[(worker + n) % servers.length]!
       const response = await agent.http('PUT', `/v1/kv/${key}`, key).catch(() => undefined)
       if (response?.body.trim() !== 'true') {
-        await new Promise((done) => setTimeout(done, POLL_MS))
+        await sleep(POLL_MS)
         continue
       }
       acknowledged.push(key)
@@ -60,6 +62,7 @@ function startApplication(servers: readonly Server[]) {
       if (read?.status === 200) assert.equal(read.body, key)
       // Only consistent reads are checked: default ones can be slightly stale just after a Consul server is elected.
       assert.notEqual(read?.status, 404, `${key} was acknowledged, and is not there`)
+      await sleep(REQUEST_PAUSE_MS)
     }
   }
   const work = Promise.all([write(0), write(1)])

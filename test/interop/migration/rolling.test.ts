@@ -8,6 +8,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, suite, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
 import type { DecodedPacket } from 'dns-packet'
 import { queryDns } from '../../support/dns-client.ts'
@@ -27,6 +28,7 @@ const skip = NO_CONSUL
 
 const WAIT_MS = 60_000
 const POLL_MS = 50
+const REQUEST_PAUSE_MS = 25
 /**
  * A rejoin is announced by gossip, which occasionally misses a node (about one in 300 rejoins in a pool of six, with
  * Consul's settings). That node catches up at a push/pull, every 30 seconds, unless its partner has missed the rejoin
@@ -117,6 +119,7 @@ suite('a rolling migration of a Consul datacenter', { skip, timeout: 580_000 }, 
       const good = ({ status, body }: HttpResult) => status === 200 && body.trim() === 'true'
       const response = await onClient(worker + n, (agent) => agent.http('PUT', `/v1/kv/${key}`, key), good)
       if (good(response)) acknowledged.push(key)
+      await sleep(REQUEST_PAUSE_MS)
     }
   }
 
@@ -128,6 +131,7 @@ suite('a rolling migration of a Consul datacenter', { skip, timeout: 580_000 }, 
       if (!found(health)) failed.push(`health: ${health.status} ${health.body}`)
       const dns = await onClient(worker + n, (agent) => queryDns(agent.ports.dns, 'web.service.consul'), resolved)
       if (!resolved(dns)) failed.push(`dns: ${JSON.stringify(dns)}`)
+      await sleep(REQUEST_PAUSE_MS)
     }
   }
 
@@ -182,7 +186,7 @@ suite('a rolling migration of a Consul datacenter', { skip, timeout: 580_000 }, 
       if (Date.now() > end) {
         assert.fail(`not all are known as alive (1):\n${views.map(({ name, text }) => `${name}: ${text}`).join('\n')}`)
       }
-      await new Promise((done) => setTimeout(done, POLL_MS))
+      await sleep(POLL_MS)
     }
   }
 
