@@ -12,6 +12,9 @@ import { ARGS, COMMANDS, exchange, pause, startEcho, startProxy } from './proxy-
 const skip = NO_CONSUL
 const PAYLOAD = Buffer.from('still there?')
 const CA = '/v1/connect/ca/configuration'
+const SERVICES = ['db-ours', 'db-real', 'web-ours', 'web-real']
+/** Consul 1.8.7 accepts another key length but keeps its root, so there is no renewal to wait for. */
+const CONSUL_ROTATES = process.env.REAL_CONSUL_1_16 !== undefined
 
 suite('a root CA rotation', { skip, timeout: 120_000, concurrency: true }, () => {
   for (const agentKind of ['ours', 'real'] as const) {
@@ -46,14 +49,18 @@ suite('a root CA rotation', { skip, timeout: 120_000, concurrency: true }, () =>
               proxies.map((each) => each.output()).join(),
             )
             connections += 1
+            await pause()
           }
         })
-        const renewed = ['db-ours', 'db-real', 'web-ours', 'web-real'].map((name) => nextLeaf(agent, name))
+        const rotates = agentKind === 'ours' || CONSUL_ROTATES
+        const formerRoot = await activeRoot(agent)
+        const renewed = rotates ? SERVICES.map((name) => nextLeaf(agent, name)) : []
         const { Config } = JSON.parse((await agent.http('GET', CA)).body)
         const caConfig = { Provider: 'consul', Config: { ...Config, PrivateKeyType: 'ec', PrivateKeyBits: 384 } }
         const { status, body } = await agent.http('PUT', CA, JSON.stringify(caConfig))
         assert.equal(status, 200, body)
         await Promise.race([Promise.all(renewed), ...callers])
+        assert.equal((await activeRoot(agent)) !== formerRoot, rotates, 'whether the root has changed')
         const before = connections
         while (connections < before + 20) await Promise.race([pause(), ...callers])
         finished = true
@@ -66,6 +73,10 @@ suite('a root CA rotation', { skip, timeout: 120_000, concurrency: true }, () =>
     })
   }
 })
+
+async function activeRoot(agent: AgentProcess): Promise<string> {
+  return JSON.parse((await agent.http('GET', '/v1/connect/ca/roots')).body).ActiveRootID
+}
 
 /** Resolves when the service's leaf certificate changes. */
 async function nextLeaf(agent: AgentProcess, service: string): Promise<void> {
