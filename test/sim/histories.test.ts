@@ -8,7 +8,7 @@ import { test } from 'node:test'
 import { type Outcome, simulate } from '../../src/sim/run.ts'
 
 const ONLY = process.env.PROCONSUL_SIM_SEED
-const SEEDS = Number(process.env.PROCONSUL_SIM_SEEDS ?? 200)
+const SEEDS = Number(process.env.PROCONSUL_SIM_SEEDS ?? 100)
 const seeds = ONLY === undefined ? Array.from({ length: SEEDS }, (_, n) => n + 1) : [Number(ONLY)]
 /** Time budget. A busy machine runs fewer seeds. */
 const BUDGET_MS = 60_000

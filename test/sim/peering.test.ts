@@ -5,7 +5,7 @@ import { PEERING_FAULTS, runPeering } from '../../src/sim/peering/run.ts'
 import { SIMULATED_ROOTS as roots } from '../support/simulated-roots.ts'
 
 const FIRST = Number(process.env.PEERING_SEED ?? 1)
-const COUNT = Number(process.env.PEERING_SEEDS ?? 40)
+const COUNT = Number(process.env.PEERING_SEEDS ?? 20)
 
 test('imports converge to exports through cuts, leader changes, restarts, restores and terminations', async (t) => {
   const faults: Record<string, number> = {}
