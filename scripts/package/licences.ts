@@ -7,7 +7,11 @@ import { installedNode, MANIFEST, ROOT } from './platforms.ts'
 
 const UI = { entryPoints: [join(ROOT, 'ui/main.tsx')], tsconfig: join(ROOT, 'ui/tsconfig.json'), bundle: true }
 
-export async function licences({ withNode = true } = {}): Promise<string> {
+/** Finding them takes seconds, and each kind of package needs them. */
+let bundledLibraries: Promise<Set<string>> | undefined
+
+/** @returns their folders */
+async function findBundledLibraries(): Promise<Set<string>> {
   const libraries = new Set<string>()
   for (const settings of [SCRIPTS, UI]) {
     const { metafile } = await build({ ...settings, absWorkingDir: ROOT, outdir: ROOT, write: false, metafile: true })
@@ -16,7 +20,12 @@ export async function licences({ withNode = true } = {}): Promise<string> {
       if (folder !== undefined) libraries.add(join(ROOT, folder))
     }
   }
-  const ofLibraries = [...libraries].map((folder) => {
+  return libraries
+}
+
+export async function licences({ withNode = true } = {}): Promise<string> {
+  bundledLibraries ??= findBundledLibraries()
+  const ofLibraries = [...(await bundledLibraries)].map((folder) => {
     const { name, license } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Record<string, string>
     return licenceOf(name!, license!, folder)
   })
