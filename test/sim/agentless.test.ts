@@ -388,6 +388,8 @@ suite('external checks', () => {
     assert.deepEqual([instance.probes, model.status().Probes.Enabled], [[], false])
     assert.match(model.monitorOf(instance)!.Problem, /consul-esm/)
     esm('critical')
+    model.run(600)
+    assert.deepEqual([model.monitorOf(instance)!.Problem, model.status().Probes.Total], ['', 1])
     model.until(() => statusOf(model, instance) === 'critical', 4_000)
   })
 
@@ -408,7 +410,36 @@ suite('external checks', () => {
     addMany(model, 'probe', 100, { mayFail: true })
     let most = 0
     model.run(2_000, () => (most = Math.max(most, model.status().Checkers[0]?.Running ?? 0)))
-    assert.equal(most, 10)
+    assert.ok(most >= 5 && most <= 10, `${most} at once`)
+  })
+
+  const hogs = { hang: { hangs: true, definition: { Timeout: 60e9 } }, 'use TLS': { definition: { TCPUseTLS: true } } }
+  for (const [what, options] of Object.entries(hogs)) {
+    test(`a service with too many checks that ${what} delays only itself, and the operator is told`, () => {
+      const model = new AgentlessModel(1)
+      for (const name of ['s1', 's2']) model.addChecker(name, { perSecond: 100, descriptorsMax: 160 })
+      const hog = addMany(model, 'probe', 300, { service: 'hog', periodMs: 1_000, ...options })
+      model.run(10_000)
+      const victim = model.add('victim', 'probe', { periodMs: 2_000 })
+      model.run(10_000)
+      assert.ok(victim.probes.length >= 5, `${victim.probes.length} probes`)
+      model.stop(victim)
+      model.until(() => statusOf(model, victim) === 'critical', 4_000)
+      assert.ok(hog.some((each) => model.monitorOf(each)?.Problem.includes('late')))
+      model.until(() => model.logs.some((message) => message.startsWith('external checks run late')), 60_000)
+    })
+  }
+
+  test('the probes of deregistered checks free their slots', () => {
+    const model = new AgentlessModel(1)
+    model.addChecker('only', { descriptorsMax: 40 })
+    for (let round = 0; round < 8; round++) {
+      const hog = addMany(model, 'probe', 10, { service: 'hog', ...hogs.hang })
+      model.run(1_000)
+      for (const { name } of hog) model.propose({ type: 'Deregister', body: { Datacenter: 'dc1', Node: name } })
+    }
+    const victim = model.add('victim', 'probe')
+    model.until(() => victim.probes.length > 0, 1_000)
   })
 
   test('a huge definition is not handed out, and its check says so', () => {

@@ -39,6 +39,9 @@ export interface Instance {
   periodMs: number
   deregisterAfterMs: number
   meta: Record<string, string>
+  service?: string
+  /** Its probes end only with their timeout. */
+  hangs?: boolean
   /** Further fields of the check's definition. */
   definition?: object
   /** It answers probes, or sends renewals. */
@@ -150,7 +153,7 @@ export class AgentlessModel {
     return instance
   }
 
-  register({ name, kind, periodMs, deregisterAfterMs, meta, definition }: Instance, Status = 'passing'): void {
+  register({ name, kind, periodMs, deregisterAfterMs, meta, definition, service }: Instance, Status = 'passing'): void {
     if (!this.hasLeader) return
     const period = periodMs * NANOS_PER_MS
     const Definition = {
@@ -160,7 +163,7 @@ export class AgentlessModel {
       ...definition,
     }
     const Checks = [aCheck({ Node: name, CheckID: 'c', ServiceID: 's', Status, Definition })]
-    const Service = aService({ ID: 's', Service: 'web' })
+    const Service = aService({ ID: 's', Service: service ?? 'web' })
     this.propose({ type: 'Register', body: aRegistration({ Node: name, NodeMeta: meta, Service, Checks }) })
     this.#monitor.step(this.now, { kind: 'registering', checks: Checks })
   }
@@ -340,7 +343,7 @@ export class AgentlessModel {
       const result = probe(checker, instance)
       if (!result.refused) instance.probes.push({ at: this.now, by: checker.name })
       const finish = () => core.step(this.now, { kind: 'result', attempt: effect.attempt, result })
-      this.#later(checker, finish, checker.isIsolated ? 300 : undefined)
+      this.#later(checker, finish, instance.hangs ? 60_000 : checker.isIsolated ? 300 : undefined)
     }
   }
 

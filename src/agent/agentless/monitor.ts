@@ -151,6 +151,6 @@ function registerGauges(metrics: Host['metrics'], core: AgentlessMonitor): void 
   }
   const checkers = () => core.tenure?.probes && [...core.tenure.probes.checkers.values()]
   metrics.gauge('agentless.checkers', () => checkers()?.filter(({ isActive }) => isActive).length ?? Number.NaN)
-  const waiting = () => checkers()?.reduce((sum, { waiting, urgent }) => sum + waiting.size + urgent.size, 0)
+  const waiting = () => checkers()?.reduce((sum, { queue }) => sum + queue.waiting, 0)
   metrics.gauge('agentless.probes_waiting', () => waiting() ?? Number.NaN)
 }

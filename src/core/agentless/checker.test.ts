@@ -19,7 +19,7 @@ function running() {
   }
   const send = (input: Parameters<CheckerCore['step']>[1]) => core.step(now, input)
   const reply = (poll: number, Epoch: string, Jobs = [JOB].slice(1)) =>
-    send({ kind: 'reply', poll, reply: { Epoch, Sequence: 1, Jobs, NextPollMs: 200 } })
+    send({ kind: 'reply', poll, reply: { Epoch, Sequence: 1, Jobs, Cancelled: [], NextPollMs: 200 } })
   reply(next('poll').poll, 'first', [JOB])
   const { attempt } = next('probe')
   const finish = (status: 'passing' | 'critical') =>

@@ -30,7 +30,7 @@ const STARTS_MAX = 16
 const BURST_MS: Millis = 50
 const BACKLOG_MS: Millis = 500
 
-export type Progress = Pick<PollRequest, 'Epoch' | 'Sequence' | 'Capacity' | 'Reports'>
+export type Progress = Pick<PollRequest, 'Epoch' | 'Sequence' | 'Capacity' | 'Slots' | 'Reports'>
 
 export type CheckerInput =
   | { kind: 'reply'; poll: number; reply: PollReply }
@@ -47,6 +47,8 @@ export class CheckerCore implements Core<CheckerInput, CheckerEffect> {
   readonly #perSecond: number
   readonly #runningMax: number
   readonly #out: CheckerEffect[] = []
+  /** The jobs that wait or run, by ID. */
+  readonly #jobs = new Map<number, { job: ProbeJob; attempt?: number }>()
   readonly #waiting = new Deadlines<ProbeJob>()
   readonly #running = new Map<number, ProbeJob>()
   /** Kept until a reply shows that they have arrived. */
@@ -101,6 +103,7 @@ export class CheckerCore implements Core<CheckerInput, CheckerEffect> {
       this.#backlog -= cost
       this.#freeAt = Math.max(this.#freeAt, now - BURST_MS) + (cost * 1_000) / this.#perSecond
       this.#running.set(++this.#lastId, job)
+      this.#jobs.set(job.ID, { job, attempt: this.#lastId })
       this.#out.push({ kind: 'probe', attempt: this.#lastId, job })
     }
     if (this.#poll === undefined) {
@@ -113,22 +116,24 @@ export class CheckerCore implements Core<CheckerInput, CheckerEffect> {
 
   #send(now: Instant): void {
     const Reports = this.#reports.slice(0, REPORTS_MAX)
-    const slots = this.#runningMax - this.#running.size - this.#waiting.size - this.#reports.length + Reports.length
-    const Capacity = Math.max(0, Math.min(slots, Math.ceil((this.#perSecond * BACKLOG_MS) / 1_000 - this.#backlog)))
+    const Slots = Math.max(0, this.#runningMax - this.#jobs.size - this.#reports.length + Reports.length)
+    const Capacity = Math.max(0, Math.ceil((this.#perSecond * BACKLOG_MS) / 1_000 - this.#backlog))
     this.#hasNews = false
     this.#poll = { id: ++this.#lastId, reports: Reports.length, until: now + POLL_TIMEOUT_MS }
-    const progress = { Epoch: this.#epoch, Sequence: this.#sequence, Capacity, Reports }
+    const progress = { Epoch: this.#epoch, Sequence: this.#sequence, Capacity, Slots, Reports }
     this.#out.push({ kind: 'poll', poll: this.#poll.id, progress })
   }
 
-  #receive(now: Instant, { Epoch, Sequence, Jobs, NextPollMs }: PollReply): void {
+  #receive(now: Instant, { Epoch, Sequence, Jobs, Cancelled, NextPollMs }: PollReply): void {
     this.#reports.splice(0, this.#poll!.reports)
     this.#poll = undefined
     this.#failures = 0
-    if (Epoch !== this.#epoch) this.#dropJobs()
+    if (Epoch !== this.#epoch) this.#reports = []
+    for (const id of Epoch === this.#epoch ? Cancelled : [...this.#jobs.keys()]) this.#cancel(id)
     this.#epoch = Epoch
     this.#sequence = Sequence
     for (const job of Jobs) {
+      this.#jobs.set(job.ID, { job })
       this.#waiting.set(job, now + job.DelayMs)
       this.#backlog += probeCost(job.Definition)
     }
@@ -145,6 +150,7 @@ export class CheckerCore implements Core<CheckerInput, CheckerEffect> {
     const job = this.#running.get(attempt)
     if (job === undefined) return
     this.#running.delete(attempt)
+    this.#jobs.delete(job.ID)
     const Refused = refused === true
     const OutputOmitted = status === job.KnownStatus && !Refused
     this.#reports.push({ ID: job.ID, Status: status, Output: OutputOmitted ? '' : output, OutputOmitted, Refused })
@@ -153,11 +159,16 @@ export class CheckerCore implements Core<CheckerInput, CheckerEffect> {
     if (this.#failures === 0) this.#pollAt = Math.min(this.#pollAt, now + PROMPT_MS)
   }
 
-  #dropJobs(): void {
-    for (const id of this.#running.keys()) this.#out.push({ kind: 'abandon', id })
-    this.#running.clear()
-    this.#waiting.clear()
-    this.#backlog = 0
-    this.#reports = []
+  #cancel(id: number): void {
+    const { job, attempt } = this.#jobs.get(id) ?? {}
+    if (job === undefined) return
+    this.#jobs.delete(id)
+    if (attempt === undefined) {
+      this.#waiting.delete(job)
+      this.#backlog -= probeCost(job.Definition)
+    } else {
+      this.#running.delete(attempt)
+      this.#out.push({ kind: 'abandon', id: attempt })
+    }
   }
 }

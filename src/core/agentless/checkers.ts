@@ -4,6 +4,7 @@ import type { CheckerSettings, PollRequest } from '../../model/catalog/agentless
 import type { Node } from '../../model/catalog/catalog.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { nodeServicePrefix, serviceNamePrefix } from '../store/engine/tables.ts'
+import { JobQueue, type Queued } from './job-queue.ts'
 import type { MonitorTime } from './messages.ts'
 import { fraction, hash } from './watched.ts'
 
@@ -18,18 +19,14 @@ const FORGET_MS: Millis = 600_000
 /** The instances of consul-esm that are examined. */
 const ESM_INSTANCES_MAX = 128
 
-export class Checker<Work> {
+export class Checker<Work extends Queued> {
   readonly name: string
   readonly isServer: boolean
   readonly instance: string
   readonly settings: CheckerSettings
   readonly #hash: number
   readonly #meta: [string, string][]
-  /** Due checks that it has not fetched yet. Confirmations go first. */
-  urgent = new Set<Work>()
-  waiting = new Set<Work>()
-  /** By job ID. */
-  readonly running = new Map<number, Work>()
+  queue = new JobQueue<Work>()
   /** The last reply, which may be lost. */
   sequence = 0
   lastJobs: number[] = []
@@ -80,7 +77,11 @@ export class Checker<Work> {
  * @param candidates at least one
  * @param failedAt the name of the checker whose probe has just failed. The others then take turns.
  */
-export function choose<Work>(candidates: Checker<Work>[], checkHash: number, failedAt?: string): Checker<Work> {
+export function choose<Work extends Queued>(
+  candidates: Checker<Work>[],
+  checkHash: number,
+  failedAt?: string,
+): Checker<Work> {
   const clients = candidates.filter(({ isServer }) => !isServer)
   const ranked = (clients.length > 1 ? clients : candidates).sort((a, b) => b.rank(checkHash) - a.rank(checkHash))
   return ranked[(ranked.findIndex(({ name }) => name === failedAt) + 1) % ranked.length]!

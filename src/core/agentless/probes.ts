@@ -6,9 +6,10 @@ import { Deadlines } from '../../base/deadlines.ts'
 import type { Millis } from '../../base/units.ts'
 import type { PollReply, PollRequest, ProbeJob, ProbeReport } from '../../model/catalog/agentless.ts'
 import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
-import { checkKey, nodeKey } from '../store/engine/tables.ts'
+import { checkKey, fold, nodeKey } from '../store/engine/tables.ts'
 import { Checker, choose, hasHealthyInstance, WITNESS_WAIT_MS } from './checkers.ts'
-import { approximateBytes, DEFINITION_BYTES_MAX, timeoutMs } from './definition.ts'
+import { approximateBytes, DEFINITION_BYTES_MAX, probeCost, timeoutMs } from './definition.ts'
+import { JobQueue, type Queued } from './job-queue.ts'
 import type { MonitorContext, MonitorTime, Watched } from './messages.ts'
 import { type Origin, Reaper } from './reaper.ts'
 import { Tally } from './verdicts.ts'
@@ -26,18 +27,20 @@ const JOB_BYTES_MAX = 512 << 10
 const LOST_AFTER_MS: Millis = 5_000
 /** How long a check stays with the checker that reached its target after another had failed to. */
 const PIN_MS: Millis = 300_000
+const WARNING_INTERVAL_MS: Millis = 60_000
+const LATE =
+  'external checks run late: add checkers, raise their max_per_second, or lengthen the intervals of these checks'
 const TOO_LARGE = `not run: an external check's URL, headers and body are limited to ${DEFINITION_BYTES_MAX >> 10} KiB`
 
-export interface ExternalCheck extends Watched {
+export interface ExternalCheck extends Watched, Queued {
   readonly hash: number
   /** Of its definition. */
   readonly bytes: number
   readonly tally: Tally
   /** When the next or current execution starts. */
   startAt: MonitorTime
-  /** The checker that has it now, and its job once fetched. */
-  holder: Checker<ExternalCheck> | undefined
-  jobId: number
+  /** The queue in which it waits or runs. */
+  holder: JobQueue<ExternalCheck> | undefined
   lastChecker: string
   isCovered: boolean
   pin: { checker: Checker<ExternalCheck>; until: MonitorTime } | undefined
@@ -57,9 +60,10 @@ export class Probes {
   /** When a check is due, or its job counts as lost. Never, while it waits in a checker's queue. */
   readonly #timers = new Deadlines<ExternalCheck>()
   /** The queues of checkers that were relieved. They can hold most checks, so each poll reassigns a part. */
-  readonly #orphans: Set<ExternalCheck>[] = []
+  readonly #orphans: JobQueue<ExternalCheck>[] = []
   #covered = 0
   #lastJobId = 0
+  #warnedAt: MonitorTime = -Infinity
 
   constructor(now: MonitorTime, epoch: string, context: MonitorContext, writes: Writes) {
     this.#startedAt = now
@@ -69,9 +73,9 @@ export class Probes {
     this.reaper = new Reaper(context, 'probe')
   }
 
-  /** The number of checks that had a checker when they were last due. */
+  /** The number of checks with a target, whether or not a checker runs them. */
   get size(): number {
-    return this.#covered
+    return this.#checks.size
   }
 
   get(key: string): ExternalCheck | undefined {
@@ -83,6 +87,8 @@ export class Probes {
       ...watch(now, key, row, this.#context.settings),
       hash: hash(key),
       bytes: approximateBytes(row.Definition),
+      group: row.ServiceID === '' ? `node ${fold(row.Node)}` : `service ${fold(row.ServiceName)}`,
+      cost: probeCost(row.Definition),
       tally: new Tally(),
       startAt: now,
       holder: undefined,
@@ -94,7 +100,7 @@ export class Probes {
       isRefused: false,
     }
     this.#checks.set(key, check)
-    this.#cover(now, check, this.#eligible(check).length > 0, origin)
+    this.#cover(now, check, this.eligible(check).length > 0, origin)
     this.#schedule(check, origin === 'found' ? nextSlot(check, now) : now)
   }
 
@@ -121,14 +127,20 @@ export class Probes {
     this.tick(now)
     if (request.Epoch === this.#epoch) for (const report of request.Reports) this.#judge(now, checker, report)
     if (request.Epoch !== this.#epoch || request.Sequence !== checker.sequence)
-      this.#reassign(checker.lastJobs.flatMap((id) => checker.running.get(id) ?? []))
+      this.#reassign(checker.lastJobs.flatMap((id) => checker.queue.running.get(id) ?? []))
     this.#reassignOrphans()
     const hasBacklog = this.#deal(now) || this.#orphans.length > 0
-    const Jobs = this.#takeJobs(now, checker, request.Capacity)
+    const Jobs = this.#takeJobs(now, checker, request)
     checker.lastJobs = Jobs.map(({ ID }) => ID)
-    const hasMore = hasBacklog || (Jobs.length < request.Capacity && checker.waiting.size + checker.urgent.size > 0)
+    const hasMore = hasBacklog || Jobs.length === JOBS_MAX
     const NextPollMs = hasMore ? POLL_MS.backlog : this.#checks.size > 0 ? POLL_MS.busy : POLL_MS.idle
-    return { Epoch: this.#epoch, Sequence: ++checker.sequence, Jobs, NextPollMs }
+    return {
+      Epoch: this.#epoch,
+      Sequence: ++checker.sequence,
+      Jobs,
+      Cancelled: checker.queue.cancelled.splice(0),
+      NextPollMs,
+    }
   }
 
   tick(now: MonitorTime): void {
@@ -170,7 +182,7 @@ export class Probes {
       if (check === undefined) return false
       this.#timers.set(check, Infinity)
       this.#release(check)
-      const active = this.#eligible(check).filter(({ isActive }) => isActive)
+      const active = this.eligible(check).filter(({ isActive }) => isActive)
       this.#cover(now, check, active.length > 0, 'found')
       if (active.length === 0 || check.bytes > DEFINITION_BYTES_MAX) {
         if (active.length > 0) this.#write(now, check, 'critical', TOO_LARGE)
@@ -181,41 +193,41 @@ export class Probes {
       if (willing.length === 0) check.refusedBy = undefined
       const { pin, tally } = check
       const isPinned = pin !== undefined && now < pin.until && willing.includes(pin.checker)
-      check.holder = isPinned ? pin.checker : choose(willing.length > 0 ? willing : active, check.hash, tally.failedAt)
-      const isConfirmation = tally.failedAt !== undefined && check.check.Status !== 'critical'
-      check.holder[isConfirmation ? 'urgent' : 'waiting'].add(check)
+      const chosen = isPinned ? pin.checker : choose(willing.length > 0 ? willing : active, check.hash, tally.failedAt)
+      check.holder = chosen.queue
+      check.holder.add(check, tally.failedAt !== undefined && check.check.Status !== 'critical')
     }
     return true
   }
 
-  #takeJobs(now: MonitorTime, checker: Checker<ExternalCheck>, capacity: number): ProbeJob[] {
+  #takeJobs(now: MonitorTime, { queue, name }: Checker<ExternalCheck>, { Capacity, Slots }: PollRequest): ProbeJob[] {
     const jobs: ProbeJob[] = []
     let bytes = 0
-    for (const queue of [checker.urgent, checker.waiting]) {
-      for (const check of queue) {
-        if (jobs.length >= Math.min(capacity, JOBS_MAX) || bytes >= JOB_BYTES_MAX) return jobs
-        const { Definition, Status, Output } = check.check
-        const DelayMs = Math.max(0, Math.ceil(check.startAt - now))
-        const needsOutput = Output === '' || check.isRefused || now >= check.outputAt
-        queue.delete(check)
-        check.jobId = ++this.#lastJobId
-        checker.running.set(check.jobId, check)
-        this.#timers.set(check, now + DelayMs + timeoutMs(Definition) + LOST_AFTER_MS)
-        jobs.push({ ID: check.jobId, DelayMs, Definition, KnownStatus: needsOutput ? '' : Status })
-        bytes += check.bytes
+    for (const check of queue.start(Capacity, Slots, () => ++this.#lastJobId)) {
+      const { Definition, Status, Output } = check.check
+      const DelayMs = Math.max(0, Math.ceil(check.startAt - now))
+      const needsOutput = Output === '' || check.isRefused || now >= check.outputAt
+      this.#timers.set(check, now + DelayMs + timeoutMs(Definition) + LOST_AFTER_MS)
+      jobs.push({ ID: check.jobId, DelayMs, Definition, KnownStatus: needsOutput ? '' : Status })
+      if (isLate(now, check) && now >= this.#warnedAt + WARNING_INTERVAL_MS) {
+        this.#warnedAt = now
+        this.#context.log('warn', LATE, { of: check.group, checker: name, waiting: queue.waiting })
       }
+      bytes += check.bytes
+      if (jobs.length === JOBS_MAX || bytes >= JOB_BYTES_MAX) break
     }
     return jobs
   }
 
   #judge(now: MonitorTime, checker: Checker<ExternalCheck>, report: ProbeReport): void {
-    const check = checker.running.get(report.ID)
+    const check = checker.queue.running.get(report.ID)
     if (check === undefined) return
-    this.#release(check)
+    checker.queue.finish(check)
+    check.holder = undefined
     check.lastAt = now
     check.lastChecker = checker.name
     // Only a failure or a refusal depends on other checkers.
-    const candidates = report.Status === 'critical' || report.Refused ? this.#eligible(check) : []
+    const candidates = report.Status === 'critical' || report.Refused ? this.eligible(check) : []
     const others = candidates.filter((each) => each !== checker && !check.refusedBy?.has(each))
     const retryMs = report.Refused
       ? this.#judgeRefusal(now, check, checker, others, report)
@@ -277,7 +289,7 @@ export class Probes {
   }
 
   /** The checkers, active or not, whose settings select the check's node. An agent runs its own checks. */
-  #eligible({ check: { Node } }: ExternalCheck): Checker<ExternalCheck>[] {
+  eligible({ check: { Node } }: ExternalCheck): Checker<ExternalCheck>[] {
     return this.#context.state.read((txn) => {
       const node = txn.get('nodes', nodeKey(Node))
       if (node === undefined || txn.get('checks', checkKey(Node, SERF_HEALTH)) !== undefined) return []
@@ -300,34 +312,22 @@ export class Probes {
   }
 
   #release(check: ExternalCheck): void {
-    const { holder } = check
-    holder?.urgent.delete(check)
-    holder?.waiting.delete(check)
-    holder?.running.delete(check.jobId)
+    check.holder?.remove(check)
     check.holder = undefined
   }
 
   #relieve(checker: Checker<ExternalCheck>): void {
-    this.#reassign([...checker.running.values()])
-    for (const queue of ['urgent', 'waiting'] as const) {
-      if (checker[queue].size === 0) continue
-      this.#orphans.push(checker[queue])
-      checker[queue] = new Set()
-    }
+    const { queue } = checker
+    this.#reassign([...queue.running.values()])
+    if (queue.waiting > 0) this.#orphans.push(queue)
+    checker.queue = new JobQueue(queue.cancelled)
   }
 
   #reassignOrphans(): void {
-    const checks: ExternalCheck[] = []
-    while (this.#orphans.length > 0 && checks.length < DEALT_MAX) {
-      const queue = this.#orphans[0]!
-      for (const check of queue) {
-        queue.delete(check)
-        if (checks.push(check) === DEALT_MAX) break
-      }
-      if (queue.size === 0) this.#orphans.shift()
-    }
-    // A check that was deleted meanwhile has no holder.
-    this.#reassign(checks.filter(({ holder }) => holder !== undefined))
+    const [queue] = this.#orphans
+    if (queue === undefined) return
+    this.#reassign(queue.peek(DEALT_MAX))
+    if (queue.waiting === 0) this.#orphans.shift()
   }
 
   #reassign(checks: ExternalCheck[]): void {
@@ -336,6 +336,11 @@ export class Probes {
       this.#schedule(check, check.startAt)
     }
   }
+}
+
+/** For a check that has not started: whether it is overdue by more than its interval, and than a handover takes. */
+export function isLate(now: MonitorTime, { startAt, periodMs }: ExternalCheck): boolean {
+  return now - startAt > Math.max(periodMs, LOST_AFTER_MS)
 }
 
 /** The first regular start after `after`. It depends on the wall clock, so a new leader keeps the rhythm. */

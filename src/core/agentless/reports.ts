@@ -15,7 +15,7 @@ import { checkReader } from '../methods/catalog/visibility.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { checkKey, fold, nodePrefix, nodeServicePrefix, serviceNamePrefix } from '../store/engine/tables.ts'
 import type { MonitorTime, Watched } from './messages.ts'
-import type { ExternalCheck } from './probes.ts'
+import { type ExternalCheck, isLate, type Probes } from './probes.ts'
 import type { Reaper } from './reaper.ts'
 import type { Tenure } from './tenure.ts'
 
@@ -47,12 +47,12 @@ export function statusOf({ tenure: { leases, probes }, leader }: ReportContext):
     ),
     Checkers: checkers
       .sort((a, b) => (a.name < b.name ? -1 : 1))
-      .map(({ name, isServer, isStandingDown, running, urgent, waiting }) => ({
+      .map(({ name, isServer, isStandingDown, queue }) => ({
         Node: name,
         Server: isServer,
         StandingDown: isStandingDown,
-        Running: running.size,
-        Waiting: urgent.size + waiting.size,
+        Running: queue.running.size,
+        Waiting: queue.waiting,
       })),
   }
 }
@@ -112,17 +112,18 @@ function monitorOf(check: HealthCheck, { tenure, leader, time, date }: ReportCon
   const external = probes?.get(key)
   if (external === undefined) return undefined
   const found = { ...common(external, probes!.reaper), Kind: 'probe', Checker: external.lastChecker } as const
-  const Problem = problemOf(external, tenure)
-  if (Problem === undefined) return { ...found, NextAt: text(external.startAt) }
-  return { ...found, NextAt: '', DeregisterAt: '', Problem }
+  const Problem = whyNotRun(external, probes!)
+  if (Problem !== undefined) return { ...found, NextAt: '', DeregisterAt: '', Problem }
+  const isWaiting = external.holder?.running.get(external.jobId) !== external
+  const delay = isWaiting && isLate(time, external) && { Problem: 'it runs late, because the checkers are overloaded' }
+  return { ...found, NextAt: text(external.startAt), ...delay }
 }
 
-function problemOf({ isCovered, isRefused }: ExternalCheck, { probes }: Tenure): string | undefined {
-  const present = [...probes!.checkers.values()].filter(({ isSilent }) => !isSilent)
-  if (present.length === 0) return 'no checker is running'
-  if (!isCovered || present.every(({ isStandingDown }) => isStandingDown)) {
-    if (present.some(({ isStandingDown }) => isStandingDown)) return 'left to consul-esm, which is healthy'
+function whyNotRun(check: ExternalCheck, probes: Probes): string | undefined {
+  if ([...probes.checkers.values()].every(({ isSilent }) => isSilent)) return 'no checker is running'
+  const eligible = probes.eligible(check).filter(({ isSilent }) => !isSilent)
+  if (eligible.length === 0)
     return "no checker selects this node: it has an agent, or lacks the metadata of the checkers' node_meta"
-  }
-  return isRefused ? "its target is outside the checkers' allowed_networks" : undefined
+  if (eligible.every(({ isStandingDown }) => isStandingDown)) return 'left to consul-esm, which is healthy'
+  return check.isRefused ? "its target is outside the checkers' allowed_networks" : undefined
 }

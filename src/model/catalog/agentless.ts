@@ -68,8 +68,9 @@ export interface PollRequest extends WriteRequest, ToDatacenter {
   /** Those of the last reply that arrived, from which the leader learns of a lost one. */
   Epoch: string
   Sequence: number
-  /** The number of jobs that it can take now. */
+  /** The cost of the jobs that it can take now, in plain probes, and their number. */
   Capacity: number
+  Slots: number
   Reports: ProbeReport[]
 }
 
@@ -78,6 +79,8 @@ export interface PollReply {
   Epoch: string
   Sequence: number
   Jobs: ProbeJob[]
+  /** The IDs of earlier jobs whose results are no longer wanted. */
+  Cancelled: number[]
   NextPollMs: Millis
 }
 

@@ -37,6 +37,7 @@ const pollRequest = struct<PollRequest>({
   Epoch: text,
   Sequence: int,
   Capacity: int,
+  Slots: int,
   Reports: listOf(struct<ProbeReport>({ ID: int, Status: status, Output: text, OutputOmitted: bool, Refused: bool })),
 })
 
@@ -70,7 +71,13 @@ export const AGENTLESS_CODECS = {
   },
   'Agentless.Poll': {
     args: pollRequest,
-    reply: struct<PollReply>({ Epoch: text, Sequence: int, Jobs: listOf(probeJob), NextPollMs: int }),
+    reply: struct<PollReply>({
+      Epoch: text,
+      Sequence: int,
+      Jobs: listOf(probeJob),
+      Cancelled: listOf(int),
+      NextPollMs: int,
+    }),
   },
   'Agentless.Monitors': {
     args: struct<MonitorsRequest>({ ...WRITE_REQUEST, Node: text, ServiceName: text, ServiceID: text }),

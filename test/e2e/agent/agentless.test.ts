@@ -87,6 +87,7 @@ before(async () => {
   }
   client = await cluster.start({ kind: 'ours', name: 'client', lan: servers, settings: common })
   clientConfig = join(cluster.folder, 'client-3.json')
+  await until('a leader', async () => (await client.must<string>('GET', '/v1/status/leader')) !== '')
   await until('three checkers', async () => (await api(client).operator.agentless()).Checkers.length === 3)
   const Rules = 'node_prefix "" { policy = "write" }\nservice_prefix "" { policy = "write" }'
   await succeed(() => api(client).acl.policies.create({ Name: 'checker', Rules }))

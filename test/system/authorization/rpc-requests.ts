@@ -131,6 +131,7 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
     Epoch: '',
     Sequence: 0,
     Capacity: 1,
+    Slots: 1,
     Reports: [],
   }),
   'Agentless.Monitors': (i) => ({ Node: i.pick(['', i.node()]), ServiceName: i.service(), ServiceID: '' }),

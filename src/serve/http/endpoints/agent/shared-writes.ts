@@ -88,7 +88,8 @@ export async function maintainShared(exchange: Exchange, Enable: boolean): Outco
 
 export async function renewShared(exchange: Exchange, Status: CheckStatus, Output: string): Outcome {
   const { rest: CheckID, backend } = exchange
-  const { Outcome } = await backend.call('Agentless.Renew', { ...sharedRequest(exchange), CheckID, Status, Output })
+  const args = { ...sharedRequest(exchange), CheckID, Status, Output }
+  const { Outcome } = backend.peek('Agentless.Renew', args) ?? (await backend.call('Agentless.Renew', args))
   if (Outcome === 'unknown') return undefined
   if (Outcome === 'no-ttl') throw new HttpError(500, `CheckID ${quoteGo(CheckID)} does not have associated TTL`)
   return doneWith(exchange, backend.self.checks().find(({ check }) => check.CheckID === CheckID)?.check.ServiceID)
