@@ -12,6 +12,20 @@ test('everything is off by default, and agent_api implies leases', () => {
   assert.equal(load(server({ agentless: { agent_api: true } })).config.agentless.leases, true)
 })
 
+test('several proconsul blocks in one file are merged', () => {
+  const blocks = [
+    'agentless { leases = true }',
+    'external_checks { allowed_networks = ["10.0.0.0/8"] }',
+    'agentless { pause_percent = 5 }',
+  ]
+  const files = { '/a.hcl': blocks.map((block) => `proconsul {\n${block}\n}\n`).join('') }
+  const { agentless, externalChecks } = load({ args: ['-dev', '-config-file=/a.hcl'], files }).config
+  assert.deepEqual(
+    [agentless.leases, agentless.pausePercent, externalChecks?.allowedNetworks],
+    [true, 5, ['10.0.0.0/8']],
+  )
+})
+
 test("a checker has consul-esm's defaults", () => {
   assert.deepEqual(load(checker({})).config.externalChecks?.settings, {
     NodeMeta: { 'external-node': 'true' },

@@ -69,6 +69,8 @@ export function mergeSettings(first: Settings, second: Settings, shape: StructSh
   return out
 }
 
+const OWN_BLOCK = 'proconsul'
+
 interface DecodeState {
   typeErrors: string[]
   unknown: string[]
@@ -98,6 +100,11 @@ function decode(state: DecodeState, raw: unknown, shape: Shape, path: string, in
       (item: unknown, i) => decode(state, item, shape.of, `${path}[${i}]`, true) ?? zeroOf(shape.of),
     )
     return items
+  }
+  // Consul rejects a repeated block. Ours holds unrelated features, so its parts merge as if each had its own file.
+  if (path === OWN_BLOCK && shape.kind === 'struct' && Array.isArray(raw) && raw.length > 0 && raw.every(isMap)) {
+    const parts = raw.map((part) => decodeStruct(state, part, shape, path, inside))
+    return parts.reduce((merged, part) => mergeSettings(merged, part, shape))
   }
   if (!isMap(raw)) {
     state.typeErrors.push(`'${path}' expected a map, got '${goKind(raw)}'${secondBlock(raw, path)}`)
