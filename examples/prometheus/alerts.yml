@@ -108,6 +108,14 @@ groups:
         labels: { severity: warning }
         annotations: { summary: 'Many services without an agent failed at once in {{ $labels.cluster }}' }
 
+      - alert: ConsulNoChecker
+        expr: >-
+          max by (cluster) (max_over_time(consul_agentless_checkers[1d])) > 0
+          unless on (cluster) consul_agentless_checkers > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: 'No agent runs the external checks of {{ $labels.cluster }}' }
+
       - alert: ConsulHealthMetricsIncomplete
         expr: max by (cluster, kind) (consul_health_omitted) > 0
         for: 10m

@@ -18,6 +18,8 @@ export interface FeatureInfo {
 
 /** The Serf tag in which a Proconsul server advertises `FEATURE_LEVEL`. Earlier releases lack it: their level is 0. */
 export const FEATURE_TAG = 'proconsul_ft'
+/** The Serf tag of a server with `proconsul.agentless.leases`. */
+export const LEASES_TAG = 'proconsul_leases'
 /** Raise it with the first release that adds a feature below. */
 export const FEATURE_LEVEL = 4
 /** From this level on, every change of a result raises its index, and wakes its blocking queries and streams. */

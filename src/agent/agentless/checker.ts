@@ -100,6 +100,9 @@ function runChecker({ config, host }: CheckerDeps, cluster: Cluster, checks: Ext
     if (message === outage.logged || host.now() - outage.since < QUIET_MS) return
     outage.logged = message
     const isDenied = error instanceof ConsulError && isAclError(error.code)
+    // A server reads its token from its own state.
+    if (isDenied && Server && checks.token === '')
+      return log.warn('cannot run external checks until this server has caught up with the leader')
     const advice = isDenied ? ': set proconsul.external_checks.token to one that may write all nodes and services' : ''
     log.error(`cannot run external checks${advice}`, { error: message })
   }

@@ -1,10 +1,12 @@
 /** Drives the leader's monitor of services without an agent (core/agentless/monitor.ts). */
 import type { Disposables } from '../../base/disposables.ts'
+import type { Log } from '../../base/log.ts'
 import { uuid } from '../../base/random.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import type { MonitorEffect } from '../../core/agentless/messages.ts'
 import { AgentlessMonitor } from '../../core/agentless/monitor.ts'
 import type { ReportContext } from '../../core/agentless/reports.ts'
+import type { TaggedMember } from '../../core/gossip/feature-support.ts'
 import { isServer } from '../../core/gossip/pools.ts'
 import type { Env } from '../../core/methods/table.ts'
 import { drive } from '../../host/drive.ts'
@@ -12,6 +14,7 @@ import type { Host } from '../../host/host.ts'
 import type { PollReply, PollRequest } from '../../model/catalog/agentless.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import { ConsulError } from '../../model/errors.ts'
+import { LEASES_TAG } from '../../model/features.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { FeatureGate } from '../dispatch/feature-gate.ts'
 import type { Pools } from '../gossip/pools.ts'
@@ -26,7 +29,7 @@ export interface MonitorDeps {
 
 interface Components {
   raft: Pick<RaftState, 'store' | 'replica'>
-  pools: Pick<Pools, 'onMember'>
+  pools: Pick<Pools, 'onMember' | 'lanServers'>
   features: Pick<FeatureGate, 'refusal'>
 }
 
@@ -99,6 +102,7 @@ export function openMonitor({ config, host, disposables }: MonitorDeps, componen
   // The leader's duties restart after a restore, but not at once.
   disposables.defer(store.onReplace(() => driven.send({ kind: 'follow' })))
   registerGauges(host.metrics, core)
+  if (agentless.leases) warnOfServersWithoutLeases(pools, log)
 
   return {
     start() {
@@ -141,6 +145,18 @@ export function openMonitor({ config, host, disposables }: MonitorDeps, componen
   }
 }
 
+/** Otherwise the mistake shows only when such a server is elected. */
+function warnOfServersWithoutLeases(pools: Components['pools'], log: Log): void {
+  const check = ({ name, tags, status }: TaggedMember) => {
+    if (status === 'alive' && isServer(tags) && tags[LEASES_TAG] === undefined)
+      log.warn('a server lacks proconsul.agentless.leases: while it leads, no lease is renewed or expires', {
+        server: name,
+      })
+  }
+  pools.lanServers().forEach(check)
+  pools.onMember('lan', (_, member) => check(member))
+}
+
 const PARTS = { lease: 'leases', probe: 'probes' } as const
 
 /** They have a value only on a leader that uses the feature. */
@@ -150,7 +166,7 @@ function registerGauges(metrics: Host['metrics'], core: AgentlessMonitor): void 
     metrics.gauge('agentless.deregistration_paused', () => Number(core.tenure?.[part]?.reaper.isPaused), { kind })
   }
   const checkers = () => core.tenure?.probes && [...core.tenure.probes.checkers.values()]
-  metrics.gauge('agentless.checkers', () => checkers()?.filter(({ isActive }) => isActive).length ?? Number.NaN)
+  metrics.gauge('agentless.checkers', () => checkers()?.filter(({ isSilent }) => !isSilent).length ?? Number.NaN)
   const waiting = () => checkers()?.reduce((sum, { queue }) => sum + queue.waiting, 0)
   metrics.gauge('agentless.probes_waiting', () => waiting() ?? Number.NaN)
 }

@@ -74,6 +74,7 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
     nodeId,
     acls: config.acl.enabled,
     speaksTls: config.tls.internalRpc.advertised,
+    hasLeases: config.agentless.leases,
     ports: { ...config.ports, serfWan },
   })
   const wanSelf = wanMember(identity(config.ports.serfWan), CONSUL_API_VERSION)

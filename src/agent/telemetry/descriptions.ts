@@ -168,8 +168,8 @@ export const DESCRIPTIONS = {
     'runtime.total_gc_pause_ns': 'Total garbage collection time, in nanoseconds.',
     'runtime.total_gc_runs': 'Number of garbage collections.',
     'server.isLeader': '1 on the leader, 0 elsewhere.',
-    'agentless.checkers': 'Agents that run external checks, on the leader.',
-    'agentless.checks': 'Leases, and catalog checks with a target, on the leader.',
+    'agentless.checkers': 'Agents that poll for external checks, on the leader.',
+    'agentless.checks': 'Leases, and external checks whose nodes a checker selects, on the leader.',
     'agentless.deregistration_paused':
       '1 while a mass failure of leases or external checks pauses deregistration, on the leader.',
     'agentless.probes_waiting': 'External checks that are due and wait for a checker, on the leader.',

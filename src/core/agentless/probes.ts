@@ -42,6 +42,8 @@ export interface ExternalCheck extends Watched, Queued {
   /** The queue in which it waits or runs. */
   holder: JobQueue<ExternalCheck> | undefined
   lastChecker: string
+  /** When it was last due: whether the settings of a checker selected its node, and whether one of those was active. */
+  isSelected: boolean
   isCovered: boolean
   pin: { checker: Checker<ExternalCheck>; until: MonitorTime } | undefined
   /** The checkers that may not contact its target. */
@@ -61,7 +63,7 @@ export class Probes {
   readonly #timers = new Deadlines<ExternalCheck>()
   /** The queues of checkers that were relieved. They can hold most checks, so each poll reassigns a part. */
   readonly #orphans: JobQueue<ExternalCheck>[] = []
-  #covered = 0
+  #selected = 0
   #lastJobId = 0
   #warnedAt: MonitorTime = -Infinity
 
@@ -73,9 +75,9 @@ export class Probes {
     this.reaper = new Reaper(context, 'probe')
   }
 
-  /** The number of checks with a target, whether or not a checker runs them. */
+  /** The number of checks whose nodes a checker selects. */
   get size(): number {
-    return this.#checks.size
+    return this.#selected
   }
 
   get(key: string): ExternalCheck | undefined {
@@ -94,13 +96,14 @@ export class Probes {
       holder: undefined,
       jobId: 0,
       lastChecker: '',
+      isSelected: false,
       isCovered: false,
       pin: undefined,
       refusedBy: undefined,
       isRefused: false,
     }
     this.#checks.set(key, check)
-    this.#cover(now, check, this.eligible(check).length > 0, origin)
+    this.#findActive(now, check, origin)
     this.#schedule(check, origin === 'found' ? nextSlot(check, now) : now)
   }
 
@@ -119,7 +122,7 @@ export class Probes {
     this.#timers.delete(check)
     this.#release(check)
     this.reaper.forget(check)
-    if (check.isCovered) this.#covered -= 1
+    if (check.isSelected) this.#selected -= 1
   }
 
   poll(now: MonitorTime, request: PollRequest): PollReply {
@@ -144,7 +147,7 @@ export class Probes {
   }
 
   tick(now: MonitorTime): void {
-    this.reaper.assess(now, this.#covered)
+    this.reaper.assess(now, this.#selected)
     for (const checker of this.checkers.values()) {
       if (checker.isForgotten(now)) this.checkers.delete(checker.name)
       if (checker.isSilent || !checker.isOverdue(now)) continue
@@ -182,8 +185,7 @@ export class Probes {
       if (check === undefined) return false
       this.#timers.set(check, Infinity)
       this.#release(check)
-      const active = this.eligible(check).filter(({ isActive }) => isActive)
-      this.#cover(now, check, active.length > 0, 'found')
+      const active = this.#findActive(now, check, 'found')
       if (active.length === 0 || check.bytes > DEFINITION_BYTES_MAX) {
         if (active.length > 0) this.#write(now, check, 'critical', TOO_LARGE)
         this.#schedule(check, nextSlot(check, now + LOOKAHEAD_MS))
@@ -297,13 +299,16 @@ export class Probes {
     })
   }
 
-  /** Only the checks that are being run count for the reaper, and time without a checker does not. */
-  #cover(now: MonitorTime, check: ExternalCheck, isCovered: boolean, origin: Origin): void {
-    if (isCovered === check.isCovered) return
-    check.isCovered = isCovered
-    this.#covered += isCovered ? 1 : -1
-    if (isCovered) this.reaper.observe(now, check, origin)
+  /** The checkers that can run it now. Time without one does not count towards its deregistration. */
+  #findActive(now: MonitorTime, check: ExternalCheck, origin: Origin): Checker<ExternalCheck>[] {
+    const eligible = this.eligible(check)
+    const active = eligible.filter(({ isActive }) => isActive)
+    this.#selected += Number(eligible.length > 0) - Number(check.isSelected)
+    check.isSelected = eligible.length > 0
+    check.isCovered = active.length > 0
+    if (check.isCovered) this.reaper.observe(now, check, origin)
     else this.reaper.forget(check)
+    return active
   }
 
   #schedule(check: ExternalCheck, at: MonitorTime): void {

@@ -4,7 +4,7 @@
  */
 
 import type { Member } from '../../model/cluster/member.ts'
-import { FEATURE_LEVEL, FEATURE_TAG } from '../../model/features.ts'
+import { FEATURE_LEVEL, FEATURE_TAG, LEASES_TAG } from '../../model/features.ts'
 import { LOG_LEVEL, LOG_TAG } from './log-format.ts'
 import type { SerfMember } from './roster.ts'
 
@@ -24,6 +24,8 @@ export interface MemberIdentity {
   raftProtocol?: number
   /** Whether the server accepts TLS, advertised as `use_tls`. */
   speaksTls?: boolean
+  /** Whether it holds leases when it leads. */
+  hasLeases?: boolean
   ports: { server: number; serfLan: number; serfWan: number; grpc?: number; grpcTls?: number }
 }
 
@@ -107,6 +109,7 @@ function serverTags(self: MemberIdentity, build: string): Record<string, string>
   if (grpc > 0) tags.grpc_port = String(grpc)
   if (grpcTls > 0) tags.grpc_tls_port = String(grpcTls)
   if (self.bootstrap) tags.bootstrap = '1'
+  if (self.hasLeases) tags[LEASES_TAG] = '1'
   if (self.speaksTls) tags.use_tls = '1'
   if (self.bootstrapExpect > 0) tags.expect = String(self.bootstrapExpect)
   return tags

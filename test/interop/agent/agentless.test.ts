@@ -44,6 +44,7 @@ test('while Consul 1.16.4 is a server, renewals are refused with its name, and n
     assert.deepEqual(await checksOf(old), await checksOf(server))
     return true
   })
+  await server.agent.printed(/a server lacks proconsul.agentless.leases: .* server=old/)
   const reason = /leases and external checks cannot be used yet: server "old" runs Consul 1.16.4/
   await assert.rejects(clientOf(server).catalog.renew('db', 'lease'), reason)
   await register(server, 'short', { TTL: '1s' }, 'passing')

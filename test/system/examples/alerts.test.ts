@@ -75,6 +75,8 @@ const FAULTS: [alerts: string[], series: Record<string, string>][] = [
   [[], { [web('passing')]: '0+0x26', [web('passing', 'b')]: '_x28 2+0x2' }],
   [[], { [web('passing')]: '2+0x10 stale', [OMITTED]: '0+0x10 stale' }],
   [['ConsulDeregistrationPaused'], { 'consul_agentless_deregistration_paused kind="lease"': steady(1) }],
+  [['ConsulNoChecker'], { consul_agentless_checkers: '3+0x10 0+0x19' }],
+  [[], { consul_agentless_checkers: steady(1) }],
   [['ConsulServiceGone'], { [web('passing')]: '2+0x10 stale' }],
   [['ConsulHealthMetricsIncomplete'], { [web('passing')]: '2+0x10 stale', [OMITTED]: steady(1) }],
 ]
