@@ -183,7 +183,7 @@ suite('leases', () => {
 })
 
 suite('a mass failure', () => {
-  test('pauses deregistration, also across an election, until the instances return', () => {
+  test('pauses deregistration, also across an election and new registrations, until the instances return', () => {
     const model = new AgentlessModel(1)
     const leases = addMany(model, 'lease', 40)
     model.run(2_000)
@@ -199,6 +199,8 @@ suite('a mass failure', () => {
     assert.match(model.monitorOf(leases[0]!)!.Problem, /paused/)
     assert.ok(model.logs.some((message) => message.startsWith('many leases failed at once')))
     model.elect()
+    model.run(100)
+    for (let at = 0; at < 200; at++) model.add(`new-${at}`, 'lease', { periodMs: 3_600_000 })
     model.run(30_000)
     model.stop(leases[0]!)
     model.areClientsCutOff = false
@@ -343,6 +345,8 @@ suite('external checks', () => {
     third!.state = 'crashed'
     model.run(30_000)
     assert.ok(allowed.every((each) => statusOf(model, each) === 'passing'))
+    const later = model.add('later', 'probe', { mayFail: true })
+    model.until(() => statusOf(model, later) === 'critical', 1_000)
   })
 
   test('only nodes with the metadata and without an agent are checked', () => {

@@ -42,6 +42,8 @@ export interface ExternalCheck extends Watched, Queued {
   /** The queue in which it waits or runs. */
   holder: JobQueue<ExternalCheck> | undefined
   lastChecker: string
+  /** The last checker that did not refuse it. */
+  lastRunner: string
   /** When it was last due: whether the settings of a checker selected its node, and whether one of those was active. */
   isSelected: boolean
   isCovered: boolean
@@ -96,6 +98,7 @@ export class Probes {
       holder: undefined,
       jobId: 0,
       lastChecker: '',
+      lastRunner: '',
       isSelected: false,
       isCovered: false,
       pin: undefined,
@@ -246,6 +249,7 @@ export class Probes {
     { Status, Output, OutputOmitted }: ProbeReport,
   ): Millis {
     const { tally, check: row } = check
+    check.lastRunner = checker.name
     if (Status === 'critical') check.pin = undefined
     else if (tally.failedAt !== undefined) check.pin = { checker, until: now + PIN_MS }
     const expectsOthers =
@@ -277,8 +281,9 @@ export class Probes {
     if (others.some(({ isActive }) => isActive)) return 0
     if (now - this.#startedAt < WITNESS_WAIT_MS) return WITNESS_WAIT_MS / 5
     check.criticalSince &&= now
+    // The failure of the only checker with that network is no news about the instance.
+    const status = others.some(({ name }) => name === check.lastRunner) ? check.check.Status : 'critical'
     // The output may name a different address each time.
-    const status = others.length > 0 ? check.check.Status : 'critical'
     if (!check.isRefused || status !== check.check.Status || now >= check.outputAt)
       this.#write(now, check, status, Output)
     check.isRefused = true

@@ -22,6 +22,8 @@ export class Reaper {
   /** The checks that failed within `pauseMaxMs` and are still critical, by when they cease to count. */
   readonly #recent = new Deadlines<string>()
   #isPaused = false
+  /** The total when the pause began. New checks do not end it. */
+  #pausedTotal = 0
   #lastPausedAt: MonitorTime = -Infinity
 
   constructor(context: MonitorContext, kind: MonitorKind) {
@@ -53,7 +55,8 @@ export class Reaper {
   }
 
   /** Starts or ends a pause. Call before `removalAt`. @param total the number of checks of this kind */
-  assess(now: MonitorTime, total: number): void {
+  assess(now: MonitorTime, count: number): void {
+    const total = this.#isPaused ? Math.min(count, this.#pausedTotal) : count
     for (let count = 0; count < FORGOTTEN_MAX && this.#recent.takeDue(now) !== undefined; count++);
     const { settings, log } = this.#context
     const failed = this.#recent.size
@@ -62,6 +65,7 @@ export class Reaper {
     if (isPaused || this.#isPaused) this.#lastPausedAt = now
     if (isPaused === this.#isPaused) return
     this.#isPaused = isPaused
+    this.#pausedTotal = total
     const noun = NOUNS[this.#kind]
     if (!isPaused) return log('info', `resumed the deregistration of services with critical ${noun}`, { failed, total })
     const advice = 'Check the network between the instances and the cluster'
