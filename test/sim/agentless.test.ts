@@ -1,6 +1,7 @@
 /** Leases and external checks under elections, partitions, pauses and restores (support/agentless-model.ts). */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { NOT_RUN_YET } from '../../src/model/catalog/agentless.ts'
 import { AgentlessModel, type Instance } from '../support/agentless-model.ts'
 import { aCheck, aRegistration, aService } from '../support/cluster.ts'
 
@@ -304,6 +305,18 @@ suite('external checks', () => {
     model.run(60_000)
     checker.refuses = () => false
     assert.ok(model.until(() => model.check(instance) === undefined) > 16_000)
+  })
+
+  test('without a checker, the operator is told why nothing runs', () => {
+    const model = new AgentlessModel(1)
+    const instance = model.add('a', 'probe', { isUp: false, mayFail: true, deregisterAfterMs: 0 })
+    model.run(100)
+    const Check = { ...model.check(instance)!, Status: 'critical', Output: NOT_RUN_YET }
+    model.propose({ type: 'Register', body: aRegistration({ Node: 'a', SkipNodeUpdate: true, Check }) })
+    model.run(100)
+    assert.match(model.monitorOf(instance)!.Problem, /no checker is running/)
+    model.addChecker('only')
+    model.until(() => model.check(instance)!.Output === 'refused', 4_000)
   })
 
   test('a single checker is believed', () => {

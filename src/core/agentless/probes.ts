@@ -4,7 +4,13 @@
  */
 import { Deadlines } from '../../base/deadlines.ts'
 import type { Millis } from '../../base/units.ts'
-import type { PollReply, PollRequest, ProbeJob, ProbeReport } from '../../model/catalog/agentless.ts'
+import {
+  NOT_RUN_YET,
+  type PollReply,
+  type PollRequest,
+  type ProbeJob,
+  type ProbeReport,
+} from '../../model/catalog/agentless.ts'
 import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
 import { checkKey, fold, nodeKey } from '../store/engine/tables.ts'
 import { Checker, choose, hasHealthyInstance, WITNESS_WAIT_MS } from './checkers.ts'
@@ -211,7 +217,7 @@ export class Probes {
     for (const check of queue.start(Capacity, Slots, () => ++this.#lastJobId)) {
       const { Definition, Status, Output } = check.check
       const DelayMs = Math.max(0, Math.ceil(check.startAt - now))
-      const needsOutput = Output === '' || check.isRefused || now >= check.outputAt
+      const needsOutput = Output === '' || Output === NOT_RUN_YET || check.isRefused || now >= check.outputAt
       this.#timers.set(check, now + DelayMs + timeoutMs(Definition) + LOST_AFTER_MS)
       jobs.push({ ID: check.jobId, DelayMs, Definition, KnownStatus: needsOutput ? '' : Status })
       if (isLate(now, check) && now >= this.#warnedAt + WARNING_INTERVAL_MS) {

@@ -14,6 +14,7 @@ import type { Authorizer } from '../acl/authorizer.ts'
 import { checkReader } from '../methods/catalog/visibility.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { checkKey, fold, nodePrefix, nodeServicePrefix, serviceNamePrefix } from '../store/engine/tables.ts'
+import { monitorKind } from './definition.ts'
 import type { MonitorTime, Watched } from './messages.ts'
 import { type ExternalCheck, isLate, type Probes } from './probes.ts'
 import type { Reaper } from './reaper.ts'
@@ -21,6 +22,7 @@ import type { Tenure } from './tenure.ts'
 
 /** The last time that RFC 3339 can express. */
 const DATE_MAX = Date.UTC(9999, 11, 31)
+const NO_CHECKER = 'no checker is running: set proconsul.external_checks.allowed_networks'
 
 export interface ReportContext {
   tenure: Tenure
@@ -110,7 +112,11 @@ function monitorOf(check: HealthCheck, { tenure, leader, time, date }: ReportCon
   if (lease !== undefined)
     return { ...common(lease, leases!.reaper), Kind: 'lease', Checker: leader, NextAt: text(leases!.expiresAt(lease)) }
   const external = probes?.get(key)
-  if (external === undefined) return undefined
+  if (external === undefined) {
+    if (probes !== undefined || monitorKind(check.Definition) !== 'probe') return undefined
+    const times = { LastAt: '', NextAt: '', DeregisterAt: '' }
+    return { Node, CheckID, ServiceID, ServiceName, Status, Kind: 'probe', Checker: '', ...times, Problem: NO_CHECKER }
+  }
   const found = { ...common(external, probes!.reaper), Kind: 'probe', Checker: external.lastChecker } as const
   const Problem = whyNotRun(external, probes!)
   if (Problem !== undefined) return { ...found, NextAt: '', DeregisterAt: '', Problem }
@@ -120,7 +126,7 @@ function monitorOf(check: HealthCheck, { tenure, leader, time, date }: ReportCon
 }
 
 function whyNotRun(check: ExternalCheck, probes: Probes): string | undefined {
-  if ([...probes.checkers.values()].every(({ isSilent }) => isSilent)) return 'no checker is running'
+  if ([...probes.checkers.values()].every(({ isSilent }) => isSilent)) return NO_CHECKER
   const eligible = probes.eligible(check).filter(({ isSilent }) => !isSilent)
   if (eligible.length === 0)
     return "no checker selects this node: it has an agent, or lacks the metadata of the checkers' node_meta"

@@ -10,6 +10,9 @@ import type { CheckStatus, HealthCheckDefinition } from './health.ts'
 export const EXTERNAL_NODE_META: Readonly<Record<string, string>> = Object.freeze({ 'external-node': 'true' })
 export const ESM_SERVICE = 'consul-esm'
 
+/** The first output of a probe on the shared node, whose client expects an agent to run it. */
+export const NOT_RUN_YET = 'Not run yet. It needs an agent with proconsul.external_checks.allowed_networks.'
+
 /** `lease`: a catalog check with a TTL. `probe`: one with a target, which a checker contacts. */
 export type MonitorKind = 'lease' | 'probe'
 

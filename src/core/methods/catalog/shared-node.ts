@@ -5,7 +5,7 @@
  */
 import { quoteGo } from '../../../base/go-quote.ts'
 import { NANOS_PER_MS } from '../../../base/units.ts'
-import { EXTERNAL_NODE_META } from '../../../model/catalog/agentless.ts'
+import { EXTERNAL_NODE_META, NOT_RUN_YET } from '../../../model/catalog/agentless.ts'
 import { NO_PROXY, type NodeService, type RegisterRequest } from '../../../model/catalog/catalog.ts'
 import { checkType } from '../../../model/catalog/check-settings.ts'
 import {
@@ -178,7 +178,8 @@ function checkOf(txn: ReadTxn, node: string, given: HealthCheck, authorizer: Aut
   authorizeStoredCheck(txn, authorizer, node, given.CheckID)
   const stored = txn.get('checks', checkKey(node, given.CheckID))
   const isKnown = stored !== undefined && fold(stored.ServiceID) === fold(given.ServiceID)
-  const { Status, Output } = isKnown ? stored : { Status: given.Status || 'critical', Output: '' }
+  const initial = { Status: given.Status || 'critical', Output: given.Definition.Interval > 0 ? NOT_RUN_YET : '' }
+  const { Status, Output } = isKnown ? stored : initial
   const after = given.Definition.DeregisterCriticalServiceAfter
   const DeregisterCriticalServiceAfter = after > 0 ? Math.max(after, REAP_AFTER_MS_MIN * NANOS_PER_MS) : 0
   const Definition = { ...given.Definition, DeregisterCriticalServiceAfter }
