@@ -14,7 +14,6 @@ import {
   REPORTS_MAX,
 } from '../../model/catalog/agentless.ts'
 import type { ProbeResult } from '../../model/catalog/check-settings.ts'
-import { probeCost } from './definition.ts'
 
 const RUNNING_MAX = 4_096
 /** Each probe holds a file descriptor. Targets that never respond must not take those of the Raft log. */
@@ -99,9 +98,8 @@ export class CheckerCore implements Core<CheckerInput, CheckerEffect> {
     for (let count = 0; count < STARTS_MAX && now >= this.#freeAt; count++) {
       const job = this.#waiting.takeDue(now)
       if (job === undefined) break
-      const cost = probeCost(job.Definition)
-      this.#backlog -= cost
-      this.#freeAt = Math.max(this.#freeAt, now - BURST_MS) + (cost * 1_000) / this.#perSecond
+      this.#backlog -= job.Cost
+      this.#freeAt = Math.max(this.#freeAt, now - BURST_MS) + (job.Cost * 1_000) / this.#perSecond
       this.#running.set(++this.#lastId, job)
       this.#jobs.set(job.ID, { job, attempt: this.#lastId })
       this.#out.push({ kind: 'probe', attempt: this.#lastId, job })
@@ -135,7 +133,7 @@ export class CheckerCore implements Core<CheckerInput, CheckerEffect> {
     for (const job of Jobs) {
       this.#jobs.set(job.ID, { job })
       this.#waiting.set(job, now + job.DelayMs)
-      this.#backlog += probeCost(job.Definition)
+      this.#backlog += job.Cost
     }
     const isUrgent = this.#hasNews || this.#reports.length >= REPORTS_MAX
     this.#pollAt = now + (isUrgent ? Math.min(PROMPT_MS, NextPollMs) : NextPollMs)
@@ -165,7 +163,7 @@ export class CheckerCore implements Core<CheckerInput, CheckerEffect> {
     this.#jobs.delete(id)
     if (attempt === undefined) {
       this.#waiting.delete(job)
-      this.#backlog -= probeCost(job.Definition)
+      this.#backlog -= job.Cost
     } else {
       this.#running.delete(attempt)
       this.#out.push({ kind: 'abandon', id: attempt })

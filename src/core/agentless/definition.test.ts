@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NO_DEFINITION } from '../../model/catalog/health.ts'
-import { monitorKind, networkProbe, periodMs, timeoutMs } from './definition.ts'
+import { approximateBytes, monitorKind, networkProbe, periodMs, probeCost, timeoutMs } from './definition.ts'
 
 const SECOND = 1e9
 const definition = (fields: object) => ({ ...NO_DEFINITION, ...fields })
@@ -44,4 +44,13 @@ test('an HTTP probe keeps the whole request, and the smaller limit of its output
     timeout: 10_000,
     outputMax: 5,
   })
+})
+
+test('TLS and a large definition make a probe cost more', () => {
+  const Header = Object.fromEntries(Array.from({ length: 500 }, (_, at) => [`h${at}`, ['x']]))
+  const all = [{ HTTP: 'http://a' }, { HTTP: 'HTTPS://a' }, { HTTP: 'http://a', Header }].map(definition)
+  assert.deepEqual(
+    all.map((each) => probeCost(each, approximateBytes(each))),
+    [1, 10, 6],
+  )
 })

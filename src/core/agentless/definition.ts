@@ -13,6 +13,7 @@ const TIMEOUT_DEFAULT_MS: Millis = 10_000
 /** A probe holds one of its checker's slots for this long at most. */
 const TIMEOUT_MS_MAX: Millis = 60_000
 const TLS_COST = 10
+const BYTES_PER_COST = 2_048
 /** A definition is sent with each job. */
 export const DEFINITION_BYTES_MAX = 16 << 10
 
@@ -37,9 +38,14 @@ export function deregisterAfterMs({ ServiceID, Definition }: HealthCheck): Milli
   return ServiceID === '' ? 0 : Math.max(0, Definition.DeregisterCriticalServiceAfter / NANOS_PER_MS)
 }
 
-/** A probe's CPU time, relative to a plain one. A TLS handshake takes about ten times as long. */
-export function probeCost({ HTTP, TCPUseTLS, GRPCUseTLS, H2PING, H2PingUseTLS }: HealthCheckDefinition): number {
-  return /^https:/i.test(HTTP) || TCPUseTLS || GRPCUseTLS || (H2PING && H2PingUseTLS) ? TLS_COST : 1
+/**
+ * A probe's CPU time, relative to a plain one. A TLS handshake takes about ten times as long.
+ * @param bytes the size of the definition, which is encoded and decoded for each job
+ */
+export function probeCost(definition: HealthCheckDefinition, bytes: number): number {
+  const { HTTP, TCPUseTLS, GRPCUseTLS, H2PING, H2PingUseTLS } = definition
+  const hasTls = /^https:/i.test(HTTP) || TCPUseTLS || GRPCUseTLS || (H2PING && H2PingUseTLS)
+  return (hasTls ? TLS_COST : 1) + Math.floor(bytes / BYTES_PER_COST)
 }
 
 export type NetworkProbe = Exclude<Probe, { kind: 'script' | 'docker' | 'os_service' }>

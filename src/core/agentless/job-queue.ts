@@ -3,7 +3,7 @@
  * the last slots, so one service with thousands of slow checks delays only itself.
  */
 
-/** The cost that a group may start in one turn: that of the most expensive probe. */
+/** The cost that a group may start in one turn: that of a probe with TLS. */
 const TURN_COST = 10
 
 export interface Queued {

@@ -93,12 +93,13 @@ export class Probes {
   }
 
   add(now: MonitorTime, key: string, row: HealthCheck, origin: Origin): void {
+    const bytes = approximateBytes(row.Definition)
     const check: ExternalCheck = {
       ...watch(now, key, row, this.#context.settings),
       hash: hash(key),
-      bytes: approximateBytes(row.Definition),
+      bytes,
       group: row.ServiceID === '' ? `node ${fold(row.Node)}` : `service ${fold(row.ServiceName)}`,
-      cost: probeCost(row.Definition),
+      cost: probeCost(row.Definition, bytes),
       tally: new Tally(),
       startAt: now,
       holder: undefined,
@@ -219,7 +220,7 @@ export class Probes {
       const DelayMs = Math.max(0, Math.ceil(check.startAt - now))
       const needsOutput = Output === '' || Output === NOT_RUN_YET || check.isRefused || now >= check.outputAt
       this.#timers.set(check, now + DelayMs + timeoutMs(Definition) + LOST_AFTER_MS)
-      jobs.push({ ID: check.jobId, DelayMs, Definition, KnownStatus: needsOutput ? '' : Status })
+      jobs.push({ ID: check.jobId, DelayMs, Cost: check.cost, Definition, KnownStatus: needsOutput ? '' : Status })
       if (isLate(now, check) && now >= this.#warnedAt + WARNING_INTERVAL_MS) {
         this.#warnedAt = now
         this.#context.log('warn', LATE, { of: check.group, checker: name, waiting: queue.waiting })

@@ -33,6 +33,8 @@ export interface ProbeJob {
   ID: number
   /** How long to wait before it starts. */
   DelayMs: Millis
+  /** In plain probes. */
+  Cost: number
   Definition: HealthCheckDefinition
   /** The status whose output the leader does not need; "" if it needs any. */
   KnownStatus: string

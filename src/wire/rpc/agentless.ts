@@ -44,6 +44,7 @@ const pollRequest = struct<PollRequest>({
 const probeJob = struct<ProbeJob>({
   ID: int,
   DelayMs: int,
+  Cost: int,
   Definition: codecOf(healthCheckDefinition),
   KnownStatus: text,
 })
