@@ -129,7 +129,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const agentless = agentlessHandlers(agent, { raft, monitor, resolveToken, leader })
   dispatch.register(
     serverHandlers(agent, { raft, pools, forwarding, acls, rpc, leader, peering, agentless }),
-    immediateRenewals(agent, { raft, monitor, resolveToken }),
+    immediateRenewals({ raft, monitor, resolveToken }),
   )
   openChecker(agent, { caller: dispatch, token: () => serverManagementToken(raft.store) })
   startMonitors(agent, { raft, pools, dispatch, leader, internalToken })

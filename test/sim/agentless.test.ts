@@ -174,6 +174,23 @@ suite('leases', () => {
     assert.deepEqual([model.writes, model.check(lease)?.Output], [1, 'busy'])
   })
 
+  test("the usual renewal needs the permission of the check's present service", () => {
+    const model = new AgentlessModel(1)
+    const lease = model.add('a', 'lease')
+    const tokens = ['web', 'api'].map((own) => ({
+      all: false,
+      allowed: (...asked: string[]) => asked.join() === `service,write,${own}`,
+    }))
+    const accepted = () => tokens.map((token) => model.renewSteady(lease, 'passing', token))
+    model.run(100)
+    assert.deepEqual(accepted(), [true, false])
+    const Service = aService({ ID: 's', Service: 'api' })
+    model.propose({ type: 'Register', body: aRegistration({ Node: 'a', SkipNodeUpdate: true, Service }) })
+    model.run(100)
+    assert.deepEqual(accepted(), [false, true])
+    assert.equal(model.renewSteady(lease, 'warning'), false)
+  })
+
   test('with the setting off, a TTL in the catalog does nothing', () => {
     const model = new AgentlessModel(1, { leases: false })
     withServers(model)

@@ -232,12 +232,17 @@ export class AgentlessModel {
     const attempt = (): void => {
       if (!this.hasLeader) return settle('failed')
       if (this.check(instance) === undefined) return settle('unknown')
+      if (this.renewSteady(instance, status)) return settle('renewed')
       const ticket = ++this.#serial
       const outcome = this.#monitor.renew(this.now, checkKey(instance.name, 'c'), status, output, ticket)
       if (outcome === 'later') this.#tickets.set(ticket, settle)
       else settle(outcome)
     }
     this.#later('leader', attempt)
+  }
+
+  renewSteady({ name }: Instance, status = 'passing', authorizer = allowAll): boolean {
+    return this.#monitor.renewSteady(this.now, checkKey(name, 'c'), status, authorizer)
   }
 
   run(ms: number, eachStep?: () => void): void {

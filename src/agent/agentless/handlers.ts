@@ -3,7 +3,7 @@ import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { CHECKERS_MAX } from '../../core/agentless/checkers.ts'
 import { listMonitors, statusOf } from '../../core/agentless/reports.ts'
 import { truncated } from '../../core/local/checks.ts'
-import { authorizeRenewal, isCheckStatus, vetPoll } from '../../core/methods/catalog/agentless.ts'
+import { authorizeRenewal, vetPoll } from '../../core/methods/catalog/agentless.ts'
 import { refused, requirePermission } from '../../core/methods/errors.ts'
 import { checkKey } from '../../core/store/engine/tables.ts'
 import type { Host } from '../../host/host.ts'
@@ -92,19 +92,16 @@ export function agentlessHandlers({ config, host }: AgentlessHandlersDeps, compo
 }
 
 /** Serves the usual renewal, which is permitted and repeats the stored status. `Agentless.Renew` serves all others. */
-export function immediateRenewals(
-  { config }: AgentlessHandlersDeps,
-  { raft: { replica }, monitor, resolveToken }: Omit<Components, 'leader'>,
-): ImmediateHandlers {
+export function immediateRenewals({
+  raft: { replica },
+  monitor,
+  resolveToken,
+}: Omit<Components, 'leader'>): ImmediateHandlers {
   return {
     'Agentless.Renew'(args) {
       const token = resolveToken(args.Token ?? '')
-      if (token instanceof Promise || !isCheckStatus(args.Status) || !replica.leaseHolds()) return undefined
-      const key = checkKey(args.Node, args.CheckID)
-      const check = monitor.steadyCheck(key, args.Status, token.authorizer)
-      if (check === undefined) return undefined
-      monitor.renew(key, args.Status, storedOutput(config, check, args))
-      return RENEWED
+      if (token instanceof Promise || !replica.leaseHolds()) return undefined
+      return monitor.renewSteady(checkKey(args.Node, args.CheckID), args.Status, token.authorizer) ? RENEWED : undefined
     },
   }
 }

@@ -12,7 +12,6 @@ import type { Env } from '../../core/methods/table.ts'
 import { drive } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
 import type { PollReply, PollRequest } from '../../model/catalog/agentless.ts'
-import type { HealthCheck } from '../../model/catalog/health.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { LEASES_TAG } from '../../model/features.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -38,8 +37,8 @@ export interface RunningMonitor extends Duty {
   registering: NonNullable<Env['registering']>
   /** @returns `retry` if the check changed while the renewal waited for a write */
   renew(key: string, status: string, output: string): 'renewed' | 'no-ttl' | Promise<'renewed' | 'retry'>
-  /** The stored check of a lease, if a renewal with this status is permitted and `renew` would accept it at once. */
-  steadyCheck(key: string, status: string, authorizer: Authorizer): HealthCheck | undefined
+  /** @returns false, without effect, unless the renewal is permitted and needs no write */
+  renewSteady(key: string, status: string, authorizer: Authorizer): boolean
   poll(request: PollRequest): PollReply
   reportContext(): ReportContext
 }
@@ -124,11 +123,10 @@ export function openMonitor({ config, host, disposables }: MonitorDeps, componen
       if (writes.isPending(key)) host.soon(driven.flush)
       return outcome === 'later' ? new Promise((resolve, reject) => waiting.set(ticket, { resolve, reject })) : outcome
     },
-    steadyCheck(key, status, authorizer) {
-      const leases = core.tenure?.leases
-      const lease = leases?.get(key)
-      const isSteady = lease !== undefined && !leases!.mustWait(lease, status) && leases!.permits(lease, authorizer)
-      return isSteady ? lease.check : undefined
+    renewSteady(key, status, authorizer) {
+      const isRenewed = core.renewSteady(host.now(), key, status, authorizer)
+      if (isRenewed) renewals.add(1)
+      return isRenewed
     },
     poll(request) {
       tenure()

@@ -4,7 +4,7 @@
  */
 import { Deadlines } from '../../base/deadlines.ts'
 import type { Millis } from '../../base/units.ts'
-import type { HealthCheck } from '../../model/catalog/health.ts'
+import type { CheckStatus, HealthCheck } from '../../model/catalog/health.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { checkOwner } from '../methods/catalog/acl.ts'
 import type { MonitorContext, MonitorTime, Watched } from './messages.ts'
@@ -12,6 +12,7 @@ import { type Origin, Reaper } from './reaper.ts'
 import { nextOutputAt, watch } from './watched.ts'
 import type { Writes } from './writes.ts'
 
+const STATUSES = ['passing', 'warning', 'critical'] as const
 const EXPIRED = 'TTL expired'
 const RETRY_MS: Millis = 500
 /** Timers per tick, which then takes about 1 ms. */
@@ -20,7 +21,10 @@ const SLICE_TIMERS = 512
 export interface Lease extends Watched {
   /** The TTL counts from here. */
   startedAt: MonitorTime
-  /** The name of its service, or else its node, as of that number of renames. */
+  /** The stored status, unless the lease has expired. It spares a renewal the cache misses of reading the row. */
+  liveStatus: CheckStatus | undefined
+  /** Its service, or else its node, as of that number of renames. */
+  ownerKind: 'service' | 'node'
   owner: string
   ownerAsOf: number
 }
@@ -48,7 +52,14 @@ export class Leases {
   }
 
   add(now: MonitorTime, key: string, check: HealthCheck, origin: Origin): void {
-    const lease = { ...watch(now, key, check, this.#context.settings), startedAt: now, owner: '', ownerAsOf: -1 }
+    const lease: Lease = {
+      ...watch(now, key, check, this.#context.settings),
+      startedAt: now,
+      liveStatus: liveStatusOf(check),
+      ownerKind: 'service',
+      owner: '',
+      ownerAsOf: -1,
+    }
     this.#leases.set(key, lease)
     this.reaper.observe(now, lease, origin)
     this.#schedule(lease)
@@ -58,6 +69,7 @@ export class Leases {
   update(now: MonitorTime, key: string, check: HealthCheck): void {
     const lease = this.#leases.get(key)!
     lease.check = check
+    lease.liveStatus = liveStatusOf(check)
     if (!isExpired(check)) lease.startedAt = now
     this.reaper.observe(now, lease, 'changed')
     this.#schedule(lease)
@@ -83,18 +95,20 @@ export class Leases {
     this.#renames += 1
   }
 
-  /** Whether a renewal is permitted. It spares the lookups of `authorizeRenewal`, which cost more than the renewal. */
-  permits(lease: Lease, authorizer: Authorizer): boolean {
+  /** Serves the usual renewal: one that is permitted and needs no write. @returns false, without effect, for any other */
+  renewSteady(now: MonitorTime, key: string, status: string, authorizer: Authorizer): boolean {
+    const lease = this.#leases.get(key)
+    if (lease === undefined || this.#mustWait(lease, status) || now >= lease.outputAt) return false
     if (lease.ownerAsOf !== this.#renames) {
-      lease.owner = this.#context.state.read((txn) => checkOwner(txn, lease.check))[2]
+      const [kind, , name] = this.#context.state.read((txn) => checkOwner(txn, lease.check))
+      lease.ownerKind = kind
+      lease.owner = name
       lease.ownerAsOf = this.#renames
     }
-    return authorizer.allowed(lease.check.ServiceID === '' ? 'node' : 'service', 'write', lease.owner)
-  }
-
-  /** Whether a renewal with this status needs a write first. An expiry in flight would otherwise follow it. */
-  mustWait({ check, key }: Lease, status: string): boolean {
-    return check.Status !== status || this.#writes.isPending(key) || isExpired(check)
+    if (!authorizer.allowed(lease.ownerKind, 'write', lease.owner)) return false
+    lease.startedAt = now
+    lease.lastAt = now
+    return true
   }
 
   /** @returns false if the renewal is answered later, by its ticket */
@@ -102,14 +116,14 @@ export class Leases {
     const { check, key } = lease
     lease.startedAt = now
     lease.lastAt = now
-    if (this.mustWait(lease, status)) {
+    if (this.#mustWait(lease, status)) {
       this.#writes.add(lease, { kind: 'status', status, output }, ticket)
       this.#schedule(lease)
       return false
     }
-    if (now >= lease.outputAt && check.Output !== output) {
+    if (now >= lease.outputAt) {
       lease.outputAt = nextOutputAt(now, key, this.#context.settings)
-      this.#writes.add(lease, { kind: 'status', status, output })
+      if (check.Output !== output) this.#writes.add(lease, { kind: 'status', status, output })
     }
     return true
   }
@@ -141,11 +155,20 @@ export class Leases {
     }
   }
 
+  /** Whether a renewal with this status needs a write first. An expiry in flight would otherwise follow it. */
+  #mustWait({ liveStatus, key }: Lease, status: string): boolean {
+    return liveStatus !== status || this.#writes.isPending(key)
+  }
+
   #schedule(lease: Lease): void {
     const at = Math.min(this.expiresAt(lease) ?? Infinity, this.reaper.removalAt(lease) ?? Infinity)
     if (at === Infinity) this.#timers.delete(lease)
     else this.#timers.set(lease, at)
   }
+}
+
+function liveStatusOf(check: HealthCheck): CheckStatus | undefined {
+  return isExpired(check) ? undefined : STATUSES.find((status) => status === check.Status)
 }
 
 function isExpired({ Status, Output }: HealthCheck): boolean {

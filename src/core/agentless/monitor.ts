@@ -6,6 +6,7 @@ import type { Core, Tick } from '../../base/core.ts'
 import type { Instant, Millis, WallMs } from '../../base/units.ts'
 import type { PollReply, PollRequest } from '../../model/catalog/agentless.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
+import type { Authorizer } from '../acl/authorizer.ts'
 import type { Tables } from '../store/engine/rows.ts'
 import { checkKey } from '../store/engine/tables.ts'
 import type { Change } from '../store/store.ts'
@@ -90,6 +91,11 @@ export class AgentlessMonitor implements Core<MonitorInput, MonitorEffect> {
     const lease = this.#tenure?.lease(time, key)
     if (lease === undefined) return 'no-ttl'
     return this.#tenure!.leases!.renew(time, lease, status, output, ticket) ? 'renewed' : 'later'
+  }
+
+  /** See `Leases.renewSteady`. */
+  renewSteady(now: Instant, key: string, status: string, authorizer: Authorizer): boolean {
+    return this.#tenure?.leases?.renewSteady(this.time(now), key, status, authorizer) ?? false
   }
 
   /** Call only while leading. */

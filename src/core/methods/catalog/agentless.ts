@@ -43,7 +43,7 @@ export function vetPoll({ Node, Instance, Settings, Reports }: PollRequest, auth
   for (const { Status } of Reports) vetStatus(Status)
 }
 
-export const isCheckStatus = (status: string) => status === 'passing' || status === 'warning' || status === 'critical'
+const isCheckStatus = (status: string) => status === 'passing' || status === 'warning' || status === 'critical'
 
 function vetStatus(status: string): void {
   if (!isCheckStatus(status)) throw refused(`Invalid check status: ${quoteGo(status.slice(0, 64))}`)
