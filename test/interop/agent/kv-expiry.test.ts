@@ -29,10 +29,12 @@ async function startWithExpiringKeys(t: TestContext) {
   t.after(() => cluster.stop())
   const options = { kind: 'ours', name: 'server', server: true } as const
   const server = await cluster.start(options)
-  const { kv, session, txn } = clientOf(server)
+  const { catalog, kv, session, txn } = clientOf(server)
   let id = ''
   await cluster.until('a session', async () => {
-    id = await session.create({ NodeChecks: [] })
+    // A cluster that restores the snapshot removes the nodes of agents that it does not know, with their sessions.
+    await catalog.register({ Node: 'holder', Address: '10.0.0.1' })
+    id = await session.create({ Node: 'holder', NodeChecks: [] })
     return true
   })
   assert.ok(!(await session.info(id)).value!.NodeChecks?.length, 'the session must survive a false suspicion')
