@@ -76,7 +76,7 @@ export function buildExternalChecks(
     certFile: text('cert_file'),
     keyFile: text('key_file'),
   })
-  // Whoever registers a check chooses its request, and could otherwise send it to the cluster as this agent.
+  // The caller that registers a check chooses its request, and could otherwise call the cluster as this agent.
   const isOwn = [own.internalRpc, own.https, own.grpc].some(({ options }) => leafOf(options.cert) === leafOf(cert))
   if (cert !== '' && (isOwn || isValidFor(cert, files.serverName))) {
     const advice = 'create one for the checks, from another CA'
