@@ -51,7 +51,8 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   const agent = withPorts(deps, pools.ports)
   const { config } = agent
   const pool = disposables.adopt(withGrpcMethods(makePool(host, CLIENT_POOL), host), stop)
-  const router = disposables.adopt(runRouter({ host, pools, area: 'lan', pool, log: log.named('manager') }), stop)
+  const routing = { host, pools, area: 'lan', datacenter, pool, log: log.named('manager') } as const
+  const router = disposables.adopt(runRouter(routing), stop)
   disposables.adopt(watchMemory({ host, config, onReload, log }), stop)
   disposables.defer(limitHeapGrowth(host))
   const limit = reloadableLimit(config, host, onReload)

@@ -66,7 +66,7 @@ export function openForwarding(
   const dialer = { ...peersHost({ host, tls, datacenter, bindAddr, members }), tunnel: gateways?.tunnel }
   const pool = disposables.adopt(withGrpcMethods(makePool(dialer), dialer), stop)
   const log = host.log.named('server').named('manager')
-  const router = disposables.adopt(runRouter({ host, pools, area: 'wan', pool, gateways, log }), stop)
+  const router = disposables.adopt(runRouter({ host, pools, area: 'wan', datacenter, pool, gateways, log }), stop)
   const bootstrapping = withBootstrapCalls(pool, { host, tls, datacenter, bindAddr })
   const calls = withSharedWatches(withSharedReads(bootstrapping, host), { host, config })
 

@@ -1,7 +1,8 @@
 /**
  * Keeps the server list (core/gossip/servers.ts) in sync with a gossip pool and sends the pings that it requests. Drops
  * the connections to a server that gossip marks as failed: if the process is frozen rather than dead, calls would
- * otherwise hang for almost a minute.
+ * otherwise hang for almost a minute. That leaves the outcome of writes in flight unknown, so a server that can still
+ * respond keeps its connection.
  */
 
 import type { Log } from '../../base/log.ts'
@@ -26,6 +27,7 @@ export interface RouterDeps {
   pools: Pick<Pools, 'onMember' | PoolName>
   /** The pool whose servers are listed: LAN on a client agent, WAN on a server. */
   area: PoolName
+  datacenter: string
   pool: Pick<Pool, 'call' | 'drop'>
   /** Set if other datacenters are reached through mesh gateways. */
   gateways?: GatewayRouting | undefined
@@ -39,7 +41,7 @@ export interface GatewayRouting {
   isOneWay(datacenter: string): boolean
 }
 
-export function runRouter({ host, pools, area, pool, gateways, log }: RouterDeps): Router {
+export function runRouter({ host, pools, area, datacenter, pool, gateways, log }: RouterDeps): Router {
   const addressed = (member: SerfMember) => gateways?.addressed(member) ?? member
   const servers = makeServers({ random: host.random })
   const driven = drive<ServersInput, { server: ServerInfo }>(servers, host, ({ server }) => {
@@ -60,8 +62,11 @@ export function runRouter({ host, pools, area, pool, gateways, log }: RouterDeps
   })
   for (const each of ['lan', 'wan'] as const) {
     pools.onMember(each, (event, member) => {
-      const server = event === 'failed' ? serverInfo(addressed(member)) : undefined
-      if (server !== undefined) pool.drop(server.address)
+      // A server that is leaving responds to its calls before it exits.
+      if (event !== 'failed' || member.missedLeaveIntent) return
+      const server = serverInfo(addressed(member))
+      // This datacenter's servers are judged by the LAN alone: their WAN ports may be blocked.
+      if (server !== undefined && (each === 'lan' || server.datacenter !== datacenter)) pool.drop(server.address)
     })
   }
   return {

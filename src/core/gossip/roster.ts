@@ -23,6 +23,8 @@ export interface SerfMember {
   tags: Record<string, string>
   status: MemberStatus
   vsn: Uint8Array
+  /** Set on a failed member that announced its own departure to memberlist, but whose leave intent never arrived. */
+  missedLeaveIntent?: true
 }
 
 interface Entry extends SerfMember {
@@ -157,6 +159,8 @@ export class Roster {
       this.#options.warn(`serf: Bad state when leave: ${status}`)
       return
     }
+    // It still counts as failed, since the announcement may be from before a restart, and a leave deregisters the node.
+    if (status === 'alive' && node.state === 'left') entry.missedLeaveIntent = true
     this.#depart(entry, status === 'leaving' ? 'left' : 'failed')
     this.#options.notify(status === 'leaving' ? 'leave' : 'failed', entry, '')
   }
