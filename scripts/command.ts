@@ -1,7 +1,7 @@
 /**
  * Builds the CLI as a few self-contained bundles (src/cli/bundles.ts): the entry point, the common commands, the
- * commands with large dependencies, the certificate signer, the regular expression engine, the xDS server, child
- * processes, and cloud auto-join. Each gets a V8 code cache for this platform, recorded after a warm-up run.
+ * commands with large dependencies, the certificate signer, the regular expression engine, the xDS server, the built-in
+ * proxy, child processes, and cloud auto-join. Each gets a V8 code cache for this platform, recorded after a warm-up run.
  */
 import { execFileSync } from 'node:child_process'
 import { readFileSync, statSync, writeFileSync } from 'node:fs'
@@ -29,6 +29,7 @@ const ENTRIES: Record<BundleName, string> = {
   discover: 'src/agent/discover/lookup.ts',
   backup: 'src/agent/backup/server.ts',
   snapshot_agent: 'src/cli/snapshot-agent/command.ts',
+  proxy: 'src/cli/commands/connect-proxy.ts',
   child: 'src/cli/child.ts',
   regexps: relative(ROOT, createRequire(import.meta.url).resolve('re2js')),
 }
@@ -87,6 +88,7 @@ const lazyBundles: Plugin = {
       path: './snapshot_agent.cjs',
       external: true,
     }))
+    context.onResolve({ filter: /^\.\/commands\/connect-proxy\.ts$/ }, () => ({ path: './proxy.cjs', external: true }))
     context.onResolve({ filter: /^\.\.\/child\.ts$/ }, ({ importer }) =>
       /commands.(lock|watch)\.ts$/.test(importer) ? { path: './child.cjs', external: true } : undefined,
     )

@@ -21,6 +21,7 @@ export type BundleName =
   | 'discover'
   | 'backup'
   | 'snapshot_agent'
+  | 'proxy'
   | 'child'
 
 /** File name of a code cache, which is specific to the platform, architecture and Node.js version. */
