@@ -332,8 +332,10 @@ suite('external checks', () => {
     model.propose({ type: 'Register', body: aRegistration({ Node: 'a', SkipNodeUpdate: true, Check }) })
     model.run(100)
     assert.match(model.monitorOf(instance)!.Problem, /no checker is running/)
-    model.addChecker('only')
+    const checker = model.addChecker('only')
     model.until(() => model.check(instance)!.Output === 'refused', 4_000)
+    checker.state = 'crashed'
+    model.until(() => model.monitorOf(instance)!.Problem.startsWith('no checker is running'), 6_000)
   })
 
   test('a single checker is believed', () => {
@@ -390,6 +392,7 @@ suite('external checks', () => {
     model.run(10_000)
     assert.deepEqual([checkersOf([agent, plain]), checkersOf([dmz])], [[], ['dmz']])
     assert.match(model.monitorOf(plain)!.Problem, /no checker selects/)
+    assert.equal(model.status().Probes.Total, 1)
     model.register({ ...plain, meta: { 'external-node': 'true' } })
     model.run(3_500)
     assert.deepEqual(checkersOf([plain]), ['default'])

@@ -34,7 +34,9 @@ const FREE_PORTS = { http: 0, dns: 0, server: 0, serf_lan: 0, serf_wan: 0 }
 /** The open connections that this process has accepted, with the local port that identifies their agent. */
 const accepted = new Map<Socket, { fd: number; port: number }>()
 subscribe('net.server.socket', (message) => {
-  const { socket } = message as { socket: Socket & { _handle: { fd: number } } }
+  const { socket } = message as { socket: Socket & { _handle: { fd: number } | null } }
+  // The listener has passed it to a read worker already.
+  if (socket._handle === null) return
   accepted.set(socket, { fd: socket._handle.fd, port: socket.localPort ?? -1 })
   socket.once('close', () => accepted.delete(socket))
 })

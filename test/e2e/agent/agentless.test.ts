@@ -76,6 +76,8 @@ before(async () => {
   const files = writeAll(join(cluster.folder, 'tls'), { ca_file: ca.cert, cert_file: pair.cert, key_file: pair.key })
   const common = {
     ...PATIENT_GOSSIP,
+    // Each election restarts the timers that these tests wait for, so a busy machine must not cause many.
+    performance: { raft_multiplier: 3, rpc_hold_timeout: '30s' },
     tls: { defaults: { ...files, verify_incoming: true, verify_outgoing: true } },
     enable_agent_tls_for_checks: true,
   }
@@ -102,7 +104,7 @@ after(async () => {
   for (const close of closers) close()
 })
 
-/** Repeats a write that an election on a busy machine has interrupted. */
+/** Repeats a request that an election on a busy machine has interrupted. */
 function succeed(write: () => Promise<unknown>): Promise<void> {
   return until(String(write), async () => {
     await write().catch((error) => assert.match(error.message, /already (exists|in use)/))
@@ -179,15 +181,17 @@ test("a lease is renewed through any agent, by its service's token only, and its
   )
   for (const agent of [...servers, client]) {
     await succeed(async () => assert.ok(await api(agent, TOKENS.web).catalog.renew('tasks', 'lease')))
-    await assert.rejects(api(agent, TOKENS.web).catalog.renew('tasks', 'other'), /Permission denied/)
+    await succeed(() => assert.rejects(api(agent, TOKENS.web).catalog.renew('tasks', 'other'), /Permission denied/))
   }
+  for (const { agent } of servers) assert.doesNotMatch(agent.output(), /a server lacks proconsul.agentless.leases/)
   assert.deepEqual(await checksOf('tasks'), before)
 })
 
 test('timers start again after a restore', async () => {
   await register('restored', 'web', { lease: { TTL: '1h' } }, 'passing')
   await register('short', 'web', { lease: { TTL: '2s', DeregisterCriticalServiceAfter: '1s' } }, 'passing')
-  const snapshot = await buffer((await api(client).snapshot.save()).archive)
+  let snapshot: Buffer
+  await succeed(async () => (snapshot = await buffer((await api(client).snapshot.save()).archive)))
   await succeed(() => api(client).catalog.deregister({ Node: 'restored' }))
   await isGone('short')
   await succeed(() => api(client).snapshot.restore(Readable.from([snapshot])))

@@ -6,8 +6,9 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { type Consul, connect } from '../../../src/api/index.ts'
-import { type Agent, startAgent } from '../../../src/index.ts'
+import type { Agent } from '../../../src/index.ts'
 import { makeTestCa, serverNames, writeAll } from '../../support/certificates.ts'
+import { startAgent } from '../../support/checked-agent.ts'
 import { queryDns } from '../../support/dns-client.ts'
 import { freePorts } from '../../support/process.ts'
 import { MANAGEMENT, PATIENT_GOSSIP } from '../../support/secured.ts'
@@ -101,8 +102,12 @@ async function expect(onServer: number[], onClient: number[]): Promise<void> {
     const addresses = instances.map((instance) => `10.0.0.${instance}`)
     const expected = [addresses, addresses, addresses]
     const { agent } = agents[i]!
-    await until('the answers change', async () => isDeepStrictEqual(await lookUp(agent), expected)).catch(() => {})
-    assert.deepEqual(await lookUp(agent), expected)
+    // A second lookup could reach a worker or a cache that is further behind.
+    let found: unknown
+    await until('the answers change', async () => {
+      found = await lookUp(agent).catch((error) => error)
+      return isDeepStrictEqual(found, expected)
+    }).catch(() => assert.deepEqual(found, expected))
   }
 }
 

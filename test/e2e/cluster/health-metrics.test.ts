@@ -37,7 +37,7 @@ suite('health metrics', { timeout: 240_000 }, () => {
   after(() => world.stop())
 
   test('a scrape shows the latest write', async () => {
-    assert.ok((await scrape(first)).includes(passing('web', 1)))
+    await world.until('the leader reports', async () => (await scrape(first)).includes(passing('web', 1)))
     await register('web', 'critical')
     assert.ok((await scrape(first)).includes(passing('web', 0)))
     await register('web')
@@ -61,14 +61,17 @@ suite('health metrics', { timeout: 240_000 }, () => {
     const proconsul = { health_metrics: { enabled: true } }
     const settings = { ...PATIENT_GOSSIP, proconsul, telemetry: { prometheus_retention_time: '1m' } }
     second = await world.start({ kind: 'ours', name: 'second', server: true, expect: 0, lan: [first], settings })
-    const hasMoved = async (to: SecuredAgent, from: SecuredAgent) =>
-      (await scrape(to)).includes(passing('web', 1)) && (await scrape(from)).length === 0
-    await world.until('the first server reports alone', () => hasMoved(first, second))
-    await world.until('the second server reports alone', async () => {
-      const leader = await first.must<string>('GET', '/v1/status/leader')
-      if (leader.endsWith(`:${first.ports.server}`)) await first.request('POST', '/v1/operator/raft/transfer-leader')
-      return hasMoved(second, first)
-    })
-    assert.doesNotMatch((await scrape(second)).join(), /node=/)
+    let report: string[] = []
+    // An election may come at any time, so both steps put the leader in place.
+    const reportsAlone = (server: SecuredAgent, other: SecuredAgent) =>
+      world.until(`${server.name} reports alone`, async () => {
+        const leader = await other.must<string>('GET', '/v1/status/leader')
+        if (leader.endsWith(`:${other.ports.server}`)) await other.request('POST', '/v1/operator/raft/transfer-leader')
+        report = await scrape(server)
+        return report.includes(passing('web', 1)) && (await scrape(other)).length === 0
+      })
+    await reportsAlone(first, second)
+    await reportsAlone(second, first)
+    assert.doesNotMatch(report.join(), /node=/)
   })
 })

@@ -51,7 +51,8 @@ test('while Consul 1.16.4 is a server, renewals are refused with its name, and n
   // The checker reports an outage after three seconds.
   await server.agent.printed(/cannot run external checks: .*runs Consul 1.16.4/)
   assert.equal(await statusesOf(server), 'passing,passing,passing')
-  await old.must('PUT', '/v1/agent/leave')
+  // Consul may exit before it has responded.
+  await old.request('PUT', '/v1/agent/leave').catch(() => {})
   await cluster.until('the lease expires', async () => (await statusesOf(server)) === 'passing,passing,critical')
 })
 
