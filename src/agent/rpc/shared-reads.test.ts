@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { type TestContext, test } from 'node:test'
+import { aService } from '../../../test/support/cluster.ts'
 import { silentLog } from '../../base/log.ts'
 import { seededRandom } from '../../base/random.ts'
 import { drain } from '../../base/slices.ts'
@@ -190,6 +191,26 @@ test('a server does not encode a result that it remembers', (t) => {
   assert.equal(write.mock.callCount(), 0)
   assert.notEqual(drain(validators.check('KVS.ListKeys', replyOf(['b']), validator)).validator, validator)
   assert.equal(write.mock.callCount(), 1)
+})
+
+test('the instances of a large service are not sent again, and are compared in slices', () => {
+  const Node = { ID: '', Node: 'n', Address: '', Datacenter: '', TaggedAddresses: null, Meta: null }
+  const instancesOf = (lastPort: number) => {
+    const Nodes = Array.from({ length: 3_000 }, (_, i) => ({
+      Node: { ...Node, CreateIndex: 1, ModifyIndex: 1 },
+      Service: aService({ ID: `web-${i}`, Service: 'web', Port: i === 2_999 ? lastPort : 80 }),
+      Checks: [],
+    }))
+    return { Index: 1, LastContact: 0, KnownLeader: true, Nodes }
+  }
+  const validators = new Validators()
+  const check = (port: number, cached: string) => validators.check('Health.ServiceNodes', instancesOf(port), cached)
+  const { validator, body } = drain(check(80, NO_VALIDATOR))
+  assert.ok(body!.length > RESULT_BYTES_MAX)
+  assert.equal(drain(check(80, validator)).body, undefined)
+  assert.ok([...check(80, validator)].length > 20)
+  const changed = drain(check(81, validator))
+  assert.ok(changed.body !== undefined && changed.validator !== validator)
 })
 
 test('one-time keys are not admitted, and displace nothing', () => {

@@ -7,7 +7,8 @@
  */
 import { BoundedCache, type CacheLimits } from '../../base/bounded-cache.ts'
 import { deepEqual } from '../../base/deep-equal.ts'
-import type { Slices } from '../../base/slices.ts'
+import { Pace, type Slices } from '../../base/slices.ts'
+import type { IndexedCheckServiceNodes } from '../../model/catalog/health-methods.ts'
 import type { QueryMeta } from '../../model/query.ts'
 import type { Method } from '../../model/rpc.ts'
 import { encodeInSlices } from '../../wire/msgpack/msgpack.ts'
@@ -35,15 +36,31 @@ export class Validators {
   *check(method: Method, reply: QueryMeta, cached: string): Slices<Validated> {
     const data = withoutMeta(reply)
     const known = this.#results.get(cached)
-    if (known?.method === method && deepEqual(known.data, data)) {
+    if (known?.method === method && (yield* sameData(method, known.data, data))) {
       // The next result shares more references with this one than with the older one.
       known.data = data
       return { validator: cached, body: undefined }
     }
     const body = yield* encodeInSlices((w) => methodCodec(method)!.reply.write(w, data as never))
-    const validator = method === 'KVS.Get' && body.length < KEY_BYTES_MIN ? NO_VALIDATOR : validatorOf(method, body)
+    const isSmallKey = method === 'KVS.Get' && body.length < KEY_BYTES_MIN
+    const validator = isSmallKey ? NO_VALIDATOR : yield* validatorOf(method, body)
     if (validator === NO_VALIDATOR) return { validator, body }
     this.#results.set(validator, { method, data }, body.length)
     return { validator, body: validator === cached ? undefined : body }
   }
+}
+
+function* sameData(method: Method, one: QueryMeta, other: QueryMeta): Slices<boolean> {
+  if (method !== 'Health.ServiceNodes') return deepEqual(one, other)
+  const { Nodes: ours, ...rest } = one as IndexedCheckServiceNodes
+  const { Nodes: theirs, ...otherRest } = other as IndexedCheckServiceNodes
+  if (ours?.length !== theirs?.length || !deepEqual(rest, otherRest)) return false
+  const pace = new Pace()
+  for (let i = 0; ours && i < ours.length; i++) {
+    if (ours[i] === theirs![i]) continue
+    if (!deepEqual(ours[i], theirs![i])) return false
+    // A follower compares the rows that it has decoded from the leader's replies field by field.
+    if (pace.due(ours[i]!.Service === theirs![i]!.Service ? 1 : 16)) yield
+  }
+  return true
 }

@@ -4,6 +4,7 @@
  * produced it. Query metadata changes without the data; it travels in the header and is not hashed.
  */
 import { createHash } from 'node:crypto'
+import type { Slices } from '../../base/slices.ts'
 import type { QueryMeta } from '../../model/query.ts'
 import type { Method } from '../../model/rpc.ts'
 import { bool, int, sparse, struct } from '../schema.ts'
@@ -35,8 +36,14 @@ export const isRevalidated = (method: string): boolean => REVALIDATED.has(method
 /** In a request: no result is cached yet. In a response: the result must not be cached. */
 export const NO_VALIDATOR = '-'
 
-/** Larger results get no validator: hashing or comparing one would take more than a few milliseconds. */
+/** Larger results get no validator: comparing one would take more than a few milliseconds. */
 export const RESULT_BYTES_MAX = 1 << 20
+/**
+ * The limit for a service's instances, which are compared in time slices: half of a cache. DNS reads all of them for
+ * each lookup that no view serves.
+ */
+export const INSTANCES_BYTES_MAX = 16 << 20
+const HASHED_BYTES_PER_SLICE = 512 << 10
 
 /** 132 bits of SHA-256, in base64. */
 const VALIDATOR_CHARS = 22
@@ -57,7 +64,12 @@ export function withoutMeta({ ResultsFilteredByACLs: _, ...reply }: QueryMeta): 
 }
 
 /** @param encoded the encoding of `withoutMeta(reply)` */
-export function validatorOf(method: Method, encoded: Uint8Array): string {
-  if (encoded.length > RESULT_BYTES_MAX) return NO_VALIDATOR
-  return createHash('sha256').update(method).update(encoded).digest('base64').slice(0, VALIDATOR_CHARS)
+export function* validatorOf(method: Method, encoded: Uint8Array): Slices<string> {
+  if (encoded.length > (method === 'Health.ServiceNodes' ? INSTANCES_BYTES_MAX : RESULT_BYTES_MAX)) return NO_VALIDATOR
+  const hash = createHash('sha256').update(method)
+  for (let at = 0; at < encoded.length; at += HASHED_BYTES_PER_SLICE) {
+    if (at > 0) yield
+    hash.update(encoded.subarray(at, at + HASHED_BYTES_PER_SLICE))
+  }
+  return hash.digest('base64').slice(0, VALIDATOR_CHARS)
 }
