@@ -30,15 +30,19 @@ export class Admission {
     return this.#reads.size
   }
 
-  /** Counts a successful read of a query without a view. @returns whether it gets one now */
-  admit(key: string, empty: boolean, now: Instant): boolean {
+  /**
+   * Counts a successful read of a query without a view.
+   * @param weight how many reads it counts as
+   * @returns whether the query gets a view now
+   */
+  admit(key: string, empty: boolean, now: Instant, weight = 1): boolean {
     if (now >= this.#windowEnd || (this.#reads.size >= CANDIDATES_MAX && !this.#reads.has(key))) {
       this.#reads.clear()
       this.#windowEnd = now + WINDOW_MS
     }
-    const reads = (this.#reads.get(key) ?? 0) + 1
+    const reads = (this.#reads.get(key) ?? 0) + weight
     if (reads < READS_MIN) {
-      this.#reads.set(reads === 1 ? detached(key) : key, reads)
+      this.#reads.set(reads === weight ? detached(key) : key, reads)
       return false
     }
     this.#reads.delete(key)

@@ -1,5 +1,6 @@
 /** Classifies RPCs for the views: which reads can have a view, under which key, and which writes may change a view. */
 import { deepEqual } from '../../base/deep-equal.ts'
+import { Pace, type Slices } from '../../base/slices.ts'
 import type { NodeSpecificRequest, ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import type { KeyRequest } from '../../model/kv/kv.ts'
@@ -66,6 +67,21 @@ export function isEmpty(result: Result): boolean {
   return !NodeServices && !(Nodes ?? ServiceNodes ?? Entries)?.length
 }
 
+/** From this many instances on, transferring a result takes tens of milliseconds. */
+export const LARGE_INSTANCES_MIN = 1_000
+const LARGE_READ_WEIGHT = 5
+
+/** The instances in a result of `Health.ServiceNodes`, if they are many. */
+export function largeInstances(result: Result | undefined): CheckServiceNode[] | undefined {
+  const instances = (result as Partial<Reply<'Health.ServiceNodes'>> | undefined)?.Nodes
+  return instances && instances.length >= LARGE_INSTANCES_MIN ? instances : undefined
+}
+
+/** How many reads one with this result counts as, for getting and keeping a view. */
+export function readWeight(result: Result | undefined): number {
+  return largeInstances(result) === undefined ? 1 : LARGE_READ_WEIGHT
+}
+
 /** What a write may change: one key or key prefix, any data, or what tokens may read. */
 export type WriteScope = 'kv' | 'data' | 'acl'
 
@@ -90,14 +106,39 @@ export const WRITE_SCOPES: Partial<Record<Method, WriteScope>> = {
   'ACL.Logout': 'acl',
 }
 
-/** Whether clients cannot tell two results apart, other than by their indexes. */
+/** Whether clients cannot tell two results apart, other than by their indexes. See `matchInstances` for large ones. */
 export function sameResult(one: Result, other: Result): boolean {
   if ((one.ResultsFilteredByACLs === true) !== (other.ResultsFilteredByACLs === true)) return false
   if (!('Nodes' in one)) return deepEqual({ ...one, ...NO_META }, { ...other, ...NO_META })
-  // Protobuf does not distinguish null from empty as msgpack does, so the rows are compared as they are encoded.
   const [ours, theirs] = [one, other].map((each) => (each as Reply<'Health.ServiceNodes'>).Nodes ?? [])
-  const json = (instance: CheckServiceNode) => checkServiceNodesJson([instance], -1)
-  return ours!.length === theirs!.length && ours!.every((instance, i) => json(instance) === json(theirs![i]!))
+  return ours!.length === theirs!.length && ours!.every((instance, i) => sameInstance(instance, theirs![i]!))
+}
+
+/** The streamed instance that equals an instance of an RPC's reply. */
+const matches = new WeakMap<CheckServiceNode, CheckServiceNode>()
+
+/** Protobuf does not distinguish null from empty as msgpack does, so the rows are compared as they are encoded. */
+function sameInstance(one: CheckServiceNode, other: CheckServiceNode): boolean {
+  return matches.get(other) === one || checkServiceNodesJson([one], -1) === checkServiceNodesJson([other], -1)
+}
+
+/** Compares instances in time slices, so that `sameResult` of a stream's state and that reply need not encode them. */
+export function* matchInstances(
+  streamed: readonly CheckServiceNode[],
+  replied: readonly CheckServiceNode[],
+): Slices<void> {
+  const pace = new Pace()
+  let at = 0
+  // Both have the same order, but the reply may be filtered.
+  for (const instance of streamed) {
+    const next = replied[at]
+    if (next?.Service.ID === instance.Service.ID && next.Node.Node === instance.Node.Node) {
+      if (!sameInstance(instance, next)) return
+      matches.set(next, instance)
+      at += 1
+    }
+    if (pace.due(16)) yield
+  }
 }
 
 const NO_META = { Index: 0, LastContact: 0, KnownLeader: true, ResultsFilteredByACLs: false }

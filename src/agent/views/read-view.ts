@@ -13,6 +13,7 @@ import { type Index, type Instant, type Millis, NANOS_PER_MS } from '../../base/
 import { POLICIES } from '../../core/live/policies.ts'
 import type { Retained } from '../../core/live/results.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import { type QueryOptions, UNKNOWN_AGE } from '../../model/query.ts'
 import type { CancelSignal } from '../../model/rpc.ts'
 import type { ResolvedToken } from '../acl/resolved-token.ts'
@@ -20,7 +21,7 @@ import { type Watch, type Watcher, watchQuery } from '../live/watch.ts'
 import type { StreamedInstances } from '../subscribe/health-streams.ts'
 import { READS_MIN } from './admission.ts'
 import { STALENESS_MS_MAX } from './heartbeat.ts'
-import { type Query, type Result, sameResult } from './queries.ts'
+import { largeInstances, matchInstances, type Query, type Result, readWeight, sameResult } from './queries.ts'
 import type { Source, Sources } from './sources.ts'
 
 /** Pause before a new source is opened, if the last one ended without serving a read. */
@@ -41,7 +42,7 @@ export interface Writes {
 }
 
 export interface ReadViewDeps {
-  host: Pick<Host, 'now' | 'wake'>
+  host: Pick<Host, 'now' | 'wake' | 'soon'>
   sources: Sources
   writes: Readonly<Writes>
   /** Records the size of a view's result. @returns false if it does not fit */
@@ -118,7 +119,7 @@ export class ReadView implements Retained, Watcher<Result> {
     const LastContact = Math.ceil(stalenessMs * NANOS_PER_MS)
     if ((isDue && !source.server.exactWatches) || (maxStale > 0 && LastContact > maxStale)) return undefined
     if (this.#credit < UNREAD_CHANGES_MAX) this.#credit += 1
-    this.#reads += 1
+    this.#reads += readWeight(result)
     this.#sourceUsed = true
     this.#indexMin = result.Index
     this.#currentAt = now - stalenessMs
@@ -128,7 +129,7 @@ export class ReadView implements Retained, Watcher<Result> {
   /** Call before a stale read is sent as an RPC. */
   begin(): Ticket {
     const result = this.#current()
-    this.#reads += 1
+    this.#reads += readWeight(result)
     this.#sentAt = this.#deps.host.now()
     const index = Math.max(this.#indexMin, result !== undefined && this.#isVerified() ? result.Index : 0)
     return { sentAt: this.#sentAt, writes: this.#deps.writes.count, index }
@@ -187,7 +188,14 @@ export class ReadView implements Retained, Watcher<Result> {
   }
 
   read(options: QueryOptions, signal: CancelSignal): Promise<Result> {
-    return this.#deps.sources.read(this.#source!, this.query, options, signal)
+    const { host, sources } = this.#deps
+    const next = sources.read(this.#source!, this.query, options, signal)
+    if (!this.#awaitsSnapshot || largeInstances(this.#result) === undefined) return next
+    return next.then(async (snapshot) => {
+      const matching = matchInstances(largeInstances(snapshot) ?? [], largeInstances(this.#result) ?? [])
+      await schedulerOf(host).run(matching, signal, 'streams')
+      return snapshot
+    })
   }
 
   onReply(reply: Result): void {

@@ -10,7 +10,7 @@ import { RETENTIONS } from '../../core/live/policies.ts'
 import { noArchive } from '../../model/cluster/snapshot.ts'
 import { Admission, CANDIDATES_MAX, EMPTY_VIEWS_BURST, EMPTY_VIEWS_MAX, READS_MIN } from './admission.ts'
 import { PROBE_INTERVAL_MS, STALENESS_MS_MAX } from './heartbeat.ts'
-import { keyOf, type ViewArgs } from './queries.ts'
+import { keyOf, LARGE_INSTANCES_MIN, matchInstances, sameResult, type ViewArgs } from './queries.ts'
 import { COMPARE_MS, EVICTION_MS, REOPEN_MS } from './read-view.ts'
 import { instances, settled, setup } from './views.testing.ts'
 
@@ -352,5 +352,36 @@ suite('views', () => {
     assert.notEqual(key({ ServiceName: tagged.slice(tagged.indexOf('web')) }), tagged)
     assert.notEqual(key({ Token: 'a', ServiceName: 'bc' }), key({ Token: 'ab', ServiceName: 'c' }))
     assert.equal(key({ ServiceName: 'x'.repeat(2_000) }), undefined)
+  })
+})
+
+suite('a view of a large service', () => {
+  const large = { index: 10, value: 'a', count: LARGE_INSTANCES_MIN }
+
+  test('is opened by the third read, and kept by two reads in each period', async () => {
+    const world = setup({ streaming: true })
+    world.state = large
+    for (let i = 0; i < 3; i++) {
+      assert.equal(world.streams.length, 0)
+      await world.read()
+      await settled()
+    }
+    assert.equal(world.streams.length, 1)
+    while (world.peek() === undefined) await settled()
+    for (let i = 0; i < 8; i++) {
+      world.advance(EVICTION_MS / 2 - 1)
+      await world.read()
+    }
+    assert.deepEqual([world.streams.length, world.streams[0]!.closed], [1, false])
+  })
+
+  test('compares its snapshot in slices, and not again at once', () => {
+    const resultOf = (Nodes: object[]) => ({ Index: 1, LastContact: 0, KnownLeader: true, Nodes })
+    const [streamed, replied] = [instances(large), instances(large).slice(1)]
+    assert.ok([...matchInstances(streamed, replied)].length > 10)
+    for (const each of replied) Object.defineProperty(each, 'Service', { get: () => assert.fail('encoded again') })
+    assert.ok(sameResult(resultOf(streamed.slice(1)), resultOf(replied)))
+    const other = instances({ ...large, value: 'b' })
+    assert.ok([...matchInstances(streamed, other)].length === 0 && !sameResult(resultOf(streamed), resultOf(other)))
   })
 })

@@ -24,11 +24,17 @@ export interface State {
   value: string
   /** The server has restarted from this state, and has no leader. */
   restarted?: boolean
+  /** Of each service; 1 by default. */
+  count?: number
 }
 
-export function instances({ value }: State): CheckServiceNode[] {
+export function instances({ value, count = 1 }: State): CheckServiceNode[] {
   const Node = { ID: '', Node: 'n', Address: value, Datacenter: 'dc1', TaggedAddresses: null, Meta: null }
-  return [{ Node: { ...Node, CreateIndex: 1, ModifyIndex: 1 }, Service: aService({ Service: 'web' }), Checks: [] }]
+  return Array.from({ length: count }, (_, i) => ({
+    Node: { ...Node, CreateIndex: 1, ModifyIndex: 1 },
+    Service: aService({ Service: 'web', ...(i > 0 && { ID: `web-${i}` }) }),
+    Checks: [],
+  }))
 }
 
 function replyOf(method: Method, args: ViewArgs, state: State): object {
@@ -116,6 +122,7 @@ export function setup({ streaming = false, exactWatches = true } = {}) {
   const views = new Views({
     host: {
       now: () => now,
+      soon: (run) => void setImmediate(run),
       wake(at, run) {
         const timer = { at, run }
         timers.add(timer)

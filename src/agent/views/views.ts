@@ -23,6 +23,7 @@ import {
   keyOf,
   type Query,
   type Result,
+  readWeight,
   type ViewArgs,
   WRITE_SCOPES,
   type WriteScope,
@@ -38,7 +39,7 @@ const BYTES: Limit = {
 }
 
 export interface ViewsDeps extends SourcesDeps {
-  host: Pick<Host, 'now' | 'wake' | 'metrics'>
+  host: Pick<Host, 'now' | 'wake' | 'soon' | 'metrics'>
   /** Sends a call to a server. */
   direct: Pick<Caller, 'call'>
   /** Serves the reads that block, and those of the agent cache. */
@@ -136,7 +137,8 @@ export class Views implements Caller {
     if (view === undefined || ticket === undefined) {
       const added = this.#store.get(key)
       if (added !== undefined) added.observe(reply.Index)
-      else if (this.#admission.admit(key, isEmpty(reply), host.now())) void this.#add(key, query, reply)
+      else if (this.#admission.admit(key, isEmpty(reply), host.now(), readWeight(reply)))
+        void this.#add(key, query, reply)
       return reply
     }
     if (mayBeOlder(reply, ticket.index)) {
