@@ -2,10 +2,12 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type Random, seededRandom } from '../base/random.ts'
+import { drain } from '../base/slices.ts'
 import { healthyCandidates, LOOKUPS_MAX } from '../core/dns/candidates.ts'
 import { type Message, type Resource, TYPE } from '../core/dns/message.ts'
 import { DEFAULT_ZONE, type Zone } from '../core/dns/resolve.ts'
 import { trimUdp, udpAnswersNeeded } from '../core/dns/trim.ts'
+import { SLICE_MS } from '../host/scheduler.ts'
 import type { CheckServiceNode } from '../model/catalog/health-methods.ts'
 import { decodeMessage, measureMessage } from '../wire/dns/dns.ts'
 import type { Backend } from './backend.ts'
@@ -95,12 +97,54 @@ suite('DNS caches', () => {
   test('candidates are derived once per result, for a bounded number of lookups', () => {
     const nodes = numbered(3)
     const lookUp = (tag: string) =>
-      healthyCandidates(nodes.slice(), { zone: DEFAULT_ZONE, type: TYPE.A, datacenter: 'dc1', tag })
+      drain(healthyCandidates(nodes.slice(), { zone: DEFAULT_ZONE, type: TYPE.A, datacenter: 'dc1', tag }))
     const first = lookUp('')
     for (let i = 1; i < LOOKUPS_MAX; i++) lookUp(`tag${i}`)
     assert.equal(lookUp(''), first)
     lookUp('one more')
     assert.notEqual(lookUp(''), first)
+  })
+
+  test('the candidates of a large service are derived in time slices, once for all waiting queries', async () => {
+    const [template] = numbered(1)
+    const selection = {
+      Region: 'r',
+      Zone: 'a',
+      Policies: [{ Service: 'web', Prefer: 'zone' as const, Weighted: true }],
+    }
+    for (const zone of [DEFAULT_ZONE, { ...DEFAULT_ZONE, selection }]) {
+      let [now, derived, derivedBefore, longest] = [0, 0, 0, 0]
+      const nodes = Array.from({ length: 10_000 }, (_, i) => ({
+        ...template!,
+        Service: Object.defineProperty(
+          { ...template!.Service, Address: `10.0.${i >> 8}.${i & 255}` },
+          'TaggedAddresses',
+          {
+            get() {
+              derived += 1
+              return null
+            },
+          },
+        ),
+      }))
+      const endTick = () => {
+        longest = Math.max(longest, derived - derivedBefore)
+        derivedBefore = derived
+      }
+      const soon = (run: () => void) => {
+        setImmediate(endTick)
+        setImmediate(run)
+      }
+      // Each step uses up its time slice.
+      const dns = makeDns({ ...backendOf(() => nodes, 1), now: () => (now += SLICE_MS), soon }, { zone })
+      const { bytes } = parseQuestion('web.service.consul. A')
+      const responses = await Promise.all(Array.from({ length: 20 }, () => dns.udp(bytes)))
+      endTick()
+      for (const response of responses) assert.equal(decodeMessage(response!).answers.length, 3)
+      assert.equal(derived, nodes.length)
+      assert.ok(longest <= 2048, `${longest} instances in one tick`)
+      assert.ok(dns.udp(bytes) instanceof Uint8Array)
+    }
   })
 
   test('every order of instances is equally likely', () => {

@@ -6,6 +6,8 @@ import type { Instrument } from '../base/metrics.ts'
 import { NANOS_PER_MS, type Nanos } from '../base/units.ts'
 import { FLAG, type Question, RCODE, type Resource, rcodeOf, typeNumber } from '../core/dns/message.ts'
 import type { Answer, DnsReply, DnsRequest, Zone } from '../core/dns/resolve.ts'
+import type { Resolution } from '../core/dns/task.ts'
+import { type Scheduler, schedulerOf } from '../host/scheduler.ts'
 import { ConsulError } from '../model/errors.ts'
 import type { CallContext } from '../model/rpc.ts'
 import { decodeMessage, encodeMessage } from '../wire/dns/dns.ts'
@@ -26,8 +28,6 @@ export interface DnsOptions {
   reportLimit?: ReportLimit
 }
 
-type Resolution = Generator<DnsRequest, Answer, DnsReply>
-
 /**
  * Maximum queries waiting for the servers; further ones get SERVFAIL. Without a leader each waits for seconds and holds
  * some kilobytes, and UDP has no backpressure.
@@ -44,19 +44,27 @@ export class DnsReads {
   readonly #backend: RpcBackend
   readonly #options: DnsOptions
   readonly #staleReplies: Instrument
+  readonly #scheduler: Scheduler
   #waiting = 0
 
   constructor(backend: RpcBackend, options: DnsOptions) {
     this.#backend = backend
     this.#options = options
+    this.#scheduler = schedulerOf(backend)
     this.#staleReplies = backend.registry.counter('dns.stale_queries')
   }
 
-  /** Runs the resolver and performs the RPCs it yields. Stays synchronous until an RPC has to wait for its reply. */
-  run(resolution: Resolution): Answer | Promise<Answer> {
+  /** Runs the resolver and performs the RPCs it yields. Stays synchronous until it has to wait for a reply or a time slice. */
+  run(resolution: Resolution<Answer>): Answer | Promise<Answer> {
     let step = resolution.next()
     while (step.done !== true) {
       const rpc = step.value
+      if (!rpc) {
+        // Beyond the limit, finishing the work is what frees the waiting queries.
+        if (!this.#scheduler.hasTime() && this.#waiting < WAITING_MAX) return this.#runLater(resolution, undefined)
+        step = resolution.next()
+        continue
+      }
       let reply: DnsReply | undefined
       try {
         reply = rpc.method === 'Recurse' ? undefined : this.#peek(rpc)
@@ -101,7 +109,7 @@ export class DnsReads {
       this.#staleReplies.add(1)
   }
 
-  async #runLater(resolution: Resolution, first: DnsRequest): Promise<Answer> {
+  async #runLater(resolution: Resolution<Answer>, first: DnsRequest | undefined): Promise<Answer> {
     const activity = currentActivity()
     this.#waiting += 1
     try {
@@ -109,15 +117,18 @@ export class DnsReads {
         let reply: DnsReply | undefined
         let failure: unknown
         try {
-          reply = await this.#fetchReply(rpc, { activity })
-          this.#countStale(rpc, reply)
+          if (rpc === undefined) await this.#scheduler.turn('requests')
+          else {
+            reply = await this.#fetchReply(rpc, { activity })
+            this.#countStale(rpc, reply)
+          }
         } catch (error) {
           failure = error
         }
         startActivity(activity)
-        const step = reply === undefined ? resolution.throw(failure) : resolution.next(reply)
+        const step = rpc !== undefined && reply === undefined ? resolution.throw(failure) : resolution.next(reply)
         if (step.done === true) return step.value
-        rpc = step.value
+        rpc = step.value || undefined
       }
     } finally {
       this.#waiting -= 1

@@ -1,9 +1,10 @@
 /**
  * The instances that a service lookup picks from, with their parsed addresses. They are derived once per result, not per
- * query: the state store and the views return the same instance objects until these change.
+ * query: the state store and the views return the same instance objects until these change. A large result takes
+ * several time slices.
  */
 
-import { drain } from '../../base/slices.ts'
+import { Pace, type Slices } from '../../base/slices.ts'
 import { fold } from '../../base/text.ts'
 import { WeakCache } from '../../base/weak-cache.ts'
 import { type WeightedItems, weighItems } from '../../base/weighted-order.ts'
@@ -11,10 +12,11 @@ import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import {
   drawWeight,
   fallbackInstances,
+  healthyInstances,
   preferredInstances,
   type SelectionPolicy,
 } from '../../model/catalog/selection.ts'
-import { type Endpoint, endpointOf, healthy, serviceAddress } from './answer.ts'
+import { type Endpoint, endpointOf, serviceAddress } from './answer.ts'
 import { TYPE } from './message.ts'
 import type { Zone } from './zone.ts'
 
@@ -55,7 +57,10 @@ export interface Lookup {
 
 interface Entry extends Lookup {
   instances: CheckServiceNode[]
-  candidates: Candidates
+  /** Undefined until `work` has ended. */
+  candidates: Candidates | undefined
+  /** All lookups that need the candidates meanwhile advance it. */
+  work: Slices<Candidates>
 }
 
 /** By the first instance of the result, since a server returns a new array for each read. */
@@ -65,7 +70,7 @@ const CANDIDATE_BYTES = 256
 const NONE: Candidates = { list: [], hasAliases: false }
 
 /** The candidates among the healthy instances, or among those that the policy selects. The caller must leave them as they are. */
-export function healthyCandidates(instances: CheckServiceNode[], lookup: Lookup): Candidates {
+export function* healthyCandidates(instances: CheckServiceNode[], lookup: Lookup): Slices<Candidates> {
   const first = instances[0]
   if (first === undefined) return NONE
   const { zone, type, datacenter, tag, port, policy } = lookup
@@ -79,39 +84,76 @@ export function healthyCandidates(instances: CheckServiceNode[], lookup: Lookup)
       entry.policy === policy,
   )
   const cached = at === -1 ? undefined : entries[at]
-  if (cached?.zone === zone && sameItems(cached.instances, instances)) return cached.candidates
-  const candidates =
-    policy === undefined
-      ? candidatesOf(healthy(instances, zone.onlyPassing), lookup)
-      : selectedCandidates(instances, lookup, policy)
+  if (cached?.zone === zone && sameItems(cached.instances, instances)) return cached.candidates ?? (yield* join(cached))
+  const work = derive(instances, lookup)
+  const entry: Entry = { zone, type, datacenter, tag, port, policy, instances, candidates: undefined, work }
   if (at !== -1) entries.splice(at, 1)
-  if (entries.push({ zone, type, datacenter, tag, port, policy, instances, candidates }) > LOOKUPS_MAX) entries.shift()
+  if (entries.push(entry) > LOOKUPS_MAX) entries.shift()
   cache.set(first, entries, CANDIDATE_BYTES * (1 + instances.length))
-  return candidates
+  return advance(entry) ?? (yield* join(entry))
 }
 
-function selectedCandidates(instances: CheckServiceNode[], lookup: Lookup, policy: SelectionPolicy): Candidates {
-  const { zone, type } = lookup
-  const all = candidatesOf(instances, lookup).list
-  const selected = selectInstances(all, type, zone, policy)
+/** Yields first, so that a burst of lookups does not run all slices in one tick. */
+function* join(entry: Entry): Slices<Candidates> {
+  for (;;) {
+    yield
+    const candidates = entry.candidates ?? advance(entry)
+    if (candidates !== undefined) return candidates
+  }
+}
+
+/** Runs one slice. @returns the candidates, if it was the last */
+function advance(entry: Entry): Candidates | undefined {
+  try {
+    const step = entry.work.next()
+    if (step.done === true) entry.candidates = step.value
+    return entry.candidates
+  } catch (error) {
+    // A generator that has thrown would never give the other lookups a result.
+    entry.work = derive(entry.instances, entry)
+    throw error
+  }
+}
+
+function* derive(instances: CheckServiceNode[], lookup: Lookup): Slices<Candidates> {
+  const { zone, type, policy } = lookup
+  if (policy === undefined) return yield* candidatesOf(yield* healthyInstances(instances, zone), lookup)
+  const all = (yield* candidatesOf(instances, lookup)).list
+  const selected = yield* selectInstances(all, type, zone, policy)
   const list: Candidate[] = []
-  for (const candidate of all) if (candidate.instance === selected[list.length]) list.push(candidate)
+  const weights: number[] = []
+  const pace = new Pace()
+  for (const candidate of all) {
+    if (pace.due(0.25)) yield
+    if (candidate.instance !== selected[list.length]) continue
+    list.push(candidate)
+    if (policy.Weighted) weights.push(drawWeight(candidate.instance, zone))
+  }
   const candidates = { list, hasAliases: list.some(isAlias) }
-  if (!policy.Weighted) return candidates
-  const weights = list.map(({ instance }) => drawWeight(instance, zone))
-  return { ...candidates, weighted: weighItems(list, weights) }
+  return policy.Weighted ? { ...candidates, weighted: weighItems(list, weights) } : candidates
 }
 
 /** @returns instances of `all`, in the same order */
-function selectInstances(all: Candidate[], type: number, zone: Zone, policy: SelectionPolicy): CheckServiceNode[] {
+function* selectInstances(
+  all: Candidate[],
+  type: number,
+  zone: Zone,
+  policy: SelectionPolicy,
+): Slices<CheckServiceNode[]> {
+  const instances: CheckServiceNode[] = []
   // Near instances that have no address of the requested family must not hide far ones that do.
-  const suitable = all.filter(({ endpoint }) => suits(endpoint, type)).map(({ instance }) => instance)
-  const preferred = drain(preferredInstances(suitable, zone.selection!, policy, zone))
+  const suitable: CheckServiceNode[] = []
+  const pace = new Pace()
+  for (const { instance, endpoint } of all) {
+    instances.push(instance)
+    if (suits(endpoint, type)) suitable.push(instance)
+    if (pace.due(0.25)) yield
+  }
+  const preferred = yield* preferredInstances(suitable, zone.selection!, policy, zone)
   if (preferred.length > 0) return preferred
-  const instances = all.map(({ instance }) => instance)
   // Healthy instances of the other family give no records, but the name exists.
-  const others = healthy(instances, zone.onlyPassing)
-  return others.length > 0 || !policy.FailOpen ? others : drain(fallbackInstances(instances, policy, zone))
+  const others = yield* healthyInstances(instances, zone)
+  return others.length > 0 || !policy.FailOpen ? others : yield* fallbackInstances(instances, policy, zone)
 }
 
 function suits(endpoint: Endpoint | undefined, type: number): boolean {
@@ -121,10 +163,12 @@ function suits(endpoint: Endpoint | undefined, type: number): boolean {
 
 const isAlias = ({ endpoint }: Candidate): boolean => endpoint?.kind === 'name'
 
-export function candidatesOf(instances: CheckServiceNode[], lookup: Lookup): Candidates {
+export function* candidatesOf(instances: CheckServiceNode[], lookup: Lookup): Slices<Candidates> {
   const { zone, type, datacenter, port: name } = lookup
   const list: Candidate[] = []
+  const pace = new Pace()
   for (const instance of instances) {
+    if (pace.due()) yield
     const { Node: node, Service: service } = instance
     const named = name === undefined ? undefined : service.Ports?.find(({ Name }) => fold(Name) === name)
     if (name !== undefined && named === undefined) continue

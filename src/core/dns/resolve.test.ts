@@ -49,9 +49,9 @@ function answer(name: string, type: number, zone: Partial<Zone>, reply: (request
   const resolution = resolve(query, { ...DEFAULT_ZONE, ...zone }, env)
   let step = resolution.next()
   while (step.done !== true) {
-    let replied: DnsReply
+    let replied: DnsReply | undefined
     try {
-      replied = reply(step.value)
+      replied = step.value ? reply(step.value) : undefined
     } catch (error) {
       step = resolution.throw(error)
       continue

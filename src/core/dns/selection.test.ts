@@ -5,6 +5,7 @@ import { aCheck, aRegistration, aService, makeCluster, type TestCluster } from '
 import fc from '../../../test/support/fast-check.ts'
 import { formatIp } from '../../base/ip.ts'
 import { seededRandom } from '../../base/random.ts'
+import { drain } from '../../base/slices.ts'
 import type { Locality, NodeService } from '../../model/catalog/catalog.ts'
 import { NO_QUERY, type ServiceQuery } from '../../model/catalog/prepared-query.ts'
 import type { InstanceSelection, SelectionPolicy } from '../../model/catalog/selection.ts'
@@ -62,7 +63,7 @@ function lookUp(cluster: TestCluster, zone: Zone, name = 'web.service', type: nu
   const resolution = resolve(query, zone, { random, measure: () => 100, unixTime: 0 })
   for (let step = resolution.next(); ; ) {
     if (step.done === true) return step.value
-    assert.ok(step.value.method !== 'Recurse')
+    assert.ok(step.value && step.value.method !== 'Recurse')
     step = resolution.next(cluster.call(step.value.method, step.value.args) as DnsReply)
   }
 }
@@ -150,10 +151,10 @@ suite('near instances', () => {
     const instances = catalog(spread()).call('Health.ServiceNodes', { ServiceName: 'web' }).Nodes!
     const zone = zoneOf({ ...ZONE, Weighted: true })
     const lookup = { zone, type: TYPE.A, datacenter: 'dc1', tag: '', policy: zone.selection!.Policies![0] }
-    const first = healthyCandidates(instances, lookup)
+    const first = drain(healthyCandidates(instances, lookup))
     // One gateway can be the result for several services.
-    assert.equal(healthyCandidates(instances, { ...lookup, policy: undefined }).list.length, 5)
-    assert.equal(healthyCandidates([...instances], lookup), first)
+    assert.equal(drain(healthyCandidates(instances, { ...lookup, policy: undefined })).list.length, 5)
+    assert.equal(drain(healthyCandidates([...instances], lookup)), first)
   })
 })
 

@@ -58,7 +58,7 @@ export function* serviceLookup(
   const { type } = query.question
   const policy = policyFor(selectionFor(zone, type), service)
   const lookup = { zone, type, datacenter, tag: filter.tag ?? '', port: filter.port, policy }
-  const { list, hasAliases, weighted } = healthyCandidates(instances, lookup)
+  const { list, hasAliases, weighted } = yield* healthyCandidates(instances, lookup)
   if (list.length === 0) {
     if (filter.orTag === undefined) return nameError(task)
     return yield* serviceLookup(task, service, { tag: filter.orTag }, datacenter)
@@ -112,7 +112,7 @@ export function* queryLookup(task: Task, name: string, datacenter: string, port?
   const ttl = reply.DNS.TTL === '' ? serviceTtl(zone, reply.Service) : secondsOf(reply.DNS.TTL)
   const where = reply.PeerName ? peerLocality(reply.PeerName) : reply.Datacenter
   const lookup = { zone, type: task.query.question.type, datacenter: where, tag: '', port }
-  const { list, hasAliases } = candidatesOf(reply.Nodes ?? [], lookup)
+  const { list, hasAliases } = yield* candidatesOf(reply.Nodes ?? [], lookup)
   if (list.length === 0) return nameError(task)
   const answersMax = hasAliases ? Number.POSITIVE_INFINITY : task.answersMax
   const policy = policyFor(selection, reply.Service)

@@ -4,6 +4,7 @@
  */
 import { parseGoDuration } from '../../base/go-duration.ts'
 import type { Random } from '../../base/random.ts'
+import type { Slices } from '../../base/slices.ts'
 import { NANOS_PER_MS, NANOS_PER_SECOND } from '../../base/units.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Args, Methods, Reply } from '../../model/rpc.ts'
@@ -28,7 +29,9 @@ type RpcRequest = { [M in DnsMethod]: { method: M; args: Args<M> } }[DnsMethod]
 export type DnsRequest = RpcRequest | { method: 'Recurse'; question: Question; otherwise?: number }
 /** The reply to a yielded request. A failed RPC is thrown into the generator as a `ConsulError`. */
 export type DnsReply = Methods[DnsMethod]['reply'] | Resource[]
-export type Resolution<T> = Generator<DnsRequest, T, DnsReply>
+/** It yields nothing at the end of a time slice, and then takes no reply. */
+export type Resolution<T> = Generator<DnsRequest | SliceEnd, T, DnsReply | undefined>
+type SliceEnd = Slices<never> extends Generator<infer Yielded> ? Yielded : never
 
 export interface Query {
   question: Question

@@ -57,6 +57,10 @@ export function isHealthy(instance: CheckServiceNode, rule: HealthRule): boolean
   return status === 'passing' || (status === 'warning' && !rule.onlyPassing)
 }
 
+export function healthyInstances(instances: readonly CheckServiceNode[], rule: HealthRule): Slices<CheckServiceNode[]> {
+  return filter(instances, (each) => isHealthy(each, rule))
+}
+
 /** The worst status among the checks. A custom status counts as a warning. */
 function statusOf({ Checks }: CheckServiceNode, { ignoredChecks }: HealthRule): 'passing' | 'warning' | 'critical' {
   let status: 'passing' | 'warning' = 'passing'
@@ -86,7 +90,7 @@ export function* preferredInstances(
   rule: HealthRule,
 ): Slices<CheckServiceNode[]> {
   const { Prefer, MinHealthy = 1, MinHealthyPercent = 0 } = policy
-  const healthy = yield* withWeight(yield* filter(instances, (each) => isHealthy(each, rule)), policy, rule)
+  const healthy = yield* withWeight(yield* healthyInstances(instances, rule), policy, rule)
   for (const isInScope of scopesOf(selection, Prefer)) {
     const near = yield* filter(healthy, isInScope)
     if (near.length < Math.max(1, MinHealthy)) continue

@@ -66,13 +66,14 @@ export const healthMethods = withPeerReads({
     const filter = compileFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS, () => isSubsetFilter(txn, args))
     const found = yield* instancesFor(txn, args)
     const mayRead = (instance: CheckServiceNode) => mayReadInstance(authorizer, instance)
-    if ((args.TagFilter || hasMeta(args)) && !(readsAll(authorizer, 'node') && readsAll(authorizer, 'service'))) {
+    const mayReadAll = readsAll(authorizer, 'node') && readsAll(authorizer, 'service')
+    if ((args.TagFilter || hasMeta(args)) && !mayReadAll) {
       const unfiltered = { ...args, NodeMetaFilters: null, ServiceTag: '', ServiceTags: [] }
       const candidates = (yield* instancesFor(txn, unfiltered)).Nodes ?? []
       if ((yield* filterRows(candidates, mayRead)).length < candidates.length) found.Nodes ??= []
     }
     if (found.Nodes === null) return found
-    if (!authorizer.all) found.Nodes = yield* filterRows(found.Nodes, mayRead)
+    if (!mayReadAll) found.Nodes = yield* filterRows(found.Nodes, mayRead)
     if (args.MergeCentralConfig) {
       found.Index = mergedIndex(txn, found.Index)
       found.Nodes = yield* mergedInstances(txn, found.Nodes)

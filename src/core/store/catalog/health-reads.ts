@@ -13,7 +13,7 @@ import type {
 } from '../../../model/catalog/health-methods.ts'
 import type { Found } from '../../../model/query.ts'
 import type { ReadTxn } from '../engine/rows.ts'
-import { CHEAP_ROWS_MAX, collectRows, drain, filterRows, type Slices } from '../engine/slices.ts'
+import { collectRows, drain, filterRows, SliceCounter, type Slices } from '../engine/slices.ts'
 import {
   nodeKey,
   nodePrefix,
@@ -136,6 +136,7 @@ function* collectInstances(txn: ReadTxn, prefix: string): Slices<CheckServiceNod
   let node: Node | undefined
   let checksOfNode: HealthCheck[] = []
   let nodeName = ''
+  const slice = new SliceCounter()
   for (const row of txn.by('services-by-name', prefix)) {
     if (node === undefined || nodeName !== row.Node) {
       nodeName = row.Node
@@ -147,7 +148,8 @@ function* collectInstances(txn: ReadTxn, prefix: string): Slices<CheckServiceNod
     for (const check of txn.by('checks-by-node-service', nodeServicePrefix(nodeName, row.Service.ID))) {
       checks.push(check)
     }
-    if (found.push({ Node: node, Service: row.Service, Checks: checks }) % CHEAP_ROWS_MAX === 0) yield
+    found.push({ Node: node, Service: row.Service, Checks: checks })
+    if (slice.full()) yield
   }
   return found
 }
