@@ -10,15 +10,18 @@ import { NO_CHECK, SERF_HEALTH } from '../../model/catalog/health.ts'
 import type { Command } from '../../model/command.ts'
 import { reconcileDuty } from './reconcile.ts'
 
-async function restartedLeader() {
+async function restartedLeader(externalNodes = 0) {
   const store = makeStore(memoryRows())
   const Check = { ...NO_CHECK, Node: 'client', CheckID: SERF_HEALTH, Name: 'serf', Status: 'passing' }
   store.apply(1, { type: 'Register', body: { Node: 'client', Address: '10.0.0.1', Check } })
-  const state = { now: 0, rejoining: true, proposed: [] as string[] }
+  for (let n = 0; n < externalNodes; n++)
+    store.apply(2 + n, { type: 'Register', body: { Node: `external-${n}`, Address: '10.0.0.2' } })
+  const state = { now: 0, rejoining: true, proposed: [] as string[], lookups: 0 }
   const timers = new Set<{ at: number; run(): void }>()
   const host = {
     metrics: NO_METRICS,
     now: () => state.now,
+    soon: (run: () => void) => void setImmediate(run),
     wake(at: number, run: () => void) {
       const timer = { at, run }
       timers.add(timer)
@@ -31,11 +34,14 @@ async function restartedLeader() {
     store,
     log: silentLog,
     members: () => [],
-    named: () => [],
+    named() {
+      state.lookups += 1
+      return []
+    },
     isRejoining: () => state.rejoining,
     async propose(command: Command) {
       state.proposed.push(command.type)
-      return store.apply(1 + state.proposed.length, command)
+      return store.apply(store.applied + 1, command)
     },
   })
   duty.start()
@@ -67,4 +73,13 @@ test('no timer outlives the leadership', async () => {
   const { duty, timers } = await restartedLeader()
   duty.stop()
   assert.equal(timers.size, 0)
+})
+
+test('the search for unknown nodes among many external ones runs in time slices', async () => {
+  const { state, duty } = await restartedLeader(3000)
+  state.rejoining = false
+  const round = duty.all()
+  assert.ok(state.lookups > 0 && state.lookups < 1000, `${state.lookups} nodes in the first slice`)
+  await round
+  assert.deepEqual(state.proposed, ['Deregister'])
 })

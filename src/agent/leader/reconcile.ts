@@ -101,8 +101,11 @@ export function reconcileDuty(deps: ReconcileDeps): CatalogDuty {
       if (leading) cancelReap = host.wake(host.now() + REJOIN_POLL_MS, () => logOnError(reapUnknown()))
       return
     }
-    const known = new Set(members().map(({ name }) => name))
-    const unknown = store.read((txn) => unknownMembers(txn, known))
+    const { rows } = store.snapshot()
+    const scan = unknownMembers(rows, (name) => named(name).length > 0)
+    const unknown = await schedulerOf(host)
+      .run(scan, undefined, 'background')
+      .finally(() => rows.release())
     for (const name of unknown) await reconcileName(name)
   }
 

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { aCheck, aRegistration, aService, makeCluster, type TestCluster } from '../../../test/support/cluster.ts'
+import { drain } from '../../base/slices.ts'
 import type { RegisterRequest } from '../../model/catalog/catalog.ts'
 import { NO_SESSION } from '../../model/kv/session.ts'
 import {
@@ -284,7 +285,7 @@ suite('members whose names differ only in case', () => {
   test('the node is reaped only when gossip knows neither', () => {
     const cluster = registered()
     assert.deepEqual(
-      cluster.store.read((txn) => unknownMembers(txn, new Set(['web-01']))),
+      cluster.store.read((txn) => drain(unknownMembers(txn, (name) => name.toLowerCase() === 'web-01'))),
       [],
     )
     assert.equal(round(cluster, []), 1)
@@ -317,7 +318,7 @@ test('nodes unknown to gossip are reaped, but not externally registered ones', (
   cluster.call('Catalog.Register', aRegistration({ Node: 'external', ...external }))
   const reap = (known: string[]) =>
     cluster.store.read((txn) =>
-      unknownMembers(txn, new Set(known)).flatMap((name) => reapMember(txn, name, SELF) ?? []),
+      drain(unknownMembers(txn, (name) => known.includes(name))).flatMap((name) => reapMember(txn, name, SELF) ?? []),
     )
   assert.deepEqual(reap(['s1', 'c1', 'c2']), [])
   const found = reap(['c2'])

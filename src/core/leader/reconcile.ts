@@ -5,6 +5,7 @@
  *
  * Raft membership is in autopilot.ts. Source: Consul's agent/consul/leader.go, `reconcileMember`.
  */
+import { Pace, type Slices } from '../../base/slices.ts'
 import { NO_SERVICE, type Node, type NodeService, type RegisterRequest } from '../../model/catalog/catalog.ts'
 import { type HealthCheck, NO_CHECK, SERF_HEALTH } from '../../model/catalog/health.ts'
 import type { Command, Result } from '../../model/command.ts'
@@ -95,18 +96,20 @@ export function reconcileMember(txn: ReadTxn, member: GossipMember, self: Reconc
   }
 }
 
+const UNITS_PER_NODE = 2
+
 /**
  * Returns the nodes that have a serfHealth check but are no longer gossip members. Externally registered nodes have no
  * such check.
- * @param known names of all members, in any state
+ * @param isKnown whether a member in any state has the name, ignoring case
  */
-export function unknownMembers(txn: ReadTxn, known: ReadonlySet<string>): string[] {
-  const keys = new Set(Array.from(known, nodeKey))
+export function* unknownMembers(txn: ReadTxn, isKnown: (name: string) => boolean): Slices<string[]> {
+  const pace = new Pace()
   const names: string[] = []
-  for (const node of txn.prefix('nodes', '')) {
-    if (keys.has(nodeKey(node.Node))) continue
-    const check = txn.get('checks', checkKey(node.Node, SERF_HEALTH))
+  for (const { Node } of txn.prefix('nodes', '')) {
+    const check = isKnown(Node) ? undefined : txn.get('checks', checkKey(Node, SERF_HEALTH))
     if (check !== undefined) names.push(check.Node)
+    if (pace.due(UNITS_PER_NODE)) yield
   }
   return names
 }
