@@ -34,6 +34,8 @@ export const FEATURES = {
   'kv-paging': { title: 'KV pages and counts', level: 2 },
   'cluster-peering': { title: 'cluster peerings', consul: [1, 14], level: 2 },
   agentless: { title: 'leases and external checks', level: 4 },
+  /** Reported instead of refused (agent/dispatch/ignored-selection.ts). */
+  'instance-selection': { title: 'instance selection policies in prepared queries', level: 4 },
   'acl-cas': { title: 'conditional ACL writes' },
 } as const satisfies Record<string, FeatureInfo>
 

@@ -20,6 +20,7 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import { ConnectionLost, type Pool } from '../rpc/pool.ts'
 import { requestSnapshot } from '../rpc/snapshot-stream.ts'
 import type { FeatureGate } from './feature-gate.ts'
+import { selectionWatcher } from './ignored-selection.ts'
 import { LeaderRoute } from './leader-route.ts'
 import { rateReporter } from './rate-limit.ts'
 import { forwarded, Hold, inDatacenter, mayRetry, RETRY_FRACTION } from './remote.ts'
@@ -28,7 +29,7 @@ import type { Router } from './router.ts'
 /** Timeout of the ping to a server that gossip has marked as failed. */
 const FAILED_PING_MS = 1_000
 
-type Gate = Pick<FeatureGate, 'check'>
+type Gate = Pick<FeatureGate, 'check' | 'lacking'>
 type ClientTimeouts = Pick<RuntimeConfig, 'defaultQueryTime' | 'maxQueryTime' | 'rpcHoldTimeout'>
 
 export interface ClientDispatchDeps {
@@ -136,7 +137,10 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
 
   return {
     ungated: { call: (method, args, context) => call(undefined, method, args, context) },
-    gatedBy: (features) => ({ call: (method, args, context) => call(features, method, args, context) }),
+    gatedBy(features) {
+      const watchSelection = selectionWatcher(host, features, log)
+      return { call: (method, args, context) => watchSelection(method, args, call(features, method, args, context)) }
+    },
 
     /** Not retried, because the archive of a restore can be read only once. */
     async snapshot(request, archive) {

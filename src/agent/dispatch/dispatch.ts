@@ -20,6 +20,7 @@ import type { FeatureGate } from './feature-gate.ts'
 import type { Forwarding } from './forwarding.ts'
 import type { Freshness } from './freshness.ts'
 import { acceptsUnknownAge, makeFreshness, statusOf } from './freshness.ts'
+import { selectionWatcher, type WatchSelection } from './ignored-selection.ts'
 import type { LeaderCalls } from './leader-calls.ts'
 import { makeLeaderCalls } from './leader-calls.ts'
 import { LocalReads } from './local-reads.ts'
@@ -52,7 +53,7 @@ export interface DispatchDeps extends LocalWritesDeps {
   pool: Pick<Pool, 'call'>
   callRemote: Forwarding['callRemote']
   /** Absent where all servers run this version. */
-  features?: Pick<FeatureGate, 'check' | 'refusal'>
+  features?: Pick<FeatureGate, 'check' | 'refusal' | 'lacking'>
   log: Log
 }
 
@@ -64,6 +65,7 @@ export class Dispatch implements Caller {
   readonly #reads: LocalReads
   readonly #write: LocalWrite
   readonly #routing: RoutingContext
+  readonly #watchSelection: WatchSelection
   #handlers: Handlers | undefined
   #immediate: ImmediateHandlers = {}
 
@@ -89,6 +91,7 @@ export class Dispatch implements Caller {
       lockDelayed: env.lockDelayed,
     })
     this.#write = makeLocalWrites(deps, this.#leader)
+    this.#watchSelection = selectionWatcher(host, deps.features ?? { lacking: () => undefined }, deps.log)
     this.#routing = {
       aclEnabled: config.acl.enabled,
       datacenter: config.datacenter,
@@ -122,7 +125,8 @@ export class Dispatch implements Caller {
       return all as Promise<Reply<M>>
     }
     const datacenter = remoteDatacenter(args, config.datacenter)
-    if (datacenter !== undefined) return callRemote(datacenter, method, args, context)
+    if (datacenter !== undefined)
+      return this.#watchSelection(method, args, callRemote(datacenter, method, args, context))
     const definition = methods[method]
     switch (definition.kind) {
       case 'read':
@@ -179,9 +183,11 @@ export class Dispatch implements Caller {
   #routeRead<M extends Method>(method: M, args: Args<M>, context: CallContext, runLocal: () => Promise<Reply<M>>) {
     if (this.#freshness.canServeStale(method, args as QueryOptions)) return runLocal()
     // Without a snapshot, a restarted server's state is empty, and would report every service and token as missing.
-    return acceptsUnknownAge(method, args as QueryOptions) && this.#deps.replica.status().appliedIndex > 0
-      ? this.#forwardStaleRead(method, args, context, runLocal)
-      : this.#leader.call(method, args, context, runLocal)
+    const reply =
+      acceptsUnknownAge(method, args as QueryOptions) && this.#deps.replica.status().appliedIndex > 0
+        ? this.#forwardStaleRead(method, args, context, runLocal)
+        : this.#leader.call(method, args, context, runLocal)
+    return this.#leader.ready ? reply : this.#watchSelection(method, args, reply)
   }
 
   /** On a server that has not caught up: forwards the read if a leader is found soon, and serves it locally otherwise. */

@@ -1,11 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { type Fields, silentLog } from '../../base/log.ts'
+import { NO_METRICS } from '../../base/metrics.ts'
 import { allowAll } from '../../core/acl/authorizer.ts'
 import type { TaggedMember } from '../../core/gossip/feature-support.ts'
 import { lanMember } from '../../core/gossip/members.ts'
 import type { FeatureUse } from '../../model/features.ts'
 import { staticToken } from '../acl/resolved-token.ts'
 import { makeFeatureGate } from './feature-gate.ts'
+import { REPEAT_MS, selectionWatcher } from './ignored-selection.ts'
 
 const LOCAL: FeatureUse = { feature: 'templated-policies' }
 const FEDERATED: FeatureUse = { ...LOCAL, federated: true }
@@ -86,4 +89,36 @@ test('a client agent checks its own servers for any target, since they forward',
 
 test('the server is not named to a token that may not see it', async () => {
   await assert.rejects(gateOf([consul('1.16.4')]).check(LOCAL, {})!, /yet: a server runs an older version,/)
+})
+
+test('a prepared query whose selection a server may ignore is answered, counted, and logged with that server', async () => {
+  let [now, count] = [0, 0]
+  const warned: unknown[] = []
+  const gate = gateOf([ours], [ours, consul('2.0.1', 'dc2')])
+  const counter = () => ({
+    ...NO_METRICS.counter(''),
+    add(n: number) {
+      count += n
+    },
+  })
+  const log = { ...silentLog, warn: (_: string, fields?: Fields) => void warned.push(fields) }
+  const watch = selectionWatcher({ now: () => now, metrics: { ...NO_METRICS, counter } }, gate, log)
+  const Selection = { Region: '', Zone: '', Policies: [{ Service: 'web', FailOpen: true }, { Service: 'db' }] }
+  async function execute(Service: string, Datacenter = '') {
+    const [args, reply] = [{ QueryIDOrName: 'q', Selection, Datacenter }, { Service } as never]
+    assert.equal(await watch('PreparedQuery.Execute', args, Promise.resolve(reply)), reply)
+  }
+  await execute('web')
+  for (const service of ['db', 'other']) await execute(service, 'dc2')
+  assert.deepEqual([count, warned], [0, []])
+  gate.join({ name: 'earlier', tags: { ...CURRENT, proconsul_ft: '3' }, status: 'alive' })
+  for (const datacenter of ['', 'dc2', 'dc1', 'dc2']) await execute('web', datacenter)
+  assert.equal(count, 4)
+  assert.deepEqual(warned, [
+    { server: 'earlier', version: 'an earlier release of Proconsul', service: 'web' },
+    { server: 'old.dc2', version: 'Consul 2.0.1', service: 'web' },
+  ])
+  now = REPEAT_MS
+  await execute('web')
+  assert.equal(warned.length, 3)
 })

@@ -36,6 +36,8 @@ export interface FeatureGate {
    * @returns the reason for a refusal, or undefined
    */
   refusal(use: FeatureUse, authorizer?: Authorizer): string | undefined
+  /** A server without the feature that a request for this datacenter, by default the agent's own, may reach. */
+  lacking(feature: Feature, datacenter?: string): TaggedMember | undefined
   /** Whether every server of this datacenter is a Proconsul with the feature, and so has our extensions for it. */
   onlyProconsul(feature: Feature): boolean
 }
@@ -96,6 +98,7 @@ export function makeFeatureGate({ datacenter, pools, resolveToken }: FeatureGate
       const server = lackingServer(use, datacenter)
       return server === undefined ? undefined : reason(use, server, authorizer)
     },
+    lacking: (feature, target) => lackingServer({ feature }, target || datacenter),
     onlyProconsul: (feature) =>
       localServers().every((server) => server.tags[LOG_TAG] !== undefined && !lacksFeature(server, feature)),
   }

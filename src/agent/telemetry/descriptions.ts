@@ -218,6 +218,7 @@ export const DESCRIPTIONS = {
     'memberlist.tcp.sent': 'Bytes sent over gossip TCP connections.',
     'memberlist.udp.received': 'Bytes received in gossip UDP packets.',
     'memberlist.udp.sent': 'Bytes sent in gossip UDP packets.',
+    'prepared-query.selection_unsupported': 'Prepared queries whose instance selection a server may have ignored.',
     'raft.apply': 'Entries proposed to the Raft log.',
     'raft.state.candidate': 'Times that this server became a candidate.',
     'raft.state.leader': 'Times that this server became the leader.',

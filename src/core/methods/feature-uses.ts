@@ -96,5 +96,6 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   'kv-paging': {},
   // Catalog checks may have a definition that nothing runs.
   agentless: {},
+  'instance-selection': {},
   'acl-cas': {},
 }

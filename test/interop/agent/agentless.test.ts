@@ -65,3 +65,31 @@ test('Consul 1.16.4 restores our snapshot, with the same checks', { skip: missin
     return true
   })
 })
+
+test('a prepared query that Consul 1.16.4 executes is answered without instance selection, and logged', {
+  skip: missing('1.16.4'),
+  timeout,
+}, async (t) => {
+  const cluster = secured()
+  t.after(() => cluster.stop())
+  const old = await cluster.start({ kind: '1.16.4', name: 'old', server: true, settings: PATIENT_GOSSIP })
+  await cluster.until('a leader', async () => (await clientOf(old).catalog.node('old')).value !== null)
+  await register(old, 'up', {}, 'passing')
+  await old.must('POST', '/v1/query', { Name: 'q', Service: { Service: 'db' } })
+  const proconsul = { instance_selection: { db: { fail_open: true } } }
+  const settings = { ...PATIENT_GOSSIP, proconsul }
+  // The follower forwards the query to the leader.
+  for (const role of [
+    { name: 'client', server: false },
+    { name: 'follower', server: true, expect: 0 },
+  ]) {
+    const ours = await cluster.start({ kind: 'ours', ...role, lan: [old], settings })
+    await cluster.until('an answer', async () => {
+      const { Nodes } = await ours.must<{ Nodes: unknown[] }>('GET', '/v1/query/q/execute')
+      return Nodes.length === 1
+    })
+    await ours.agent.printed(
+      /a server ignores proconsul.instance_selection .* server=old version="Consul 1.16.4" service=db/,
+    )
+  }
+})
