@@ -129,6 +129,8 @@ export interface GaugeValue {
   /** What a token must be allowed to read to see the series. */
   service?: string
   node?: string
+  /** Set if the value is a sum. A token then sees the sum of the parts that it may read, with the labels of the first. */
+  parts?: readonly GaugeValue[]
 }
 
 /** A gauge of the whole datacenter, with too many series to register or to read in one tick. Its name has no hostname. */

@@ -57,6 +57,23 @@ suite('health metrics', { timeout: 240_000 }, () => {
     assert.deepEqual(seen, [[], ['web'], ['web', 'n']])
   })
 
+  test('the spellings of a name are one series, of the instances that the token may read', async () => {
+    for (const [Node, Service] of Object.entries({ a: 'Api', b: 'api', c: 'API' }))
+      await first.must('PUT', '/v1/catalog/register', { Node, Address: '10.0.0.2', Service: { Service } })
+    const seenWith = async (token?: string) =>
+      (await scrape(first, token)).filter((line) => /_instances.*"api".*"passing"/i.test(line))
+    const seenBy = async (Name: string, ...services: string[]) => {
+      const rules = ['agent_prefix ""', ...services].map((each) => `${each} { policy = "read" }`)
+      await first.must('PUT', '/v1/acl/policy', { Name, Rules: rules.join('\n') })
+      const { SecretID } = await first.must<{ SecretID: string }>('PUT', '/v1/acl/token', { Policies: [{ Name }] })
+      return seenWith(SecretID)
+    }
+    assert.deepEqual(await seenWith(), [passing('api', 3)])
+    assert.deepEqual(await seenBy('all', 'service_prefix ""'), [passing('api', 3)])
+    assert.deepEqual(await seenBy('capitals', 'service_prefix "A"'), [passing('Api', 2)])
+    assert.deepEqual(await seenBy('none'), [])
+  })
+
   test('only the leader reports, also after a transfer', async () => {
     const proconsul = { health_metrics: { enabled: true } }
     const settings = { ...PATIENT_GOSSIP, proconsul, telemetry: { prometheus_retention_time: '1m' } }

@@ -81,14 +81,27 @@ suite('health gauges', () => {
     assert.deepEqual(Object.keys(counts()), ['z', 'b'])
   })
 
-  test('spellings are counted apart, and names that Prometheus cannot take are left out', () => {
+  test('names that Prometheus cannot take are left out', () => {
     const { register, counts, lines } = catalog({ perInstance: true })
     const longest = 'x'.repeat(256)
     for (const [i, name] of ['web', 'Web', 'web\0x', 'a\udc80', `${longest}x`, longest].entries())
       register(`n${i}`, name)
     register('a', 'tagged', undefined, { Tags: ['\udc80'] })
-    assert.deepEqual(counts(), { web: '1 0 0 0', Web: '1 0 0 0', [longest]: '1 0 0 0', tagged: '1 0 0 0' })
+    assert.deepEqual(counts(), { web: '2 0 0 0', [longest]: '1 0 0 0', tagged: '1 0 0 0' })
     assert.deepEqual(lines('health.omitted'), ['services 3', 'instances 1', 'node_checks 0'])
+  })
+
+  test('the spellings of a name are one service, and take one place under the limit', () => {
+    const { register, deregister, counts, lines } = catalog({ perInstance: true, servicesMax: 1 })
+    register('a', 'Web', 'critical')
+    assert.deepEqual(counts(), { Web: '0 0 1 0' })
+    register('b', 'web', 'passing')
+    register('c', 'WEB', 'warning')
+    assert.deepEqual(counts(), { web: '1 1 1 0' })
+    assert.deepEqual(lines('health.omitted'), ['services 0', 'instances 0', 'node_checks 0'])
+    assert.deepEqual(lines('catalog.service.node.healthy'), ['a,Web,Web 0', 'b,web,web 1', 'c,WEB,WEB 0'])
+    deregister('b', 'web')
+    assert.deepEqual(counts(), { Web: '0 1 1 0' })
   })
 
   test("the exporter's series have its meanings, and fit their limit by whole services", () => {

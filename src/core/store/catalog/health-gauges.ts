@@ -32,7 +32,7 @@ export interface HealthGaugeSettings extends ServiceSelection {
 
 export interface HealthReport {
   gauges: CollectedGauges[]
-  /** By exact name, in order of precedence under the limits. */
+  /** By the name in their labels, in order of precedence under the limits. */
   services: ReadonlyMap<string, ReportedService>
   /** When the first absent service is dropped; infinite if there is none. */
   expiresAt: Instant
@@ -109,9 +109,10 @@ function* chooseServices(
   const { expected, selects } = serviceSelector(settings)
   const services = new Map<string, ReportedService>()
   let omitted = 0
-  function add(counts: ServiceCounts, absentSince?: Instant): void {
+  function* add(counts: ServiceCounts, absentSince?: Instant): Slices<void> {
     const known = previous.get(counts.name)
-    const { gauges, details } = known?.counts === counts ? known : { gauges: countGauges(counts), details: undefined }
+    const { gauges, details } =
+      known?.counts === counts ? known : { gauges: yield* countGauges(counts, slice), details: undefined }
     if (gauges.length === 0 || services.size >= settings.servicesMax) omitted += 1
     else services.set(counts.name, { counts, gauges, details, absentSince })
   }
@@ -124,10 +125,10 @@ function* chooseServices(
       if (seen.has(key) || !selects(key) || !(names.has(key) || candidates === expected)) continue
       seen.add(key)
       if (services.size >= settings.servicesMax) omitted += 1
-      else if (!names.has(key)) add(absentService(name))
+      else if (!names.has(key)) yield* add(absentService(name))
       else {
         for (const counts of yield* countsOfServices.of(txn, name, name, slice)) {
-          add(counts)
+          yield* add(counts)
           if (slice.full(GAUGES_BYTES)) yield
         }
       }
@@ -137,7 +138,7 @@ function* chooseServices(
   for (const [name, { absentSince = now }] of previous) {
     const key = fold(name)
     const isAbsent = !seen.has(key) && selects(key) && now < absentSince + ABSENT_MS
-    if (isAbsent && services.size < settings.servicesMax) add(absentService(name), absentSince)
+    if (isAbsent && services.size < settings.servicesMax) yield* add(absentService(name), absentSince)
     if (slice.full(GAUGES_BYTES)) yield
   }
   return { services, omitted }

@@ -7,8 +7,8 @@ import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import { stateOf } from '../../../model/catalog/summarize.ts'
 import type { ReadTxn } from '../engine/rows.ts'
-import type { SliceCounter, Slices } from '../engine/slices.ts'
-import { nameStem, serviceNamePrefix } from '../engine/tables.ts'
+import { filterRows, type SliceCounter, type Slices } from '../engine/slices.ts'
+import { serviceNamePrefix } from '../engine/tables.ts'
 import { instanceOf } from './health-reads.ts'
 import { PerService } from './per-service.ts'
 
@@ -38,6 +38,8 @@ export interface ServiceCounts extends Record<(typeof STATUSES)[number], number>
   instances: number
   /** How many gauges `instanceGauges` makes; infinite if one of them cannot be exported. */
   series: number
+  /** Set if the name has several spellings: the counts of each, from the one that names the service. */
+  spellings?: readonly ServiceCounts[]
 }
 
 export function absentService(name: string): ServiceCounts {
@@ -52,7 +54,7 @@ const STATUS_OF_STATE = {
   Maintenance: 'maintenance',
 } as const
 
-/** One entry for each spelling of the name, since ACL rules tell them apart. */
+/** The service's counts, followed by those of each spelling that cannot be exported. */
 export const countsOfServices = new PerService(function* (txn, name, slice) {
   const spellings = new Map<string, ServiceCounts>()
   for (const row of txn.by('services-by-name', serviceNamePrefix(name))) {
@@ -68,27 +70,62 @@ export const countsOfServices = new PerService(function* (txn, name, slice) {
     counts.series += texts.every(isExportable) ? series : Number.POSITIVE_INFINITY
     if (slice.full((4 + Checks.length + tags.length) * GAUGE_BYTES)) yield
   }
-  return [...spellings.values()]
+  const all = [...spellings.values()]
+  if (all.length === 1) return all
+  const exportable = yield* filterRows(all, (counts) => isExportable(counts.name))
+  const others = yield* filterRows(all, (counts) => !isExportable(counts.name))
+  return exportable.length > 1 ? [yield* merged(exportable, slice), ...others] : [...exportable, ...others]
 })
 
+/**
+ * Discovery treats all spellings as one service. It is named by the last in code unit order, which is the lower-case one
+ * if that is in use, and is the same on every server.
+ */
+function* merged(spellings: ServiceCounts[], slice: SliceCounter): Slices<ServiceCounts> {
+  const first = spellings.reduce((last, each) => (each.name > last.name ? each : last))
+  const sum = { ...absentService(first.name), spellings: [first, ...spellings.filter((each) => each !== first)] }
+  for (const counts of spellings) {
+    for (const key of ['instances', 'series', ...STATUSES] as const) sum[key] += counts[key]
+    if (slice.full()) yield
+  }
+  return sum
+}
+
 /** @returns none if the name cannot be exported */
-export function countGauges(counts: ServiceCounts): GaugeValue[] {
-  const { name } = counts
-  if (!isExportable(name)) return []
-  return STATUSES.map((status) => ({ labels: { service_name: name, status }, value: counts[status], service: name }))
+export function* countGauges(counts: ServiceCounts, slice: SliceCounter): Slices<GaugeValue[]> {
+  if (!isExportable(counts.name)) return []
+  const gauges: GaugeValue[] = []
+  for (const status of STATUSES) {
+    const gauge = countGauge(counts, status)
+    gauges.push(gauge)
+    if (counts.spellings === undefined) continue
+    // ACL rules tell the spellings apart, so a token counts the instances that discovery would return to it.
+    const parts: GaugeValue[] = []
+    for (const spelling of counts.spellings) {
+      parts.push(countGauge(spelling, status))
+      if (slice.full(GAUGE_BYTES)) yield
+    }
+    gauge.parts = parts
+  }
+  return gauges
+}
+
+function countGauge(counts: ServiceCounts, status: (typeof STATUSES)[number]): GaugeValue {
+  return { labels: { service_name: counts.name, status }, value: counts[status], service: counts.name }
 }
 
 /** @returns the gauges of the service's instances, in batches */
 export function* instanceGauges(
   txn: ReadTxn,
-  { name: service }: ServiceCounts,
+  counts: ServiceCounts,
   slice: SliceCounter,
 ): Slices<[HealthGaugeName, GaugeValue[]][]> {
   const batches: [HealthGaugeName, GaugeValue[]][] = []
   const open = new Map<HealthGaugeName, GaugeValue[]>()
-  for (const row of txn.by('services-by-name', serviceNamePrefix(nameStem(service)))) {
+  for (const row of txn.by('services-by-name', serviceNamePrefix(counts.name))) {
     if (slice.full()) yield
-    if (row.Service.Service !== service) continue
+    const service = row.Service.Service
+    if (!isExportable(service)) continue
     const instance = instanceOf(txn, row)
     if (slice.full(instance.Checks.length * GAUGE_BYTES)) yield
     for (const [name, labels, value] of seriesOf(instance)) {

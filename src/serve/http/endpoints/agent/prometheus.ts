@@ -41,9 +41,14 @@ function* formatCollected(gauges: CollectedGauges, authorizer: Authorizer): Gene
   let text = `# HELP ${name} ${gauges.help}\n# TYPE ${name} gauge\n`
   let work = 0
   for (const batch of gauges.batches) {
-    const ends = lineEnds.get(batch) ?? batch.map(({ labels, value }) => `${labelText(labels)} ${value}\n`)
+    const ends = lineEnds.get(batch) ?? batch.map(lineEnd)
     lineEnds.set(batch, ends)
-    for (const [i, gauge] of batch.entries()) if (authorizer.all || mayRead(gauge)) text += name + ends[i]
+    for (const [i, gauge] of batch.entries()) {
+      if (gauge.parts !== undefined && !authorizer.all) {
+        const sum = yield* sumOf(gauge.parts, mayRead)
+        if (sum !== undefined) text += name + lineEnd(sum)
+      } else if (authorizer.all || mayRead(gauge)) text += name + ends[i]
+    }
     work += batch.length
     if (work < SERIES_PER_TICK) continue
     work = 0
@@ -51,6 +56,23 @@ function* formatCollected(gauges: CollectedGauges, authorizer: Authorizer): Gene
     text = ''
   }
   yield text
+}
+
+function lineEnd({ labels, value }: GaugeValue): string {
+  return `${labelText(labels)} ${value}\n`
+}
+
+/** Yields no text, only to end a tick. @returns undefined if no part may be read */
+function* sumOf(
+  parts: readonly GaugeValue[],
+  mayRead: (part: GaugeValue) => boolean,
+): Generator<string, GaugeValue | undefined> {
+  let sum: GaugeValue | undefined
+  for (const [i, part] of parts.entries()) {
+    if (mayRead(part)) sum = { labels: (sum ?? part).labels, value: (sum?.value ?? 0) + part.value }
+    if ((i + 1) % SERIES_PER_TICK === 0) yield ''
+  }
+  return sum
 }
 
 function metricName(name: string): string {
