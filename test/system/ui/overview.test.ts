@@ -200,6 +200,18 @@ suite('the overview', { skip, timeout: 600_000 }, () => {
     await warning.waitFor()
     await catalog.renew('tasks', 'lease-a')
     await warning.waitFor({ state: 'detached' })
+
+    // These come before the leases, and fill the response for the whole node.
+    for (let batch = 0; batch < 20; batch++) {
+      const ID = `bulk-${batch}`
+      const lease = { ServiceID: ID, Status: 'passing', Definition: { TTL: '1h' } }
+      const Checks = Array.from({ length: 50 }, (_, at) => ({ ...lease, Name: `${ID}-${at}` }))
+      await catalog.register({ ...node, Service: { ID, Service: 'bulk' }, Checks })
+    }
+    await visit(page, `${address}/ui/dc1/nodes/tasks`)
+    await page.getByText('too many checks to show who watches each').waitFor()
+    await visit(page, `${address}/ui/dc1/nodes/tasks/health-checks?filter=lease-e`)
+    await check(/lease-e.*Watched byx/)
     assert.deepEqual(errors, [])
   })
 

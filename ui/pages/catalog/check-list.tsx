@@ -22,7 +22,7 @@ import type { Failures } from './failures.ts'
 import { CHECK_SEARCH, isSelected, tally, typeOfCheck } from './filters.ts'
 import { conditionOf, HEALTHS, healthOfCheck } from './health.ts'
 import { checkLink } from './links.ts'
-import { MonitorFacts, PausedNotice, useMonitors } from './monitors.tsx'
+import { IncompleteNotice, MonitorFacts, PausedNotice, useMonitors } from './monitors.tsx'
 import {
   CheckOutput,
   ConditionStatus,
@@ -63,7 +63,6 @@ export function CheckList({ datacenter, checks, failures }: CheckListProps) {
   const matches = useSearch(CHECK_SEARCH)
   const orders = useOrders('Name')
   const [limit, setLimit] = useState(PAGE_SIZE)
-  const monitors = useMonitors(datacenter, checks)
   if (checks.length === 0) {
     return (
       <Empty icon={HeartPulse} title={texts.noChecks}>
@@ -83,7 +82,6 @@ export function CheckList({ datacenter, checks, failures }: CheckListProps) {
           {texts.agentDownHelp}
         </Notice>
       )}
-      {monitors.size > 0 && <PausedNotice datacenter={datacenter} />}
       <Toolbar count={[shown.length, checks.length]}>
         <Search properties={CHECK_SEARCH} placeholder={texts.checkSearch} />
         <HealthFilter counts={tally(checks, statusOf)} />
@@ -99,25 +97,38 @@ export function CheckList({ datacenter, checks, failures }: CheckListProps) {
       {shown.length === 0 ? (
         <NoMatch clears={LIST_PARAMETERS} />
       ) : (
-        <Card flush>
-          <ul class="item-list" aria-label={texts.checks}>
-            {shown.slice(0, limit).map((check) => (
-              <Check
-                key={check.CheckID}
-                datacenter={datacenter}
-                check={check}
-                failures={failures}
-                monitor={monitors.get(check.CheckID)}
-              />
-            ))}
-          </ul>
-        </Card>
+        <VisibleChecks datacenter={datacenter} checks={shown.slice(0, limit)} failures={failures} />
       )}
       {shown.length > limit && (
         <div>
           <Button onClick={() => setLimit(limit + 4 * PAGE_SIZE)}>{texts.showMore(shown.length - limit)}</Button>
         </div>
       )}
+    </>
+  )
+}
+
+/** Monitors change every second. Reading them here spares the filtering and sorting of a large node's checks. */
+function VisibleChecks({ datacenter, checks, failures }: CheckListProps) {
+  const texts = useTexts()
+  const { monitors, isIncomplete } = useMonitors(datacenter, checks)
+  return (
+    <>
+      {monitors.size > 0 && <PausedNotice datacenter={datacenter} />}
+      {isIncomplete && <IncompleteNotice />}
+      <Card flush>
+        <ul class="item-list" aria-label={texts.checks}>
+          {checks.map((check) => (
+            <Check
+              key={check.CheckID}
+              datacenter={datacenter}
+              check={check}
+              failures={failures}
+              monitor={monitors.get(check.CheckID)}
+            />
+          ))}
+        </ul>
+      </Card>
     </>
   )
 }

@@ -20,6 +20,7 @@ export const useMonitorTexts = defineTexts({
     deregistration: 'Earliest deregistration',
     problem: (reason: string) => `Problem: ${reason}`,
     soon: 'in a moment',
+    incomplete: 'This node has too many checks to show who watches each. Search for one instance, or open it.',
     paused: 'Deregistration is paused',
     pausedHelp:
       'Their instances are critical, but stay registered for now: the cause may be the network or a load balancer.',
@@ -40,6 +41,7 @@ export const useMonitorTexts = defineTexts({
     deregistration: '最早注销时间',
     problem: (reason) => `问题：${reason}`,
     soon: '即将',
+    incomplete: '此节点的检查过多，无法逐一显示由谁监视。请搜索或打开某个实例。',
     paused: '注销已暂停',
     pausedHelp: '相应实例处于严重状态，但暂时保留注册：原因可能在网络或负载均衡器。',
   },

@@ -10,11 +10,15 @@ function mayBeMonitored({ Definition, PeerName }: HealthCheck): boolean {
   return !PeerName && Boolean(TTL || HTTP || TCP || UDP || GRPC || H2PING)
 }
 
-/**
- * By check ID. Empty if the cluster watches none of the checks, or cannot tell.
- * @param checks of one node
- */
-export function useMonitors(datacenter: string, checks: readonly HealthCheck[]): ReadonlyMap<string, Monitor> {
+interface Monitors {
+  /** By check ID. Empty if the cluster watches none of the checks, or cannot tell. */
+  monitors: ReadonlyMap<string, Monitor>
+  /** The response reached its limit before it had all of these checks. */
+  isIncomplete: boolean
+}
+
+/** @param checks of one node */
+export function useMonitors(datacenter: string, checks: readonly HealthCheck[]): Monitors {
   const candidates = checks.filter(mayBeMonitored)
   const [instance, ...others] = new Set(candidates.map(({ ServiceID }) => ServiceID).filter(Boolean))
   const { value, failure } = useOptionalRead<MonitorsReply>(
@@ -24,8 +28,13 @@ export function useMonitors(datacenter: string, checks: readonly HealthCheck[]):
     { node: candidates[0]?.Node, 'service-id': others.length === 0 ? instance : undefined },
   )
   // The times of an earlier response would soon be wrong.
-  const monitors = failure === undefined ? (value?.Monitors ?? []) : []
-  return new Map(monitors.map((monitor) => [monitor.CheckID, monitor]))
+  const { Monitors = [], Truncated = false } = (failure === undefined && value) || {}
+  const monitors = new Map(Monitors.map((monitor) => [monitor.CheckID, monitor]))
+  return { monitors, isIncomplete: Truncated && candidates.some(({ CheckID }) => !monitors.has(CheckID)) }
+}
+
+export function IncompleteNotice() {
+  return <Notice tone="info">{useMonitorTexts().incomplete}</Notice>
 }
 
 export function MonitorFacts({ monitor }: { monitor: Monitor }) {
