@@ -54,7 +54,8 @@ suite('a root CA rotation', { skip, timeout: 120_000, concurrency: true }, () =>
         })
         const rotates = agentKind === 'ours' || CONSUL_ROTATES
         const formerRoot = await activeRoot(agent)
-        const renewed = rotates ? SERVICES.map((name) => nextLeaf(agent, name)) : []
+        const leaves = await Promise.all(SERVICES.map((name) => nextLeafPath(agent, name)))
+        const renewed = rotates ? leaves.map((path) => expectOk(agent, path)) : []
         const { Config } = JSON.parse((await agent.http('GET', CA)).body)
         const caConfig = { Provider: 'consul', Config: { ...Config, PrivateKeyType: 'ec', PrivateKeyBits: 384 } }
         const { status, body } = await agent.http('PUT', CA, JSON.stringify(caConfig))
@@ -78,10 +79,14 @@ async function activeRoot(agent: AgentProcess): Promise<string> {
   return JSON.parse((await agent.http('GET', '/v1/connect/ca/roots')).body).ActiveRootID
 }
 
-/** Resolves when the service's leaf certificate changes. */
-async function nextLeaf(agent: AgentProcess, service: string): Promise<void> {
+/** A query that blocks until the service's present leaf certificate changes. */
+async function nextLeafPath(agent: AgentProcess, service: string): Promise<string> {
   const path = `/v1/agent/connect/ca/leaf/${service}`
   const { headers } = await agent.http('GET', path)
-  const { status, body } = await agent.http('GET', `${path}?index=${headers['x-consul-index']}&wait=90s`)
+  return `${path}?index=${headers['x-consul-index']}&wait=90s`
+}
+
+async function expectOk(agent: AgentProcess, path: string): Promise<void> {
+  const { status, body } = await agent.http('GET', path)
   assert.equal(status, 200, body)
 }

@@ -70,6 +70,12 @@ suite('a registration on the shared node', () => {
     assert.equal(Definition.DeregisterCriticalServiceAfter, 60 * NANOS_PER_SECOND)
   })
 
+  test('says in the output of a probe that it needs a checker', () => {
+    const { register, checks } = setup()
+    register(request({}, [lease('c', {}, { TTL: 0, TCP: '10.0.0.5:80', Interval: TTL })]))
+    assert.match(checks()[0]!.Output, /^Not run yet.*allowed_networks/)
+  })
+
   test("keeps a check's status when it is repeated, and changes no row", () => {
     const { cluster, register, checks } = setup()
     register(request({}, [lease('c')]))

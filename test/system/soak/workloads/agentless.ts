@@ -31,26 +31,30 @@ export const workload: Workload = {
         `https://${pick(datacenter.agents, sequence + offset).address}/v1/${path}`
       const ID = `leased-${sequence % INSTANCES}`
       const Check = { Name: ID, ServiceID: ID, Status: 'passing', Definition: LEASE }
-      const deregistration = {
-        url: url(4, 'catalog/deregister'),
-        body: JSON.stringify({ Node: NODE.Node, ServiceID: ID }),
-      }
+      const monitorsPath = `catalog/monitors?node=${NODE.Node}&service-id=${ID}`
       const [, , monitors, status] = await clients.curl('2', [
         {
           url: url(0, 'catalog/register'),
           body: JSON.stringify({ ...NODE, Service: { ID, Service: 'leased' }, Check }),
         },
         { url: url(1, `catalog/renew/${ID}?node=${NODE.Node}`), body: '' },
-        { url: url(2, `catalog/monitors?node=${NODE.Node}&service-id=${ID}`) },
+        { url: url(2, monitorsPath) },
         { url: url(3, 'operator/agentless') },
-        ...(sequence % 2 === 0 ? [deregistration] : []),
       ])
-      const { Monitors }: MonitorsReply = JSON.parse(monitors!)
+      let { Monitors }: MonitorsReply = JSON.parse(monitors!)
+      if (Monitors.length === 0) {
+        await datacenter.until('a new leader has found the lease', async () => {
+          Monitors = (await datacenter.call<MonitorsReply>(server, 'GET', `/v1/${monitorsPath}`)).Monitors
+          return Monitors.length > 0
+        })
+      }
       assert.deepEqual(
         Monitors.map(({ CheckID, Kind }) => [CheckID, Kind]),
         [[ID, 'lease']],
       )
       assert.ok((JSON.parse(status!) as AgentlessStatus).Leases.Enabled)
+      const deregistration = JSON.stringify({ Node: NODE.Node, ServiceID: ID })
+      if (sequence % 2 === 0) await clients.curl('2', [{ url: url(4, 'catalog/deregister'), body: deregistration }])
     }
   },
 }
