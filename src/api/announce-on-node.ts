@@ -2,6 +2,7 @@
  * `announce` without an agent: the service is registered in the catalog with a lease, which is renewed through any of
  * the client's addresses.
  */
+import { parseGoDuration } from '../base/go-duration.ts'
 import type { ServiceDefinition } from './agent.ts'
 import {
   type Announced,
@@ -9,14 +10,16 @@ import {
   checkIdOf,
   DERIVED_ID_DEREGISTER_AFTER,
   endpointOf,
-  isUnknown,
   keepAnnounced,
   type Registration,
   randomInstance,
   TTL_DEFAULT,
 } from './announce.ts'
 import type { Catalog } from './catalog.ts'
-import { nodeRegistration, requireAddress } from './node-registration.ts'
+import { deregisterIfKnown, nodeRegistration, requireAddress } from './node-registration.ts'
+
+/** The note travels in the URL, which load balancers limit to about 8 KiB. A character takes up to 9 bytes there. */
+const NOTE_CHARS_MAX = 768
 
 export function announceOnNode(
   catalog: Catalog,
@@ -26,9 +29,12 @@ export function announceOnNode(
 ): Promise<Announced> {
   // No agent cleans up after a crash, and an instance that outlives its deregistration registers again.
   const { ttl = TTL_DEFAULT, deregisterAfter = DERIVED_ID_DEREGISTER_AFTER } = options
-  const { Name, Checks = [] } = service
-  // Instances on many hosts may share the node, so the name alone would not do.
-  const id = service.ID || `${Name}-${endpointOf(service) || randomInstance()}`
+  // Unlike an agent, the catalog would accept the check, and every heartbeat would fail without a pause.
+  if ((parseGoDuration(ttl) ?? 0) <= 0) throw new RangeError('ttl must be a positive duration, such as "15s"')
+  const { Name, Address, Checks = [] } = service
+  // Instances on many hosts may share the node, so the ID must tell all addresses apart, also by the place of "::".
+  const endpoint = endpointOf({ ...service, Address: Address?.replace('::', ':_:') })
+  const id = service.ID || `${Name}-${endpoint || randomInstance()}`
   const CheckID = checkIdOf(id)
   const lease = { CheckID, Name: `${Name} reports`, TTL: ttl, DeregisterCriticalServiceAfter: deregisterAfter }
   const body = nodeRegistration(node, { ...service, ID: id, Checks: [...Checks, lease] })
@@ -47,13 +53,8 @@ export function announceOnNode(
       if (!(await renew())) throw new Error(`the service was removed at once: check that node "${node}" has no agent`)
     },
     async deregister(request) {
-      await catalog.deregister({ Node: node, ServiceID: id }, request).catch((error) => {
-        if (!isUnknown(error)) throw error
-      })
+      await deregisterIfKnown(catalog, node, id, request)
     },
   }
   return keepAnnounced(registration, options)
 }
-
-/** The note travels in the URL, which load balancers limit to about 8 KiB. A character takes up to 9 bytes there. */
-const NOTE_CHARS_MAX = 768

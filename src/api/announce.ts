@@ -31,7 +31,7 @@ export interface AnnounceOptions extends RequestOptions {
   node?: string
   /** The service becomes critical after this long without a heartbeat. Default: "15s". */
   ttl?: string
-  /** The service is deregistered after being critical for this long (at least "1m"). Default: never, or "10m" with `node` or a derived ID. */
+  /** The service is deregistered after being critical for this long (with an agent, at least "1m"). Default: never, or "10m" with `node` or a derived ID. */
   deregisterAfter?: string
   /** Called before each heartbeat to get the status. Default: passing. */
   check?(): Health | Promise<Health>
@@ -186,8 +186,8 @@ class AgentRegistration implements Registration {
   }
 
   /**
-   * Chooses the ID. An instance without an endpoint takes the name in any case, since its holder may be this program before a crash. If
-   * not, that one yields at its next heartbeat.
+   * Chooses the ID. An instance without an endpoint takes the name in any case, since its holder may be this program
+   * before a crash. If not, that one yields at its next heartbeat.
    */
   async prepare(request: RequestOptions): Promise<void> {
     if (!this.#hasName || this.#endpoint === '') return

@@ -1,7 +1,8 @@
-/** Converts a service definition, as an agent takes it, to a registration on a catalog node without an agent. */
+/** Services on a catalog node without an agent, from definitions as an agent takes them. For `announce` and the commands. */
 import { EXTERNAL_NODE_META } from '../model/catalog/agentless.ts'
 import type { CheckDefinition, ServiceDefinition } from './agent.ts'
-import type { Catalog, CatalogCheck, CatalogRegistrationInput, NodeService } from './catalog.ts'
+import { isUnknown } from './announce.ts'
+import type { Catalog, CatalogCheck, CatalogRegistrationInput, Node, NodeService } from './catalog.ts'
 import type { RequestOptions } from './client.ts'
 
 /** Only an agent runs these, and the catalog has no place for the thresholds. */
@@ -62,9 +63,28 @@ export async function requireAddress(
   { Address, SocketPath }: ServiceDefinition,
   options?: RequestOptions,
 ): Promise<void> {
-  if (Address || SocketPath) return
-  // The filter keeps the node's services out of the response.
-  const { value } = await catalog.nodeServices(node, { ...options, filter: 'ID == ""' })
-  if (value?.Node?.Address) return
+  if (Address || SocketPath || (await readNode(catalog, node, options))?.Address) return
   throw new RangeError(`the service needs an address, since node "${node}" is unknown, unreadable or has none`)
+}
+
+/** @returns undefined if the node is missing or unreadable */
+export async function readNode(catalog: Catalog, node: string, options?: RequestOptions): Promise<Node | undefined> {
+  // The filter keeps the node's services out of the response.
+  return (await catalog.nodeServices(node, { ...options, filter: 'ID == ""' })).value?.Node ?? undefined
+}
+
+/** @returns false if the service is unknown, which the catalog tells only a token that may not write the node */
+export async function deregisterIfKnown(
+  catalog: Catalog,
+  Node: string,
+  ServiceID: string,
+  options?: RequestOptions,
+): Promise<boolean> {
+  try {
+    await catalog.deregister({ Node, ServiceID }, options)
+    return true
+  } catch (error) {
+    if (isUnknown(error)) return false
+    throw error
+  }
 }

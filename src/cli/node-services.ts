@@ -1,14 +1,17 @@
 /** `consul services register -node` and `deregister -node`: services on a catalog node without an agent. */
 import type { CatalogCheck, Consul, HealthCheck, ServiceDefinition } from '../api/index.ts'
-import { nodeRegistration, requireAddress } from '../api/node-registration.ts'
+import { deregisterIfKnown, nodeRegistration, readNode, requireAddress } from '../api/node-registration.ts'
 import { EXTERNAL_NODE_META } from '../model/catalog/agentless.ts'
 import { SERF_HEALTH } from '../model/catalog/health.ts'
 import type { Io } from './command.ts'
+import { filterString } from './filter-string.ts'
 
 /** Checks that exist already keep their status, so that a repeated registration does not take the service out. */
 export async function registerOnNode(io: Io, consul: Consul, node: string, service: ServiceDefinition): Promise<void> {
   const registration = nodeRegistration(node, service)
   const stored = await checksOf(consul, node, service.ID || service.Name)
+  // The check of a failed agent would keep the service out too.
+  if (stored.some(({ CheckID }) => CheckID === SERF_HEALTH)) throw hasAgent(node)
   await requireAddress(consul.catalog, node, service)
   const Checks = (registration.Checks ?? []).map((check): CatalogCheck => {
     const known = stored.find(({ CheckID }) => CheckID === check.CheckID)
@@ -22,27 +25,31 @@ export async function registerOnNode(io: Io, consul: Consul, node: string, servi
   }
 }
 
-/** @returns false if the node had no such service; the catalog reports success then too */
+/** @returns false if the node had no such service */
 export async function deregisterFromNode(consul: Consul, node: string, id: string): Promise<boolean> {
-  await checksOf(consul, node, id)
-  const { value } = await consul.catalog.nodeServices(node, { filter: `ID == ${JSON.stringify(id)}` })
-  await consul.catalog.deregister({ Node: node, ServiceID: id })
-  // A token that may not read the node learns nothing.
-  return !value?.Node || Boolean(value.Services?.length)
+  const { catalog } = consul
+  const stored = await checksOf(consul, node, id)
+  if (stored.some(({ CheckID, Status }) => CheckID === SERF_HEALTH && Status === 'passing')) throw hasAgent(node)
+  const { value } = await catalog.nodeServices(node, { filter: `ID == ${filterString(id)}` })
+  if (!(await deregisterIfKnown(catalog, node, id))) return false
+  if (value?.Node) return Boolean(value.Services?.length)
+  // The node is missing or unreadable. Only a token that may write it succeeds again, and that token would have seen it.
+  return !(await deregisterIfKnown(catalog, node, id))
 }
 
-/** @throws if the node has an agent, whose anti-entropy would undo the change */
+/** Those of the instance, and that of the node's agent. */
 async function checksOf({ health }: Consul, node: string, id: string): Promise<HealthCheck[]> {
-  const filter = `ServiceID == ${JSON.stringify(id)} or CheckID == "${SERF_HEALTH}"`
-  const { value } = await health.node(node, { filter })
-  if (value.some(({ CheckID, Status }) => CheckID === SERF_HEALTH && Status === 'passing'))
-    throw new Error(`node ${JSON.stringify(node)} has an agent: run the command against that agent, without -node`)
-  return value
+  const filter = `ServiceID == ${filterString(id)} or CheckID == "${SERF_HEALTH}"`
+  return (await health.node(node, { filter })).value
+}
+
+/** The agent's anti-entropy would undo the change. */
+function hasAgent(node: string): Error {
+  return new Error(`node ${JSON.stringify(node)} has an agent: run the command against that agent, without -node`)
 }
 
 /** True also if the token may not read the node. */
 async function isExternal({ catalog }: Consul, node: string): Promise<boolean> {
-  const { value } = await catalog.nodeServices(node, { filter: 'ID == ""' })
-  const found = value?.Node
+  const found = await readNode(catalog, node)
   return !found || Object.entries(EXTERNAL_NODE_META).every(([key, wanted]) => found.Meta?.[key] === wanted)
 }

@@ -34,6 +34,11 @@ export function listedRows(io: Io, rows: readonly (readonly string[])[]): string
   return rows.map((row) => row.map((cell) => listed(io, cell)))
 }
 
+export function printJson(io: Io, value: unknown): void {
+  const json = JSON.stringify(value, null, 4)
+  io.out(io.isTerminal ? escapeControlsInLines(json) : json)
+}
+
 export function printColumns(io: Io, rows: readonly (readonly string[])[]): void {
   io.out(columnize(listedRows(io, rows)))
 }

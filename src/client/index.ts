@@ -25,7 +25,7 @@ export interface ConnectOptions {
   address?: string
   /**
    * Several agents of one datacenter, instead of `address`. After a failure the next one is used. A write is repeated
-   * there only if it was never sent. `agent` and `announce` always use the first.
+   * there only if it was never sent. `agent`, and `announce` without `node`, always use the first.
    */
   addresses?: readonly string[]
   /**

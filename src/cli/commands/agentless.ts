@@ -4,7 +4,7 @@ import { withAgent } from '../client.ts'
 import { command, fail, type Io } from '../command.ts'
 import { FORMAT, stringFlag } from '../flag-kinds.ts'
 import { HTTP_FLAGS } from '../http-flags.ts'
-import { listed, printColumns } from '../terminal.ts'
+import { listed, printColumns, printJson } from '../terminal.ts'
 
 const STATUSES = ['passing', 'warning', 'critical'] as const
 const UNKNOWN_CHECK_EXIT_CODE = 2
@@ -92,10 +92,6 @@ const status = command({
   },
 })
 
-function printJson(io: Io, value: unknown): void {
-  for (const line of JSON.stringify(value, null, 4).split('\n')) io.out(listed(io, line))
-}
-
 function printMonitors(io: Io, all: readonly Monitor[]): void {
   const hasProblem = all.some(({ Problem }) => Problem !== '')
   const row = ({ Node, CheckID, ServiceID, Kind, Status, Checker, LastAt, NextAt, DeregisterAt, Problem }: Monitor) => [
@@ -123,7 +119,7 @@ function printStatus(io: Io, { Leader, Leases, Probes, Checkers }: AgentlessStat
   ])
   io.out('')
   if (Checkers.length === 0)
-    io.out('No agent runs external checks: none has proconsul.external_checks.allowed_networks.')
+    io.out('No checker is running. An agent needs proconsul.external_checks.allowed_networks to be one.')
   else printColumns(io, [['Checker', 'Type', 'State', 'Running', 'Waiting'], ...Checkers.map(checker)])
   if (Checkers.some(({ StandingDown }) => StandingDown)) io.out('\nCheckers stand down while a consul-esm is healthy.')
   if (Leases.DeregistrationPaused || Probes.DeregistrationPaused)

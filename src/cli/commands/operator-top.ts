@@ -16,7 +16,7 @@ import type { Io } from '../command-types.ts'
 import { boolFlag, FORMAT, intFlag, stringFlag } from '../flag-kinds.ts'
 import { HTTP_FLAGS } from '../http-flags.ts'
 import { showBytes } from '../kv/display.ts'
-import { listed, printColumns } from '../terminal.ts'
+import { listed, printColumns, printJson } from '../terminal.ts'
 
 export const commands = {
   'operator top': command({
@@ -58,13 +58,7 @@ A server sees a client agent's address. To find the application behind it, ask t
         const options = { groupBy, sort, limit }
         const report = await (local ? agent.top(options) : operator.top(node ? { ...options, node } : options))
         const isReported = report.Agents.some((each) => each.Error === '')
-        if (format === 'json')
-          io.out(
-            JSON.stringify(report, null, 4)
-              .split('\n')
-              .map((line) => listed(io, line))
-              .join('\n'),
-          )
+        if (format === 'json') printJson(io, report)
         else if (isReported) print(io, report, groupBy)
         for (const each of report.Agents)
           if (each.Error !== '') io.err(listed(io, `${each.Node} is not reporting: ${each.Error}`))

@@ -1,9 +1,9 @@
 /** Looks up a proxy's registration, merged with the central configuration. */
 
 import type { Consul } from '../../api/index.ts'
-import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
+import { filterString } from '../filter-string.ts'
 
 export interface Registration extends Pick<NodeService, 'ID' | 'Kind' | 'Service' | 'Port' | 'Proxy'> {
   Datacenter?: string
@@ -46,9 +46,4 @@ export async function gatewayOf(consul: Consul, kind: string): Promise<string> {
   throw new Error(
     `Cannot lookup the ${kind}'s proxy ID because multiple are registered with the agent. Pass -proxy-id with one of: ${ids.join(', ')}`,
   )
-}
-
-/** In a filter, even an escaped quote ends a string. */
-function filterString(text: string): string {
-  return quoteGo(text).replace(/\\./g, (sequence) => (sequence === '\\"' ? '\\x22' : sequence))
 }

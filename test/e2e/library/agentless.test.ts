@@ -35,7 +35,11 @@ suite('services without an agent', () => {
 
   before(async () => {
     const proconsul = { agentless: { leases: true }, external_checks: { allowed_networks: ['127.0.0.1/32'] } }
-    const settings = { ...PATIENT_GOSSIP, proconsul }
+    const settings = {
+      ...PATIENT_GOSSIP,
+      proconsul,
+      telemetry: { prometheus_retention_time: '1m', disable_hostname: true },
+    }
     server = await cluster.start({ kind: 'ours', name: 'server', server: true, settings })
     agent = await cluster.start({ kind: 'ours', name: 'client', lan: [server], settings: PATIENT_GOSSIP })
     direct = connect({ address: urlOf(agent), token: MANAGEMENT })
@@ -149,14 +153,15 @@ suite('services without an agent', () => {
     const proxies = [await startFaultyProxy(server.ports.http), await startFaultyProxy(agent.ports.http)] as const
     t.after(() => Promise.all(proxies.map((proxy) => proxy.set('down'))))
     const consul = connect({ addresses: proxies.map(({ url }) => url), token: MANAGEMENT })
-    let output = 'first'
-    const check = () => ({ status: 'passing', output }) as const
+    // A new status is written at once, also after a late heartbeat with the old one. A new output is not.
+    let status: 'passing' | 'warning' = 'passing'
+    const check = () => status
     const announced = await consul.announce({ Name: 'api', Address: ADDRESS }, { node: 'n3', ttl: '3s', check })
     t.after(() => announced.stop())
     await proxies[0].set('frozen')
-    output = 'second'
+    status = 'warning'
     await direct.catalog.deregister({ Node: 'n3' })
-    await becomes('api', 'passing second')
+    await becomes('api', 'warning')
     await proxies[0].set('up')
     await proxies[1].set('down')
     await announced.stop().catch(() => announced.stop())
@@ -174,6 +179,23 @@ suite('services without an agent', () => {
       await assert.rejects(direct.announce(given, { node: 'n4' }), { name: 'RangeError', message })
     }
     assert.equal((await direct.catalog.node('n4')).value, null)
+  })
+
+  test('announce refuses a TTL that would make no lease', async () => {
+    for (const ttl of ['0s', '-1s', 'soon']) {
+      const announced = direct.announce({ Name: 'refused', Address: ADDRESS }, { node: 'n4', ttl })
+      await assert.rejects(
+        announced.then(({ stop }) => stop()),
+        { name: 'RangeError', message: /ttl must be a positive duration/ },
+      )
+    }
+  })
+
+  test('announce gives different IDs to IPv6 addresses that differ only in the place of their zeros', async () => {
+    const announce = (Address: string) => direct.announce({ Name: 'six', Address, Port: 80 }, { ...HOUR, node: 'n5' })
+    const both = [await announce('fd00::1:2'), await announce('fd00:1::2')]
+    await Promise.all(both.map(({ stop }) => stop()))
+    assert.notEqual(both[0]!.id, both[1]!.id)
   })
 
   test('the commands register a file on a node, renew and show its checks, and deregister it', async () => {
@@ -194,10 +216,13 @@ suite('services without an agent', () => {
       assert.match(out, /^Node +Check +Instance +Kind +Status +Checker +Last +Next +Deregister\n/)
       return /db-1 +service:db:1 +db +lease +warning +server /.test(out) && /probe +passing +server +\S+Z /.test(out)
     })
-    const { out } = await cli('operator', 'agentless')
-    assert.match(out, /^Leader: server\n/)
-    assert.match(out, /\nExternal checks +true +1 +\d+ +active\n/)
-    assert.match(out, /\nserver +server +active +\d/)
+    // A checker that has stalled for a second is not listed.
+    await cluster.until('the status is shown', async () => {
+      const { out } = await cli('operator', 'agentless')
+      assert.match(out, /^Leader: server\n/)
+      assert.match(out, /\nExternal checks +true +1 +\d+ +active\n/)
+      return /\nserver +server +active +\d/.test(out)
+    })
     assert.equal(JSON.parse((await cli('operator', 'agentless', '-format=json')).out).Leases.Enabled, true)
 
     const deregister = () => cli('services', 'deregister', '-node=db-1', file)
@@ -207,6 +232,61 @@ suite('services without an agent', () => {
     assert.match((await cli('services', 'register', '-node=client', file)).err, /node "client" has an agent/)
     await direct.catalog.register({ Node: 'plain', Address: ADDRESS })
     assert.match((await cli('services', 'register', '-node=plain', file)).err, /lacks the metadata external-node=true/)
+  })
+
+  test('the commands take any service ID', async () => {
+    for (const id of ['a"b\\', '/a/b']) {
+      const registered = await cli('services', 'register', '-node=odd', '-name=odd', `-id=${id}`, `-address=${ADDRESS}`)
+      assert.equal(registered.err, '')
+      const deregistered = await cli('services', 'deregister', '-node=odd', `-id=${id}`)
+      assert.deepEqual(deregistered, { code: 0, out: `Deregistered service: ${id}\n`, err: '' })
+    }
+  })
+
+  test('the node of a failed agent takes no registration, but can be cleaned up', async () => {
+    // The leader removes a node with this check that is no member, so a canned agent stands in.
+    const failed = [{ CheckID: 'serfHealth', Status: 'critical' }]
+    const read = (path: string, filter: string) => `GET /v1/${path}/n?${new URLSearchParams({ filter })}`
+    const { env } = await cannedAgent({
+      [read('health/node', 'ServiceID == "a" or CheckID == "serfHealth"')]: { body: failed },
+      [read('catalog/node-services', 'ID == "a"')]: { body: { Node: { Node: 'n' }, Services: [{ ID: 'a' }] } },
+      'PUT /v1/catalog/register': { body: true },
+      'PUT /v1/catalog/deregister': { body: true },
+    })
+    const { err } = await run(['services', 'register', '-node=n', '-name=a', `-address=${ADDRESS}`], { env })
+    assert.match(err, /node "n" has an agent/)
+    assert.equal((await run(['services', 'deregister', '-node=n', '-id=a'], { env })).code, 0)
+  })
+
+  test('a deregistration warns if it removed nothing, with or without permission for the node', async () => {
+    const narrow = `-token=${await tokenWith('narrow', 'service "narrow" { policy = "write" }')}`
+    await direct.catalog.register({ Node: 'n6', Address: ADDRESS, Service: { Service: 'narrow' } })
+    const deregister = async (...flags: string[]) => {
+      const { code, err } = await cli('services', 'deregister', '-id=narrow', ...flags)
+      return `${code} ${err}`
+    }
+    assert.match(await deregister('-node=misspelled'), /^0 Warning: node "misspelled" had no service/)
+    assert.equal(await deregister('-node=n6', narrow), '0 ')
+    assert.match(await deregister('-node=n6', narrow), /^0 Warning: node "n6" had no service/)
+  })
+
+  test('a checker that stands down for consul-esm is shown as such, and still counted', async () => {
+    await direct.catalog.register({ Node: 'esm', Address: ADDRESS, Service: { Service: 'consul-esm' } })
+    await cluster.until('the checker stands down', async () => {
+      assert.match((await cli('operator', 'agentless')).out, /\nserver +server +standing down /)
+      return true
+    })
+    await cluster.until('the gauge counts it', async () => {
+      const { body } = await server.request('GET', '/v1/agent/metrics?format=prometheus')
+      return /^consul_agentless_checkers 1$/m.test(body)
+    })
+  })
+
+  test('a server without leases is reported when it joins, and one with them is not', async () => {
+    const options = { name: 'plain-server', server: true, expect: 0, lan: [server], settings: PATIENT_GOSSIP }
+    await cluster.start({ kind: 'ours', ...options })
+    await server.agent.printed(/a server lacks proconsul.agentless.leases: .* server=plain-server/)
+    assert.doesNotMatch(server.agent.output(), /a server lacks .* server=server/)
   })
 })
 
@@ -228,5 +308,6 @@ test('the 404 of an agent without the endpoint is an error, and a pause is a war
   await assert.rejects(connect({ address: `http://${address}` }).catalog.renew('n', 'c'), { status: 404 })
   const { out, err } = await run(['operator', 'agentless'], { env })
   assert.match(out, /\nLeases +true +40 +30 +paused\n/)
+  assert.match(out, /\nNo checker is running\./)
   assert.match(err, /^Warning: deregistration is paused/)
 })
