@@ -189,3 +189,14 @@ function validateSidecar(sidecar: unknown, errors: string[]): void {
 function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null
 }
+
+/** A service as the filter of `/v1/agent/services` sees it: with the effective weights, and with `Proxy` only for proxies and gateways. */
+export function agentView(service: NodeService): object {
+  const { Weights: weights } = service
+  return {
+    ...service,
+    Weights: { Passing: Math.max(weights?.Passing ?? 1, 1), Warning: weights?.Warning ?? 1 },
+    Proxy: isProxyOrGateway(service.Kind) ? service.Proxy : null,
+    Connect: service.Connect.Native ? service.Connect : null,
+  }
+}

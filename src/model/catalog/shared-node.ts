@@ -44,7 +44,10 @@ export interface SharedWriteReply {
   Found: boolean
 }
 
-/** Selects one instance by its ID, or else those with a name, or else all. */
+/**
+ * Selects one instance by its ID, or else those with a name, or else all. For a list, `Filter` is that of
+ * `/v1/agent/services`, or with `WithChecks` of `/v1/agent/checks`. It only shortens the reply: an invalid one is ignored.
+ */
 export interface SharedInstancesRequest extends SharedRequest, QueryOptions {
   ServiceID: string
   ServiceName: string

@@ -190,11 +190,15 @@ function sortedTexts(texts: Iterable<string>): string[] {
 /** What the summary of a node takes from all of its services. */
 export type NodeServicesSummary = Pick<NodeSummary, 'ServiceCount' | 'ServerPort'>
 
-export function summarizeNodeServices(services: readonly NodeService[]): NodeServicesSummary {
-  return {
-    ServiceCount: new Set(services.map(ownerOf)).size,
-    ServerPort: services.find(({ ID }) => ID === SERVER_SERVICE)?.Port ?? 0,
+export function* summarizeNodeServices(services: readonly NodeService[], slice: SliceCounter): Slices<NodeServicesSummary> {
+  const owners = new Set<string>()
+  let ServerPort = 0
+  for (const service of services) {
+    owners.add(ownerOf(service))
+    if (service.ID === SERVER_SERVICE) ServerPort = service.Port
+    if (slice.full()) yield
   }
+  return { ServiceCount: owners.size, ServerPort }
 }
 
 /** A sidecar belongs to its instance. */
@@ -204,17 +208,20 @@ const ownerOf = ({ ID, Proxy: proxy }: NodeService) => proxy.DestinationServiceI
  * @param checks the node's own, and the failing ones of its services
  * @param serviceOf finds a service of the node by its ID
  */
-export function nodeSummary(
+export function* nodeSummary(
   { Node, PeerName = '', Address, Meta }: Pick<NodeInfo, 'Node' | 'PeerName' | 'Address' | 'Meta'>,
   { ServiceCount, ServerPort }: NodeServicesSummary,
   checks: readonly HealthCheck[],
   serviceOf: (id: string) => NodeService | undefined,
   HasPassingCheck: boolean,
-): NodeSummary {
-  const Checks = checks.map(({ CheckID, ServiceID, Status }) => {
+  slice: SliceCounter,
+): Slices<NodeSummary> {
+  const Checks: NodeSummary['Checks'] = []
+  for (const { CheckID, ServiceID, Status } of checks) {
     const service = ServiceID === '' ? undefined : serviceOf(ServiceID)
-    return { CheckID, ServiceID, InstanceID: service?.ID === ServiceID ? ownerOf(service) : ServiceID, Status }
-  })
+    Checks.push({ CheckID, ServiceID, InstanceID: service?.ID === ServiceID ? ownerOf(service) : ServiceID, Status })
+    if (slice.full()) yield
+  }
   Checks.sort((a, b) => inByteOrder(a.CheckID, b.CheckID))
   return { Node, PeerName, Address, Meta, ServiceCount, ServerPort, Checks, HasPassingCheck }
 }
@@ -224,11 +231,16 @@ export function* summarizeNodes(dump: readonly NodeInfo[]): Slices<NodeSummary[]
   const slice = new SliceCounter()
   for (const info of dump) {
     const [services, checks] = [info.Services ?? [], info.Checks ?? []]
-    const byId = new Map(services.map((service) => [service.ID, service]))
+    const byId = new Map<string, NodeService>()
+    for (const service of services) {
+      byId.set(service.ID, service)
+      if (slice.full()) yield
+    }
     const listed = checks.filter((check) => check.ServiceID === '' || isFailing(check))
     const hasPassing = checks.some(({ Status }) => Status === 'passing')
-    summaries.push(nodeSummary(info, summarizeNodeServices(services), listed, (id) => byId.get(id), hasPassing))
-    if (slice.full(services.length * CHECK_BYTES)) yield
+    const counted = yield* summarizeNodeServices(services, slice)
+    summaries.push(yield* nodeSummary(info, counted, listed, (id) => byId.get(id), hasPassing, slice))
+    if (slice.full()) yield
   }
   return summaries
 }

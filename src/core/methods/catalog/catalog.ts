@@ -37,6 +37,7 @@ import {
   metaPairs,
   nodeServiceList,
   nodeServices,
+  servicesById,
   nodes,
   serviceNodes,
   services,
@@ -161,13 +162,12 @@ export const catalogMethods = withPeerReads({
 
   'Catalog.NodeServices': sliced<'Catalog.NodeServices'>(function* (txn, args, authorizer) {
     const filter = nodeFilter(args)
-    const found = yield* nodeServices(txn, args.Node)
-    if ((authorizer.all && filter === undefined) || found.NodeServices === null) return found
-    const { Node, Services } = found.NodeServices
-    if (!authorizer.allowed('node', 'read', Node.Node)) return { Index: found.Index, NodeServices: null }
-    const shown = new Set(yield* visibleServices(Object.values(Services), authorizer, filter))
-    for (const [id, service] of Object.entries(Services)) if (!shown.has(service)) delete Services[id]
-    return found
+    if (authorizer.all && filter === undefined) return yield* nodeServices(txn, args.Node)
+    const { Index, NodeServices: list } = yield* nodeServiceList(txn, args.Node)
+    const { Node } = list
+    if (Node === null || !authorizer.allowed('node', 'read', Node.Node)) return { Index, NodeServices: null }
+    const Services = yield* visibleServices(list.Services ?? [], authorizer, filter)
+    return yield* servicesById({ Index, NodeServices: { Node, Services } })
   }),
 
   'Catalog.GatewayServices': {

@@ -30,6 +30,7 @@ import {
   sharedCheckError,
   sharedServiceError,
 } from '../../../model/catalog/shared-node.ts'
+import { agentView } from '../../../model/catalog/service-rules.ts'
 import type { Result } from '../../../model/command.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { Found } from '../../../model/query.ts'
@@ -37,6 +38,7 @@ import { CHECKS_MAX, CHECKS_PROBLEM } from '../../../model/request-limits.ts'
 import { NO_TXN_OP, type TxnOp } from '../../../model/txn.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { requireStoredPermission } from '../../acl/denied.ts'
+import { AGENT_SERVICE_FIELDS, compileFilter, HEALTH_CHECK_FIELDS } from '../../filter/filter.ts'
 import { overwriteOps } from '../../store/catalog/overwrite.ts'
 import { deepEqual } from '../../store/catalog/same.ts'
 import { serviceIndex } from '../../store/catalog/service-indexes.ts'
@@ -225,14 +227,14 @@ function readInstance(
   serviceIndex(txn, service.Service, true, false)
   return {
     Index: WithChecks ? catalogIndex(txn) : service.ModifyIndex,
-    Instances: [instanceOf(txn, node, service, WithChecks)],
+    Instances: [instanceOf(service, WithChecks ? checksOf(txn, node, service.ID) : [])],
   }
 }
 
 function* listInstances(
   txn: ReadTxn,
   node: string,
-  { ServiceName, WithChecks }: SharedInstancesRequest,
+  { ServiceName, WithChecks, Filter }: SharedInstancesRequest,
   authorizer: Authorizer,
 ): Slices<Found<IndexedSharedInstances>> {
   if (ServiceName !== '') requirePermission(authorizer, 'service', 'read', ServiceName)
@@ -243,19 +245,48 @@ function* listInstances(
       : txn.by('services-by-name', serviceNamePrefix(ServiceName) + nodePrefix(node))
   const Instances: SharedInstance[] = []
   const slice = new SliceCounter()
+  // One scan of the node costs less than a lookup for each of its instances.
+  const scanned = WithChecks && ServiceName === '' ? yield* checksByService(txn, node, slice) : undefined
   for (const { Node, Service } of rows) {
     if (slice.full()) yield
     if (ServiceName !== '' && (Service.Service !== ServiceName || nodeKey(Node) !== nodeKey(node))) continue
     if (!authorizer.allowed('service', 'read', Service.Service)) continue
-    const instance = instanceOf(txn, node, Service, WithChecks)
+    const checks = WithChecks ? (scanned ? scanned.get(fold(Service.ID)) : checksOf(txn, node, Service.ID)) : undefined
+    const instance = instanceOf(Service, checks ?? [])
     Instances.push(instance)
     for (const _ of instance.Checks) if (slice.full()) yield
   }
-  return { Index, Instances }
+  return { Index, Instances: Filter ? yield* matching(Instances, Filter, WithChecks) : Instances }
 }
 
-function instanceOf(txn: ReadTxn, node: string, Service: NodeService, withChecks: boolean): SharedInstance {
-  const checks = withChecks ? checksOf(txn, node, Service.ID) : []
+/** By folded service ID. */
+function* checksByService(txn: ReadTxn, node: string, slice: SliceCounter): Slices<Map<string, HealthCheck[]>> {
+  const found = new Map<string, HealthCheck[]>()
+  for (const check of txn.prefix('checks', nodePrefix(node))) {
+    if (slice.full()) yield
+    if (check.Node !== node && nodeKey(check.Node) !== nodeKey(node)) continue
+    const id = fold(check.ServiceID)
+    if (found.get(id)?.push(check) === undefined) found.set(id, [check])
+  }
+  return found
+}
+
+/** The instances whose service matches or, with `byChecks`, one of whose checks does. */
+function* matching(instances: SharedInstance[], expression: string, byChecks: boolean): Slices<SharedInstance[]> {
+  try {
+    const filter = compileFilter(expression, byChecks ? HEALTH_CHECK_FIELDS : AGENT_SERVICE_FIELDS)!
+    if (!byChecks) return yield* filter.select(instances, ({ Service }) => agentView(Service))
+    const found: SharedInstance[] = []
+    for (const instance of instances) if ((yield* filter.select(instance.Checks)).length > 0) found.push(instance)
+    return found
+  } catch (error) {
+    // The caller filters again, and reports the error as an agent does.
+    if (error instanceof ConsulError) return instances
+    throw error
+  }
+}
+
+function instanceOf(Service: NodeService, checks: readonly HealthCheck[]): SharedInstance {
   return {
     Service: { ...Service, CreateIndex: 0, ModifyIndex: 0 },
     Checks: checks.map((check) => ({ ...check, Definition: NO_DEFINITION })),

@@ -190,15 +190,19 @@ function reachableAt(service: NodeService, address: string): boolean {
 
 /** Returns a node's services by ID. The node is given by name, UUID or unique UUID prefix. */
 export function* nodeServices(txn: ReadTxn, nameOrId: string): Slices<Found<IndexedNodeServices>> {
-  const { Index, node } = findNode(txn, nameOrId)
-  if (node === undefined) return { Index, NodeServices: null }
-  const found: Record<string, NodeService> = Object.create(null)
+  return yield* servicesById(yield* nodeServiceList(txn, nameOrId))
+}
+
+/** Turns the result of `nodeServiceList` into that of `nodeServices`. */
+export function* servicesById({ Index, NodeServices: list }: Found<IndexedNodeServiceList>): Slices<Found<IndexedNodeServices>> {
+  if (!list.Node) return { Index, NodeServices: null }
+  const Services: Record<string, NodeService> = Object.create(null)
   const slice = new SliceCounter()
-  for (const { Service } of txn.prefix('services', nodePrefix(node.Node))) {
-    found[Service.ID] = Service
+  for (const service of list.Services ?? []) {
+    Services[service.ID] = service
     if (slice.full()) yield
   }
-  return { Index, NodeServices: { Node: node, Services: found } }
+  return { Index, NodeServices: { Node: list.Node, Services } }
 }
 
 /** Like `nodeServices`, but returns a list. */

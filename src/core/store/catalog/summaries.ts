@@ -174,7 +174,7 @@ export function* nodeSummaries(txn: ReadTxn, visibility: Visibility): Slices<Nod
         if (mayReadService(Service.Service)) readable.push(Service)
         if (slice.full()) yield
       }
-      services = summarizeNodeServices(readable)
+      services = yield* summarizeNodeServices(readable, slice)
       if (version !== undefined) nodeServices.set(version, services)
     }
     const own = txn.by('checks-by-node-service', nodeServicePrefix(node.Node, ''))
@@ -184,7 +184,7 @@ export function* nodeSummaries(txn: ReadTxn, visibility: Visibility): Slices<Nod
       return service && mayReadService(service.Service) ? service : undefined
     }
     const hasPassing = checks.some(isPassing) || hasPassingCheck(txn, node, isVisible)
-    found.push(nodeSummary(node, services, checks, serviceOf, hasPassing))
+    found.push(yield* nodeSummary(node, services, checks, serviceOf, hasPassing, slice))
   }
   return found
 }

@@ -11,7 +11,7 @@ import {
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { NodeService } from '../../../../model/catalog/catalog.ts'
 import { type CheckStatus, type HealthCheck, serviceCheckId } from '../../../../model/catalog/health.ts'
-import { isProxyOrGateway } from '../../../../model/catalog/service-rules.ts'
+import { agentView } from '../../../../model/catalog/service-rules.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import {
   CHECKS_MAX,
@@ -129,17 +129,6 @@ export async function localServices(exchange: Exchange): Promise<HttpResponse> {
     jsonMap(byId, (service) => agentServiceJson(service, exchange.backend.self.datacenter)),
   )
   return markFiltered(response, readable.length < all.length, token(exchange))
-}
-
-/** A service as filters see it: with the effective weights, and with `Proxy` only for proxies and gateways. */
-function agentView(service: NodeService): object {
-  const { Weights: weights } = service
-  return {
-    ...service,
-    Weights: { Passing: Math.max(weights?.Passing ?? 1, 1), Warning: weights?.Warning ?? 1 },
-    Proxy: isProxyOrGateway(service.Kind) ? service.Proxy : null,
-    Connect: service.Connect.Native ? service.Connect : null,
-  }
 }
 
 export async function checks(exchange: Exchange): Promise<HttpResponse> {

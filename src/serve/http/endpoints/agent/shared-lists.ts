@@ -22,7 +22,8 @@ export interface Listing<Row> {
 }
 
 export async function listWithShared<Row>(exchange: Exchange, listing: Listing<Row>): Promise<HttpResponse> {
-  const { Instances, ResultsFilteredByACLs } = await readShared(exchange, { WithChecks: listing.withChecks })
+  const selection = { WithChecks: listing.withChecks, Filter: exchange.params.get('filter') }
+  const { Instances, ResultsFilteredByACLs } = await readShared(exchange, selection)
   const items = await runSlices(exchange, selected(listing, Instances))
   const encode = (row: Row, depth: Depth) => fieldJson(listing.idOf(row), atDepth(listing.json(row), depth), depth)
   const response = withCollection(

@@ -10,7 +10,7 @@ import { byName, emptySummary, summarizeNodes, summarizeServices } from '../../.
 import { ConsulError } from '../../../../model/errors.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
 import type { Args, Reply } from '../../../../model/rpc.ts'
-import { atDepth, type Depth, jsonText, jsonTextMap } from '../../../../wire/json/json.ts'
+import { atDepth, type Depth, jsonItems, jsonText, jsonTextMap } from '../../../../wire/json/json.ts'
 import { bareCheckJson, bareServiceJson } from '../../../../wire/json/rows.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { type Exchange, plain, refuseNamespace } from '../../framework/exchange.ts'
@@ -110,21 +110,22 @@ export function callWithStaleFallback<M extends IndexedMethod>(
 }
 
 /** Empty fields are omitted: the list of a large datacenter must fit one event (sse.ts). */
-function nodeSummaryJson(node: NodeSummary, depth: Depth): string {
+export function nodeSummaryJson(node: NodeSummary, depth: Depth): string {
   const unlessEmpty = (name: string, text: string) => (text === '' ? '' : `,"${name}":${jsonText(text)}`)
-  const checks = node.Checks.map(
+  const checks = jsonItems(
+    node.Checks,
     ({ CheckID, Status, ServiceID, InstanceID }) =>
       `{"CheckID":${jsonText(CheckID)},"Status":${jsonText(Status)}${unlessEmpty('ServiceID', ServiceID)}${unlessEmpty('InstanceID', InstanceID)}}`,
   )
   const identity = `"Node":${jsonText(node.Node)}${unlessEmpty('PeerName', node.PeerName)},"Address":${jsonText(node.Address)}`
   const services = `"ServiceCount":${node.ServiceCount}${node.ServerPort === 0 ? '' : `,"ServerPort":${node.ServerPort}`}`
-  const health = `"Checks":[${checks.join(',')}],"HasPassingCheck":${node.HasPassingCheck}`
+  const health = `"Checks":[${checks}],"HasPassingCheck":${node.HasPassingCheck}`
   return atDepth(`{${identity},"Meta":${jsonTextMap(node.Meta)},${services},${health}}`, depth)
 }
 
-function nodeInfoJson(info: NodeInfo, depth: Depth): string {
-  const services = (info.Services ?? []).map(bareServiceJson).join(',')
-  const checks = (info.Checks ?? []).map(bareCheckJson).join(',')
+export function nodeInfoJson(info: NodeInfo, depth: Depth): string {
+  const services = jsonItems(info.Services ?? [], bareServiceJson)
+  const checks = jsonItems(info.Checks ?? [], bareCheckJson)
   const peer = info.PeerName ? `"PeerName":${jsonText(info.PeerName)},` : ''
   const compact = `{"ID":${jsonText(info.ID)},"Node":${jsonText(info.Node)},${peer}"Address":${jsonText(
     info.Address,
