@@ -116,6 +116,8 @@ class Scope implements WriteScope {
   readonly depends: string[] = []
   readonly changes: string[] = []
   readonly #txn: ReadTxn
+  /** The service that was added last. The checks of a registration all depend on the same. */
+  #last: { node: string; id: string } | undefined
 
   constructor(txn: ReadTxn) {
     this.#txn = txn
@@ -149,6 +151,8 @@ class Scope implements WriteScope {
 
   /** Deleting a node deletes its services, so they depend on it. */
   service(node: string, id: string, changed: boolean): void {
+    if (!changed && this.#last?.node === node && this.#last.id === id) return
+    this.#last = { node, id }
     this.node(node, false)
     this.add(`service\0${serviceKey(node, id)}`, changed)
   }

@@ -190,7 +190,10 @@ function sortedTexts(texts: Iterable<string>): string[] {
 /** What the summary of a node takes from all of its services. */
 export type NodeServicesSummary = Pick<NodeSummary, 'ServiceCount' | 'ServerPort'>
 
-export function* summarizeNodeServices(services: readonly NodeService[], slice: SliceCounter): Slices<NodeServicesSummary> {
+export function* summarizeNodeServices(
+  services: readonly NodeService[],
+  slice: SliceCounter,
+): Slices<NodeServicesSummary> {
   const owners = new Set<string>()
   let ServerPort = 0
   for (const service of services) {

@@ -37,10 +37,10 @@ import {
   metaPairs,
   nodeServiceList,
   nodeServices,
-  servicesById,
   nodes,
   serviceNodes,
   services,
+  servicesById,
 } from '../../store/catalog/catalog-reads.ts'
 import { overwriteOps } from '../../store/catalog/overwrite.ts'
 import { serviceAllowance } from '../../store/catalog/stored-nesting.ts'

@@ -71,6 +71,8 @@ export class TagCopies {
   readonly #subject: string
   /** The tags of the services that the write sets. A conditional write may leave the stored ones. */
   readonly #written = new Map<string, number>()
+  /** The same for the stored services. */
+  readonly #stored = new Map<string, number>()
   #bytes = 0
 
   constructor(txn: ReadTxn, subject: 'Registration' | 'Transaction') {
@@ -87,7 +89,8 @@ export class TagCopies {
   setCheck({ Node, ServiceID }: HealthCheck): void {
     if (ServiceID === '') return
     const key = serviceKey(Node, ServiceID)
-    this.#bytes += Math.max(this.#written.get(key) ?? 0, tagBytes(this.#txn.get('services', key)?.Service.Tags))
+    if (!this.#stored.has(key)) this.#stored.set(key, tagBytes(this.#txn.get('services', key)?.Service.Tags))
+    this.#bytes += Math.max(this.#written.get(key) ?? 0, this.#stored.get(key)!)
     if (this.#bytes <= COPIED_TAG_BYTES_MAX) return
     throw new ConsulError('too-large', `${this.#subject} too large: ${COPIED_TAGS_PROBLEM}`)
   }

@@ -119,6 +119,21 @@ suite('a registration on the shared node', () => {
     assert.deepEqual([checkIds(), cluster.store.applied], [['a', 'c'], before + 1])
   })
 
+  test('logs the tags once, and stores them once for all checks', () => {
+    const { cluster, register, checks } = setup()
+    register(request({}, [lease('a'), lease('b')]))
+    const Tags = Array.from({ length: 500 }, (_, n) => `tag-${n}`)
+    const { propose } = methods['Agentless.RegisterService'] as Write<'Agentless.RegisterService'>
+    const logged = (args: SharedServiceRequest) =>
+      JSON.stringify(cluster.store.read((txn) => propose(txn, args, WEB, cluster.env)))
+    const args = request({ Tags }, [lease('c')])
+    assert.equal(logged(args).match(/tag-499/g)!.length, 1)
+    register(args)
+    assert.deepEqual([...new Set(checks().map(({ ServiceTags }) => ServiceTags))], [Tags])
+    assert.doesNotMatch(logged(request({ Tags: [...Tags] })), /CheckID/)
+    assert.equal(logged(request({ Tags }, [], true)).match(/tag-499/g)!.length, 1)
+  })
+
   test('applies a change of only the locality', () => {
     const { register, instance, checkIds } = setup()
     register(request({}, [lease('a')]))
@@ -283,6 +298,17 @@ suite('a shared node with many instances', () => {
       const { slices } = methods[method] as Read<Method>
       assert.ok(cluster.store.read((txn) => [...slices!(txn, ALL, allowAll)].length) >= 2, method)
     }
+  })
+
+  test('returns only the instances that a filter can match, and leaves its errors to the caller', () => {
+    fill()
+    const found = (Filter: string, WithChecks: boolean) =>
+      cluster.call('Agentless.Instances', { ...ALL, Filter, WithChecks }).Instances
+    const ids = (...params: Parameters<typeof found>) =>
+      found(...params).map(({ Service, Checks }) => [Service.ID, ...Checks.map(({ CheckID }) => CheckID)].join())
+    assert.deepEqual(ids('ID == i7 and Weights.Passing == 1', false), ['i7'])
+    assert.deepEqual(ids('CheckID == c7', true), ['i7,c7'])
+    for (const invalid of ['ID ==', 'Unknown == 1']) assert.equal(found(invalid, true).length, COUNT)
   })
 
   test("does not wake a query of one instance for another service's change", () => {

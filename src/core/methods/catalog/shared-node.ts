@@ -21,6 +21,7 @@ import {
   REAP_AFTER_MS_MIN,
   withServiceDefaults,
 } from '../../../model/catalog/registration-defaults.ts'
+import { agentView } from '../../../model/catalog/service-rules.ts'
 import {
   type IndexedSharedInstances,
   type SharedInstance,
@@ -30,7 +31,6 @@ import {
   sharedCheckError,
   sharedServiceError,
 } from '../../../model/catalog/shared-node.ts'
-import { agentView } from '../../../model/catalog/service-rules.ts'
 import type { Result } from '../../../model/command.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { Found } from '../../../model/query.ts'
@@ -89,7 +89,7 @@ export function sharedNodeMethods(configured: string | undefined): Pick<MethodTa
         const [kept, removed] = args.ReplaceChecks ? [[], others] : [others, []]
         limitChecks(checks.size + kept.length)
         // A check's row has copies of its service's ID, name and tags.
-        const outdated = kept.filter((check) => !deepEqual(check, ofService(check, service)))
+        const outdated = kept.filter(outdatedBy(service))
         const written = [...checks.values(), ...outdated.map((check) => ofService(check, service))]
         return registration(txn, env, node, service, written, removed)
       },
@@ -188,15 +188,26 @@ function checkOf(txn: ReadTxn, node: string, given: HealthCheck, authorizer: Aut
   return { ...given, Node: node, Status, Output, Type: checkType(Definition), Definition }
 }
 
+/** A test for the checks whose copies differ from the service. Most share their list of tags, which is compared once. */
+function outdatedBy({ ID, Service, Tags }: NodeService): (check: HealthCheck) => boolean {
+  let equalTags = Tags
+  return ({ ServiceID, ServiceName, ServiceTags }) => {
+    if (ServiceID !== ID || ServiceName !== Service || !deepEqual(ServiceTags, equalTags)) return true
+    equalTags = ServiceTags
+    return false
+  }
+}
+
 /** Creates the node if it is missing. An existing one stays as it is, so an operator can give it other metadata. */
 function registration(
   txn: ReadTxn,
   env: Env,
   Node: string,
   Service: NodeService | null,
-  Checks: HealthCheck[],
+  written: readonly HealthCheck[],
   removed: readonly HealthCheck[] = [],
 ): Proposal {
+  const Checks = written.map(withoutTags)
   const Datacenter = env.datacenter
   const onProposed = () => env.registering?.(Checks)
   const node = { Node, Address: '', NodeMeta: { ...EXTERNAL_NODE_META }, SkipNodeUpdate: true }
@@ -210,7 +221,15 @@ function registration(
     { ...NO_TXN_OP, Service: { Verb: 'set', Node, Service: Service! } },
     ...checkOps('set', Checks),
   ]
-  return { command: { type: 'Txn', body: { Datacenter, Ops: [...checkOps('delete', removed), ...sets] } }, onProposed }
+  return {
+    command: { type: 'Txn', body: { Datacenter, Ops: [...checkOps('delete', removed.map(withoutTags)), ...sets] } },
+    onProposed,
+  }
+}
+
+/** Every server copies the tags from the service when it applies a command, so the log need not repeat them. */
+function withoutTags(check: HealthCheck): HealthCheck {
+  return { ...check, ServiceTags: null }
 }
 
 /** The index of an instance alone is that of its row, so that other instances do not end a blocking query. */

@@ -194,7 +194,10 @@ export function* nodeServices(txn: ReadTxn, nameOrId: string): Slices<Found<Inde
 }
 
 /** Turns the result of `nodeServiceList` into that of `nodeServices`. */
-export function* servicesById({ Index, NodeServices: list }: Found<IndexedNodeServiceList>): Slices<Found<IndexedNodeServices>> {
+export function* servicesById({
+  Index,
+  NodeServices: list,
+}: Found<IndexedNodeServiceList>): Slices<Found<IndexedNodeServices>> {
   if (!list.Node) return { Index, NodeServices: null }
   const Services: Record<string, NodeService> = Object.create(null)
   const slice = new SliceCounter()

@@ -31,6 +31,8 @@ type Collection = readonly string[] | Readonly<Record<string, string>>
 export class RowInterner {
   private readonly names = new Map<string, string>()
   private readonly collections = new Map<string, Collection>()
+  /** The tags of the latest check. The checks of one registration all have their service's list, which may be long. */
+  private checkTags: Record<'given' | 'interned', HealthCheck['ServiceTags']> = { given: null, interned: null }
 
   service(row: ServiceRow): ServiceRow {
     const service = row.Service
@@ -50,13 +52,15 @@ export class RowInterner {
   }
 
   check(row: HealthCheck): HealthCheck {
+    const given = row.ServiceTags
+    if (given !== this.checkTags.given) this.checkTags = { given, interned: this.collection(given) }
     return {
       ...row,
       Node: this.name(row.Node),
       Name: this.name(row.Name),
       Status: this.name(row.Status),
       ServiceName: this.name(row.ServiceName),
-      ServiceTags: this.collection(row.ServiceTags),
+      ServiceTags: this.checkTags.interned,
       Definition: shallowEqual(row.Definition, NO_DEFINITION) ? NO_DEFINITION : row.Definition,
     }
   }

@@ -111,7 +111,8 @@ async function doneWith(exchange: Exchange, serviceId: string | undefined): Prom
 function catalogCheck({ check, run }: CheckRegistration, CheckID: string): HealthCheck {
   const interval = run.Interval > 0 && { Interval: formatGoDuration(run.Interval) }
   const timeout = run.Timeout > 0 && { Timeout: formatGoDuration(run.Timeout) }
-  const stored = { ...check, ...interval, ...timeout, CheckID, Definition: definitionOf(run) }
+  // The leader takes the tags from the service.
+  const stored = { ...check, ...interval, ...timeout, CheckID, ServiceTags: null, Definition: definitionOf(run) }
   refuse(sharedCheckError(stored))
   const threshold = Math.max(run.SuccessBeforePassing, run.FailuresBeforeWarning, run.FailuresBeforeCritical)
   // An agent ignores the thresholds of a TTL check.
@@ -119,11 +120,17 @@ function catalogCheck({ check, run }: CheckRegistration, CheckID: string): Healt
   return stored
 }
 
+const BASE_NAMES = Object.keys(BASE_CHECK_SETTINGS) as (keyof CheckSettings)[]
+const ADDED_NAMES = Object.keys(ADDED_CHECK_SETTINGS) as (keyof CheckSettings)[]
+
 /** A stored definition omits the later settings if they are unset. `H2PingUseTLS` is set by default. */
-function definitionOf(given: CheckSettings): HealthCheckDefinition {
-  const run: Record<string, unknown> = { ...given, H2PingUseTLS: given.H2PING !== '' && given.H2PingUseTLS }
-  const names = [...Object.keys(BASE_CHECK_SETTINGS), ...Object.keys(ADDED_CHECK_SETTINGS).filter((name) => run[name])]
-  return { ...NO_DEFINITION, ...Object.fromEntries(names.map((name) => [name, run[name]])) }
+function definitionOf(run: CheckSettings): HealthCheckDefinition {
+  const settings: Record<string, unknown> = { ...NO_DEFINITION }
+  for (const name of BASE_NAMES) settings[name] = run[name]
+  for (const name of ADDED_NAMES) {
+    if (run[name] && (name !== 'H2PingUseTLS' || run.H2PING !== '')) settings[name] = run[name]
+  }
+  return settings as HealthCheckDefinition
 }
 
 function ownIdConflict(): HttpError {
