@@ -126,6 +126,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   ]
   const leader = openLeader(agent, { raft, pools, forwarding, dispatch, serialize, internalToken, duties })
   snapshots.afterRestore(leader.reassert)
+  monitor.onCoordinate(leader.queueCoordinate)
   const agentless = agentlessHandlers(agent, { raft, monitor, resolveToken, leader })
   dispatch.register(
     serverHandlers(agent, { raft, pools, forwarding, acls, rpc, leader, peering, agentless }),

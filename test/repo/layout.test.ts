@@ -43,7 +43,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   'core/xds': ['base', 'model', 'core/mesh', 'core/dns', 'core/discovery-chain', 'core/filter'],
   'core/mesh': ['base', 'model', 'core/acl'],
   'core/leader': ['base', 'model', 'core/store', 'core/gossip', 'core/mesh'],
-  'core/agentless': ['base', 'model', 'core/store', 'core/acl', 'core/local', 'core/methods'],
+  'core/agentless': ['base', 'model', 'core/store', 'core/gossip', 'core/acl', 'core/local', 'core/methods'],
   'core/peering': ['base', 'model', 'core/store', 'core/mesh', 'core/discovery-chain'],
   'wire/msgpack': ['base'],
   'wire/json': ['base', 'model'],

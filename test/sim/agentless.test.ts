@@ -56,6 +56,7 @@ suite('under all faults', () => {
         model.addChecker(name, { isServer: model.random.int(3) > 0, settings: { CriticalThreshold } })
       addMany(model, 'lease', 10)
       addMany(model, 'probe', 10, { periodMs: pick(model, [1_000, 3_000]) })
+      addMany(model, 'ping', 6)
       model.run(100)
       const backups = [model.save()]
       try {
@@ -396,19 +397,6 @@ suite('external checks', () => {
     model.register({ ...plain, meta: { 'external-node': 'true' } })
     model.run(3_500)
     assert.deepEqual(checkersOf([plain]), ['default'])
-  })
-
-  test('each leader warns once of nodes that ask for pings', () => {
-    const model = new AgentlessModel(1)
-    withServers(model)
-    model.run(1_000)
-    addMany(model, 'probe', 2, { meta: { 'external-node': 'true', 'external-probe': 'true' } })
-    const warnings = () => model.logs.filter((message) => message.includes('external-probe')).length
-    model.run(1_000)
-    assert.equal(warnings(), 1)
-    model.elect()
-    model.run(1_000)
-    assert.equal(warnings(), 2)
   })
 
   test('stand down while a consul-esm is healthy', () => {

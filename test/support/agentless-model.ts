@@ -15,7 +15,12 @@ import { memoryRows } from '../../src/core/store/engine/memory.ts'
 import { drain } from '../../src/core/store/engine/slices.ts'
 import { checkKey } from '../../src/core/store/engine/tables.ts'
 import { makeStore } from '../../src/core/store/store.ts'
-import { type CheckerSettings, EXTERNAL_NODE_META } from '../../src/model/catalog/agentless.ts'
+import {
+  type CheckerSettings,
+  EXTERNAL_NODE_META,
+  NODE_PROBE_CHECK,
+  NODE_PROBE_DEFAULTS,
+} from '../../src/model/catalog/agentless.ts'
 import type { ProbeResult } from '../../src/model/catalog/check-settings.ts'
 import { type HealthCheck, NO_DEFINITION } from '../../src/model/catalog/health.ts'
 import type { Command, Result } from '../../src/model/command.ts'
@@ -24,17 +29,19 @@ import { decodeCommand, encodeCommand } from '../../src/wire/raft/command.ts'
 import { aCheck, aRegistration, aService } from './cluster.ts'
 
 export const STEP_MS = 10
-const EPOCH = 1_800_000_000_000
+export const RTT_MS = 40
+export const EPOCH = 1_800_000_000_000
 const SETTINGS: CheckerSettings = {
   NodeMeta: EXTERNAL_NODE_META,
   PassingThreshold: 0,
   CriticalThreshold: 0,
   ESMService: 'consul-esm',
+  NodeProbes: { ...NODE_PROBE_DEFAULTS, IntervalMs: 3_000, ReconnectTimeoutMs: 20_000 },
 }
 
 export interface Instance {
   name: string
-  kind: 'lease' | 'probe'
+  kind: 'lease' | 'probe' | 'ping'
   /** The TTL or the interval. */
   periodMs: number
   deregisterAfterMs: number
@@ -68,6 +75,7 @@ export interface CheckerNode {
   /** It reaches the leader, but no target. */
   isIsolated: boolean
   refuses: (instance: Instance) => boolean
+  canPing: boolean
 }
 
 interface Entry {
@@ -84,6 +92,7 @@ export class AgentlessModel {
   /** The monitor's commands that were applied, and those among them that found a row changed. */
   writes = 0
   conflicts = 0
+  coordinateUpdates = 0
   now = 0
   hasLeader = true
   pausedUntil = 0
@@ -120,6 +129,7 @@ export class AgentlessModel {
       descriptorsMax: Infinity,
       isIsolated: false,
       refuses: () => false,
+      canPing: true,
     }
     const checker = { name, ...defaults, ...options, settings } as CheckerNode
     this.checkers.push(checker)
@@ -155,6 +165,11 @@ export class AgentlessModel {
 
   register({ name, kind, periodMs, deregisterAfterMs, meta, definition, service }: Instance, Status = 'passing'): void {
     if (!this.hasLeader) return
+    if (kind === 'ping') {
+      const NodeMeta = { 'external-probe': 'true', ...meta }
+      const Service = aService({ ID: 's', Service: 'web' })
+      return this.propose({ type: 'Register', body: aRegistration({ Node: name, Address: name, NodeMeta, Service }) })
+    }
     const period = periodMs * NANOS_PER_MS
     const Definition = {
       ...NO_DEFINITION,
@@ -176,8 +191,8 @@ export class AgentlessModel {
     this.#log.push({ command })
   }
 
-  check({ name }: Instance): HealthCheck | undefined {
-    return this.store.read((txn) => txn.get('checks', checkKey(name, 'c')))
+  check({ name, kind }: Instance): HealthCheck | undefined {
+    return this.store.read((txn) => txn.get('checks', checkKey(name, kind === 'ping' ? NODE_PROBE_CHECK : 'c')))
   }
 
   status() {
@@ -300,6 +315,10 @@ export class AgentlessModel {
 
   #perform(effect: MonitorEffect): void {
     if (effect.kind === 'log') return void this.logs.push(effect.message)
+    if (effect.kind === 'coordinate') {
+      this.coordinateUpdates += 1
+      return this.propose({ type: 'CoordinateBatchUpdate', body: [effect.coordinate] })
+    }
     if (effect.kind === 'answer') {
       const settle = this.#tickets.get(effect.ticket)!
       this.#tickets.delete(effect.ticket)
@@ -322,16 +341,16 @@ export class AgentlessModel {
     this.writes += 1
     if (changes.length === 0) this.conflicts += 1
     for (const { table, before, after } of changes)
-      if (table === 'checks') this.#verify(before as HealthCheck, after as HealthCheck | undefined)
+      if (table === 'checks') this.#verify(before as HealthCheck | undefined, after as HealthCheck | undefined)
     settle(result)
   }
 
-  #verify(before: HealthCheck, after: HealthCheck | undefined): void {
-    const instance = this.instances.get(before.Node)!
+  #verify(before: HealthCheck | undefined, after: HealthCheck | undefined): void {
+    const instance = this.instances.get((before ?? after)!.Node)!
     const at = `${instance.name} at ${this.now} ms`
     if (after === undefined) return assert.ok(instance.isGone, `removed the live instance ${at}`)
     if (after.Status === 'passing' && instance.isUp && !this.areClientsCutOff) instance.mayFail = false
-    if (after.Status !== 'critical' || before.Status === 'critical') return
+    if (after.Status !== 'critical' || before?.Status === 'critical') return
     if (after.Output.startsWith('TTL expired'))
       assert.ok(this.now >= instance.renewedAt + instance.periodMs, `expired early: ${at}`)
     assert.ok(instance.mayFail, `failed the healthy instance ${at}: ${after.Output}`)
@@ -344,7 +363,7 @@ export class AgentlessModel {
     for (const effect of core.take()) {
       if (effect.kind === 'poll') this.#poll(checker, effect)
       if (effect.kind !== 'probe') continue
-      const instance = this.instances.get(effect.job.Definition.TCP)!
+      const instance = this.instances.get(effect.job.Ping || effect.job.Definition.TCP)!
       const result = probe(checker, instance)
       if (!result.refused) instance.probes.push({ at: this.now, by: checker.name })
       const finish = () => core.step(this.now, { kind: 'result', attempt: effect.attempt, result })
@@ -358,7 +377,7 @@ export class AgentlessModel {
     if (checker.state === 'partitioned') return
     this.#later('leader', () => {
       if (!this.hasLeader || this.random.float() < this.loss) return fail()
-      const reply = this.#monitor.poll(this.now, { Node, Server, Instance, Settings, ...progress })
+      const reply = this.#monitor.poll(this.now, EPOCH + this.now, { Node, Server, Instance, Settings, ...progress })
       if (this.random.float() < this.loss) return fail()
       this.#later(checker, () => core.step(this.now, { kind: 'reply', poll, reply }))
     })
@@ -366,7 +385,9 @@ export class AgentlessModel {
 }
 
 function probe(checker: CheckerNode, instance: Instance): ProbeResult {
+  if (instance.kind === 'ping' && !checker.canPing)
+    return { status: 'critical', output: 'no permission', refused: true, unable: true }
   if (checker.refuses(instance)) return { status: 'critical', output: 'not allowed', refused: true }
   if (checker.isIsolated) return { status: 'critical', output: 'timeout' }
-  return instance.isUp ? { status: 'passing', output: 'ok' } : { status: 'critical', output: 'refused' }
+  return instance.isUp ? { status: 'passing', output: 'ok', rttMs: RTT_MS } : { status: 'critical', output: 'refused' }
 }

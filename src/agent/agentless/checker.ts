@@ -4,8 +4,9 @@ import { deepEqual } from '../../base/deep-equal.ts'
 import type { Disposables } from '../../base/disposables.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { uuid } from '../../base/random.ts'
+import type { Millis } from '../../base/units.ts'
 import { CheckerCore, type Progress } from '../../core/agentless/checker.ts'
-import { networkProbe } from '../../core/agentless/definition.ts'
+import { networkProbe, timeoutMs } from '../../core/agentless/definition.ts'
 import { truncated } from '../../core/local/checks.ts'
 import { drive } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
@@ -22,6 +23,7 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 const OUTPUT_HEAD_BYTES = 512
 /** Errors that last for less than this are usual during an election. */
 const QUIET_MS = 3_000
+const PING_WARNING_INTERVAL_MS = 3_600_000
 
 export interface CheckerDeps {
   config: Pick<
@@ -65,6 +67,7 @@ function runChecker({ config, host }: CheckerDeps, cluster: Cluster, checks: Ext
   const identity = { Datacenter, Node, Server, Instance: uuid(host.random), Settings: checks.settings }
   const pending = new Map<number, AbortController>()
   let outage: { since: number; logged: string } | undefined
+  let pingWarningAt = -Infinity
 
   const driven = drive(new CheckerCore(host.now(), checks.perSecondMax, descriptorLimit()), host, (effect) => {
     if (effect.kind === 'abandon') pending.get(effect.id)?.abort()
@@ -103,11 +106,14 @@ function runChecker({ config, host }: CheckerDeps, cluster: Cluster, checks: Ext
     // A server reads its token from its own state.
     if (isDenied && Server && checks.token === '')
       return log.warn('cannot run external checks until this server has caught up with the leader')
-    const advice = isDenied ? ': set proconsul.external_checks.token to one that may write all nodes and services' : ''
+    const advice = isDenied
+      ? ': set proconsul.external_checks.token to one that may write all nodes and services, and the keys of a kv_path that is set'
+      : ''
     log.error(`cannot run external checks${advice}`, { error: message })
   }
 
-  async function run({ Definition }: ProbeJob, signal: AbortSignal): Promise<ProbeResult> {
+  async function run({ Definition, Ping }: ProbeJob, signal: AbortSignal): Promise<ProbeResult> {
+    if (Ping !== '') return ping(Ping, timeoutMs(Definition), signal)
     const probe = networkProbe(Definition, checkOutputMaxSize)
     if (probe === undefined) return { status: 'critical', output: 'this kind of check is not supported', refused: true }
     probes.add(1)
@@ -115,6 +121,17 @@ function runChecker({ config, host }: CheckerDeps, cluster: Cluster, checks: Ext
     const result = await host.probe({ ...probe, ...tls, networks }, signal)
     if (config.discardCheckOutput && !result.refused) return { ...result, output: '' }
     return { ...result, output: truncated(result.output, checkOutputMaxSize + OUTPUT_HEAD_BYTES) }
+  }
+
+  async function ping(address: string, timeout: Millis, signal: AbortSignal): Promise<ProbeResult> {
+    probes.add(1)
+    const result = await host.probe({ kind: 'icmp', address, timeout, networks }, signal)
+    if (result.unable && host.now() >= pingWarningAt) {
+      pingWarningAt = host.now() + PING_WARNING_INTERVAL_MS
+      log.warn('cannot ping nodes with external-probe: leaving them to other checkers', { error: result.output })
+    }
+    // The leader has fixed texts for the other results.
+    return result.refused ? result : { ...result, output: '' }
   }
 
   log.info('running external checks', { allowed_networks: checks.allowedNetworks.join(',') })

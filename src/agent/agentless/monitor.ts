@@ -12,6 +12,7 @@ import type { Env } from '../../core/methods/table.ts'
 import { drive } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
 import type { PollReply, PollRequest } from '../../model/catalog/agentless.ts'
+import type { NodeCoordinate } from '../../model/catalog/coordinate.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { LEASES_TAG } from '../../model/features.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -41,6 +42,8 @@ export interface RunningMonitor extends Duty {
   renewSteady(key: string, status: string, authorizer: Authorizer): boolean
   poll(request: PollRequest): PollReply
   reportContext(): ReportContext
+  /** Sets the receiver of the coordinates of pinged nodes. */
+  onCoordinate(queue: (coordinate: NodeCoordinate) => void): void
 }
 
 export function openMonitor({ config, host, disposables }: MonitorDeps, components: Components): RunningMonitor {
@@ -53,11 +56,13 @@ export function openMonitor({ config, host, disposables }: MonitorDeps, componen
   const renewals = host.metrics.counter('agentless.renewals')
   let lastTicket = 0
   let isLeading = false
+  let queueCoordinate: ((coordinate: NodeCoordinate) => void) | undefined
   /** Why the write that is being settled has failed. */
   let failure: unknown
 
   const driven = drive(core, host, (effect: MonitorEffect) => {
     if (effect.kind === 'log') return log[effect.level](effect.message, effect.fields)
+    if (effect.kind === 'coordinate') return queueCoordinate?.(effect.coordinate)
     if (effect.kind === 'answer') {
       const waiter = waiting.get(effect.ticket)!
       waiting.delete(effect.ticket)
@@ -130,9 +135,12 @@ export function openMonitor({ config, host, disposables }: MonitorDeps, componen
     },
     poll(request) {
       tenure()
-      const reply = core.poll(host.now(), request)
+      const reply = core.poll(host.now(), host.date(), request)
       driven.flush()
       return reply
+    },
+    onCoordinate(queue) {
+      queueCoordinate = queue
     },
     reportContext: () => ({
       tenure: tenure(),

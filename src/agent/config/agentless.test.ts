@@ -32,13 +32,22 @@ test("a checker has consul-esm's defaults", () => {
     PassingThreshold: 0,
     CriticalThreshold: 0,
     ESMService: 'consul-esm',
+    NodeProbes: {
+      IntervalMs: 10_000,
+      ReconnectTimeoutMs: 72 * 3_600_000,
+      KVPath: 'consul-esm/',
+      UpdatesCoordinates: true,
+    },
   })
+  assert.equal(load(checker({ kv_path: 'esm' })).config.externalChecks?.settings.NodeProbes.KVPath, 'esm/')
 })
 
 test('a bad value is refused with its key', () => {
   assert.match(loadError(checker({ allowed_networks: ['10.0.0.1'] })), /allowed_networks: invalid network "10.0.0.1"/)
   assert.match(loadError(checker({ passing_threshold: -1 })), /passing_threshold must be at least 0/)
   assert.match(loadError(checker({ max_per_second: 0 })), /max_per_second must be at least 1/)
+  assert.match(loadError(checker({ node_probe_interval: '10ms' })), /node_probe_interval must be at least 1s/)
+  assert.match(loadError(checker({ node_reconnect_timeout: '0s' })), /node_reconnect_timeout must be at least 1s/)
   assert.match(loadError(checker({ ca_file: '/missing.pem' })), /\/missing.pem/)
   assert.match(loadError(server({ agentless: { pause_percent: 101 } })), /pause_percent must be from 0 to 100/)
   assert.match(loadError(server({ agentless: { agent_api: true, node_name: 'HOST' } })), /a name that no agent has/)

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { NO_DEFINITION } from '../../model/catalog/health.ts'
 import { CheckerCore, type CheckerEffect } from './checker.ts'
 
-const JOB = { ID: 1, DelayMs: 0, Cost: 1, Definition: NO_DEFINITION, KnownStatus: 'passing' }
+const JOB = { ID: 1, DelayMs: 0, Cost: 1, Definition: NO_DEFINITION, Ping: '', KnownStatus: 'passing' }
 
 /** Starts a checker that runs one job. */
 function running() {

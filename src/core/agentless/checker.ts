@@ -144,14 +144,15 @@ export class CheckerCore implements Core<CheckerInput, CheckerEffect> {
     this.#pollAt = now + backoffMs(BACKOFF, ++this.#failures)
   }
 
-  #record(now: Instant, attempt: number, { status, output, refused }: ProbeResult): void {
+  #record(now: Instant, attempt: number, { status, output, refused, unable, rttMs }: ProbeResult): void {
     const job = this.#running.get(attempt)
     if (job === undefined) return
     this.#running.delete(attempt)
     this.#jobs.delete(job.ID)
     const Refused = refused === true
     const OutputOmitted = status === job.KnownStatus && !Refused
-    this.#reports.push({ ID: job.ID, Status: status, Output: OutputOmitted ? '' : output, OutputOmitted, Refused })
+    const outcome = { Status: status, Refused, Unable: unable === true, RttMs: rttMs ?? 0 }
+    this.#reports.push({ ID: job.ID, Output: OutputOmitted ? '' : output, OutputOmitted, ...outcome })
     if (OutputOmitted) return
     this.#hasNews = true
     if (this.#failures === 0) this.#pollAt = Math.min(this.#pollAt, now + PROMPT_MS)

@@ -48,7 +48,7 @@ export function probeCost(definition: HealthCheckDefinition, bytes: number): num
   return (hasTls ? TLS_COST : 1) + Math.floor(bytes / BYTES_PER_COST)
 }
 
-export type NetworkProbe = Exclude<Probe, { kind: 'script' | 'docker' | 'os_service' }>
+export type NetworkProbe = Exclude<Probe, { kind: 'script' | 'docker' | 'os_service' | 'icmp' }>
 
 /** Copies only the fields of network probes, so that no definition can start a process. */
 export function networkProbe(definition: HealthCheckDefinition, outputMax: number): NetworkProbe | undefined {

@@ -1,6 +1,8 @@
 /** What the parts of the leader's monitor share: its settings, its effects, and the record of a watched check. */
 import type { Fields } from '../../base/log.ts'
-import type { Millis } from '../../base/units.ts'
+import type { Index, Millis, WallMs } from '../../base/units.ts'
+import type { NodeProbeSettings } from '../../model/catalog/agentless.ts'
+import type { NodeCoordinate } from '../../model/catalog/coordinate.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { Command } from '../../model/command.ts'
 import type { Store } from '../store/store.ts'
@@ -22,6 +24,7 @@ export type MonitorEffect =
   | { kind: 'propose'; id: number; command: Command }
   /** The outcome of a renewal that had to wait. `retry`: its check has changed. */
   | { kind: 'answer'; ticket: number; outcome: 'renewed' | 'retry' | 'failed' }
+  | { kind: 'coordinate'; coordinate: NodeCoordinate }
   | { kind: 'log'; level: 'info' | 'warn'; message: string; fields: Fields }
 
 export interface MonitorContext {
@@ -31,12 +34,35 @@ export interface MonitorContext {
   log(level: 'info' | 'warn', message: string, fields?: Fields): void
 }
 
+/** A decision about a watched check. */
+export type Change =
+  /** `failedAt` is the time of a ping that has failed. */
+  | { kind: 'status'; status: string; output: string; failedAt?: WallMs | undefined }
+  /** Removes its service, or the node of a ping. */
+  | { kind: 'deregister' }
+  /** The node is no longer pinged. */
+  | { kind: 'forget' }
+
+/** The part of a watched check that only the ping of a node has. */
+export interface NodeProbe {
+  readonly address: string
+  /** The node's `CreateIndex`. */
+  readonly nodeIndex: Index
+  /** Those of its checkers when it was last due. */
+  settings: NodeProbeSettings
+  /** The stored start of its failure. */
+  failedAt: MonitorTime | undefined
+  /** From then on, a result may move its coordinate. */
+  coordinateAt: MonitorTime | undefined
+}
+
 export interface Watched {
   readonly key: string
   /** The stored row. */
   check: HealthCheck
   /** The TTL, or the interval. */
-  readonly periodMs: Millis
+  periodMs: Millis
+  readonly ping?: NodeProbe | undefined
   /** Since when this leader has seen it critical. */
   criticalSince: MonitorTime | undefined
   /** The last renewal or result. */

@@ -4,13 +4,15 @@
  */
 import type { Core, Tick } from '../../base/core.ts'
 import type { Instant, Millis, WallMs } from '../../base/units.ts'
-import type { PollReply, PollRequest } from '../../model/catalog/agentless.ts'
+import { NODE_PROBE_CHECK, type PollReply, type PollRequest } from '../../model/catalog/agentless.ts'
+import type { Node } from '../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import type { Tables } from '../store/engine/rows.ts'
 import { checkKey } from '../store/engine/tables.ts'
 import type { Change } from '../store/store.ts'
 import type { MonitorContext, MonitorEffect, MonitorSettings, MonitorTime } from './messages.ts'
+import { asksForProbe } from './node-probes.ts'
 import { Tenure } from './tenure.ts'
 import type { WriteOutcome } from './writes.ts'
 
@@ -71,7 +73,8 @@ export class AgentlessMonitor implements Core<MonitorInput, MonitorEffect> {
         for (const change of input.changes) {
           if (change.table === 'checks') tenure?.changed(time, change.key, change.after as HealthCheck | undefined)
           else if (isRename(change)) tenure?.leases?.renamed()
-          if (change.table === 'nodes' && change.after) tenure?.nodeChanged(change.after as Tables['nodes'])
+          const node = tenure?.probes && pingedNode(change)
+          if (node !== undefined) tenure!.nodeChanged(time, node, 'registered')
         }
         return
       case 'registering':
@@ -99,8 +102,8 @@ export class AgentlessMonitor implements Core<MonitorInput, MonitorEffect> {
   }
 
   /** Call only while leading. */
-  poll(now: Instant, request: PollRequest): PollReply {
-    return this.#tenure!.poll(this.time(now), request)
+  poll(now: Instant, date: WallMs, request: PollRequest): PollReply {
+    return this.#tenure!.poll(this.time(now), date, request)
   }
 
   take(): MonitorEffect[] {
@@ -133,6 +136,14 @@ export class AgentlessMonitor implements Core<MonitorInput, MonitorEffect> {
     this.#tenure?.stop()
     this.#tenure = undefined
   }
+}
+
+/** The name of the node whose ping a change may start, alter or end. */
+function pingedNode({ table, key, before, after }: Change): string | undefined {
+  if (table === 'nodes') return ([after, before] as (Node | undefined)[]).find((row) => row && asksForProbe(row))?.Node
+  if (table !== 'checks') return undefined
+  const { Node } = (after ?? before) as HealthCheck
+  return key === checkKey(Node, NODE_PROBE_CHECK) ? Node : undefined
 }
 
 function isRename({ table, before, after }: Change): boolean {

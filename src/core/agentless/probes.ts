@@ -3,7 +3,8 @@
  * no state, and a handover loses none. All work happens in polls: without a checker there is nothing to do.
  */
 import { Deadlines } from '../../base/deadlines.ts'
-import type { Millis } from '../../base/units.ts'
+import type { Fields } from '../../base/log.ts'
+import type { Millis, WallMs } from '../../base/units.ts'
 import {
   NOT_RUN_YET,
   type PollReply,
@@ -16,9 +17,18 @@ import { checkKey, fold, nodeKey } from '../store/engine/tables.ts'
 import { Checker, choose, hasHealthyInstance, WITNESS_WAIT_MS } from './checkers.ts'
 import { approximateBytes, DEFINITION_BYTES_MAX, probeCost, timeoutMs } from './definition.ts'
 import { JobQueue, type Queued } from './job-queue.ts'
-import type { MonitorContext, MonitorTime, Watched } from './messages.ts'
+import type { MonitorContext, MonitorTime, NodeProbe, Watched } from './messages.ts'
+import {
+  ALIVE,
+  failureStart,
+  movedCoordinate,
+  PING_DEFINITION,
+  prevailing,
+  takeCoordinateTurn,
+  UNREACHABLE,
+} from './node-probes.ts'
 import { type Origin, Reaper } from './reaper.ts'
-import { Tally } from './verdicts.ts'
+import { Tally, type Thresholds } from './verdicts.ts'
 import { fraction, hash, nextOutputAt, watch } from './watched.ts'
 import type { Writes } from './writes.ts'
 
@@ -33,9 +43,17 @@ const JOB_BYTES_MAX = 512 << 10
 const LOST_AFTER_MS: Millis = 5_000
 /** How long a check stays with the checker that reached its target after another had failed to. */
 const PIN_MS: Millis = 300_000
+/** How long a checker that could not send a ping is passed over. */
+const UNABLE_MS: Millis = 300_000
 const WARNING_INTERVAL_MS: Millis = 60_000
 const LATE =
   'external checks run late: add checkers, raise their max_per_second, or lengthen the intervals of these checks'
+const CANNOT_PING = 'no checker can ping a node with external-probe: its check keeps its status'
+/** All pings share one turn, so that thousands of nodes delay no service's checks. */
+const PING_GROUP = 'node probes'
+/** As in consul-esm, thresholds do not apply to pings. */
+const NO_THRESHOLDS: Thresholds = { PassingThreshold: 0, CriticalThreshold: 0 }
+const INABILITY_LENGTH_MAX = 256
 const TOO_LARGE = `not run: an external check's URL, headers and body are limited to ${DEFINITION_BYTES_MAX >> 10} KiB`
 
 export interface ExternalCheck extends Watched, Queued {
@@ -57,6 +75,10 @@ export interface ExternalCheck extends Watched, Queued {
   /** The checkers that may not contact its target. */
   refusedBy: Set<Checker<ExternalCheck>> | undefined
   isRefused: boolean
+  /** Why one of those could not send it, and when it is asked again. */
+  inability: { reason: string; until: MonitorTime } | undefined
+  /** That reason, while no checker runs it. */
+  problem: string | undefined
 }
 
 export class Probes {
@@ -72,8 +94,11 @@ export class Probes {
   /** The queues of checkers that were relieved. They can hold most checks, so each poll reassigns a part. */
   readonly #orphans: JobQueue<ExternalCheck>[] = []
   #selected = 0
+  #pings = 0
+  /** The wall clock minus the monitor's, at the last poll. */
+  #clockOffsetMs: Millis = 0
   #lastJobId = 0
-  #warnedAt: MonitorTime = -Infinity
+  readonly #warnedAt = new Map<string, MonitorTime>()
 
   constructor(now: MonitorTime, epoch: string, context: MonitorContext, writes: Writes) {
     this.#startedAt = now
@@ -92,14 +117,15 @@ export class Probes {
     return this.#checks.get(key)
   }
 
-  add(now: MonitorTime, key: string, row: HealthCheck, origin: Origin): void {
-    const bytes = approximateBytes(row.Definition)
+  add(now: MonitorTime, key: string, row: HealthCheck, origin: Origin, ping?: NodeProbe): void {
+    const bytes = approximateBytes(ping ? PING_DEFINITION : row.Definition)
     const check: ExternalCheck = {
       ...watch(now, key, row, this.#context.settings),
+      ping,
       hash: hash(key),
       bytes,
-      group: row.ServiceID === '' ? `node ${fold(row.Node)}` : `service ${fold(row.ServiceName)}`,
-      cost: probeCost(row.Definition, bytes),
+      group: ping ? PING_GROUP : groupOf(row),
+      cost: ping ? 1 : probeCost(row.Definition, bytes),
       tally: new Tally(),
       startAt: now,
       holder: undefined,
@@ -111,7 +137,10 @@ export class Probes {
       pin: undefined,
       refusedBy: undefined,
       isRefused: false,
+      inability: undefined,
+      problem: undefined,
     }
+    if (ping !== undefined) this.#pings += 1
     this.#checks.set(key, check)
     this.#findActive(now, check, origin)
     this.#schedule(check, origin === 'found' ? nextSlot(check, now) : now)
@@ -121,8 +150,10 @@ export class Probes {
   update(now: MonitorTime, key: string, row: HealthCheck): void {
     const check = this.#checks.get(key)!
     if (check.check.Status !== row.Status) check.tally.reset()
+    const origin = check.check.Status === '' ? 'registered' : 'changed'
     check.check = row
-    if (check.isCovered) this.reaper.observe(now, check, 'changed')
+    this.#readFailure(check)
+    if (check.isCovered) this.reaper.observe(now, check, origin)
   }
 
   delete(key: string): void {
@@ -133,9 +164,11 @@ export class Probes {
     this.#release(check)
     this.reaper.forget(check)
     if (check.isSelected) this.#selected -= 1
+    if (check.ping !== undefined) this.#pings -= 1
   }
 
-  poll(now: MonitorTime, request: PollRequest): PollReply {
+  poll(now: MonitorTime, date: WallMs, request: PollRequest): PollReply {
+    this.#clockOffsetMs = date - now
     const checker = this.#admit(now, request)
     this.tick(now)
     if (request.Epoch === this.#epoch) for (const report of request.Reports) this.#judge(now, checker, report)
@@ -202,7 +235,10 @@ export class Probes {
         continue
       }
       const willing = active.filter((each) => !check.refusedBy?.has(each))
-      if (willing.length === 0) check.refusedBy = undefined
+      if (willing.length === 0 || now >= (check.inability?.until ?? Infinity)) {
+        check.refusedBy = undefined
+        check.inability = undefined
+      }
       const { pin, tally } = check
       const isPinned = pin !== undefined && now < pin.until && willing.includes(pin.checker)
       const chosen = isPinned ? pin.checker : choose(willing.length > 0 ? willing : active, check.hash, tally.failedAt)
@@ -216,15 +252,21 @@ export class Probes {
     const jobs: ProbeJob[] = []
     let bytes = 0
     for (const check of queue.start(Capacity, Slots, () => ++this.#lastJobId)) {
-      const { Definition, Status, Output } = check.check
+      const { Status, Output } = check.check
+      const Definition = check.ping ? PING_DEFINITION : check.check.Definition
+      const Ping = check.ping?.address ?? ''
       const DelayMs = Math.max(0, Math.ceil(check.startAt - now))
       const needsOutput = Output === '' || Output === NOT_RUN_YET || check.isRefused || now >= check.outputAt
       this.#timers.set(check, now + DelayMs + timeoutMs(Definition) + LOST_AFTER_MS)
-      jobs.push({ ID: check.jobId, DelayMs, Cost: check.cost, Definition, KnownStatus: needsOutput ? '' : Status })
-      if (isLate(now, check) && now >= this.#warnedAt + WARNING_INTERVAL_MS) {
-        this.#warnedAt = now
-        this.#context.log('warn', LATE, { of: check.group, checker: name, waiting: queue.waiting })
-      }
+      jobs.push({
+        ID: check.jobId,
+        DelayMs,
+        Cost: check.cost,
+        Definition,
+        Ping,
+        KnownStatus: needsOutput ? '' : Status,
+      })
+      if (isLate(now, check)) this.#warn(now, LATE, { of: check.group, checker: name, waiting: queue.waiting })
       bytes += check.bytes
       if (jobs.length === JOBS_MAX || bytes >= JOB_BYTES_MAX) break
     }
@@ -253,16 +295,20 @@ export class Probes {
     check: ExternalCheck,
     checker: Checker<ExternalCheck>,
     others: Checker<ExternalCheck>[],
-    { Status, Output, OutputOmitted }: ProbeReport,
+    report: ProbeReport,
   ): Millis {
-    const { tally, check: row } = check
+    const { tally, check: row, ping } = check
+    const { Status, Output, OutputOmitted } = ping ? withPingOutput(report) : report
     check.lastRunner = checker.name
+    check.problem = undefined
+    this.#readFailure(check)
+    if (Status === 'passing') this.#moveCoordinate(now, check, report)
     if (Status === 'critical') check.pin = undefined
     else if (tally.failedAt !== undefined) check.pin = { checker, until: now + PIN_MS }
     const expectsOthers =
       now - this.#startedAt < WITNESS_WAIT_MS ||
       others.some(({ lastSeenAt, isStandingDown }) => !isStandingDown && now - lastSeenAt < WITNESS_WAIT_MS)
-    const verdict = tally.add(row.Status, Status, checker.name, checker.settings, !expectsOthers)
+    const verdict = tally.add(row.Status, Status, checker.name, ping ? NO_THRESHOLDS : checker.settings, !expectsOthers)
     if (verdict === 'unconfirmed') return others.some(({ isActive }) => isActive) ? 0 : WITNESS_WAIT_MS / 5
     // Someone else has changed the status since the job was handed out.
     if (verdict === 'change' && OutputOmitted) return 0
@@ -270,7 +316,7 @@ export class Probes {
       this.#writes.add(check, { kind: 'deregister' })
     } else if (verdict === 'change' || (verdict === 'same' && !OutputOmitted)) {
       check.isRefused = false
-      this.#write(now, check, Status, Output)
+      this.#write(now, check, Status, Output, Status === 'critical' ? now + this.#clockOffsetMs : undefined)
     }
     return Infinity
   }
@@ -281,13 +327,19 @@ export class Probes {
     check: ExternalCheck,
     checker: Checker<ExternalCheck>,
     others: Checker<ExternalCheck>[],
-    { Output }: ProbeReport,
+    { Output, Unable }: ProbeReport,
   ): Millis {
     check.refusedBy ??= new Set()
     check.refusedBy.add(checker)
+    if (Unable) check.inability ??= { reason: Output.slice(0, INABILITY_LENGTH_MAX), until: now + UNABLE_MS }
     if (others.some(({ isActive }) => isActive)) return 0
     if (now - this.#startedAt < WITNESS_WAIT_MS) return WITNESS_WAIT_MS / 5
     check.criticalSince &&= now
+    check.problem = check.inability?.reason
+    if (check.problem !== undefined) {
+      this.#warn(now, CANNOT_PING, { node: check.check.Node, error: check.problem })
+      return Infinity
+    }
     // The failure of the only checker with that network is no news about the instance.
     const status = others.some(({ name }) => name === check.lastRunner) ? check.check.Status : 'critical'
     // The output may name a different address each time.
@@ -297,9 +349,28 @@ export class Probes {
     return Infinity
   }
 
-  #write(now: MonitorTime, check: ExternalCheck, status: string, output: string): void {
+  #write(now: MonitorTime, check: ExternalCheck, status: string, output: string, failedAt?: WallMs): void {
     check.outputAt = nextOutputAt(now, check.key, this.#context.settings)
-    this.#writes.add(check, { kind: 'status', status, output })
+    this.#writes.add(check, { kind: 'status', status, output, failedAt })
+  }
+
+  #warn(now: MonitorTime, message: string, fields: Fields): void {
+    if (now < (this.#warnedAt.get(message) ?? -Infinity) + WARNING_INTERVAL_MS) return
+    this.#warnedAt.set(message, now)
+    this.#context.log('warn', message, fields)
+  }
+
+  #readFailure({ check, ping }: ExternalCheck): void {
+    if (ping === undefined) return
+    const date = this.#context.state.read((txn) => failureStart(txn, check, ping))
+    ping.failedAt = date === undefined ? undefined : date - this.#clockOffsetMs
+  }
+
+  #moveCoordinate(now: MonitorTime, check: ExternalCheck, { ID, RttMs }: ProbeReport): void {
+    if (check.ping === undefined || !takeCoordinateTurn(now, check.ping, this.#pings, fraction(~check.hash))) return
+    const sample = { node: check.check.Node, checker: check.lastChecker, rttMs: RttMs, seed: check.hash ^ ID }
+    const coordinate = this.#context.state.read((txn) => movedCoordinate(txn, sample))
+    if (coordinate !== undefined) this.#context.emit({ kind: 'coordinate', coordinate })
   }
 
   /** The checkers, active or not, whose settings select the check's node. An agent runs its own checks. */
@@ -318,6 +389,14 @@ export class Probes {
     this.#selected += Number(eligible.length > 0) - Number(check.isSelected)
     check.isSelected = eligible.length > 0
     check.isCovered = active.length > 0
+    if (check.ping !== undefined) {
+      if (eligible.length > 0)
+        check.ping.settings = prevailing(
+          (check.isCovered ? active : eligible).map(({ settings }) => settings.NodeProbes),
+        )
+      check.periodMs = check.ping.settings.IntervalMs
+      this.#readFailure(check)
+    }
     if (check.isCovered) this.reaper.observe(now, check, origin)
     else this.reaper.forget(check)
     return active
@@ -353,6 +432,14 @@ export class Probes {
       this.#schedule(check, check.startAt)
     }
   }
+}
+
+function groupOf({ Node, ServiceID, ServiceName }: HealthCheck): string {
+  return ServiceID === '' ? `node ${fold(Node)}` : `service ${fold(ServiceName)}`
+}
+
+function withPingOutput(report: ProbeReport): ProbeReport {
+  return { ...report, Output: report.Status === 'critical' ? UNREACHABLE : ALIVE, OutputOmitted: false }
 }
 
 /** For a check that has not started: whether it is overdue by more than its interval, and than a handover takes. */

@@ -44,9 +44,9 @@ export class Reaper {
     if (watched.check.Status !== 'critical') return this.forget(watched)
     if (watched.criticalSince !== undefined) return
     watched.criticalSince = now
-    // A new leader cannot tell when a check failed, and its predecessor may have paused.
-    const hasFailed = origin === 'changed' || (origin === 'found' && deregisterAfterMs(watched.check) > 0)
-    if (hasFailed) this.#recent.set(watched.key, now + this.#context.settings.pauseMaxMs)
+    const failedAt = origin === 'changed' ? now : origin === 'found' ? foundFailedAt(now, watched) : undefined
+    const until = (failedAt ?? -Infinity) + this.#context.settings.pauseMaxMs
+    if (until >= now) this.#recent.set(watched.key, until)
   }
 
   forget(watched: Watched): void {
@@ -75,8 +75,11 @@ export class Reaper {
     })
   }
 
-  /** When the service would be removed without a pause; undefined if never. */
-  dueAt({ check, criticalSince, periodMs }: Watched): MonitorTime | undefined {
+  /** When the service or node would be removed without a pause; undefined if never. */
+  dueAt({ check, criticalSince, periodMs, ping }: Watched): MonitorTime | undefined {
+    if (ping?.failedAt !== undefined && criticalSince !== undefined)
+      return ping.failedAt + ping.settings.ReconnectTimeoutMs
+    if (ping !== undefined) return undefined
     const afterMs = deregisterAfterMs(check)
     if (criticalSince === undefined || afterMs === 0) return undefined
     // Within one period, the other victims of a common cause have failed too.
@@ -89,4 +92,10 @@ export class Reaper {
     if (dueAt === undefined) return undefined
     return Math.min(Math.max(dueAt, this.#lastPausedAt + watched.periodMs), dueAt + this.#context.settings.pauseMaxMs)
   }
+}
+
+/** Except for a ping, a new leader cannot tell when a check failed, and its predecessor may have paused. */
+function foundFailedAt(now: MonitorTime, { check, ping }: Watched): MonitorTime | undefined {
+  if (ping !== undefined) return ping.failedAt === undefined ? undefined : Math.min(now, ping.failedAt)
+  return deregisterAfterMs(check) > 0 ? now : undefined
 }

@@ -8,6 +8,7 @@ import {
   type MonitorsReply,
   type MonitorsRequest,
   type MonitorTotals,
+  NODE_PROBE_CHECK,
 } from '../../model/catalog/agentless.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
@@ -70,7 +71,7 @@ export function* listMonitors(
   const mayRead = checkReader(txn, authorizer)
   const service = fold(request.ServiceName)
   const slice = new SliceCounter()
-  for (const check of selectedChecks(txn, request)) {
+  for (const check of selectedChecks(txn, request, context.tenure)) {
     if (slice.full()) yield
     if (service !== '' && check.ServiceID !== '' && fold(check.ServiceName) !== service) continue
     const monitor = mayRead(check) ? monitorOf(check, context) : undefined
@@ -81,8 +82,15 @@ export function* listMonitors(
   return { Monitors, Truncated: false }
 }
 
-function* selectedChecks(txn: ReadTxn, { Node, ServiceName, ServiceID }: MonitorsRequest): Iterable<HealthCheck> {
+function* selectedChecks(
+  txn: ReadTxn,
+  { Node, ServiceName, ServiceID }: MonitorsRequest,
+  { probes }: Tenure,
+): Iterable<HealthCheck> {
   if (Node === '') return yield* txn.by('checks-by-service', serviceNamePrefix(ServiceName))
+  const pinged = probes?.get(checkKey(Node, NODE_PROBE_CHECK))?.check
+  // Only its first result creates it.
+  if (pinged?.Status === '') yield pinged
   if (ServiceID === '') return yield* txn.prefix('checks', nodePrefix(Node))
   yield* txn.by('checks-by-node-service', nodeServicePrefix(Node, ''))
   yield* txn.by('checks-by-node-service', nodeServicePrefix(Node, ServiceID))
@@ -113,7 +121,8 @@ function monitorOf(check: HealthCheck, { tenure, leader, time, date }: ReportCon
     return { ...common(lease, leases!.reaper), Kind: 'lease', Checker: leader, NextAt: text(leases!.expiresAt(lease)) }
   const external = probes?.get(key)
   if (external === undefined) {
-    if (probes !== undefined || monitorKind(check.Definition) !== 'probe') return undefined
+    const isProbe = monitorKind(check.Definition) === 'probe' || CheckID === NODE_PROBE_CHECK
+    if (probes !== undefined || !isProbe) return undefined
     const times = { LastAt: '', NextAt: '', DeregisterAt: '' }
     return { Node, CheckID, ServiceID, ServiceName, Status, Kind: 'probe', Checker: '', ...times, Problem: NO_CHECKER }
   }
@@ -131,5 +140,6 @@ function whyNotRun(check: ExternalCheck, probes: Probes): string | undefined {
   if (eligible.length === 0)
     return "no checker selects this node: it has an agent, or lacks the metadata of the checkers' node_meta"
   if (eligible.every(({ isStandingDown }) => isStandingDown)) return 'left to consul-esm, which is healthy'
+  if (check.problem !== undefined) return `no checker can ping it: ${check.problem}`
   return check.isRefused ? "its target is outside the checkers' allowed_networks" : undefined
 }

@@ -1,21 +1,20 @@
 /** What one leader knows between its election, or a restore, and its end: it keeps leases and probes in step with the catalog. */
 import { deepEqual } from '../../base/deep-equal.ts'
 import type { Slices } from '../../base/slices.ts'
-import type { PollReply, PollRequest } from '../../model/catalog/agentless.ts'
-import type { Node } from '../../model/catalog/catalog.ts'
+import type { WallMs } from '../../base/units.ts'
+import { NODE_PROBE_CHECK, type PollReply, type PollRequest } from '../../model/catalog/agentless.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
-import { checkKey } from '../store/engine/tables.ts'
+import { checkKey, nodeKey } from '../store/engine/tables.ts'
 import { monitorKind } from './definition.ts'
 import { type Lease, Leases } from './leases.ts'
 import type { MonitorContext, MonitorTime } from './messages.ts'
+import { asksForProbe, missingCheck, nodeProbeOf } from './node-probes.ts'
 import { Probes } from './probes.ts'
 import type { Origin } from './reaper.ts'
 import { Writes } from './writes.ts'
 
 /** Rows per tick of a scan, which then takes about 1 ms. */
 const SCAN_ROWS = 128
-const NO_PINGS =
-  'only consul-esm pings nodes with external-probe: without it, their check externalNodeHealth is not updated. Replace it with a TCP check'
 
 export class Tenure {
   readonly writes: Writes
@@ -26,7 +25,6 @@ export class Tenure {
   readonly #epoch: string
   #scan: Slices<void> | undefined
   #scanTime: MonitorTime = 0
-  #hasWarnedOfPings = false
 
   constructor(context: MonitorContext, epoch: string, nextId: () => number) {
     this.#context = context
@@ -44,13 +42,13 @@ export class Tenure {
     return this.#scan !== undefined
   }
 
-  poll(now: MonitorTime, request: PollRequest): PollReply {
+  poll(now: MonitorTime, date: WallMs, request: PollRequest): PollReply {
     if (this.probes === undefined) {
       this.probes = new Probes(now, this.#epoch, this.#context, this.writes)
       this.#scan?.return()
       this.#scan = this.#scanAll()
     }
-    return this.probes.poll(now, request)
+    return this.probes.poll(now, date, request)
   }
 
   /** Also finds a lease that the scan has not reached. */
@@ -63,6 +61,8 @@ export class Tenure {
 
   /** A commit has written or deleted the check. */
   changed(now: MonitorTime, key: string, row: HealthCheck | undefined): void {
+    // `nodeChanged` follows.
+    if (this.probes?.get(key)?.ping !== undefined) return
     const owner = this.leases?.get(key) ? this.leases : this.probes?.get(key) ? this.probes : undefined
     if (owner !== undefined) {
       const isSame = row !== undefined && isSameCheck(owner.get(key)!.check, row)
@@ -73,10 +73,29 @@ export class Tenure {
     if (row !== undefined) this.#add(now, key, row, 'registered')
   }
 
-  nodeChanged({ Node, Meta }: Node): void {
-    if (this.probes === undefined || this.#hasWarnedOfPings || Meta?.['external-probe'] !== 'true') return
-    this.#hasWarnedOfPings = true
-    this.#context.log('warn', NO_PINGS, { example: Node })
+  /** Starts, updates or ends the ping of a node, by its stored rows. Call only with `probes`. */
+  nodeChanged(now: MonitorTime, name: string, origin: Origin): void {
+    const probes = this.probes!
+    const key = checkKey(name, NODE_PROBE_CHECK)
+    const { node, stored } = this.#context.state.read((txn) => ({
+      node: txn.get('nodes', nodeKey(name)),
+      stored: txn.get('checks', key),
+    }))
+    // A check of that ID with a definition of its own is run as defined.
+    const isDefined = stored !== undefined && monitorKind(stored.Definition) !== undefined
+    const ping = node !== undefined && asksForProbe(node) && !isDefined ? nodeProbeOf(node) : undefined
+    const row = stored ?? missingCheck(name)
+    const known = probes.get(key)
+    if (known?.ping !== undefined) {
+      const isSame = known.ping.address === ping?.address && known.ping.nodeIndex === ping.nodeIndex
+      if (isSame && known.check.ModifyIndex === row.ModifyIndex) return
+      if (!isSame || !this.writes.explains(key, row)) this.writes.cancel(key)
+      if (isSame) return probes.update(now, key, row)
+      probes.delete(key)
+      if (ping === undefined && known.isCovered) this.writes.add(known, { kind: 'forget' })
+    } else if (known !== undefined || this.leases?.get(key) !== undefined) return
+    if (ping !== undefined) probes.add(now, key, row, origin, ping)
+    else this.#discover(now, key)
   }
 
   tick(now: MonitorTime): void {
@@ -100,7 +119,7 @@ export class Tenure {
         if (++count % SCAN_ROWS === 0) yield
       }
       for (const node of this.probes === undefined ? [] : rows.prefix('nodes', '')) {
-        this.nodeChanged(node)
+        if (asksForProbe(node)) this.nodeChanged(this.#scanTime, node.Node, 'found')
         if (++count % SCAN_ROWS === 0) yield
       }
     } finally {

@@ -5,6 +5,8 @@ import type { CheckStatus } from '../../model/catalog/health.ts'
 /** `unconfirmed`: the check would be critical if another checker agreed. */
 export type Verdict = 'same' | 'below-threshold' | 'unconfirmed' | 'change'
 
+export type Thresholds = Pick<CheckerSettings, 'PassingThreshold' | 'CriticalThreshold'>
+
 export class Tally {
   #failures = 0
   #successes = 0
@@ -14,7 +16,7 @@ export class Tally {
   isConfirmed = false
 
   /** @param isAlone no other checker can run the check */
-  add(stored: string, status: CheckStatus, checker: string, settings: CheckerSettings, isAlone: boolean): Verdict {
+  add(stored: string, status: CheckStatus, checker: string, settings: Thresholds, isAlone: boolean): Verdict {
     const hasFailed = status === 'critical'
     this.isConfirmed = hasFailed && (isAlone || (this.failedAt !== undefined && this.failedAt !== checker))
     this.failedAt = hasFailed ? checker : undefined

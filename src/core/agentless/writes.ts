@@ -7,14 +7,13 @@ import type { HealthCheck } from '../../model/catalog/health.ts'
 import { NO_TXN_OP, type TxnOp } from '../../model/txn.ts'
 import { serviceKey } from '../store/engine/tables.ts'
 import { approximateBytes } from './definition.ts'
-import type { MonitorContext, Watched } from './messages.ts'
+import type { Change, MonitorContext, Watched } from './messages.ts'
+import { nodeOperations } from './node-probes.ts'
 
 /** A batch then applies in about 2 ms. */
 const BATCH_WRITES_MAX = 64
 const BATCH_BYTES_MAX = 256 << 10
 const BATCHES_MAX = 4
-
-export type Change = { kind: 'status'; status: string; output: string } | { kind: 'deregister' }
 
 interface Write {
   watched: Watched
@@ -78,11 +77,11 @@ export class Writes {
     this.#batches.delete(id)
     const conflicts = new Set(outcome === 'failed' ? [] : outcome.map((at) => batch[at]))
     for (const write of new Set(batch)) {
-      const { key, check } = write.watched
+      const { key } = write.watched
       this.#inFlight.delete(key)
       if (outcome === 'failed') this.#answer(write, 'failed')
       else if (outcome.length === 0) {
-        if (write.change.kind === 'deregister') this.#logDeregistration(check)
+        if (write.change.kind === 'deregister') this.#logDeregistration(write.watched)
         this.#answer(write, 'renewed')
       } else if (conflicts.has(write) || write.isCancelled || this.#queued.has(key)) this.#answer(write, 'retry')
       else this.#queued.set(key, write)
@@ -121,7 +120,8 @@ export class Writes {
     return true
   }
 
-  #operations({ watched: { check }, change }: Write): TxnOp[] {
+  #operations({ watched: { check, ping }, change }: Write): TxnOp[] {
+    if (ping !== undefined) return this.#context.state.read((txn) => nodeOperations(txn, check, ping, change))
     if (change.kind === 'status') {
       if (check.Status === change.status && check.Output === change.output) return []
       return [
@@ -140,7 +140,11 @@ export class Writes {
     for (const ticket of tickets) this.#context.emit({ kind: 'answer', ticket, outcome })
   }
 
-  #logDeregistration({ Node, ServiceID, CheckID }: HealthCheck): void {
+  #logDeregistration({ check: { Node, ServiceID, CheckID }, ping }: Watched): void {
+    if (ping !== undefined)
+      return this.#context.log('info', 'deregistered node whose pings have failed for node_reconnect_timeout', {
+        node: Node,
+      })
     const fields = { node: Node, service: ServiceID, check: CheckID }
     this.#context.log('info', 'deregistered service with critical health', fields)
   }

@@ -44,14 +44,15 @@ function rawDistance(a: Coordinate, b: Coordinate): number {
 }
 
 export class CoordinateClient {
-  #coordinate = originCoordinate()
+  #coordinate: Coordinate
   readonly #window = new Array<number>(ADJUSTMENT_WINDOW).fill(0)
   #windowAt = 0
   readonly #latencies = new Map<string, number[]>()
   readonly #random: Random
   #resets = 0
 
-  constructor(random: Random) {
+  constructor(random: Random, start = originCoordinate()) {
+    this.#coordinate = start
     this.#random = random
   }
 

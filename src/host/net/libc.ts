@@ -19,6 +19,7 @@ interface Functions {
   recvmmsg(fd: number, headers: Pointer, count: number, flags: number, timeout: Pointer): number
   sendmmsg(fd: number, headers: Pointer, count: number, flags: number): number
   setsockopt(fd: number, level: number, name: number, value: Pointer, size: number): number
+  socket(domain: number, type: number, protocol: number): number
 }
 
 export interface Libc extends Functions {
@@ -37,6 +38,7 @@ const SIGNATURES = {
   recvmmsg: { arguments: ['int32', 'pointer', 'uint32', 'int32', 'pointer'], return: 'int32' },
   sendmmsg: { arguments: ['int32', 'pointer', 'uint32', 'int32'], return: 'int32' },
   setsockopt: { arguments: ['int32', 'int32', 'int32', 'pointer', 'uint32'], return: 'int32' },
+  socket: { arguments: ['int32', 'int32', 'int32'], return: 'int32' },
 }
 
 const F_DUPFD_CLOEXEC = 1030

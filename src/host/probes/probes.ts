@@ -4,6 +4,7 @@ import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
 import { probeDocker } from './docker.ts'
 import { probeHttp } from './http.ts'
 import { probeGrpc, probeH2Ping } from './http2.ts'
+import { probeIcmp } from './icmp.ts'
 import { probeOsService } from './os-service.ts'
 import { Restriction } from './restriction.ts'
 import { runScript } from './script.ts'
@@ -12,6 +13,7 @@ import { probeTcp, probeUdp } from './socket.ts'
 /** Never rejects. If `signal` is aborted, it resolves promptly with a meaningless result. */
 export async function runProbe(probe: Probe, signal: AbortSignal): Promise<ProbeResult> {
   try {
+    if (probe.kind === 'icmp') return await probeIcmp(probe, signal)
     if (!('networks' in probe) || probe.networks === undefined) return await attempt(probe, signal)
     const restriction = new Restriction(probe.networks)
     const target = probe.kind === 'http' ? probe.url : probe.kind === 'grpc' ? probe.target : probe.address
@@ -22,7 +24,11 @@ export async function runProbe(probe: Probe, signal: AbortSignal): Promise<Probe
   }
 }
 
-function attempt(probe: Probe, signal: AbortSignal, restriction?: Restriction): Promise<ProbeResult> {
+function attempt(
+  probe: Exclude<Probe, { kind: 'icmp' }>,
+  signal: AbortSignal,
+  restriction?: Restriction,
+): Promise<ProbeResult> {
   switch (probe.kind) {
     case 'script':
       return runScript(probe, signal)

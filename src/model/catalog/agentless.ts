@@ -10,6 +10,17 @@ import type { CheckStatus, HealthCheckDefinition } from './health.ts'
 export const EXTERNAL_NODE_META: Readonly<Record<string, string>> = Object.freeze({ 'external-node': 'true' })
 export const ESM_SERVICE = 'consul-esm'
 
+/** The check that holds the result of pinging a node with `external-probe`. */
+export const NODE_PROBE_CHECK = 'externalNodeHealth'
+
+export const NODE_PROBE_INTERVAL_MS_MIN: Millis = 1_000
+export const NODE_PROBE_DEFAULTS: Readonly<NodeProbeSettings> = {
+  IntervalMs: 10_000,
+  ReconnectTimeoutMs: 259_200_000,
+  KVPath: 'consul-esm/',
+  UpdatesCoordinates: true,
+}
+
 /** The first output of a probe on the shared node, whose client expects an agent to run it. */
 export const NOT_RUN_YET = 'Not run yet. It needs an agent with proconsul.external_checks.allowed_networks.'
 
@@ -36,6 +47,8 @@ export interface ProbeJob {
   /** In plain probes. */
   Cost: number
   Definition: HealthCheckDefinition
+  /** The address of a node to ping, in which case `Definition` has only a timeout; or "". */
+  Ping: string
   /** The status whose output the leader does not need; "" if it needs any. */
   KnownStatus: string
 }
@@ -46,8 +59,21 @@ export interface ProbeReport {
   Output: string
   /** `Output` was left out, because the status is the job's `KnownStatus`. */
   OutputOmitted: boolean
-  /** The target is outside the checker's networks. */
+  /** The target is outside the checker's networks, or it is `Unable`. */
   Refused: boolean
+  /** The checker cannot send such a probe. `Output` has the cause. */
+  Unable: boolean
+  /** The round-trip time of a ping; otherwise 0. */
+  RttMs: Millis
+}
+
+export interface NodeProbeSettings {
+  IntervalMs: Millis
+  /** A node that has failed for this long is deregistered. */
+  ReconnectTimeoutMs: Millis
+  /** The key `probes/NODE` under this prefix holds the start of a failure. */
+  KVPath: string
+  UpdatesCoordinates: boolean
 }
 
 /** The settings of a checker that the leader applies. */
@@ -59,6 +85,7 @@ export interface CheckerSettings {
   CriticalThreshold: number
   /** It stands down while this service has a healthy instance. */
   ESMService: string
+  NodeProbes: NodeProbeSettings
 }
 
 export const REPORTS_MAX = 256
@@ -113,7 +140,7 @@ export interface Monitor {
   LastAt: string
   /** The next probe, or the expiry of the lease. */
   NextAt: string
-  /** The earliest time at which the service is deregistered if the check stays critical. */
+  /** The earliest time at which the service, or the node of a ping, is deregistered if the check stays critical. */
   DeregisterAt: string
   /** Why the check is not watched, or its deregistration is held; "" otherwise. */
   Problem: string

@@ -90,6 +90,8 @@ export type Probe =
     }
   | { kind: 'tcp'; address: string; tls: ProbeTls | null; timeout: Millis; networks?: AllowedNetworks }
   | { kind: 'udp'; address: string; timeout: Millis; networks?: AllowedNetworks }
+  /** `address` is an IP address or a host name. */
+  | { kind: 'icmp'; address: string; timeout: Millis; networks: AllowedNetworks }
   | { kind: 'os_service'; name: string; timeout: Millis }
   /** `target` is "host:port", optionally followed by "/service". */
   | { kind: 'grpc'; target: string; tls: ProbeTls | null; timeout: Millis; networks?: AllowedNetworks }
@@ -105,4 +107,8 @@ export interface ProbeResult {
   final?: boolean
   /** The target, or that of a redirect, has no address in the probe's `networks`. */
   refused?: true
+  /** With `refused`: the cause is not `networks`, but that this agent cannot send such a probe. */
+  unable?: true
+  /** The round-trip time of an ICMP echo. */
+  rttMs?: Millis
 }

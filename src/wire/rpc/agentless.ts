@@ -8,6 +8,7 @@ import type {
   MonitorsReply,
   MonitorsRequest,
   MonitorTotals,
+  NodeProbeSettings,
   PollReply,
   PollRequest,
   ProbeJob,
@@ -17,7 +18,7 @@ import type {
 } from '../../model/catalog/agentless.ts'
 import { type CheckStatus, healthCheckDefinition } from '../../model/catalog/health.ts'
 import type { ToDatacenter, WriteRequest } from '../../model/query.ts'
-import { bool, type Codec, filled, int, list, map, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
+import { bool, type Codec, filled, float64, int, list, map, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
 import { codecOf } from '../structs/fields.ts'
 
 const listOf = <T>(element: Codec<T>) => filled(list(element), (): T[] => [])
@@ -33,12 +34,28 @@ const pollRequest = struct<PollRequest>({
     PassingThreshold: int,
     CriticalThreshold: int,
     ESMService: text,
+    NodeProbes: struct<NodeProbeSettings>({
+      IntervalMs: int,
+      ReconnectTimeoutMs: int,
+      KVPath: text,
+      UpdatesCoordinates: bool,
+    }),
   }),
   Epoch: text,
   Sequence: int,
   Capacity: int,
   Slots: int,
-  Reports: listOf(struct<ProbeReport>({ ID: int, Status: status, Output: text, OutputOmitted: bool, Refused: bool })),
+  Reports: listOf(
+    struct<ProbeReport>({
+      ID: int,
+      Status: status,
+      Output: text,
+      OutputOmitted: bool,
+      Refused: bool,
+      Unable: bool,
+      RttMs: float64,
+    }),
+  ),
 })
 
 const probeJob = struct<ProbeJob>({
@@ -46,6 +63,7 @@ const probeJob = struct<ProbeJob>({
   DelayMs: int,
   Cost: int,
   Definition: codecOf(healthCheckDefinition),
+  Ping: text,
   KnownStatus: text,
 })
 

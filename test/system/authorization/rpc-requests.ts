@@ -1,6 +1,7 @@
 /** A generator for each method of the method table. */
 
 import type { AclAuthMethod, AclBindingRule, AclPolicy, AclRole, AclToken } from '../../../src/model/acl/acl.ts'
+import { NODE_PROBE_DEFAULTS } from '../../../src/model/catalog/agentless.ts'
 import { NO_DEFINITION } from '../../../src/model/catalog/health.ts'
 import { NO_PEERING } from '../../../src/model/peering/peering.ts'
 import type { Args, Method } from '../../../src/model/rpc.ts'
@@ -127,7 +128,13 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
     Node: i.node(),
     Server: i.chance(0.5),
     Instance: '',
-    Settings: { NodeMeta: {}, PassingThreshold: 0, CriticalThreshold: 0, ESMService: i.service() },
+    Settings: {
+      NodeMeta: {},
+      PassingThreshold: 0,
+      CriticalThreshold: 0,
+      ESMService: i.service(),
+      NodeProbes: NODE_PROBE_DEFAULTS,
+    },
     Epoch: '',
     Sequence: 0,
     Capacity: 1,

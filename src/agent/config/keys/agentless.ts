@@ -1,5 +1,5 @@
 /** Configuration keys: services without an agent. */
-import { ESM_SERVICE } from '../../../model/catalog/agentless.ts'
+import { ESM_SERVICE, NODE_PROBE_DEFAULTS } from '../../../model/catalog/agentless.ts'
 import { SHARED_NODE_DEFAULT } from '../../../model/catalog/shared-node.ts'
 import { boolean, duration, integer, string, stringList, stringMap } from './key.ts'
 
@@ -46,6 +46,20 @@ export const AGENTLESS_KEYS = [
   ),
   string(`${CHECKS}.esm_service`, 'This agent stands down while the service of that name has a healthy instance.', {
     fallback: ESM_SERVICE,
+    ...RELOAD,
+  }),
+  duration(
+    `${CHECKS}.node_probe_interval`,
+    'The time between two [pings of a node](../guides/agentless.md#node-probes); at least 1 s.',
+    { fallback: '10s', ...RELOAD },
+  ),
+  duration(`${CHECKS}.node_reconnect_timeout`, 'A node whose pings have failed for this long is deregistered.', {
+    fallback: '72h',
+    ...RELOAD,
+  }),
+  boolean(`${CHECKS}.disable_coordinate_updates`, "Pings do not update a node's network coordinate.", RELOAD),
+  string(`${CHECKS}.kv_path`, "The key `probes/NODE` under this prefix holds the start of a node's failure.", {
+    fallback: NODE_PROBE_DEFAULTS.KVPath,
     ...RELOAD,
   }),
   string(`${CHECKS}.token`, 'On client agents: an ACL token that may write all nodes and services.', {

@@ -1,6 +1,12 @@
 /** The RPC methods of leases and external checks, with their validation. Their handlers are in agent/agentless. */
 import { quoteGo } from '../../../base/go-quote.ts'
-import { type PollRequest, REPORTS_MAX, type RenewRequest } from '../../../model/catalog/agentless.ts'
+import {
+  NODE_PROBE_DEFAULTS,
+  NODE_PROBE_INTERVAL_MS_MIN,
+  type PollRequest,
+  REPORTS_MAX,
+  type RenewRequest,
+} from '../../../model/catalog/agentless.ts'
 import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
@@ -36,7 +42,12 @@ export function vetPoll({ Node, Instance, Settings, Reports }: PollRequest, auth
   requirePermission(authorizer, 'node', 'write-prefix', '')
   requirePermission(authorizer, 'service', 'write-prefix', '')
   if (Node === '') throw refused('Must provide node')
-  for (const name of [Node, Instance, Settings.ESMService]) limitName("A checker's name", name)
+  const { KVPath, IntervalMs, ReconnectTimeoutMs } = Settings.NodeProbes
+  for (const name of [Node, Instance, Settings.ESMService, KVPath]) limitName("A checker's name", name)
+  // The leader writes and deletes keys there.
+  if (KVPath !== NODE_PROBE_DEFAULTS.KVPath) requirePermission(authorizer, 'key', 'write-prefix', `${KVPath}probes/`)
+  if (IntervalMs < NODE_PROBE_INTERVAL_MS_MIN || ReconnectTimeoutMs <= 0)
+    throw refused("A checker's node_probe_interval must be at least 1s, and its node_reconnect_timeout positive")
   if (Object.keys(Settings.NodeMeta).length > META_PAIRS_MAX)
     throw refused(`A checker's node_meta is limited to ${META_PAIRS_MAX} pairs`)
   if (Reports.length > REPORTS_MAX) throw refused(`A poll is limited to ${REPORTS_MAX} results`)
