@@ -3,7 +3,6 @@
  * no state, and a handover loses none. All work happens in polls: without a checker there is nothing to do.
  */
 import { Deadlines } from '../../base/deadlines.ts'
-import type { Fields } from '../../base/log.ts'
 import type { Millis, WallMs } from '../../base/units.ts'
 import {
   NOT_RUN_YET,
@@ -13,23 +12,17 @@ import {
   type ProbeReport,
 } from '../../model/catalog/agentless.ts'
 import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
-import { checkKey, fold, nodeKey } from '../store/engine/tables.ts'
-import { Checker, choose, hasHealthyInstance, WITNESS_WAIT_MS } from './checkers.ts'
-import { approximateBytes, DEFINITION_BYTES_MAX, probeCost, timeoutMs } from './definition.ts'
-import { JobQueue, type Queued } from './job-queue.ts'
-import type { MonitorContext, MonitorTime, NodeProbe, Watched } from './messages.ts'
-import {
-  ALIVE,
-  failureStart,
-  movedCoordinate,
-  PING_DEFINITION,
-  prevailing,
-  takeCoordinateTurn,
-  UNREACHABLE,
-} from './node-probes.ts'
+import { checkKey, nodeKey } from '../store/engine/tables.ts'
+import { Checker, choose, hasHealthyInstance } from './checkers.ts'
+import { DEFINITION_BYTES_MAX, timeoutMs } from './definition.ts'
+import { type ExternalCheck, externalCheck, isLate, LOST_AFTER_MS, nextSlot } from './external-check.ts'
+import { JobQueue } from './job-queue.ts'
+import { Judge } from './judge.ts'
+import type { MonitorContext, MonitorTime, NodeProbe } from './messages.ts'
+import { movedCoordinate, PING_DEFINITION, prevailing, takeCoordinateTurn } from './node-probes.ts'
 import { type Origin, Reaper } from './reaper.ts'
-import { Tally, type Thresholds } from './verdicts.ts'
-import { fraction, hash, nextOutputAt, watch } from './watched.ts'
+import { ThrottledWarning } from './warning.ts'
+import { fraction, watch } from './watched.ts'
 import type { Writes } from './writes.ts'
 
 const POLL_MS = { backlog: 20, busy: 200, idle: 500 }
@@ -39,55 +32,17 @@ const LOOKAHEAD_MS: Millis = 250
 const DEALT_MAX = 256
 const JOBS_MAX = 256
 const JOB_BYTES_MAX = 512 << 10
-/** A job without a result this long after its timeout is handed out again. */
-const LOST_AFTER_MS: Millis = 5_000
-/** How long a check stays with the checker that reached its target after another had failed to. */
-const PIN_MS: Millis = 300_000
-/** How long a checker that could not send a ping is passed over. */
-const UNABLE_MS: Millis = 300_000
-const WARNING_INTERVAL_MS: Millis = 60_000
 const LATE =
   'external checks run late: add checkers, raise their max_per_second, or lengthen the intervals of these checks'
-const CANNOT_PING = 'no checker can ping a node with external-probe: its check keeps its status'
-/** All pings share one turn, so that thousands of nodes delay no service's checks. */
-const PING_GROUP = 'node probes'
-/** As in consul-esm, thresholds do not apply to pings. */
-const NO_THRESHOLDS: Thresholds = { PassingThreshold: 0, CriticalThreshold: 0 }
-const INABILITY_LENGTH_MAX = 256
 const TOO_LARGE = `not run: an external check's URL, headers and body are limited to ${DEFINITION_BYTES_MAX >> 10} KiB`
-
-export interface ExternalCheck extends Watched, Queued {
-  readonly hash: number
-  /** Of its definition. */
-  readonly bytes: number
-  readonly tally: Tally
-  /** When the next or current execution starts. */
-  startAt: MonitorTime
-  /** The queue in which it waits or runs. */
-  holder: JobQueue<ExternalCheck> | undefined
-  lastChecker: string
-  /** The last checker that did not refuse it. */
-  lastRunner: string
-  /** When it was last due: whether the settings of a checker selected its node, and whether one of those was active. */
-  isSelected: boolean
-  isCovered: boolean
-  pin: { checker: Checker<ExternalCheck>; until: MonitorTime } | undefined
-  /** The checkers that may not contact its target. */
-  refusedBy: Set<Checker<ExternalCheck>> | undefined
-  isRefused: boolean
-  /** Why one of those could not send it, and when it is asked again. */
-  inability: { reason: string; until: MonitorTime } | undefined
-  /** That reason, while no checker runs it. */
-  problem: string | undefined
-}
 
 export class Probes {
   readonly reaper: Reaper
   readonly checkers = new Map<string, Checker<ExternalCheck>>()
   readonly #context: MonitorContext
-  readonly #writes: Writes
+  readonly #judge: Judge
+  readonly #late: ThrottledWarning
   readonly #epoch: string
-  readonly #startedAt: MonitorTime
   readonly #checks = new Map<string, ExternalCheck>()
   /** When a check is due, or its job counts as lost. Never, while it waits in a checker's queue. */
   readonly #timers = new Deadlines<ExternalCheck>()
@@ -95,17 +50,14 @@ export class Probes {
   readonly #orphans: JobQueue<ExternalCheck>[] = []
   #selected = 0
   #pings = 0
-  /** The wall clock minus the monitor's, at the last poll. */
-  #clockOffsetMs: Millis = 0
   #lastJobId = 0
-  readonly #warnedAt = new Map<string, MonitorTime>()
 
   constructor(now: MonitorTime, epoch: string, context: MonitorContext, writes: Writes) {
-    this.#startedAt = now
     this.#epoch = epoch
     this.#context = context
-    this.#writes = writes
     this.reaper = new Reaper(context, 'probe')
+    this.#judge = new Judge(now, context, writes, this.reaper)
+    this.#late = new ThrottledWarning(context, LATE)
   }
 
   /** The number of checks whose nodes a checker selects. */
@@ -118,28 +70,7 @@ export class Probes {
   }
 
   add(now: MonitorTime, key: string, row: HealthCheck, origin: Origin, ping?: NodeProbe): void {
-    const bytes = approximateBytes(ping ? PING_DEFINITION : row.Definition)
-    const check: ExternalCheck = {
-      ...watch(now, key, row, this.#context.settings),
-      ping,
-      hash: hash(key),
-      bytes,
-      group: ping ? PING_GROUP : groupOf(row),
-      cost: ping ? 1 : probeCost(row.Definition, bytes),
-      tally: new Tally(),
-      startAt: now,
-      holder: undefined,
-      jobId: 0,
-      lastChecker: '',
-      lastRunner: '',
-      isSelected: false,
-      isCovered: false,
-      pin: undefined,
-      refusedBy: undefined,
-      isRefused: false,
-      inability: undefined,
-      problem: undefined,
-    }
+    const check = externalCheck(watch(now, key, row, this.#context.settings), now, ping)
     if (ping !== undefined) this.#pings += 1
     this.#checks.set(key, check)
     this.#findActive(now, check, origin)
@@ -152,7 +83,7 @@ export class Probes {
     if (check.check.Status !== row.Status) check.tally.reset()
     const origin = check.check.Status === '' ? 'registered' : 'changed'
     check.check = row
-    this.#readFailure(check)
+    this.#judge.readFailure(check)
     if (check.isCovered) this.reaper.observe(now, check, origin)
   }
 
@@ -168,10 +99,10 @@ export class Probes {
   }
 
   poll(now: MonitorTime, date: WallMs, request: PollRequest): PollReply {
-    this.#clockOffsetMs = date - now
+    this.#judge.clockOffsetMs = date - now
     const checker = this.#admit(now, request)
     this.tick(now)
-    if (request.Epoch === this.#epoch) for (const report of request.Reports) this.#judge(now, checker, report)
+    if (request.Epoch === this.#epoch) for (const report of request.Reports) this.#onReport(now, checker, report)
     if (request.Epoch !== this.#epoch || request.Sequence !== checker.sequence)
       this.#reassign(checker.lastJobs.flatMap((id) => checker.queue.running.get(id) ?? []))
     this.#reassignOrphans()
@@ -230,7 +161,7 @@ export class Probes {
       this.#release(check)
       const active = this.#findActive(now, check, 'found')
       if (active.length === 0 || check.bytes > DEFINITION_BYTES_MAX) {
-        if (active.length > 0) this.#write(now, check, 'critical', TOO_LARGE)
+        if (active.length > 0) this.#judge.write(now, check, 'critical', TOO_LARGE)
         this.#schedule(check, nextSlot(check, now + LOOKAHEAD_MS))
         continue
       }
@@ -266,104 +197,28 @@ export class Probes {
         Ping,
         KnownStatus: needsOutput ? '' : Status,
       })
-      if (isLate(now, check)) this.#warn(now, LATE, { of: check.group, checker: name, waiting: queue.waiting })
+      if (isLate(now, check)) this.#late.log(now, { of: check.group, checker: name, waiting: queue.waiting })
       bytes += check.bytes
       if (jobs.length === JOBS_MAX || bytes >= JOB_BYTES_MAX) break
     }
     return jobs
   }
 
-  #judge(now: MonitorTime, checker: Checker<ExternalCheck>, report: ProbeReport): void {
+  #onReport(now: MonitorTime, checker: Checker<ExternalCheck>, report: ProbeReport): void {
     const check = checker.queue.running.get(report.ID)
     if (check === undefined) return
     checker.queue.finish(check)
     check.holder = undefined
     check.lastAt = now
     check.lastChecker = checker.name
+    if (report.Status === 'passing' && !report.Refused) this.#moveCoordinate(now, check, report)
     // Only a failure or a refusal depends on other checkers.
     const candidates = report.Status === 'critical' || report.Refused ? this.eligible(check) : []
     const others = candidates.filter((each) => each !== checker && !check.refusedBy?.has(each))
     const retryMs = report.Refused
-      ? this.#judgeRefusal(now, check, checker, others, report)
-      : this.#judgeResult(now, check, checker, others, report)
+      ? this.#judge.refusal(now, check, checker, others, report)
+      : this.#judge.result(now, check, checker, others, report)
     this.#schedule(check, Math.min(now + retryMs, nextSlot(check, Math.max(now, check.startAt))))
-  }
-
-  /** @returns the time until an extra execution */
-  #judgeResult(
-    now: MonitorTime,
-    check: ExternalCheck,
-    checker: Checker<ExternalCheck>,
-    others: Checker<ExternalCheck>[],
-    report: ProbeReport,
-  ): Millis {
-    const { tally, check: row, ping } = check
-    const { Status, Output, OutputOmitted } = ping ? withPingOutput(report) : report
-    check.lastRunner = checker.name
-    check.problem = undefined
-    this.#readFailure(check)
-    if (Status === 'passing') this.#moveCoordinate(now, check, report)
-    if (Status === 'critical') check.pin = undefined
-    else if (tally.failedAt !== undefined) check.pin = { checker, until: now + PIN_MS }
-    const expectsOthers =
-      now - this.#startedAt < WITNESS_WAIT_MS ||
-      others.some(({ lastSeenAt, isStandingDown }) => !isStandingDown && now - lastSeenAt < WITNESS_WAIT_MS)
-    const verdict = tally.add(row.Status, Status, checker.name, ping ? NO_THRESHOLDS : checker.settings, !expectsOthers)
-    if (verdict === 'unconfirmed') return others.some(({ isActive }) => isActive) ? 0 : WITNESS_WAIT_MS / 5
-    // Someone else has changed the status since the job was handed out.
-    if (verdict === 'change' && OutputOmitted) return 0
-    if (tally.isConfirmed && now >= (this.reaper.removalAt(check) ?? Infinity)) {
-      this.#writes.add(check, { kind: 'deregister' })
-    } else if (verdict === 'change' || (verdict === 'same' && !OutputOmitted)) {
-      check.isRefused = false
-      this.#write(now, check, Status, Output, Status === 'critical' ? now + this.#clockOffsetMs : undefined)
-    }
-    return Infinity
-  }
-
-  /** A refusal says nothing about the instance, so it never leads to a deregistration. */
-  #judgeRefusal(
-    now: MonitorTime,
-    check: ExternalCheck,
-    checker: Checker<ExternalCheck>,
-    others: Checker<ExternalCheck>[],
-    { Output, Unable }: ProbeReport,
-  ): Millis {
-    check.refusedBy ??= new Set()
-    check.refusedBy.add(checker)
-    if (Unable) check.inability ??= { reason: Output.slice(0, INABILITY_LENGTH_MAX), until: now + UNABLE_MS }
-    if (others.some(({ isActive }) => isActive)) return 0
-    if (now - this.#startedAt < WITNESS_WAIT_MS) return WITNESS_WAIT_MS / 5
-    check.criticalSince &&= now
-    check.problem = check.inability?.reason
-    if (check.problem !== undefined) {
-      this.#warn(now, CANNOT_PING, { node: check.check.Node, error: check.problem })
-      return Infinity
-    }
-    // The failure of the only checker with that network is no news about the instance.
-    const status = others.some(({ name }) => name === check.lastRunner) ? check.check.Status : 'critical'
-    // The output may name a different address each time.
-    if (!check.isRefused || status !== check.check.Status || now >= check.outputAt)
-      this.#write(now, check, status, Output)
-    check.isRefused = true
-    return Infinity
-  }
-
-  #write(now: MonitorTime, check: ExternalCheck, status: string, output: string, failedAt?: WallMs): void {
-    check.outputAt = nextOutputAt(now, check.key, this.#context.settings)
-    this.#writes.add(check, { kind: 'status', status, output, failedAt })
-  }
-
-  #warn(now: MonitorTime, message: string, fields: Fields): void {
-    if (now < (this.#warnedAt.get(message) ?? -Infinity) + WARNING_INTERVAL_MS) return
-    this.#warnedAt.set(message, now)
-    this.#context.log('warn', message, fields)
-  }
-
-  #readFailure({ check, ping }: ExternalCheck): void {
-    if (ping === undefined) return
-    const date = this.#context.state.read((txn) => failureStart(txn, check, ping))
-    ping.failedAt = date === undefined ? undefined : date - this.#clockOffsetMs
   }
 
   #moveCoordinate(now: MonitorTime, check: ExternalCheck, { ID, RttMs }: ProbeReport): void {
@@ -395,7 +250,7 @@ export class Probes {
           (check.isCovered ? active : eligible).map(({ settings }) => settings.NodeProbes),
         )
       check.periodMs = check.ping.settings.IntervalMs
-      this.#readFailure(check)
+      this.#judge.readFailure(check)
     }
     if (check.isCovered) this.reaper.observe(now, check, origin)
     else this.reaper.forget(check)
@@ -432,24 +287,4 @@ export class Probes {
       this.#schedule(check, check.startAt)
     }
   }
-}
-
-function groupOf({ Node, ServiceID, ServiceName }: HealthCheck): string {
-  return ServiceID === '' ? `node ${fold(Node)}` : `service ${fold(ServiceName)}`
-}
-
-function withPingOutput(report: ProbeReport): ProbeReport {
-  return { ...report, Output: report.Status === 'critical' ? UNREACHABLE : ALIVE, OutputOmitted: false }
-}
-
-/** For a check that has not started: whether it is overdue by more than its interval, and than a handover takes. */
-export function isLate(now: MonitorTime, { startAt, periodMs }: ExternalCheck): boolean {
-  return now - startAt > Math.max(periodMs, LOST_AFTER_MS)
-}
-
-/** The first regular start after `after`. It depends on the wall clock, so a new leader keeps the rhythm. */
-function nextSlot({ hash: hashed, periodMs }: ExternalCheck, after: MonitorTime): MonitorTime {
-  const phase = fraction(hashed) * periodMs
-  // The margin keeps rounding from yielding the slot `after` itself.
-  return phase + (Math.floor((after + 1 - phase) / periodMs) + 1) * periodMs
 }
