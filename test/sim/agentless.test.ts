@@ -339,6 +339,15 @@ suite('external checks', () => {
     model.until(() => model.monitorOf(instance)!.Problem.startsWith('no checker is running'), 6_000)
   })
 
+  test('without a checker, the operator is told that consul-esm runs the check', () => {
+    const model = new AgentlessModel(1)
+    const instance = model.add('a', 'probe')
+    const Service = aService({ ID: 'esm', Service: 'consul-esm' })
+    model.propose({ type: 'Register', body: aRegistration({ Node: 'esm', Service }) })
+    model.run(100)
+    assert.match(model.monitorOf(instance)!.Problem, /left to consul-esm/)
+  })
+
   test('a single checker is believed', () => {
     const model = new AgentlessModel(1)
     model.addChecker('only')

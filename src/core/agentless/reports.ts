@@ -3,6 +3,7 @@ import { SliceCounter, type Slices } from '../../base/slices.ts'
 import type { WallMs } from '../../base/units.ts'
 import {
   type AgentlessStatus,
+  ESM_SERVICE,
   MONITORS_MAX,
   type Monitor,
   type MonitorsReply,
@@ -15,6 +16,7 @@ import type { Authorizer } from '../acl/authorizer.ts'
 import { checkReader } from '../methods/catalog/visibility.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { checkKey, fold, nodePrefix, nodeServicePrefix, serviceNamePrefix } from '../store/engine/tables.ts'
+import { hasHealthyInstance } from './checkers.ts'
 import { monitorKind } from './definition.ts'
 import { type ExternalCheck, isLate } from './external-check.ts'
 import type { MonitorTime, Watched } from './messages.ts'
@@ -25,6 +27,7 @@ import type { Tenure } from './tenure.ts'
 /** The last time that RFC 3339 can express. */
 const DATE_MAX = Date.UTC(9999, 11, 31)
 const NO_CHECKER = 'no checker is running: set proconsul.external_checks.allowed_networks'
+const LEFT_TO_ESM = 'left to consul-esm, which is healthy'
 
 export interface ReportContext {
   tenure: Tenure
@@ -71,11 +74,12 @@ export function* listMonitors(
   if (context.tenure.isIdle) return { Monitors, Truncated: false }
   const mayRead = checkReader(txn, authorizer)
   const service = fold(request.ServiceName)
+  const noChecker = hasHealthyInstance(txn, ESM_SERVICE) ? LEFT_TO_ESM : NO_CHECKER
   const slice = new SliceCounter()
   for (const check of selectedChecks(txn, request, context.tenure)) {
     if (slice.full()) yield
     if (service !== '' && check.ServiceID !== '' && fold(check.ServiceName) !== service) continue
-    const monitor = mayRead(check) ? monitorOf(check, context) : undefined
+    const monitor = mayRead(check) ? monitorOf(check, context, noChecker) : undefined
     if (monitor === undefined) continue
     if (Monitors.length === MONITORS_MAX) return { Monitors, Truncated: true }
     Monitors.push(monitor)
@@ -97,7 +101,12 @@ function* selectedChecks(
   yield* txn.by('checks-by-node-service', nodeServicePrefix(Node, ServiceID))
 }
 
-function monitorOf(check: HealthCheck, { tenure, leader, time, date }: ReportContext): Monitor | undefined {
+/** @param noChecker the problem of a probe while no checker polls */
+function monitorOf(
+  check: HealthCheck,
+  { tenure, leader, time, date }: ReportContext,
+  noChecker: string,
+): Monitor | undefined {
   const { Node, CheckID, ServiceID, ServiceName, Status } = check
   const key = checkKey(Node, CheckID)
   const text = (at: MonitorTime | undefined) =>
@@ -125,22 +134,22 @@ function monitorOf(check: HealthCheck, { tenure, leader, time, date }: ReportCon
     const isProbe = monitorKind(check.Definition) === 'probe' || CheckID === NODE_PROBE_CHECK
     if (probes !== undefined || !isProbe) return undefined
     const times = { LastAt: '', NextAt: '', DeregisterAt: '' }
-    return { Node, CheckID, ServiceID, ServiceName, Status, Kind: 'probe', Checker: '', ...times, Problem: NO_CHECKER }
+    return { Node, CheckID, ServiceID, ServiceName, Status, Kind: 'probe', Checker: '', ...times, Problem: noChecker }
   }
   const found = { ...common(external, probes!.reaper), Kind: 'probe', Checker: external.lastChecker } as const
-  const Problem = whyNotRun(external, probes!)
+  const Problem = whyNotRun(external, probes!, noChecker)
   if (Problem !== undefined) return { ...found, NextAt: '', DeregisterAt: '', Problem }
   const isWaiting = external.holder?.running.get(external.jobId) !== external
   const delay = isWaiting && isLate(time, external) && { Problem: 'it runs late, because the checkers are overloaded' }
   return { ...found, NextAt: text(external.startAt), ...delay }
 }
 
-function whyNotRun(check: ExternalCheck, probes: Probes): string | undefined {
-  if ([...probes.checkers.values()].every(({ isSilent }) => isSilent)) return NO_CHECKER
+function whyNotRun(check: ExternalCheck, probes: Probes, noChecker: string): string | undefined {
+  if ([...probes.checkers.values()].every(({ isSilent }) => isSilent)) return noChecker
   const eligible = probes.eligible(check).filter(({ isSilent }) => !isSilent)
   if (eligible.length === 0)
     return "no checker selects this node: it has an agent, or lacks the metadata of the checkers' node_meta"
-  if (eligible.every(({ isStandingDown }) => isStandingDown)) return 'left to consul-esm, which is healthy'
+  if (eligible.every(({ isStandingDown }) => isStandingDown)) return LEFT_TO_ESM
   if (check.problem !== undefined) return `no checker can ping it: ${check.problem}`
   return check.isRefused ? "its target is outside the checkers' allowed_networks" : undefined
 }

@@ -13,7 +13,10 @@ import { buffer } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
 import type { TLSSocket } from 'node:tls'
 import { connect } from '../../../src/api/index.ts'
+import { openApi } from '../../../src/serve/http/openapi/openapi.ts'
+import { ROUTES } from '../../../src/serve/http/routes.ts'
 import { makeTestCa, serverNames, writeAll } from '../../support/certificates.ts'
+import { makeOpenApiValidator } from '../../support/openapi-responses.ts'
 import { MANAGEMENT, PATIENT_GOSSIP, type SecuredAgent, secured } from '../../support/secured.ts'
 
 const cluster = secured()
@@ -185,6 +188,24 @@ test("a lease is renewed through any agent, by its service's token only, and its
   }
   for (const { agent } of servers) assert.doesNotMatch(agent.output(), /a server lacks proconsul.agentless.leases/)
   assert.deepEqual(await checksOf('tasks'), before)
+})
+
+test('the endpoints respond as the OpenAPI description says', async () => {
+  const described = makeOpenApiValidator(openApi(ROUTES))
+  for (const [method, url, expected, content] of [
+    ['PUT', '/v1/catalog/renew/lease?node=tasks', 200, ''],
+    ['PUT', '/v1/catalog/renew/missing?node=tasks', 404, 'missing'],
+    ['GET', '/v1/catalog/monitors?node=tasks', 200, '"lease"'],
+    ['GET', '/v1/catalog/monitors?node=kinds', 200, '"probe"'],
+    ['GET', '/v1/operator/agentless', 200, '"s1"'],
+  ] as const) {
+    await succeed(async () => {
+      const { status, headers, body } = await client.request(method, url)
+      assert.ok(status === expected && body.includes(content), `${url}: ${status} ${body}`)
+      const pairs = Object.entries(headers).map(([name, value]): [string, string] => [name, String(value)])
+      assert.equal(described.responseError({ method, url, status, headers: pairs, body }), undefined)
+    })
+  }
 })
 
 test('timers start again after a restore', async () => {
