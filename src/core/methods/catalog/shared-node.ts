@@ -246,7 +246,7 @@ function readInstance(
   serviceIndex(txn, service.Service, true, false)
   return {
     Index: WithChecks ? catalogIndex(txn) : service.ModifyIndex,
-    Instances: [instanceOf(service, WithChecks ? checksOf(txn, node, service.ID) : [])],
+    Instances: [instanceOf(txn, node, service, WithChecks)],
   }
 }
 
@@ -264,30 +264,15 @@ function* listInstances(
       : txn.by('services-by-name', serviceNamePrefix(ServiceName) + nodePrefix(node))
   const Instances: SharedInstance[] = []
   const slice = new SliceCounter()
-  // One scan of the node costs less than a lookup for each of its instances.
-  const scanned = WithChecks && ServiceName === '' ? yield* checksByService(txn, node, slice) : undefined
   for (const { Node, Service } of rows) {
     if (slice.full()) yield
     if (ServiceName !== '' && (Service.Service !== ServiceName || nodeKey(Node) !== nodeKey(node))) continue
     if (!authorizer.allowed('service', 'read', Service.Service)) continue
-    const checks = WithChecks ? (scanned ? scanned.get(fold(Service.ID)) : checksOf(txn, node, Service.ID)) : undefined
-    const instance = instanceOf(Service, checks ?? [])
+    const instance = instanceOf(txn, node, Service, WithChecks)
     Instances.push(instance)
     for (const _ of instance.Checks) if (slice.full()) yield
   }
   return { Index, Instances: Filter ? yield* matching(Instances, Filter, WithChecks) : Instances }
-}
-
-/** By folded service ID. */
-function* checksByService(txn: ReadTxn, node: string, slice: SliceCounter): Slices<Map<string, HealthCheck[]>> {
-  const found = new Map<string, HealthCheck[]>()
-  for (const check of txn.prefix('checks', nodePrefix(node))) {
-    if (slice.full()) yield
-    if (check.Node !== node && nodeKey(check.Node) !== nodeKey(node)) continue
-    const id = fold(check.ServiceID)
-    if (found.get(id)?.push(check) === undefined) found.set(id, [check])
-  }
-  return found
 }
 
 /** The instances whose service matches or, with `byChecks`, one of whose checks does. */
@@ -305,7 +290,8 @@ function* matching(instances: SharedInstance[], expression: string, byChecks: bo
   }
 }
 
-function instanceOf(Service: NodeService, checks: readonly HealthCheck[]): SharedInstance {
+function instanceOf(txn: ReadTxn, node: string, Service: NodeService, withChecks: boolean): SharedInstance {
+  const checks = withChecks ? checksOf(txn, node, Service.ID) : []
   return {
     Service: { ...Service, CreateIndex: 0, ModifyIndex: 0 },
     Checks: checks.map((check) => ({ ...check, Definition: NO_DEFINITION })),
