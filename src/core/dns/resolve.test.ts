@@ -436,6 +436,7 @@ suite('resolver', () => {
         args: {
           Datacenter: 'dc2',
           QueryIDOrName: 'my.geo',
+          Limit: 128,
           Token: 'secret',
           AllowStale: true,
           Source: { Ip: '192.0.2.7' },

@@ -13,6 +13,7 @@ import { ConsulError } from '../../model/errors.ts'
 import { healthyCandidates } from './candidates.ts'
 import { FLAG, RCODE, rcodeOf, TYPE } from './message.ts'
 import { type Answer, DEFAULT_ZONE, type DnsReply, resolve, type Zone } from './resolve.ts'
+import { FIRST_INSTANCES_MIN } from './service.ts'
 import { withoutWeights } from './zone.ts'
 
 type Policy = Omit<SelectionPolicy, 'Service'>
@@ -234,6 +235,26 @@ suite('prepared queries', () => {
     const policy = { ...ZONE, Weighted: true }
     assert.deepEqual(execute(cluster, policy, { Limit: 1, Source: { Node: 'n1', Datacenter: 'dc1' } }).nodes, ['n1'])
     assert.deepEqual(execute(cluster, policy, { Limit: 1, Source: { Node: 'n2', Datacenter: 'dc1' } }).nodes, ['n0'])
+  })
+
+  test('send only the first instances for a UDP response, unless these give too few records', () => {
+    const count = FIRST_INSTANCES_MIN + 20
+    function transfers(instances: Instance[], type: number, udp = true) {
+      const cluster = catalog(instances)
+      const sizes: number[] = []
+      const call = (method: 'PreparedQuery.Execute', args: never) => {
+        const reply = cluster.call(method, args)
+        sizes.push(reply.Nodes!.length)
+        return reply
+      }
+      const { answers } = lookUp({ ...cluster, call } as TestCluster, zoneOf({ Weighted: true }), 'q.query', type, udp)
+      return [answers.length, sizes]
+    }
+    const distinct = Array<Instance>(count).fill({})
+    for (const type of [TYPE.A, TYPE.SRV]) assert.deepEqual(transfers(distinct, type), [3, [FIRST_INSTANCES_MIN]])
+    assert.deepEqual(transfers(distinct, TYPE.A, false), [count, [count]])
+    const shared = Array<Instance>(count - 1).fill({ Address: '10.0.1.1', ...weights(60_000) })
+    assert.deepEqual(transfers([...shared, {}], TYPE.A), [2, [FIRST_INSTANCES_MIN, count]])
   })
 
   test('count an instance as healthy despite an ignored check', () => {

@@ -28,6 +28,9 @@ export interface InstanceFilter {
 /** More additional records fit no message. Trimming then keeps only the first of each name. */
 const ADDITIONAL_MAX = 4096
 
+/** For a UDP response, a prepared query is first asked for this many instances, or four for each answer that fits. */
+export const FIRST_INSTANCES_MIN = 128
+
 /** The instances to answer with. */
 interface Picks {
   /** Returns them one by one, and then undefined. */
@@ -87,8 +90,17 @@ export function healthArgs(
   return withLocality(args, datacenter)
 }
 
-/** Executes a prepared query. The servers decide health filtering, order and datacenter. */
-export function* queryLookup(task: Task, name: string, datacenter: string, port?: string): Resolution<void> {
+/**
+ * Executes a prepared query. The servers decide health filtering, order and datacenter.
+ * @param limit how many instances to ask for; if they turn out too few, the query is repeated for all
+ */
+export function* queryLookup(
+  task: Task,
+  name: string,
+  datacenter: string,
+  port?: string,
+  limit = firstLimit(task),
+): Resolution<void> {
   const { zone } = task
   const args: Args<'PreparedQuery.Execute'> = {
     Datacenter: datacenter,
@@ -98,6 +110,7 @@ export function* queryLookup(task: Task, name: string, datacenter: string, port?
     Source: { Ip: clientIp(task.query) },
     Agent: { Datacenter: zone.datacenter, Node: zone.nodeName, Segment: '' },
   }
+  if (limit > 0) args.Limit = limit
   const selection = selectionFor(zone, task.query.question.type)
   if (selection !== undefined) args.Selection = selection
   // The query may sort by distance from the client, and only the servers know whether it does.
@@ -113,11 +126,31 @@ export function* queryLookup(task: Task, name: string, datacenter: string, port?
   const where = reply.PeerName ? peerLocality(reply.PeerName) : reply.Datacenter
   const lookup = { zone, type: task.query.question.type, datacenter: where, tag: '', port }
   const { list, hasAliases } = yield* candidatesOf(reply.Nodes ?? [], lookup)
+  const isCut = limit > 0 && reply.Nodes?.length === limit
+  if (isCut && (hasAliases || distinctAnswers(list, lookup.type) < task.answersMax))
+    return yield* queryLookup(task, name, datacenter, port, 0)
   if (list.length === 0) return nameError(task)
   const answersMax = hasAliases ? Number.POSITIVE_INFINITY : task.answersMax
   const policy = policyFor(selection, reply.Service)
   let taken = 0
   yield* answerInstances(task, { order: { next: () => list[taken++] }, answersMax, ttl, datacenter: where, policy })
+}
+
+/** 0 for all. Other types often find no record among many instances, as AAAA does with IPv4, and would ask twice. */
+function firstLimit({ query, answersMax }: Task): number {
+  const isShort = Number.isFinite(answersMax) && (query.question.type === TYPE.A || query.question.type === TYPE.SRV)
+  return isShort ? Math.max(FIRST_INSTANCES_MIN, 4 * answersMax) : 0
+}
+
+/** The number of A or SRV records that candidates without aliases give. */
+function distinctAnswers(list: readonly Candidate[], type: number): number {
+  const keys = new Set<string | number>()
+  for (const { endpoint, srvKey } of list) {
+    if (endpoint?.kind !== 'address') continue
+    if (type === TYPE.SRV) keys.add(srvKey)
+    else if (typeof endpoint.address === 'number') keys.add(endpoint.key)
+  }
+  return keys.size
 }
 
 function clientIp({ clientIp: sourceIp, subnet }: Query): string {
