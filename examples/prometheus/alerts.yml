@@ -116,6 +116,12 @@ groups:
         labels: { severity: warning }
         annotations: { summary: 'No agent runs the external checks of {{ $labels.cluster }}' }
 
+      - alert: ConsulCheckerCannotPing
+        expr: max by (cluster) (consul_agentless_checkers_unable_to_ping) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: '{{ $value }} checkers of {{ $labels.cluster }} cannot ping external nodes' }
+
       - alert: ConsulHealthMetricsIncomplete
         expr: max by (cluster, kind) (consul_health_omitted) > 0
         for: 10m

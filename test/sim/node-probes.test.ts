@@ -156,7 +156,24 @@ test('a checker that has gained the permission confirms failures again', () => {
   const node = add('a', { ...DEAD, isGone: false })
   model.run(30_000)
   checkers[1]!.canPing = true
-  model.until(() => node.probes.some(({ by }) => by === 's2'), 320_000)
+  model.until(() => node.probes.some(({ by }) => by === 's2'), 21_000)
+})
+
+test('a repaired checker overrules one that is cut off, which is logged', () => {
+  const { model, checkers, addMany, statusOf } = start()
+  for (const each of checkers.slice(1)) each.canPing = false
+  const nodes = addMany(8)
+  model.run(12_000)
+  const problems = () => model.status().Checkers.map(({ PingProblem }) => PingProblem)
+  assert.deepEqual(problems(), ['', 'no permission', 'no permission'])
+  checkers[1]!.canPing = true
+  model.run(1_000)
+  assert.deepEqual(problems(), ['', '', 'no permission'])
+  const isLogged = () => model.logs.some((message) => message.startsWith('a checker failed to reach a target'))
+  assert.ok(!isLogged())
+  checkers[0]!.isIsolated = true
+  model.run(40_000)
+  assert.deepEqual([nodes.map(statusOf), isLogged()], [Array(8).fill('passing'), true])
 })
 
 test('a node outside the allowed networks is critical, but stays', () => {

@@ -373,11 +373,19 @@ export class AgentlessModel {
 
   #poll(checker: CheckerNode, { poll, progress }: CheckerEffect & { kind: 'poll' }): void {
     const { core, name: Node, isServer: Server, instance: Instance, settings: Settings } = checker
+    const PingProblem = checker.canPing ? '' : 'no permission'
     const fail = () => this.#later(checker, () => core.step(this.now, { kind: 'poll-failed', poll }))
     if (checker.state === 'partitioned') return
     this.#later('leader', () => {
       if (!this.hasLeader || this.random.float() < this.loss) return fail()
-      const reply = this.#monitor.poll(this.now, EPOCH + this.now, { Node, Server, Instance, Settings, ...progress })
+      const reply = this.#monitor.poll(this.now, EPOCH + this.now, {
+        Node,
+        Server,
+        Instance,
+        Settings,
+        PingProblem,
+        ...progress,
+      })
       if (this.random.float() < this.loss) return fail()
       this.#later(checker, () => core.step(this.now, { kind: 'reply', poll, reply }))
     })

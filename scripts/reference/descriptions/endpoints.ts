@@ -57,7 +57,7 @@ export const OBJECT_NOTES: Partial<Record<SchemaName, string>> = {
     '`Checker` is the agent that last ran the probe, or the leader that holds the lease. `LastAt` is the last probe or renewal, `NextAt` the next probe or the expiry, and `DeregisterAt` the earliest deregistration: RFC 3339 times, or empty. `Problem` says why the check is not watched, or its deregistration is held.',
   MonitorTotals: '`RecentlyFailed` counts towards a pause of deregistration.',
   CheckerStatus:
-    "`StandingDown` means that a consul-esm is healthy. `Waiting` counts the probes that are due, but exceed the checker's capacity.",
+    "`StandingDown` means that a consul-esm is healthy. `Waiting` counts the probes that are due, but exceed the checker's capacity. `PingProblem` is empty if the checker can send pings.",
   Member:
     '`Status` is 1 for alive, 2 for leaving, 3 for left and 4 for failed. Servers have the tag `role` = `consul`.',
   TxnResponse: '`OpIndex` is the position of a failed operation, from 0. Writes return no `Value`.',

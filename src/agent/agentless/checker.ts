@@ -24,6 +24,8 @@ const OUTPUT_HEAD_BYTES = 512
 /** Errors that last for less than this are usual during an election. */
 const QUIET_MS = 3_000
 const PING_WARNING_INTERVAL_MS = 3_600_000
+/** How often the permission to ping is tested. An operator may grant it at any time. */
+const PING_TEST_INTERVAL_MS = 5_000
 
 export interface CheckerDeps {
   config: Pick<
@@ -68,6 +70,7 @@ function runChecker({ config, host }: CheckerDeps, cluster: Cluster, checks: Ext
   const pending = new Map<number, AbortController>()
   let outage: { since: number; logged: string } | undefined
   let pingWarningAt = -Infinity
+  let pingTest = { nextAt: -Infinity, problem: '' }
 
   const driven = drive(new CheckerCore(host.now(), checks.perSecondMax, descriptorLimit()), host, (effect) => {
     if (effect.kind === 'abandon') pending.get(effect.id)?.abort()
@@ -85,7 +88,9 @@ function runChecker({ config, host }: CheckerDeps, cluster: Cluster, checks: Ext
   }
 
   async function poll(id: number, progress: Progress, signal: AbortSignal): Promise<void> {
-    const args = { ...identity, ...progress, Token: checks.token || cluster.token() }
+    if (host.now() >= pingTest.nextAt)
+      pingTest = { nextAt: host.now() + PING_TEST_INTERVAL_MS, problem: await pingProblem(host, signal) }
+    const args = { ...identity, ...progress, PingProblem: pingTest.problem, Token: checks.token || cluster.token() }
     try {
       const reply = await cluster.caller.call('Agentless.Poll', args, { signal })
       if (outage?.logged) log.info('running external checks again')
@@ -139,4 +144,11 @@ function runChecker({ config, host }: CheckerDeps, cluster: Cluster, checks: Ext
     driven.stop()
     for (const controller of pending.values()) controller.abort()
   }
+}
+
+/** Sends nothing: a ping of a forbidden address only opens a socket. @returns "" if that succeeds */
+async function pingProblem(host: CheckerDeps['host'], signal: AbortSignal): Promise<string> {
+  const networks = new AllowedNetworks([])
+  const { unable, output } = await host.probe({ kind: 'icmp', address: '127.0.0.1', timeout: 1_000, networks }, signal)
+  return unable ? output : ''
 }

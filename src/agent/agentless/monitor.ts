@@ -173,6 +173,7 @@ function registerGauges(metrics: Host['metrics'], core: AgentlessMonitor): void 
   }
   const checkers = () => core.tenure?.probes && [...core.tenure.probes.checkers.values()]
   metrics.gauge('agentless.checkers', () => checkers()?.filter(({ isSilent }) => !isSilent).length ?? Number.NaN)
+  metrics.gauge('agentless.checkers_unable_to_ping', () => core.tenure?.probes?.unableCheckers ?? Number.NaN)
   const waiting = () => checkers()?.reduce((sum, { queue }) => sum + queue.waiting, 0)
   metrics.gauge('agentless.probes_waiting', () => waiting() ?? Number.NaN)
 }

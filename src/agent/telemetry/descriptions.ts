@@ -169,6 +169,8 @@ export const DESCRIPTIONS = {
     'runtime.total_gc_runs': 'Number of garbage collections.',
     'server.isLeader': '1 on the leader, 0 elsewhere.',
     'agentless.checkers': 'Agents that poll for external checks, on the leader.',
+    'agentless.checkers_unable_to_ping':
+      'Checkers that cannot ping, on the leader. It is 0 while no node has external-probe.',
     'agentless.checks': 'Leases, and external checks whose nodes a checker selects, on the leader.',
     'agentless.deregistration_paused':
       '1 while a mass failure of leases or external checks pauses deregistration, on the leader.',

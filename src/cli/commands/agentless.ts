@@ -121,6 +121,8 @@ function printStatus(io: Io, { Leader, Leases, Probes, Checkers }: AgentlessStat
   if (Checkers.length === 0)
     io.out('No checker is running. An agent needs proconsul.external_checks.allowed_networks to be one.')
   else printColumns(io, [['Checker', 'Type', 'State', 'Running', 'Waiting'], ...Checkers.map(checker)])
+  for (const { Node, PingProblem } of Checkers)
+    if (PingProblem !== '') io.out(listed(io, `Checker ${Node} cannot ping nodes with external-probe. ${PingProblem}.`))
   if (Checkers.some(({ StandingDown }) => StandingDown)) io.out('\nCheckers stand down while a consul-esm is healthy.')
   if (Leases.DeregistrationPaused || Probes.DeregistrationPaused)
     io.err(

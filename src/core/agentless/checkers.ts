@@ -9,6 +9,8 @@ import type { MonitorTime } from './messages.ts'
 import { fraction, hash } from './watched.ts'
 
 export const CHECKERS_MAX = 256
+/** Of a checker's reason for not sending a ping. */
+export const PROBLEM_LENGTH_MAX = 256
 /** A checker loses its work after three times its recent gaps between polls, within these bounds. */
 const SILENCE_MS = { min: 1_000, max: 5_000 }
 const GAP_DECAY = 0.9
@@ -33,6 +35,9 @@ export class Checker<Work extends Queued> {
   lastSeenAt: MonitorTime
   isSilent = false
   isStandingDown = false
+  pingProblem = ''
+  /** When it last regained the ability to ping. */
+  repairedAt: MonitorTime = -Infinity
   #gapMs: Millis = 0
 
   constructor(now: MonitorTime, { Node, Server, Instance, Settings }: PollRequest) {
@@ -49,7 +54,9 @@ export class Checker<Work extends Queued> {
     return !this.isSilent && !this.isStandingDown
   }
 
-  seen(now: MonitorTime): void {
+  seen(now: MonitorTime, pingProblem: string): void {
+    if (this.pingProblem !== '' && pingProblem === '') this.repairedAt = now
+    this.pingProblem = pingProblem.slice(0, PROBLEM_LENGTH_MAX)
     this.#gapMs = Math.min(SILENCE_MS.max, Math.max(now - this.lastSeenAt, this.#gapMs * GAP_DECAY))
     this.lastSeenAt = now
     this.isSilent = false

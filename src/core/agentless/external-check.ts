@@ -12,6 +12,8 @@ import { fraction, hash } from './watched.ts'
 
 /** A job without a result this long after its timeout is handed out again. */
 export const LOST_AFTER_MS: Millis = 5_000
+/** How long a checker that could not send a ping is passed over, unless it reports a repair. */
+const UNABLE_MS: Millis = 300_000
 /** All pings share one turn, so that thousands of nodes delay no service's checks. */
 const PING_GROUP = 'node probes'
 
@@ -34,8 +36,8 @@ export interface ExternalCheck extends Watched, Queued {
   /** The checkers that may not contact its target. */
   refusedBy: Set<Checker<ExternalCheck>> | undefined
   isRefused: boolean
-  /** Why one of those could not send it, and when it is asked again. */
-  inability: { reason: string; until: MonitorTime } | undefined
+  /** Why and when one of those could not send it. */
+  inability: { reason: string; at: MonitorTime } | undefined
   /** That reason, while no checker runs it. */
   problem: string | undefined
 }
@@ -68,6 +70,17 @@ export function externalCheck(watched: Watched, now: MonitorTime, ping: NodeProb
 
 function groupOf({ Node, ServiceID, ServiceName }: HealthCheck): string {
   return ServiceID === '' ? `node ${fold(Node)}` : `service ${fold(ServiceName)}`
+}
+
+/** Whether the checkers that could not send it should be asked again. */
+export function isInabilityOutdated(now: MonitorTime, { inability, refusedBy }: ExternalCheck): boolean {
+  if (inability === undefined || refusedBy === undefined) return false
+  return now >= inability.at + UNABLE_MS || [...refusedBy].some(({ repairedAt }) => repairedAt >= inability.at)
+}
+
+export function forgetRefusals(check: ExternalCheck): void {
+  check.refusedBy = undefined
+  check.inability = undefined
 }
 
 /** For a check that has not started: whether it is overdue by more than its interval, and than a handover takes. */

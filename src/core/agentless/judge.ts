@@ -1,7 +1,7 @@
 /** Decides what a checker's report means for an external check: a write, a deregistration, or another execution. */
 import type { Millis, WallMs } from '../../base/units.ts'
 import type { ProbeReport } from '../../model/catalog/agentless.ts'
-import { type Checker, WITNESS_WAIT_MS } from './checkers.ts'
+import { type Checker, PROBLEM_LENGTH_MAX, WITNESS_WAIT_MS } from './checkers.ts'
 import type { ExternalCheck } from './external-check.ts'
 import type { MonitorContext, MonitorTime } from './messages.ts'
 import { ALIVE, failureStart, UNREACHABLE } from './node-probes.ts'
@@ -13,12 +13,10 @@ import type { Writes } from './writes.ts'
 
 /** How long a check stays with the checker that reached its target after another had failed to. */
 const PIN_MS: Millis = 300_000
-/** How long a checker that could not send a ping is passed over. */
-const UNABLE_MS: Millis = 300_000
 const CANNOT_PING = 'no checker can ping a node with external-probe: its check keeps its status'
+const OVERRULED = 'a checker failed to reach a target that another one reached: if this repeats, check its network'
 /** As in consul-esm, thresholds do not apply to pings. */
 const NO_THRESHOLDS: Thresholds = { PassingThreshold: 0, CriticalThreshold: 0 }
-const INABILITY_LENGTH_MAX = 256
 
 export class Judge {
   /** The wall clock minus the monitor's, at the last poll. */
@@ -28,6 +26,7 @@ export class Judge {
   readonly #reaper: Reaper
   readonly #startedAt: MonitorTime
   readonly #cannotPing: ThrottledWarning
+  readonly #overruled: ThrottledWarning
 
   constructor(now: MonitorTime, context: MonitorContext, writes: Writes, reaper: Reaper) {
     this.#startedAt = now
@@ -35,6 +34,7 @@ export class Judge {
     this.#writes = writes
     this.#reaper = reaper
     this.#cannotPing = new ThrottledWarning(context, CANNOT_PING)
+    this.#overruled = new ThrottledWarning(context, OVERRULED)
   }
 
   /** @returns the time until an extra execution */
@@ -51,7 +51,12 @@ export class Judge {
     check.problem = undefined
     this.readFailure(check)
     if (Status === 'critical') check.pin = undefined
-    else if (tally.failedAt !== undefined) check.pin = { checker, until: now + PIN_MS }
+    else if (tally.failedAt !== undefined) {
+      check.pin = { checker, until: now + PIN_MS }
+      // After a confirmed failure, it is the target that has recovered.
+      if (tally.failedAt !== checker.name && !tally.isConfirmed)
+        this.#overruled.log(now, { checker: tally.failedAt, node: row.Node, check: row.CheckID })
+    }
     const expectsOthers =
       now - this.#startedAt < WITNESS_WAIT_MS ||
       others.some(({ lastSeenAt, isStandingDown }) => !isStandingDown && now - lastSeenAt < WITNESS_WAIT_MS)
@@ -78,7 +83,7 @@ export class Judge {
   ): Millis {
     check.refusedBy ??= new Set()
     check.refusedBy.add(checker)
-    if (Unable) check.inability ??= { reason: Output.slice(0, INABILITY_LENGTH_MAX), until: now + UNABLE_MS }
+    if (Unable) check.inability ??= { reason: Output.slice(0, PROBLEM_LENGTH_MAX), at: now }
     if (others.some(({ isActive }) => isActive)) return 0
     if (now - this.#startedAt < WITNESS_WAIT_MS) return WITNESS_WAIT_MS / 5
     check.criticalSince &&= now

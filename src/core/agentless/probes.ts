@@ -15,7 +15,15 @@ import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
 import { checkKey, nodeKey } from '../store/engine/tables.ts'
 import { Checker, choose, hasHealthyInstance } from './checkers.ts'
 import { DEFINITION_BYTES_MAX, timeoutMs } from './definition.ts'
-import { type ExternalCheck, externalCheck, isLate, LOST_AFTER_MS, nextSlot } from './external-check.ts'
+import {
+  type ExternalCheck,
+  externalCheck,
+  forgetRefusals,
+  isInabilityOutdated,
+  isLate,
+  LOST_AFTER_MS,
+  nextSlot,
+} from './external-check.ts'
 import { JobQueue } from './job-queue.ts'
 import { Judge } from './judge.ts'
 import type { MonitorContext, MonitorTime, NodeProbe } from './messages.ts'
@@ -63,6 +71,12 @@ export class Probes {
   /** The number of checks whose nodes a checker selects. */
   get size(): number {
     return this.#selected
+  }
+
+  /** The checkers that cannot ping, while a node asks for pings. */
+  get unableCheckers(): number {
+    if (this.#pings === 0) return 0
+    return [...this.checkers.values()].filter(({ isSilent, pingProblem }) => !isSilent && pingProblem !== '').length
   }
 
   get(key: string): ExternalCheck | undefined {
@@ -141,7 +155,7 @@ export class Probes {
       this.checkers.set(node, checker)
       log('info', 'a checker has joined', { node })
     } else if (checker.isSilent) log('info', 'a checker has returned', { node })
-    checker.seen(now)
+    checker.seen(now, request.PingProblem)
     const mustStandDown = state.read((txn) => hasHealthyInstance(txn, Settings.ESMService))
     if (mustStandDown !== checker.isStandingDown) {
       checker.isStandingDown = mustStandDown
@@ -165,11 +179,9 @@ export class Probes {
         this.#schedule(check, nextSlot(check, now + LOOKAHEAD_MS))
         continue
       }
+      if (isInabilityOutdated(now, check)) forgetRefusals(check)
       const willing = active.filter((each) => !check.refusedBy?.has(each))
-      if (willing.length === 0 || now >= (check.inability?.until ?? Infinity)) {
-        check.refusedBy = undefined
-        check.inability = undefined
-      }
+      if (willing.length === 0) forgetRefusals(check)
       const { pin, tally } = check
       const isPinned = pin !== undefined && now < pin.until && willing.includes(pin.checker)
       const chosen = isPinned ? pin.checker : choose(willing.length > 0 ? willing : active, check.hash, tally.failedAt)

@@ -54,12 +54,13 @@ export function statusOf({ tenure: { leases, probes }, leader }: ReportContext):
     ),
     Checkers: checkers
       .sort((a, b) => (a.name < b.name ? -1 : 1))
-      .map(({ name, isServer, isStandingDown, queue }) => ({
+      .map(({ name, isServer, isStandingDown, queue, pingProblem }) => ({
         Node: name,
         Server: isServer,
         StandingDown: isStandingDown,
         Running: queue.running.size,
         Waiting: queue.waiting,
+        PingProblem: pingProblem,
       })),
   }
 }

@@ -97,6 +97,8 @@ export interface PollRequest extends WriteRequest, ToDatacenter {
   /** Changes with each start of the agent, and with each change of its settings. */
   Instance: string
   Settings: CheckerSettings
+  /** Why it cannot open an ICMP socket; "" if it can. */
+  PingProblem: string
   /** Those of the last reply that arrived, from which the leader learns of a lost one. */
   Epoch: string
   Sequence: number
@@ -169,6 +171,8 @@ export interface CheckerStatus {
   /** Probes in flight, and those that are due but wait for its capacity. */
   Running: number
   Waiting: number
+  /** Why it cannot ping nodes with `external-probe`; "" if it can. */
+  PingProblem: string
 }
 
 export interface AgentlessStatus {

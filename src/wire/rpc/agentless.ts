@@ -41,6 +41,7 @@ const pollRequest = struct<PollRequest>({
       UpdatesCoordinates: bool,
     }),
   }),
+  PingProblem: text,
   Epoch: text,
   Sequence: int,
   Capacity: int,
@@ -109,7 +110,14 @@ export const AGENTLESS_CODECS = {
       Leases: totals,
       Probes: totals,
       Checkers: listOf(
-        struct<CheckerStatus>({ Node: text, Server: bool, StandingDown: bool, Running: int, Waiting: int }),
+        struct<CheckerStatus>({
+          Node: text,
+          Server: bool,
+          StandingDown: bool,
+          Running: int,
+          Waiting: int,
+          PingProblem: text,
+        }),
       ),
     }),
   },

@@ -135,6 +135,7 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
       ESMService: i.service(),
       NodeProbes: NODE_PROBE_DEFAULTS,
     },
+    PingProblem: '',
     Epoch: '',
     Sequence: 0,
     Capacity: 1,

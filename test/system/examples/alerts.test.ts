@@ -77,6 +77,7 @@ const FAULTS: [alerts: string[], series: Record<string, string>][] = [
   [['ConsulDeregistrationPaused'], { 'consul_agentless_deregistration_paused kind="lease"': steady(1) }],
   [['ConsulNoChecker'], { consul_agentless_checkers: '3+0x10 0+0x19' }],
   [[], { consul_agentless_checkers: steady(1) }],
+  [['ConsulCheckerCannotPing'], { consul_agentless_checkers_unable_to_ping: steady(1) }],
   [['ConsulServiceGone'], { [web('passing')]: '2+0x10 stale' }],
   [['ConsulHealthMetricsIncomplete'], { [web('passing')]: '2+0x10 stale', [OMITTED]: steady(1) }],
 ]

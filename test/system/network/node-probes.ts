@@ -66,7 +66,7 @@ async function server(): Promise<void> {
     const external_checks = { allowed_networks: ALLOWED, node_probe_interval: '1s', node_reconnect_timeout: '1h' }
     const settings = { proconsul: { external_checks } }
     const { agent, ports, must } = await cluster.start({ kind: 'ours', name: 's1', server: true, settings })
-    const { catalog, health, kv } = connect({ address: `http://127.0.0.1:${ports.http}`, token: MANAGEMENT })
+    const { catalog, health, kv, operator } = connect({ address: `http://127.0.0.1:${ports.http}`, token: MANAGEMENT })
     await cluster.until('a leader', async () => (await catalog.node('s1')).value !== null)
     const Coord = { Vec: [0.05, 0, 0, 0, 0, 0, 0, 0], Error: 0.1, Adjustment: 0, Height: 0 }
     await must('PUT', '/v1/coordinate/update', { Node: 's1', Coord })
@@ -81,8 +81,15 @@ async function server(): Promise<void> {
       REMEDY.test((await catalog.monitors({ node: 'dead' })).Monitors[0]!.Problem),
     )
     assert.deepEqual([await checks('live'), await checks('dead')], ['', ''])
+    const pingProblem = async () => (await operator.agentless()).Checkers[0]!.PingProblem
+    assert.match(await pingProblem(), REMEDY)
+    await cluster.until('the gauge', async () => {
+      const { Gauges } = await must<{ Gauges: { Name: string; Value: number }[] }>('GET', '/v1/agent/metrics')
+      return Gauges.find(({ Name }) => Name.endsWith('agentless.checkers_unable_to_ping'))?.Value === 1
+    })
 
     isolatedMachine.permitPingSockets()
+    await cluster.until('the repair', async () => (await pingProblem()) === '')
     await cluster.until('a success', async () => (await checks('live')) === 'externalNodeHealth passing')
     await cluster.until('a failure', async () => (await checks('dead')) === 'externalNodeHealth critical')
     await cluster.until(

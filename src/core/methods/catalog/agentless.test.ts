@@ -7,7 +7,7 @@ import { vetPoll } from './agentless.ts'
 function poll(settings: Partial<NodeProbeSettings>): void {
   const NodeProbes = { ...NODE_PROBE_DEFAULTS, ...settings }
   const Settings = { NodeMeta: {}, PassingThreshold: 0, CriticalThreshold: 0, ESMService: '', NodeProbes }
-  const progress = { Epoch: '', Sequence: 0, Capacity: 1, Slots: 1, Reports: [] }
+  const progress = { PingProblem: '', Epoch: '', Sequence: 0, Capacity: 1, Slots: 1, Reports: [] }
   const allowed = (resource: string, _: string, name: string) => resource !== 'key' || name.startsWith('own/')
   vetPoll({ Node: 'a', Server: false, Instance: '', Settings, ...progress }, { all: false, allowed })
 }

@@ -78,7 +78,14 @@ export const OPERATOR_SCHEMAS = {
     Checkers: list(ref('CheckerStatus')),
   }),
   MonitorTotals: object({ Enabled: boolean, Total: integer, RecentlyFailed: integer, DeregistrationPaused: boolean }),
-  CheckerStatus: object({ Node: string, Server: boolean, StandingDown: boolean, Running: integer, Waiting: integer }),
+  CheckerStatus: object({
+    Node: string,
+    Server: boolean,
+    StandingDown: boolean,
+    Running: integer,
+    Waiting: integer,
+    PingProblem: string,
+  }),
   BackupStatuses: list(ref('BackupStatus')),
   BackupStatus: object({
     Source: string,
