@@ -156,7 +156,8 @@ function* selectInstances(
   return others.length > 0 || !policy.FailOpen ? others : yield* fallbackInstances(instances, policy, zone)
 }
 
-function suits(endpoint: Endpoint | undefined, type: number): boolean {
+/** Whether the endpoint can give a record of that type. */
+export function suits(endpoint: Endpoint | undefined, type: number): boolean {
   if (endpoint?.kind !== 'address') return endpoint !== undefined
   return type !== (typeof endpoint.address === 'number' ? TYPE.AAAA : TYPE.A)
 }

@@ -257,6 +257,14 @@ suite('prepared queries', () => {
     assert.deepEqual(transfers([...shared, {}], TYPE.A), [2, [FIRST_INSTANCES_MIN, count]])
   })
 
+  test('drop the preference if no near instance has the address family or the named port', () => {
+    const far = { at: 'west/a', Ports: [{ Name: 'admin', Port: 9000, Default: true }] }
+    const cluster = catalog([{ at: 'east/a', Address: 'fd00::1' }, far, { ...far, Address: 'fd00::2' }])
+    const count = (name: string, type: number) => lookUp(cluster, zoneOf(ZONE), name, type).answers.length
+    assert.deepEqual([count('q.query', TYPE.A), count('q.query', TYPE.AAAA)], [1, 1])
+    assert.equal(count('q.query.admin.port', TYPE.SRV), 2)
+  })
+
   test('count an instance as healthy despite an ignored check', () => {
     const cluster = catalog([{ at: 'east/a', status: 'critical' }, {}], { IgnoreCheckIDs: ['alive'] })
     assert.deepEqual(execute(cluster, { ...ZONE, Weighted: true }).nodes, ['n0'])

@@ -8,7 +8,7 @@ import { policyFor, type SelectionPolicy } from '../../model/catalog/selection.t
 import type { Args, Reply } from '../../model/rpc.ts'
 import { aliasRecords } from './alias.ts'
 import { addressRecord, type Endpoint, metaRecords, nodeName, srvRecord, weightOf } from './answer.ts'
-import { type Candidate, candidatesOf, healthyCandidates } from './candidates.ts'
+import { type Candidate, candidatesOf, healthyCandidates, suits } from './candidates.ts'
 import { type Resource, TYPE } from './message.ts'
 import { peerLocality, withLocality } from './name.ts'
 import { callWithMaxStale, nameError, type Query, type Resolution, secondsOf, setErrorCode, type Task } from './task.ts'
@@ -93,6 +93,7 @@ export function healthArgs(
 /**
  * Executes a prepared query. The servers decide health filtering, order and datacenter.
  * @param limit how many instances to ask for; if they turn out too few, the query is repeated for all
+ * @param selection if the near instances give no record, the query is repeated without the preference
  */
 export function* queryLookup(
   task: Task,
@@ -100,6 +101,7 @@ export function* queryLookup(
   datacenter: string,
   port?: string,
   limit = firstLimit(task),
+  selection = selectionFor(task.zone, task.query.question.type),
 ): Resolution<void> {
   const { zone } = task
   const args: Args<'PreparedQuery.Execute'> = {
@@ -111,7 +113,6 @@ export function* queryLookup(
     Agent: { Datacenter: zone.datacenter, Node: zone.nodeName, Segment: '' },
   }
   if (limit > 0) args.Limit = limit
-  const selection = selectionFor(zone, task.query.question.type)
   if (selection !== undefined) args.Selection = selection
   // The query may sort by distance from the client, and only the servers know whether it does.
   task.answer.local = true
@@ -128,10 +129,19 @@ export function* queryLookup(
   const { list, hasAliases } = yield* candidatesOf(reply.Nodes ?? [], lookup)
   const isCut = limit > 0 && reply.Nodes?.length === limit
   if (isCut && (hasAliases || distinctAnswers(list, lookup.type) < task.answersMax))
-    return yield* queryLookup(task, name, datacenter, port, 0)
+    return yield* queryLookup(task, name, datacenter, port, 0, selection)
+  const policy = policyFor(selection, reply.Service)
+  if (
+    selection &&
+    policy?.Prefer &&
+    reply.Nodes?.length &&
+    !list.some(({ endpoint }) => suits(endpoint, lookup.type))
+  ) {
+    const { Prefer: _, ...anywhere } = policy
+    return yield* queryLookup(task, name, datacenter, port, limit, { ...selection, Policies: [anywhere] })
+  }
   if (list.length === 0) return nameError(task)
   const answersMax = hasAliases ? Number.POSITIVE_INFINITY : task.answersMax
-  const policy = policyFor(selection, reply.Service)
   let taken = 0
   yield* answerInstances(task, { order: { next: () => list[taken++] }, answersMax, ttl, datacenter: where, policy })
 }
