@@ -70,7 +70,7 @@ suite('health metrics', { timeout: 240_000 }, () => {
     }
     assert.deepEqual(await seenWith(), [passing('api', 3)])
     assert.deepEqual(await seenBy('all', 'service_prefix ""'), [passing('api', 3)])
-    assert.deepEqual(await seenBy('capitals', 'service_prefix "A"'), [passing('Api', 2)])
+    assert.deepEqual(await seenBy('capitals', 'service_prefix "A"'), [passing('api', 2)])
     assert.deepEqual(await seenBy('none'), [])
   })
 

@@ -33,7 +33,10 @@ function catalog(overrides: Partial<HealthGaugeSettings> = {}) {
     /** Passing, warning, critical and maintenance, by service. */
     counts: (now = 0) =>
       Object.fromEntries(
-        [...update(now).services].map(([name, { gauges }]) => [name, gauges.map(({ value }) => value).join(' ')]),
+        [...update(now).services.values()].map(({ gauges }) => [
+          gauges[0]!.labels.service_name,
+          gauges.map(({ value }) => value).join(' '),
+        ]),
       ),
     /** The label values and the value of each series. */
     lines: (name: string) => valuesOf(update(), name).map(({ labels, value }) => `${Object.values(labels)} ${value}`),
@@ -94,14 +97,14 @@ suite('health gauges', () => {
   test('the spellings of a name are one service, and take one place under the limit', () => {
     const { register, deregister, counts, lines } = catalog({ perInstance: true, servicesMax: 1 })
     register('a', 'Web', 'critical')
-    assert.deepEqual(counts(), { Web: '0 0 1 0' })
+    assert.deepEqual(counts(), { web: '0 0 1 0' })
     register('b', 'web', 'passing')
     register('c', 'WEB', 'warning')
     assert.deepEqual(counts(), { web: '1 1 1 0' })
     assert.deepEqual(lines('health.omitted'), ['services 0', 'instances 0', 'node_checks 0'])
     assert.deepEqual(lines('catalog.service.node.healthy'), ['a,Web,Web 0', 'b,web,web 1', 'c,WEB,WEB 0'])
     deregister('b', 'web')
-    assert.deepEqual(counts(), { Web: '0 1 1 0' })
+    assert.deepEqual(counts(), { web: '0 1 1 0' })
   })
 
   test("the exporter's series have its meanings, and fit their limit by whole services", () => {

@@ -32,7 +32,7 @@ export interface HealthGaugeSettings extends ServiceSelection {
 
 export interface HealthReport {
   gauges: CollectedGauges[]
-  /** By the name in their labels, in order of precedence under the limits. */
+  /** By the spelling that stands for each, in order of precedence under the limits. */
   services: ReadonlyMap<string, ReportedService>
   /** When the first absent service is dropped; infinite if there is none. */
   expiresAt: Instant

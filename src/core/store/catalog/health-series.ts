@@ -8,7 +8,7 @@ import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import { stateOf } from '../../../model/catalog/summarize.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { filterRows, type SliceCounter, type Slices } from '../engine/slices.ts'
-import { serviceNamePrefix } from '../engine/tables.ts'
+import { fold, serviceNamePrefix } from '../engine/tables.ts'
 import { instanceOf } from './health-reads.ts'
 import { PerService } from './per-service.ts'
 
@@ -38,7 +38,7 @@ export interface ServiceCounts extends Record<(typeof STATUSES)[number], number>
   instances: number
   /** How many gauges `instanceGauges` makes; infinite if one of them cannot be exported. */
   series: number
-  /** Set if the name has several spellings: the counts of each, from the one that names the service. */
+  /** Set if the name has several spellings: the counts of each, from the one in `name`. */
   spellings?: readonly ServiceCounts[]
 }
 
@@ -78,8 +78,8 @@ export const countsOfServices = new PerService(function* (txn, name, slice) {
 })
 
 /**
- * Discovery treats all spellings as one service. It is named by the last in code unit order, which is the lower-case one
- * if that is in use, and is the same on every server.
+ * Discovery treats all spellings as one service. The last in code unit order stands for it, which is the same on every
+ * server, and decides who may read its zeros once it has gone.
  */
 function* merged(spellings: ServiceCounts[], slice: SliceCounter): Slices<ServiceCounts> {
   const first = spellings.reduce((last, each) => (each.name > last.name ? each : last))
@@ -110,8 +110,9 @@ export function* countGauges(counts: ServiceCounts, slice: SliceCounter): Slices
   return gauges
 }
 
+/** The label is in lower case, so that the series stays the same while spellings come and go. */
 function countGauge(counts: ServiceCounts, status: (typeof STATUSES)[number]): GaugeValue {
-  return { labels: { service_name: counts.name, status }, value: counts[status], service: counts.name }
+  return { labels: { service_name: fold(counts.name), status }, value: counts[status], service: counts.name }
 }
 
 /** @returns the gauges of the service's instances, in batches */
