@@ -7,6 +7,9 @@ import { pairsFlag, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { deregisterFromNode, registerOnNode } from '../node-services.ts'
 
+/** An unset shell variable must not turn into a request to the local agent. */
+const EMPTY_NODE = '-node needs the name of a node. Omit it to use the local agent.'
+
 const services = group(
   'consul services <subcommand> [options] [args]',
   `Registers and deregisters services with the agent.
@@ -43,6 +46,7 @@ With -node, they are registered in the catalog instead, on a node without an age
   ],
   async run(io, flags, args) {
     const { name = '' } = flags
+    if (flags.node === '') return fail(io, EMPTY_NODE)
     if (args.length === 0 && name === '') {
       return fail(io, 'Service registration requires at least one argument or flags.')
     }
@@ -98,6 +102,7 @@ const deregister = command({
   ],
   async run(io, flags, args) {
     const { id = '', node } = flags
+    if (node === '') return fail(io, EMPTY_NODE)
     if (args.length === 0 && id === '') {
       return fail(io, 'Service deregistration requires at least one argument or -id.')
     }

@@ -230,6 +230,8 @@ suite('services without an agent', () => {
     assert.match((await deregister()).err, /^Warning: node "db-1" had no service with the ID "db"/)
     assert.equal((await renew()).code, 2)
     assert.match((await cli('services', 'register', '-node=client', file)).err, /node "client" has an agent/)
+    for (const verb of ['register', 'deregister'])
+      assert.match((await cli('services', verb, '-node=', file)).err, /^-node needs the name of a node/)
     await direct.catalog.register({ Node: 'plain', Address: ADDRESS })
     assert.match((await cli('services', 'register', '-node=plain', file)).err, /lacks the metadata external-node=true/)
   })
