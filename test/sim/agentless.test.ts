@@ -202,6 +202,20 @@ suite('leases', () => {
 })
 
 suite('a mass failure', () => {
+  for (const kind of ['lease', 'probe'] as const) {
+    test(`a few failed ${kind}s that a new leader finds first are no lasting pause`, () => {
+      const model = new AgentlessModel(1)
+      withServers(model)
+      const dead = Array.from({ length: 40 }, (_, at) => model.add(`a-${at}`, kind, { deregisterAfterMs: 30_000 }))
+      for (let at = 0; at < 400; at++) model.add(`b-${at}`, kind)
+      model.run(2_000)
+      for (const each of dead) model.stop(each)
+      model.until(() => dead.every((each) => statusOf(model, each) === 'critical'), 20_000)
+      model.elect()
+      model.until(() => dead.every((each) => model.check(each) === undefined), 40_000)
+    })
+  }
+
   test('pauses deregistration, also across an election and new registrations, until the instances return', () => {
     const model = new AgentlessModel(1)
     const leases = addMany(model, 'lease', 40)

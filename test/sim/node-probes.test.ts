@@ -12,8 +12,8 @@ import { aCheck, aRegistration, aService } from '../support/cluster.ts'
 const HOUR_MS = 3_600_000
 
 /** Unless `NodeProbes` is given, the model pings every 3 s, and deregisters after 20 s. */
-function start(settings: object = {}) {
-  const model = new AgentlessModel(1)
+function start(settings: object = {}, monitor: object = {}) {
+  const model = new AgentlessModel(1, monitor)
   const checkers = ['s1', 's2', 's3'].map((name) => model.addChecker(name, { settings }))
   const add = (name: string, options: Partial<Instance> = {}) => model.add(name, 'ping', options)
   const keyOf = ({ name }: Instance) => `consul-esm/probes/${name}`
@@ -40,6 +40,8 @@ function start(settings: object = {}) {
   }
 }
 
+/** A new leader then watches a failed node for only 3 s, instead of the whole timeout. */
+const SHORT_GRACE = { pauseMaxMs: 3_000 }
 const DEAD = { isUp: false, mayFail: true, isGone: true }
 
 test("a node gets consul-esm's check, without thresholds, and only a change is written", () => {
@@ -63,7 +65,7 @@ test("a node gets consul-esm's check, without thresholds, and only a change is w
 })
 
 test('the start of a failure survives elections, and the node goes with its key', () => {
-  const { model, add, exists, failedAt } = start()
+  const { model, add, exists, failedAt } = start({}, SHORT_GRACE)
   const node = add('a', DEAD)
   model.until(() => failedAt(node) !== undefined)
   const since = model.now
@@ -77,7 +79,7 @@ test('the start of a failure survives elections, and the node goes with its key'
 })
 
 test("consul-esm's key counts once it has stopped, unless it is about a former node or a past failure, or is no time", () => {
-  const { model, add, register, exists, setStatus, setKey, failedAt } = start()
+  const { model, add, register, exists, setStatus, setKey, failedAt } = start({}, SHORT_GRACE)
   const esm = (Status: string) => {
     const Check = aCheck({ Node: 'esm', CheckID: 'ttl', ServiceID: 'esm', Status })
     register({ Node: 'esm', Service: aService({ ID: 'esm', Service: 'consul-esm' }), Check })
@@ -125,7 +127,7 @@ test('a new address is pinged at once, a deleted check returns, and a node with 
 })
 
 test('a checker that cannot ping changes nothing: another takes over, or the operator is told', () => {
-  const { model, checkers, add, addMany, exists, statusOf } = start()
+  const { model, checkers, add, addMany, exists, statusOf } = start({}, SHORT_GRACE)
   for (const each of checkers.slice(1)) each.canPing = false
   const nodes = addMany(6)
   const dead = add('dead', { ...DEAD, isGone: false })
@@ -174,6 +176,28 @@ test('a repaired checker overrules one that is cut off, which is logged', () => 
   checkers[0]!.isIsolated = true
   model.run(40_000)
   assert.deepEqual([nodes.map(statusOf), isLogged()], [Array(8).fill('passing'), true])
+})
+
+test('an old failure in a restored snapshot does not remove a node at its first failed ping', () => {
+  const { model, add, exists, failedAt, statusOf } = start()
+  const node = add('a', { ...DEAD, isGone: false })
+  model.until(() => failedAt(node) !== undefined)
+  const snapshot = model.save()
+  node.isUp = true
+  model.run(60_000)
+  node.isUp = false
+  model.restore(snapshot)
+  model.run(12_000)
+  node.isUp = true
+  model.until(() => statusOf(node) === 'passing', 7_000)
+  assert.ok(exists(node))
+})
+
+test('without a checker, a node that asks for pings is reported', () => {
+  const model = new AgentlessModel(1)
+  const node = model.add('a', 'ping')
+  model.run(100)
+  assert.match(model.monitorOf(node)!.Problem, /no checker is running/)
 })
 
 test('a node outside the allowed networks is critical, but stays', () => {

@@ -61,6 +61,7 @@ export class Leases {
       ownerAsOf: -1,
     }
     this.#leases.set(key, lease)
+    this.reaper.counted(origin)
     this.reaper.observe(now, lease, origin)
     this.#schedule(lease)
   }

@@ -253,6 +253,7 @@ export class Probes {
   #findActive(now: MonitorTime, check: ExternalCheck, origin: Origin): Checker<ExternalCheck>[] {
     const eligible = this.eligible(check)
     const active = eligible.filter(({ isActive }) => isActive)
+    if (eligible.length > 0 && !check.isSelected) this.reaper.counted(origin)
     this.#selected += Number(eligible.length > 0) - Number(check.isSelected)
     check.isSelected = eligible.length > 0
     check.isCovered = active.length > 0

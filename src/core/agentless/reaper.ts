@@ -22,7 +22,7 @@ export class Reaper {
   /** The checks that failed within `pauseMaxMs` and are still critical, by when they cease to count. */
   readonly #recent = new Deadlines<string>()
   #isPaused = false
-  /** The total when the pause began. New checks do not end it. */
+  /** The total when the pause began, and the checks found since. New registrations do not end it. */
   #pausedTotal = 0
   #lastPausedAt: MonitorTime = -Infinity
 
@@ -37,6 +37,11 @@ export class Reaper {
 
   get recentlyFailed(): number {
     return this.#recent.size
+  }
+
+  /** A check has joined the total. A new leader may pause before it has found them all. */
+  counted(origin: Origin): void {
+    if (origin === 'found') this.#pausedTotal += 1
   }
 
   /** Follows the stored status. */
@@ -77,8 +82,11 @@ export class Reaper {
 
   /** When the service or node would be removed without a pause; undefined if never. */
   dueAt({ check, criticalSince, periodMs, ping }: Watched): MonitorTime | undefined {
-    if (ping?.failedAt !== undefined && criticalSince !== undefined)
-      return ping.failedAt + ping.settings.ReconnectTimeoutMs
+    if (ping?.failedAt !== undefined && criticalSince !== undefined) {
+      const timeoutMs = ping.settings.ReconnectTimeoutMs
+      // The stored start may be from before a restore or an outage, so this leader must have watched for a while too.
+      return Math.max(ping.failedAt + timeoutMs, criticalSince + Math.min(timeoutMs, this.#context.settings.pauseMaxMs))
+    }
     if (ping !== undefined) return undefined
     const afterMs = deregisterAfterMs(check)
     if (criticalSince === undefined || afterMs === 0) return undefined

@@ -15,11 +15,12 @@ import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { checkReader } from '../methods/catalog/visibility.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
-import { checkKey, fold, nodePrefix, nodeServicePrefix, serviceNamePrefix } from '../store/engine/tables.ts'
+import { checkKey, fold, nodeKey, nodePrefix, nodeServicePrefix, serviceNamePrefix } from '../store/engine/tables.ts'
 import { hasHealthyInstance } from './checkers.ts'
 import { monitorKind } from './definition.ts'
 import { type ExternalCheck, isLate } from './external-check.ts'
 import type { MonitorTime, Watched } from './messages.ts'
+import { asksForProbe, missingCheck } from './node-probes.ts'
 import type { Probes } from './probes.ts'
 import type { Reaper } from './reaper.ts'
 import type { Tenure } from './tenure.ts'
@@ -77,7 +78,7 @@ export function* listMonitors(
   const service = fold(request.ServiceName)
   const noChecker = hasHealthyInstance(txn, ESM_SERVICE) ? LEFT_TO_ESM : NO_CHECKER
   const slice = new SliceCounter()
-  for (const check of selectedChecks(txn, request, context.tenure)) {
+  for (const check of selectedChecks(txn, request)) {
     if (slice.full()) yield
     if (service !== '' && check.ServiceID !== '' && fold(check.ServiceName) !== service) continue
     const monitor = mayRead(check) ? monitorOf(check, context, noChecker) : undefined
@@ -88,15 +89,12 @@ export function* listMonitors(
   return { Monitors, Truncated: false }
 }
 
-function* selectedChecks(
-  txn: ReadTxn,
-  { Node, ServiceName, ServiceID }: MonitorsRequest,
-  { probes }: Tenure,
-): Iterable<HealthCheck> {
+function* selectedChecks(txn: ReadTxn, { Node, ServiceName, ServiceID }: MonitorsRequest): Iterable<HealthCheck> {
   if (Node === '') return yield* txn.by('checks-by-service', serviceNamePrefix(ServiceName))
-  const pinged = probes?.get(checkKey(Node, NODE_PROBE_CHECK))?.check
-  // Only its first result creates it.
-  if (pinged?.Status === '') yield pinged
+  const node = txn.get('nodes', nodeKey(Node))
+  // Only the first result of a ping creates its check.
+  if (node !== undefined && asksForProbe(node) && txn.get('checks', checkKey(Node, NODE_PROBE_CHECK)) === undefined)
+    yield missingCheck(node.Node)
   if (ServiceID === '') return yield* txn.prefix('checks', nodePrefix(Node))
   yield* txn.by('checks-by-node-service', nodeServicePrefix(Node, ''))
   yield* txn.by('checks-by-node-service', nodeServicePrefix(Node, ServiceID))

@@ -64,7 +64,7 @@ async function server(): Promise<void> {
   const cluster = secured()
   try {
     const external_checks = { allowed_networks: ALLOWED, node_probe_interval: '1s', node_reconnect_timeout: '1h' }
-    const settings = { proconsul: { external_checks } }
+    const settings = { proconsul: { external_checks, agentless: { pause_max: '1s' } } }
     const { agent, ports, must } = await cluster.start({ kind: 'ours', name: 's1', server: true, settings })
     const { catalog, health, kv, operator } = connect({ address: `http://127.0.0.1:${ports.http}`, token: MANAGEMENT })
     await cluster.until('a leader', async () => (await catalog.node('s1')).value !== null)
