@@ -108,7 +108,7 @@ function someRequest(random: Random, server: FuzzedServer): RaftRequest {
       return { type: 'vote', term, candidate, lastIndex, lastTerm, leadershipTransfer: random.float() < 0.3 }
     case 1:
       return random.float() < 0.2
-        ? { type: 'timeout-now', term: random.float() < 0.5 ? null : term }
+        ? { type: 'timeout-now', term: random.float() < 0.5 ? null : term, resumesOnReply: term % 2 === 0 }
         : {
             type: 'install',
             term,

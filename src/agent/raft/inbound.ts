@@ -171,8 +171,9 @@ class InboundConnection implements ConnHandler {
     const slot: ResponseSlot = { received: body.type !== 'install', connection: this, at: host.now(), heartbeat }
     this.#push(slot)
     pending.set(id, slot)
-    if (body.type === 'timeout-now')
-      return core().step({ kind: 'request', id, body: { ...body, term: body.term ?? this.#peerTerm } })
+    if (body.type === 'timeout-now' && body.term === null)
+      return core().step({ kind: 'request', id, body: { ...body, term: this.#peerTerm, resumesOnReply: true } })
+    if (body.type === 'timeout-now') return core().step({ kind: 'request', id, body })
     if (body.type !== 'pre-vote' && body.term > (this.#peerTerm ?? 0)) this.#peerTerm = body.term
     if (body.type !== 'install') return core().step({ kind: 'request', id, body })
     this.#receiving = slot

@@ -259,6 +259,25 @@ suite('leadership transfer (thesis, section 3.10)', () => {
     assert(script.now < 1000 + TIMING.heartbeatTimeoutMs)
   })
 
+  test("a Consul leader's TimeoutNow is answered only when the election ends, so that it appends nothing meanwhile", () => {
+    const endings: Record<string, (script: Script) => unknown> = {
+      won(script) {
+        const body = { type: 'vote', term: script.status.term, granted: true } as const
+        script.step({ kind: 'reply', id: script.sentTo('s2')[0]!.id, body })
+      },
+      lost: (script) => script.receive(heartbeatOf(script.status.term)),
+      'timed out': (script) => script.wait(2 * TIMING.electionTimeoutMs),
+    }
+    for (const [name, end] of Object.entries(endings)) {
+      const script = new Script()
+      script.receive(heartbeatOf(1))
+      assert.equal(script.receive({ type: 'timeout-now', term: 1, resumesOnReply: true }), undefined)
+      const id = script.lastRequest
+      end(script)
+      assert.deepEqual(script.responseTo(id), { type: 'timeout-now' }, name)
+    }
+  })
+
   test('TimeoutNow from an earlier term is ignored, since the current leader may hold a lease', () => {
     const script = new Script()
     script.receive(heartbeatOf(3))

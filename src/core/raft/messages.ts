@@ -96,6 +96,8 @@ export interface TimeoutNowRequest {
    * or null if there was none.
    */
   term: Term | null
+  /** The sender may accept writes again as soon as it gets the response, as Consul up to 1.16.4 does. Not on the wire. */
+  resumesOnReply?: boolean
 }
 export interface TimeoutNowReply {
   type: 'timeout-now'

@@ -184,6 +184,7 @@ function step(raft: RaftState, now: Instant, input: RaftInput): void {
     default:
       unreachable(input)
   }
+  releaseTimeoutNow(raft)
 }
 
 function abstain(raft: RaftState, on: boolean): void {
@@ -362,8 +363,7 @@ function request(raft: RaftState, id: number, body: RaftRequest): void {
       onInstall(raft, id, body)
       break
     case 'timeout-now':
-      raft.effects.push({ kind: 'respond', id, body: { type: 'timeout-now' } })
-      onTimeoutNow(raft, body)
+      onTimeoutNow(raft, id, body)
       return
     default:
       unreachable(body)
@@ -375,11 +375,27 @@ function request(raft: RaftState, id: number, body: RaftRequest): void {
  * lease only for the term in which it sent the request, and a leader of a later term would keep serving lease reads
  * during our election.
  */
-function onTimeoutNow(raft: RaftState, { term }: TimeoutNowRequest): void {
-  if (raft.role !== 'follower' || !mayCampaign(raft)) return
-  if (term === null || term >= raft.term) startElection(raft, true)
-  else
+function onTimeoutNow(raft: RaftState, id: number, { term, resumesOnReply }: TimeoutNowRequest): void {
+  if (raft.role !== 'follower' || !mayCampaign(raft)) return answerTimeoutNow(raft, id)
+  if (term !== null && term < raft.term) {
     raft.emitLog('info', 'ignoring timeoutNow request with older term than current term', { term, current: raft.term })
+    return answerTimeoutNow(raft, id)
+  }
+  startElection(raft, true)
+  // An entry that the sender appended before our vote requests arrived would cost us the election.
+  if (resumesOnReply) raft.heldTimeoutNow = { id, campaign: raft.campaign!, until: raft.electionDeadline }
+  else answerTimeoutNow(raft, id)
+}
+
+function answerTimeoutNow(raft: RaftState, id: number): void {
+  raft.effects.push({ kind: 'respond', id, body: { type: 'timeout-now' } })
+}
+
+function releaseTimeoutNow(raft: RaftState): void {
+  const held = raft.heldTimeoutNow
+  if (held === null || (held.campaign === raft.campaign && raft.now < held.until)) return
+  raft.heldTimeoutNow = null
+  answerTimeoutNow(raft, held.id)
 }
 
 function reply(raft: RaftState, id: number, body: RaftReply): void {

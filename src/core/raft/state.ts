@@ -125,6 +125,8 @@ export class RaftState {
   warned = false
 
   campaign: Campaign | null = null
+  /** A TimeoutNow that is answered when the campaign that it started ends, or at `until`. */
+  heldTimeoutNow: { id: number; campaign: Campaign; until: Instant } | null = null
   ballot = 0
   leaderState: LeaderState | null = null
   leasesLost = 0

@@ -105,9 +105,7 @@ export const MUTANTS = {
       { at: at + 500, kind: 'isolate', server: LEADER },
       { at: at + 900, kind: 'heal' },
     ]),
-    patches: [
-      { file: 'raft.ts', from: 'if (term === null || term >= raft.term) startElection', to: 'if (true) startElection' },
-    ],
+    patches: [{ file: 'raft.ts', from: 'if (term !== null && term < raft.term) {', to: 'if (false) {' }],
   },
   'restored-read-too-soon': {
     about: 'a restored state is read before a quorum has it',
