@@ -147,8 +147,13 @@ const TOO_LARGE = [
  */
 export function errorFromText(text: string, options?: ErrorOptions): ConsulError {
   const known = KNOWN_TEXTS.find(([, each]) => text.includes(each.text))?.[0]
-  const code = known ?? (TOO_LARGE.some((each) => text.includes(each)) ? 'too-large' : 'refused')
-  return new ConsulError(code, text, { ...options, kind: kindFromText(text) })
+  return new ConsulError(known ?? otherCode(text), text, { ...options, kind: kindFromText(text) })
+}
+
+function otherCode(text: string): ErrorCode {
+  // A Consul leader refuses such a write before it appends it, so it may be sent to the next leader.
+  if (text.endsWith('leadership transfer in progress')) return 'no-leader'
+  return TOO_LARGE.some((each) => text.includes(each)) ? 'too-large' : 'refused'
 }
 
 /** The token is unknown or lacks a permission. */

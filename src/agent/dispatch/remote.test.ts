@@ -6,7 +6,8 @@ import { callDatacenter, mayRetry } from './remote.ts'
 
 suite('mayRetry', () => {
   test('retries any method when the call had no effect', () => {
-    for (const error of [new ConsulError('no-leader'), new ConnectionLost('refused', false)]) {
+    const transferring = errorFromText('raft apply failed: leadership transfer in progress')
+    for (const error of [new ConsulError('no-leader'), new ConnectionLost('refused', false), transferring]) {
       assert.equal(mayRetry('KVS.Get', error), true)
       assert.equal(mayRetry('KVS.Apply', error), true)
     }
