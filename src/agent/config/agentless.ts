@@ -2,7 +2,12 @@
 import { AllowedNetworks } from '../../base/allowed-networks.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
-import { type CheckerSettings, EXTERNAL_NODE_META, NODE_PROBE_INTERVAL_MS_MIN } from '../../model/catalog/agentless.ts'
+import {
+  type CheckerSettings,
+  EXTERNAL_NODE_META,
+  NODE_PROBE_INTERVAL_MS_MIN,
+  type NodeProbeSettings,
+} from '../../model/catalog/agentless.ts'
 import type { ProbeCredentials } from '../../model/catalog/check-settings.ts'
 import { CertificateReader, isValidFor } from './certificates.ts'
 import type { Reader } from './reader.ts'
@@ -57,6 +62,8 @@ export function buildExternalChecks(
   problems: string[],
 ): ExternalChecksConfig | undefined {
   const { read } = files
+  // Like other durations, these are validated even if they are unused.
+  const NodeProbes = buildNodeProbes(read, problems)
   const allowedNetworks = read.list(`${CHECKS}.allowed_networks`)
   if (allowedNetworks.length === 0) return undefined
   try {
@@ -69,11 +76,6 @@ export function buildExternalChecks(
     const value = read.integer(`${CHECKS}.${key}`)
     if (value < min) problems.push(`${CHECKS}.${key} must be at least ${min}`)
     return value
-  }
-  const durationAtLeast = (key: string, minMs: Millis) => {
-    const ms = Math.floor(read.duration(`${CHECKS}.${key}`) / NANOS_PER_MS)
-    if (ms < minMs) problems.push(`${CHECKS}.${key} must be at least ${minMs / 1_000}s`)
-    return ms
   }
   const { ca, cert, key } = new CertificateReader(files).read({
     caFile: text('ca_file'),
@@ -94,16 +96,25 @@ export function buildExternalChecks(
       PassingThreshold: atLeast('passing_threshold', 0),
       CriticalThreshold: atLeast('critical_threshold', 0),
       ESMService: text('esm_service'),
-      NodeProbes: {
-        IntervalMs: durationAtLeast('node_probe_interval', NODE_PROBE_INTERVAL_MS_MIN),
-        ReconnectTimeoutMs: durationAtLeast('node_reconnect_timeout', NODE_PROBE_INTERVAL_MS_MIN),
-        KVPath: text('kv_path').replace(/\/?$/, '/'),
-        UpdatesCoordinates: !read.isEnabled(`${CHECKS}.disable_coordinate_updates`),
-      },
+      NodeProbes,
     },
     perSecondMax: atLeast('max_per_second', 1),
     token: text('token'),
     credentials: { ca, cert, key },
+  }
+}
+
+function buildNodeProbes(read: Reader, problems: string[]): NodeProbeSettings {
+  const durationAtLeast = (key: string, minMs: Millis) => {
+    const ms = Math.floor(read.duration(`${CHECKS}.${key}`) / NANOS_PER_MS)
+    if (ms < minMs) problems.push(`${CHECKS}.${key} must be at least ${minMs / 1_000}s`)
+    return ms
+  }
+  return {
+    IntervalMs: durationAtLeast('node_probe_interval', NODE_PROBE_INTERVAL_MS_MIN),
+    ReconnectTimeoutMs: durationAtLeast('node_reconnect_timeout', NODE_PROBE_INTERVAL_MS_MIN),
+    KVPath: (read.string(`${CHECKS}.kv_path`) ?? '').replace(/\/?$/, '/'),
+    UpdatesCoordinates: !read.isEnabled(`${CHECKS}.disable_coordinate_updates`),
   }
 }
 
