@@ -69,7 +69,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
           headers: { 'X-Consul-Token': MANAGEMENT },
         })
         const gzip = new DecompressionStream('gzip')
-        assert.equal(snapshot.status, 200)
+        assert.equal(snapshot.status, 200, snapshot.ok ? '' : `from ${from.name}: ${await snapshot.text()}`)
         assert.match(await new Response(snapshot.body!.pipeThrough(gzip)).text(), /SHA256SUMS/)
       }
     })

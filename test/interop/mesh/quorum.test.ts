@@ -17,6 +17,7 @@ interface RaftServer {
   ID: string
   Node: string
   Leader: boolean
+  Voter: boolean
 }
 
 const MESH = { settings: { connect: { enabled: true } } }
@@ -167,8 +168,20 @@ suite('the mesh of three kinds of servers', { skip: missing('1.8.7', '1.16.4'), 
 
   test('works under each leader, and assigns virtual IPs once the 1.8 server has left', async () => {
     // With ACLs enabled, 1.8 servers crash on writes of 1.16 leaders, even without Proconsul.
-    const servers = await startServers(all, ['1.8.7', '1.16.4', 'ours'], { enabled: false })
-    for (const kind of ['ours', '1.8.7', 'ours'] as const) {
+    const acl = { enabled: false }
+    // As in an upgrade, the oldest leads first. It cannot once 1.16.4 has led, which changes the CA provider's ID.
+    const servers = await startServers(all, ['1.8.7'], acl)
+    const read = <T>(path: string) => servers[0]!.must<T>('GET', path)
+    await all.until('a CA', async () => (await read<{ Roots: unknown[] }>('/v1/connect/ca/roots')).Roots.length > 0)
+    for (const kind of ['1.16.4', 'ours'] as const) {
+      const name = `s${servers.length}-${kind}`
+      servers.push(await all.start({ kind, name, server: true, expect: 0, lan: servers, ...MESH, acl }))
+    }
+    await all.until('three voters', async () => {
+      const { Servers } = await read<{ Servers: RaftServer[] }>('/v1/operator/raft/configuration')
+      return Servers.filter(({ Voter }) => Voter).length === 3
+    })
+    for (const kind of ['1.8.7', 'ours'] as const) {
       await makeLeader(all, servers, kind)
       await writeAll(all, servers, `by-${kind.replaceAll('.', '')}-${Math.random().toString(36).slice(2, 6)}`)
       assert.doesNotMatch(await sameEverywhere(all, servers), /240\.0\.0\./)
