@@ -42,6 +42,7 @@ export class Gossip implements GossipHandler {
   readonly #unacked = new Set<number>()
   #endpoints: GossipEndpoint[] = []
   #sequence = 0
+  #isLost: (agent: number) => boolean = () => false
 
   constructor(deps: GossipDeps) {
     const { gossipKey, shard, size } = deps.settings
@@ -72,9 +73,13 @@ export class Gossip implements GossipHandler {
     await this.#pushPull(endpoint, { address: '127.0.0.1', port: servers[agent % servers.length]!.gossip }, member)
   }
 
-  /** Closes the agents' sockets. The others suspect each after a failed probe, and then declare it dead. */
-  vanish(agents: number[]): void {
-    const names = new Set(agents.map(nodeName))
+  /**
+   * Closes the agents' sockets. The others suspect each after a failed probe, and then declare it dead.
+   * @param isLost also true for those of other shards
+   */
+  vanish(isLost: (agent: number) => boolean): void {
+    this.#isLost = isLost
+    const names = new Set(this.#endpoints.map(({ name }) => name).filter((name) => isLost(agentIndex(name)!)))
     for (const endpoint of this.#endpoints) if (names.has(endpoint.name)) endpoint.close()
     this.#endpoints = this.#endpoints.filter(({ name }) => !names.has(name))
     for (const name of names) setTimeout(() => this.#suspect(name), LAN.probeIntervalMs + jitter(LAN.probeIntervalMs))
@@ -108,7 +113,10 @@ export class Gossip implements GossipHandler {
 
   /** Handles a real agent's claim. A false one about a simulated agent is refuted on that agent's behalf. */
   #hear(claim: Member): void {
-    if (agentIndex(claim.name) === undefined) return this.#announce(claim)
+    const agent = agentIndex(claim.name)
+    if (agent === undefined) return this.#announce(claim)
+    // A real agent may pass on the suspicion before the shard that raised it has shared it.
+    if (this.#isLost(agent)) return
     const known = this.#table.get(claim.name)
     if (claim.state === STATE.alive || known?.state !== STATE.alive) return
     if (claim.incarnation >= known.incarnation) this.#announce({ ...known, incarnation: claim.incarnation + 1 })

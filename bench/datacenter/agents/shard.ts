@@ -73,7 +73,7 @@ class Shard {
       const lost = this.#agents.filter(({ index }) => isOfLostThird(index))
       this.#agents = this.#agents.filter(({ index }) => !isOfLostThird(index))
       for (const agent of lost) agent.stop()
-      this.gossip.vanish(lost.map(({ index }) => index))
+      this.gossip.vanish(isOfLostThird)
     }
   }
 
