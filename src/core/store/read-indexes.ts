@@ -80,18 +80,35 @@ export function nodeMetadataIndex(txn: ReadTxn, pairs: readonly [key: string, va
   return index
 }
 
-/** Must be called once per command, after all other writes. */
-export function raiseReadIndexes(txn: WriteTxn, index: Index, changes: readonly Change[]): void {
+/**
+ * Must be called for all changes of a command, after all other writes.
+ * @param seen shared by the calls for one command
+ */
+export function raiseReadIndexes(txn: WriteTxn, index: Index, changes: readonly Change[], seen?: Seen): void {
   // The rows written here are appended to `changes`.
   for (let i = 0, count = changes.length; i < count; i++) {
     const { table, before, after } = changes[i]!
     const subjectsOf = SUBJECTS[table] as Subjects<unknown> | undefined
     if (subjectsOf === undefined) continue
-    for (const Key of subjectsOf(before, after, txn, index)) txn.put('read-indexes', { Key, Value: index })
+    seen ??= new Set()
+    for (const Key of subjectsOf(before, after, txn, seen, index)) {
+      if (isFirst(seen, Key)) txn.put('read-indexes', { Key, Value: index })
+    }
   }
 }
 
-type Subjects<Row> = (before: Row | undefined, after: Row | undefined, txn: ReadTxn, index: Index) => string[]
+/** The rows written and the scans made for a command. Repeating them per change would take quadratic time. */
+type Seen = Set<string>
+
+const isFirst = (seen: Seen, key: string): boolean => seen.size < seen.add(key).size
+
+type Subjects<Row> = (
+  before: Row | undefined,
+  after: Row | undefined,
+  txn: ReadTxn,
+  seen: Seen,
+  index: Index,
+) => string[]
 
 const SUBJECTS: { [T in TableName]?: Subjects<Tables[T]> } = {
   nodes: ofNode,
@@ -143,6 +160,7 @@ function ofInstance(
   before: ServiceRow | undefined,
   after: ServiceRow | undefined,
   txn: ReadTxn,
+  seen: Seen,
   index: Index,
 ): string[] {
   const keys: string[] = []
@@ -155,8 +173,12 @@ function ofInstance(
   const isOtherKind = before !== undefined && after !== undefined && before.Service.Kind !== after.Service.Kind
   if (isOtherKind) keys.push(keyOf('kind', before.Service.Kind))
   const isMoved = isRenamed || isOtherKind || before === undefined || after === undefined
-  if (isMoved && [before, after].some((row) => row !== undefined && !hasOlderSibling(txn, row, index))) {
-    keys.push(keyOf('service names', ''))
+  for (const row of isMoved ? [before, after] : []) {
+    if (row === undefined) continue
+    const { PeerName = '', Kind, Service } = row.Service
+    if (isFirst(seen, `siblings\0${PeerName}\0${Kind}\0${Service}`) && !hasOlderSibling(txn, row, index)) {
+      keys.push(keyOf('service names', ''))
+    }
   }
   return keys
 }
@@ -169,8 +191,8 @@ function hasOlderSibling(txn: ReadTxn, { Service: own }: ServiceRow, index: Inde
   return false
 }
 
-function ofCheck(before: HealthCheck | undefined, after: HealthCheck | undefined, txn: ReadTxn): string[] {
-  const keys = ofFormerOwners(before, after, txn)
+function ofCheck(before: HealthCheck | undefined, after: HealthCheck | undefined, txn: ReadTxn, seen: Seen): string[] {
+  const keys = ofFormerOwners(before, after, txn, seen)
   // A node's check can have any service name, and the check of a renamed instance has the old one until it is written.
   if (before?.ServiceName && (before.ServiceID === '' || (after && after.ServiceName !== before.ServiceName))) {
     keys.push(keyOf('stray checks', before.ServiceName))
@@ -180,9 +202,15 @@ function ofCheck(before: HealthCheck | undefined, after: HealthCheck | undefined
 }
 
 /** Consul records nothing for the previous owner of a moved check, and a deletion under the check's outdated name. */
-function ofFormerOwners(before: HealthCheck | undefined, after: HealthCheck | undefined, all: ReadTxn): string[] {
+function ofFormerOwners(
+  before: HealthCheck | undefined,
+  after: HealthCheck | undefined,
+  all: ReadTxn,
+  seen: Seen,
+): string[] {
   if (before === undefined || before.ServiceID === after?.ServiceID) return []
   if (after === undefined && before.ServiceID === '') return []
+  if (before.ServiceID === '' && !isFirst(seen, `node\0${before.PeerName ?? ''}\0${before.Node}`)) return []
   const txn = catalogOf(all, before.PeerName)
   const owners =
     before.ServiceID === ''

@@ -13,7 +13,7 @@ import type { Change, ReadTxn, Rows, TableName, WriteTxn } from './engine/rows.t
 import { ROW_WRITE } from './engine/steps.ts'
 import { serviceKey, TABLES } from './engine/tables.ts'
 import { lockDelays, putSession } from './kv/session.ts'
-import { raiseReadIndexes } from './read-indexes.ts'
+import { raiseReadIndexes, readIndex } from './read-indexes.ts'
 import { type Commit, makeStore, UNITS_AT_ONCE_MAX } from './store.ts'
 import { sampleCheck, sampleEntry, sampleNode, sampleService, sampleSession } from './testing/samples.ts'
 import { startInSlices } from './testing/sliced.ts'
@@ -174,4 +174,24 @@ test('a transaction of 128 operations takes one tick', () => {
     Check: { Verb: 'set' as const, Check: sampleCheck('n', `c${n}`) },
   }))
   assert.ok('result' in makeStore(lockedRows('release')).start(10, transaction(...ops)))
+})
+
+test('1,000 checks move from a node with 100 services to one of them', () => {
+  const store = makeStore(
+    rowsWith((txn) => {
+      for (let i = 0; i < 100; i++) txn.put('services', sampleService('n', `s${i}`))
+    }),
+  )
+  const register = (index: number, ServiceID: string) => {
+    const Checks = Array.from({ length: 1000 }, (_, n) => sampleCheck('n', `c${n}`, { ServiceID }))
+    return store.apply(index, { type: 'Register', body: { ...NODE, ID, Checks } })
+  }
+  register(10, '')
+  const { result, changes } = register(11, 's0')
+  assert.deepEqual(result, { kind: 'done' })
+  assert.equal(
+    store.read((txn) => readIndex(txn, 'service', 's99')),
+    11,
+  )
+  assert.ok(changes.length < 2000, `${changes.length} changes`)
 })

@@ -43,10 +43,11 @@ export function* writeInSlices(
     return { result, changes: [] }
   }
   const count = changes.length
+  const seen = new Set<string>()
   for (let at = 0; at < count; at += CHANGES_PER_SLICE) {
     if (count > CHANGES_PER_SLICE) yield
     const some = changes.slice(at, Math.min(at + CHANGES_PER_SLICE, count))
-    changes.push(...write((txn) => raiseReadIndexes(txn, index, some)))
+    for (const change of write((txn) => raiseReadIndexes(txn, index, some, seen))) changes.push(change)
   }
   if (count > CHANGES_PER_SLICE) yield
   return { result, changes }
