@@ -3,6 +3,7 @@
  * agent may lack it, and datacenters that are joined over the WAN need not share a primary.
  */
 import { ApiError } from '../src/api/index.ts'
+import { minOf } from '../src/base/lists.ts'
 import { agentOf } from './agent.ts'
 import { useRequest } from './components/use-request.ts'
 import { settings } from './settings.ts'
@@ -52,7 +53,7 @@ async function find(datacenter: string): Promise<string | undefined> {
   if (isConfigured && related.some((ca) => ca.datacenter === settings.primaryDatacenter))
     return settings.primaryDatacenter
   // The primary has intermediates too after a rotation of the root, or with an external CA.
-  const fewest = Math.min(...related.map((ca) => ca.intermediates))
+  const fewest = minOf(related.map((ca) => ca.intermediates))
   const candidates = related.filter((ca) => ca.intermediates === fewest).map((ca) => ca.datacenter)
   if (fewest > 0 && cas.includes(undefined)) return undefined
   return candidates.length === 1 ? candidates[0] : candidates.find((name) => name === settings.primaryDatacenter)

@@ -294,7 +294,7 @@ function escapeQuery(text: string): string {
 
 function basicAuth(auth: { user: string; password: string }): string {
   const bytes = new TextEncoder().encode(`${auth.user}:${auth.password}`)
-  return `Basic ${btoa(String.fromCharCode(...bytes))}`
+  return `Basic ${btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))}`
 }
 
 function streamOf(chunks: AsyncIterable<Uint8Array>): ReadableStream<Uint8Array> {

@@ -1,6 +1,7 @@
 /**
  * Text tables, aligned like those of the two libraries that Consul uses: ryanuber/columnize and Go's text/tabwriter.
  */
+import { maxOf } from '../base/lists.ts'
 
 /** Column separator. */
 const GAP = '  '
@@ -34,7 +35,10 @@ const TAB_WIDTH_MIN = 8
  */
 export function tabbed(rows: readonly (readonly string[])[], widthMin = TAB_WIDTH_MIN): string {
   const widths: number[][] = rows.map(() => [])
-  const columns = Math.max(0, ...rows.map((row) => row.length - 1))
+  const columns = maxOf(
+    rows.map((row) => row.length - 1),
+    0,
+  )
   for (let column = 0; column < columns; column++) {
     for (let from = 0, to = 0; from < rows.length; from = to + 1) {
       let widest = widthMin

@@ -4,6 +4,7 @@
  * command/flags/usage.go, Go's flag.PrintDefaults.
  */
 import { flagValueName } from '../base/go-flags.ts'
+import { maxOf } from '../base/lists.ts'
 import type { Command, Flag } from './command-types.ts'
 import { HTTP_FLAG_NAMES } from './http-flags.ts'
 
@@ -59,7 +60,7 @@ function flagHelp(flag: Flag): string {
 
 function commandList(table: Synopses, names: string[], prefix: string): string {
   const short = names.map((name) => name.slice(prefix.length))
-  const width = Math.max(...short.map((name) => name.length))
+  const width = maxOf(short.map((name) => name.length))
   return short
     .sort()
     .map((name) => `    ${name.padEnd(width)}    ${table[prefix + name]!.synopsis}`)

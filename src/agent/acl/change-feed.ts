@@ -7,6 +7,7 @@
  */
 
 import { createHash } from 'node:crypto'
+import { pushAll } from '../../base/lists.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 import type { Change } from '../../core/store/engine/rows.ts'
 import type { Store } from '../../core/store/store.ts'
@@ -120,7 +121,7 @@ export function makeChangeFeed(host: Pick<Host, 'now' | 'wake' | 'soon'>, store:
 
     relay({ Reset, Changed }) {
       pending.reset ||= Reset
-      pending.digests.push(...(Changed ?? []))
+      pushAll(pending.digests, Changed ?? [])
       schedule()
     },
 

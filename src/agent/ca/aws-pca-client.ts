@@ -4,6 +4,7 @@
  */
 
 import { randomUUID } from 'node:crypto'
+import { pushAll } from '../../base/lists.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis, WallMs } from '../../base/units.ts'
@@ -130,7 +131,7 @@ export function privateCaClient({ host, env }: PrivateCaDeps) {
       let NextToken: unknown
       for (let page = 0; page === 0 || (NextToken && page < PAGES_MAX); page++) {
         const output = await call('ListCertificateAuthorities', undefined, { NextToken })
-        if (Array.isArray(output.CertificateAuthorities)) all.push(...output.CertificateAuthorities.map(authorityOf))
+        if (Array.isArray(output.CertificateAuthorities)) pushAll(all, output.CertificateAuthorities.map(authorityOf))
         NextToken = output.NextToken
       }
       return all

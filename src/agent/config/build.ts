@@ -5,6 +5,7 @@
 
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-quote.ts'
+import { pushAll } from '../../base/lists.ts'
 import type { Level } from '../../base/log.ts'
 import { NANOS_PER_MS, NANOS_PER_SECOND, type Nanos } from '../../base/units.ts'
 import { buildAcl } from './acl.ts'
@@ -68,7 +69,7 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   const certificateProblems: string[] = []
   const config = buildConfig(settings, dev, { ...sources, disk }, { problems, certificateProblems, warnings })
   validateConfig({ config, settings, given, problems, certificateProblems, warnings, disk })
-  warnings.push(...sidecarWarnings(config.services))
+  pushAll(warnings, sidecarWarnings(config.services))
   const tolerated = toleratedErrors(settings)
   return { config, warnings: [...warnings, ...tolerated], tolerated, paths: [...paths, ...config.tls.paths] }
 }
@@ -91,7 +92,7 @@ function buildConfig(
   const raftMultiplier = readRaftMultiplier(read)
   const bootstrap = readBootstrap(read, warnings)
   checkDurations(read, problems)
-  problems.push(...tlsProblems(settings))
+  pushAll(problems, tlsProblems(settings))
   const entries = bootstrapEntries(settings)
   if (typeof entries === 'string') throw new ConfigError(entries)
   const clientAddrs = reader.ips('client_addr', read.string('client_addr'))

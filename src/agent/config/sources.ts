@@ -4,6 +4,7 @@
  * build).
  */
 import { parseGoFlags } from '../../base/go-flags.ts'
+import { pushAll } from '../../base/lists.ts'
 import { type Decoded, decodeSettings, mergeSettings } from './decode.ts'
 import { DEFAULTS, DEV_DEFAULTS } from './defaults.ts'
 import { withCurrentNames } from './deprecated-names.ts'
@@ -71,7 +72,7 @@ export function gatherSettings(sources: Sources, disk: ConfigDisk): Gathered {
   const dev = values.dev ?? false
   const paths = values['config-file'] ?? []
   const read = readSources(paths, format, disk)
-  warnings.push(...read.warnings)
+  pushAll(warnings, read.warnings)
   let settings: Settings = dev ? mergeSettings(DEFAULTS, DEV_DEFAULTS) : DEFAULTS
   if (defaults !== undefined) settings = mergeSettings(settings, decodeAt('defaults', defaults, '').settings)
   if (from !== undefined) settings = mergeSettings(settings, decodeAt('auto-config.json', from, '').settings)
@@ -79,9 +80,9 @@ export function gatherSettings(sources: Sources, disk: ConfigDisk): Gathered {
   const overlay = (name: string, raw: unknown, text = '') => {
     const decoded = decodeAt(name, raw, text)
     const current = withCurrentNames(decoded)
-    given.push(...decoded.setKeys)
-    keys.push(...current.setKeys)
-    warnings.push(...current.warnings)
+    pushAll(given, decoded.setKeys)
+    pushAll(keys, current.setKeys)
+    pushAll(warnings, current.warnings)
     settings = mergeSettings(settings, current.settings)
   }
   for (const source of read.sources) {
@@ -105,7 +106,7 @@ export function gatherSettings(sources: Sources, disk: ConfigDisk): Gathered {
     }
     settings = mergeSettings(settings, settingOf('auto_config.intro_token', introToken))
   }
-  warnings.push(...supportWarnings(keys, settings))
+  pushAll(warnings, supportWarnings(keys, settings))
   return { settings, dev, warnings, given, paths }
 }
 

@@ -6,6 +6,7 @@
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-flags.ts'
 import { joinHostPort } from '../../base/host-port.ts'
+import { pushAll } from '../../base/lists.ts'
 import { multiErrorText } from '../../base/multi-error.ts'
 import { bytesFromText } from '../../base/text.ts'
 import { trimTrailing } from '../../base/trim.ts'
@@ -48,7 +49,7 @@ export function validateConfig(validation: Validation): void {
   checkNodeId(validation.config.nodeId)
   if (validation.certificateProblems.length > 0) throw new ConfigError(multiErrorText(validation.certificateProblems))
   warnBootstrap(validation)
-  validation.warnings.push(...ruleWarnings(validation))
+  pushAll(validation.warnings, ruleWarnings(validation))
 }
 
 function throwIfError(reason: string | undefined): void {

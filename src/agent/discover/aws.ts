@@ -1,5 +1,6 @@
 /** Finds EC2 instances or ECS tasks by a tag. Source of the arguments: go-discover's provider/aws. */
 import { quoteGo } from '../../base/go-quote.ts'
+import { pushAll } from '../../base/lists.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { openAws } from '../../host/aws/index.ts'
 import type { Aws } from '../../host/aws/types.ts'
@@ -40,7 +41,7 @@ export const discoverAws: Provider = async (args, deps) => {
   if (service === 'ec2') return findInstances(aws, tag_key, tag_value, addressType)
   const clusters = args.ecs_cluster ? [args.ecs_cluster] : await listEcs(aws, 'ListClusters', 'clusterArns', {})
   const found: string[] = []
-  for (const cluster of clusters) found.push(...(await findTasks(aws, cluster, args.ecs_family, tag_key, tag_value)))
+  for (const cluster of clusters) pushAll(found, await findTasks(aws, cluster, args.ecs_family, tag_key, tag_value))
   return found
 }
 

@@ -1,4 +1,6 @@
 /** `provider=gce`: the private addresses of Compute Engine instances with a network tag or a label. */
+
+import { pushAll } from '../../base/lists.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { allPages, percentEncode, requestJson, urlOf } from './api.ts'
 import { googleToken, metadataProject } from './gce-credentials.ts'
@@ -40,7 +42,7 @@ export const discoverGce: Provider = async (args, deps) => {
       await list(`/zones/${percentEncode(zone)}/instances`, { fields: INSTANCE_FIELDS }, (item) =>
         addressOf(item, args),
       )
-        .then((addresses) => found.push(...addresses))
+        .then((addresses) => pushAll(found, addresses))
         .catch((error: unknown) => failures.push({ zone, error }))
     }
   }

@@ -2,6 +2,8 @@
  * `Operator.Usage` with `Global`: merges the usage of all datacenters. An unreachable remote datacenter is logged and
  * omitted, since partial results are still useful.
  */
+
+import { mergeAll } from '../../base/lists.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Usage, UsageRequest } from '../../model/cluster/operator.ts'
@@ -32,5 +34,5 @@ export async function globalUsage(
       }),
     ),
   ])
-  return { ...local, Usage: Object.assign({}, local.Usage, ...rest.map((reply) => reply?.Usage)) }
+  return { ...local, Usage: mergeAll([local, ...rest].map((reply) => reply?.Usage)) }
 }

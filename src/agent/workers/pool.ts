@@ -7,6 +7,7 @@ import type { Socket } from 'node:net'
 import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import { CACHES } from '../../base/cache-budget.ts'
 import type { OpenWatches } from '../../base/callers.ts'
+import { minOf } from '../../base/lists.ts'
 import { LEVELS, type Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Instrument } from '../../base/metrics.ts'
@@ -107,7 +108,7 @@ export class Pool {
   poll(elapsedMs: Millis): { workersBusy: number[]; readMs: Millis } {
     const workersBusy: number[] = []
     let readMs = 0
-    const fewest = Math.min(...this.#available.map(({ connections }) => connections))
+    const fewest = minOf(this.#available.map(({ connections }) => connections))
     for (const worker of this.#workers) {
       const usage = worker.takeUsage()
       if (usage.reads > 0) this.#reads.add(usage.reads)

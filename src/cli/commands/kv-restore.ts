@@ -2,6 +2,7 @@
 import type { KVRestore, KVRetentionRule } from '../../api/index.ts'
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-quote.ts'
+import { maxOf } from '../../base/lists.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
 import { columnize } from '../columns.ts'
 import { command } from '../command.ts'
@@ -166,7 +167,7 @@ function parseSize(text: string): number | undefined {
 /** The rules that apply to some key with the prefix. */
 function rulesFor(prefix: string, rules: readonly KVRetentionRule[]): KVRetentionRule[] {
   const above = rules.filter(({ Prefix }) => prefix.startsWith(Prefix))
-  const longest = Math.max(...above.map(({ Prefix }) => Prefix.length))
+  const longest = maxOf(above.map(({ Prefix }) => Prefix.length))
   return rules.filter(
     (rule) => rule.Prefix.startsWith(prefix) || (above.includes(rule) && rule.Prefix.length === longest),
   )

@@ -2,6 +2,8 @@
  * `consul migrate`: checks whether a Consul datacenter can move to Proconsul without losing features, and converts
  * Consul data directories.
  */
+
+import { pushAll } from '../../base/lists.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { command, fail, group } from '../command.ts'
@@ -49,7 +51,10 @@ The exit code is 0 if no feature in use would be lost, and 2 if one would be or 
         )
         if (paths.length > 0) {
           const { checkConfiguration } = await import('../migrate/configuration.ts')
-          findings.push(...paths.flatMap((path) => checkConfiguration(path, configFormat)))
+          pushAll(
+            findings,
+            paths.flatMap((path) => checkConfiguration(path, configFormat)),
+          )
         }
         io.out(
           format === 'json'

@@ -1,6 +1,7 @@
 /** `consul operator autopilot state`: shows Autopilot's view of the servers. */
 import type { AutopilotServer, AutopilotState } from '../../api/operator.ts'
 import { quoteGo } from '../../base/go-quote.ts'
+import { pushAll } from '../../base/lists.ts'
 import { withAgent } from '../client.ts'
 import { command, fail } from '../command.ts'
 import { FORMAT } from '../flag-kinds.ts'
@@ -41,7 +42,7 @@ function pretty(state: AutopilotState): string {
     ...(state.Voters ?? []).map((id) => `   ${id}`),
     'Servers:',
   ]
-  for (const id of Object.keys(state.Servers).sort()) lines.push(...serverLines(state.Servers[id]!))
+  for (const id of Object.keys(state.Servers).sort()) pushAll(lines, serverLines(state.Servers[id]!))
   return `${lines.join('\n')}\n`
 }
 

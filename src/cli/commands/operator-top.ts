@@ -1,4 +1,6 @@
 /** `consul operator top`: the callers that cause load. Consul does not have it. */
+
+import { maxOf } from '../../base/lists.ts'
 import {
   TOP_DIMENSIONS,
   TOP_DIMENSIONS_DEFAULT,
@@ -72,7 +74,7 @@ const COLUMNS = { node: 'Node', accessor: 'Accessor', address: 'Address', method
 
 function print(io: Io, { Callers, Total, Agents }: TopReport, groupBy: readonly TopDimension[]): void {
   const reporting = Agents.filter((each) => each.Error === '')
-  const seconds = Math.max(...reporting.map(({ WindowSeconds }) => WindowSeconds))
+  const seconds = maxOf(reporting.map(({ WindowSeconds }) => WindowSeconds))
   io.out(listed(io, `Callers of ${reporting.map(({ Node }) => Node).join(', ')} in the last ${seconds} s`))
   io.out('')
   const keys = groupBy.map((name) => COLUMNS[name])

@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { get, type IncomingMessage } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { splitHostPort } from '../../base/host-port.ts'
+import { mergeAll } from '../../base/lists.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Cluster, Listener, RouteConfiguration } from '../../model/envoy/types.ts'
 
@@ -66,7 +67,7 @@ async function read<T>(endpoint: string, path: string): Promise<T> {
 /** @param endpoint `host:port` of the admin API */
 export async function activeConfig(endpoint: string): Promise<ActiveConfig> {
   const { configs = [] } = await read<ConfigDump>(endpoint, '/config_dump')
-  const dump: (typeof configs)[number] = Object.assign({}, ...configs)
+  const dump: (typeof configs)[number] = mergeAll(configs)
   return {
     listeners: (dump.dynamic_listeners ?? []).flatMap(({ active_state }) => active_state?.listener ?? []),
     routes: (dump.dynamic_route_configs ?? []).map(({ route_config }) => route_config),

@@ -1,4 +1,6 @@
 /** Finds a proxy's upstreams in its active configuration, and the clusters to which they lead. */
+
+import { pushAll } from '../../base/lists.ts'
 import { unpack } from '../../model/envoy/any.ts'
 import type { FilterChain, Listener, RouteConfiguration } from '../../model/envoy/types.ts'
 import type { ActiveConfig } from './admin.ts'
@@ -40,14 +42,14 @@ export function destinationsOf(chains: readonly FilterChain[], { routes }: Activ
   const clusters: string[] = []
   let hasRoutes: boolean | undefined
   for (const { typed_config } of chains.flatMap(({ filters = [] }) => filters)) {
-    clusters.push(...targetsOf(unpack('envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy', typed_config)))
+    pushAll(clusters, targetsOf(unpack('envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy', typed_config)))
     const http = unpack(
       'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager',
       typed_config,
     )
     const table = http?.route_config ?? routes.find(({ name }) => name === http?.rds?.route_config_name)
     if (http?.rds !== undefined) hasRoutes = hasRoutes !== false && table !== undefined
-    if (table !== undefined) clusters.push(...routedClusters(table))
+    if (table !== undefined) pushAll(clusters, routedClusters(table))
   }
   return { hasRoutes, clusters: [...new Set(clusters)] }
 }

@@ -6,6 +6,7 @@ import { nodeConfigDisk } from '../../agent/config/files.ts'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { gatherSettings } from '../../agent/config/sources.ts'
 import { inactiveKeys } from '../../agent/config/support.ts'
+import { pushAll } from '../../base/lists.ts'
 import { interfaces } from '../../host/net/interfaces.ts'
 import { proxyOverrides } from '../../model/mesh/envoy-overrides.ts'
 import { type Finding, NEEDS_MESH_WRITE } from './finding.ts'
@@ -45,8 +46,14 @@ export function checkConfiguration(path: string, format = ''): Finding[] {
     const { config, warnings } = loadConfig({ args, hostname: 'here', interfaces: interfaces(), given: PLACEHOLDERS })
     // Report only Proconsul's own warnings; Consul prints the others too.
     const ours = warnings.filter((warning) => /^Proconsul does not/.test(warning))
-    findings.push(...ours.map((says): Finding => ({ standing: 'missing', subject, says })))
-    findings.push(...overrides(config).map((says): Finding => ({ standing: 'differs', subject, says })))
+    pushAll(
+      findings,
+      ours.map((says): Finding => ({ standing: 'missing', subject, says })),
+    )
+    pushAll(
+      findings,
+      overrides(config).map((says): Finding => ({ standing: 'differs', subject, says })),
+    )
     if (findings.length === 0) findings.push({ standing: 'same', subject, says: 'all settings are supported' })
   } catch (error) {
     if (!(error instanceof ConfigError)) return [{ standing: 'unseen', subject, says: (error as Error).message }]

@@ -1,5 +1,6 @@
 /** Progress and summary output of `consul migrate data`. */
 import type { MigrationResult, Progress } from '../../agent/migrate/migrate.ts'
+import { maxOf } from '../../base/lists.ts'
 
 /** Minimum interval between progress lines. Small directories finish before the first one. */
 const PROGRESS_INTERVAL_MS = 2000
@@ -41,7 +42,7 @@ export function migrationSummary(
     state === undefined
       ? ''
       : ' After Proconsul has run, roll back only all servers together, which restores the current state. To roll back a single server, make it leave and start Consul on a new directory, keeping the old ones.'
-  const width = Math.max(...rows.map(([what]) => what!.length))
+  const width = maxOf(rows.map(([what]) => what!.length))
   return `Migrated ${from}:
 ${rows.map(([what, value]) => `  ${what!.padEnd(width)}  ${value}`).join('\n')}
 

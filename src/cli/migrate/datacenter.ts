@@ -1,6 +1,7 @@
 /** Queries a running datacenter through one of its agents to find which Consul features are in use. */
 
 import { type AgentMember, ApiError, type Consul } from '../../api/index.ts'
+import { pushAll } from '../../base/lists.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { templatedLabel, templatedPolicy } from '../../model/acl/templates.ts'
 import { type Finding, NEEDS_MESH_WRITE, type Standing } from './finding.ts'
@@ -136,7 +137,10 @@ export async function checkDatacenter(consul: Consul): Promise<Finding[]> {
   const findings: Finding[] = []
   for (const [subject, check] of Object.entries(CHECKS)) {
     const found = await check(consul).catch((error: unknown) => finding('unseen', reasonOf(error)))
-    findings.push(...found.map((each) => ({ subject, ...each })))
+    pushAll(
+      findings,
+      found.map((each) => ({ subject, ...each })),
+    )
   }
   return findings
 }

@@ -1,4 +1,5 @@
 /** Findings of `consul migrate check`, and their text output. */
+import { maxOf } from '../../base/lists.ts'
 
 /**
  * `same`: works as in Consul. `differs`: works, with a notable difference. `missing`: in use, but not supported by
@@ -30,7 +31,7 @@ export function isSafe(findings: readonly Finding[]): boolean {
 }
 
 export function formatFindings(findings: readonly Finding[]): string {
-  const width = Math.max(...findings.map(({ subject }) => subject.length))
+  const width = maxOf(findings.map(({ subject }) => subject.length))
   const parts = (Object.keys(HEADINGS) as Standing[]).flatMap((standing) => {
     const rows = findings.filter((each) => each.standing === standing)
     if (rows.length === 0) return []

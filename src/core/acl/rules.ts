@@ -12,6 +12,7 @@ import {
   hiddenAfterCr,
   parseHclInSlices,
 } from '../../base/hcl/hcl.ts'
+import { pushAll } from '../../base/lists.ts'
 import { drain, Pace, type Slices } from '../../base/slices.ts'
 import { type ConsulError, refused } from '../../model/errors.ts'
 import type { Resource } from './authorizer.ts'
@@ -150,7 +151,7 @@ function* addLabeledRules(rules: Rule[], kind: Kind, labelled: HclValue, pace: P
     // `policy`.
     for (const body of Array.isArray(value) ? value : [{ [name]: value }]) {
       if (typeof body !== 'object' || Array.isArray(body)) throw malformedBlock(kind.block)
-      rules.push(...rulesOfBody(kind, name, yield* byLowerName(body, pace)))
+      pushAll(rules, rulesOfBody(kind, name, yield* byLowerName(body, pace)))
     }
   }
 }

@@ -3,6 +3,7 @@
  * checks and deregistration. Its state is in memory only. Each leader starts all timers anew.
  */
 import type { Core, Tick } from '../../base/core.ts'
+import { pushAll } from '../../base/lists.ts'
 import type { Instant, Millis, WallMs } from '../../base/units.ts'
 import { NODE_PROBE_CHECK, type PollReply, type PollRequest } from '../../model/catalog/agentless.ts'
 import type { Node } from '../../model/catalog/catalog.ts'
@@ -132,7 +133,7 @@ export class AgentlessMonitor implements Core<MonitorInput, MonitorEffect> {
 
   #stop(): void {
     const unsent = this.#out.splice(0).filter(({ kind }) => kind !== 'propose')
-    this.#out.push(...unsent)
+    pushAll(this.#out, unsent)
     this.#tenure?.stop()
     this.#tenure = undefined
   }

@@ -25,7 +25,7 @@ export class GossipKeyring {
   use(key: Uint8Array): string {
     const position = this.#indexOf(key)
     if (position === -1) return 'Requested key is not in the keyring'
-    this.#keys.unshift(...this.#keys.splice(position, 1))
+    this.#keys.unshift(this.#keys.splice(position, 1)[0]!)
     return ''
   }
 

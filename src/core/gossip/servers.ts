@@ -6,6 +6,7 @@
 
 import type { Core, Tick } from '../../base/core.ts'
 import { joinHostPort } from '../../base/host-port.ts'
+import { pushAll } from '../../base/lists.ts'
 import { type Random, shuffle } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 import type { Coordinate, DatacenterMap } from '../../model/catalog/coordinate.ts'
@@ -232,7 +233,7 @@ export function datacenterMaps(pools: Record<string, CoordinatePool | undefined>
       map.Coordinates?.push({ Node, Segment: '', Coord })
       byDatacenter.set(datacenter, map)
     }
-    maps.push(...byDatacenter.values())
+    pushAll(maps, byDatacenter.values())
   }
   return maps
 }

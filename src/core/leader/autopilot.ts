@@ -7,6 +7,7 @@
  * `maybeBootstrap` of agent/consul/server_serf.go. See docs/internals/raft.md.
  */
 import { joinHostPort } from '../../base/host-port.ts'
+import { minOf } from '../../base/lists.ts'
 import { type Instant, NANOS_PER_MS, type WallMs } from '../../base/units.ts'
 import type { AutopilotConfig } from '../../model/cluster/autopilot.ts'
 import type { ServerStats } from '../../model/cluster/status.ts'
@@ -70,7 +71,10 @@ export function serverOf({ name, addr, status, tags }: PoolMember, datacenter: s
 
 /** The lowest Raft protocol version among the live servers. */
 export function lowestRaftVersion(servers: readonly ServerIdentity[]): number {
-  return Math.min(3, ...servers.filter(({ alive }) => alive).map(({ raftVersion }) => raftVersion))
+  return minOf(
+    servers.filter(({ alive }) => alive).map(({ raftVersion }) => raftVersion),
+    3,
+  )
 }
 
 export interface JoinPlan {

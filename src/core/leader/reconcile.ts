@@ -5,6 +5,8 @@
  *
  * Raft membership is in autopilot.ts. Source: Consul's agent/consul/leader.go, `reconcileMember`.
  */
+
+import { pushAll } from '../../base/lists.ts'
 import { Pace, type Slices } from '../../base/slices.ts'
 import { NO_SERVICE, type Node, type NodeService, type RegisterRequest } from '../../model/catalog/catalog.ts'
 import { type HealthCheck, NO_CHECK, SERF_HEALTH } from '../../model/catalog/health.ts'
@@ -163,7 +165,7 @@ function updateNodeOps(node: Node, member: GossipMember, service: NodeService | 
   // The catalog lets a new node ID take over a name only while the old node's serfHealth check is critical.
   const ops = hasDifferentId(node, member) ? [setCheck(serfCheck(member.name, 'critical', REPLACED_OUTPUT))] : []
   if (node.Node === member.name) ops.push(writeNode('cas', updated))
-  else ops.push(...renameCaseOps(updated))
+  else pushAll(ops, renameCaseOps(updated))
   if (service !== null) ops.push({ ...NO_TXN_OP, Service: { Verb: 'set', Node: member.name, Service: service } })
   return [...ops, setCheck(check)]
 }

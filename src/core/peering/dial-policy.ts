@@ -6,6 +6,7 @@
 import { unreachable } from '../../base/assert.ts'
 import { backoffMs } from '../../base/backoff.ts'
 import type { Core, Tick } from '../../base/core.ts'
+import { minOf } from '../../base/lists.ts'
 import type { Random } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 
@@ -129,7 +130,7 @@ export class DialPolicy implements Core<DialInput, DialEffect> {
   wakeAt(): Instant | null {
     if (!this.#isDialing) return null
     const deadlines = Array.from(this.#attempts.values(), ({ startedAt }) => startedAt + ATTEMPT_MS)
-    return Math.min(this.#nextAt, this.#opening?.until ?? Infinity, ...deadlines)
+    return Math.min(this.#nextAt, this.#opening?.until ?? Infinity, minOf(deadlines))
   }
 
   get #isDialing(): boolean {
@@ -164,7 +165,7 @@ export class DialPolicy implements Core<DialInput, DialEffect> {
     if (this.#round !== undefined) {
       this.#nextAt = now
       const hinted = findLeader(this.#round, failure.leader ?? '')
-      if (hinted > 0) this.#round.unshift(...this.#round.splice(hinted, 1))
+      if (hinted > 0) this.#round.unshift(this.#round.splice(hinted, 1)[0]!)
     }
     const isConclusive = failure.kind === 'rejected' || this.#addresses.every((each) => this.#failures.has(each))
     if (this.#stream === undefined && isConclusive) this.#effects.push({ kind: 'failing', message: this.#summary() })

@@ -5,6 +5,7 @@
  */
 import { unreachable } from '../../base/assert.ts'
 import { deepEqual } from '../../base/deep-equal.ts'
+import { pushAll } from '../../base/lists.ts'
 import type { Instant } from '../../base/units.ts'
 import type { Node, ServiceRow } from '../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
@@ -392,7 +393,7 @@ export class ServiceExports {
 
   #nextList(now: Instant): PeerResource {
     const Services: string[] = []
-    for (const { names } of this.#sent.values()) Services.push(...names)
+    for (const { names } of this.#sent.values()) pushAll(Services, names)
     this.#list = Services.sort()
     this.#listChanged = false
     this.#listReady = false

@@ -3,6 +3,8 @@
  * `Deregister` and `Txn`, so that Consul's servers can follow. Plans run one at a time, while the proposals of earlier ones are
  * still in flight. A service's resource changes only that service's instances, and the nodes that they are on.
  */
+
+import { pushAll } from '../../base/lists.ts'
 import type { Node, NodeService, RegisterRequest, ServiceRow } from '../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
@@ -367,7 +369,7 @@ function storedInstance(catalog: ReadTxn, nodeName: string, serviceId: string) {
   if (node === undefined) return { node, row: undefined, checks: [] }
   const row = catalog.get('services', serviceKey(nodeName, serviceId))
   const checks = [...catalog.by('checks-by-node-service', nodeServicePrefix(nodeName, ''))]
-  if (row !== undefined) checks.push(...catalog.by('checks-by-node-service', nodeServicePrefix(nodeName, serviceId)))
+  if (row !== undefined) pushAll(checks, catalog.by('checks-by-node-service', nodeServicePrefix(nodeName, serviceId)))
   return { node, row, checks }
 }
 

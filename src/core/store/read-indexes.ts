@@ -6,6 +6,8 @@
  * next change. Subjects share a fixed number of rows, so names that are gone leave nothing behind. A collision only
  * makes a query return once without a change.
  */
+
+import { pushAll } from '../../base/lists.ts'
 import type { Index } from '../../base/units.ts'
 import type { AclLink } from '../../model/acl/acl.ts'
 import type { Node, ServiceRow } from '../../model/catalog/catalog.ts'
@@ -141,7 +143,7 @@ function ofNode(before: Node | undefined, after: Node | undefined, txn: ReadTxn)
   if (before === undefined || after === undefined) return [...keys, keyOf('node count', '')]
   if (before.Node !== after.Node) keys.push(keyOf('node spelling', ''))
   const [check] = catalogOf(txn, after.PeerName).prefix('checks', nodePrefix(after.Node))
-  if (check !== undefined) keys.push(...ofMetadata(before, after))
+  if (check !== undefined) pushAll(keys, ofMetadata(before, after))
   return [...keys, keyOf('node fields', '')]
 }
 

@@ -5,6 +5,7 @@
  */
 
 import { assert } from '../../base/assert.ts'
+import { pushAll } from '../../base/lists.ts'
 import type { Index } from '../../base/units.ts'
 import type { Command, Result } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -187,7 +188,7 @@ class RowsStore implements Store {
     if (this.rows.history.droppedKeys.length > 0) {
       const raised: Change[] = []
       this.rows.write((txn) => raiseDroppedIndexes(txn, index), raised)
-      changes.push(...raised)
+      pushAll(changes, raised)
     }
     this.rows.history.applied = index
     const commit: Commit = { index, changes, result }

@@ -7,6 +7,7 @@
  * repeats the entries that shared a page with the failed write.
  */
 import { Buffer } from 'node:buffer'
+import { maxOf } from '../../base/lists.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Entry } from '../../core/raft/messages.ts'
@@ -144,7 +145,7 @@ class SegmentedLog implements LogDisk {
     this.batch = recovered.batch
     this.lastBatchAtOpen = recovered.current?.scan.batches.at(-1)?.number ?? 0
     this.numbers = new Set(recovered.numbers)
-    this.newest = Math.max(recovered.tail?.segment ?? 0, ...recovered.numbers)
+    this.newest = maxOf(recovered.numbers, recovered.tail?.segment ?? 0)
     this.spare = recovered.spare
   }
 

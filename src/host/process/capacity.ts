@@ -7,6 +7,7 @@ import { readFileSync } from 'node:fs'
 import { availableParallelism, freemem } from 'node:os'
 import { posix } from 'node:path'
 import { attempt } from '../../base/attempt.ts'
+import { minOf } from '../../base/lists.ts'
 
 /** The operating system's view. Tests replace it. */
 export interface SystemInfo {
@@ -32,7 +33,15 @@ export function usableCores(system = SYSTEM): number {
     return Number(quota) / Number(period)
   })
   // No quota is "max" in v2, and -1 in v1.
-  return Math.max(1, Math.floor(Math.min(system.cores(), ...quotas.filter((cores) => cores > 0))))
+  return Math.max(
+    1,
+    Math.floor(
+      minOf(
+        quotas.filter((cores) => cores > 0),
+        system.cores(),
+      ),
+    ),
+  )
 }
 
 /**
@@ -42,13 +51,13 @@ export function usableCores(system = SYSTEM): number {
 export function spareMemoryBytes(system = SYSTEM): number {
   const spare = cgroupsOf('memory', system).map(({ isV2, read }) => {
     const limits = (isV2 ? ['memory.max', 'memory.high'] : ['memory.limit_in_bytes']).map((name) => Number(read(name)))
-    const limit = Math.min(...limits.filter((bytes) => bytes > 0))
+    const limit = minOf(limits.filter((bytes) => bytes > 0))
     if (limit >= Number.MAX_SAFE_INTEGER) return limit
     const used = Number(read(isV2 ? 'memory.current' : 'memory.usage_in_bytes'))
     const cache = (isV2 ? /^inactive_file (\d+)$/m : /^total_inactive_file (\d+)$/m).exec(read('memory.stat'))
     return limit - used + Number(cache?.[1] ?? 0)
   })
-  return Math.max(0, Math.min(system.availableBytes(), ...spare))
+  return Math.max(0, minOf(spare, system.availableBytes()))
 }
 
 interface Cgroup {

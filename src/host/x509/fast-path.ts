@@ -237,7 +237,7 @@ function namesExtension(names: readonly AlternativeName[]): Buffer | undefined {
   return extension(
     SUBJECT_ALT_NAME,
     true,
-    der(SEQUENCE, ...names.map((each) => der(NAME_TAGS[each.type], bytes(each)))),
+    der(SEQUENCE, Buffer.concat(names.map((each) => der(NAME_TAGS[each.type], bytes(each))))),
   )
 }
 

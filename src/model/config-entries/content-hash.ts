@@ -1,4 +1,6 @@
 /** Computes the `Hash` of a config entry, which servers and tools use to detect content changes. */
+
+import { pushAll } from '../../base/lists.ts'
 import { drain, Pace, type Slices } from '../../base/slices.ts'
 import { hashFloat, hashInt, hashList, hashMap, hashPair, hashStruct, hashText } from '../../base/struct-hash.ts'
 import type { Field } from '../fields.ts'
@@ -75,7 +77,7 @@ function unitsOf(value: unknown): number {
     else if (Array.isArray(next) || next instanceof Uint8Array) {
       units += 1
       if (next.length > STEP_UNITS_MAX) return next.length
-      pending.push(...next)
+      pushAll(pending, next)
     } else {
       const keys = Object.keys(next)
       if (keys.length > STEP_UNITS_MAX) return keys.length

@@ -1,4 +1,6 @@
 /** Validates intentions, reporting all errors together. Source: Consul's agent/structs, `Intention.Validate`. */
+
+import { pushAll } from '../../base/lists.ts'
 import { bytesFromText } from '../../base/text.ts'
 import { joinErrors, META_VALUE_BYTES_MAX, metaErrors } from '../catalog/meta-rules.ts'
 import { WILDCARD } from '../config-entries/config-entry.ts'
@@ -43,7 +45,7 @@ export function intentionError(row: Intention): string | undefined {
   if (bytesFromText(row.Description).length > META_VALUE_BYTES_MAX) {
     errors.push(`Description exceeds maximum length ${META_VALUE_BYTES_MAX}`)
   }
-  errors.push(...metaErrors(row.Meta))
+  pushAll(errors, metaErrors(row.Meta))
   if (row.Action !== 'allow' && row.Action !== 'deny') errors.push("Action must be set to 'allow' or 'deny'")
   if (row.SourceType !== 'consul') errors.push("SourceType must be set to 'consul'")
   return joinErrors(errors)

@@ -1,5 +1,6 @@
 /** The state of the intention form, its conversion from and to the API's fields, and its validation. */
 import type { IntentionPermission } from '../../../src/api/index.ts'
+import { maxOf } from '../../../src/base/lists.ts'
 import { type Access, accessOf, type Pair, type Rule, ruleOf, WILDCARD } from './model.ts'
 
 export const METHODS = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'CONNECT', 'OPTIONS', 'TRACE'] as const
@@ -57,7 +58,11 @@ function permissionDraft({ Action, HTTP, ...others }: IntentionPermission, key: 
 }
 
 export function newPermission(existing: readonly PermissionDraft[]): PermissionDraft {
-  const key = Math.max(-1, ...existing.map((each) => each.key)) + 1
+  const key =
+    maxOf(
+      existing.map((each) => each.key),
+      -1,
+    ) + 1
   return {
     key,
     action: 'allow',

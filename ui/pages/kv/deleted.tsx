@@ -2,6 +2,7 @@
 import { ArchiveRestore, FileX, Rewind } from 'lucide-preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { KVRestore, KVVersion } from '../../../src/api/index.ts'
+import { pushAll } from '../../../src/base/lists.ts'
 import { DELETED_KEYS_MAX } from '../../../src/model/kv/history.ts'
 import {
   Button,
@@ -146,7 +147,7 @@ async function restoreDeleted(datacenter: string, deletions: readonly KVVersion[
   }
   const keys: KVVersion[] = []
   for (let at = 0; at < deletions.length; at += CONCURRENCY)
-    keys.push(...(await Promise.all(deletions.slice(at, at + CONCURRENCY).map(lastOf))))
+    pushAll(keys, await Promise.all(deletions.slice(at, at + CONCURRENCY).map(lastOf)))
   reportRestored(await writeKeys(consul, agentClock, keys, false))
 }
 

@@ -1,4 +1,6 @@
 /** Proxy metrics: summary stats, and a chart of the last minutes. */
+
+import { maxOf } from '../../../src/base/lists.ts'
 import type { Series, Stat } from '../../metrics/provider.ts'
 import { useTexts } from './texts.ts'
 
@@ -40,7 +42,7 @@ export function SeriesChart({ series }: { series: Series }) {
   const first = data[0]?.time ?? 0
   const span = Math.max((data.at(-1)?.time ?? 0) - first, 1)
   const heights = data.map((point) => labels.map((_, at) => sum(labels.slice(0, at + 1).map((each) => point[each]))))
-  const max = Math.max(...heights.flat(), Number.MIN_VALUE)
+  const max = maxOf(heights.flat(), Number.MIN_VALUE)
   const x = (at: number) => (((data[at]!.time! - first) / span) * WIDTH).toFixed(1)
   const y = (value: number) => (HEIGHT - (value / max) * (HEIGHT - 4)).toFixed(1)
   const edge = (layer: number) => heights.map((own, at) => `${x(at)},${y(layer < 0 ? 0 : own[layer]!)}`)

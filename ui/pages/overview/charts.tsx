@@ -1,6 +1,7 @@
 /** Charts of a few of the serving agent's metrics over the last minutes. Each metrics interval adds a point. */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { AgentMetrics } from '../../../src/api/agent.ts'
+import { maxOf } from '../../../src/base/lists.ts'
 import { useLive } from '../../live.ts'
 import { useTexts } from './texts.ts'
 
@@ -47,7 +48,7 @@ export function Charts() {
 }
 
 function Chart({ label, values, unit }: { label: string; values: readonly number[]; unit: string }) {
-  const max = Math.max(...values, Number.MIN_VALUE)
+  const max = maxOf(values, Number.MIN_VALUE)
   const now = values.at(-1) ?? 0
   const valueText = `${now < 10 ? now.toFixed(2) : Math.round(now)} ${unit}`.trim()
   const x = (at: number) => (at * WIDTH) / Math.max(1, values.length - 1)

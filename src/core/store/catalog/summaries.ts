@@ -2,6 +2,8 @@
  * The summaries of all services and of all nodes of a catalog. They equal those of a full scan (summarize.ts), but an
  * unchanged service's instances and an unchanged node's services are not read again. The caller watches the catalog.
  */
+
+import { pushAll } from '../../../base/lists.ts'
 import type { Node, NodeService, ServiceRow } from '../../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
@@ -104,13 +106,13 @@ export function* serviceSummaries(txn: ReadTxn, visibility: Visibility): Slices<
     if (slice.full(nodes.length * NAME_BYTES)) yield
     if (readableNodes === 0 && nodes.length > 0) continue
     if (readable === group.names.length && readableNodes === nodes.length && !strays.has(key)) {
-      found.push(...group.summaries)
+      pushAll(found, group.summaries)
       continue
     }
     const name = named.get(key)!
     const instances = yield* instancesOfGroup(txn, name, slice, isVisible)
     const others = strays.get(key)?.filter(({ Node, Service }) => isVisible({ Node: Node.Node, Service })) ?? []
-    found.push(...(yield* summarizeGroup(instances.concat(others), name, slice)))
+    pushAll(found, yield* summarizeGroup(instances.concat(others), name, slice))
   }
   return found
 }

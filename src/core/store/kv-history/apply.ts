@@ -3,6 +3,7 @@
  * key is missed. The commands that can touch any number of keys run in time slices.
  */
 import { assert } from '../../../base/assert.ts'
+import { pushAll } from '../../../base/lists.ts'
 import type { Index } from '../../../base/units.ts'
 import type { Command, Result, Stamp } from '../../../model/command.ts'
 import { ConsulError } from '../../../model/errors.ts'
@@ -213,7 +214,8 @@ export function* applyRestore(
         throw new Error('a restore is never rolled back')
       },
     }
-    changes.push({ table: 'kvs', key: prefix, range }, ...lastChanges.values())
+    changes.push({ table: 'kvs', key: prefix, range })
+    pushAll(changes, lastChanges.values())
   }
   return { result: { kind: 'bool', value: true }, changes }
 }

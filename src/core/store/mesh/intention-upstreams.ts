@@ -2,6 +2,8 @@
  * Finds the upstreams of a transparent proxy: everything that intentions let its service reach. Source: Consul's
  * agent/consul/state/intention.go, `IntentionTopology`.
  */
+
+import { maxOf } from '../../../base/lists.ts'
 import type { Index } from '../../../base/units.ts'
 import { WILDCARD } from '../../../model/config-entries/config-entry.ts'
 import type { Intention } from '../../../model/mesh/intention.ts'
@@ -35,7 +37,7 @@ export function* intentionUpstreams(
   const candidates = target === 'service' ? yield* serviceNames(txn) : destinationNames(txn)
   const isAllowed = decider(found.Matches[0] ?? [], defaultAllow)
   const names = candidates.filter((name) => name !== CONSUL_SERVICE && name !== source && isAllowed(name))
-  return { Index: Math.max(found.Index, ...indexes), names: names.sort() }
+  return { Index: maxOf(indexes, found.Index), names: names.sort() }
 }
 
 /** Includes services without instances: their virtual IP may lead elsewhere through a resolver or router. */

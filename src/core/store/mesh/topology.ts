@@ -3,6 +3,7 @@
  * that can call any other, intentions. Source: Consul's agent/consul/state/catalog.go, `ServiceTopology`.
  */
 
+import { maxOf } from '../../../base/lists.ts'
 import type { Index } from '../../../base/units.ts'
 import type { NodeService, ServiceKind } from '../../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
@@ -140,7 +141,10 @@ export function* serviceTopology(
 /** Watches the tables that affect the topology and returns their highest index. Checks do not affect it. */
 function topologyIndex(txn: ReadTxn): Index {
   const indexKeys = ['services', CONFIG_INDEX_KEY, GATEWAY_INDEX_KEY, VIRTUAL_IP_INDEX_KEY]
-  return Math.max(1, ...indexKeys.map((name) => txn.tableIndex(name)))
+  return maxOf(
+    indexKeys.map((name) => txn.tableIndex(name)),
+    1,
+  )
 }
 
 function* registeredUpstreams(

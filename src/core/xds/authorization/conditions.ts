@@ -18,13 +18,16 @@ export const NEVER: Permission = { not_rule: ALWAYS }
 /** Stands for a condition that cannot be evaluated: it allows nothing and denies everything. */
 export const UNKNOWN: Match = { certain: NEVER, possible: ALWAYS }
 
-export function and(...conditions: Permission[]): Permission {
+export const and = (...conditions: Permission[]): Permission => allOf(conditions)
+export const or = (...conditions: Permission[]): Permission => anyOf(conditions)
+
+export function allOf(conditions: readonly Permission[]): Permission {
   if (conditions.includes(NEVER)) return NEVER
   const rules = conditions.filter((each) => each !== ALWAYS).flatMap((each) => each.and_rules?.rules ?? [each])
   return rules.length > 1 ? { and_rules: { rules } } : (rules[0] ?? ALWAYS)
 }
 
-export function or(...conditions: Permission[]): Permission {
+export function anyOf(conditions: readonly Permission[]): Permission {
   if (conditions.includes(ALWAYS)) return ALWAYS
   const rules = conditions.filter((each) => each !== NEVER).flatMap((each) => each.or_rules?.rules ?? [each])
   return rules.length > 1 ? { or_rules: { rules } } : (rules[0] ?? NEVER)
@@ -43,8 +46,8 @@ export function metadata(filter: string, path: readonly string[], value: ValueMa
 export function withSourcedMetadata(condition: Permission): Permission {
   const { and_rules, or_rules, not_rule, metadata: metadata_matcher } = condition
   if (metadata_matcher) return { sourced_metadata: { metadata_matcher } }
-  if (and_rules) return and(...(and_rules.rules ?? []).map(withSourcedMetadata))
-  if (or_rules) return or(...(or_rules.rules ?? []).map(withSourcedMetadata))
+  if (and_rules) return allOf((and_rules.rules ?? []).map(withSourcedMetadata))
+  if (or_rules) return anyOf((or_rules.rules ?? []).map(withSourcedMetadata))
   return not_rule ? not(withSourcedMetadata(not_rule)) : condition
 }
 

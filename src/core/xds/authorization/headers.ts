@@ -6,7 +6,7 @@
 import type { IntentionPermission } from '../../../model/config-entries/intentions.ts'
 import { pack } from '../../../model/envoy/any.ts'
 import type { Any, Permission, StringMatcher } from '../../../model/envoy/types.ts'
-import { ALWAYS, and, type Match, metadata, not, or, regex, UNKNOWN } from './conditions.ts'
+import { ALWAYS, and, anyOf, type Match, metadata, not, or, regex, UNKNOWN } from './conditions.ts'
 import { normalizedOnly } from './paths.ts'
 
 export type HeaderPermission = NonNullable<NonNullable<IntentionPermission['HTTP']>['Header']>[number]
@@ -70,8 +70,8 @@ function valueMatch(name: string, { Exact, Prefix, Suffix, Regex }: HeaderPermis
 
 export function methodMatch(methods: readonly string[]): Match {
   return {
-    certain: or(...methods.map((exact) => header(':method', { exact }))),
-    possible: or(...methods.map((exact) => header(':method', { exact, ignore_case: true }))),
+    certain: anyOf(methods.map((exact) => header(':method', { exact }))),
+    possible: anyOf(methods.map((exact) => header(':method', { exact, ignore_case: true }))),
   }
 }
 

@@ -4,6 +4,8 @@
  * The HTTP filters get their configuration by ECDS, and all of them are always in the chain. So intentions never change
  * the listener, and apply to the next request on connections that are already open.
  */
+
+import { pushAll } from '../../../base/lists.ts'
 import type { Slices } from '../../../base/slices.ts'
 import type { JwtRequirement } from '../../../model/config-entries/intentions.ts'
 import { pack } from '../../../model/envoy/any.ts'
@@ -148,7 +150,10 @@ function* httpFilters(
   const rules = yield* rbacRules(sources, defaultAllow, denied)
   if (jwt.clusters.length > 0) {
     const existing = new Set(config.clusters.map(({ name }) => name))
-    config.clusters.push(...jwt.clusters.filter(({ name }) => !existing.has(name)))
+    pushAll(
+      config.clusters,
+      jwt.clusters.filter(({ name }) => !existing.has(name)),
+    )
   }
   return [
     discovered(config, `consul.intentions.headers${suffix}`, headerCopier(permissions.flatMap(headersOf))),

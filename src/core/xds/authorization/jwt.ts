@@ -10,7 +10,7 @@ import type * as envoy from '../../../model/envoy/types.ts'
 import { UINT32_MAX } from '../common/values.ts'
 import type { ProxyInput } from '../proxy.ts'
 import type { ProxyReader } from '../reader.ts'
-import { ALWAYS, and, metadata, NEVER, or } from './conditions.ts'
+import { ALWAYS, allOf, anyOf, metadata, NEVER } from './conditions.ts'
 import { remoteJwks } from './jwks.ts'
 import type { PermissionContext } from './permissions.ts'
 
@@ -64,12 +64,12 @@ function tokenCondition(
     const claim = (path: readonly string[], exact: string) =>
       metadata(JWT_FILTER, [payloadKey(Name), ...path], { string_match: { exact } })
     const { issuer } = provider.config
-    return and(
+    return allOf([
       issuer ? claim(['iss'], issuer) : metadata(JWT_FILTER, [payloadKey(Name)], { present_match: true }),
       ...(VerifyClaims ?? []).map(({ Path, Value }) => claim(Path ?? [], Value)),
-    )
+    ])
   })
-  return accepted.length === 0 ? ALWAYS : or(...accepted)
+  return accepted.length === 0 ? ALWAYS : anyOf(accepted)
 }
 
 function filterConfig(providers: ReadonlyMap<string, Provider>): envoy.JwtAuthentication {

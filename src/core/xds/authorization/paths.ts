@@ -5,7 +5,7 @@
  */
 import { isAscii } from '../../../base/text.ts'
 import type { Permission, StringMatcher } from '../../../model/envoy/types.ts'
-import { ALWAYS, and, escapeRegex, type Match, not, or, regex } from './conditions.ts'
+import { ALWAYS, and, anyOf, escapeRegex, type Match, not, or, regex } from './conditions.ts'
 
 const path = (matcher: StringMatcher): Permission => ({ url_path: { path: matcher } })
 const containing = (pattern: string) => path(regex(`(?is).*(?:${pattern}).*`))
@@ -75,7 +75,7 @@ function otherSpellings(literal: string, kind: 'exact' | 'prefix'): Permission {
     if (character === '/') spellings.push(path({ prefix: `${stem.slice(0, i).join('')}//` }))
   }
   if (stem.length < whole.length) spellings.push(and(path({ prefix: stem.join('') }), containing(`//|${ambiguous}`)))
-  return or(...spellings)
+  return anyOf(spellings)
 }
 
 function decodePath(text: string): string {

@@ -4,7 +4,7 @@ import type { IntentionPermission, JwtRequirement } from '../../../model/config-
 import type { Permission } from '../../../model/envoy/types.ts'
 import type { Intention } from '../../../model/mesh/intention.ts'
 import { eachInSteps } from '../steps.ts'
-import { ALWAYS, and, type Match, NEVER, not, or, regexError, UNKNOWN } from './conditions.ts'
+import { ALWAYS, allOf, and, anyOf, type Match, NEVER, not, or, regexError, UNKNOWN } from './conditions.ts'
 import { headerMatch, headerName, methodMatch } from './headers.ts'
 import { exactPath, pathPrefix, pathRegex, UNSAFE_PATH } from './paths.ts'
 
@@ -52,7 +52,7 @@ function* firstMatchIs(allow: boolean, rules: readonly Rule[]): Slices<Permissio
   const first = yield* firstMatchIs(allow, earlier)
   const second = yield* firstMatchIs(allow, rules.slice(earlier.length))
   if (rules.length > RULES_PER_STEP) yield
-  return or(first, and(not(or(...overriding)), second))
+  return or(first, and(not(anyOf(overriding)), second))
 }
 
 function rulesOf({ Action, HTTP, JWT }: IntentionPermission, context: PermissionContext): Rule[] {
@@ -91,5 +91,5 @@ function requestMatch(http: HttpPermission | null, context: PermissionContext): 
   else if (http.PathPrefix !== '') parts.unshift(pathPrefix(http.PathPrefix))
   else if (http.PathRegex !== '') parts.unshift(isValid(http.PathRegex) ? pathRegex(http.PathRegex) : UNKNOWN)
   if (http.Methods !== null && http.Methods.length > 0) parts.unshift(methodMatch(http.Methods))
-  return { certain: and(...parts.map((part) => part.certain)), possible: and(...parts.map((part) => part.possible)) }
+  return { certain: allOf(parts.map((part) => part.certain)), possible: allOf(parts.map((part) => part.possible)) }
 }

@@ -1,5 +1,6 @@
 /** Where Envoy pushes its metrics: StatsD, DogStatsD, the user's own sinks and the telemetry collector. */
 import { socketPath, splitHostPort } from '../../../base/host-port.ts'
+import { pushAll } from '../../../base/lists.ts'
 import { pack } from '../../../model/envoy/any.ts'
 import type { Address, Cluster, StatsSink } from '../../../model/envoy/types.ts'
 import { collectorSocketPath } from '../common/telemetry-collector.ts'
@@ -28,7 +29,7 @@ export function statsSinks(
     const typed_config = pack('envoy.config.metrics.v3.DogStatsdSink', { address })
     sinks.push({ name: 'envoy.stat_sinks.dog_statsd', typed_config })
   }
-  sinks.push(...settings.statsSinks)
+  pushAll(sinks, settings.statsSinks)
   if (settings.collectorSocketDir === '') return { sinks, clusters: [], flushInterval: settings.statsFlushInterval }
 
   const typed_config = pack('envoy.config.metrics.v3.MetricsServiceConfig', {

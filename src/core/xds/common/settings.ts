@@ -5,6 +5,7 @@
  */
 import { parseGoDuration } from '../../../base/go-duration.ts'
 import { parseGoBool } from '../../../base/go-flags.ts'
+import { mergeAll } from '../../../base/lists.ts'
 import type { Nanos } from '../../../base/units.ts'
 import { settingName } from '../../../model/config-entries/central-config.ts'
 import { UINT32_MAX } from './values.ts'
@@ -57,9 +58,7 @@ export class Settings {
   block(key: string): Settings | undefined {
     return this.#read(key, 'a map', (value) => {
       const maps = Array.isArray(value) ? value : [value]
-      return maps.every(isMap)
-        ? new Settings(Object.assign({}, ...maps), `${this.#path}.${key}`, this.#warn)
-        : undefined
+      return maps.every(isMap) ? new Settings(mergeAll(maps), `${this.#path}.${key}`, this.#warn) : undefined
     })
   }
 

@@ -1,4 +1,6 @@
 /** The addresses that a gateway of any kind listens on. */
+
+import { pushAll } from '../../../base/lists.ts'
 import type { NodeService, ServiceAddress } from '../../../model/catalog/catalog.ts'
 import type { GatewaySettings } from '../common/config.ts'
 import type { Warn } from '../common/settings.ts'
@@ -18,7 +20,10 @@ export function bindAddresses(service: NodeService, settings: GatewaySettings, w
   const named: [string, ServiceAddress][] = Object.entries(settings.bindAddresses)
   if (!settings.noDefaultBind) named.push(['default', service])
   if (settings.bindTaggedAddresses)
-    named.push(...Object.entries(service.TaggedAddresses ?? {}).filter(([tag]) => !tag.startsWith(VIRTUAL_TAG)))
+    pushAll(
+      named,
+      Object.entries(service.TaggedAddresses ?? {}).filter(([tag]) => !tag.startsWith(VIRTUAL_TAG)),
+    )
   const distinct = new Map<string, BindAddress>()
   for (const [name, { Address, Port: port }] of named.sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0))) {
     const address = Address || '0.0.0.0'

@@ -1,6 +1,7 @@
 /** What ingress and API gateways share: listeners for clients outside the mesh, and the services behind them. */
 
 import { PORT_MAX } from '../../../base/host-port.ts'
+import { pushAll } from '../../../base/lists.ts'
 import type { Filter, Listener, SdsSecretConfig, TransportSocket } from '../../../model/envoy/types.ts'
 import type { CompiledDiscoveryChain } from '../../../model/mesh/discovery-chain.ts'
 import {
@@ -54,7 +55,7 @@ export class EntryPoints {
     const key = `${chain.CustomizationHash}~${service}`
     if (!this.chains.has(key)) {
       const options = { ...limits, localDatacenter: datacenter, fetchTimeoutMs: settings.fetchTimeoutMs }
-      this.clusters.push(...chainClusters(reader, chain, options))
+      pushAll(this.clusters, chainClusters(reader, chain, options))
       this.chains.add(key)
     }
     return chain

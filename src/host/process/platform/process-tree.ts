@@ -6,6 +6,7 @@ import type { ChildProcess } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { attempt } from '../../../base/attempt.ts'
+import { pushAll } from '../../../base/lists.ts'
 import { killTree } from './kill.ts'
 import { isWindows } from './os.ts'
 
@@ -40,7 +41,7 @@ export function descendants(pid: number): ProcessRef[] {
     const began = startTimeOf(next)
     if (began === undefined && next !== pid) continue
     tree.push({ pid: next, startTime: began ?? '' })
-    queue.push(...childrenOf(next))
+    pushAll(queue, childrenOf(next))
   }
   return tree
 }
