@@ -7,6 +7,7 @@
 import { saturatedBigInt } from '../../base/big-int.ts'
 import { parseGoBool } from '../../base/go-flags.ts'
 import { quoteGo } from '../../base/go-quote.ts'
+import { Pace, type Slices } from '../../base/slices.ts'
 import { FilterError } from './errors.ts'
 import type { Predicate, Term } from './evaluation.ts'
 import type { Field, Fields } from './fields.ts'
@@ -24,9 +25,14 @@ type Comparison = Pick<Term, 'test' | 'pattern'>
  * @returns the first term
  * @throws FilterError if a selector, operator or value does not fit the fields
  */
-export function compile(expression: Expression, fields: Fields, patterns: FilterPatterns): Term {
+export function* compile(expression: Expression, fields: Fields, patterns: FilterPatterns): Slices<Term> {
   // Errors are found from left to right, and terms are linked from right to left.
-  const comparisons = new Map(matchesOf(expression).map((match) => [match, compileMatch(match, fields, patterns)]))
+  const comparisons = new Map<Match, Comparison>()
+  const pace = new Pace()
+  for (const match of matchesOf(expression)) {
+    comparisons.set(match, compileMatch(match, fields, patterns))
+    if (isPattern(match) || pace.due()) yield
+  }
   function link(node: Expression, ifTrue: Term | boolean, ifFalse: Term | boolean): Term {
     if (node.kind === 'not') return link(node.operand, ifFalse, ifTrue)
     if (node.kind === 'match') {
@@ -50,7 +56,7 @@ function compileMatch(match: Match, fields: Fields, patterns: FilterPatterns): C
     throw new FilterError(`Invalid match operator ${quoteGo(operator)} for selector ${quoteGo(selector.join('.'))}`)
   }
   const leaf = leafTest(match, field)
-  const pattern = isPattern(match) ? { index: patterns.add(match.value!), negated: operator !== 'Matches' } : undefined
+  const pattern = isPattern(match) ? { parts: patterns.add(match.value!), negated: operator !== 'Matches' } : undefined
   const parent = path.at(-2)
   const ifMissing = resultIfMissing(operator)
   const absent: Predicate =

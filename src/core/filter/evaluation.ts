@@ -13,7 +13,7 @@ const TERM_STEPS = 8
 export interface Term {
   /** For a pattern, it only collects the selected values in `texts`. */
   test: Predicate
-  pattern: { index: number; negated: boolean } | undefined
+  pattern: { parts: readonly number[]; negated: boolean } | undefined
   ifTrue: Term | boolean
   ifFalse: Term | boolean
 }
@@ -29,6 +29,8 @@ export class Evaluation extends MatchMeter {
   #row: unknown
   #next: Term | boolean = false
   #paused: Search | undefined
+  /** The part of the current pattern that is tried on the last of `texts`. */
+  #part = 0
 
   constructor(first: Term, regexps: readonly GoRegexp[], steps: number) {
     super(steps)
@@ -60,12 +62,16 @@ export class Evaluation extends MatchMeter {
       if (test(this.#row, this)) return true
     }
     if (pattern === undefined) return false
-    this.#searches[pattern.index] ??= this.#regexps[pattern.index]!.search(this)
-    const search = this.#searches[pattern.index]!
-    while (this.#paused !== undefined || this.texts.length > 0) {
-      const found = this.#paused === undefined ? search.test(this.texts.pop()!) : search.resume()
+    while (this.texts.length > 0) {
+      const index = pattern.parts[this.#part]!
+      this.#searches[index] ??= this.#regexps[index]!.search(this)
+      const search = this.#searches[index]
+      const found = this.#paused === undefined ? search.test(this.texts.at(-1)!) : search.resume()
       this.#paused = found === undefined ? search : undefined
       if (found === undefined) return undefined
+      if (!found && ++this.#part < pattern.parts.length) continue
+      this.#part = 0
+      this.texts.pop()
       if (found !== pattern.negated) return true
     }
     return false

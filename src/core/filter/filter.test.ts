@@ -243,7 +243,9 @@ suite('filters', () => {
     assert.match(errorOf('('.repeat(10_000)), /more than 200 nested parentheses/)
     assert.equal(passes(Array.from({ length: 3000 }, (_, i) => `Port == ${i}`).join(' or ')), false)
     assert.equal(parseFilter(`${'not '.repeat(9001)}Name == x`).kind, 'not')
-    assert.match(errorOf(`Name == "${'x'.repeat(70_000)}"`), /longer than/)
+    assert.throws(() => parseFilter(`Name == "${'x'.repeat(1 << 20)}"`), /longer than/)
+    assert.throws(() => parseFilter(Array(16_385).fill('Port == 1').join(' or ')), /more than 16384 comparisons/)
+    assert.throws(() => parseFilter(`${'not '.repeat(140_000)}Name == x`), /too many parentheses, negations/)
   })
 })
 

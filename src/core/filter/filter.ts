@@ -6,21 +6,20 @@
 import { BoundedCache } from '../../base/bounded-cache.ts'
 import {
   COMPILE_COST_MAX,
-  costsOf,
   MATCH_STEPS_MAX,
   MatchBudgetError,
   slicedBudgetError,
   totalCost,
 } from '../../base/go-regexp-budget.ts'
 import type { PatternCost } from '../../base/go-regexp-cost.ts'
-import type { Slices } from '../../base/slices.ts'
+import { drain, type Slices } from '../../base/slices.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { FilterError } from './errors.ts'
 import { compile } from './evaluate.ts'
 import { Evaluation, type Term } from './evaluation.ts'
 import type { Fields } from './fields.ts'
-import { FilterSyntaxError, parseFilter } from './parse.ts'
-import { FilterPatterns, patternsOf } from './patterns.ts'
+import { FilterSyntaxError, parseFilter, parseInSlices } from './parse.ts'
+import { FilterPatterns, matchesOf, patternCosts } from './patterns.ts'
 
 export {
   AGENT_SERVICE_FIELDS,
@@ -47,12 +46,19 @@ interface Compiled {
   deferred: boolean
 }
 
-/** Memory of a compiled filter per character, without its patterns. */
-const BYTES_PER_CHAR = 100
+/** Memory of a compiled filter without its patterns. */
+const BYTES_PER_COMPARISON = 1000
+const BYTES_PER_CHAR = 8
 /** For compiling all patterns of a filter. */
 const FILTER_COST_MAX = 10 * COMPILE_COST_MAX
+/** What each character of the filter adds to that. It pays for a list of names, however long. */
+const COST_PER_CHAR = 3
+/** For the selector of a binding rule, which only an operator may write, and which is validated in one step. */
+const SELECTOR_COST_MAX = 250_000
 /** Patterns up to this cost are compiled with the filter. */
 const IMMEDIATE_COST_MAX = 4000
+/** A longer filter is parsed in time slices. */
+const IMMEDIATE_CHARS_MAX = 32 << 10
 /** About 2 ms. */
 const SLICE_STEPS = 400_000
 const PREFIX = 'Failed to create boolean expression evaluator: '
@@ -62,26 +68,31 @@ const cache = new BoundedCache<Compiled>({ bytesMax: 32 << 20 })
 const keyPrefixes = new WeakMap<Fields, string>()
 let rowTypes = 0
 
-/** The filter of one request. Its methods throw ConsulError refused if a deferred pattern turns out to be invalid. */
+/** The filter of one request. Its methods throw ConsulError refused if a deferred part turns out to be invalid. */
 export class Filter {
-  readonly #patterns: FilterPatterns
-  readonly #evaluation: Evaluation
+  /** A long filter is compiled by its first `select`. */
+  #compiled: Compiled | (() => Slices<Compiled>)
+  #evaluation: Evaluation | undefined
 
-  constructor({ first, patterns }: Compiled) {
-    this.#patterns = patterns
-    this.#evaluation = new Evaluation(first, patterns.regexps, SLICE_STEPS)
+  constructor(compiled: Compiled | (() => Slices<Compiled>)) {
+    this.#compiled = compiled
   }
 
   /**
    * Returns the matching rows, and yields by the work done.
    * @param view what the filter sees of a row
+   * @param steps the work before the first yield
    */
-  *select<Row>(rows: readonly Row[], view?: (row: Row) => unknown): Slices<Row[]> {
-    while (!this.#patterns.isComplete) {
+  *select<Row>(rows: readonly Row[], view?: (row: Row) => unknown, steps?: number): Slices<Row[]> {
+    if (typeof this.#compiled === 'function') this.#compiled = yield* refusing(this.#compiled())
+    const { first, patterns } = this.#compiled
+    while (!patterns.isComplete) {
       yield
-      withConsulErrors(() => this.#patterns.compileNext())
+      withConsulErrors(() => patterns.compileNext())
     }
+    this.#evaluation ??= new Evaluation(first, patterns.regexps, SLICE_STEPS)
     const evaluation = this.#evaluation
+    if (steps !== undefined) evaluation.steps = steps
     const selected: Row[] = []
     for (const row of rows) {
       let matches = evaluation.test(view === undefined ? row : view(row))
@@ -99,8 +110,7 @@ export class Filter {
    * @returns undefined if that takes more than the match budget; the filter must then not be used again
    */
   selectNow<Row>(rows: readonly Row[]): Row[] | undefined {
-    this.#evaluation.steps = MATCH_STEPS_MAX
-    const step = this.select(rows).next()
+    const step = this.select(rows, undefined, MATCH_STEPS_MAX).next()
     return step.done === true ? step.value : undefined
   }
 }
@@ -115,14 +125,18 @@ export function compileFilter(
   fields: Fields,
   isStored: () => boolean = () => false,
 ): Filter | undefined {
-  return expression ? new Filter(withConsulErrors(() => cached(expression, fields, isStored))) : undefined
+  if (!expression) return undefined
+  const compiling = () => cached(expression, fields, isStored)
+  return new Filter(expression.length > IMMEDIATE_CHARS_MAX ? compiling : drain(refusing(compiling())))
 }
 
 /** Like `compileFilter`, for the results of a stream. Refuses a filter that needs time slices to compile. */
 export function compileStreamFilter(expression: string | undefined, fields: Fields): Filter | undefined {
   if (!expression) return undefined
-  const compiled = withConsulErrors(() => cached(expression, fields, () => false))
-  if (compiled.deferred) throw new ConsulError('refused', 'the filter is too expensive for a stream')
+  const compiled =
+    expression.length > IMMEDIATE_CHARS_MAX ? undefined : drain(refusing(cached(expression, fields, () => false)))
+  if (compiled === undefined || compiled.deferred)
+    throw new ConsulError('refused', 'the filter is too expensive for a stream')
   return new Filter(compiled)
 }
 
@@ -148,7 +162,7 @@ export function matchesNow(expression: string, fields: Fields, row: unknown): bo
   return selected.length > 0
 }
 
-function cached(expression: string, fields: Fields, isStored: () => boolean): Compiled {
+function* cached(expression: string, fields: Fields, isStored: () => boolean): Slices<Compiled> {
   if (!keyPrefixes.has(fields)) keyPrefixes.set(fields, `${++rowTypes} `)
   const key = keyPrefixes.get(fields) + expression
   const found = cache.get(key)
@@ -156,32 +170,33 @@ function cached(expression: string, fields: Fields, isStored: () => boolean): Co
     if (found.overBudget !== undefined && !isStored()) throw new FilterError(found.overBudget)
     return found
   }
-  const parsed = parseFilter(expression)
-  const costs = costsOf(patternsOf(parsed))
-  const overBudget = filterBudgetError(costs)
+  const parsed = yield* parseInSlices(expression)
+  const costs = yield* patternCosts(parsed)
+  const overBudget = budgetError(expression, costs)
   if (overBudget !== undefined && !isStored()) throw new FilterError(overBudget)
   const deferred = totalCost(costs, 'compile') > IMMEDIATE_COST_MAX
   const patterns = new FilterPatterns(deferred)
-  const compiled = { first: compile(parsed, fields, patterns), patterns, overBudget, deferred }
-  cache.set(key, compiled, expression.length * BYTES_PER_CHAR + totalCost(costs, 'bytes'))
+  const compiled = { first: yield* compile(parsed, fields, patterns), patterns, overBudget, deferred }
+  const bytes = matchesOf(parsed).length * BYTES_PER_COMPARISON + expression.length * BYTES_PER_CHAR
+  cache.set(key, compiled, bytes + totalCost(costs, 'bytes'))
   return compiled
 }
 
-function compileNow(expression: string, fields: Fields): Compiled {
+function compileNow(expression: string, fields: Fields, costMax = COMPILE_COST_MAX): Compiled {
   const parsed = parseFilter(expression)
-  const problem = slicedBudgetError(costsOf(patternsOf(parsed)), 'compile', COMPILE_COST_MAX)
+  const problem = slicedBudgetError(drain(patternCosts(parsed)), 'compile', costMax)
   if (problem !== undefined) throw new FilterError(problem)
   const patterns = new FilterPatterns(false)
-  return { first: compile(parsed, fields, patterns), patterns, overBudget: undefined, deferred: false }
+  return { first: drain(compile(parsed, fields, patterns)), patterns, overBudget: undefined, deferred: false }
 }
 
-export function filterBudgetError(costs: readonly PatternCost[]): string | undefined {
-  return slicedBudgetError(costs, 'compile', FILTER_COST_MAX)
+function budgetError(expression: string, costs: readonly PatternCost[]): string | undefined {
+  return slicedBudgetError(costs, 'compile', FILTER_COST_MAX + COST_PER_CHAR * expression.length)
 }
 
 /** @throws FilterSyntaxError */
-export function filterPatterns(expression: string): string[] {
-  return expression === '' ? [] : patternsOf(parseFilter(expression))
+export function filterBudgetError(expression: string): string | undefined {
+  return expression === '' ? undefined : budgetError(expression, drain(patternCosts(parseFilter(expression))))
 }
 
 /** Checks only the syntax, for filters that are stored and applied later. */
@@ -200,11 +215,19 @@ export function filterSyntaxError(expression: string): string | undefined {
 export function filterValidationError(expression: string, fields: Fields): string | undefined {
   if (expression === '') return undefined
   try {
-    compileNow(expression, fields)
+    compileNow(expression, fields, SELECTOR_COST_MAX)
     return undefined
   } catch (error) {
     if (error instanceof FilterSyntaxError || error instanceof FilterError) return error.message
     throw error
+  }
+}
+
+function* refusing<T>(slices: Slices<T>, prefix = PREFIX): Slices<T> {
+  for (;;) {
+    const step = withConsulErrors(() => slices.next(), prefix)
+    if (step.done === true) return step.value
+    yield
   }
 }
 
@@ -226,8 +249,13 @@ function withConsulErrors<T>(run: () => T, prefix = PREFIX): T {
 export function* selectLazily<Row>(expression: string, fields: Fields, rows: readonly Row[]): Slices<readonly Row[]> {
   if (expression === '') return rows
   if (rows.length === 0) {
-    withConsulErrors(() => parseFilter(expression))
+    yield* refusing(parseInSlices(expression))
     return rows
   }
-  return yield* new Filter(withConsulErrors(() => cached(expression, fields, () => false), '')).select(rows)
+  return yield* new Filter(
+    yield* refusing(
+      cached(expression, fields, () => false),
+      '',
+    ),
+  ).select(rows)
 }

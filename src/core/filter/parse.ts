@@ -8,6 +8,7 @@
  * generated parser, whose time doubles with each parenthesis, this one memoizes groups.
  */
 import { unquoteGo } from '../../base/go-quote.ts'
+import { drain, Pace, type Slices } from '../../base/slices.ts'
 import { asciiSet, Reader } from './reader.ts'
 
 export type Operator = 'Equal' | 'Not Equal' | 'In' | 'Not In' | 'Is Empty' | 'Is Not Empty' | 'Matches' | 'Not Matches'
@@ -30,83 +31,97 @@ export class FilterSyntaxError extends Error {
   override name = 'FilterSyntaxError'
 }
 
-/**
- * Maximum length of a filter. One this long parses in a few milliseconds; real filters are a hundredth of this length.
- */
-const FILTER_CHARS_MAX = 64 << 10
+/** As long as a URL may be. */
+const FILTER_CHARS_MAX = 1 << 20
+/** Programs generate filters that list a thousand names. This and the next limit bound a filter's memory. */
+const COMPARISONS_MAX = 16_384
+/** Groups, negations and the later parts of selectors, each time that they are tried. */
+const OTHER_ELEMENTS_MAX = 8 * COMPARISONS_MAX
 /** Maximum nesting of parentheses. */
 const DEPTH_MAX = 200
 
 /** @throws FilterSyntaxError */
 export function parseFilter(text: string): Expression {
+  return drain(parseInSlices(text))
+}
+
+/** @throws FilterSyntaxError */
+export function parseInSlices(text: string): Slices<Expression> {
   if (text.length > FILTER_CHARS_MAX) {
     throw new FilterSyntaxError(`the expression is longer than ${FILTER_CHARS_MAX} characters`)
   }
   return new Parser(text).input()
 }
 
+type Parsing = Slices<Expression | undefined>
 type Memo = { node: Expression; end: number } | undefined
 
 class Parser {
   readonly #read: Reader
   /** Memoized results by start position. */
   readonly #groups = new Map<number, Memo>()
+  readonly #pace = new Pace()
   #depth = 0
+  #comparisons = 0
+  #otherElements = 0
 
   constructor(text: string) {
     this.#read = new Reader(text)
   }
 
-  input(): Expression {
-    const found = this.#read.rule('Input', () => {
-      const start = this.#read.at
-      this.#optionalSpace()
-      if (this.#read.literal('(')) {
-        this.#optionalSpace()
-        const inner = this.#or()
-        if (inner !== undefined) {
-          this.#optionalSpace()
-          if (this.#read.literal(')')) {
-            this.#optionalSpace()
-            if (this.#read.end()) return inner
-          }
-        }
-      }
-      this.#read.at = start
-      this.#optionalSpace()
-      const expression = this.#or()
-      if (expression === undefined) return undefined
-      this.#optionalSpace()
-      return this.#read.end() ? expression : undefined
-    })
+  *input(): Slices<Expression> {
+    const found = yield* this.#read.longRule('Input', this.#whole())
     const errors = this.#read.errors(found !== undefined)
     if (errors.length > 0) throw new FilterSyntaxError(errors.join('\n'))
     return found!
   }
 
-  #or(): Expression | undefined {
+  *#whole(): Parsing {
+    this.#optionalSpace()
+    if (this.#read.literal('(')) {
+      this.#optionalSpace()
+      const inner = yield* this.#or()
+      if (inner !== undefined) {
+        this.#optionalSpace()
+        if (this.#read.literal(')')) {
+          this.#optionalSpace()
+          if (this.#read.end()) return inner
+        }
+      }
+    }
+    this.#read.at = 0
+    this.#optionalSpace()
+    const expression = yield* this.#or()
+    if (expression === undefined) return undefined
+    this.#optionalSpace()
+    return this.#read.end() ? expression : undefined
+  }
+
+  *#or(): Parsing {
     const start = this.#read.at
     if (this.#groups.has(start)) {
       const memo = this.#groups.get(start)
       if (memo !== undefined) this.#read.at = memo.end
       return memo?.node
     }
-    const node = this.#read.rule('OrExpression', () => this.#chain('or', () => this.#and()))
+    const node = yield* this.#read.longRule('OrExpression', this.#chain('or'))
     this.#groups.set(start, node && { node, end: this.#read.at })
     return node
   }
 
-  #and(): Expression | undefined {
-    return this.#read.rule('AndExpression', () => this.#chain('and', () => this.#not()))
+  #operand(kind: 'and' | 'or'): Parsing {
+    return kind === 'or'
+      ? this.#read.longRule('AndExpression', this.#chain('and'))
+      : this.#read.longRule('NotExpression', this.#not())
   }
 
-  #chain(kind: 'and' | 'or', operand: () => Expression | undefined): Expression | undefined {
-    const first = operand()
+  *#chain(kind: 'and' | 'or'): Parsing {
+    const first = yield* this.#operand(kind)
     if (first === undefined) return undefined
     const operands = [first]
     for (;;) {
       const before = this.#read.at
-      const next = this.#space() && this.#read.literal(kind) && this.#space() ? operand() : undefined
+      const next = this.#space() && this.#read.literal(kind) && this.#space() ? yield* this.#operand(kind) : undefined
       if (next === undefined) {
         this.#read.at = before
         return operands.length === 1 ? first : { kind, operands }
@@ -116,57 +131,62 @@ class Parser {
   }
 
   /** `not` can also be a selector: if no operand follows, the last `not` is parsed as one. */
-  #not(): Expression | undefined {
-    return this.#read.rule('NotExpression', () => {
-      const starts: number[] = []
-      for (;;) {
-        const start = this.#read.at
-        if (!(this.#read.literal('not') && this.#space())) {
-          this.#read.at = start
-          break
-        }
-        starts.push(start)
-      }
-      for (;;) {
-        const node = this.#grouping()
-        if (node !== undefined) return starts.length % 2 === 1 ? { kind: 'not', operand: node } : node
-        const start = starts.pop()
-        if (start === undefined) return undefined
-        this.#read.at = start
-      }
-    })
-  }
-
-  #grouping(): Expression | undefined {
-    return this.#read.rule('"grouping"', () => {
+  *#not(): Parsing {
+    const starts: number[] = []
+    for (;;) {
       const start = this.#read.at
-      const opened = this.#open()
-      if (opened !== undefined) {
-        this.#optionalSpace()
-        if (this.#read.literal(')')) return opened
+      if (!(this.#read.literal('not') && this.#space())) {
+        this.#read.at = start
+        break
       }
+      this.#countElement()
+      starts.push(start)
+    }
+    for (;;) {
+      if (this.#pace.due()) yield
+      const node = yield* this.#read.longRule('"grouping"', this.#grouping())
+      if (node !== undefined) return starts.length % 2 === 1 ? { kind: 'not', operand: node } : node
+      const start = starts.pop()
+      if (start === undefined) return undefined
       this.#read.at = start
-      const match = this.#match()
-      if (match !== undefined) return match
-      if (this.#open() !== undefined) {
-        this.#optionalSpace()
-        if (this.#read.notAhead(() => this.#read.literal(')'))) this.#read.addError('Unmatched parentheses')
-      }
-      this.#read.at = start
-      return undefined
-    })
+    }
   }
 
-  #open(): Expression | undefined {
+  *#grouping(): Parsing {
+    const start = this.#read.at
+    const opened = yield* this.#open()
+    if (opened !== undefined) {
+      this.#optionalSpace()
+      if (this.#read.literal(')')) return opened
+    }
+    this.#read.at = start
+    const match = this.#match()
+    if (match !== undefined) return match
+    if ((yield* this.#open()) !== undefined) {
+      this.#optionalSpace()
+      if (this.#read.notAhead(() => this.#read.literal(')'))) this.#read.addError('Unmatched parentheses')
+    }
+    this.#read.at = start
+    return undefined
+  }
+
+  *#open(): Parsing {
     if (!this.#read.literal('(')) return undefined
+    this.#countElement()
     if (++this.#depth > DEPTH_MAX) throw new FilterSyntaxError(`more than ${DEPTH_MAX} nested parentheses`)
     this.#optionalSpace()
-    const inner = this.#or()
+    const inner = yield* this.#or()
     this.#depth -= 1
     return inner
   }
 
+  #countElement(): void {
+    if (++this.#otherElements > OTHER_ELEMENTS_MAX)
+      throw new FilterSyntaxError('too many parentheses, negations and parts of selectors')
+  }
+
   #match(): Match | undefined {
+    if (++this.#comparisons > COMPARISONS_MAX) throw new FilterSyntaxError(`more than ${COMPARISONS_MAX} comparisons`)
     const plain = this.#read.shortcut(PLAIN_MATCH)
     if (plain !== null) {
       const [, selector, operator, quoted, bare] = plain
@@ -234,7 +254,10 @@ class Parser {
       const first = this.#identifier()
       if (first === undefined) return undefined
       const selector = [first]
-      for (let next = this.#part(); next !== undefined; next = this.#part()) selector.push(next)
+      for (let next = this.#part(); next !== undefined; next = this.#part()) {
+        this.#countElement()
+        selector.push(next)
+      }
       return selector
     })
   }
@@ -243,7 +266,7 @@ class Parser {
     return this.#read.rule('Identifier', () => {
       const start = this.#read.at
       if (!this.#read.oneOf('[a-zA-Z]', LETTER)) return undefined
-      while (this.#read.oneOf('[a-zA-Z0-9_]', WORD));
+      this.#read.run('[a-zA-Z0-9_]', WORD)
       return this.#read.text(start)
     })
   }
@@ -312,10 +335,10 @@ class Parser {
     return this.#read.rule('IntegerOrFloat', () => {
       if (!this.#read.literal('0')) {
         if (!this.#read.oneOf('[1-9]', NONZERO_DIGIT)) return false
-        while (this.#read.oneOf('[0-9]', DIGIT));
+        this.#read.run('[0-9]', DIGIT)
       }
       const point = this.#read.at
-      if (this.#read.literal('.') && this.#read.oneOf('[0-9]', DIGIT)) while (this.#read.oneOf('[0-9]', DIGIT));
+      if (this.#read.literal('.') && this.#read.oneOf('[0-9]', DIGIT)) this.#read.run('[0-9]', DIGIT)
       else this.#read.at = point
       return true
     })
@@ -344,8 +367,11 @@ class Parser {
   #opened(quote: string): boolean {
     if (!this.#read.literal(quote)) return false
     const rule = quote === '`' ? 'RawStringChar' : 'DoubleStringChar'
-    const inside = () => this.#read.notAhead(() => this.#read.literal(quote)) && this.#read.any()
-    while (this.#read.rule(rule, inside));
+    this.#read.rule(rule, () => {
+      this.#read.skipTo(quote)
+      // This fails, and records what was expected.
+      return this.#read.notAhead(() => this.#read.literal(quote)) && this.#read.any()
+    })
     return true
   }
 
@@ -354,7 +380,7 @@ class Parser {
   #space(): boolean {
     return this.#read.rule('"whitespace"', () => {
       if (!this.#read.oneOf('[ \\t\\r\\n]', SPACE)) return false
-      while (this.#read.oneOf('[ \\t\\r\\n]', SPACE));
+      this.#read.run('[ \\t\\r\\n]', SPACE)
       return true
     })
   }

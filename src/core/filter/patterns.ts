@@ -1,29 +1,36 @@
 /** The regular expressions of one filter. */
 import { quoteGo } from '../../base/go-quote.ts'
 import { compileStoredGoRegexp, type GoRegexp, GoRegexpError } from '../../base/go-regexp.ts'
+import { costsOf } from '../../base/go-regexp-budget.ts'
+import type { PatternCost } from '../../base/go-regexp-cost.ts'
+import { patternParts } from '../../base/go-regexp-parts.ts'
+import type { Slices } from '../../base/slices.ts'
 import { FilterError } from './errors.ts'
 import type { Expression, Match } from './parse.ts'
 
 /** The comparisons of an expression, from left to right. */
-export function matchesOf(expression: Expression): Match[] {
-  switch (expression.kind) {
-    case 'not':
-      return matchesOf(expression.operand)
-    case 'match':
-      return [expression]
-    default:
-      return expression.operands.flatMap(matchesOf)
-  }
+export function matchesOf(expression: Expression, found: Match[] = []): Match[] {
+  if (expression.kind === 'match') found.push(expression)
+  else if (expression.kind === 'not') matchesOf(expression.operand, found)
+  else for (const operand of expression.operands) matchesOf(operand, found)
+  return found
 }
 
 export function isPattern({ operator }: Match): boolean {
   return operator === 'Matches' || operator === 'Not Matches'
 }
 
-export function patternsOf(expression: Expression): string[] {
-  return matchesOf(expression)
-    .filter(isPattern)
-    .map(({ value }) => value!)
+/** Of the distinct patterns, as they are compiled: a long list in parts. */
+export function* patternCosts(expression: Expression): Slices<PatternCost[]> {
+  const costs: PatternCost[] = []
+  const patterns = matchesOf(expression).filter(isPattern)
+  for (const pattern of new Set(patterns.map(({ value }) => value!))) {
+    for (const part of patternParts(pattern)) {
+      for (const cost of costsOf([part])) costs.push(cost)
+      yield
+    }
+  }
+  return costs
 }
 
 export class FilterPatterns {
@@ -44,10 +51,14 @@ export class FilterPatterns {
 
   /**
    * The caller has checked the compile budget.
-   * @returns the pattern's index in `regexps`
+   * @returns the indexes of the pattern's parts in `regexps`
    * @throws FilterError
    */
-  add(pattern: string): number {
+  add(pattern: string): number[] {
+    return patternParts(pattern).map((part) => this.#addPart(part))
+  }
+
+  #addPart(pattern: string): number {
     if (!this.#indexes.has(pattern)) this.#indexes.set(pattern, this.#patterns.push(pattern) - 1)
     if (!this.#defers) this.compileNext()
     return this.#indexes.get(pattern)!

@@ -38,7 +38,7 @@ test('the patterns of a filter are compiled one per slice, within a total', () =
   const cluster = makeCluster()
   assert.equal(pausesOf(compileFilter(filterOf(...many(30)), NODE_FIELDS)!.select([])), 30)
   assert.throws(() => compileStreamFilter(filterOf(...many(30)), NODE_FIELDS), /too expensive for a stream/)
-  assert.throws(() => cluster.call('Catalog.ListNodes', { Filter: filterOf(...many(300)) }), COMPILE)
+  assert.throws(() => cluster.call('Catalog.ListNodes', { Filter: filterOf(...many(320)) }), COMPILE)
   assert.throws(() => cluster.call('Catalog.ListNodes', { Filter: filterOf(EXPENSIVE) }), COMPILE)
   cluster.call('Catalog.Register', aRegistration({ Node: 'n' }))
   assert.throws(() => cluster.call('Catalog.ListNodes', { Filter: filterOf(...many(30), '(') }), {
@@ -192,7 +192,7 @@ test('config entries are refused for one pattern, and for their total', () => {
 
   const Permissions = [{ Action: 'allow', HTTP: { Header: [{ Name: 'x', Regex: EXPENSIVE }] } }]
   assert.throws(() => set({ Kind: 'service-intentions', Name: 'web', Sources: [{ Name: 'db', Permissions }] }), COMPILE)
-  const Subsets = { v1: { Filter: filterOf(...many(300)) } }
+  const Subsets = { v1: { Filter: filterOf(...many(320)) } }
   assert.throws(() => set({ Kind: 'service-resolver', Name: 'web', Subsets }), COMPILE)
   const Rules = [{ Matches: [{ Path: { Match: 'regex', Value: EXPENSIVE } }] }]
   assert.throws(() => set({ Kind: 'http-route', Name: 'web', Rules }), COMPILE)
@@ -207,4 +207,20 @@ test('the strings of a new template are limited in total', () => {
   }
   create('a', 1000)
   assert.throws(() => create('b', 10_000), /the strings of a template are limited to 65536 characters/)
+})
+
+test('generated lists of names are compiled in slices, as comparisons and as one pattern', () => {
+  const hosts = Array.from({ length: 12_000 }, (_, i) => `ip-10-0-${i >> 8}-${i & 255}.eu-central-1.compute.internal`)
+  const rows = [hosts[0], hosts[2499], hosts[11_999], 'other'].map((Node) => ({ Node }))
+  const pattern = `\`^(${hosts.slice(0, 2500).join('|').replaceAll('.', '\\.')})$\``
+  for (const [expression, expected] of [
+    [hosts.map((host) => `(Node == "${host}")`).join(' or '), rows.slice(0, 3)],
+    [`Node matches ${pattern}`, rows.slice(0, 2)],
+    [`Node not matches ${pattern}`, rows.slice(2)],
+  ] as const) {
+    const filter = compileFilter(expression, SERVICE_NODE_FIELDS)!
+    assert.ok(pausesOf(filter.select([])) > 20)
+    assert.deepEqual(drain(filter.select(rows)), expected)
+    assert.throws(() => drain(compileFilter(`${expression} or`, NODE_FIELDS)!.select([])), { name: 'ConsulError' })
+  }
 })

@@ -1,7 +1,7 @@
 /** Bounds the regular expressions of a config entry when it is written. Agents parse them for every proxy that uses it. */
 import { costsOf, slicedBudgetError } from '../../../base/go-regexp-budget.ts'
 import type { ConfigEntry } from '../../../model/config-entries/config-entry.ts'
-import { filterBudgetError, filterPatterns } from '../../filter/filter.ts'
+import { filterBudgetError } from '../../filter/filter.ts'
 
 /** An entry can have thousands of routes. The results are cached, and writing one takes a permission. */
 const ENTRY_COST_MAX = 1_000_000
@@ -11,7 +11,7 @@ export function patternsError(entry: ConfigEntry): string | undefined {
   if (entry.Kind !== 'service-resolver')
     return slicedBudgetError(costsOf(proxyPatterns(entry)), 'parse', ENTRY_COST_MAX)
   for (const { Filter } of Object.values(entry.Subsets ?? {})) {
-    const problem = filterBudgetError(costsOf(filterPatterns(Filter)))
+    const problem = filterBudgetError(Filter)
     if (problem !== undefined) return problem
   }
   return undefined
