@@ -34,7 +34,7 @@ const SUBJECTS = (
     ['agent', 'Services, checks and watches', /^(services?$|check|watches|enable_\w+_checks|discard_|disable_remote)/],
     ['agent', 'Logs', /^(log_|enable_syslog|syslog_|audit\.)/],
     ['agent', 'Metrics', /^(telemetry\.|proconsul\.(otlp|health_metrics))/],
-    ['agent', 'Limits and performance', /^(limits\.|performance\.|proconsul\.(memory|read_workers))/],
+    ['agent', 'Limits and performance', /^(limits\.|performance\.|proconsul\.(limits|memory|read_workers))/],
     ['network', 'Addresses', /^(bind_addr|client_addr|advertise_addr|addresses|serf_.an$|tagged_|translate_|unix_)/],
     ['network', 'Ports', /^ports\./],
     ['network', 'Joining', /^(retry_|start_join|rejoin_)/],

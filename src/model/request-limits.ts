@@ -1,8 +1,11 @@
-/** Limits on the structure of requests. Each entrance enforces them while it decodes; the apply path never does. */
+/**
+ * Limits on the structure of requests. Each entrance enforces them while it decodes; the apply path never does.
+ * Each lies ten times above any plausible use (docs/reference/limits.md), or has a setting that its error names.
+ */
 import { Pace, type Slices } from '../base/slices.ts'
 
 /** Maximum nesting of lists and maps in a JSON body, and in a free-form value of an RPC, a peer or a file. */
-export const NESTING_MAX = 64
+export const NESTING_MAX = 128
 
 /** The nesting that every codec handles. Earlier versions stored free-form values up to this depth. */
 export const STORED_NESTING_MAX = 1100
@@ -11,7 +14,7 @@ export const STORED_NESTING_MAX = 1100
 export const TEXT_BYTES_MAX = 2 << 20
 
 /** The longest name of a node, service or config entry. Every check, intention and target repeats it. */
-export const NAME_LENGTH_MAX = 1024
+export const NAME_LENGTH_MAX = 4096
 
 export function nameLengthError(what: string, name: string): string | undefined {
   return name.length > NAME_LENGTH_MAX ? `${what} is longer than ${NAME_LENGTH_MAX} characters` : undefined
@@ -58,7 +61,24 @@ export function rowSizeError<Row extends object>(
   return `${what} too large: it has more than ${ROW_VALUES_MAX} values, counting omitted fields`
 }
 
-/** The checks of one registration, and so of one service of an agent; and each list of a session's checks. */
+/** The limits that the leader's configuration sets. */
+export interface RepetitionLimits {
+  /** A node's own checks times its instances of one service. */
+  repeatedChecks: number
+  /** What one discovery chain repeats of its entries. */
+  chainMb: number
+}
+
+export const REPETITION_LIMITS: RepetitionLimits = { repeatedChecks: 1_000_000, chainMb: 8 }
+export const REPETITION_KEYS = {
+  repeatedChecks: 'proconsul.limits.repeated_node_checks',
+  chainMb: 'proconsul.limits.discovery_chain_mb',
+} as const
+
+/** The checks of one registration in the catalog, which may be those of all services of a node. */
+export const REGISTERED_CHECKS_MAX = 10_000
+
+/** The checks of one service of an agent; and each list of a session's checks. */
 export const CHECKS_MAX = 4096
 export const CHECKS_PROBLEM = `it has more than ${CHECKS_MAX} checks`
 
@@ -90,8 +110,8 @@ export interface BodyLimits {
 
 export const REQUEST_LIMITS: BodyLimits = {
   nesting: NESTING_MAX,
-  objects: 8192,
-  values: 200_000,
+  objects: 32_768,
+  values: 500_000,
   extraKeys: EXTRA_KEYS_MAX,
   textBytes: TEXT_BYTES_MAX,
 }
@@ -102,8 +122,8 @@ export const LONG_TEXT_LIMITS: BodyLimits = { ...REQUEST_LIMITS, textBytes: Numb
 /** For bodies that are decoded as free-form values first: config entries and auth methods. */
 export const DOCUMENT_LIMITS: BodyLimits = {
   ...REQUEST_LIMITS,
-  objects: 65_536,
-  values: 500_000,
+  objects: 262_144,
+  values: 1_000_000,
   extraKeys: DOCUMENT_EXTRA_KEYS_MAX,
 }
 
@@ -111,17 +131,17 @@ export const DOCUMENT_LIMITS: BodyLimits = {
 export const ENTRY_LIST_MAX = 65_536
 
 /** The values of a decoded config entry, counting the fields that its body omits. Its cost to a server follows from them. */
-export const ENTRY_VALUES_MAX = 300_000
+export const ENTRY_VALUES_MAX = 1_000_000
 
 /** Each route of a router is one in every proxy that calls it, and reads of the topology compile its chain in one step. */
 export const ROUTES_MAX = 10_000
 
 /** The subsets of a resolver, each of which is a cluster in every proxy that calls it, and the length of all their filters. */
 export const SUBSETS_MAX = 2048
-export const SUBSET_FILTER_CHARS_MAX = 64 << 10
+export const SUBSET_FILTER_CHARS_MAX = 128 << 10
 
 /** Of the `Config` of an auth method or a CA provider, which is parsed and rendered in one step. */
-export const PROVIDER_VALUES_MAX = 8192
+export const PROVIDER_VALUES_MAX = 65_536
 
 export function providerConfigError(config: object | null): string | undefined {
   if (config === null || !hasMoreValuesThan(config, PROVIDER_VALUES_MAX)) return undefined

@@ -48,6 +48,6 @@ for (const [name, wrap] of Object.entries({ maps: (a: unknown) => ({ a }), lists
 
   test(`a peer's ${name} have the nesting limit of requests`, () => {
     decode(subscribeEvent, eventOf(NESTING_MAX), 1000)
-    assert.throws(() => decode(subscribeEvent, eventOf(NESTING_MAX + 1), 1000), /nested more than 64 levels/)
+    assert.throws(() => decode(subscribeEvent, eventOf(NESTING_MAX + 1), 1000), /nested more than 128 levels/)
   })
 }

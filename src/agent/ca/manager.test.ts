@@ -274,7 +274,7 @@ suite('the CA manager', { timeout: 60_000 }, () => {
     await refused({ Config: { LeafCertTTL: ['72h'] } }, /'LeafCertTTL' is not a duration: \["72h"\]$/)
     await refused({ Config: { SkipValidate: 'perhaps' } }, /cannot parse 'SkipValidate' as true or false$/)
     await refused({ Config: { PrivateKey: 'x' } }, /^failed to parse the private key as PEM$/)
-    await refused({ Config: { Unknown: Array(8192).fill(1) } }, /Config has more than 8192 values$/)
+    await refused({ Config: { Unknown: Array(65_536).fill(1) } }, /Config has more than 65536 values$/)
     await refused({ State: { a: 'b' } }, /^CA Provider State is read-only$/)
     await refused({ Config: { LeafCertTTL: '80h' }, ModifyIndex: 999 }, /^ModifyIndex did not match existing$/)
     assert.deepEqual(roots(), before)

@@ -187,6 +187,10 @@ function buildNode(read: Reader, dev: boolean) {
       enabled: read.isEnabled('proconsul.encryption.enabled'),
     },
     memoryLimitMb: read.integer('proconsul.memory_limit_mb'),
+    repetitionLimits: {
+      repeatedChecks: read.integer('proconsul.limits.repeated_node_checks'),
+      chainMb: read.integer('proconsul.limits.discovery_chain_mb'),
+    },
     readWorkers: {
       min: read.integer('proconsul.read_workers.min'),
       max: read.isSet('proconsul.read_workers.max') ? read.integer('proconsul.read_workers.max') : undefined,

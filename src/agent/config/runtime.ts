@@ -12,6 +12,7 @@ import type { SelectionPolicy } from '../../model/catalog/selection.ts'
 import type { AutopilotConfig } from '../../model/cluster/autopilot.ts'
 import type { ConfigEntry } from '../../model/config-entries/config-entry.ts'
 import type { PortRange } from '../../model/mesh/sidecar.ts'
+import type { RepetitionLimits } from '../../model/request-limits.ts'
 import type { AclConfig } from './acl.ts'
 import type { AgentlessConfig, ExternalChecksConfig } from './agentless.ts'
 import type { AuditSink } from './audit.ts'
@@ -213,6 +214,7 @@ export interface RuntimeConfig extends Definitions {
   encryption: DiskEncryption
   /** If 0, derived from the machine's memory and the cgroup limit. */
   memoryLimitMb: number
+  repetitionLimits: RepetitionLimits
   /** If `max` is undefined, it follows the number of cores. */
   readWorkers: { min: number; max: number | undefined }
   /** Scheduled backups; undefined on client agents and without the block. */

@@ -121,6 +121,8 @@ function checkNumbers({ config, problems }: Validation): void {
     ['dns_config.a_record_limit', config.dns.aRecordLimit],
     ['autopilot.max_trailing_logs', config.autopilot.MaxTrailingLogs],
     ['proconsul.memory_limit_mb', config.memoryLimitMb],
+    ['proconsul.limits.repeated_node_checks', config.repetitionLimits.repeatedChecks],
+    ['proconsul.limits.discovery_chain_mb', config.repetitionLimits.chainMb],
     ['proconsul.read_workers.min', config.readWorkers.min],
     ['proconsul.read_workers.max', config.readWorkers.max ?? 0],
     ['limits.http_max_conns_per_client', Math.max(0, config.httpMaxConnsPerClient)],

@@ -115,6 +115,7 @@ function environment(
     registering,
     datacenter: config.datacenter,
     node: config.nodeName,
+    limits: config.repetitionLimits,
     sessionTtlMin: config.sessionTtlMin,
     get tokens() {
       return forwarding.writableTokens()

@@ -172,7 +172,7 @@ suite('services from a peer', () => {
       [instance('n2', { Service: name, Tags: ['x'.repeat(INSTANCE_BYTES_MAX)] }), /larger than 131072 bytes/],
       [instance({ Node: 'n2', ID: 'junk' }, name), /"junk" is not a UUID/],
       [instance('n\0', name), /node name contains a NUL/],
-      [instance('n'.repeat(2000), name), /^.{100,400}longer than 1024 characters$/],
+      [instance('n'.repeat(5000), name), /^.{100,400}longer than 4096 characters$/],
       [instance('N1', name), /listed twice/],
     ]
     for (const [invalid, message] of cases) {

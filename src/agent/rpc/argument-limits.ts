@@ -9,7 +9,7 @@ const SMALL_ARGUMENT_BYTES_MAX = 256 << 10
 /** Twice the HTTP limit of a body with one object, and four times that of a URL. */
 const ARGUMENT_BYTES_MAX = 4 << 20
 /** The HTTP limit of a registration, and the names of the fields that its body may omit. */
-const DOCUMENT_BYTES_MAX = 40 << 20
+export const DOCUMENT_BYTES_MAX = 40 << 20
 /** Values up to this size are accepted even if only the client agent's limits were raised. */
 const VALUE_BYTES_MIN = 8 << 20
 /** Room for the key, whose limit is that of a URL, and the other fields. */
@@ -28,7 +28,10 @@ const UNAUTHENTICATED = Object.entries(METHOD_PERMISSIONS).flatMap(([method, req
 )
 const SMALL: ReadonlySet<string> = new Set([...UNAUTHENTICATED, ...SIGNING])
 
-/** They carry registrations, config entries or policies, which may be generated. */
+/** A secondary datacenter of Consul servers names all that it has yet to replicate in one call. */
+export const BATCH_READS: readonly Method[] = ['ACL.TokenBatchRead', 'ACL.PolicyBatchRead', 'ACL.RoleBatchRead']
+
+/** They carry registrations, config entries, policies or lists of IDs, which may be generated. */
 const DOCUMENTS: ReadonlySet<string> = new Set<Method>([
   'Catalog.Register',
   'Agentless.RegisterService',
@@ -38,6 +41,7 @@ const DOCUMENTS: ReadonlySet<string> = new Set<Method>([
   'ConfigEntry.Delete',
   'ACL.PolicySet',
   'ACL.CheckAndSet',
+  ...BATCH_READS,
 ])
 const VALUES: ReadonlySet<string> = new Set<Method>(['KVS.Apply', 'Txn.Apply', 'Txn.Read'])
 
@@ -46,4 +50,9 @@ export function argumentBytesMax({ ServiceMethod }: CallHeader, valueBytesMax = 
   if (SMALL.has(ServiceMethod)) return SMALL_ARGUMENT_BYTES_MAX
   if (VALUES.has(ServiceMethod)) return Math.max(valueBytesMax, VALUE_BYTES_MIN) + KEY_BYTES_MAX
   return DOCUMENTS.has(ServiceMethod) ? DOCUMENT_BYTES_MAX : ARGUMENT_BYTES_MAX
+}
+
+/** The end of the error message, for the methods whose limit has a setting. */
+export function argumentSizeAdvice(method: string): string {
+  return VALUES.has(method) ? '; raise limits.kv_max_value_size or limits.txn_max_req_len on the servers' : ''
 }

@@ -29,7 +29,7 @@ import {
   unknownMethod,
 } from '../../wire/rpc/rpc.ts'
 import type { PortMeters } from '../telemetry/meters.ts'
-import { ARGUMENT_SIZE, argumentBytesMax } from './argument-limits.ts'
+import { ARGUMENT_SIZE, argumentBytesMax, argumentSizeAdvice } from './argument-limits.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
 import { ARGUMENT_VALUES, ArgumentsTooLarge, type LargeWrites, readArguments } from './read-arguments.ts'
 import { encodeIfSmall, type ReplyEncoder } from './reply-encoder.ts'
@@ -201,7 +201,7 @@ export class CallServer implements DuplexHandler {
     this.#activity.addReceived(bytes)
     if (exceededBytesMax !== undefined) {
       reportLimit?.(ARGUMENT_SIZE, { method: name, client: this.#duplex.from, max: exceededBytesMax })
-      const text = `RPC request too large: the arguments of ${name} are limited to ${exceededBytesMax} bytes`
+      const text = `RPC request too large: the arguments of ${name} are limited to ${exceededBytesMax} bytes${argumentSizeAdvice(name)}`
       return this.#fail(header, text)
     }
     // Agents retry after this error, writes too.

@@ -14,6 +14,7 @@ import { CallReader, encodeCall } from '../../wire/rpc/rpc.ts'
 import type { Codec, Shape } from '../../wire/schema.ts'
 import { untyped } from '../../wire/schema.ts'
 import { emptyEntry } from '../../wire/structs/config-entry.ts'
+import { argumentBytesMax } from './argument-limits.ts'
 import { readArguments } from './read-arguments.ts'
 
 const DENY_ALL: Authorizer = { allowed: () => false, all: false }
@@ -41,7 +42,7 @@ test('free-form values, unknown fields and embedded entries have one nesting lim
   ]
   for (const [method, args] of requests(nested(NESTING_MAX))) await read(method, args)
   for (const [method, args] of requests(nested(NESTING_MAX + 1)))
-    await assert.rejects(read(method, args), /limited to 64 levels of nesting/, method)
+    await assert.rejects(read(method, args), /limited to 128 levels of nesting/, method)
 })
 
 test('a registration may be nested as deeply as its stored service or defaults, and no deeper', async () => {
@@ -69,10 +70,10 @@ test('a registration may be nested as deeply as its stored service or defaults, 
   ] as const) {
     const { apply, store } = makeCluster()
     const register = (levels: number) => read('Catalog.Register', registration(proxy(levels)), undefined, store)
-    await assert.rejects(register(990), /limited to 64 levels of nesting; flatten/)
+    await assert.rejects(register(990), /limited to 128 levels of nesting; flatten/)
     assert.notEqual(apply(stored as Command).result.kind, 'failed')
     assert.partialDeepStrictEqual(await register(990), { Node: 'n' })
-    await assert.rejects(register(991), /limited to 64 levels of nesting/)
+    await assert.rejects(register(991), /limited to 128 levels of nesting/)
   }
 })
 
@@ -87,8 +88,8 @@ test('a large write is decoded only for a token that may write', async () => {
     await assert.rejects(read(method, args), { code: 'permission-denied' })
     assert.partialDeepStrictEqual(await read(method, { ...args, Token: 'writer' }), { Token: 'writer' })
   }
-  const tooMany = { Checks: [...Checks, ...Checks, ...Checks, ...Checks], Token: 'writer' }
-  await assert.rejects(read('Catalog.Register', tooMany), /Catalog.Register are limited to 265536 values/)
+  const tooMany = { Checks: Array(8).fill(Checks).flat(), Token: 'writer' }
+  await assert.rejects(read('Catalog.Register', tooMany), /Catalog.Register are limited to 565536 values/)
 })
 
 test('long strings and wide maps are limited, and less so for a token that may write', async () => {
@@ -176,4 +177,18 @@ test('the parts of huge arguments are joined in time slices', async () => {
   const args = await readArguments('KVS.Apply', codec, body, { authorize, nextTick, storedNesting: () => 0 }, joining)
   assert.ok(Value.equals((args as Args<'KVS.Apply'>).DirEnt.Value!))
   assert.ok(ticks > 1, `${ticks} ticks`)
+})
+
+test('a batch read may name 600,000 IDs, if its token may read ACLs', async () => {
+  const ids = Array(600_000).fill('00000000-0000-4000-8000-000000000001')
+  const fields = {
+    'ACL.TokenBatchRead': 'AccessorIDs',
+    'ACL.PolicyBatchRead': 'PolicyIDs',
+    'ACL.RoleBatchRead': 'RoleIDs',
+  }
+  for (const [method, field] of Object.entries(fields) as [Method, string][]) {
+    assert.ok(argumentBytesMax({ ServiceMethod: method, Seq: 1 }) > ids.length * 39)
+    assert.equal(Reflect.get(await read(method, { [field]: ids, Token: 'writer' }), field).length, ids.length)
+    await assert.rejects(read(method, { [field]: ids.slice(0, 70_000) }), { code: 'permission-denied' })
+  }
 })

@@ -1,6 +1,6 @@
 /**
  * Decodes the arguments of an RPC within limits on their nesting, their number of values and their text. Any caller gets a few
- * milliseconds of decoding. Only a write may need more, and its token is checked first.
+ * milliseconds of decoding. Only a write or a batch read may need more, and its token is checked first.
  */
 
 import type { Limit } from '../../base/limits.ts'
@@ -30,6 +30,7 @@ import {
   SLICE_BYTES,
 } from '../../wire/msgpack/msgpack.ts'
 import { type Codec, struct, text } from '../../wire/schema.ts'
+import { BATCH_READS, DOCUMENT_BYTES_MAX } from './argument-limits.ts'
 
 const ANY_CALLER: Allowance = {
   nesting: NESTING_MAX,
@@ -54,6 +55,8 @@ const WRITES: Partial<Record<Method, Allowance>> = {
   'ACL.PolicySet': POLICY_WRITE,
   'ACL.CheckAndSet': POLICY_WRITE,
 }
+/** A million IDs. */
+const BATCH_READ: Allowance = { ...ANY_CALLER, values: 1 << 20, allTextBytes: DOCUMENT_BYTES_MAX }
 const ENTRY_METHODS: readonly Method[] = ['ConfigEntry.Apply', 'ConfigEntry.Delete']
 const HIGHER_FOR_WRITES: readonly MsgpackError['reason'][] = ['too-many', 'too-wide', 'too-long', 'too-much-text']
 
@@ -130,9 +133,9 @@ function readBeyondLimits(
   if (isDeep && method === 'Catalog.Register' && largeWrites !== undefined)
     return readDeepRegistration(codec, reread, largeWrites)
   const isLong = error instanceof MsgpackError && HIGHER_FOR_WRITES.includes(error.reason)
-  if (!isLong || largeWrites === undefined || writtenResources(method).length === 0)
-    throw refusal(error, method, ANY_CALLER)
-  return readLargeWrite(method, codec, reread, largeWrites)
+  const mayBeLarge = BATCH_READS.includes(method) || writtenResources(method).length > 0
+  if (!isLong || largeWrites === undefined || !mayBeLarge) throw refusal(error, method, ANY_CALLER)
+  return readLarge(method, codec, reread, largeWrites)
 }
 
 /** Agents repeat what an earlier version has stored, so a registration may be nested as deeply as that. */
@@ -151,13 +154,13 @@ function readDeepRegistration(
 }
 
 /** The token is read in one step, and the arguments in many. */
-async function readLargeWrite(
+async function readLarge(
   method: Method,
   codec: Codec<Args<Method>>,
   reread: () => Reader,
   { authorize, nextTick }: LargeWrites,
 ): Promise<Args<Method>> {
-  const allowance = WRITES[method] ?? WRITE
+  const allowance = BATCH_READS.includes(method) ? BATCH_READ : (WRITES[method] ?? WRITE)
   const limited = (limits: Allowance) => Object.assign(reread(), { limits: new ReadLimits(limits) })
   try {
     await nextTick()
@@ -166,9 +169,7 @@ async function readLargeWrite(
         limited({ ...ANY_CALLER, values: allowance.values }),
       ),
     )
-    const resources = writtenResources(method)
-    if (!resources.some((resource) => authorizer.allowed(resource, 'write-any', '')))
-      throw denied(authorizer, resources[0]!, 'write', '')
+    authorizeLarge(method, authorizer)
     return await finish(
       decodeInSlices(limited(allowance), (r) => codec.read(r)),
       nextTick,
@@ -176,6 +177,16 @@ async function readLargeWrite(
   } catch (error) {
     throw refusal(error, method, allowance)
   }
+}
+
+function authorizeLarge(method: Method, authorizer: Authorizer): void {
+  if (BATCH_READS.includes(method)) {
+    if (!authorizer.allowed('acl', 'read', '')) throw denied(authorizer, 'acl', 'read', '')
+    return
+  }
+  const resources = writtenResources(method)
+  if (!resources.some((resource) => authorizer.allowed(resource, 'write-any', '')))
+    throw denied(authorizer, resources[0]!, 'write', '')
 }
 
 function writtenResources(method: Method): Resource[] {

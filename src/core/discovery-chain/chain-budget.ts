@@ -3,11 +3,10 @@
  * A few small entries could otherwise compile to gigabytes. Applying the log has no budget.
  */
 import { ConsulError } from '../../model/errors.ts'
+import { REPETITION_KEYS, REPETITION_LIMITS } from '../../model/request-limits.ts'
 
-/** About 12,000 failover targets, or 40,000 splits. */
-const CHAIN_BYTES_MAX = 8 << 20
-/** For all chains that one write affects. */
-const TOTAL_BYTES_MAX = 32 << 20
+/** All chains that one write affects may be so many times as large as one. */
+const TOTAL_FACTOR = 4
 /** So much of each chain does not count for the total, so that a mesh may have any number of ordinary chains. */
 const FREE_BYTES = 64 << 10
 /** What a field or a list item costs besides its text. */
@@ -19,6 +18,11 @@ export class ChainBudget {
   #service = ''
   #chainBytes = 0
   #totalBytes = 0
+  readonly #bytesMax: number
+
+  constructor({ chainMb } = REPETITION_LIMITS) {
+    this.#bytesMax = chainMb * 2 ** 20
+  }
 
   start(service: string): void {
     this.#service = service
@@ -30,14 +34,14 @@ export class ChainBudget {
     const bytes = bytesOf(value)
     this.#chainBytes += bytes
     if (this.#chainBytes > FREE_BYTES) this.#totalBytes += bytes
-    if (this.#chainBytes > CHAIN_BYTES_MAX) throw tooLarge(`discovery chain "${this.#service}"`, CHAIN_BYTES_MAX)
-    if (this.#totalBytes > TOTAL_BYTES_MAX)
-      throw tooLarge(`the affected discovery chains, such as "${this.#service}",`, TOTAL_BYTES_MAX)
+    if (this.#chainBytes > this.#bytesMax) throw tooLarge(`discovery chain "${this.#service}"`, this.#bytesMax)
+    if (this.#totalBytes > TOTAL_FACTOR * this.#bytesMax)
+      throw tooLarge(`the affected discovery chains, such as "${this.#service}",`, TOTAL_FACTOR * this.#bytesMax)
   }
 }
 
 function tooLarge(what: string, bytesMax: number): ChainTooLarge {
-  const advice = 'use fewer failover targets, nested splits or routes to splitters'
+  const advice = `use fewer failover targets, nested splits or routes to splitters, or raise ${REPETITION_KEYS.chainMb} on the servers`
   return new ChainTooLarge('refused', `${what} would expand to more than ${bytesMax} bytes: ${advice}`)
 }
 

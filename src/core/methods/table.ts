@@ -13,6 +13,7 @@ import type { EnvoyExtension } from '../../model/config-entries/common.ts'
 import type { FeatureUse } from '../../model/features.ts'
 import type { ClockMs } from '../../model/kv/expiry.ts'
 import type { Found, QueryMeta } from '../../model/query.ts'
+import type { RepetitionLimits } from '../../model/request-limits.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
@@ -63,6 +64,8 @@ export interface Env {
    * (core/acl/envoy-overrides.ts).
    */
   envoyOverridesUnrestricted?: boolean
+  /** Absent for the defaults. */
+  limits?: RepetitionLimits
   /** Logs a warning about input that is accepted anyway. */
   warn?(text: string): void
   /** Minimum session TTL; 0 or absent for Consul's default. */

@@ -105,7 +105,7 @@ suite('parser', () => {
 
   test('preserves number literals and limits the nesting depth', () => {
     assert.deepEqual(parseJson(encode('1.50')), new JsonNumber('1.50'))
-    assert.equal(errorOf('['.repeat(5000)), 'exceeded max depth of 1164 levels')
+    assert.equal(errorOf('['.repeat(5000)), 'exceeded max depth of 1228 levels')
   })
 
   test('treats __proto__ and constructor as ordinary keys', () => {

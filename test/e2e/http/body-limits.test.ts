@@ -198,15 +198,15 @@ suite('request bodies', { timeout: 180_000 }, () => {
       'a long list of maps in an auth method',
       'PUT',
       'acl/auth-method',
-      { Name: 'a', Type: 'jwt', Config: { ClaimMappings: emptyMaps.slice(0, 8191) } },
+      { Name: 'a', Type: 'jwt', Config: { ClaimMappings: Array(65_535).fill({}) } },
       /exactly one of/,
     ],
     [
       'a list of maps over the limit of an auth method',
       'PUT',
       'acl/auth-method',
-      { Name: 'a', Type: 'jwt', Config: { ClaimMappings: emptyMaps } },
-      /more than 8192 values/,
+      { Name: 'a', Type: 'jwt', Config: { ClaimMappings: Array(65_536).fill({}) } },
+      /more than 65536 values/,
     ],
     ['a long sum in a query template', 'POST', 'query', template('sum', `\${${'1+'.repeat(32_000)}1}`), /"ID"/],
     [

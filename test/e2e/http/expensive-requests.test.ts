@@ -17,7 +17,8 @@ suite('expensive requests', { timeout: 180_000 }, () => {
   let narrow = ''
 
   before(async () => {
-    server = await cluster.start({ kind: 'ours', name: 'server', server: true })
+    const settings = { proconsul: { limits: { repeated_node_checks: 19_999 } } }
+    server = await cluster.start({ kind: 'ours', name: 'server', server: true, settings })
     client = await cluster.start({ kind: 'ours', name: 'client', lan: [server] })
     await cluster.until('the client', async () => (await client.request('GET', '/v1/acl/token/self')).status === 200)
     await client.must('PUT', '/v1/acl/policy', { Name: 'own', Rules: 'key_prefix "own" { policy = "write" }' })
@@ -38,7 +39,7 @@ suite('expensive requests', { timeout: 180_000 }, () => {
     assert.equal(headers['x-consul-query-backend'], 'streaming')
     assert.deepEqual(JSON.parse(body)[0].Service.Proxy.Config, Config)
     const refused = await register({ Config })
-    assert.deepEqual([refused.status, refused.body], [400, 'Request decode failed: exceeded max depth of 64 levels'])
+    assert.deepEqual([refused.status, refused.body], [400, 'Request decode failed: exceeded max depth of 128 levels'])
   })
 
   test('a row with a long string of escapes, and a large config entry, are sent in chunks', async () => {
@@ -97,10 +98,34 @@ suite('expensive requests', { timeout: 180_000 }, () => {
       return client.request('PUT', '/v1/catalog/register', body, token)
     }
     const tooMany = await register(REQUEST_LIMITS.objects, '')
-    assert.deepEqual([tooMany.status, tooMany.body], [413, 'Request body too large: it has more than 8192 objects'])
+    assert.deepEqual([tooMany.status, tooMany.body], [413, 'Request body too large: it has more than 32768 objects'])
     assert.equal((await register(3000, '')).status, 403)
     assert.equal((await register(3000)).status, 200)
     assert.match((await register(1000, undefined, ['x'.repeat(100_000)])).body, /Registration too large/)
+  })
+
+  test('a registration may have 10,000 checks, and the limit on repeating them follows its setting', async () => {
+    const Definition = { TCP: '127.0.0.1:1', Interval: '10s' }
+    const Checks = Array.from({ length: 10_000 }, (_, n) => ({ Name: `c${n}`, Definition }))
+    const node = { Node: 'external', Address: '127.0.0.1' }
+    await client.must('PUT', '/v1/catalog/register', { ...node, Checks, Service: { ID: 'first', Service: 'a' } })
+    const { status, body } = await client.request('PUT', '/v1/catalog/register', { ...node, Service: { Service: 'a' } })
+    assert.equal(status, 413)
+    assert.match(body, /raise proconsul.limits.repeated_node_checks on the servers to 20000 or more/)
+  })
+
+  test('a filter may list thousands of names, in a blocking query too', async () => {
+    const hosts = Array.from({ length: 12_000 }, (_, n) => `ip-10-0-${n}.eu-central-1.compute.internal`)
+    for (const Node of [hosts[2499], 'unlisted'])
+      await client.must('PUT', '/v1/catalog/register', { Node, Address: '127.0.0.1', Service: { Service: 'listed' } })
+    const filters = [
+      hosts.map((host) => `Node.Node == "${host}"`).join(' or '),
+      `Node.Node matches "^(${hosts.slice(0, 2500).join('|')})$"`,
+    ]
+    for (const filter of filters) {
+      const path = `/v1/health/service/listed?index=1&${new URLSearchParams({ filter })}`
+      for (const agent of [client, server]) assert.equal((await agent.must<unknown[]>('GET', path)).length, 1)
+    }
   })
 
   test('parameters, strings, maps and config entries over their limits are refused by name', async () => {
@@ -109,7 +134,7 @@ suite('expensive requests', { timeout: 180_000 }, () => {
     const router = {
       Kind: 'service-router',
       Name: 'web',
-      Routes: Array(15_000).fill({ Match: { HTTP: {} }, Destination: {} }),
+      Routes: Array(50_000).fill({ Match: { HTTP: {} }, Destination: {} }),
     }
     const resolver = (count: number, Filter: string) => ({
       Kind: 'service-resolver',
@@ -123,9 +148,9 @@ suite('expensive requests', { timeout: 180_000 }, () => {
       ['GET', `/v1/connect/intentions/match?by=source${'&name=a'.repeat(1025)}`, undefined, 500, /at most 1024/],
       ['PUT', '/v1/catalog/register', { ...node, NodeMeta: keys }, 413, /more than 16384 keys/],
       ['PUT', '/v1/catalog/register', { ...node, ID: 'é'.repeat(1_100_000) }, 413, /string of more than 2097152 bytes/],
-      ['PUT', '/v1/config', router, 413, /more than 300000 values/],
+      ['PUT', '/v1/config', router, 413, /more than 1000000 values/],
       ['PUT', '/v1/config', resolver(2049, ''), 500, /may have 2048/],
-      ['PUT', '/v1/config', resolver(100, `Node.Node == ${'a'.repeat(3000)}`), 500, /65536 characters in total/],
+      ['PUT', '/v1/config', resolver(100, `Node.Node == ${'a'.repeat(3000)}`), 500, /131072 characters in total/],
     ]
     for (const agent of [client, server]) {
       for (const [method, path, body, status, message] of refusals) {

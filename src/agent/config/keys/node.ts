@@ -1,4 +1,5 @@
 /** Configuration keys: the node's identity, process, logs, local services and checks, and our own `proconsul` block. */
+import { REPETITION_KEYS, REPETITION_LIMITS } from '../../../model/request-limits.ts'
 import { CHECK, SERVICE } from '../definition-keys.ts'
 import { boolean, duration, integer, objectList, ofType, string, stringList, stringMap } from './key.ts'
 
@@ -97,6 +98,16 @@ export const NODE_KEYS = [
     'proconsul.memory_limit_mb',
     'Memory limit for live data, in MiB; 0 derives it from the host and the cgroup.',
     { reload: 'memoryLimitMb' },
+  ),
+  integer(
+    REPETITION_KEYS.repeatedChecks,
+    "[Limit](limits.md#limits-with-a-setting) of a node's own checks times its instances of one service.",
+    { fallback: REPETITION_LIMITS.repeatedChecks },
+  ),
+  integer(
+    REPETITION_KEYS.chainMb,
+    '[Limit](limits.md#limits-with-a-setting) of what one discovery chain repeats, in MiB.',
+    { fallback: REPETITION_LIMITS.chainMb },
   ),
   integer(
     'proconsul.read_workers.min',

@@ -33,8 +33,8 @@ test('auth methods and binding rules over their limits are refused', () => {
     const Config = { JWTValidationPubKeys: ['key'], BoundAudiences: Array(audiences).fill('a') }
     call('ACL.AuthMethodSet', { AuthMethod: withDefaults(aclAuthMethod, { Name: 'm', Type: 'jwt', Config }) })
   }
-  setMethod(8189)
-  assert.throws(() => setMethod(8190), /Invalid Auth Method: Config has more than 8192 values/)
+  setMethod(65_533)
+  assert.throws(() => setMethod(65_534), /Invalid Auth Method: Config has more than 65536 values/)
   const setRule = (empties: number) => {
     const rule = { AuthMethod: 'm', BindType: 'service', BindName: `a${'\x24{""}'.repeat(empties)}` }
     call('ACL.BindingRuleSet', { BindingRule: withDefaults(aclBindingRule, rule) })

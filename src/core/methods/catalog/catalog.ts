@@ -20,7 +20,7 @@ import { withDefaultPort } from '../../../model/catalog/service-ports.ts'
 import { type ServiceAllowance, serviceError } from '../../../model/catalog/service-rules.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { Found } from '../../../model/query.ts'
-import { CHECKS_MAX, CHECKS_PROBLEM } from '../../../model/request-limits.ts'
+import { REGISTERED_CHECKS_MAX } from '../../../model/request-limits.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { untracked } from '../../acl/denial-tracker.ts'
 import {
@@ -49,7 +49,7 @@ import { filterRows, SliceCounter, type Slices } from '../../store/engine/slices
 import { connectNodes, gatewayServices } from '../../store/mesh/connect-reads.ts'
 import { refused, requirePermission } from '../errors.ts'
 import { authorizeServiceRead } from '../mesh/stored-names.ts'
-import { type MethodTable, sliced } from '../table.ts'
+import { type Env, type MethodTable, sliced } from '../table.ts'
 import { authorizeNode, authorizeProxyOverrides, vetDeregistration, vetRegistration } from './acl.ts'
 import { wantedTags } from './health.ts'
 import { withPeerReads } from './imported.ts'
@@ -68,7 +68,7 @@ export const catalogMethods = withPeerReads({
     propose(txn, args, authorizer, env) {
       const body = registration(txn, args, authorizer, env.datacenter)
       vetRegistration(txn, authorizer, body)
-      limitRepetition(txn, body)
+      limitRepetition(txn, body, env)
       if (body.Service && !env.envoyOverridesUnrestricted)
         authorizeProxyOverrides(txn, authorizer, body.Node, body.Service)
       const Ops = overwriteOps(txn, body)
@@ -244,8 +244,8 @@ function registration(
   authorizer: Authorizer,
   datacenter: string,
 ): RegisterRequest {
-  if ((args.Checks?.length ?? 0) > CHECKS_MAX)
-    throw new ConsulError('too-large', `Registration too large: ${CHECKS_PROBLEM}`)
+  if ((args.Checks?.length ?? 0) > REGISTERED_CHECKS_MAX)
+    throw new ConsulError('too-large', `Registration too large: it has more than ${REGISTERED_CHECKS_MAX} checks`)
   const parts = [args, args.Service, args.Check, ...(args.Checks ?? [])]
   if (parts.some((part) => part?.PeerName)) throw refused('cannot register requests with PeerName in them')
   if (!args.Node) throw refused('Must provide node')
@@ -264,8 +264,8 @@ function registration(
   }
 }
 
-export function limitRepetition(txn: ReadTxn, { Node, Service, Checks }: RegisterRequest): void {
-  const growth = new NodeGrowth(txn)
+export function limitRepetition(txn: ReadTxn, { Node, Service, Checks }: RegisterRequest, env: Env): void {
+  const growth = new NodeGrowth(txn, env.limits)
   if (Service) growth.setService(Node, Service)
   for (const check of Checks ?? []) growth.setCheck(check)
   growth.limit()

@@ -33,6 +33,7 @@ import { authorizeServiceRead } from '../mesh/stored-names.ts'
 import { type MethodTable, sliced } from '../table.ts'
 import { mayReadInstance } from './health.ts'
 import { importedAuthorizer, withPeerReads } from './imported.ts'
+import { limitDump } from './repetition-limits.ts'
 import { visibilityOf } from './visibility.ts'
 
 export const internalMethods = {
@@ -90,7 +91,10 @@ export const internalMethods = {
       ? local.Gateways
       : local.Gateways?.filter(({ Service }) => authorizer.allowed('service', 'read', Service.Name))
     const rest = { Index, ...(gateways !== undefined && { Gateways: gateways }) }
-    if (args.Summarize === undefined) return { ...rest, Nodes, ...(ImportedNodes.length > 0 && { ImportedNodes }) }
+    if (args.Summarize === undefined) {
+      limitDump(Nodes ?? [])
+      return { ...rest, Nodes, ...(ImportedNodes.length > 0 && { ImportedNodes }) }
+    }
     const all = usesSummaries ? summaries.sort(byName) : yield* summarizeServices((Nodes ?? []).concat(ImportedNodes))
     const Summaries = args.Summarize === 'brief' ? yield* mapRows(all, (each) => ({ ...each, Nodes: [] })) : all
     return { ...rest, Nodes: null, Summaries }

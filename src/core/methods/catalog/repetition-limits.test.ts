@@ -8,14 +8,14 @@ import { withDefaults } from '../../../model/fields.ts'
 import { NO_SESSION } from '../../../model/kv/session.ts'
 import { NO_INTENTION } from '../../../model/mesh/intention.ts'
 import { NO_PROXY, upstream } from '../../../model/mesh/proxy.ts'
-import { FREE_FORM_VALUES_MAX } from '../../../model/request-limits.ts'
+import { FREE_FORM_VALUES_MAX, REPETITION_LIMITS } from '../../../model/request-limits.ts'
 import type { TxnOp } from '../../../model/txn.ts'
 import { ChainBudget } from '../../discovery-chain/chain-budget.ts'
 import { nodeOf } from '../../store/catalog/same.ts'
 
-const LONGEST = 'a'.repeat(1024)
+const LONGEST = 'a'.repeat(4096)
 const LONG = `${LONGEST}a`
-const TOO_LONG = /is longer than 1024 characters/
+const TOO_LONG = /is longer than 4096 characters/
 const EXPANDS = /discovery chain "web" would expand to more than/
 const TOGETHER = /the affected discovery chains, such as "web\d+", would expand/
 const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
@@ -114,12 +114,13 @@ test('a transaction may copy no more tags into checks than a registration', () =
 })
 
 test("a node's instances times its own checks are limited, and its existing rows stay writable", () => {
-  const { call, apply } = makeCluster()
+  const { call, apply, env } = makeCluster()
+  env.limits = { ...REPETITION_LIMITS, repeatedChecks: 100_000 }
   const check = (CheckID: string, more = {}) => aCheck({ Node: 'n', CheckID, ...more })
   const instance = (ID: string) => aService({ ID, Service: 'web' })
   const setInstance = (ID: string): TxnOp => ({ ...NO_OP, Service: { Verb: 'set', Node: 'n', Service: instance(ID) } })
   const register = (more: object) => call('Catalog.Register', aRegistration({ Node: 'n', ...more }))
-  const tooLarge = /Node "n" too large/
+  const tooLarge = /Node "n" too large.* raise proconsul.limits.repeated_node_checks/
   register({ Checks: times(500, (i) => check(`c${i}`)) })
   assert.throws(() => call('Txn.Apply', { Ops: times(201, (i) => setInstance(`w${i}`)) }), tooLarge)
   assert.equal(call('Txn.Apply', { Ops: times(200, (i) => setInstance(`w${i}`)) }).Errors, null)
@@ -136,6 +137,36 @@ test("a node's instances times its own checks are limited, and its existing rows
   register({ Check: check('own', { ServiceID: 'w0' }) })
   assert.throws(() => register({ Check: check('own') }), tooLarge)
   register({ Check: check('_node_maintenance', { Status: 'critical' }) })
+})
+
+test('instances of different services have a higher limit, which renaming them does not evade', () => {
+  const { call, env } = makeCluster()
+  env.limits = { ...REPETITION_LIMITS, repeatedChecks: 100 }
+  const register = (more: object) => call('Catalog.Register', aRegistration({ Node: 'n', ...more }))
+  const instance = (ID: string, Service = ID) => register({ Service: aService({ ID, Service }) })
+  register({ Checks: times(100, (i) => aCheck({ Node: 'n', CheckID: `c${i}` })) })
+  for (let i = 0; i < 8; i++) instance(`s${i}`)
+  assert.throws(() => instance('s1', 'S0'), /to 200 or more/)
+  for (let i = 8; i < 16; i++) instance(`s${i}`)
+  assert.throws(() => instance('s16'), /to 107 or more/)
+})
+
+test('a node may have 3,200 external services whose checks lack a ServiceID', () => {
+  const { call } = makeCluster()
+  const register = (more: object) => call('Catalog.Register', aRegistration({ Node: 'n', ...more }))
+  for (let i = 0; i < 3200; i++) register({ Service: aService({ ID: `s${i}`, Service: `s${i}` }) })
+  register({ Checks: times(3200, (i) => aCheck({ Node: 'n', CheckID: `c${i}` })) })
+  assert.equal(call('Health.ServiceNodes', { ServiceName: 's7' }).Nodes?.[0]?.Checks?.length, 3200)
+  assert.throws(() => call('Internal.ServiceDump', {}), /use a filter/)
+})
+
+test('the budget of chains has a setting, which its error names', () => {
+  const { set, env } = mesh()
+  const routes = router('web', Array(500).fill({ Service: 'api' }))
+  set(splitter('api', 100))
+  assert.throws(() => set(routes), /raise proconsul.limits.discovery_chain_mb/)
+  env.limits = { ...REPETITION_LIMITS, chainMb: 32 }
+  assert.equal(set(routes), true)
 })
 
 test('a failover is counted for each subset that it applies to', () => {
@@ -204,8 +235,8 @@ test('the checks of one registration are limited', () => {
       'Catalog.Register',
       aRegistration({ Node: 'n', Checks: Array(count).fill(aCheck({ Node: 'n', CheckID: 'c' })) }),
     )
-  register(4096)
-  assert.throws(() => register(4097), /Registration too large: it has more than 4096 checks/)
+  register(10_000)
+  assert.throws(() => register(10_001), /Registration too large: it has more than 10000 checks/)
 })
 
 test("an instance's tags are read a few times, however many a request wants", () => {

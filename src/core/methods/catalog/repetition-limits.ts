@@ -4,6 +4,7 @@ import { quoteGo } from '../../../base/go-quote.ts'
 import type { Slices } from '../../../base/slices.ts'
 import type { NodeService } from '../../../model/catalog/catalog.ts'
 import { type HealthCheck, NODE_MAINTENANCE } from '../../../model/catalog/health.ts'
+import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import type { ConfigEntry } from '../../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import {
@@ -12,13 +13,15 @@ import {
   countValues,
   NAME_LENGTH_MAX,
   nameLengthError,
+  REPETITION_KEYS,
+  REPETITION_LIMITS,
   rowSizeError,
   tagBytes,
 } from '../../../model/request-limits.ts'
 import { ChainBudget, ChainTooLarge } from '../../discovery-chain/chain-budget.ts'
 import { compileChainInSteps } from '../../discovery-chain/discovery-chain.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
-import { checkKey, nodeKey, nodePrefix, nodeServicePrefix, serviceKey } from '../../store/engine/tables.ts'
+import { checkKey, fold, nodeKey, nodePrefix, nodeServicePrefix, serviceKey } from '../../store/engine/tables.ts'
 import { CHAIN_KINDS, chainEntries, entriesOf, validationRequest } from '../../store/mesh/chain-entries.ts'
 import { dependentsOf } from '../../store/mesh/config-index.ts'
 import type { Store } from '../../store/store.ts'
@@ -96,15 +99,18 @@ export class TagCopies {
   }
 }
 
-/** A node's instances times its own checks: reads and events of health repeat these checks for each instance. */
-const REPEATED_CHECKS_MAX = 100_000
-/** A node with no more instances than this, or no more checks, has no limit. */
-const FEW = 16
+/** Reads of one service repeat a node's checks for each instance. Those of all services are rare, so they may repeat more. */
+const ALL_SERVICES_FACTOR = 16
+/** So many checks of a node may be repeated for any number of instances. */
+const FEW = 64
+/** Their encoding is close to the largest reply that an agent reads. */
+const DUMPED_CHECKS_MAX = 2_000_000
 
-/** The keys of the rows that a write adds to a node. */
+/** What a write adds to a node, by the keys of the rows. */
 interface Added {
   node: string
-  instances: Set<string>
+  /** Includes the instances that move to another service. */
+  instances: Map<string, NodeService>
   checks: Set<string>
 }
 
@@ -113,14 +119,18 @@ export class NodeGrowth {
   readonly #txn: ReadTxn
   /** By node key. */
   readonly #added = new Map<string, Added>()
+  readonly #max: number
 
-  constructor(txn: ReadTxn) {
+  constructor(txn: ReadTxn, limits = REPETITION_LIMITS) {
     this.#txn = txn
+    this.#max = limits.repeatedChecks
   }
 
-  setService(node: string, { ID }: NodeService): void {
-    const key = serviceKey(node, ID)
-    if (this.#txn.get('services', key) === undefined) this.#addedTo(node).instances.add(key)
+  setService(node: string, service: NodeService): void {
+    const key = serviceKey(node, service.ID)
+    const stored = this.#txn.get('services', key)?.Service
+    if (stored === undefined || LISTINGS.some((nameOf) => nameOf(stored) !== nameOf(service)))
+      this.#addedTo(node).instances.set(key, service)
   }
 
   setCheck({ Node, CheckID, ServiceID }: HealthCheck): void {
@@ -133,27 +143,53 @@ export class NodeGrowth {
   /** @throws ConsulError too-large */
   limit(): void {
     for (const { node, instances, checks } of this.#added.values()) {
-      const checkCount = checks.size + countUpTo(this.#txn.by('checks-by-node-service', nodeServicePrefix(node, '')))
+      let checkCount = checks.size
+      for (const _ of this.#txn.by('checks-by-node-service', nodeServicePrefix(node, ''))) checkCount += 1
       if (checkCount <= FEW) continue
-      const instanceCount = instances.size + countUpTo(this.#txn.prefix('services', nodePrefix(node)))
-      if (instanceCount <= FEW || instanceCount * checkCount <= REPEATED_CHECKS_MAX) continue
-      const problem = `its service instances times its own checks are limited to ${REPEATED_CHECKS_MAX}`
-      throw new ConsulError('too-large', `Node ${quoteGo(node)} too large: ${problem}; attach checks to their services`)
+      const all = [...instances.values()]
+      for (const { Service } of this.#txn.prefix('services', nodePrefix(node))) all.push(Service)
+      if (all.length * checkCount <= this.#max) continue
+      const needed = Math.ceil(checkCount * Math.max(mostOfOneService(all), all.length / ALL_SERVICES_FACTOR))
+      if (needed <= this.#max) continue
+      const problem = `reads would repeat its ${checkCount} own checks for each service instance`
+      const advice = `give checks a ServiceID, or raise ${REPETITION_KEYS.repeatedChecks} on the servers to ${needed} or more`
+      throw new ConsulError('too-large', `Node ${quoteGo(node)} too large: ${problem}; ${advice}`)
     }
   }
 
   #addedTo(node: string): Added {
-    const added = this.#added.get(nodeKey(node)) ?? { node, instances: new Set(), checks: new Set() }
+    const added = this.#added.get(nodeKey(node)) ?? { node, instances: new Map(), checks: new Set() }
     this.#added.set(nodeKey(node), added)
     return added
   }
 }
 
-/** Stops at a number that exceeds the limit with any other factor. */
-function countUpTo(rows: Iterable<unknown>): number {
-  let count = 0
-  for (const _ of rows) if (++count > REPEATED_CHECKS_MAX / FEW) break
-  return count
+/** The names under which reads of health list an instance. */
+const LISTINGS = [
+  (service: NodeService) => service.Service,
+  (service: NodeService) => service.Proxy.DestinationServiceName,
+]
+
+function mostOfOneService(instances: readonly NodeService[]): number {
+  const counts = new Map<string, number>()
+  let most = 0
+  for (const instance of instances) {
+    for (const nameOf of LISTINGS) {
+      const name = fold(nameOf(instance))
+      if (name === '') continue
+      const count = (counts.get(name) ?? 0) + 1
+      counts.set(name, count)
+      most = Math.max(most, count)
+    }
+  }
+  return most
+}
+
+/** Instances share their node's checks in memory, but not in a reply. */
+export function limitDump(instances: readonly CheckServiceNode[]): void {
+  const checks = instances.reduce((sum, { Checks }) => sum + Math.max(0, (Checks?.length ?? 0) - FEW), 0)
+  if (checks > DUMPED_CHECKS_MAX)
+    throw refused(`The list of all instances would repeat over ${DUMPED_CHECKS_MAX} checks: use a filter`)
 }
 
 /** Compiles every chain that may read the written or deleted entry, within a budget. */
@@ -161,9 +197,10 @@ export function* limitChains(
   state: Pick<Store, 'read'>,
   { Kind, Name }: ConfigEntry,
   next: ConfigEntry | undefined,
+  limits = REPETITION_LIMITS,
 ): Slices<void> {
   if (Kind === 'unknown' || !SIZING_KINDS.has(Kind)) return
-  const budget = new ChainBudget()
+  const budget = new ChainBudget(limits)
   const all = (txn: ReadTxn) =>
     new Set(CHAIN_KINDS.flatMap((kind) => Array.from(entriesOf(txn, kind), (entry) => entry.Name)))
   for (const service of state.read((txn) => (Kind === 'proxy-defaults' ? all(txn) : [...dependentsOf(txn, Name)]))) {

@@ -212,7 +212,7 @@ function registration(
   const onProposed = () => env.registering?.(Checks)
   const node = { Node, Address: '', NodeMeta: { ...EXTERNAL_NODE_META }, SkipNodeUpdate: true }
   const body: RegisterRequest = { Datacenter, ...node, Service, Check: null, Checks }
-  limitRepetition(txn, body)
+  limitRepetition(txn, body, env)
   const overwrites = overwriteOps(txn, body)
   if (overwrites === undefined && removed.length === 0) return { command: { type: 'Register', body }, onProposed }
   const checkOps = (Verb: 'set' | 'delete', checks: readonly HealthCheck[]) =>

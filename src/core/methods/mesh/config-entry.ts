@@ -92,7 +92,7 @@ export const configEntryMethods = {
         const Ops = rows.map((row) => ({ ...NO_OP, Intention: { Op: 'delete' as const, Intention: row } }))
         return { command: { type: 'Txn', body: { Datacenter, Ops } } }
       }
-      drain(limitChains({ read: (query) => query(txn) }, requested, undefined))
+      drain(limitChains({ read: (query) => query(txn) }, requested, undefined, env.limits))
       // Consul 1.8 does not know `delete-cas`. A plain delete is safe because this write is serialized with the check
       // above.
       const Op = cas && env.olderServer?.() === undefined ? 'delete-cas' : 'delete'
@@ -194,7 +194,7 @@ function* proposeEntry(
   const Op = args.Op === 'upsert-cas' ? args.Op : 'upsert'
   if (Op === 'upsert-cas' && (before?.ModifyIndex ?? 0) !== args.Entry.ModifyIndex) return { response: false }
   yield
-  yield* limitChains(state, Entry, withProtocol(Entry))
+  yield* limitChains(state, Entry, withProtocol(Entry), env.limits)
   const hashed = yield* withHashInSteps({ ...Entry, ModifyIndex })
   const validated = state.read((txn) => forValidation(txn, hashed, env))
   yield

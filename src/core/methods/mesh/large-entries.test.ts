@@ -101,12 +101,12 @@ test('many permissions are combined in slices', () => {
 
 test("an intention's unused DefaultAddr, which is hashed, is limited like a name", () => {
   const names = { SourceName: 'db', DestinationName: 'web', Action: 'allow' }
-  const Intention = { ...NO_INTENTION, ...names, DefaultAddr: 'a'.repeat(1025) }
+  const Intention = { ...NO_INTENTION, ...names, DefaultAddr: 'a'.repeat(4097) }
   assert.throws(() => mesh().call('Intention.Apply', { Op: 'create', Intention }), /DefaultAddr is longer/)
 })
 
 test("a peer's name, which every key of its catalog repeats, is limited in reads too", () => {
-  const args = { ServiceName: 'web', PeerName: 'a'.repeat(1025) }
+  const args = { ServiceName: 'web', PeerName: 'a'.repeat(4097) }
   assert.throws(() => mesh().call('Health.ServiceNodes', args), /Peer name is longer/)
 })
 
@@ -130,6 +130,6 @@ test('many intentions are matched and listed in slices', () => {
 })
 
 test("the sources of an entry's intentions are limited like names", () => {
-  const entry = intentions('web', ['db', 'a'.repeat(1025)])
-  assert.throws(() => mesh().set(entry), /Sources\[1\]\.Name is longer than 1024/)
+  const entry = intentions('web', ['db', 'a'.repeat(4097)])
+  assert.throws(() => mesh().set(entry), /Sources\[1\]\.Name is longer than 4096/)
 })

@@ -63,7 +63,7 @@ export const txnMethods = {
     propose(txn, args, authorizer, env) {
       const { ops, errors } = prepare(txn, args.Ops ?? [], authorizer, env)
       if (errors.length > 0) return { response: { Results: null, Errors: errors } }
-      limitRepetition(txn, ops)
+      limitRepetition(txn, ops, env)
       if (ops.some(({ KV }) => KV?.Verb === 'get-or-empty'))
         requireUpgradedServers(env, 'writes combined with get-or-empty')
       const proposal = txnProposal(txn, args, ops, env)
@@ -223,9 +223,9 @@ function vetKey({ Verb, DirEnt: { Key }, ExpireAfter }: TxnKVOp, authorizer: Aut
   if (Verb === 'lock' && env.lockDelayed(Key)) throw refused(`failed to lock key ${quoteGo(Key)} due to lock delay`)
 }
 
-function limitRepetition(txn: ReadTxn, ops: readonly TxnOp[]): void {
+function limitRepetition(txn: ReadTxn, ops: readonly TxnOp[], env: Env): void {
   if (ops.every(({ Service, Check }) => Service === null && Check === null)) return
-  const growth = new NodeGrowth(txn)
+  const growth = new NodeGrowth(txn, env.limits)
   const counters = [new TagCopies(txn, 'Transaction'), growth]
   const isSet = (verb: string) => verb === 'set' || verb === 'cas'
   for (const { Service, Check } of ops) {

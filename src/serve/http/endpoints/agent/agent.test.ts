@@ -178,7 +178,7 @@ test('a service that the servers would refuse for what its checks repeat is not 
     const body = JSON.stringify({ Checks: Array(100).fill({ TTL: '1h' }), ...service })
     return (await api.request('PUT', '/v1/agent/service/register', { body })).status
   }
-  assert.equal(await register({ Name: 'w'.repeat(1025) }), 400)
+  assert.equal(await register({ Name: 'w'.repeat(4097) }), 400)
   assert.equal(await register({ Name: 'web', Tags: ['t'.repeat(200_000)] }), 413)
   assert.equal(await register({ Name: 'web', Checks: Array(4097).fill({ TTL: '1h' }) }), 413)
   assert.deepEqual(api.backend.self.services(), [])
