@@ -7,7 +7,7 @@ import { describe, History } from '../../src/sim/history.ts'
 import { checkLinearizable } from '../../src/sim/linearizable.ts'
 import { BurstReader } from './burst-reader.ts'
 import { findIndexRegression, type IndexedRead } from './index-log.ts'
-import { HistoryClient, type Kind, type Quorum, type QuorumServer, RESPONSE_TIMEOUT_MS, SERVER_PORT } from './quorum.ts'
+import { HistoryClient, type Quorum, type QuorumServer, RESPONSE_TIMEOUT_MS, SERVER_PORT } from './quorum.ts'
 
 export const pause = (ms: number) => new Promise<void>((done) => setTimeout(done, ms))
 
@@ -146,15 +146,4 @@ export async function untilReplaced(quorum: Quorum, leader: QuorumServer): Promi
     const { body } = await others[0]!.ask('GET', '/v1/status/leader', undefined, RESPONSE_TIMEOUT_MS)
     return others.some(({ host }) => JSON.parse(body) === `${host}:${SERVER_PORT}`)
   })
-}
-
-/** Freezes leaders of the other implementation until one of this kind is elected. */
-export async function electLeader(quorum: Quorum, kind: Kind): Promise<QuorumServer> {
-  for (;;) {
-    const leader = await quorum.leader()
-    if (leader.kind === kind) return leader
-    leader.signal('SIGSTOP')
-    await untilReplaced(quorum, leader)
-    leader.signal('SIGCONT')
-  }
 }

@@ -173,7 +173,7 @@ export function peeringLab(): PeeringLab {
       },
     }
 
-    /** Repeats an idempotent write, which an election may fail. */
+    /** Repeats an idempotent write, which fails while a test replaces the leader. */
     const write = (path: string, body: object) =>
       until(`${name} accepts PUT ${path}`, () => self.must('PUT', path, body).then(() => true))
 

@@ -11,6 +11,7 @@ import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import type { Action, History, OperationResult, Value } from '../../src/sim/history.ts'
 import { type CheckedProcess, launchTestAgent } from './checked-process.ts'
+import { firstElections, sendTimeoutNow } from './elections.ts'
 import type { Launched } from './launch.ts'
 import type { LeakOptions } from './leaks.ts'
 import { portFlags } from './ports.ts'
@@ -58,6 +59,8 @@ export interface Quorum {
   add(kind: Kind, name: string): QuorumServer
   /** Waits until all running servers agree on a leader, and returns it. */
   leader(): Promise<QuorumServer>
+  /** Makes a server of this kind the leader, unless one is, and returns it. */
+  elect(kind: Kind): Promise<QuorumServer>
   until(what: string, condition: () => Promise<boolean> | boolean, timeoutMs?: number): Promise<void>
   stop(): Promise<void>
 }
@@ -82,7 +85,6 @@ export interface QuorumOptions extends LeakOptions {
 const DEFAULTS = {
   /** Otherwise Consul would contact HashiCorp to check for updates. */
   disable_update_check: true,
-  performance: { raft_multiplier: 1 },
   autopilot: { cleanup_dead_servers: false },
 }
 
@@ -162,6 +164,7 @@ export async function startQuorum(kinds: Kind[], options: QuorumOptions = {}): P
     }
   }
 
+  const raftOf = ({ host }: QuorumServer) => ({ host, port: PORTS.server, settings: options.settings })
   const quorum: Quorum = {
     servers,
     clients,
@@ -187,6 +190,14 @@ export async function startQuorum(kinds: Kind[], options: QuorumOptions = {}): P
       })
       return found!
     },
+    async elect(kind) {
+      await until(`a server of the kind ${kind} leads`, async () => {
+        if ((await quorum.leader()).kind === kind) return true
+        await sendTimeoutNow(raftOf(servers.find((server) => server.up && server.kind === kind)!))
+        return false
+      })
+      return quorum.leader()
+    },
     async stop() {
       // Client agents go first: their RPCs and streams would look like leaks on the servers.
       await Promise.all(clients.map((client) => client.checkLeaks().then(client.kill)))
@@ -196,7 +207,13 @@ export async function startQuorum(kinds: Kind[], options: QuorumOptions = {}): P
     },
   }
   for (const [n, kind] of kinds.entries()) add(kind, `${kind}-${n + 1}`).start()
+  const startElection = firstElections()
   try {
+    await Promise.all(
+      servers.map((server) =>
+        startElection({ ...raftOf(server), isRunning: () => server.up, get: (path) => server.ask('GET', path) }),
+      ),
+    )
     await until('the cluster takes writes at each server', async () =>
       (await Promise.all(servers.map(takesWrite))).every(Boolean),
     )

@@ -57,7 +57,6 @@ export async function startWorkerServer(workers: { min: number; max: number }, e
     data_dir: join(folder, 'data'),
     addresses: { http: `127.0.0.1 unix://${socketPath}` },
     ports: { http, https, dns, server, serf_lan: serfLan, serf_wan: serfWan, grpc_tls: -1 },
-    performance: { raft_multiplier: 1 },
     tls: { https: { ca_file: files.ca, cert_file: files.cert, key_file: files.key } },
     acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT, agent: MANAGEMENT } },
     telemetry: { prometheus_retention_time: '1m', disable_hostname: true },

@@ -3,6 +3,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { firstElections } from './elections.ts'
 import type { LeakOptions } from './leaks.ts'
 import { type AgentProcess, freePorts, type HttpResult, type Ports, realConsul, startAgentProcess } from './process.ts'
 import { missingConsul } from './real-consul.ts'
@@ -28,7 +29,7 @@ const WAIT_MS = 60_000
 const POLL_MS = 50
 
 const SETTINGS = {
-  performance: { raft_multiplier: 1, leave_drain_time: '100ms', rpc_hold_timeout: '30s' },
+  performance: { leave_drain_time: '100ms', rpc_hold_timeout: '30s' },
   // Servers that a test keeps down must not be removed.
   autopilot: { server_stabilization_time: '200ms', cleanup_dead_servers: false },
   retry_interval: '500ms',
@@ -105,6 +106,7 @@ export function secured(): Secured {
     return folder
   }
   const started: SecuredAgent[] = []
+  const startElection = firstElections()
 
   async function until(what: string, condition: () => Promise<boolean>): Promise<void> {
     const end = Date.now() + WAIT_MS
@@ -189,6 +191,16 @@ export function secured(): Secured {
         },
       }
       started.push(handle)
+      // A single server of Proconsul leads at once.
+      if (server && (expect > 1 || (expect === 1 && kind !== 'ours'))) {
+        void startElection({
+          host: address,
+          port: ports.server,
+          settings: options.settings,
+          isRunning: () => agent.child.exitCode === null && agent.child.signalCode === null,
+          get: (path) => agent.http('GET', path),
+        })
+      }
       return handle
     },
     async stop() {

@@ -20,6 +20,7 @@ import type { Server } from '../../src/core/raft/messages.ts'
 import { nodeHost } from '../../src/host/node.ts'
 import type { Args, Caller, Method, Reply } from '../../src/model/rpc.ts'
 import { checkHost } from './checked-agent.ts'
+import { BOOTSTRAP_TERM, sendTimeoutNow } from './elections.ts'
 import type { LeakOptions } from './leaks.ts'
 import { freePorts, type Ports } from './process.ts'
 import { inProcessSigner } from './signer.ts'
@@ -71,6 +72,7 @@ export async function startCluster(size: number, options: ClusterOptions = {}): 
   }))
   const members = cluster.map((server, at) => makeMember(server, at, ports[at]!, folder, cluster, options))
   await Promise.all(members.map((member) => member.start()))
+  if (size > 1) await sendTimeoutNow({ host: '127.0.0.1', port: ports[0]!.server }, BOOTSTRAP_TERM)
 
   async function until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
     const end = Date.now() + WAIT_MS
@@ -132,8 +134,6 @@ function makeMember(
       '-bind=127.0.0.1',
     ],
     settings: {
-      // All servers share one event loop with the test, so allow for stalls without losing the leader.
-      performance: { raft_multiplier: 2 },
       ports: {
         http: -1,
         dns: -1,

@@ -28,8 +28,6 @@ export async function switchOver(kinds: Kind[], network: string, real?: string):
 
   const quorum = await startQuorum(kinds, {
     network,
-    // An election fails writes, so a stall of a busy machine must not cost the leader its lease. This is Consul's default.
-    settings: { performance: { raft_multiplier: 5 } },
     within(host, command, args) {
       // Also called for a restart, which keeps the settings.
       if (!existsSync(pathOf(host))) write(host, {})

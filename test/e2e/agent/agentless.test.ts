@@ -79,8 +79,6 @@ before(async () => {
   const files = writeAll(join(cluster.folder, 'tls'), { ca_file: ca.cert, cert_file: pair.cert, key_file: pair.key })
   const common = {
     ...PATIENT_GOSSIP,
-    // Each election restarts the timers that these tests wait for, so a busy machine must not cause many.
-    performance: { raft_multiplier: 3, rpc_hold_timeout: '30s' },
     tls: { defaults: { ...files, verify_incoming: true, verify_outgoing: true } },
     enable_agent_tls_for_checks: true,
   }
@@ -95,25 +93,15 @@ before(async () => {
   await until('a leader', async () => (await client.must<string>('GET', '/v1/status/leader')) !== '')
   await until('three checkers', async () => (await api(client).operator.agentless()).Checkers.length === 3)
   const Rules = 'node_prefix "" { policy = "write" }\nservice_prefix "" { policy = "write" }'
-  await succeed(() => api(client).acl.policies.create({ Name: 'checker', Rules }))
-  await succeed(() => api(client).acl.tokens.create({ SecretID: TOKENS.checker, Policies: [{ Name: 'checker' }] }))
-  await succeed(() =>
-    api(client).acl.tokens.create({ SecretID: TOKENS.web, ServiceIdentities: [{ ServiceName: 'web' }] }),
-  )
+  await api(client).acl.policies.create({ Name: 'checker', Rules })
+  await api(client).acl.tokens.create({ SecretID: TOKENS.checker, Policies: [{ Name: 'checker' }] })
+  await api(client).acl.tokens.create({ SecretID: TOKENS.web, ServiceIdentities: [{ ServiceName: 'web' }] })
 })
 
 after(async () => {
   await cluster.stop()
   for (const close of closers) close()
 })
-
-/** Repeats a request that an election on a busy machine has interrupted. */
-function succeed(write: () => Promise<unknown>): Promise<void> {
-  return until(String(write), async () => {
-    await write().catch((error) => assert.match(error.message, /already (exists|in use)/))
-    return true
-  })
-}
 
 function register(Node: string, Service: string, checks: Record<string, object>, Status = 'critical') {
   const Checks = Object.entries(checks).map(([Name, Definition]) => ({ Name, ServiceID: Service, Status, Definition }))
@@ -124,7 +112,7 @@ function register(Node: string, Service: string, checks: Record<string, object>,
     Service: { Service },
     Checks,
   }
-  return succeed(() => api(client).catalog.register(registration))
+  return api(client).catalog.register(registration)
 }
 
 const checksOf = async (node: string) => (await api(client).health.node(node)).value
@@ -176,15 +164,19 @@ test('a failing check becomes critical, and then deregisters its service but not
 test("a lease is renewed through any agent, by its service's token only, and its row stays the same", async () => {
   await register('tasks', 'web', { lease: { TTL: '1h' } })
   await register('tasks', 'db', { other: { TTL: '1h' } })
-  await succeed(() => api(client, TOKENS.web).catalog.renew('tasks', 'lease'))
+  await until('the leader accepts a renewal', () =>
+    api(client, TOKENS.web)
+      .catalog.renew('tasks', 'lease')
+      .then(() => true),
+  )
   const before = await checksOf('tasks')
   assert.deepEqual(
     before.map(({ Status }) => Status),
     ['passing', 'critical'],
   )
   for (const agent of [...servers, client]) {
-    await succeed(async () => assert.ok(await api(agent, TOKENS.web).catalog.renew('tasks', 'lease')))
-    await succeed(() => assert.rejects(api(agent, TOKENS.web).catalog.renew('tasks', 'other'), /Permission denied/))
+    assert.ok(await api(agent, TOKENS.web).catalog.renew('tasks', 'lease'))
+    await assert.rejects(api(agent, TOKENS.web).catalog.renew('tasks', 'other'), /Permission denied/)
   }
   for (const { agent } of servers) assert.doesNotMatch(agent.output(), /a server lacks proconsul.agentless.leases/)
   assert.deepEqual(await checksOf('tasks'), before)
@@ -199,24 +191,21 @@ test('the endpoints respond as the OpenAPI description says', async () => {
     ['GET', '/v1/catalog/monitors?node=kinds', 200, '"probe"'],
     ['GET', '/v1/operator/agentless', 200, '"s1"'],
   ] as const) {
-    await succeed(async () => {
-      const { status, headers, body } = await client.request(method, url)
-      assert.ok(status === expected && body.includes(content), `${url}: ${status} ${body}`)
-      const pairs = Object.entries(headers).map(([name, value]): [string, string] => [name, String(value)])
-      assert.equal(described.responseError({ method, url, status, headers: pairs, body }), undefined)
-    })
+    const { status, headers, body } = await client.request(method, url)
+    assert.ok(status === expected && body.includes(content), `${url}: ${status} ${body}`)
+    const pairs = Object.entries(headers).map(([name, value]): [string, string] => [name, String(value)])
+    assert.equal(described.responseError({ method, url, status, headers: pairs, body }), undefined)
   }
 })
 
 test('timers start again after a restore', async () => {
   await register('restored', 'web', { lease: { TTL: '1h' } }, 'passing')
   await register('short', 'web', { lease: { TTL: '2s', DeregisterCriticalServiceAfter: '1s' } }, 'passing')
-  let snapshot: Buffer
-  await succeed(async () => (snapshot = await buffer((await api(client).snapshot.save()).archive)))
-  await succeed(() => api(client).catalog.deregister({ Node: 'restored' }))
+  const snapshot = await buffer((await api(client).snapshot.save()).archive)
+  await api(client).catalog.deregister({ Node: 'restored' })
   await isGone('short')
-  await succeed(() => api(client).snapshot.restore(Readable.from([snapshot])))
-  await succeed(async () => assert.ok(await api(client).catalog.renew('restored', 'lease')))
+  await api(client).snapshot.restore(Readable.from([snapshot]))
+  await until('the restored lease is known', async () => Boolean(await api(client).catalog.renew('restored', 'lease')))
   await isGone('short')
 })
 
@@ -255,7 +244,11 @@ test('a frozen leader is replaced: checks and leases go on, and it follows when 
   await register('expiring', 'web', { lease: { TTL: '1s' } }, 'passing')
   await hasStatus('later', 'passing')
   await hasStatus('expiring', 'critical')
-  await succeed(() => api(other).catalog.renew('tasks', 'lease', { status: 'critical' }))
+  await until('the leader accepts a renewal', () =>
+    api(other)
+      .catalog.renew('tasks', 'lease', { status: 'critical' })
+      .then(() => true),
+  )
   // This renewal waits in a socket. By the state that the old leader wakes with, there would be nothing to write.
   const renewal = old!.request('PUT', '/v1/catalog/renew/lease?node=tasks')
   old!.agent.child.kill('SIGCONT')

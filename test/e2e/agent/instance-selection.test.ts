@@ -47,7 +47,7 @@ before(async () => {
       bind_addr: '127.0.0.1',
       retry_join: [...retry_join],
       ports: { http, dns, server: rpc, serf_lan: serfLan, serf_wan: -1, grpc_tls: -1 },
-      performance: { raft_multiplier: 1, rpc_hold_timeout: '30s' },
+      performance: { rpc_hold_timeout: '30s' },
       acl: {
         enabled: true,
         default_policy: 'deny',

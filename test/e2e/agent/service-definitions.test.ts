@@ -55,7 +55,7 @@ suite('service definitions through a client agent', { timeout: 300_000 }, () => 
       ports: { http, dns, server: rpc, serf_lan: serfLan, serf_wan: -1 },
       acl: { enabled: true, default_policy: 'deny', tokens },
       tls: { internal_rpc: { ...files, verify_incoming: true, verify_outgoing: true } },
-      performance: { raft_multiplier: 1, rpc_hold_timeout: '60s' },
+      performance: { rpc_hold_timeout: '60s' },
       ...PATIENT_GOSSIP,
       ...more,
     }

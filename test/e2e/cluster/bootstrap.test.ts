@@ -56,7 +56,7 @@ suite('servers with bootstrap-expect', { timeout: 400_000 }, () => {
     writeFileSync(
       join(folder, 'settings.json'),
       JSON.stringify({
-        performance: { raft_multiplier: 2, rpc_hold_timeout: '100ms' },
+        performance: { rpc_hold_timeout: '100ms' },
         // A server that restarts slowly must still be a voter when the next one is killed.
         autopilot: { cleanup_dead_servers: false },
       }),

@@ -42,7 +42,7 @@ suite('federated datacenters', { timeout: 240_000 }, () => {
         raft_snapshot_threshold: 40,
         raft_snapshot_interval: '100ms',
         rpc: { enable_streaming: true },
-        performance: { raft_multiplier: 1, rpc_hold_timeout: '2s' },
+        performance: { rpc_hold_timeout: '2s' },
       },
       acl: { enable_token_replication: true, tokens: { agent: MANAGEMENT, replication: MANAGEMENT } },
       ...options,

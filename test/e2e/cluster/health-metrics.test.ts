@@ -78,17 +78,17 @@ suite('health metrics', { timeout: 240_000 }, () => {
     const proconsul = { health_metrics: { enabled: true } }
     const settings = { ...PATIENT_GOSSIP, proconsul, telemetry: { prometheus_retention_time: '1m' } }
     second = await world.start({ kind: 'ours', name: 'second', server: true, expect: 0, lan: [first], settings })
-    let report: string[] = []
-    // An election may come at any time, so both steps put the leader in place.
     const reportsAlone = (server: SecuredAgent, other: SecuredAgent) =>
-      world.until(`${server.name} reports alone`, async () => {
-        const leader = await other.must<string>('GET', '/v1/status/leader')
-        if (leader.endsWith(`:${other.ports.server}`)) await other.request('POST', '/v1/operator/raft/transfer-leader')
-        report = await scrape(server)
-        return report.includes(passing('web', 1)) && (await scrape(other)).length === 0
-      })
+      world.until(
+        `${server.name} reports alone`,
+        async () => (await scrape(server)).includes(passing('web', 1)) && (await scrape(other)).length === 0,
+      )
     await reportsAlone(first, second)
+    await world.until(
+      'the second server votes, and takes over',
+      async () => (await first.request('POST', '/v1/operator/raft/transfer-leader')).status === 200,
+    )
     await reportsAlone(second, first)
-    assert.doesNotMatch(report.join(), /node=/)
+    assert.doesNotMatch((await scrape(second)).join(), /node=/)
   })
 })

@@ -17,7 +17,7 @@ suite('a restarted server', { timeout: 240_000 }, () => {
       settings: {
         raft_snapshot_threshold: 100,
         raft_snapshot_interval: '50ms',
-        performance: { raft_multiplier: 2, rpc_hold_timeout: '3s' },
+        performance: { rpc_hold_timeout: '3s' },
       },
     })
     const leader = await cluster.leader()
@@ -73,7 +73,7 @@ suite('a restarted server', { timeout: 240_000 }, () => {
 
 test('a restarted server without a snapshot or a leader refuses stale reads', { timeout: 120_000 }, async () => {
   const cluster = await startCluster(2, {
-    settings: { performance: { raft_multiplier: 2, rpc_hold_timeout: '200ms' } },
+    settings: { performance: { rpc_hold_timeout: '200ms' } },
   })
   try {
     await cluster.leader()
@@ -94,7 +94,7 @@ test('a restarted server does not call a token unknown before it has caught up',
   ]
   const cluster = await startCluster(2, {
     settings: {
-      performance: { raft_multiplier: 2, rpc_hold_timeout: '200ms' },
+      performance: { rpc_hold_timeout: '200ms' },
       raft_snapshot_threshold: 100,
       raft_snapshot_interval: '50ms',
       acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: management } },

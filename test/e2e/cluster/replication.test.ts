@@ -24,8 +24,7 @@ const get = async (at: Member, key: string, how = {}) => textOf(await at.call('K
 suite('three servers with data directories', { timeout: 300_000 }, () => {
   let cluster: Cluster
   before(async () => {
-    // Long enough for an election, and short enough for tests that wait for the timeout.
-    cluster = await startCluster(3, { settings: { performance: { raft_multiplier: 2, rpc_hold_timeout: '8s' } } })
+    cluster = await startCluster(3)
   })
   after(() => cluster.stop())
 
@@ -128,11 +127,7 @@ suite('three servers with data directories', { timeout: 300_000 }, () => {
   test('every server registers itself in the catalog', async () => {
     await cluster.until('three instances of consul', async () => {
       const { Nodes } = await cluster.members[0]!.call('Catalog.ListNodes', {})
-      // These servers do not gossip, so after an election the new leader removes the nodes of the others.
-      const removed = cluster.members
-        .flatMap(({ log }) => log)
-        .flatMap(({ message, fields }) => (message === 'deregistering member' ? [fields?.member] : []))
-      return new Set([...(Nodes ?? []).map(({ Node }) => Node), ...removed]).size === 3
+      return Nodes?.length === 3
     })
   })
 

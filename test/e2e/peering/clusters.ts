@@ -64,7 +64,7 @@ export function clusters() {
           serf_wan: -1,
           grpc_tls: server ? ports.grpcTls : -1,
         },
-        performance: { raft_multiplier: 1, rpc_hold_timeout: '30s' },
+        performance: { rpc_hold_timeout: '30s' },
         autopilot: { server_stabilization_time: '1h' },
         acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT, agent: MANAGEMENT } },
         tls: {

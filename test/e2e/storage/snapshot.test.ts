@@ -7,7 +7,6 @@ import { anEntry } from '../../support/cluster.ts'
 import { type Cluster, type Member, startCluster } from '../../support/servers.ts'
 
 const Datacenter = 'dc1'
-const TRIES = 10
 
 async function save(member: Member, AllowStale = false): Promise<{ index: number; archive: Buffer }> {
   const request = { Datacenter, Token: '', AllowStale, Op: 'save' as const }
@@ -41,8 +40,7 @@ for (const disk of [true, false]) {
   suite(`three servers ${disk ? 'on disk' : 'in memory'}`, { timeout: 180_000 }, () => {
     let cluster: Cluster
     before(async () => {
-      // A pause that affects all three at once, as a large state causes, must not outlast the leader lease.
-      cluster = await startCluster(3, { disk, settings: { performance: { raft_multiplier: 4 } } })
+      cluster = await startCluster(3, { disk })
     })
     after(() => cluster.stop())
 
@@ -127,8 +125,7 @@ for (const disk of [true, false]) {
 test('a leader that fails during a restore adopts the state of the servers that continued', {
   timeout: 180_000,
 }, async () => {
-  // The lease must be long enough for a restore while the others are stopped.
-  const cluster = await startCluster(3, { settings: { performance: { raft_multiplier: 3 } } })
+  const cluster = await startCluster(3)
   try {
     const { oldLeader, others, restoring } = await interruptRestore(cluster)
     await oldLeader.stop()
@@ -164,29 +161,25 @@ test('a leader that fails during a restore adopts the state of the servers that 
 async function interruptRestore(
   cluster: Cluster,
 ): Promise<{ oldLeader: Member; others: Member[]; restoring: Promise<'done' | 'failed'> }> {
-  for (let tries = 1; ; tries++) {
-    const oldLeader = await cluster.leader()
-    await put(oldLeader, 'key', 'in the snapshot')
-    const { archive } = await save(oldLeader)
-    await put(oldLeader, 'key', 'after it')
-    const others = cluster.members.filter((member) => member !== oldLeader)
-    await Promise.all(others.map((member) => member.stop()))
-    let settled = false
-    const restoring = restore(oldLeader, archive)
-      .then(
-        () => 'done' as const,
-        () => 'failed' as const,
-      )
-      .finally(() => {
-        settled = true
-      })
-    const isRestored = () => oldLeader.log.some(({ message }) => message === 'restored user snapshot')
-    await cluster.until('its state is the one of the snapshot', () => isRestored() || settled)
-    if (isRestored()) return { oldLeader, others, restoring }
-    // On a busy machine the lease can expire before the restore gets that far.
-    assert.ok(tries < TRIES, 'it lost leadership every time')
-    await Promise.all(others.map((member) => member.start()))
-  }
+  const oldLeader = await cluster.leader()
+  await put(oldLeader, 'key', 'in the snapshot')
+  const { archive } = await save(oldLeader)
+  await put(oldLeader, 'key', 'after it')
+  const others = cluster.members.filter((member) => member !== oldLeader)
+  await Promise.all(others.map((member) => member.stop()))
+  let settled = false
+  const restoring = restore(oldLeader, archive)
+    .then(
+      () => 'done' as const,
+      () => 'failed' as const,
+    )
+    .finally(() => {
+      settled = true
+    })
+  const isRestored = () => oldLeader.log.some(({ message }) => message === 'restored user snapshot')
+  await cluster.until('its state is the one of the snapshot', () => isRestored() || settled)
+  assert.ok(isRestored(), 'the restore failed before it changed the state')
+  return { oldLeader, others, restoring }
 }
 
 test('an invalid archive changes nothing and leaves nothing behind', { timeout: 180_000 }, async () => {

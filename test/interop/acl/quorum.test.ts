@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, suite, test } from 'node:test'
+import { sendTimeoutNow } from '../../support/elections.ts'
 import { type Kind, missing, type Secured, type SecuredAgent, secured } from '../../support/secured.ts'
 
 const KEYS =
@@ -82,13 +83,17 @@ for (const kinds of [
         const leading = servers.find(({ name }) => name === leader.Node)!
         if (!led.has(leading.kind)) await tryAll(`led-by-${leading.name}`)
         if (led.add(leading.kind).size === 2) return
-        leading.agent.child.kill('SIGSTOP')
-        const others = servers.filter((each) => each !== leading)
-        await cluster.until('another leads', async () =>
-          (await peers(others[0]!)).some(({ Leader, Node }) => Leader && Node !== leader.Node),
+        const next = servers.find(({ kind }) => kind !== leading.kind)!
+        await cluster.until('the other kind leads', async () => {
+          const named = await next.must<string>('GET', '/v1/status/leader')
+          if (named.endsWith(`:${next.ports.server}`)) return true
+          if (named !== '') await sendTimeoutNow({ host: next.address, port: next.ports.server })
+          return false
+        })
+        await cluster.until(
+          'the former leader follows',
+          async () => (await leading.request('PUT', '/v1/kv/x', 'x')).status === 200,
         )
-        leading.agent.child.kill('SIGCONT')
-        await cluster.until('it is back', async () => (await leading.request('PUT', '/v1/kv/x', 'x')).status === 200)
       }
     })
   })

@@ -66,7 +66,6 @@ suite('cloud auto-join', { timeout: 300_000 }, () => {
       datacenter,
       server: true,
       bootstrap: true,
-      performance: { raft_multiplier: 1 },
       tls: { internal_rpc: { ...own, verify_incoming: true, verify_outgoing: true, verify_server_hostname: true } },
       ...settings,
     })

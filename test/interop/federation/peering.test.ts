@@ -11,7 +11,6 @@ import { after, before, suite, test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import type { DecodedPacket } from 'dns-packet'
 import type { Peering } from '../../../src/api/peering.ts'
-import { electLeader } from '../../support/chaos.ts'
 import { queryDns } from '../../support/dns-client.ts'
 import { normalizeJson } from '../../support/normalize-json.ts'
 import { type AgentProcess, CONSUL, runCommand, startAgentProcess } from '../../support/process.ts'
@@ -99,7 +98,7 @@ suite('a datacenter with a peering', { skip, timeout: 300_000 }, () => {
   }
 
   test('a Proconsul follower keeps imported services separate from local ones', async () => {
-    await electLeader(quorum, 'real')
+    await quorum.elect('real')
     const web = { Service: 'web', Port: 80 }
     await request('west', 'PUT', '/v1/catalog/register', {
       Node: 'n1',
@@ -211,7 +210,7 @@ suite('a datacenter with a peering', { skip, timeout: 300_000 }, () => {
   })
 
   test('a Proconsul leader serves the peering to every server and deletes it with its imported data', async () => {
-    await electLeader(quorum, 'ours')
+    await quorum.elect('ours')
     await sameEverywhere(COMPARED_PATHS)
     await quorum.until('real servers ask ours', async () => {
       const [theirs, own] = await Promise.all([peeringsAt(real()), peeringsAt(ours())])
@@ -225,7 +224,7 @@ suite('a datacenter with a peering', { skip, timeout: 300_000 }, () => {
     await sameEverywhere(COMPARED_PATHS)
     assert.match((await ours().ask('GET', '/v1/health/service/web')).body, /10\.0\.0\.1/)
     // The cluster keeps working with a Consul leader.
-    await electLeader(quorum, 'real')
+    await quorum.elect('real')
     await sameEverywhere(COMPARED_PATHS)
   })
 })

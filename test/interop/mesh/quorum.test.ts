@@ -5,10 +5,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, suite, test } from 'node:test'
+import { sendTimeoutNow } from '../../support/elections.ts'
 import { type Kind, missing, type Secured, type SecuredAgent, secured } from '../../support/secured.ts'
-
-/** Longer than the election timeout. */
-const STOPPED_MS = 3_000
 
 /** The error of 1.16 leaders for intention writes while a 1.8 server is present. */
 const UPGRADE_IN_PROGRESS = /read only while being upgraded/
@@ -31,10 +29,7 @@ async function startServers(all: Secured, kinds: readonly Kind[], acl: object): 
   return servers
 }
 
-/**
- * Makes a server of the given kind the leader. Consul 1.8 cannot transfer leadership, so it is paused until another
- * server takes over.
- */
+/** Makes a server of the given kind the leader. Consul 1.8 has no endpoint that transfers leadership. */
 async function makeLeader(all: Secured, servers: readonly SecuredAgent[], kind: Kind): Promise<void> {
   await all.until(`one of ${kind} leads`, async () => {
     const path = '/v1/operator/raft/configuration?stale'
@@ -44,9 +39,8 @@ async function makeLeader(all: Secured, servers: readonly SecuredAgent[], kind: 
     if (leader === undefined) return false
     if (of(leader).kind === kind) return (await of(leader).request('PUT', '/v1/kv/x', 'x')).status === 200
     if (of(leader).kind === '1.8.7') {
-      of(leader).agent.child.kill('SIGSTOP')
-      await new Promise((done) => setTimeout(done, STOPPED_MS))
-      of(leader).agent.child.kill('SIGCONT')
+      const { address, ports } = servers.find((server) => server.kind === kind)!
+      await sendTimeoutNow({ host: address, port: ports.server })
     } else {
       const { ID } = Servers.find((server) => of(server).kind === kind)!
       await of(leader).request('POST', `/v1/operator/raft/transfer-leader?id=${ID}`)

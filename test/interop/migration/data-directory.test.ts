@@ -33,7 +33,6 @@ const WRITES_EACH = 30
 const LOG_TAIL_CHARS = 6000
 /** Takes snapshots during the test, but retains enough log for a server that was down for a few seconds. */
 const SETTINGS = 'raft_snapshot_threshold = 50 raft_snapshot_interval = "1s" raft_trailing_logs = 10000'
-const FAST = 'performance { raft_multiplier = 1 }'
 
 interface Server {
   name: string
@@ -106,7 +105,7 @@ for (const [version, { real, settings }] of Object.entries(VERSIONS)) {
         [
           ...['-server', '-bootstrap-expect=3', '-bind=127.0.0.1', `-node=${name}`, `-data-dir=${folder}`],
           ...all.map(({ serfLan }) => `-retry-join=127.0.0.1:${serfLan}`),
-          ...['-retry-interval=1s', `-hcl=${SETTINGS}`, `-hcl=${FAST}`, `-hcl=${settings}`],
+          ...['-retry-interval=1s', `-hcl=${SETTINGS}`, `-hcl=${settings}`],
         ],
         { ports, command, wait: false },
       )

@@ -5,12 +5,14 @@
  */
 import assert from 'node:assert/strict'
 import { after, suite, test } from 'node:test'
+import { SHORT_TIMEOUTS } from '../../support/elections.ts'
 import { RULES, startMeshLoad } from '../../support/mesh-load.ts'
 import { type Kind, missing, type SecuredAgent, secured } from '../../support/secured.ts'
 
 const LONG = process.env.PROCONSUL_LONG_TESTS !== undefined
 /** An election takes a second or two, and longer on a busy machine. */
 const PAUSE_MS_MAX = 10_000
+const settings = { performance: { ...SHORT_TIMEOUTS.performance, leave_drain_time: '100ms', rpc_hold_timeout: '30s' } }
 
 suite('a rolling migration of a Consul 1.16 mesh', {
   skip: missing('1.16.4'),
@@ -28,7 +30,7 @@ suite('a rolling migration of a Consul 1.16 mesh', {
 
   /** As operators do it: the new server becomes a voter before the old one leaves. */
   async function replace(old: SecuredAgent, kind: Kind, name: string): Promise<void> {
-    const fresh = await all.start({ kind, name, server: true, expect: 0, lan: servers })
+    const fresh = await all.start({ kind, name, server: true, settings, expect: 0, lan: servers })
     await all.until(`${name} votes`, async () => (await voters()).includes(name))
     servers = [...servers.filter((each) => each !== old), fresh]
     let isGone = false
@@ -45,7 +47,7 @@ suite('a rolling migration of a Consul 1.16 mesh', {
 
   test(`server by server${LONG ? ', and back again' : ''}, under load`, async (context) => {
     for (const name of ['a0', 'a1', 'a2']) {
-      servers.push(await all.start({ kind: '1.16.4', name, server: true, expect: 3, lan: servers }))
+      servers.push(await all.start({ kind: '1.16.4', name, server: true, settings, expect: 3, lan: servers }))
     }
     await all.until('there is a certificate authority', async () =>
       (await servers[0]!.request('GET', '/v1/connect/ca/roots')).body.includes('BEGIN CERTIFICATE'),

@@ -41,7 +41,7 @@ const ALIVE = 1
 
 const SETTINGS = {
   // An election can be slow on a busy machine, so lookups must be held for as long as it may take.
-  performance: { raft_multiplier: 1, leave_drain_time: '100ms', rpc_hold_timeout: '30s' },
+  performance: { leave_drain_time: '100ms', rpc_hold_timeout: '30s' },
   autopilot: { server_stabilization_time: '200ms' },
   retry_interval: '500ms',
 }

@@ -12,10 +12,8 @@ import { type PeerCluster, peeringLab } from '../../support/peering.ts'
 import { MANAGEMENT, PATIENT_GOSSIP } from '../../support/secured.ts'
 import { registerBulk, untilBulkImported } from './bulk.ts'
 
-/** Elections are quick, but a pause of two seconds causes none. */
 const settings = {
   ...PATIENT_GOSSIP,
-  performance: { raft_multiplier: 4, rpc_hold_timeout: '30s' },
   telemetry: { prometheus_retention_time: '1h', disable_hostname: true },
 }
 
@@ -28,7 +26,7 @@ suite('a peering between Proconsul clusters', { timeout: 600_000 }, () => {
   before(async () => {
     ;[east, west] = await Promise.all([
       lab.cluster('east', { servers: ['ours', 'ours', 'ours'], settings }),
-      lab.cluster('west', { settings: { ...settings, performance: { raft_multiplier: 1 } } }),
+      lab.cluster('west', { settings }),
     ])
     await lab.peer(east, west)
     await Promise.all([east.export(west, ['*']), west.export(east, ['*'])])
@@ -42,25 +40,7 @@ suite('a peering between Proconsul clusters', { timeout: 600_000 }, () => {
     await lab.untilImported(west, east, 'web', instances)
   }
 
-  /** Repeats a failed scenario if `east` had an election meanwhile, which a busy machine can cause at any time. */
-  async function withinOneTerm(scenario: () => Promise<void>): Promise<void> {
-    const term = async () =>
-      (await (await east.leader()).must<{ Stats: { raft: { term: string } } }>('GET', '/v1/agent/self')).Stats.raft.term
-    for (let attempt = 1; ; attempt++) {
-      const before = await term()
-      try {
-        return await scenario()
-      } catch (error) {
-        if (attempt === 3 || (await term()) === before) throw error
-      }
-    }
-  }
-
-  const remove = (at: PeerCluster, name: string) =>
-    lab.until(
-      `${at.name} deletes ${name}`,
-      async () => (await at.request('DELETE', `/v1/peering/${name}`)).status === 200,
-    )
+  const remove = (at: PeerCluster, name: string) => at.must('DELETE', `/v1/peering/${name}`)
 
   const untilGauge = (at: PeerCluster, name: string, value: number | undefined) =>
     lab.until(`${at.name} reports ${name} ${value}`, async () => {
@@ -88,61 +68,60 @@ suite('a peering between Proconsul clusters', { timeout: 600_000 }, () => {
     }
   })
 
-  test('refuses bad dialers, and replaces the stream of a good one', (t) =>
-    withinOneTerm(async () => {
-      const { PeeringToken } = await east.must<{ PeeringToken: string }>('POST', '/v1/peering/token', {
-        PeerName: 'north',
+  test('refuses bad dialers, and replaces the stream of a good one', async (t) => {
+    const { PeeringToken } = await east.must<{ PeeringToken: string }>('POST', '/v1/peering/token', {
+      PeerName: 'north',
+    })
+    const leader = await east.leader()
+    const dial = (port = leader.ports.grpcTls): ScriptedDialer => {
+      const dialer = scriptedDialer(PeeringToken, port)
+      t.after(dialer.close)
+      return dialer
+    }
+    const dialer = dial()
+    const secret = await dialer.exchange()
+    for (const follower of east.servers.filter((server) => server !== leader)) {
+      assert.deepEqual(await dial(follower.ports.grpcTls).stream(secret).ended, {
+        status: GRPC.failedPrecondition,
+        message: 'cannot establish a peering stream on a follower node',
+        leader: `127.0.0.1:${leader.ports.grpcTls}`,
       })
-      const leader = await east.leader()
-      const dial = (port = leader.ports.grpcTls): ScriptedDialer => {
-        const dialer = scriptedDialer(PeeringToken, port)
-        t.after(dialer.close)
-        return dialer
-      }
-      const dialer = dial()
-      const secret = await dialer.exchange()
-      for (const follower of east.servers.filter((server) => server !== leader)) {
-        assert.deepEqual(await dial(follower.ports.grpcTls).stream(secret).ended, {
-          status: GRPC.failedPrecondition,
-          message: 'cannot establish a peering stream on a follower node',
-          leader: `127.0.0.1:${leader.ports.grpcTls}`,
-        })
-      }
-      assert.equal((await dialer.stream(dialer.token.EstablishmentSecret).ended).status, GRPC.permissionDenied)
-      assert.match((await dialer.stream('x'.repeat(5_000)).ended).message, /longer than the 4096 allowed/)
-      const skipsOpen = dialer.stream()
-      skipsOpen.send({ type: 'terminated' })
-      assert.equal((await skipsOpen.ended).status, GRPC.invalidArgument)
+    }
+    assert.equal((await dialer.stream(dialer.token.EstablishmentSecret).ended).status, GRPC.permissionDenied)
+    assert.match((await dialer.stream('x'.repeat(5_000)).ended).message, /longer than the 4096 allowed/)
+    const skipsOpen = dialer.stream()
+    skipsOpen.send({ type: 'terminated' })
+    assert.equal((await skipsOpen.ended).status, GRPC.invalidArgument)
 
-      /** Retries while the previous stream counts as live. */
-      async function open(): Promise<ScriptedStream> {
-        let stream!: ScriptedStream
-        await lab.until('a stream is accepted', () => {
-          stream = dialer.stream(secret)
-          return stream.received(({ type }) => type === 'request').then(() => true)
-        })
-        return stream
-      }
-      const [first, second] = [await open(), await open()]
-      assert.match((await first.ended).message, /replaced by a newer one/)
-      second.send({
-        type: 'request',
-        PeerID: '',
-        ResponseNonce: '',
-        ResourceURL: RESOURCE_URLS['trust-bundle'],
-        Error: null,
+    /** Retries while the previous stream counts as live. */
+    async function open(): Promise<ScriptedStream> {
+      let stream!: ScriptedStream
+      await lab.until('a stream is accepted', () => {
+        stream = dialer.stream(secret)
+        return stream.received(({ type }) => type === 'request').then(() => true)
       })
-      await second.received((message) => message.type === 'response' && message.ResourceID === 'roots')
-      second.http2.write(Buffer.from([0, 0x7f, 0, 0, 0]))
-      assert.equal((await second.ended).status, GRPC.resourceExhausted)
-      await lab.untilState(east, { ...west, name: 'north' }, 'FAILING', /longer than the 8388608 allowed/)
+      return stream
+    }
+    const [first, second] = [await open(), await open()]
+    assert.match((await first.ended).message, /replaced by a newer one/)
+    second.send({
+      type: 'request',
+      PeerID: '',
+      ResponseNonce: '',
+      ResourceURL: RESOURCE_URLS['trust-bundle'],
+      Error: null,
+    })
+    await second.received((message) => message.type === 'response' && message.ResourceID === 'roots')
+    second.http2.write(Buffer.from([0, 0x7f, 0, 0, 0]))
+    assert.equal((await second.ended).status, GRPC.resourceExhausted)
+    await lab.untilState(east, { ...west, name: 'north' }, 'FAILING', /longer than the 8388608 allowed/)
 
-      const flood = await open()
-      flood.http2.write(Buffer.from('00000000022a00'.repeat(200_000), 'hex'))
-      assert.match((await flood.ended).message, /too many control messages/)
-      assert.equal(await east.leader(), leader)
-      await remove(east, 'north')
-    }))
+    const flood = await open()
+    flood.http2.write(Buffer.from('00000000022a00'.repeat(200_000), 'hex'))
+    assert.match((await flood.ended).message, /too many control messages/)
+    assert.equal(await east.leader(), leader)
+    await remove(east, 'north')
+  })
 
   test('leaves a frozen leader for its successor', async () => {
     const frozen = await east.leader()
@@ -161,29 +140,28 @@ suite('a peering between Proconsul clusters', { timeout: 600_000 }, () => {
     await assertReplicates()
   })
 
-  test('shows a frozen peer as failing, to blocking queries too, and keeps its imports', () =>
-    withinOneTerm(async () => {
-      const activeAt = Date.now()
-      await assertReplicates()
-      const { child } = west.servers[0]!.agent
-      child.kill('SIGSTOP')
-      try {
-        let [index, peering]: [unknown, Peering?] = [0]
-        while (peering?.State !== 'FAILING') {
-          const { headers, body } = await east.request('GET', `/v1/peering/west?index=${index}&wait=60s`)
-          assert.ok(Number(headers['x-consul-index']) > Number(index), 'the blocking query timed out')
-          ;[index, peering] = [headers['x-consul-index'], JSON.parse(body)]
-        }
-        assert.match(peering.StreamStatus!.LastError!, /^heartbeat timeout/)
-        assert.ok(Date.parse(peering.StreamStatus!.FailingSince!) >= activeAt)
-        await lab.untilImported(east, west, 'web', instances)
-        await untilGauge(east, 'healthy', 0)
-      } finally {
-        child.kill('SIGCONT')
+  test('shows a frozen peer as failing, to blocking queries too, and keeps its imports', async () => {
+    const activeAt = Date.now()
+    await assertReplicates()
+    const { child } = west.servers[0]!.agent
+    child.kill('SIGSTOP')
+    try {
+      let [index, peering]: [unknown, Peering?] = [0]
+      while (peering?.State !== 'FAILING') {
+        const { headers, body } = await east.request('GET', `/v1/peering/west?index=${index}&wait=60s`)
+        assert.ok(Number(headers['x-consul-index']) > Number(index), 'the blocking query timed out')
+        ;[index, peering] = [headers['x-consul-index'], JSON.parse(body)]
       }
-      await assertReplicates()
-      await untilGauge(east, 'healthy', 1)
-    }))
+      assert.match(peering.StreamStatus!.LastError!, /^heartbeat timeout/)
+      assert.ok(Date.parse(peering.StreamStatus!.FailingSince!) >= activeAt)
+      await lab.untilImported(east, west, 'web', instances)
+      await untilGauge(east, 'healthy', 0)
+    } finally {
+      child.kill('SIGCONT')
+    }
+    await assertReplicates()
+    await untilGauge(east, 'healthy', 1)
+  })
 
   test('continues after a restore on either side, and after it is established again', async () => {
     for (const [cluster, peer] of [
@@ -192,15 +170,10 @@ suite('a peering between Proconsul clusters', { timeout: 600_000 }, () => {
     ] as const) {
       const url = `http://127.0.0.1:${cluster.front.ports.http}/v1/snapshot`
       const headers = { 'X-Consul-Token': MANAGEMENT }
-      let body: ArrayBuffer | undefined
-      await lab.until('a snapshot is saved', async () => {
-        const response = await fetch(url, { headers })
-        body = await response.arrayBuffer()
-        return response.ok
-      })
+      const body = await (await fetch(url, { headers })).arrayBuffer()
       await cluster.register('undone', 'undone-1')
       await lab.untilImported(peer, cluster, 'undone', ['undone-1'])
-      await lab.until('it is restored', async () => (await fetch(url, { method: 'PUT', headers, body: body! })).ok)
+      assert.equal((await fetch(url, { method: 'PUT', headers, body })).status, 200)
       await lab.untilImported(peer, cluster, 'undone', [])
       await assertReplicates()
     }
@@ -210,7 +183,7 @@ suite('a peering between Proconsul clusters', { timeout: 600_000 }, () => {
 
   test('carries more than its windows hold in both directions at once', async () => {
     await Promise.all([east.export(west, ['web']), west.export(east, ['web'])])
-    await withinOneTerm(async () => void (await Promise.all([east, west].map(registerBulk))))
+    await Promise.all([east, west].map(registerBulk))
     await Promise.all([east.export(west, ['*']), west.export(east, ['*'])])
     await untilBulkImported(lab, east, west)
     await untilBulkImported(lab, west, east)
@@ -225,12 +198,10 @@ suite('a peering between Proconsul clusters', { timeout: 600_000 }, () => {
     await lab.untilState(west, east, 'FAILING', /the peer no longer knows this peering/)
     await lab.untilImported(west, east, 'web', instances)
 
-    await withinOneTerm(async () => {
-      await lab.peer(east, west)
-      await assertReplicates()
-      await remove(west, 'east')
-      await lab.untilState(east, west, 'TERMINATED')
-    })
+    await lab.peer(east, west)
+    await assertReplicates()
+    await remove(west, 'east')
+    await lab.untilState(east, west, 'TERMINATED')
     await lab.untilImported(east, west, 'web', [])
   })
 })

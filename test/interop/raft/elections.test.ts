@@ -5,10 +5,8 @@
  */
 
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
-import { connect } from 'node:net'
 import { suite, test } from 'node:test'
-import { encodeRequest } from '../../../src/wire/raft/raft.ts'
+import { SHORT_TIMEOUTS, sendTimeoutNow } from '../../support/elections.ts'
 import {
   type Kind,
   type Quorum,
@@ -23,19 +21,8 @@ const skip = NO_CONSUL
 /** Minimum number of writes to be acknowledged after each change in the cluster. */
 const WRITES_EACH = 20
 /** Longer than any election timeout. */
-const STOPPED_MS = 3000
-const ROUNDS_MAX = 6
-
-/** Sends TimeoutNow. Ours includes the term, which Consul must ignore. */
-async function sendTimeoutNow(server: QuorumServer): Promise<void> {
-  const request = encodeRequest({ type: 'timeout-now', term: Number(await termOf(server)) })
-  const socket = connect(SERVER_PORT, server.host)
-  await once(socket, 'connect')
-  socket.write(Buffer.concat([Buffer.from([1]), request]))
-  // Wait for the response, or for the close of a server that drops connections when its role changes.
-  await Promise.race([once(socket, 'data'), once(socket, 'close')])
-  socket.destroy()
-}
+const STOPPED_MS = 11_000
+const ROUNDS = 2
 
 /** Writes to all servers in rotation until stopped. */
 function load({ servers, until }: Quorum) {
@@ -98,13 +85,14 @@ const mixes: Kind[][] = [
 for (const mix of mixes) {
   suite(`elections among ${mix.join(', ')}`, { skip, timeout: 300_000 }, () => {
     test('each wins an election after TimeoutNow, then leaders leave, and nothing is lost', async () => {
-      const quorum = await startQuorum(mix)
+      const quorum = await startQuorum(mix, { settings: SHORT_TIMEOUTS })
       try {
         const writing = load(quorum)
         for (const server of quorum.servers) {
           await quorum.until(`${server.name} leads`, async () => {
             if ((await quorum.leader()) === server) return true
-            await sendTimeoutNow(server)
+            // Consul must ignore the term.
+            await sendTimeoutNow({ host: server.host, port: SERVER_PORT }, Number(await termOf(server)))
             return false
           })
           await writing.waitForWrites()
@@ -135,10 +123,7 @@ for (const mix of mixes) {
 test('a paused follower resumes without deposing the leader', { timeout: 180_000 }, async () => {
   const quorum = await startQuorum(['ours', 'ours', 'ours'])
   try {
-    // A leader can also step down because the machine is busy, so allow several rounds.
-    let kept = 0
-    for (let round = 0; kept < 2; round++) {
-      assert.ok(round < ROUNDS_MAX, `the leader stayed in ${kept} of ${round} rounds`)
+    for (let round = 0; round < ROUNDS; round++) {
       const leader = await quorum.leader()
       const term = await termOf(leader)
       const [follower] = quorum.servers.filter((server) => server !== leader) as [QuorumServer]
@@ -150,7 +135,8 @@ test('a paused follower resumes without deposing the leader', { timeout: 180_000
         const { body } = await follower.ask('GET', '/v1/kv/after?raw&stale', undefined, RESPONSE_TIMEOUT_MS)
         return body === String(round)
       })
-      if ((await quorum.leader()) === leader && (await termOf(follower)) === term) kept += 1
+      assert.equal(await quorum.leader(), leader)
+      assert.equal(await termOf(follower), term)
     }
   } finally {
     await quorum.stop()

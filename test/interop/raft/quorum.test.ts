@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { after, suite, test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
-import { electLeader, type Load, startLoad, untilWritable } from '../../support/chaos.ts'
+import { type Load, startLoad, untilWritable } from '../../support/chaos.ts'
 import { normalizeJson } from '../../support/normalize-json.ts'
 import { type Kind, type Quorum, RESPONSE_TIMEOUT_MS, startQuorum } from '../../support/quorum.ts'
 import { NO_CONSUL } from '../../support/real-consul.ts'
@@ -47,12 +47,7 @@ async function writeAll(quorum: Quorum, mark: string): Promise<void> {
     const send = async (method: string, path: string, body: unknown, expected: string | RegExp) => {
       const text = typeof body === 'string' ? body : JSON.stringify(body)
       const wanted = typeof expected === 'string' ? new RegExp(expected) : expected
-      // On a busy machine the leader can change at any time, so retry.
-      let response = { status: 0, body: '' }
-      await quorum.until(`${method} ${path} is answered`, async () => {
-        response = await server.ask(method, path, text)
-        return response.status === 200 || !/leader/.test(response.body)
-      })
+      const response = await server.ask(method, path, text)
       assert.match(`${response.status} ${response.body}`, wanted, path)
       return response.body
     }
@@ -87,7 +82,7 @@ for (const kinds of [
     test('has the same data on each server, whichever kind leads', async () => {
       quorum = await startQuorum(kinds)
       for (const kind of ['real', 'ours'] as const) {
-        const leader = await electLeader(quorum, kind)
+        const leader = await quorum.elect(kind)
         await untilWritable(quorum)
         await writeAll(quorum, `led-by-${leader.name}`)
         await sameEverywhere(quorum)

@@ -290,7 +290,6 @@ suite('RPCs to Consul and Proconsul servers', { skip, timeout: 400_000 }, () => 
 /** Connect is disabled, because a Proconsul leader would write records that 1.8 servers do not know. */
 const SETTINGS = {
   connect: { enabled: false },
-  performance: { raft_multiplier: 3 },
   raft_snapshot_threshold: 50,
   raft_snapshot_interval: '200ms',
   raft_trailing_logs: 5,
@@ -378,10 +377,7 @@ for (const [leaders, newcomer] of [
       await until('two have a leader', async () => (await first!.http('PUT', '/v1/kv/first', 'x')).status === 200)
       await writeQueriesAndTransactions(first!, 'early')
       for (let n = 0; n < WRITES; n++) {
-        // On a busy machine the leader can change at any time, so retry.
-        await until('a write succeeds', async () => {
-          return (await first!.http('PUT', `/v1/kv/many/${n}`, `value ${n}`)).status === 200
-        })
+        assert.equal((await first!.http('PUT', `/v1/kv/many/${n}`, `value ${n}`)).status, 200)
       }
       for (const agent of agents) {
         await until('each has compacted its log', async () => /compacting logs/i.test(agent.output()))

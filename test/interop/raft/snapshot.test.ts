@@ -189,18 +189,11 @@ for (const kinds of [
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-restore-'))
     const agents: AgentProcess[] = []
     const until = makeUntil(60_000, () => agents.map((a) => a.output()).join('\n'))
-    const settings = join(folder, 'settings.json')
-    writeFileSync(settings, JSON.stringify({ performance: { raft_multiplier: 2 } }))
     const ports = await Promise.all(kinds.map(() => freePorts()))
     try {
       for (const [n, kind] of kinds.entries()) {
         const args = ['-server', '-bind=127.0.0.1', `-node=s${n}`, `-data-dir=${join(folder, String(n))}`]
-        const join0 = [
-          `-retry-join=127.0.0.1:${ports[0]!.serfLan}`,
-          '-retry-interval=1s',
-          `-config-file=${settings}`,
-          '-bootstrap-expect=3',
-        ]
+        const join0 = [`-retry-join=127.0.0.1:${ports[0]!.serfLan}`, '-retry-interval=1s', '-bootstrap-expect=3']
         const options = { ports: ports[n]!, wait: false, ...(kind === 'theirs' && { command: consul! }) }
         agents.push(await startAgentProcess([...args, ...join0], options))
       }
@@ -211,16 +204,17 @@ for (const kinds of [
         async () => (await first!.http('GET', '/v1/operator/autopilot/health')).status === 200,
       )
       for (const [n, agent] of agents.entries()) {
-        // On a busy machine the leader can change at any time, so retry.
-        const put = (key: string, value: string) =>
-          until(`${key} is written`, async () => (await agent.http('PUT', key, value)).body.trim() === 'true')
-        const run = (command: 'save' | 'restore') =>
-          until(`the snapshot is there to ${command}`, async () => {
-            const args = ['snapshot', command, `-http-addr=127.0.0.1:${agent.ports.http}`, file]
-            const { code, stderr } = await runCommand(args)
-            if (code !== 0) assert.match(stderr, /leader/)
-            return code === 0
-          })
+        const put = async (key: string, value: string) =>
+          assert.equal((await agent.http('PUT', key, value)).body.trim(), 'true')
+        const run = async (command: 'save' | 'restore') => {
+          const { code, stderr } = await runCommand([
+            'snapshot',
+            command,
+            `-http-addr=127.0.0.1:${agent.ports.http}`,
+            file,
+          ])
+          assert.equal(code, 0, stderr)
+        }
         const file = join(folder, 'state.snap')
         await put('/v1/kv/kept', `by ${n}`)
         await run('save')

@@ -12,6 +12,7 @@ import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { SignJWT } from 'jose'
 import { makeTestCa, serverNames, writeAll } from '../../support/certificates.ts'
+import { SHORT_TIMEOUTS } from '../../support/elections.ts'
 import {
   type AgentProcess,
   CONSUL,
@@ -100,7 +101,7 @@ function defineTests(serverCommand: string, real: string, network: string): void
       log_level: 'debug',
       encrypt: KEY,
       connect: { enabled: true },
-      performance: { raft_multiplier: 1 },
+      ...SHORT_TIMEOUTS,
       acl: { enabled: true, default_policy: 'deny', tokens: { [management]: SECRET, agent: SECRET } },
       ca_file: files.ca,
       cert_file: files.cert,

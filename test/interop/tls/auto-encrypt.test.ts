@@ -12,7 +12,7 @@ import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
 import { makeTestCa, serverNames, type TestCa, writeAll } from '../../support/certificates.ts'
-import { electLeader } from '../../support/chaos.ts'
+import { SHORT_TIMEOUTS } from '../../support/elections.ts'
 import { type AgentProcess, CONSUL, freePorts, realConsul, startAgentProcess } from '../../support/process.ts'
 import { LAN_PORT, type Quorum, SERVER_PORT, startQuorum } from '../../support/quorum.ts'
 import { missingConsul, NO_CONSUL } from '../../support/real-consul.ts'
@@ -58,7 +58,7 @@ suite('a follower', { skip: NO_CONSUL, timeout: 300_000 }, () => {
 
   test('forwards signing to a leader of either kind, and the certificate also serves HTTPS', async () => {
     for (const kind of ['real', 'ours'] as const) {
-      const leader = await electLeader(quorum, kind)
+      const leader = await quorum.elect(kind)
       const follower = quorum.servers.find(
         (server) => server !== leader && (kind === 'ours' || server.kind === 'ours'),
       )!
@@ -155,7 +155,7 @@ function defineTests(serverCommand: string, clientCommand: string, network: stri
       encrypt: KEY,
       connect: { enabled: true },
       auto_encrypt: { allow_tls: true },
-      performance: { raft_multiplier: 1 },
+      ...SHORT_TIMEOUTS,
       acl: { enabled: true, default_policy: 'deny', tokens: { [management]: SECRET, agent: SECRET } },
       ca_file: files.ca,
       cert_file: files.cert,

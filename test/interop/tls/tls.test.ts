@@ -10,7 +10,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { makeTestCa, serverNames, type TestCa, writeAll } from '../../support/certificates.ts'
-import { electLeader } from '../../support/chaos.ts'
 import { type AgentProcess, CONSUL, realConsul, startAgentProcess } from '../../support/process.ts'
 import { LAN_PORT, type Quorum, RESPONSE_TIMEOUT_MS, startQuorum } from '../../support/quorum.ts'
 import { missingConsul } from '../../support/real-consul.ts'
@@ -64,7 +63,7 @@ for (const [at, [name, real]] of Object.entries(REAL).entries()) {
 
     test('replicates writes under a leader of either implementation', async () => {
       for (const kind of ['real', 'ours'] as const) {
-        await electLeader(quorum, kind)
+        await quorum.elect(kind)
         for (const server of quorum.servers) {
           const key = `/v1/kv/led-by-${kind}/${server.name}`
           await quorum.until(`${server.name} takes a write`, async () => {

@@ -104,8 +104,6 @@ export async function startDatacenter(
         leave_on_terminate: false,
         // Nor may it be declared failed, however long it takes to start: that makes its instances critical.
         gossip_lan: { probe_interval: '500ms', probe_timeout: '500ms', suspicion_mult: 400 },
-        // With shorter timeouts, a leader with followers loses its lease on a busy machine, and a write fails.
-        ...(count > 1 && { performance: { raft_multiplier: 5, leave_drain_time: '100ms', rpc_hold_timeout: '30s' } }),
         tls: {
           defaults: { ca_file: files.ca, cert_file: files.cert, key_file: files.key, verify_outgoing: true },
           internal_rpc: { verify_incoming: true, verify_server_hostname: true },

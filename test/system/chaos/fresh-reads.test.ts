@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { after, afterEach, before, suite, test } from 'node:test'
 import { transferLeadership, untilReplaced } from '../../support/chaos.ts'
+import { SHORT_TIMEOUTS } from '../../support/elections.ts'
 import { NO_PROC } from '../../support/peer-socket.ts'
 import { type Quorum, type QuorumServer, RESPONSE_TIMEOUT_MS, startQuorum } from '../../support/quorum.ts'
 import { untilWorkersServe, WITH_WORKERS, workerReads } from '../../support/quorum-workers.ts'
@@ -28,7 +29,7 @@ suite('a read that arrives after a write was acknowledged returns it', { timeout
   let version = 0
   const opened: RawConnection[] = []
   before(async () => {
-    const settings = { limits: { http_max_conns_per_client: 1000 } }
+    const settings = { ...SHORT_TIMEOUTS, limits: { http_max_conns_per_client: 1000 } }
     quorum = await startQuorum(['ours', 'ours', 'ours'], { serverConfig: WITH_WORKERS, settings })
     client = await quorum.startClient()
     await untilWorkersServe(quorum)

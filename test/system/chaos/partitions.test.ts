@@ -4,6 +4,7 @@
  */
 import { after, suite, test } from 'node:test'
 import { anyAcceptsWrite, anyLeader, type Load, pause, startLoad, untilWritable } from '../../support/chaos.ts'
+import { SHORT_TIMEOUTS } from '../../support/elections.ts'
 import { makeNamespaces, type Namespaces, namespacesUnavailable } from '../../support/namespaces.ts'
 import { type Quorum, startQuorum } from '../../support/quorum.ts'
 import { untilWorkersRead, WITH_WORKERS } from '../../support/quorum-workers.ts'
@@ -23,6 +24,7 @@ suite('three servers under network partitions', { timeout: 400_000, skip: namesp
     quorum = await startQuorum(['ours', 'ours', 'ours'], {
       network: namespaces.network,
       within: namespaces.within,
+      settings: SHORT_TIMEOUTS,
       serverConfig: WITH_WORKERS,
     })
     load = startLoad(quorum, 12)

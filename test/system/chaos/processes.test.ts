@@ -4,6 +4,7 @@
  */
 import { after, suite, test } from 'node:test'
 import { anyLeader, type Load, pause, startLoad, transferLeadership, untilWritable } from '../../support/chaos.ts'
+import { SHORT_TIMEOUTS } from '../../support/elections.ts'
 import { type Quorum, startQuorum } from '../../support/quorum.ts'
 import { untilWorkersRead, WITH_WORKERS } from '../../support/quorum-workers.ts'
 
@@ -18,7 +19,7 @@ suite('three servers that are killed and paused', { timeout: 400_000 }, () => {
   })
 
   test('lose no acknowledged write and stay linearizable', async (context) => {
-    quorum = await startQuorum(['ours', 'ours', 'ours'], { serverConfig: WITH_WORKERS })
+    quorum = await startQuorum(['ours', 'ours', 'ours'], { settings: SHORT_TIMEOUTS, serverConfig: WITH_WORKERS })
     await quorum.startClient()
     load = startLoad(quorum, 5)
     await untilWorkersRead(quorum)

@@ -5,6 +5,7 @@
  */
 import { after, suite, test } from 'node:test'
 import { anyLeader, pause, startLoad, untilWritable } from '../../support/chaos.ts'
+import { SHORT_TIMEOUTS } from '../../support/elections.ts'
 import { makeNamespaces, type Namespaces, namespacesUnavailable } from '../../support/namespaces.ts'
 import { type Kind, type Quorum, type QuorumServer, startQuorum } from '../../support/quorum.ts'
 import { WITH_WORKERS } from '../../support/quorum-workers.ts'
@@ -73,7 +74,7 @@ suite('servers under random faults', { timeout: ROUNDS * (STEPS * 10_000 + 120_0
       restartAll,
       ...(namespaces === undefined ? [] : [unplug, unplug, deafen]),
     ]
-    const settings = { autopilot: { cleanup_dead_servers: true } }
+    const settings = { ...SHORT_TIMEOUTS, autopilot: { cleanup_dead_servers: true } }
     quorum = await startQuorum(KINDS, {
       settings,
       serverConfig: WITH_WORKERS,

@@ -17,7 +17,7 @@ const FAILED = 4
 
 const SETTINGS = {
   // Elections can be slow on a busy machine, so hold RPCs long enough to outlast one.
-  performance: { raft_multiplier: 2, rpc_hold_timeout: '30s' },
+  performance: { rpc_hold_timeout: '30s' },
   retry_interval: '500ms',
   // Detects failures quickly, but tolerates a busy machine.
   gossip_lan: { probe_interval: '300ms', probe_timeout: '300ms', suspicion_mult: 4 },

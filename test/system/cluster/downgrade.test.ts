@@ -36,7 +36,6 @@ async function writeConfig(folder: string): Promise<string> {
       retry_interval: '500ms',
       encrypt: Buffer.alloc(32, 7).toString('base64'),
       acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT, agent: MANAGEMENT } },
-      performance: { raft_multiplier: 1 },
       autopilot: { cleanup_dead_servers: false, server_stabilization_time: '200ms', last_contact_threshold: '2s' },
     }),
   )

@@ -37,7 +37,6 @@ suite(`${CLIENTS} client agents and three servers`, { timeout: 300_000 }, () => 
             bind_addr: '127.0.0.1',
             data_dir: join(folder, `server-${at}`),
             ports: { http, server, serf_lan: serfLan, serf_wan: serfWan, dns: -1 },
-            performance: { raft_multiplier: 3 },
             retry_join: lan,
             retry_interval: '500ms',
             limits: { rpc_max_conns_per_client: 2 * CLIENTS + 100 },

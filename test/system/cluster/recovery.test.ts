@@ -19,7 +19,7 @@ async function threeServers(settings: Record<string, unknown> = {}) {
   const file = join(folder, 'settings.json')
   // Autopilot would remove a server whose restart is slow, and add it back as a nonvoter that cannot make a quorum.
   const autopilot = { cleanup_dead_servers: false }
-  writeFileSync(file, JSON.stringify({ performance: { raft_multiplier: 2 }, autopilot, ...settings }))
+  writeFileSync(file, JSON.stringify({ autopilot, ...settings }))
   const agents: (AgentProcess | undefined)[] = []
   const dataDir = (n: number) => join(folder, String(n))
   return {
@@ -153,7 +153,7 @@ function segmentWith(dataDir: string, text: string): string {
 }
 
 test('a server that lost its newest or its first segment recovers from the leader', { timeout: 300_000 }, async () => {
-  const cluster = await threeServers({ performance: { raft_multiplier: 1 } })
+  const cluster = await threeServers()
   const { agents, dataDir, start, until, kill } = cluster
   const put = (key: string, value = `value of ${key}`) =>
     until(`${key} is written`, async () => (await agents[0]!.http('PUT', `/v1/kv/${key}`, value)).status === 200)

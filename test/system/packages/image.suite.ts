@@ -58,7 +58,7 @@ export function image(packages: string): void {
     const spaces = makeNamespaces(3)
     try {
       const hosts = [1, 2, 3].map((n) => `${spaces.network}.${n}`)
-      const config = { server: true, bootstrap_expect: 3, retry_join: hosts, performance: { raft_multiplier: 1 } }
+      const config = { server: true, bootstrap_expect: 3, retry_join: hosts }
       const servers = hosts.map((host) => {
         const space = spaces.nameOf(host)
         // A secondary address, like a floating IP that moves between machines.
@@ -93,8 +93,7 @@ export function image(packages: string): void {
     ]
     const migrating = [...pod, '--env=PROCONSUL_MIGRATE_DATA=true']
     // As in the Helm chart, the command starts with `consul` and names the directory itself.
-    const fast = '-hcl=performance { raft_multiplier = 1 }'
-    const server = ['consul', 'agent', '-server', '-bind=127.0.0.1', '-data-dir=/consul/data', fast]
+    const server = ['consul', 'agent', '-server', '-bind=127.0.0.1', '-data-dir=/consul/data']
     const leading = async (options: string[]) => {
       const agent = start(options, ...server)
       await agent.printed(/New leader elected/)

@@ -11,7 +11,6 @@ const caFile = 'consul-agent-ca.pem'
 const common = {
   bind_addr: '127.0.0.1',
   encrypt: Buffer.alloc(32, 1).toString('base64'),
-  performance: { raft_multiplier: 1 },
 }
 const acl = { enabled: true, default_policy: 'deny' }
 const tls = { ca_file: caFile, verify_outgoing: true }

@@ -16,7 +16,7 @@ test('30 simulated agents have the right views after every scenario', { skip, ti
     size: { agents: 30, watched: 10 },
     shards: 2,
     scenarios: SCENARIOS,
-    raftMultiplier: 1,
+    raftMultiplier: 5,
     timeoutMs: 90_000,
     steadyMs: 100,
   })

@@ -113,10 +113,7 @@ suite('out of file descriptors', { skip, timeout: 240_000 }, () => {
 
 test('a durable server applies its first regular expression without a free descriptor', { skip }, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-descriptors-'))
-  const agent = await startAgentProcess([
-    ...['-server', '-bootstrap', '-bind=127.0.0.1', `-data-dir=${folder}`],
-    '-hcl=performance { raft_multiplier = 1 }',
-  ])
+  const agent = await startAgentProcess([...['-server', '-bootstrap', '-bind=127.0.0.1', `-data-dir=${folder}`]])
   const established = new Agent({ keepAlive: true, maxSockets: 1 })
   t.after(async () => {
     established.destroy()

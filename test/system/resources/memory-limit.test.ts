@@ -26,10 +26,7 @@ async function gauge(agent: AgentProcess, name: string): Promise<number> {
 }
 
 const TELEMETRY = '-hcl=telemetry { prometheus_retention_time = "1m", disable_hostname = true }'
-const SERVER = [
-  ...['-server', '-bootstrap', '-bind=127.0.0.1', '-node=s1'],
-  ...['-hcl=performance { raft_multiplier = 1 }', TELEMETRY],
-]
+const SERVER = [...['-server', '-bootstrap', '-bind=127.0.0.1', '-node=s1'], TELEMETRY]
 
 /** @returns the first response that is not 200 */
 async function fill(write: (n: number) => Promise<HttpResult>, limit: number): Promise<HttpResult> {
@@ -111,7 +108,7 @@ test('the log that is retained for followers is dropped before a write is refuse
         [
           ...['-server', '-bootstrap-expect=2', '-bind=127.0.0.1', `-node=s${n}`, `-data-dir=${folder}/${n}`],
           ...[`-retry-join=127.0.0.1:${ports[1 - n]!.serfLan}`, '-retry-interval=500ms', TELEMETRY],
-          '-hcl=performance { raft_multiplier = 3 } proconsul { memory_limit_mb = 200 }',
+          '-hcl=proconsul { memory_limit_mb = 200 }',
         ],
         { ports: agentPorts },
       ),

@@ -115,8 +115,7 @@ async function smallServers(t: TestContext, count: number, megabytes = 12) {
   async function start(n: number): Promise<AgentProcess> {
     const joins = count === 1 ? [] : ports.map(({ serfLan }) => `-retry-join=127.0.0.1:${serfLan}`)
     const args = ['-server', `-bootstrap-expect=${count}`, '-bind=127.0.0.1', `-node=s${n}`, '-retry-interval=1s']
-    const tuning =
-      '-hcl=performance { raft_multiplier = 2 } autopilot { last_contact_threshold = "10s", cleanup_dead_servers = false }'
+    const tuning = '-hcl=autopilot { last_contact_threshold = "10s", cleanup_dead_servers = false }'
     agents[n] = await startAgentProcess([...args, ...joins, tuning, `-data-dir=${join(disks[n]!, 'data')}`], {
       ports: ports[n]!,
       wait: count === 1,
