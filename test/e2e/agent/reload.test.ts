@@ -78,15 +78,16 @@ for (const [what, command] of [
     })
 
     // Consul may leave it to the next full sync, a minute or two later.
-    const skip = command !== CONSUL && 'only Proconsul always syncs immediately'
-    test('node meta reaches the catalog', { skip }, async () => {
-      write('m.json', '{"node_meta": {"k": "w"}}')
-      await agent.http('PUT', '/v1/agent/reload')
-      await until(
-        () => json(agent, '/v1/catalog/node/x'),
-        ({ Node }) => Node.Meta.k === 'w',
-      )
-    })
+    if (command === CONSUL) {
+      test('node meta reaches the catalog', async () => {
+        write('m.json', '{"node_meta": {"k": "w"}}')
+        await agent.http('PUT', '/v1/agent/reload')
+        await until(
+          () => json(agent, '/v1/catalog/node/x'),
+          ({ Node }) => Node.Meta.k === 'w',
+        )
+      })
+    }
 
     test('the leader writes new bootstrap config entries and keeps existing ones', async () => {
       const kind = 'service-defaults'

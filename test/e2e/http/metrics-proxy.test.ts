@@ -16,9 +16,9 @@ const MANAGEMENT = '5f0c6d5e-3f5b-4a39-8a53-6c2f2a1d7c11'
 const PROXY = '/v1/internal/ui/metrics-proxy'
 const real = process.env.REAL_CONSUL_1_16
 
-for (const command of [undefined, real]) {
+for (const command of real ? [undefined, real] : [undefined]) {
   const who = command === undefined ? 'Proconsul' : 'Consul'
-  if (command === undefined || real !== undefined) suite(`the metrics proxy of ${who}`, () => defineTests(command))
+  suite(`the metrics proxy of ${who}`, () => defineTests(command))
 }
 
 function defineTests(command: string | undefined): void {
