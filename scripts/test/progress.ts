@@ -1,5 +1,5 @@
-/** The runner's usual output: progress, and each failure as it is reported, with what its file has printed. */
-import { relative, resolve } from 'node:path'
+/** The runner's usual output: progress, and each failure with what its file has printed. A passing file prints nothing. */
+import { relative } from 'node:path'
 import type { TestEvent } from 'node:test/reporters'
 import { inspect } from 'node:util'
 import { ROOT } from './tiers.ts'
@@ -9,60 +9,53 @@ const STEPS = 20
 const FILES_PER_STEP_MIN = 5
 
 export class Progress {
-  readonly #files: ReadonlySet<string>
+  readonly #total: number
   readonly #filesPerStep: number
   readonly #print: (text: string) => void
   readonly #startedAt = performance.now()
   /** In the order of their start. */
   readonly #running = new Set<string>()
-  /** What each file has printed, and no failure has shown yet. */
-  readonly #outputs = new Map<string, string>()
-  #finished = 0
+  readonly #finished = new Set<string>()
 
-  /** @param files all files of the run, as absolute paths or from the root */
-  constructor(files: readonly string[], print: (text: string) => void) {
-    this.#files = new Set(files.map((file) => resolve(ROOT, file)))
-    this.#filesPerStep = Math.max(FILES_PER_STEP_MIN, Math.ceil(files.length / STEPS))
+  constructor(total: number, print: (text: string) => void) {
+    this.#total = total
+    this.#filesPerStep = Math.max(FILES_PER_STEP_MIN, Math.ceil(total / STEPS))
     this.#print = print
   }
 
-  /** Unlike results, which come in the order of the files, `test:dequeue` and `test:complete` come as they happen. */
-  record({ type, data }: TestEvent): void {
-    if (type === 'test:dequeue' && this.#isFile(data)) this.#running.add(pathOf(data))
-    else if (type === 'test:complete' && this.#isFile(data)) this.#finish(pathOf(data))
-    else if (type === 'test:stdout' || type === 'test:stderr') {
-      this.#outputs.set(pathOf(data), (this.#outputs.get(pathOf(data)) ?? '') + data.message)
-    } else if (type === 'test:diagnostic' && data.file !== undefined) {
-      this.#print(`${pathOf(data)}: ${data.message}`)
-    } else if (type === 'test:fail' && !data.todo) {
-      const error: Error & { failureType?: string } = data.details.error
-      if (error.failureType === 'subtestsFailed') return
-      const output = this.#outputs.get(pathOf(data)) ?? ''
-      this.#outputs.delete(pathOf(data))
-      const cause = error.cause ?? error
-      const details = `${output}${typeof cause === 'string' ? cause : inspect(cause)}`
-      this.#print(`\n✖ ${pathOf(data)}:${data.line}: ${data.name}\n${details.replace(/^/gm, '  ')}\n`)
-    }
+  start(file: string): void {
+    if (this.#finished.delete(file)) this.#print(`running ${file} again, alone: it timed out`)
+    this.#running.add(file)
+  }
+
+  finish(file: string): void {
+    this.#running.delete(file)
+    if (this.#finished.add(file).size % this.#filesPerStep === 0) this.report()
   }
 
   /** Prints how far the run is, and which file has been running longest. */
   report(): void {
     const seconds = Math.round((performance.now() - this.#startedAt) / 1000)
     const [oldest] = this.#running
-    this.#print(`${this.#finished} of ${this.#files.size} files, ${seconds} s${oldest ? `: running ${oldest}` : ''}`)
-  }
-
-  #finish(file: string): void {
-    this.#running.delete(file)
-    if (++this.#finished % this.#filesPerStep === 0) this.report()
-  }
-
-  /** `node:test` reports each file as a test that is named by its path. */
-  #isFile({ name, nesting }: { name: string; nesting: number }): boolean {
-    return nesting === 0 && this.#files.has(resolve(ROOT, name))
+    this.#print(`${this.#finished.size} of ${this.#total} files, ${seconds} s${oldest ? `: running ${oldest}` : ''}`)
   }
 }
 
-function pathOf({ file = '' }: { file?: string }): string {
-  return relative(ROOT, resolve(ROOT, file))
+/** @returns a text for each failure among the events, with the output of its file since the previous one */
+export function describeFailures(events: readonly TestEvent[]): string[] {
+  const texts: string[] = []
+  let output = ''
+  for (const { type, data } of events) {
+    if (type === 'test:stdout' || type === 'test:stderr') output += data.message
+    else if (type === 'test:diagnostic' && data.file !== undefined) output += `${data.message}\n`
+    else if (type === 'test:fail' && !data.todo) {
+      const error: Error & { failureType?: string } = data.details.error
+      if (error.failureType === 'subtestsFailed') continue
+      const cause = error.cause ?? error
+      const details = `${output}${typeof cause === 'string' ? cause : inspect(cause)}`.replace(/^/gm, '  ')
+      texts.push(`\n✖ ${relative(ROOT, data.file ?? data.name)}:${data.line}: ${data.name}\n${details}\n`)
+      output = ''
+    }
+  }
+  return texts
 }

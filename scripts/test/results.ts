@@ -15,6 +15,8 @@ export interface Results {
   failures: string[]
   /** A skipped suite counts once, because its tests are never declared. */
   skips: Skip[]
+  /** File, title and cause of each timeout after which a file ran again. The other fields count its second run. */
+  repeated: string[]
 }
 
 /**
@@ -23,9 +25,15 @@ export interface Results {
  */
 const CAUSE_CHARS = { head: 150, tail: 550 }
 
-export const noResults = (): Results => ({ passed: 0, failures: [], skips: [] })
+export const noResults = (): Results => ({ passed: 0, failures: [], skips: [], repeated: [] })
 
-export function record(results: Results, event: TestEvent): void {
+export function resultsOf(events: readonly TestEvent[]): Results {
+  const results = noResults()
+  for (const event of events) record(results, event)
+  return results
+}
+
+function record(results: Results, event: TestEvent): void {
   if (event.type !== 'test:pass' && event.type !== 'test:fail') return
   const { name, details, skip, todo } = event.data
   const file = relative(ROOT, event.data.file ?? name)
@@ -50,14 +58,16 @@ export function merge(all: readonly Results[]): Results {
     passed: all.reduce((sum, { passed }) => sum + passed, 0),
     failures: all.flatMap(({ failures }) => failures),
     skips: all.flatMap(({ skips }) => skips),
+    repeated: all.flatMap(({ repeated }) => repeated),
   }
 }
 
-/** @returns the skips by reason, the failures, and the totals as the last line */
-export function summary({ passed, failures, skips }: Results): string {
+/** @returns the skips by reason, the repeated files, the failures, and the totals as the last line */
+export function summary({ passed, failures, skips, repeated }: Results): string {
   const reasons = [...Map.groupBy(skips, ({ reason }) => reason)]
   return [
     ...reasons.map(([reason, { length }]) => `skipped ${length}: ${reason}`),
+    ...repeated.map((timeout) => `REPEATED ${timeout}`),
     ...failures.map((failure) => `FAILED ${failure}`),
     `${passed} passed, ${failures.length} failed${skips.length > 0 ? `, ${skips.length} skipped` : ''}`,
   ].join('\n')

@@ -1,36 +1,47 @@
 /**
- * The test runner behind `npm test`, the scripts of the other tiers and `npm run coverage`.
+ * The test runner behind `npm test`, the scripts of the other tiers and `npm run coverage`. It must start on Node.js 22.
  *
- *     node scripts/test/run.ts [--tier=NAME] [--name=REGEXP] [--concurrency=N] [--coverage] [--verbose]
+ *     node scripts/test/run.ts [--tier=NAME] [--gate] [--name=REGEXP] [--concurrency=N] [--coverage] [--verbose]
  *                              [TIER | FILE | FOLDER]...
  *
- * Arguments take the place of `--tier`. `--verbose` prints each test and its output, and is the default for a single
- * file. PROCONSUL_TEST_RESULTS names a file to write the results to, for verdict.ts. PROCONSUL_TEST_CACHE names
- * a folder in which several runs share their compile cache.
+ * Arguments take the place of `--tier`. `--gate` leaves out the files of full-only.ts. `--verbose` prints each test and
+ * its output, and is the default for a single file. PROCONSUL_TEST_RESULTS names a file to write the results to, for
+ * verdict.ts, and PROCONSUL_TEST_TIMES one to append each file's times to. PROCONSUL_TEST_CACHE names a folder in which
+ * several runs share their compile cache.
  */
-import { createWriteStream, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { appendFileSync, createWriteStream, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { dirname, join, relative, resolve, sep } from 'node:path'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { run } from 'node:test'
+import { type RunOptions, run } from 'node:test'
 import { lcov, spec, type TestEvent } from 'node:test/reporters'
 import { parseArgs } from 'node:util'
 import { fillCompileCache } from './compile-cache.ts'
-import { Progress } from './progress.ts'
-import { noResults, record, summary } from './results.ts'
-import { batches, isBackground, isTier, ROOT, select, tierOf } from './tiers.ts'
+import { isInGate } from './full-only.ts'
+import { describeFailures, Progress } from './progress.ts'
+import type { FileTime } from './record-time.ts'
+import { type Results, resultsOf, summary } from './results.ts'
+import { runFiles } from './run-files.ts'
+import { isBackground, isTier, ROOT, select } from './tiers.ts'
 
 const TEST_TIMEOUT_MS = 600_000
 const SLOWEST_SHOWN = 5
-const EXEC_ARGV = ['--conditions=proconsul-source']
-const LOWEST_PRIORITY = `--import=${import.meta.resolve('./lowest-priority.ts')}`
+/** Tests of agents mostly wait, so more files run than there are cores. */
+const FILES_PER_CORE = 2
+const CORES_MAX = 8
+const CONDITIONS = '--conditions=proconsul-source'
+const EXEC_ARGV = [CONDITIONS, `--import=${import.meta.resolve('./record-time.ts')}`]
+const IN_BACKGROUND: RunOptions = {
+  execArgv: [...EXEC_ARGV, `--import=${import.meta.resolve('./lowest-priority.ts')}`],
+  timeout: Number.POSITIVE_INFINITY,
+}
 /** Progress is also printed at this interval, so that a log shows which file hangs. */
 const PROGRESS_MS = 60_000
 /** With fewer files, filling the compile cache in advance costs more than it saves. */
 const PRECOMPILED_FILES_MIN = 20
 const LCOV = join(ROOT, '.cache/coverage/lcov.info')
-const COVERAGE = {
+const COVERAGE: RunOptions = {
   coverage: true,
   coverageIncludeGlobs: ['src/**'],
   coverageExcludeGlobs: ['**/*.{test,testing,suite}.ts', '**/{testdata,testing}/**'],
@@ -39,98 +50,118 @@ const COVERAGE = {
 const { values, positionals } = parseArgs({
   options: {
     tier: { type: 'string', default: 'default' },
+    gate: { type: 'boolean', default: false },
     name: { type: 'string' },
-    concurrency: { type: 'string' },
+    concurrency: { type: 'string', default: String(Math.min(availableParallelism(), CORES_MAX) * FILES_PER_CORE) },
     coverage: { type: 'boolean', default: false },
     verbose: { type: 'boolean', default: false },
   },
   allowPositionals: true,
 })
+const concurrency = Number(values.concurrency)
+if (!Number.isInteger(concurrency) || concurrency < 1) throw new Error('--concurrency must be a positive integer')
 const fromRoot = (path: string) => relative(ROOT, resolve(path)).replaceAll(sep, '/')
 const selectors = positionals.map((each) => (isTier(each) ? each : fromRoot(each)))
-const files = select(selectors.length > 0 ? selectors : [values.tier])
+const files = select(selectors.length > 0 ? selectors : [values.tier]).filter((file) => !values.gate || isInGate(file))
 
-const results = noResults()
-const durations: [file: string, ms: number][] = []
-const coverage: TestEvent[] = []
+const { PROCONSUL_TEST_RESULTS, PROCONSUL_TEST_TIMES } = process.env
 const home = mkdtempSync(join(tmpdir(), 'proconsul-home-'))
 process.once('exit', () => rmSync(home, { recursive: true, force: true }))
+const timesPath = join(home, 'times.jsonl')
+writeFileSync(timesPath, '')
+setEnvironment()
 
-const precompiles = files.length >= PRECOMPILED_FILES_MIN && !values.coverage
-await Promise.all([
-  precompiles && fillCompileCache(files, EXEC_ARGV, environment()),
-  values.verbose || files.length === 1 ? runVerbosely() : runWithProgress(),
-])
-if (values.coverage) {
+const results = await (values.coverage ? runWithCoverage() : files.length === 1 ? runOne() : runMany())
+reportTimes()
+console.log(summary(results))
+if (PROCONSUL_TEST_RESULTS) writeFileSync(PROCONSUL_TEST_RESULTS, JSON.stringify(results))
+process.exitCode = results.failures.length > 0 ? 1 : 0
+
+function start(options: RunOptions): Readable {
+  return run({ execArgv: EXEC_ARGV, timeout: TEST_TIMEOUT_MS, testNamePatterns: values.name, ...options })
+}
+
+async function printAll(events: Readable): Promise<void> {
+  for await (const text of events.compose(new spec())) process.stdout.write(text)
+}
+
+async function print(events: TestEvent[]): Promise<void> {
+  if (values.verbose) await printAll(Readable.from(events))
+  else for (const text of describeFailures(events)) console.log(text)
+}
+
+async function runOne(): Promise<Results> {
+  const events: TestEvent[] = []
+  await printAll(start({ files }).filter((event) => events.push(event) > 0))
+  return resultsOf(events)
+}
+
+async function runMany(): Promise<Results> {
+  const progress = new Progress(files.length, console.log)
+  setInterval(() => progress.report(), PROGRESS_MS).unref()
+  // Each run listens to events of the process.
+  process.setMaxListeners(0)
+  const background = files.filter((file) => concurrency > 1 && isBackground(file))
+  const [results] = await Promise.all([
+    runFiles({
+      files: files.filter((file) => !background.includes(file)),
+      background,
+      concurrency,
+      async runFile(file) {
+        progress.start(file)
+        const events = await start({ files: [file], ...(background.includes(file) && IN_BACKGROUND) }).toArray()
+        await print(events)
+        progress.finish(file)
+        return events
+      },
+    }),
+    files.length >= PRECOMPILED_FILES_MIN && fillCompileCache(files, [CONDITIONS], process.env),
+  ])
+  return results
+}
+
+/** Node.js merges the coverage only of the files of one run. */
+async function runWithCoverage(): Promise<Results> {
+  console.log(`running ${files.length} files with coverage`)
+  const events: TestEvent[] = await start({ files, concurrency, ...COVERAGE }).toArray()
+  const coverage = events.filter(({ type }) => type === 'test:coverage')
+  await print(events.filter((event) => !coverage.includes(event)))
+  await printAll(Readable.from(coverage))
   mkdirSync(dirname(LCOV), { recursive: true })
   await pipeline(Readable.from(coverage), lcov(), createWriteStream(LCOV))
   console.log(`coverage: ${relative(ROOT, LCOV)}`)
-}
-for (const [file, ms] of durations.sort(([, a], [, b]) => b - a).slice(0, SLOWEST_SHOWN)) {
-  console.log(`took ${(ms / 1000).toFixed(1)} s: ${file}`)
-}
-console.log(summary(results))
-if (process.env.PROCONSUL_TEST_RESULTS) writeFileSync(process.env.PROCONSUL_TEST_RESULTS, JSON.stringify(results))
-process.exitCode = results.failures.length > 0 ? 1 : 0
-
-async function runVerbosely(): Promise<void> {
-  for (const batch of batches(files)) await pipeline(runBatch(batch), new spec(), process.stdout, { end: false })
+  return resultsOf(events)
 }
 
-async function runWithProgress(): Promise<void> {
-  const progress = new Progress(files, console.log)
-  using _timer = setInterval(() => progress.report(), PROGRESS_MS)
-  const runInTurn = async (groups: string[][], inBackground: boolean) => {
-    for (const batch of groups) for await (const event of runBatch(batch, inBackground)) progress.record(event)
+function reportTimes(): void {
+  const lines = readFileSync(timesPath, 'utf8')
+  if (PROCONSUL_TEST_TIMES) appendFileSync(PROCONSUL_TEST_TIMES, lines)
+  const times = (lines.match(/.+/g) ?? []).map((line): FileTime => JSON.parse(line))
+  const seconds = (ms: number) => `${(ms / 1000).toFixed(1)} s`
+  for (const { file, wallMs, cpuMs } of times.sort((a, b) => b.wallMs - a.wallMs).slice(0, SLOWEST_SHOWN)) {
+    console.log(`took ${seconds(wallMs)}, and ${seconds(cpuMs)} of CPU time: ${file}`)
   }
-  const hasBackground = values.concurrency === undefined
-  const background = files.filter((file) => hasBackground && isBackground(file))
-  const foreground = files.filter((file) => !background.includes(file))
-  await Promise.all([runInTurn(batches(foreground), false), runInTurn(batches(background), true)])
-  // Prints the table of coverage, if there is one.
-  await pipeline(Readable.from(coverage), new spec(), process.stdout, { end: false })
+  if (times.length > 1)
+    console.log(`CPU time of all files: ${seconds(times.reduce((sum, { cpuMs }) => sum + cpuMs, 0))}`)
 }
 
-async function* runBatch(batch: string[], inBackground = false): AsyncGenerator<TestEvent> {
-  const events: AsyncIterable<TestEvent> = run({
-    files: batch,
-    cwd: ROOT,
-    env: environment(),
-    execArgv: inBackground ? [...EXEC_ARGV, LOWEST_PRIORITY] : EXEC_ARGV,
-    concurrency: Number(values.concurrency ?? defaultConcurrency(batch)),
-    timeout: inBackground ? Number.POSITIVE_INFINITY : TEST_TIMEOUT_MS,
-    testNamePatterns: values.name,
-    ...(values.coverage && COVERAGE),
-  })
-  for await (const event of events) {
-    record(results, event)
-    if (event.type === 'test:coverage') coverage.push(event)
-    if (event.type === 'test:summary' && event.data.file !== undefined) {
-      durations.push([relative(ROOT, event.data.file), event.data.duration_ms])
-    }
-    yield event
+/**
+ * Tests get a temporary home, and none of the user's settings for Consul or its neighbours. They inherit these from this
+ * process, since `run` of Node.js 22 has neither `env` nor `cwd`.
+ */
+function setEnvironment(): void {
+  process.chdir(ROOT)
+  for (const name of Object.keys(process.env)) {
+    if (/^(CONSUL_|VAULT_|NOMAD_|AWS_|XDG_\w+_HOME$|PROCONSUL_TEST_RESULTS$)/.test(name)) delete process.env[name]
   }
-}
-
-/** Tests of agents mostly wait, so more files run than there are cores. In the other tiers each starts more processes. */
-function defaultConcurrency(batch: string[]): number {
-  const perCore = batch.every((file) => ['default', 'long'].includes(tierOf(file))) ? 2 : 1.5
-  return Math.ceil(Math.min(availableParallelism(), 8) * perCore)
-}
-
-/** Tests get a temporary home, and none of the user's settings for Consul or its neighbours. */
-function environment(): NodeJS.ProcessEnv {
-  const inherited = Object.entries(process.env).filter(
-    ([name]) => !/^(CONSUL_|VAULT_|NOMAD_|AWS_|XDG_\w+_HOME$|PROCONSUL_TEST_RESULTS$)/.test(name),
-  )
-  return {
-    ...Object.fromEntries(inherited),
+  Object.assign(process.env, {
     HOME: home,
+    PROCONSUL_TEST_TIMES: timesPath,
     // A test that needs the instance metadata service names a mock of it (test/support/aws.ts).
     AWS_EC2_METADATA_DISABLED: 'true',
     npm_config_cache: join(home, 'npm'),
     npm_config_update_notifier: 'false',
     // Saves each process the type stripping and compilation of the sources. Cached code has coarser coverage.
     ...(!values.coverage && { NODE_COMPILE_CACHE: process.env.PROCONSUL_TEST_CACHE ?? join(home, 'compile-cache') }),
-  }
+  })
 }

@@ -5,11 +5,15 @@ import { existsSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync 
 import { tmpdir } from 'node:os'
 import { basename, dirname, join, relative } from 'node:path'
 import { after, run, suite, test } from 'node:test'
+import type { TestEvent } from 'node:test/reporters'
 import { ALLOWED_SKIPS, readAllowedSkips } from './allowed-skips.ts'
 import { fillCompileCache } from './compile-cache.ts'
+import { FULL_ONLY, isInGate } from './full-only.ts'
 import { LONG_FILES } from './long-files.ts'
-import { Progress } from './progress.ts'
-import { noResults, type Results, record } from './results.ts'
+import { describeFailures, Progress } from './progress.ts'
+import { REPEATS_MAX } from './repeats.ts'
+import { noResults, type Results, resultsOf, summary } from './results.ts'
+import { runFiles } from './run-files.ts'
 import { allTestFiles, batches, ROOT, SOURCE_FOLDERS, select, TIERS, type Tier } from './tiers.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'proconsul-runner-'))
@@ -21,6 +25,12 @@ const sources = new Map(
     readFileSync(join(ROOT, file), 'utf8'),
   ]),
 )
+
+function runNested(files: string[]) {
+  // With this variable, node:test refuses to run files from within a test.
+  delete process.env.NODE_TEST_CONTEXT
+  return run({ files, execArgv: [] }).toArray()
+}
 
 suite('tiers', () => {
   test('each test file is in exactly one', () => {
@@ -57,12 +67,20 @@ suite('tiers', () => {
     )
   })
 
+  test('what only the full run has exists, and is neither in the default tier nor a simulation', () => {
+    assert.deepEqual(select(FULL_ONLY).filter(isInGate), [])
+    assert.deepEqual(
+      select(['default', 'test/sim', 'src']).filter((file) => !isInGate(file)),
+      [],
+    )
+  })
+
   test('the soak test runs alone, after the rest', () => {
     assert.deepEqual(batches(select(['system'])).slice(1), [['test/system/soak/run.ts']])
   })
 })
 
-test('results and progress show each failure once, and results record the reason of each skip', async (t) => {
+test('results and progress show each failure once, and results record the reason of each skip', async () => {
   const files = Object.entries({
     'mixed.mjs': `import { before, suite, test } from 'node:test'
       suite('parent', () => {
@@ -80,19 +98,11 @@ test('results and progress show each failure once, and results record the reason
     writeFileSync(join(folder, name), text)
     return join(folder, name)
   })
-  // With this variable, node:test refuses to run files from within a test.
-  const context = process.env.NODE_TEST_CONTEXT
-  delete process.env.NODE_TEST_CONTEXT
-  t.after(() => {
-    if (context !== undefined) process.env.NODE_TEST_CONTEXT = context
-  })
-  const results = noResults()
-  const printed: string[] = []
-  const progress = new Progress(files, (text) => printed.push(text))
-  for await (const event of run({ files, execArgv: [] })) {
-    record(results, event)
-    progress.record(event)
-  }
+  const events = await runNested(files)
+  const results = resultsOf(events)
+  const printed = describeFailures(events)
+  const progress = new Progress(files.length, (text) => printed.push(text))
+  for (const file of files) progress.finish(file)
   progress.report()
   assert.equal(printed.length, 5, printed.join('\n'))
   assert.match(printed[0]!, /mixed\.mjs:4: fails\n {2}Error: two\n {3}lines\n +at /)
@@ -110,6 +120,58 @@ test('results and progress show each failure once, and results record the reason
     results.skips.map(({ file, reason }) => `${basename(file)}: ${reason}`),
     ['for a suite', 'at run time', 'no reason given', 'not yet'].map((reason) => `mixed.mjs: ${reason}`),
   )
+})
+
+suite('repeats', () => {
+  const EXPIRES = `() => { throw new Error('timed out waiting for: a leader') }`
+
+  async function eventsOf(body: string) {
+    const file = join(folder, 'case.mjs')
+    writeFileSync(file, `import assert from 'node:assert'; import { before, suite, test } from 'node:test'; ${body}`)
+    return runNested([file])
+  }
+
+  /** Each file has the first body in its first run, and the last body afterwards. */
+  async function runCase(bodies: string[], files = ['a.test.ts']) {
+    const outcomes: TestEvent[][] = []
+    for (const body of bodies) outcomes.push(await eventsOf(body))
+    const started: string[] = []
+    const runFile = async (file: string) => outcomes.at(started.push(file) > files.length ? -1 : 0)!
+    return { results: await runFiles({ files, background: [], concurrency: 2, runFile }), started }
+  }
+
+  test('a file that timed out runs again after all others, and the summary names it', async () => {
+    const timeouts = `test('waits', ${EXPIRES})
+      test('hangs', { timeout: 1 }, () => new Promise((done) => setTimeout(done, 50)))
+      suite('setup', () => { before(${EXPIRES}); test('never starts', () => {}) })`
+    const { results, started } = await runCase([timeouts, `test('passes', () => {})`], ['a', 'b'])
+    assert.deepEqual(started, ['a', 'b', 'a', 'b'])
+    assert.match(summary(results), /^REPEATED a: .*a leader\)\nREPEATED b: .*\n2 passed, 0 failed$/)
+  })
+
+  test('a second timeout fails the run', async () => {
+    const { results, started } = await runCase([`test('waits', ${EXPIRES})`])
+    assert.deepEqual([started.length, results.failures.length, results.repeated.length], [2, 1, 1])
+  })
+
+  const final: Record<string, [body: string, files?: string[]]> = {
+    'a failed assertion beside a timeout': [`test('b', () => assert.fail('timed out waiting'))`],
+    'an error whose log mentions a timeout': [`test('b', () => { throw new Error('exited:\\ntimed out waiting') })`],
+    'a timeout in a simulation': ['', ['test/sim/a.test.ts']],
+    'a timeout in many files': ['', Array.from({ length: REPEATS_MAX + 1 }, (_, n) => `${n}.test.ts`)],
+  }
+  for (const [what, [body, files = ['a.test.ts']]] of Object.entries(final)) {
+    test(`${what} is final`, async () => {
+      const { results, started } = await runCase([`test('a', ${EXPIRES}); ${body}`], files)
+      assert.deepEqual([started, results.repeated], [files, []])
+      assert.ok(results.failures.length > 0)
+    })
+  }
+
+  test("a passing file's output is not shown", async () => {
+    const events = await eventsOf(`test('a', (t) => { console.log('out'); t.diagnostic('figures') })`)
+    assert.deepEqual([resultsOf(events).passed, describeFailures(events)], [1, []])
+  })
 })
 
 test('the compile cache is filled without running a test, and spares its process the type stripper', async () => {
@@ -146,7 +208,8 @@ suite('the verdict of CI', () => {
     write('default', clean)
     write('long', clean)
     write('interop', clean)
-    if (system !== undefined) write('system', { ...clean, ...system })
+    if (system === undefined) writeFileSync(join(results, 'system.json'), '')
+    else write('system', { ...clean, ...system })
     const args = [join(import.meta.dirname, 'verdict.ts'), results, ...failedSteps]
     const { status, stdout } = spawnSync(process.execPath, args, { encoding: 'utf8' })
     return [status, stdout.trimEnd().split('\n').at(-1)]

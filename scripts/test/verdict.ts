@@ -1,32 +1,32 @@
 /**
- * The last step of `.ci/run`: sums up the tiers, and fails on any failure and on any skip that is not listed.
+ * The last step of `.ci/run`: sums up the runs, and fails on any failure and on any skip that is not listed.
  *
  *     node scripts/test/verdict.ts FOLDER [FAILED-STEP]...
  *
- * FOLDER holds TIER.json for each tier, as run.ts writes it.
+ * FOLDER holds a file for each run that was started: its results as run.ts writes them, or nothing if it did not finish.
  */
-import { existsSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ALLOWED_SKIPS, isAllowed, readAllowedSkips } from './allowed-skips.ts'
 import { merge, noResults, type Results, summary } from './results.ts'
-import { TIERS, type Tier } from './tiers.ts'
 
 const [folder, ...failedSteps] = process.argv.slice(2)
 
-function resultsOf(tier: Tier): Results {
-  const path = join(folder!, `${tier}.json`)
-  const results: Results = existsSync(path) ? JSON.parse(readFileSync(path, 'utf8')) : noResults()
-  if (results.passed === 0) results.failures.push(`the ${tier} tier did not finish, or passed no test`)
+function resultsOf(run: string): Results {
+  const text = readFileSync(join(folder!, run), 'utf8')
+  const results: Results = text === '' ? noResults() : JSON.parse(text)
+  if (results.passed === 0) results.failures.push(`${run} did not finish, or passed no test`)
   return results
 }
 
 const allowed = readAllowedSkips()
-const { passed, failures, skips } = merge(TIERS.map(resultsOf))
+const { passed, failures, skips, repeated } = merge(readdirSync(folder!).map(resultsOf))
 const unlisted = skips
   .filter((skip) => !isAllowed(skip, allowed))
   .map(({ file, reason }) => `${file}: skipped for "${reason}", which ${ALLOWED_SKIPS} does not list`)
 const total: Results = {
   passed,
+  repeated,
   failures: [...failures, ...new Set(unlisted), ...failedSteps],
   skips: skips.filter((skip) => isAllowed(skip, allowed)),
 }
