@@ -1,4 +1,5 @@
 /** Upgrades a `Conn` to TLS, as server or as client. */
+import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { Conn } from '../host.ts'
 import { makeConn, takeSocket } from '../net/stream.ts'
@@ -56,7 +57,9 @@ export function secureDialer(tlsOptions: TlsOptions, verify = true, onFailure?: 
       const report = (error: Error) => onFailure?.(error, conn.remote)
       try {
         const trust = verify ? trustStoreOf(tlsOptions.ca) : undefined
-        const { socket } = await connectTls(takeSocket(conn), { context, trust, name, ...alpn })
+        const plain = takeSocket(conn)
+        const { socket } = await connectTls(plain, { context, trust, name, ...alpn })
+        endWithoutAlert(socket, plain)
         if (!alpn?.oneWay) watchForRejection(socket, report)
         const secured = makeConn(socket)
         socket.prependListener('error', (error) => secured.destroy(alertOf(error) ?? error))
@@ -67,6 +70,15 @@ export function secureDialer(tlsOptions: TlsOptions, verify = true, onFailure?: 
       }
     },
   }
+}
+
+/**
+ * Half-closes with TCP's FIN alone, without close_notify. A Consul server that needs no more input leaves that alert
+ * unread, so its close resets the connection, and the part of the response that is still in transit is lost. The
+ * protocols on these connections detect truncation themselves.
+ */
+function endWithoutAlert(socket: TLSSocket, plain: Socket): void {
+  socket._final = (done) => void plain.end(done)
 }
 
 const SERVER_CLOSED =
