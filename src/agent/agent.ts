@@ -103,7 +103,7 @@ export async function startAgentOn(
     const stopAgent = (failure?: Error) => void stop(failure).catch(() => {})
     const tls = await openTls(config, makeHandshakeLog(host))
     const tokens = await openTokens(config.acl, disk, host.log)
-    const signer = disposables.adopt(makeCertSigner(), stopPart)
+    const signer = disposables.adopt(host.certSigner?.() ?? makeCertSigner(), stopPart)
     const expiry = watchExpiry(host, host.log, config.telemetry.certificate)
     disposables.defer(expiry.stop)
     expiry.watch(config.tls.internalRpc.options.cert)

@@ -13,10 +13,12 @@ import type { Random } from '../base/random.ts'
 import type { TransferLimits } from '../base/transfer-budget.ts'
 import type { Instant, Millis, WallMs } from '../base/units.ts'
 import type { Probe, ProbeCredentials, ProbeResult } from '../model/catalog/check-settings.ts'
+import type { GzipStreams } from '../wire/archive/gzip.ts'
 import type { Memory } from './process/memory.ts'
 import type { Stall } from './process/stalls.ts'
 import type { Disk, DiskEncryption, EventFile, EventFileOptions } from './storage.ts'
 import type { TlsServer } from './tls/options.ts'
+import type { CertSigner } from './x509/signer.ts'
 
 export type * from './storage.ts'
 
@@ -381,6 +383,10 @@ export interface Host {
    * limit or an abort, it is killed with its children. If absent, no such programs are run.
    */
   capture?(request: CaptureRequest): Promise<string>
+  /** Replaces the signer of x509/signer.ts, which uses the system's randomness, its thread pool and a child process. */
+  certSigner?(): CertSigner
+  /** Replaces the streams of node:zlib, which run on the thread pool, for snapshots. */
+  gzip?: GzipStreams
   hostname(): string
   /** Time since the machine booted. Absent if it is unknown. */
   uptimeMs?(): Millis

@@ -1,9 +1,12 @@
 /**
  * Virtual time: an event queue ordered by time, then by insertion. Pending promise callbacks are drained between
- * instants. Nothing in a simulation waits for real I/O, so their order also depends only on the seed.
+ * instants. Time stands still during real I/O (`outside`), so their order also depends only on the seed.
  */
 import { TimerQueue } from '../base/timer-queue.ts'
 import type { Instant, Millis } from '../base/units.ts'
+
+/** Node's HTTP/2 client continues in later ticks of the event loop. After this many it is idle, however many a real task adds. */
+const QUIET_TICKS = 8
 
 interface Event {
   /** Undefined once cancelled. */
@@ -20,6 +23,7 @@ export class World {
     throw error
   }
   private readonly timers = new TimerQueue<Event>()
+  private readonly realTasks: (() => Promise<void>)[] = []
 
   /** @returns a function that cancels the event */
   at(at: Instant, run: () => void): () => void {
@@ -34,6 +38,23 @@ export class World {
     return this.at(this.now + delayMs, run)
   }
 
+  /** Runs a task that takes real time, such as one on the thread pool. Its outcome is an event of this instant. */
+  outside<T>(task: () => Promise<T>): Promise<T> {
+    return new Promise((resolve) => {
+      this.realTasks.push(async () => {
+        const outcome = task()
+        await outcome.catch(() => {})
+        this.after(0, () => resolve(outcome))
+      })
+    })
+  }
+
+  private async runRealTasks(): Promise<void> {
+    for (let tick = 0; tick < QUIET_TICKS; tick++) await settled()
+    for (const task of this.realTasks.splice(0)) await task()
+    await settled()
+  }
+
   /**
    * Runs events until the given time, or until `done` returns true.
    * @returns whether `done` returned true
@@ -41,6 +62,7 @@ export class World {
   async run(until: Instant, done: () => boolean = () => false): Promise<boolean> {
     while (!this.halted) {
       await settled()
+      if (this.realTasks.length > 0) await this.runRealTasks()
       if (done()) return true
       const next = this.timers.next()
       if (next === undefined || next > until) break

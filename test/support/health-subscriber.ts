@@ -50,7 +50,7 @@ export async function subscribeHealth(
       () => 'error',
     ),
   )
-  const peer = openHttp2(await host.dial(to), Uint8Array.of(8))
+  const peer = openHttp2(host, await host.dial(to), Uint8Array.of(8))
   const request: SubscribeRequest = {
     Topic: SERVICE_HEALTH,
     Token: '',

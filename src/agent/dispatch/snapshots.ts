@@ -30,7 +30,7 @@ import { stateAge, statusOf } from './freshness.ts'
 import { releasing } from './releasing.ts'
 import { lastLostIndex } from './restore-index.ts'
 
-type SnapshotsHost = Pick<Host, 'now' | 'date' | 'soon' | 'wake' | 'log'>
+type SnapshotsHost = Pick<Host, 'now' | 'gzip' | 'date' | 'soon' | 'wake' | 'log'>
 
 interface Components {
   raft: RaftState
@@ -96,7 +96,7 @@ export class Snapshots {
       rows.release()
       throw error
     }
-    const archive = releasing(host, writeArchive({ meta, size, state: state(), now: host.date() }), () =>
+    const archive = releasing(host, writeArchive({ meta, size, state: state(), now: host.date() }, host.gzip), () =>
       rows.release(),
     )
     return { meta: { Index: meta.index, LastContact, KnownLeader: leader !== null }, archive }
@@ -161,13 +161,14 @@ export class Snapshots {
     let summary: StateSummary
     let contents: Awaited<ReturnType<typeof readArchive>>
     try {
-      contents = await readArchive(archive, (bytes) => {
+      const onState = (bytes: Uint8Array) => {
         reader.push(bytes)
         if (pipe.write(bytes)) return
         return new Promise<void>((done) => {
           drained = done
         })
-      })
+      }
+      contents = await readArchive(archive, onState, host.gzip)
       summary = reader.finish()
       pipe.end()
       stored = await storing

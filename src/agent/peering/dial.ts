@@ -28,12 +28,12 @@ export interface PeerDialOptions {
  * @throws Error with a message for the operator, such as `dial tcp 10.0.0.1:8503: connect: connection refused`
  */
 export async function dialPeer(
-  host: Pick<Host, 'dial' | 'now'>,
+  host: Pick<Host, 'dial' | 'now' | 'wake'>,
   peer: PeerIdentity,
   address: string,
   options: PeerDialOptions = {},
 ): Promise<Http2Peer> {
-  return openHttp2(await connectToPeer(host, peer, address, options))
+  return openHttp2(host, await connectToPeer(host, peer, address, options))
 }
 
 /** Like `dialPeer`, without the HTTP/2 session. Consul's port negotiates no ALPN protocol, so none is required. */

@@ -151,7 +151,7 @@ export class Dialer {
       for (const message of messages) events?.message(message)
     }
 
-    const call = openHttp2(conn).stream(STREAM_RESOURCES_PATH, HEADERS, {
+    const call = openHttp2(this.#deps.host, conn).stream(STREAM_RESOURCES_PATH, HEADERS, {
       data: onData,
       drain: () => events?.drain(),
       close: (trailers) => (isBroken ? undefined : onEnd(failureOf(address, trailers))),

@@ -30,7 +30,7 @@ export function withGrpcMethods(pool: Pool, host: Pick<Host, 'dial' | 'now' | 'w
     const conn = await dialServer(host, parseHostPort(address), 'consul/rpc-grpc').catch((cause: Error) => {
       throw new ConnectionLost(`rpc error getting client: ${cause.message}`, false, { cause })
     })
-    return openHttp2(conn)
+    return openHttp2(host, conn)
   })
   return {
     ...pool,

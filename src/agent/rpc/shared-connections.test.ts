@@ -26,7 +26,9 @@ test('calls share a connection, end separately, and close it with the last', asy
   await once(server.listen(0, '127.0.0.1'), 'listening')
   t.after(() => server.close())
   const { port } = server.address() as AddressInfo
-  const connect = sharedConnections(async () => openHttp2(await nodeHost(silentLog).dial({ host: '127.0.0.1', port })))
+  const connect = sharedConnections(async () =>
+    openHttp2(nodeHost(silentLog), await nodeHost(silentLog).dial({ host: '127.0.0.1', port })),
+  )
 
   const [first, second] = await Promise.all([connect('server'), connect('server')])
   const [canceled, kept] = [callOn(first, '/canceled'), callOn(second, '/kept')]

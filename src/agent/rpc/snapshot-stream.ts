@@ -194,7 +194,7 @@ export function serveSnapshot(
  * @param address `host:port`
  */
 export async function requestSnapshot(
-  host: Pick<Host, 'now' | 'wake'> & ServerDialer,
+  host: Pick<Host, 'now' | 'wake' | 'gzip'> & ServerDialer,
   address: string,
   { Op, ...request }: SnapshotRequest,
   archive: AsyncIterable<Uint8Array>,
@@ -223,7 +223,7 @@ export async function requestSnapshot(
     // It would otherwise leak, since a paused connection does not see the server's FIN.
     if (!closed) cancelUnread = host.wake(host.now() + IDLE_MS, () => conn.destroy())
     // A server that gives up closes the connection just as at the archive's end.
-    const saved = Op === 'save' ? verifyingGzip(after(first, chunks)) : after(first, chunks)
+    const saved = Op === 'save' ? verifyingGzip(after(first, chunks), host.gzip) : after(first, chunks)
     return { meta, archive: closing(conn, saved, () => cancelUnread?.()) }
   } catch (error) {
     conn.destroy()

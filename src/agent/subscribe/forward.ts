@@ -23,7 +23,7 @@ export interface Forwarding {
 }
 
 export function makeForwarding(
-  host: Pick<Host, 'dial' | 'now' | 'soon'>,
+  host: Pick<Host, 'dial' | 'now' | 'soon' | 'wake'>,
   router: Pick<Router, 'of' | 'failed'>,
 ): Forwarding {
   const peers = makePeers(host)

@@ -1,4 +1,6 @@
 /** Pool of gRPC connections to servers: one per server, opened on first use and shared by all calls. */
+
+import type { Host } from '../../host/host.ts'
 import { type Http2Peer, openHttp2 } from '../../host/http2/client.ts'
 import { PacedConn } from '../../host/net/paced-conn.ts'
 import { type EventLoop, schedulerOf } from '../../host/scheduler.ts'
@@ -15,13 +17,13 @@ export interface Peers {
   stop(): void
 }
 
-export function makePeers(host: ServerDialer & EventLoop): Peers {
+export function makePeers(host: ServerDialer & EventLoop & Pick<Host, 'wake'>): Peers {
   const peers = new Map<string, Promise<Http2Peer>>()
   let stopped = false
 
   async function open(address: string): Promise<Http2Peer> {
     const conn = await dialServer(host, parseHostPort(address), 'consul/rpc-grpc')
-    const peer = openHttp2(new PacedConn(conn, schedulerOf(host), RECEIVING))
+    const peer = openHttp2(host, new PacedConn(conn, schedulerOf(host), RECEIVING))
     if (stopped) peer.destroy()
     return peer
   }

@@ -1,7 +1,7 @@
 /** HTTP/2 client for gRPC calls over an established connection. */
 
 import type { ClientHttp2Session, ClientHttp2Stream } from 'node:http2'
-import type { Conn } from '../host.ts'
+import type { Conn, Host } from '../host.ts'
 import { duplexOf } from '../net/conn-duplex.ts'
 import { closeWithPeer } from './session.ts'
 
@@ -59,11 +59,12 @@ export interface StreamingHttp2Peer extends Http2Peer {
 }
 
 /** @param prefix sent before the HTTP/2 preface, to select the protocol on a multiplexed port */
-export function openHttp2(conn: Conn, prefix?: Uint8Array): StreamingHttp2Peer {
+export function openHttp2(host: Pick<Host, 'now' | 'wake'>, conn: Conn, prefix?: Uint8Array): StreamingHttp2Peer {
+  const after = (ms: number, run: () => void) => host.wake(host.now() + ms, run)
   const { duplex, handler } = duplexOf(conn)
   conn.open(handler)
   if (prefix !== undefined) conn.write(prefix)
-  closeWithPeer(duplex)
+  closeWithPeer(duplex, after)
   let handshakeDone = false
   let calls = 0
   const session: ClientHttp2Session = process.getBuiltinModule('node:http2').connect('http://server', {
@@ -77,17 +78,18 @@ export function openHttp2(conn: Conn, prefix?: Uint8Array): StreamingHttp2Peer {
   session.once('remoteSettings', () => {
     handshakeDone = true
   })
-  let pongTimer: NodeJS.Timeout | undefined
-  const pingTimer = setInterval(() => {
+  let cancelPong = () => {}
+  let cancelPing = after(PING_MS, function ping() {
+    cancelPing = after(PING_MS, ping)
     if (calls === 0 || session.destroyed) return
     // Destroy the connection if the ping is not acknowledged. Destroying only the session would wait for its GOAWAY to
     // be written.
-    pongTimer = setTimeout(() => conn.destroy(), PONG_MS)
-    session.ping(() => clearTimeout(pongTimer))
-  }, PING_MS)
+    cancelPong = after(PONG_MS, () => conn.destroy())
+    session.ping(() => cancelPong())
+  })
   session.once('close', () => {
-    clearInterval(pingTimer)
-    clearTimeout(pongTimer)
+    cancelPing()
+    cancelPong()
   })
 
   function request(path: string, headers: Record<string, string>, { head, data, close }: ResponseHandler) {

@@ -6,9 +6,11 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { makeTestCa, serverNames } from '../../../test/support/certificates.ts'
+import { silentLog } from '../../base/log.ts'
 import type { HttpHandler, HttpResponse } from '../host.ts'
 import { listenHttp } from '../http-server/http.ts'
 import { dialStream } from '../net/stream.ts'
+import { nodeHost } from '../node.ts'
 import { makeTlsServer } from '../tls/server.ts'
 import { openHttp2 } from './client.ts'
 
@@ -83,7 +85,7 @@ test('the gRPC client pings only while a call is open, and closes if no reply co
   t.after(() => server.close())
   const conn = await dialStream({ ...LOCAL, port: (server.address() as AddressInfo).port })
   t.mock.timers.enable({ apis: ['setInterval', 'setTimeout'] })
-  const peer = openHttp2(conn, new Uint8Array(0))
+  const peer = openHttp2(nodeHost(silentLog), conn, new Uint8Array(0))
   t.after(() => conn.destroy())
   const call = (path: string) => new Promise((close) => peer.call(path, {}, new Uint8Array(0), { data() {}, close }))
 

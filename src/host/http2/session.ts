@@ -12,11 +12,16 @@ export const CLIENT_OPTIONS = { maxSessionMemory: 1, settings: { enablePush: fal
  * Closes a session's socket once either side has ended. HTTP/2 has no half-close, but Node's sessions ignore a FIN on a
  * half-open socket, and after a GOAWAY they wait for the peer's FIN without a timeout.
  */
-export function closeWithPeer(socket: Duplex): void {
+export function closeWithPeer(socket: Duplex, after = afterRealTime): void {
   socket.once('end', () => socket.destroy())
   socket.once('finish', () => {
     if (socket.destroyed) return
-    const timer = setTimeout(() => socket.destroy(), LINGER_MS)
-    socket.once('close', () => clearTimeout(timer))
+    const cancel = after(LINGER_MS, () => socket.destroy())
+    socket.once('close', cancel)
   })
+}
+
+function afterRealTime(ms: Millis, run: () => void): () => void {
+  const timer = setTimeout(run, ms)
+  return () => clearTimeout(timer)
 }

@@ -177,7 +177,7 @@ export function signingKey(key: KeyObject): Promise<webcrypto.CryptoKey> {
   let found = imported.get(key)
   if (found === undefined) {
     const der = key.export({ type: 'pkcs8', format: 'der' })
-    found = webcrypto.subtle.importKey('pkcs8', der, algorithmOf(key), false, ['sign'])
+    found = webcrypto.subtle.importKey('pkcs8', der, algorithmOf(key), true, ['sign'])
     imported.set(key, found)
   }
   return found

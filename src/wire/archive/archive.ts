@@ -7,7 +7,7 @@ import { Buffer } from 'node:buffer'
 import { createHash, type Hash } from 'node:crypto'
 import type { WallMs } from '../../base/units.ts'
 import type { SnapshotMeta } from '../../core/raft/messages.ts'
-import { gunzipChunks, gzipChunks } from './gzip.ts'
+import { type GzipStreams, gunzipChunks, gzipChunks } from './gzip.ts'
 import { SnapshotError } from './snapshot.ts'
 import { decodeMeta, encodeMeta, snapshotId } from './snapshot-meta.ts'
 import { TAR_END, TarError, type TarPart, TarReader, tarHeader, tarPadding } from './tar.ts'
@@ -31,8 +31,8 @@ export interface ArchiveInput {
 }
 
 /** Generates the archive lazily. */
-export function writeArchive(input: ArchiveInput): AsyncGenerator<Uint8Array> {
-  return gzipChunks(writeTar(input))
+export function writeArchive(input: ArchiveInput, gzip?: GzipStreams): AsyncGenerator<Uint8Array> {
+  return gzipChunks(writeTar(input), gzip)
 }
 
 async function* writeTar({ meta, size, state, now }: ArchiveInput): AsyncGenerator<Uint8Array> {
@@ -70,10 +70,11 @@ export type ArchiveMeta = ReturnType<typeof decodeMeta>
 export async function readArchive(
   archive: AsyncIterable<Uint8Array>,
   onState: (bytes: Uint8Array) => void | Promise<void> = () => {},
+  gzip?: GzipStreams,
 ): Promise<ArchiveMeta> {
   const contents = new Contents()
   const tar = new TarReader()
-  for await (const chunk of gunzipChunks(archive, (reason) => new SnapshotError(reason))) {
+  for await (const chunk of gunzipChunks(archive, (reason) => new SnapshotError(reason), gzip)) {
     try {
       for (const part of tar.push(chunk)) {
         const state = contents.take(part)

@@ -2,7 +2,13 @@
  * Gzip helpers. Small bodies are compressed synchronously, and large ones on Node's thread pool so that they do not
  * block the event loop.
  */
+import type { Gunzip, Gzip } from 'node:zlib'
 import { zlib } from '../zlib.ts'
+
+export interface GzipStreams {
+  createGzip(): Gzip
+  createGunzip(options?: { chunkSize: number }): Gunzip
+}
 
 /** Size of the fixed gzip header. */
 const HEADER_BYTES = 10
@@ -24,8 +30,11 @@ export function gzip(body: string | Uint8Array): Uint8Array | Promise<Uint8Array
 }
 
 /** Compresses a stream on the thread pool, with backpressure. */
-export async function* gzipChunks(chunks: Iterable<string> | AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  const stream = zlib().createGzip()
+export async function* gzipChunks(
+  chunks: Iterable<string> | AsyncIterable<Uint8Array>,
+  streams: GzipStreams = zlib(),
+): AsyncGenerator<Uint8Array> {
+  const stream = streams.createGzip()
   let resume = (): void => {}
   stream.on('drain', () => resume()).on('close', () => resume())
   const feed = async (): Promise<void> => {
@@ -60,8 +69,11 @@ export function acceptsGzip(header: string | undefined): boolean {
 }
 
 /** Passes compressed chunks on unchanged, and throws if they turn out to be truncated or corrupt. */
-export async function* verifyingGzip(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  const plain = zlib().createGunzip({ chunkSize: VERIFIED_CHUNK_BYTES })
+export async function* verifyingGzip(
+  chunks: AsyncIterable<Uint8Array>,
+  streams: GzipStreams = zlib(),
+): AsyncGenerator<Uint8Array> {
+  const plain = streams.createGunzip({ chunkSize: VERIFIED_CHUNK_BYTES })
   let failure: Error | undefined
   let resume = (): void => {}
   const waitFor = async (start: () => void): Promise<void> => {
@@ -95,8 +107,9 @@ export async function* verifyingGzip(chunks: AsyncIterable<Uint8Array>): AsyncGe
 export async function* gunzipChunks(
   chunks: AsyncIterable<Uint8Array>,
   makeError: (reason: string) => Error,
+  streams: GzipStreams = zlib(),
 ): AsyncGenerator<Uint8Array> {
-  const plain = zlib().createGunzip()
+  const plain = streams.createGunzip()
   let resume = (): void => {}
   plain.on('drain', () => resume()).on('close', () => resume())
   let fed = 0

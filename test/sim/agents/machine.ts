@@ -2,7 +2,6 @@
  * A simulated machine that runs a whole agent, with gossip, RPC and gRPC on the wire. Only HTTP is not encoded: requests
  * go straight to the listener's handler.
  */
-import './runtime.ts'
 import { type Agent, startAgentOn } from '../../../src/agent/agent.ts'
 import { loadConfig } from '../../../src/agent/config/build.ts'
 import { type LogRecord, makeLog } from '../../../src/base/log.ts'
@@ -12,6 +11,8 @@ import { memoryDisk } from '../../../src/host/disk/memory.ts'
 import type { Address, Host, HttpHandler, HttpResponse, Listener, UdpPort } from '../../../src/host/host.ts'
 import { each, SimDisk } from '../../../src/sim/disk.ts'
 import { type IpNetwork, keyOf, type SimConn } from './network.ts'
+import { SYNCHRONOUS_GZIP, unwatched } from './runtime.ts'
+import { seededSigner } from './signer.ts'
 
 const EPOCH = Date.UTC(2026, 0, 1)
 
@@ -109,10 +110,18 @@ export class Machine {
       }),
     )
     const { status, headers: pairs, body: content }: HttpResponse = response ?? { status: 0, headers: [] }
+    const record = (chunk: Uint8Array) =>
+      this.#network.observe?.(`http ${this.name} ${method} ${url} ${status} ${pairs}`, chunk)
     async function* chunks(): AsyncGenerator<Uint8Array> {
       const source = chunksOf(content)
-      for (let next = await unlessExited(source.next()); next?.done === false; next = await unlessExited(source.next()))
+      for (
+        let next = await unlessExited(source.next());
+        next?.done === false;
+        next = await unlessExited(source.next())
+      ) {
+        record(next.value)
         yield next.value
+      }
     }
     const header = (name: string) => pairs.find((_, i) => i % 2 === 1 && pairs[i - 1]!.toLowerCase() === name)
     return { status, header, chunks: chunks() }
@@ -163,6 +172,8 @@ export class Machine {
       },
       probe: async () => ({ status: 'critical', output: 'probes are not simulated' }),
       run: async () => 255,
+      certSigner: () => seededSigner(this.#random, (task) => world.outside(() => unwatched(task))),
+      gzip: SYNCHRONOUS_GZIP,
       hostname: () => this.name,
       machineId: () => undefined,
       interfaces: () => [],

@@ -13,6 +13,8 @@ export class IpNetwork {
   readonly listeners = new Map<string, (conn: SimConn) => void>()
   readonly udpPorts = new Map<string, (bytes: Uint8Array, from: Address) => void>()
   readonly world: World
+  /** Sees everything that is sent. */
+  observe: ((route: string, content: Uint8Array | string) => void) | undefined
   /** Extra delays by "from>to"; infinite for a cut link. */
   readonly #delays = new Map<string, Millis>()
   readonly #seed: number
@@ -32,7 +34,7 @@ export class IpNetwork {
     this.#delays.clear()
   }
 
-  /** Depends on the time and not on the number of packets, which varies with the random keys in certificates. */
+  /** Depends on the time and not on the number of packets, so that one more packet does not change the rest of a run. */
   latency(from: string, to: string): Millis {
     const jitter = seededRandom(this.#seed + this.world.now + 7919 * Number(from.at(-1))).int(2)
     return 1 + jitter + (this.#delays.get(`${from}>${to}`) ?? 0)
@@ -45,6 +47,7 @@ export class IpNetwork {
 
   sendPacket(from: Address, to: Address, bytes: Uint8Array): void {
     const ms = this.latency(from.host, to.host)
+    this.observe?.(`udp ${keyOf(from)} ${keyOf(to)}`, bytes)
     const copy = Buffer.from(bytes)
     if (Number.isFinite(ms)) this.world.after(ms, () => this.udpPorts.get(keyOf(to))?.(copy, from))
   }
@@ -145,6 +148,7 @@ export class SimConn implements Conn {
   }
 
   #send(segment: Segment): void {
+    this.#network.observe?.(`tcp ${keyOf(this.local)} ${keyOf(this.remote)}`, segment)
     if (this.#outbound.push(segment) === 1) this.#network.world.after(0, () => this.#transmit())
   }
 

@@ -1,57 +1,41 @@
-/**
- * Makes what agents use besides their `Host` deterministic: Node's thread pool, lazy imports, and the global timers
- * of the HTTP/2 client. Import it before any agent code, which keeps references to the functions that are replaced here.
- */
-import crypto from 'node:crypto'
+/** Keeps real time and the history of this process out of a simulation of whole agents. */
+import { AsyncLocalStorage, createHook } from 'node:async_hooks'
 import { globSync, readFileSync } from 'node:fs'
-import { syncBuiltinESMExports } from 'node:module'
 import { Transform } from 'node:stream'
-import { promisify } from 'node:util'
-import zlib from 'node:zlib'
-import type { World } from '../../../src/sim/world.ts'
+import { type Gzip, gunzipSync, gzipSync } from 'node:zlib'
+import { CACHES } from '../../../src/base/cache-budget.ts'
+import type { GzipStreams } from '../../../src/wire/archive/gzip.ts'
 
-/** The most frequent length of its DER encoding. */
-const P256_SIGNATURE_BYTES = 71
-
-/** A stream that converts its whole input at the end, on this thread. */
-function converting(convert: (input: Buffer) => Buffer): Transform {
+/** A stream that converts its whole input at the end. */
+function converting(convert: (input: Buffer) => Buffer): Gzip {
   const chunks: Buffer[] = []
-  const stream = new Transform({
+  const transform = new Transform({
     transform(chunk: Buffer, _encoding, done) {
       chunks.push(Buffer.from(chunk))
+      stream.bytesWritten += chunk.length
       done()
     },
-    flush: (done) => done(null, convert(Buffer.concat(chunks))),
+    flush: (done) =>
+      done(
+        null,
+        unwatched(() => convert(Buffer.concat(chunks))),
+      ),
   })
-  return Object.defineProperty(stream, 'bytesWritten', { get: () => Buffer.concat(chunks).length })
+  const stream = Object.assign(transform, { bytesWritten: 0 })
+  return stream as Gzip
 }
 
-Object.defineProperties(zlib, {
-  createGzip: { value: () => converting((input) => zlib.gzipSync(input, { level: 0 })) },
-  createGunzip: { value: () => converting(zlib.gunzipSync) },
-})
-const generateKeyPair = async (type: 'ec', options: { namedCurve: string }) => crypto.generateKeyPairSync(type, options)
-Object.defineProperty(crypto, 'generateKeyPair', {
-  value: Object.assign(() => {}, { [promisify.custom]: generateKeyPair }),
-})
-// Keys stay random, but certificates get a fixed size, on which the timing of the disk depends.
-const { sign, randomBytes } = crypto
-Object.assign(crypto, {
-  sign(hash: string, content: Buffer, key: crypto.KeyObject): Buffer {
-    for (;;) {
-      const signature = sign(hash, content, key)
-      if (signature.length === P256_SIGNATURE_BYTES) return signature
-    }
-  },
-  randomBytes: (length: number) => randomBytes(length).fill(0x40, 0, 1),
-})
-syncBuiltinESMExports()
+/** Without the thread pool. */
+export const SYNCHRONOUS_GZIP: GzipStreams = {
+  createGzip: () => converting((input) => gzipSync(input, { level: 0 })),
+  createGunzip: () => converting(gunzipSync),
+}
 
 /** Folders and files with features that simulated agents do not use. */
 const UNUSED = /\b(discover|login|backup|workers|auto-config|wan-federation|migrate|ca|tls|testdata)\/|otlp|test/
 
-/** Loads the modules that agents import on demand. Reading one would take a varying amount of virtual time. */
-export async function preload(): Promise<void> {
+/** Loads the modules that agents import on demand, and empties the caches, whose hits save time slices. */
+export async function prepareProcess(): Promise<void> {
   const source = new URL('../../../src/', import.meta.url)
   for (const path of globSync(['agent/**/*.ts', 'serve/grpc/*.ts'], { cwd: source })) {
     if (UNUSED.test(path)) continue
@@ -59,33 +43,29 @@ export async function preload(): Promise<void> {
     for (const [, target] of readFileSync(file, 'utf8').matchAll(/\bimport\('(\..+?)'\)/g))
       if (!UNUSED.test(target!)) await import(new URL(target!, file).href)
   }
+  const { bytesMax } = CACHES
+  CACHES.resize(0)
+  CACHES.resize(bytesMax)
 }
 
-class VirtualTimer {
-  cancel = () => {}
+/** Timers, files, sockets, processes and the thread pool, by the types of their asynchronous resources. */
+const REAL_TIME = /^(Timeout|FS|FILE|TCP|UDP|PIPE|GET\w+INFO|QUERY|PROCESS|WORKER|ZLIB|KEYPAIRGEN|SIGNREQ|RANDOM)/
+const isWatched = new AsyncLocalStorage<boolean>()
 
-  unref(): this {
-    return this
+/** Reports each place at which the simulation bypasses its hosts with something that takes real time. */
+export async function watched<T>(simulation: () => Promise<T>, report: (error: Error) => void): Promise<T> {
+  const init = (_id: number, type: string) => {
+    if (REAL_TIME.test(type) && isWatched.getStore()) report(new Error(`${type} bypasses the simulated Host`))
+  }
+  const hook = createHook({ init, trackPromises: false }).enable()
+  try {
+    return await isWatched.run(true, simulation)
+  } finally {
+    hook.disable()
   }
 }
 
-/** Moves the global timers to virtual time. @returns a function that moves them back */
-export function useVirtualTimers(world: World): () => void {
-  const real = { setTimeout, setInterval, clearTimeout, clearInterval }
-  const start = (repeats: boolean) => (run: () => void, ms: number) => {
-    const timer = new VirtualTimer()
-    const arm = () => {
-      timer.cancel = world.after(ms, () => {
-        if (repeats) arm()
-        run()
-      })
-    }
-    arm()
-    return timer
-  }
-  const clear = (timer?: VirtualTimer | NodeJS.Timeout) =>
-    timer instanceof VirtualTimer ? timer.cancel() : real.clearTimeout(timer)
-  const virtual = { setTimeout: start(false), setInterval: start(true), clearTimeout: clear, clearInterval: clear }
-  Object.assign(globalThis, virtual)
-  return () => void Object.assign(globalThis, real)
+/** For work during which virtual time stands still. */
+export function unwatched<T>(work: () => T): T {
+  return isWatched.run(false, work)
 }

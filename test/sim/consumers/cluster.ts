@@ -1,4 +1,5 @@
 /** The agents of a run, all with default deny: three servers and a client agent, and a secondary datacenter's server. */
+import { crc32 } from 'node:zlib'
 import { textLine } from '../../../src/base/log-lines.ts'
 import { type Random, seededRandom } from '../../../src/base/random.ts'
 import type { Millis } from '../../../src/base/units.ts'
@@ -17,11 +18,16 @@ export interface Result {
   body: Buffer
 }
 
-export interface ClusterOptions {
+export interface Tracing {
+  /** Receives the writes, faults and observations, and the agents' logs. */
+  print?: ((line: string) => void) | undefined
+  /** Also prints the size and checksum of every packet, segment and HTTP response. */
+  withTraffic?: boolean
+}
+
+export interface ClusterOptions extends Tracing {
   /** Used for DNS. */
   defaultToken: string
-  /** Receives the agents' logs too. */
-  print: ((line: string) => void) | undefined
 }
 
 export class Cluster {
@@ -41,6 +47,9 @@ export class Cluster {
     this.random = seededRandom(seed)
     this.network = new IpNetwork(this.world, this.random.int(2 ** 31))
     this.#options = options
+    if (options.withTraffic)
+      this.network.observe = (route, content) =>
+        options.print?.(`${this.#time()} ${route} ${content.length} ${crc32(content)}`)
     this.usesDnsCache = seed % 2 === 0
     // With few entries between snapshots, servers restart and catch up from one.
     const snapshots = { raft_snapshot_threshold: 8, raft_snapshot_interval: '2s', raft_trailing_logs: 2 }

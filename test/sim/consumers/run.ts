@@ -1,7 +1,7 @@
 /** One run: rounds of writes under faults, after each of which all consumers must recover and follow single changes. */
 import type { Millis } from '../../../src/base/units.ts'
-import { preload, useVirtualTimers } from '../agents/runtime.ts'
-import { Cluster } from './cluster.ts'
+import { prepareProcess, watched } from '../agents/runtime.ts'
+import { Cluster, type Tracing } from './cluster.ts'
 import { Consumer } from './consumer.ts'
 import { injectFault } from './faults.ts'
 import { History, Token } from './history.ts'
@@ -25,11 +25,11 @@ export interface Outcome {
   updates: Map<string, number>
 }
 
-export async function simulate(seed: number, print?: (line: string) => void): Promise<Outcome> {
-  await preload()
+export async function simulate(seed: number, tracing: Tracing = {}): Promise<Outcome> {
+  await prepareProcess()
   const tokens = [0, 1, 2].map((number) => new Token(number))
   const defaultToken = tokens[seed % tokens.length]!
-  const cluster = new Cluster(seed, { defaultToken: defaultToken.secret, print })
+  const cluster = new Cluster(seed, { defaultToken: defaultToken.secret, ...tracing })
   const history = new History()
   const consumers = consumerSpecs(cluster, tokens, defaultToken).map((spec) => new Consumer(cluster, history, spec))
   const { world, violations, trace } = cluster
@@ -46,13 +46,14 @@ export async function simulate(seed: number, print?: (line: string) => void): Pr
     isOver = true
   }
   world.onError = crashed
-  const useRealTimers = useVirtualTimers(world)
-  try {
+  async function run(): Promise<void> {
     script().catch(crashed)
     if (!(await world.run(3_600_000, () => isOver || violations.length > 0))) cluster.fail('the run hangs')
+  }
+  try {
+    await watched(run, crashed)
   } finally {
     for (const machine of cluster.machines) machine.crash()
-    useRealTimers()
   }
   const updates = new Map<string, number>()
   for (const { spec, updates: count } of consumers) updates.set(spec.kind, (updates.get(spec.kind) ?? 0) + count)

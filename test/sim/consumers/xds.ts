@@ -25,7 +25,7 @@ export async function xdsStream(consumer: Consumer): Promise<void> {
   for (; ; await cluster.sleep(RETRY_MS)) {
     const conn = await cluster.network.dial(spec.at.ip, { host: spec.at.ip, port: 8502 }).catch(() => undefined)
     if (conn === undefined) continue
-    const peer = openHttp2(conn)
+    const peer = openHttp2({ now: () => cluster.world.now, wake: (at, run) => cluster.world.at(at, run) }, conn)
     const ended = Promise.withResolvers<Record<string, string> | undefined>()
     const unframe = makeUnframe(1 << 20)
     const send = (...fields: Uint8Array[]) => stream.write(frame(Buffer.concat(fields)))
