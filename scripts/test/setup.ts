@@ -72,6 +72,17 @@ const goCommand = (command: string, pins: string): Recipe => ({
   },
 })
 
+const node = (version: string): Recipe => ({
+  tool: 'npm',
+  contents: [`${PLATFORMS.find(isInstalled)?.node}@${version}`],
+  install(folder, contents) {
+    execute('npm', ['pack', '--silent', ...contents], { cwd: folder })
+    const [archive] = readdirSync(folder)
+    execute('tar', ['-xzf', archive!, '--strip-components=1', 'package/bin/node'], { cwd: folder })
+    rmSync(join(folder, archive!))
+  },
+})
+
 const RECIPES: Record<Program, Recipe> = {
   // Debian 11 is the last release that has it: 1.8.7.
   consul: debian(['consul'], 'bullseye'),
@@ -162,16 +173,10 @@ const RECIPES: Record<Program, Recipe> = {
     },
   },
   // The oldest version in `engines`.
-  'node-oldest': {
-    tool: 'npm',
-    contents: [`${PLATFORMS.find(isInstalled)?.node}@20.19.0`],
-    install(folder, contents) {
-      execute('npm', ['pack', '--silent', ...contents], { cwd: folder })
-      const [archive] = readdirSync(folder)
-      execute('tar', ['-xzf', archive!, '--strip-components=1', 'package/bin/node'], { cwd: folder })
-      rmSync(join(folder, archive!))
-    },
-  },
+  'node-oldest': node('20.19.0'),
+  // The oldest version on which a checkout runs.
+  'node-fallback': node('22.18.0'),
+  actionlint: conda(['actionlint=1.7']),
   // What npm downloads to build the package from a git URL.
   'npm-cache': {
     tool: 'npm',

@@ -28,6 +28,8 @@ export type Program =
   | 'image'
   | 'node-windows'
   | 'node-oldest'
+  | 'node-fallback'
+  | 'actionlint'
   | 'npm-cache'
   | 'package-linters'
   | 'cni'
