@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { aCheck, anEntry, aRegistration, aService, makeCluster } from '../../../../test/support/cluster.ts'
+import { NO_DEFINITION } from '../../../model/catalog/health.ts'
 import { NO_TXN_OP, TXN_OPS_MAX, type TxnKVVerb, type TxnOp } from '../../../model/txn.ts'
+import { allowAll } from '../../acl/authorizer.ts'
 import { denied } from '../../acl/denied.ts'
 import { refused } from '../errors.ts'
+import { txnMethods } from './txn.ts'
 
 test('get-or-empty can be combined with writes only if every server supports it', () => {
   const { call, env } = makeCluster()
@@ -81,4 +84,19 @@ test('fields that an operation overrides do not reach the log', () => {
   const command = propose('Txn.Apply', { Ops: [{ ...NO_TXN_OP, Service, Check }] }, authorizer)
   const [logged] = command?.type === 'Txn' ? command.body.Ops! : []
   assert.deepEqual([logged?.Service?.Service.ID, logged?.Check], ['web', null])
+})
+
+test('writing a lease restarts its TTL, and reading it does not', () => {
+  const { store, env } = makeCluster()
+  const restarted: string[] = []
+  env.registering = (checks) => {
+    for (const { CheckID } of checks) restarted.push(CheckID)
+  }
+  const Ops = (['get', 'set', 'cas'] as const).map((Verb) => {
+    const Check = aCheck({ Node: 'n', CheckID: Verb, Definition: { ...NO_DEFINITION, TTL: 1e9 } })
+    return { ...NO_TXN_OP, Check: { Verb, Check } }
+  })
+  const proposal = store.read((txn) => txnMethods['Txn.Apply'].propose(txn, { Ops }, allowAll, env))
+  if ('onProposed' in proposal) proposal.onProposed?.(new Promise(() => {}))
+  assert.deepEqual(restarted, ['set', 'cas'])
 })

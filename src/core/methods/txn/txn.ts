@@ -66,7 +66,7 @@ export const txnMethods = {
       limitRepetition(txn, ops, env)
       if (ops.some(({ KV }) => KV?.Verb === 'get-or-empty'))
         requireUpgradedServers(env, 'writes combined with get-or-empty')
-      const proposal = txnProposal(txn, args, ops, env)
+      const proposal = renewingLeases(txnProposal(txn, args, ops, env), ops, env)
       const reads = ops.filter(isRead)
       if (reads.length < 2) return proposal
       return { ...proposal, check: (current) => measureReads(current, reads, authorizer) }
@@ -223,11 +223,27 @@ function vetKey({ Verb, DirEnt: { Key }, ExpireAfter }: TxnKVOp, authorizer: Aut
   if (Verb === 'lock' && env.lockDelayed(Key)) throw refused(`failed to lock key ${quoteGo(Key)} due to lock delay`)
 }
 
+const isSet = (verb: string) => verb === 'set' || verb === 'cas'
+
+type Proposal = ReturnType<typeof txnProposal>
+
+/** Writing a lease restarts its TTL, as a registration does, even if the row stays the same. */
+function renewingLeases(proposal: Proposal, ops: readonly TxnOp[], env: Env): Proposal {
+  const leases = ops.flatMap(({ Check: op }) => (op && isSet(op.Verb) && op.Check.Definition.TTL > 0 ? op.Check : []))
+  if (leases.length === 0) return proposal
+  return {
+    ...proposal,
+    onProposed(outcome) {
+      proposal.onProposed?.(outcome)
+      env.registering?.(leases)
+    },
+  }
+}
+
 function limitRepetition(txn: ReadTxn, ops: readonly TxnOp[], env: Env): void {
   if (ops.every(({ Service, Check }) => Service === null && Check === null)) return
   const growth = new NodeGrowth(txn, env.limits)
   const counters = [new TagCopies(txn, 'Transaction'), growth]
-  const isSet = (verb: string) => verb === 'set' || verb === 'cas'
   for (const { Service, Check } of ops) {
     if (Check !== null && isSet(Check.Verb)) limitCheck(txn, Check.Check)
     for (const counter of counters) {

@@ -1,6 +1,7 @@
 /**
  * Decodes the nodes, services and checks of transactions. Consul decodes them into the types of its Go API client
- * (`api.*`) and then copies only some of their fields (agent/txn_endpoint.go).
+ * (`api.*`) and then copies only some of their fields (agent/txn_endpoint.go). Here all are kept, so that a row can be
+ * read and written back.
  */
 
 import {
@@ -12,14 +13,27 @@ import {
   NO_DEFINITION,
 } from '../../../model/catalog/health.ts'
 import { type Node, node } from '../../../model/catalog/node.ts'
-import { NO_CONNECT, NO_SERVICE, type NodeService, nodeService, weights } from '../../../model/catalog/service.ts'
+import {
+  NO_CONNECT,
+  NO_SERVICE,
+  type NodeService,
+  nodeService,
+  serviceConnect,
+  weights,
+} from '../../../model/catalog/service.ts'
 import { omit } from '../../../model/field-tables.ts'
 import { nanos, plainStruct, zeroOf } from '../../../model/fields.ts'
-import { type Decode, text, textOf } from '../../../wire/json/decode.ts'
+import { type Decode, text, textOf, uint } from '../../../wire/json/decode.ts'
 import { decoderOf } from '../../../wire/json/decode-fields.ts'
 import { proxy } from './proxy-bodies.ts'
 
 export const txnNode: Decode<Node> = decoderOf(node, { type: 'api.Node' })
+
+/** Only an agent expands a sidecar definition. */
+const connect = decoderOf(plainStruct(serviceConnect.name, omit(serviceConnect.fields, 'SidecarService')), {
+  type: 'api.AgentServiceConnect',
+  ignoreUnknown: true,
+})
 
 export const txnService: Decode<NodeService> = decoderOf(nodeService, {
   type: 'api.AgentService',
@@ -27,19 +41,24 @@ export const txnService: Decode<NodeService> = decoderOf(nodeService, {
     Kind: textOf('api.ServiceKind'),
     Weights: decoderOf(weights, { type: 'api.AgentWeights' }),
     Proxy: proxy,
-    Connect: () => NO_CONNECT,
+    Connect: (value, at) => ({ ...NO_CONNECT, ...connect(value, at) }),
   },
   ignored: { ContentHash: text, Namespace: text },
 })
 
 const apiDefinition = decoderOf(
   plainStruct(healthCheckDefinition.name, {
-    ...omit(healthCheckDefinition.fields, 'OutputMaxSize', 'ScriptArgs', 'TTL'),
+    ...healthCheckDefinition.fields,
     IntervalDuration: nanos,
     TimeoutDuration: nanos,
     DeregisterCriticalServiceAfterDuration: nanos,
   }),
-  { type: 'api.HealthCheckDefinition', customUnmarshaler: true, ignoreUnknown: true },
+  {
+    type: 'api.HealthCheckDefinition',
+    customUnmarshaler: true,
+    ignoreUnknown: true,
+    overrides: { OutputMaxSize: uint },
+  },
 )
 
 const definition: Decode<HealthCheckDefinition> = (value, at) => {
@@ -67,9 +86,9 @@ export function nodeOf(decoded: Node | undefined, datacenter: string): Node {
 }
 
 export function serviceOf(decoded: NodeService = NO_SERVICE): NodeService {
-  return { ...decoded, TaggedAddresses: null, Weights: decoded.Weights ?? zeroOf(weights), CreateIndex: 0 }
+  return { ...decoded, Weights: decoded.Weights ?? zeroOf(weights), CreateIndex: 0 }
 }
 
 export function checkOf(decoded: HealthCheck = NO_CHECK): HealthCheck {
-  return { ...decoded, Type: '', CreateIndex: 0 }
+  return { ...decoded, CreateIndex: 0 }
 }
