@@ -10,14 +10,17 @@ import { ConsulError, isAclError, isShuttingDown } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { type Watch, watchQuery } from '../live/watch.ts'
 
+const FETCH_TIMEOUT_MS = 2_000
+
 export interface Central {
   follow(id: string, request: CentralConfigRequest): void
   unfollow(id: string): void
   /**
    * Fetches the configuration once.
-   * @throws ConsulError naming the service if the RPC fails
+   * @returns undefined if the servers do not deliver it in time
+   * @throws ConsulError naming the service if the token is denied
    */
-  fetch(id: string, request: CentralConfigRequest): Promise<CentralDefaults>
+  fetch(id: string, request: CentralConfigRequest): Promise<CentralDefaults | undefined>
   /** Starts the queries; none run before this. */
   start(): void
   /** Retries failed queries immediately. */
@@ -71,12 +74,19 @@ export function followCentral(deps: {
       watches.delete(id)
     },
     async fetch(id, request) {
+      const timeout = new AbortController()
+      const { signal } = timeout
+      const timedOut = new Promise<undefined>((resolve) => signal.addEventListener('abort', () => resolve(undefined)))
+      const cancel = host.wake(host.now() + FETCH_TIMEOUT_MS, () => timeout.abort())
       try {
-        return await caller.call('ConfigEntry.ResolveServiceConfig', { ...request, AllowStale: true })
+        const reply = caller.call('ConfigEntry.ResolveServiceConfig', { ...request, AllowStale: true }, { signal })
+        return await Promise.race([reply, timedOut])
       } catch (error) {
+        if (!(error instanceof ConsulError && isAclError(error.code))) return undefined
         const what = `could not retrieve initial service_defaults config for service "${id}"`
-        const code = error instanceof ConsulError ? error.code : 'refused'
-        throw new ConsulError(code, `${what}: ${messageOf(error)}`, { cause: error })
+        throw new ConsulError(error.code, `${what}: ${error.message}`, { cause: error })
+      } finally {
+        cancel()
       }
     },
     start() {

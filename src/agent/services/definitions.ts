@@ -11,7 +11,12 @@ import { withDefaultPort } from '../../model/catalog/service-ports.ts'
 import { ConsulError, refused } from '../../model/errors.ts'
 import { sidecarId } from '../../model/mesh/sidecar.ts'
 import type { ServiceRegistration } from '../../serve/backend.ts'
-import { ownRegistration, sidecarRegistration, standaloneRegistration } from '../../serve/http/decode/definitions.ts'
+import {
+  ownRegistration,
+  serviceIdError,
+  sidecarRegistration,
+  standaloneRegistration,
+} from '../../serve/http/decode/definitions.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
 type DefinitionsConfig = Pick<
@@ -79,7 +84,7 @@ function validateChecks(what: string, checks: readonly Check[]): void {
 function serviceError({ service, checks }: ServiceRegistration, scriptsEnabled: boolean): string | undefined {
   if (service.Service === '') return 'Service name missing'
   const script = !scriptsEnabled && checks.some(({ run }) => isScript(run))
-  return taggedAddressError(service) ?? (script ? NO_SCRIPTS : undefined)
+  return serviceIdError(service) ?? taggedAddressError(service) ?? (script ? NO_SCRIPTS : undefined)
 }
 
 function standaloneCheckError({ run }: Check, scriptsEnabled: boolean): string | undefined {

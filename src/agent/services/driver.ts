@@ -7,11 +7,12 @@ import { type Driven, drive } from '../../host/drive.ts'
 import { guardedCore } from '../../host/guards.ts'
 import type { Disk, Host } from '../../host/host.ts'
 import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
-import { ConsulError, isAclError, kindFromText, kindOf, refused } from '../../model/errors.ts'
+import { ConsulError, type ErrorCode, isAclError, kindFromText, kindOf, refused } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { Self } from '../../serve/backend.ts'
 import { accessorOf, type ResolveToken } from '../acl/resolved-token.ts'
 import type { Watch } from '../live/watch.ts'
+import { ConnectionLost } from '../rpc/pool.ts'
 import { watchAlias } from './alias.ts'
 import { followCentral } from './central.ts'
 import { localFiles } from './files.ts'
@@ -43,6 +44,7 @@ export class LocalDriver {
   readonly #watchers = new Set<() => void>()
   #nextTicket = 1
   #notified = true
+  #stopped = false
 
   constructor(core: Local, deps: LocalDriverDeps) {
     const { host, disk, dispatch, stopping } = deps
@@ -96,6 +98,7 @@ export class LocalDriver {
   stop(): void {
     this.driven.sendNow({ kind: 'stop' })
     this.driven.stop()
+    this.#stopped = true
     this.central.stop()
     for (const attempt of [...this.#probes.keys()]) this.#abandonProbe(attempt)
     for (const watch of this.#aliasWatches.values()) watch.stop()
@@ -128,6 +131,8 @@ export class LocalDriver {
         return
       case 'done':
         return void this.#finishWhenWritten(effect.ticket)
+      case 'answer':
+        return void this.#answer(effect)
       case 'refused':
         return this.#settle(effect.ticket, refused(effect.message, kindFromText(effect.message)))
       case 'log':
@@ -143,7 +148,7 @@ export class LocalDriver {
     dispatch.call(method, args).then(
       (reply) => this.#sendAndNotify({ kind: 'reply', id, reply }),
       async (error: unknown) => {
-        const code = error instanceof ConsulError ? error.code : 'refused'
+        const code = codeOf(error)
         if (isAclError(code)) host.metrics.counter(`acl.blocked.${operationName(method, args)}`).add(1)
         const accessor = code === 'permission-denied' ? await accessorOf(resolveToken, args.Token ?? '') : ''
         this.driven.send({ kind: 'failed', id, code, errorKind: kindOf(error), message: messageOf(error), accessor })
@@ -180,7 +185,13 @@ export class LocalDriver {
       return this.#settle(ticket, new ConsulError('refused', messageOf(error), { cause: error }))
     }
     this.driven.send({ kind: 'written', ticket, ok: true })
-    this.#settle(ticket)
+    if (this.#stopped) this.#settle(ticket)
+  }
+
+  async #answer({ ticket, refusal }: LocalEffect & { kind: 'answer' }): Promise<void> {
+    if (refusal === undefined) return this.#settle(ticket)
+    await this.files.written()
+    this.#settle(ticket, new ConsulError(refusal.code, refusal.message))
   }
 
   #settle(ticket: number, error?: Error): void {
@@ -205,6 +216,12 @@ export class LocalDriver {
       for (const run of [...this.#watchers]) guarded(run, this.#onException)()
     })
   }
+}
+
+/** A lost connection has the code `refused` too, but is no verdict of the servers. */
+function codeOf(error: unknown): ErrorCode {
+  if (!(error instanceof ConsulError)) return 'refused'
+  return error.code === 'refused' && error.cause instanceof ConnectionLost ? 'unavailable' : error.code
 }
 
 /** The operation's name in Consul's `acl.blocked.*` metrics. */

@@ -44,7 +44,7 @@ export interface RunningLocal {
   >
   /**
    * Applies the services, checks and node metadata of a reloaded configuration.
-   * @throws Error if they are invalid, in which case nothing changes
+   * @throws Error if they are invalid or the servers refuse them, in which case nothing changes
    */
   reload(config: ReloadableConfig): Promise<void>
   /** Starts anti-entropy sync with the catalog. */
@@ -97,8 +97,8 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   async function withDefaults(registration: LocalServiceRegistration): Promise<LocalServiceRegistration> {
     const { service, token } = registration
     if (!config.centralConfig || !isCentral(service)) return registration
-    // A watch keeps them current, and an application must be able to restart while the servers are down.
-    if (core.hasDefaultsFor(service)) return registration
+    // A watch keeps them current, and an application must be able to start while the servers are down.
+    if (core.hasDefaultsFor(service) || core.isOutage(host.now())) return registration
     const request = centralConfigRequest(service, token, config.datacenter)
     return { ...registration, defaults: await central.fetch(service.ID || service.Service, request) }
   }

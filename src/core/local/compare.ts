@@ -4,15 +4,16 @@ import { NO_CHECK_SETTINGS } from '../../model/catalog/check-settings.ts'
 import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
 import type { Checks } from './checks.ts'
 import type { LocalContext } from './messages.ts'
-import { sameCheck, sameData, sameService, virtualAddressesOf } from './same.ts'
+import { runsDifferently, sameCheck, sameData, sameService, virtualAddressesOf } from './same.ts'
 import type { CheckEntry, LocalState } from './state.ts'
 
 const CONSUL_SERVICE = 'consul'
 
 export function compareServices(state: LocalState, found: NodeService[]): void {
   const remote = new Map(found.map((service) => [service.ID, service]))
-  for (const id of state.services.keys()) if (!remote.has(id)) state.dirtyServices.add(id)
+  for (const id of state.services.keys()) if (!remote.has(id)) state.dirty.services.add(id)
   for (const [id, theirs] of remote) {
+    state.serviceListed(theirs)
     const entry = state.services.get(id)
     if (entry === undefined) {
       if (id === CONSUL_SERVICE) continue
@@ -20,16 +21,19 @@ export function compareServices(state: LocalState, found: NodeService[]): void {
       continue
     }
     if (entry.deleted || entry.service === null) {
-      state.dirtyServices.add(id)
+      state.dirty.services.add(id)
       continue
     }
-    if (theirs.Service !== entry.service.Service) state.reassignedServices.add(id)
-    if (entry.service.EnableTagOverride) entry.service = { ...entry.service, Tags: theirs.Tags }
+    if (entry.service.EnableTagOverride && !state.retagged.has(id)) {
+      entry.service = { ...entry.service, Tags: theirs.Tags }
+      state.copyToChecks(entry.service)
+    }
     if (!sameService(entry.service, theirs)) {
-      state.dirtyServices.add(id)
+      state.dirty.services.add(id)
       continue
     }
-    state.dirtyServices.delete(id)
+    state.dirty.services.delete(id)
+    state.retagged.delete(id)
     const addresses = virtualAddressesOf(theirs)
     if (!sameData(entry.virtualAddresses, addresses)) entry.virtualAddresses = addresses
   }
@@ -47,8 +51,9 @@ export function recoverExposedPorts(state: LocalState, found: readonly HealthChe
 
 export function compareChecks({ log }: LocalContext, state: LocalState, checks: Checks, found: HealthCheck[]): void {
   const remote = new Map(found.map((check) => [check.CheckID, check]))
-  for (const id of state.checks.keys()) if (!remote.has(id)) state.dirtyChecks.add(id)
+  for (const id of state.checks.keys()) if (!remote.has(id)) state.dirty.checks.add(id)
   for (const [id, theirs] of remote) {
+    state.listed.setCheck(theirs)
     const entry = state.checks.get(id)
     if (entry === undefined) {
       if (id === SERF_HEALTH) {
@@ -57,12 +62,11 @@ export function compareChecks({ log }: LocalContext, state: LocalState, checks: 
       continue
     }
     if (entry.deleted || entry.check === null) {
-      state.dirtyChecks.add(id)
+      state.dirty.checks.add(id)
       continue
     }
-    if (theirs.ServiceID !== entry.check.ServiceID) state.reassignedChecks.add(id)
-    if (sameCheck(entry.check, theirs, !checks.isDeferred(id))) state.dirtyChecks.delete(id)
-    else state.dirtyChecks.add(id)
+    if (!sameCheck(entry.check, theirs, !checks.isDeferred(id))) state.dirty.checks.add(id)
+    else if (!runsDifferently(entry.check, theirs)) state.dirty.checks.delete(id)
   }
 }
 

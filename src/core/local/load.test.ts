@@ -23,11 +23,11 @@ function registration(one: NodeService, ...checks: ReturnType<typeof check>[]): 
 function setUp() {
   const local = new Local({ ...PLAIN, random: seededRandom(1) })
   let ticket = 0
-  const ask = (input: object): LocalEffect[] => {
-    ticket += 1
-    local.step(0, { ...input, ticket } as never)
+  const step = (input: object): LocalEffect[] => {
+    local.step(0, input as never)
     return local.take().filter(({ kind }) => kind !== 'log')
   }
+  const ask = (input: object) => step({ ...input, ticket: ++ticket })
   const load = (definitions: Partial<LocalDefinitions>) =>
     ask({
       kind: 'load',
@@ -36,7 +36,7 @@ function setUp() {
   return {
     ask,
     load,
-    step: local.step,
+    step,
     services: () => local.services().map(({ service: one }) => `${one.ID}:${one.Port}`),
     checks: () => local.checks().map(({ check: one }) => `${one.CheckID}=${one.Status}`),
     owners: () => local.checks().map(({ check: one }) => `${one.CheckID} of ${one.ServiceID}`),
@@ -177,8 +177,8 @@ suite('configured definitions', () => {
     const local = setUp()
     local.load({ services: [registration(service('a', { Port: 1 }))] })
     const files = { services: [{ Service: service('a', { Port: 2 }), Token: '' }], checks: [], states: [], configs: [] }
-    const effects = local.ask({ kind: 'restore', files, date: 0 })
-    assert.deepEqual(effects, [{ kind: 'forget', folder: 'services', id: 'a', ticket: 2 }])
+    const effects = local.step({ kind: 'restore', files, date: 0 })
+    assert.deepEqual(effects, [{ kind: 'forget', folder: 'services', id: 'a' }])
     assert.deepEqual(local.services(), ['a:1'])
   })
 

@@ -306,10 +306,7 @@ suite('local: registering', () => {
       if (next.method === 'Catalog.Register') sent.push(`${describeEffect(next)} by ${next.args.Token}`)
       bench.respond(next)
     }
-    assert.deepEqual(sent, [
-      'call Catalog.Register service web by t1',
-      'call Catalog.Register service web, check c critical by t2',
-    ])
+    assert.deepEqual(sent, ['call Catalog.Register service web by t1', 'call Catalog.Register check c critical by t2'])
   })
 
   test('nothing is persisted without a data directory', () => {

@@ -158,6 +158,8 @@ export function describeEffect(effect: LocalEffect): string {
       return `${effect.kind} ${effect.folder} ${effect.id}`
     case 'done':
       return `done ${effect.ticket}`
+    case 'answer':
+      return `answer ${effect.ticket} ${effect.refusal?.code ?? 'ok'}`
     case 'refused':
       return `refused ${effect.ticket}: ${effect.message}`
     case 'log':

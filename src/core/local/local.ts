@@ -11,6 +11,8 @@ import type { Instant } from '../../base/units.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import type { ExposedCheck } from '../../model/catalog/check-settings.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
+import { maintenanceCheck } from '../../model/catalog/registration-defaults.ts'
+import { Answers } from './answers.ts'
 import { hasDefaultsFor } from './carry-over.ts'
 import { Checks, earliest } from './checks.ts'
 import { exposedChecksOf, updateExposedChecks } from './exposed.ts'
@@ -19,12 +21,13 @@ import type {
   LocalDefinitions,
   LocalEffect,
   LocalInput,
+  LocalRequest,
   LocalServiceRegistration,
   LocalSettings,
 } from './messages.ts'
 import { Registry, type Rejection } from './registry.ts'
 import { restoreFiles } from './restore.ts'
-import { LocalState, type ServiceEntry } from './state.ts'
+import { type Ids, LocalState, noIds, type ServiceEntry } from './state.ts'
 import { Sync } from './sync.ts'
 import { UndoLog } from './undo.ts'
 
@@ -64,6 +67,8 @@ export interface LocalService {
   configured?: true
 }
 
+type NodeSettings = Pick<LocalDefinitions, 'meta' | 'discardCheckOutput'>
+
 export class Local implements Core<LocalInput, LocalEffect> {
   readonly #effects: LocalEffect[] = []
   /** Ticket of the request being handled. */
@@ -74,6 +79,10 @@ export class Local implements Core<LocalInput, LocalEffect> {
   readonly #sync: Sync
   readonly #undo = new UndoLog()
   readonly #registry: Registry
+  readonly #answers: Answers
+  #now: Instant = 0
+  /** The settings before the last reload, in case it is undone. */
+  #beforeLoad: ({ ticket: number } & NodeSettings) | undefined
   #restored = false
 
   constructor({ random, ...settings }: LocalOptions) {
@@ -86,14 +95,19 @@ export class Local implements Core<LocalInput, LocalEffect> {
         this.#effects.push({ kind: 'log', part: part ?? '', level, message, fields }),
     }
     this.#checks = new Checks(this.#context, this.#state, random)
-    this.#sync = new Sync(this.#context, this.#state, this.#checks, random)
+    this.#answers = new Answers(this.#context, this.#undo, (ticket) => this.#rollBack(ticket))
+    this.#sync = new Sync(
+      { ...this.#context, state: this.#state, checks: this.#checks, answers: this.#answers },
+      random,
+    )
     this.#registry = new Registry(this.#context, this.#state, this.#checks, this.#undo)
   }
 
   step(now: Instant, input: LocalInput | Tick): void {
-    this.#ticket = 'ticket' in input && input.kind !== 'written' ? input.ticket : undefined
-    this.#handle(now, input)
+    this.#now = now
     this.#ticket = undefined
+    if ('ticket' in input && input.kind !== 'written') this.#request(now, input)
+    else this.#handle(now, input)
     // At startup, ports are assigned only once those of the persisted checks are known.
     if (this.#restored || input.kind !== 'load') updateExposedChecks(this.#context, this.#state, this.#checks)
     for (const reaped of this.#checks.tick(now)) {
@@ -101,9 +115,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
       this.#context.log('info', 'Check for service has been critical for too long; deregistered service', reaped)
     }
     this.#sync.tick(now)
-    if (!this.#state.touched) return
-    this.#state.touched = false
-    this.#sync.changed(now)
+    this.#answers.tick(now)
   }
 
   take(): LocalEffect[] {
@@ -111,7 +123,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
   }
 
   wakeAt(): Instant | null {
-    return earliest(this.#checks.wakeAt(), this.#sync.wakeAt())
+    return earliest(this.#checks.wakeAt(), this.#sync.wakeAt(), this.#answers.wakeAt())
   }
 
   /** In the order of registration. */
@@ -150,32 +162,67 @@ export class Local implements Core<LocalInput, LocalEffect> {
     return this.#context.settings.meta
   }
 
+  /** Whether the servers have stopped responding to anti-entropy. */
+  isOutage(now: Instant): boolean {
+    return this.#answers.isOutage(now)
+  }
+
   /** Number of TTL checks. */
   ttls(): number {
     return this.#checks.ttls()
   }
 
-  #handle(now: Instant, input: LocalInput | Tick): void {
+  #request(now: Instant, request: LocalRequest): void {
+    const { ticket } = request
+    const changed = noIds()
+    const { meta } = this.#context.settings
+    this.#ticket = ticket
+    const message = this.#state.collect(changed, () => this.#apply(now, request))
+    this.#ticket = undefined
+    if (message !== undefined) {
+      this.#rollBack(ticket)
+      this.#effects.push({ kind: 'refused', ticket, message })
+      return
+    }
+    this.#state.collect(changed, () => this.#checks.aliases.tick(now))
+    const hasChanged = changed.services.size + changed.checks.size > 0 || meta !== this.#context.settings.meta
+    addSubject(changed, request)
+    // A request that repeats one in progress promises the same.
+    const waits = hasChanged || (this.#sync.isSending(changed) && !this.#answers.isOutage(now))
+    this.#answers.add(now, ticket, changed, waits && this.#sync.isRunning)
+    this.#effects.push({ kind: 'done', ticket })
+  }
+
+  #apply(now: Instant, request: LocalRequest): Rejection {
     const registry = this.#registry
-    switch (input.kind) {
+    const { ticket } = request
+    switch (request.kind) {
       case 'register-service': {
         const add = (registration: LocalServiceRegistration) => registry.addService(now, registration)
-        return this.#register(now, input.ticket, () => add(input.registration) ?? (input.sidecar && add(input.sidecar)))
+        return this.#register(ticket, () => add(request.registration) ?? (request.sidecar && add(request.sidecar)))
       }
       case 'deregister-service':
-        return this.#respond(input.ticket, registry.removeService(input.id))
+        return registry.removeService(request.id)
       case 'register-check':
-        return this.#register(now, input.ticket, () => registry.addCheck(now, input.registration))
+        return this.#register(ticket, () => registry.addCheck(now, request.registration))
       case 'deregister-check':
-        return this.#respond(input.ticket, registry.removeCheck(input.id))
+        return registry.removeCheck(request.id)
       case 'load':
-        return this.#respond(input.ticket, this.#load(now, input.definitions))
+        return this.#undo.record(ticket, () => this.#load(now, ticket, request.definitions))
       case 'maintain':
-        return this.#register(now, input.ticket, () => registry.maintain(now, input))
+        return this.#register(ticket, () => registry.maintain(now, request))
       case 'update-check':
-        return this.#respond(input.ticket, registry.report(now, input.id, input.status, input.output, input.date))
+        return registry.report(now, request.id, request.status, request.output, request.date)
+      default:
+        return unreachable(request)
+    }
+  }
+
+  #handle(now: Instant, input: Exclude<LocalInput, LocalRequest> | Tick): void {
+    const registry = this.#registry
+    switch (input.kind) {
       case 'written':
-        return registry.revert(now, this.#undo.settle(input.ticket, input.ok))
+        return this.#answers.written(input.ticket, input.ok)
       case 'restore':
         this.#restored = true
         this.#state.shortRestart = !input.outage
@@ -192,9 +239,8 @@ export class Local implements Core<LocalInput, LocalEffect> {
       case 'cluster-size':
         return this.#sync.clusterSize(input.nodes)
       case 'reply':
-        return this.#sync.reply(now, input.id, input.reply)
       case 'failed':
-        return this.#sync.failed(now, input)
+        return this.#sync.onResult(now, input)
       case 'probed':
         return this.#checks.probes.probed(now, input.attempt, input.result)
       case 'alias-answer':
@@ -212,38 +258,56 @@ export class Local implements Core<LocalInput, LocalEffect> {
     }
   }
 
-  /**
-   * Runs a registration request, recording its changes so that they can be undone if it is rejected or its files cannot
-   * be stored.
-   */
-  #register(now: Instant, ticket: number, run: () => Rejection): void {
+  /** Runs a registration, recording its changes so that they can be undone until it is answered. */
+  #register(ticket: number, run: () => Rejection): Rejection {
     const rejection = this.#undo.record(ticket, run)
-    if (rejection !== undefined) this.#registry.revert(now, this.#undo.settle(ticket, false))
     updateExposedChecks(this.#context, this.#state, this.#checks)
-    this.#respond(ticket, rejection)
+    return rejection
   }
 
-  #load(now: Instant, definitions: LocalDefinitions): Rejection {
+  /** @returns the entries that it changed, and the services that got a check back */
+  #rollBack(ticket: number): Ids {
+    const changed = noIds()
+    const revert = () => this.#registry.revert(this.#now, this.#undo.settle(ticket, false))
+    this.#state.collect(changed, () => this.#undo.record('untracked', revert))
+    for (const id of changed.checks) {
+      const owner = this.#state.check(id)?.check.ServiceID
+      if (owner) changed.services.add(owner)
+    }
+    if (this.#beforeLoad?.ticket === ticket) this.#configure(this.#beforeLoad)
+    return changed
+  }
+
+  #load(now: Instant, ticket: number, definitions: LocalDefinitions): Rejection {
     const rejection = this.#registry.load(now, definitions)
     if (rejection !== undefined) return rejection
-    const { settings } = this.#context
-    settings.discardCheckOutput = definitions.discardCheckOutput
-    const meta = withBuiltinMeta(definitions.meta, settings.version)
-    if (JSON.stringify(meta) === JSON.stringify(settings.meta)) return undefined
-    settings.meta = meta
-    this.#state.nodeDirty = true
-    this.#state.touched = true
+    const { meta, discardCheckOutput } = this.#context.settings
+    this.#beforeLoad = { ticket, meta, discardCheckOutput }
+    this.#configure(definitions)
     return undefined
   }
 
-  #respond(ticket: number, message: Rejection): void {
-    this.#effects.push(message === undefined ? { kind: 'done', ticket } : { kind: 'refused', ticket, message })
+  #configure(wanted: NodeSettings): void {
+    const { settings } = this.#context
+    settings.discardCheckOutput = wanted.discardCheckOutput
+    const meta = withBuiltinMeta(wanted.meta, settings.version)
+    if (JSON.stringify(meta) === JSON.stringify(settings.meta)) return
+    settings.meta = meta
+    this.#state.nodeDirty = true
+    this.#state.touched = true
   }
 
   #changeFile(effect: LocalEffect & { kind: 'persist' | 'forget' }): void {
     if (!this.#context.settings.durable) return
     this.#effects.push(this.#ticket === undefined ? effect : { ...effect, ticket: this.#ticket })
   }
+}
+
+/** Adds the entry that a request is about, if it may leave that unchanged. */
+function addSubject({ services, checks }: Ids, request: LocalRequest): void {
+  if (request.kind === 'deregister-service') services.add(request.id)
+  else if (request.kind === 'maintain') checks.add(maintenanceCheck(request.service, '').CheckID)
+  else if ('id' in request) checks.add(request.id)
 }
 
 /** Cached, because callers detect changes by identity. */

@@ -85,8 +85,14 @@ export interface PersistedFiles {
   configs: unknown[]
 }
 
-/** A request, which gets one `done` or `refused` effect with the same ticket. */
-type LocalRequest = { ticket: number } & (
+/** Why the servers did not accept a request's changes. */
+export interface Refusal {
+  code: ErrorCode
+  message: string
+}
+
+/** A request, which gets a `refused` effect with the same ticket, or `done` and later `answer`. */
+export type LocalRequest = { ticket: number } & (
   | { kind: 'register-service'; registration: LocalServiceRegistration; sidecar?: LocalServiceRegistration | undefined }
   | { kind: 'deregister-service'; id: string }
   | { kind: 'register-check'; registration: LocalCheckRegistration }
@@ -180,11 +186,10 @@ export type LocalEffect =
    */
   | { kind: 'follow-defaults'; id: string; request: CentralConfigRequest }
   | { kind: 'unfollow-defaults'; id: string }
-  /**
-   * The request succeeded. Emitted after its `persist` and `forget` effects; the driver responds only once those have
-   * completed.
-   */
+  /** The request took effect. Report `written` once its `persist` and `forget` effects have completed. */
   | { kind: 'done'; ticket: number }
+  /** Respond to the caller. With a refusal, the request has been undone. */
+  | { kind: 'answer'; ticket: number; refusal: Refusal | undefined }
   | { kind: 'refused'; ticket: number; message: string }
   /** `part` is the suffix of the logger name. */
   | { kind: 'log'; part: '' | 'anti-entropy'; level: Level; message: string; fields: Fields }

@@ -3,9 +3,10 @@
  * state and its files; sync.ts updates the catalog. Source: Consul's agent/agent.go (addServiceInternal, addCheck).
  */
 import { quoteGo } from '../../base/go-flags.ts'
+import { fold } from '../../base/text.ts'
 import { type Instant, NANOS_PER_MS, type WallMs } from '../../base/units.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
-import { type CheckSettings, NO_CHECK_SETTINGS } from '../../model/catalog/check-settings.ts'
+import { type CheckSettings, checkType, NO_CHECK_SETTINGS } from '../../model/catalog/check-settings.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import {
   checkOfService,
@@ -60,17 +61,24 @@ export class Registry {
     const id = service.ID
     warnAboutNames(this.#context, service)
     const before = this.#liveChecksOf(id)
-    const synced = this.#state.dirtyServices.has(id) ? undefined : this.#state.service(id)
+    const old = this.#state.service(id)
     this.storeService(service, rest.token, definition, rest.defaults && usedDefaults(rest.defaults))
-    // Repeating a registration does not undo the tags that were set in the catalog: a full sync adopts them first.
-    if (synced?.EnableTagOverride && sameService(synced, this.#state.service(id)!)) this.#state.needsFullSync = true
+    if (service.EnableTagOverride) {
+      // Repeating a registration does not undo the tags that were set in the catalog: a full sync adopts them first.
+      if (old !== undefined && sameService(old, this.#state.service(id)!)) this.#state.needsFullSync = true
+      else if (old !== undefined || definition === undefined) this.#state.retagged.add(id)
+    }
     this.#checks.aliases.changed(id)
     if (definition === undefined) this.#context.persist('services', id, persistedService(service, rest.token))
     const named = namedChecks(id, rest.checks)
     for (const [CheckID, { check, run }] of named) {
       this.#storeCheck(now, checkOfService(check, CheckID, service), { run, token: rest.token }, 'api')
     }
-    if (rest.replaceExistingChecks) for (const checkId of before) if (!named.has(checkId)) this.removeCheck(checkId)
+    for (const checkId of before) {
+      if (named.has(checkId) || this.#state.check(checkId) === undefined) continue
+      if (rest.replaceExistingChecks) this.removeCheck(checkId)
+      else if (old?.Service !== service.Service) this.#changeToken(now, checkId, rest.token)
+    }
     return undefined
   }
 
@@ -80,6 +88,11 @@ export class Registry {
     const { locality } = this.#context.settings
     const service = locality === undefined || given.Locality !== undefined ? given : { ...given, Locality: locality }
     const id = service.ID
+    const twin = this.#state.serviceIdLike(id) ?? id
+    if (twin !== id) {
+      this.#context.log('warn', 'Service replaces one whose ID differs only in case', { service: id, replaced: twin })
+      this.removeService(twin)
+    }
     const old = this.#state.services.get(id)
     this.#undo.services.track(id, old)
     const central = this.#context.settings.centralConfig && isCentral(service)
@@ -96,7 +109,7 @@ export class Registry {
     this.#watchDefaults(id)
   }
 
-  removeService(id: string): Rejection {
+  removeService(id: string, withSidecar = true): Rejection {
     if (id === '') return 'ServiceID missing'
     const entry = this.#state.services.get(id)
     if (entry === undefined || entry.deleted) {
@@ -113,7 +126,9 @@ export class Registry {
     for (const checkId of this.#liveChecksOf(id)) this.removeCheck(checkId)
     this.#context.log('debug', 'removed service', { service: id })
     const sidecar = sidecarId(id)
-    return this.#state.service(sidecar)?.LocallyRegisteredAsSidecar ? this.removeService(sidecar) : undefined
+    return withSidecar && this.#state.service(sidecar)?.LocallyRegisteredAsSidecar
+      ? this.removeService(sidecar)
+      : undefined
   }
 
   addCheck(now: Instant, { check, run, token }: LocalCheckRegistration, origin: Origin = 'api'): Rejection {
@@ -127,7 +142,7 @@ export class Registry {
   removeCheck(id: string): Rejection {
     if (id === '') return 'CheckID missing'
     const entry = this.#state.check(id)
-    this.#undo.checks.track(id, entry)
+    if ((this.#state.checkIdLike(id) ?? id) === id) this.#undo.checks.track(id, entry)
     if (entry !== undefined) {
       entry.deleted = true
       this.#checks.stopped(id)
@@ -169,10 +184,11 @@ export class Registry {
 
   /** Loads the configured definitions and removes those no longer configured. On error nothing changes. */
   load(now: Instant, { services, checks: standalone }: LocalDefinitions): Rejection {
-    const wanted = byId(services)
-    const wantedChecks = definedChecks(wanted, standalone)
+    const defined = byId(services)
+    const wanted = this.#lastSpellings('service', defined)
+    const wantedChecks = this.#lastSpellings('check', definedChecks(wanted, standalone))
     const stays = (id: string) =>
-      wanted.has(id) || (this.#state.service(id) && !this.#state.services.get(id)?.definition)
+      defined.has(id) || (this.#state.service(id) && !this.#state.services.get(id)?.definition)
     for (const { check } of standalone) {
       if (check.ServiceID === '' || stays(check.ServiceID)) continue
       return `Failed to register check '${check.Name}': ServiceID ${quoteGo(check.ServiceID)} does not exist`
@@ -193,23 +209,32 @@ export class Registry {
    * since the registration may have overwritten some.
    */
   revert(now: Instant, previous: Previous): void {
-    for (const [id, entry] of previous.services) {
+    for (const [changed, entry] of previous.services) {
       const service = entry?.registered ?? entry?.service
+      const current = this.#state.serviceIdLike(changed)
+      if (current !== undefined && current !== service?.ID) this.removeService(current, false)
       if (entry && service) {
+        const id = service.ID
+        this.#checks.aliases.changed(id)
         this.storeService(service, entry.token, entry.definition, entry.defaults)
         const { Locality, ...rest } = service
         const own = Locality === this.#context.settings.locality ? rest : service
         if (entry.definition === undefined) this.#context.persist('services', id, persistedService(own, entry.token))
         else this.#context.forget('services', id)
-      } else if (this.#state.service(id) !== undefined) this.removeService(id)
+      }
     }
-    for (const [id, entry] of previous.checks) {
-      if (entry?.check && (entry.check.ServiceID === '' || this.#state.service(entry.check.ServiceID))) {
-        this.#storeCheck(now, entry.check, entry, entry.configured ? 'defined' : 'api')
+    for (const [changed, entry] of previous.checks) {
+      const service = entry?.check ? this.#state.service(entry.check.ServiceID) : undefined
+      if (entry?.check && (entry.check.ServiceID === '' || service)) {
+        const id = entry.check.CheckID
+        const check = service ? ofService(entry.check, service) : entry.check
+        const ranOtherwise = checkType(entry.run) !== checkType((this.#state.check(id) ?? entry).run)
+        this.#storeCheck(now, check, entry, entry.configured ? 'defined' : 'api')
+        if (ranOtherwise) this.#checks.update(now, id, check.Status, check.Output)
         const stored = this.#state.checks.get(id)!
         const criticalSince = stored.criticalSince === null ? null : (entry.criticalSince ?? now)
         this.#state.setCheck(id, { ...stored, definition: entry.definition, criticalSince })
-      } else this.removeCheck(id)
+      } else this.removeCheck(this.#state.checkIdLike(changed) ?? changed)
     }
   }
 
@@ -240,6 +265,25 @@ export class Registry {
     for (const id of this.#state.services.keys()) this.#watchDefaults(id)
   }
 
+  /** The checks of a renamed service have tokens for its old name. */
+  #changeToken(now: Instant, id: string, token: string): void {
+    const { check, run, configured } = this.#state.check(id)!
+    const store = () => this.#storeCheck(now, check, { run, token }, configured ? 'defined' : 'api')
+    // If the servers refuse the check, the request that defined it is at fault.
+    if (this.#undo.checks.lastTicket(id) === undefined) store()
+    else this.#undo.record('untracked', store)
+  }
+
+  /** Of the definitions whose IDs differ only in case, keeps the last. */
+  #lastSpellings<T>(what: 'service' | 'check', defined: Map<string, T>): Map<string, T> {
+    const kept = new Map(new Map(Array.from(defined, (pair) => [fold(pair[0]), pair])).values())
+    for (const id of defined.keys()) {
+      if (!kept.has(id))
+        this.#context.log('warn', 'Definition ignored: a later ID differs only in case', { [what]: id })
+    }
+    return kept
+  }
+
   #watchDefaults(id: string): void {
     const { settings, emit } = this.#context
     const entry = this.#state.services.get(id)
@@ -263,6 +307,11 @@ export class Registry {
    */
   #storeCheck(now: Instant, given: HealthCheck, how: { run: CheckSettings; token: string }, origin: Origin): void {
     const id = given.CheckID
+    const twin = this.#state.checkIdLike(id) ?? id
+    if (twin !== id) {
+      this.#context.log('warn', 'Check replaces one whose ID differs only in case', { check: id, replaced: twin })
+      this.removeCheck(twin)
+    }
     const replaced = this.#state.check(id)
     this.#undo.checks.track(id, replaced)
     const old = replaced?.check.ServiceID === given.ServiceID ? replaced : undefined
@@ -281,6 +330,7 @@ export class Registry {
       reapAfterMs: 0,
     })
     this.#checks.started(now, id)
+    if (replaced !== undefined && old === undefined) this.#checks.aliases.changed(replaced.check.ServiceID)
     const port = old?.check.ExposedPort ? { ExposedPort: old.check.ExposedPort } : {}
     if (origin === 'api') this.#context.persist('checks', id, persistedCheck({ ...check, ...port }, how.run, how.token))
     else if (replaced !== undefined && !replaced.configured) this.#context.forget('checks', id)

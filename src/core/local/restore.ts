@@ -4,6 +4,7 @@
  */
 import { quoteGo } from '../../base/go-flags.ts'
 import type { Instant, WallMs } from '../../base/units.ts'
+import { ofService } from '../../model/catalog/registration-defaults.ts'
 import { isResumable } from './carry-over.ts'
 import { type Checks, catalogCheck } from './checks.ts'
 import type { LocalContext, PersistedFiles } from './messages.ts'
@@ -31,7 +32,7 @@ function restoreService({ state, registry, log, forget }: RestoreContext, raw: u
   const file = readService(raw)
   if (file === undefined) return log('error', 'Failed decoding service file')
   const id = file.service.ID
-  if (state.service(id) !== undefined) {
+  if (state.serviceIdLike(id) !== undefined) {
     log('debug', 'service exists, not restoring from file', { service: id })
     return forget('services', id)
   }
@@ -51,16 +52,18 @@ function restoreCheck({ state, checks, settings, now, log, forget }: RestoreCont
   if (file === undefined) return log('error', 'Failed decoding check file')
   const { run, token } = file
   const { CheckID: id, ServiceID } = file.check
-  if (state.check(id) !== undefined) {
+  if (state.checkIdLike(id) !== undefined) {
     log('debug', 'check exists, not restoring from file', { check: id })
     return forget('checks', id)
   }
-  if (ServiceID !== '' && state.service(ServiceID) === undefined) {
+  const service = state.service(ServiceID)
+  if (ServiceID !== '' && service === undefined) {
     log('warn', 'Failed to restore check', { check: id, error: `ServiceID ${quoteGo(ServiceID)} does not exist` })
     return forget('checks', id)
   }
+  const row = service === undefined ? file.check : ofService(file.check, service)
   // The file has no current status. The first sync replaces this one with the catalog's (`Checks.resume`).
-  const check = { ...catalogCheck(file.check, run, settings.nodeName, false), Status: 'critical' }
+  const check = { ...catalogCheck(row, run, settings.nodeName, false), Status: 'critical' }
   state.setCheck(id, { check, run, token, deleted: false, criticalSince: null, lastOutput: '', reapAfterMs: 0 })
   checks.started(now, id)
   log('debug', 'restored health check from file', { check: id })

@@ -43,15 +43,34 @@ export function virtualAddressesOf({ TaggedAddresses }: NodeService): Record<str
 }
 
 const sameCheckFields = equalityOf(
-  omit(healthCheck.fields, 'Output', 'Type', 'ExposedPort', 'PeerName', 'CreateIndex', 'ModifyIndex'),
+  omit(
+    healthCheck.fields,
+    'Output',
+    'Type',
+    'Interval',
+    'Timeout',
+    'ExposedPort',
+    'PeerName',
+    'CreateIndex',
+    'ModifyIndex',
+  ),
   // The catalog keeps a check's original spelling of the node name.
   { Node: (a, b) => fold(a) === fold(b) },
   sameData,
 )
 
 /** @param withOutput false while an output update is deferred */
-export function sameCheck(a: HealthCheck, b: HealthCheck, withOutput: boolean): boolean {
-  return sameCheckFields(a, b) && (!withOutput || a.Output === b.Output)
+export function sameCheck(own: HealthCheck, row: HealthCheck, withOutput: boolean): boolean {
+  // Servers of Consul 1.8 store no interval, timeout or exposed port.
+  const runsAlike = row.Interval ? !runsDifferently(own, row) : own.Type === row.Type
+  return sameCheckFields(own, row) && runsAlike && (!withOutput || own.Output === row.Output)
+}
+
+/** The catalog's own equality ignores them. */
+const RUN_FIELDS = ['Type', 'Interval', 'Timeout', 'ExposedPort'] as const
+
+export function runsDifferently(own: HealthCheck, row: HealthCheck | undefined): boolean {
+  return row !== undefined && RUN_FIELDS.some((field) => (own[field] || '') !== (row[field] || ''))
 }
 
 export function sameData(a: unknown, b: unknown): boolean {

@@ -3,11 +3,14 @@
  * until the catalog has deleted them too. Timers and RPCs are in checks.ts and sync.ts. Source: Consul's
  * agent/local/state.go.
  */
+import { fold } from '../../base/text.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 import type { NodeService, ServiceAddress } from '../../model/catalog/catalog.ts'
 import type { CheckSettings } from '../../model/catalog/check-settings.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
+import { ofService } from '../../model/catalog/registration-defaults.ts'
 import type { CentralDefaults } from '../../model/config-entries/central-config.ts'
+import { Listed } from './listed.ts'
 
 export interface ServiceEntry {
   /** Null if it exists only in the catalog and must be deleted there. Never mutated. */
@@ -49,17 +52,29 @@ export interface CheckEntry {
   reapAfterMs: Millis
 }
 
+export const TABLES = ['services', 'checks'] as const
+export type Ids = Record<(typeof TABLES)[number], Set<string>>
+
+export const noIds = (): Ids => ({ services: new Set(), checks: new Set() })
+
+export function overlap(few: Ids, many: Ids): boolean {
+  return TABLES.some((table) => [...few[table]].some((id) => many[table].has(id)))
+}
+
 export class LocalState {
   readonly services = new Map<string, ServiceEntry>()
   readonly checks = new Map<string, CheckEntry>()
-  /** IDs of the entries known to differ from the catalog. */
-  readonly dirtyServices = new Set<string>()
-  readonly dirtyChecks = new Set<string>()
-  /** IDs whose catalog rows may still belong to a different service than the local entries. */
-  readonly reassignedServices = new Set<string>()
-  readonly reassignedChecks = new Set<string>()
+  /** The entries that the next sync writes. */
+  readonly dirty = noIds()
+  /** The entries that the servers did not accept. They are sent again with their instance, or in a full sync. */
+  readonly rejected = noIds()
+  readonly listed = new Listed()
+  /** IDs of the services that the agent took out of the catalog because it could not report their failure. */
+  readonly withdrawn = new Set<string>()
+  /** IDs of the services with `EnableTagOverride` whose own tags are newer than the catalog's. */
+  readonly retagged = new Set<string>()
   nodeDirty = true
-  /** Set whenever an entry becomes dirty. The caller resets it. */
+  /** Set whenever an entry becomes dirty. A sync resets it. */
   touched = false
   /** Set whenever a service or check is added, replaced or removed. exposed.ts resets it. */
   redefined = false
@@ -67,9 +82,23 @@ export class LocalState {
   readonly restoredChecks = new Set<string>()
   /** Whether the agent was down only briefly, so that restored checks may keep the status that the catalog has. */
   shortRestart = true
-  /** The next sync must read the catalog before it writes. sync.ts resets it. */
-  needsFullSync = false
+  /** The next sync must read the catalog before it writes. */
+  needsFullSync = true
   readonly #checksByService = new Map<string, Set<string>>()
+  /** The latest spelling of each case-folded ID. */
+  readonly #spellings = { services: new Map<string, string>(), checks: new Map<string, string>() }
+  #collected: Ids | undefined
+
+  /** Adds the IDs of the entries that `run` makes dirty to `ids`. */
+  collect<T>(ids: Ids, run: () => T): T {
+    const outer = this.#collected
+    this.#collected = ids
+    try {
+      return run()
+    } finally {
+      this.#collected = outer
+    }
+  }
 
   service(id: string): NodeService | undefined {
     const entry = this.services.get(id)
@@ -83,28 +112,54 @@ export class LocalState {
     return entry as CheckEntry & { check: HealthCheck }
   }
 
-  /** Returns the IDs of a service's checks, including deleted ones. */
+  /** The ID of the service that has the same row in the catalog, which ignores case. There is at most one. */
+  serviceIdLike(id: string): string | undefined {
+    return this.service(this.#spellings.services.get(fold(id)) ?? id)?.ID
+  }
+
+  checkIdLike(id: string): string | undefined {
+    return this.check(this.#spellings.checks.get(fold(id)) ?? id)?.check.CheckID
+  }
+
+  /** Returns the IDs of a service's checks, or for "" the node's, including deleted ones. */
   checksOf(service: string): Iterable<string> {
     return this.#checksByService.get(service) ?? []
   }
 
+  /** The current checks of a service, or for "" the node's. */
+  healthOf(service: string): HealthCheck[] {
+    return [...this.checksOf(service)].flatMap((id) => this.check(id)?.check ?? [])
+  }
+
   setService(id: string, entry: ServiceEntry): void {
-    const old = this.services.get(id)
-    if (old !== undefined && old.service?.Service !== entry.service?.Service) this.reassignedServices.add(id)
     this.services.set(id, entry)
     this.touchService(id)
+    if (entry.service === null) return
+    this.#spellings.services.set(fold(id), id)
+    this.copyToChecks(entry.service)
+  }
+
+  /** Checks repeat their service's name and tags. */
+  copyToChecks(service: NodeService): void {
+    for (const check of this.healthOf(service.ID)) {
+      this.checks.get(check.CheckID)!.check = ofService(check, service)
+      this.touchCheck(check.CheckID)
+    }
+  }
+
+  /** Call when the catalog is known to have this row. */
+  serviceListed(service: NodeService): void {
+    this.listed.setService(service)
+    this.withdrawn.delete(service.ID)
   }
 
   setCheck(id: string, entry: CheckEntry): void {
-    const old = this.checks.get(id)
-    if (old !== undefined && old.check?.ServiceID !== entry.check?.ServiceID) this.reassignedChecks.add(id)
     this.#unlink(id)
     this.checks.set(id, entry)
-    const service = entry.check?.ServiceID
-    if (service) {
-      const ids = this.#checksByService.get(service)
-      if (ids === undefined) this.#checksByService.set(service, new Set([id]))
-      else ids.add(id)
+    if (entry.check !== null) {
+      const service = entry.check.ServiceID
+      this.#checksByService.set(service, (this.#checksByService.get(service) ?? new Set<string>()).add(id))
+      this.#spellings.checks.set(fold(id), id)
     }
     this.touchCheck(id)
     this.redefined = true
@@ -112,31 +167,40 @@ export class LocalState {
 
   touchService(id: string): void {
     this.redefined = true
-    this.dirtyServices.add(id)
-    this.touched = true
+    this.#touch('services', id)
   }
 
   touchCheck(id: string): void {
-    this.dirtyChecks.add(id)
-    this.touched = true
+    this.#touch('checks', id)
   }
 
   dropService(id: string): void {
-    this.services.delete(id)
-    this.dirtyServices.delete(id)
-    this.reassignedServices.delete(id)
+    this.#drop('services', id)
+    this.withdrawn.delete(id)
+    this.retagged.delete(id)
   }
 
   dropCheck(id: string): void {
     this.#unlink(id)
-    this.checks.delete(id)
-    this.dirtyChecks.delete(id)
-    this.reassignedChecks.delete(id)
+    this.#drop('checks', id)
+  }
+
+  #touch(table: keyof Ids, id: string): void {
+    this.dirty[table].add(id)
+    this.#collected?.[table].add(id)
+    this.touched = true
+  }
+
+  #drop(table: keyof Ids, id: string): void {
+    this[table].delete(id)
+    this.dirty[table].delete(id)
+    this.rejected[table].delete(id)
+    if (this.#spellings[table].get(fold(id)) === id) this.#spellings[table].delete(fold(id))
   }
 
   #unlink(id: string): void {
     const service = this.checks.get(id)?.check?.ServiceID
-    if (!service) return
+    if (service === undefined) return
     const ids = this.#checksByService.get(service)
     ids?.delete(id)
     if (ids?.size === 0) this.#checksByService.delete(service)

@@ -232,6 +232,8 @@ test('when the servers refuse a changed service, its health stays current and ot
   report('web', 'passing')
   settle()
   register('web', 666)
+  // The request has its answer before the servers respond.
+  bench.wake()
   assert.ok(settle() > 0)
 
   report('web', 'warning')
@@ -241,6 +243,6 @@ test('when the servers refuse a changed service, its health stays current and ot
   assert.equal(settle(), 0)
 
   bench.wake().settle()
-  assert.ok(bench.now <= 30_000)
+  assert.ok(bench.now <= 33_000)
   assert.equal(bench.catalog.services.get('web')?.Port, 666)
 })

@@ -5,12 +5,13 @@
  */
 import type { Random } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/units.ts'
-import type { Reply } from '../../model/rpc.ts'
-import { type Checks, earliest } from './checks.ts'
-import type { LocalContext, LocalInput, SyncMethod } from './messages.ts'
-import type { LocalState } from './state.ts'
-import { SyncRun, type SyncRunDeps } from './sync-run.ts'
+import { earliest } from './checks.ts'
+import { type Ids, overlap } from './state.ts'
+import { type Call, type CallResult, failureOf, type SyncDeps } from './sync-calls.ts'
+import { SyncRun } from './sync-run.ts'
 
+/** For this long after a write, a follower may not have applied it, so the leader is read. */
+const RECENT_WRITE_MS = 10_000
 const RETRY_MS = 15_000
 /** Maximum random delay, so that not all nodes sync with a new leader at once. */
 const LEADER_STAGGER_MS = 3_000
@@ -18,19 +19,21 @@ const LEADER_STAGGER_MS = 3_000
 const SCALE_NODES = 128
 
 export class Sync {
-  readonly #deps: SyncRunDeps
+  readonly #deps: SyncDeps
   readonly #random: Random
   #phase: 'stopped' | 'waiting' | 'retrying' = 'stopped'
   #run: SyncRun | null = null
-  /** An entry has become dirty since the last run began. */
-  #changed = false
+  /** IDs are unique across runs, so that a late reply to a stopped run is ignored. */
+  #lastCallId = 0
+  #pendingCalls = 0
+  #hasFailed = false
+  #wroteAt: Instant = Number.NEGATIVE_INFINITY
   #nodes = 1
   #nextFull: Instant | null = null
   #soonFull: Instant | null = null
 
-  constructor(context: LocalContext, state: LocalState, checks: Checks, random: Random) {
-    let lastCallId = 0
-    this.#deps = { ...context, state, checks, nextCallId: () => ++lastCallId }
+  constructor(deps: SyncDeps, random: Random) {
+    this.#deps = deps
     this.#random = random
   }
 
@@ -38,12 +41,13 @@ export class Sync {
     if (this.#phase !== 'stopped') return
     this.#phase = 'waiting'
     this.#deps.log('info', 'started state syncer')
-    this.#begin(now, true)
+    this.#soonFull = now
   }
 
   stop(): void {
     this.#phase = 'stopped'
     this.#run = this.#nextFull = this.#soonFull = null
+    this.#deps.answers.releaseAll()
   }
 
   leaderChanged(now: Instant): void {
@@ -63,58 +67,83 @@ export class Sync {
     this.#nodes = Math.max(1, nodes)
   }
 
-  /** Call when a local entry has become dirty. */
-  changed(now: Instant): void {
-    this.#changed = true
-    if (this.#phase === 'waiting' && this.#run === null) this.#begin(now, false)
+  get isRunning(): boolean {
+    return this.#phase !== 'stopped'
   }
 
-  reply(now: Instant, id: number, reply: Reply<SyncMethod>): void {
-    this.#run?.onReply(id, reply)
-    this.#advance(now)
+  /** Whether one of these entries is on its way to the catalog. */
+  isSending(ids: Ids): boolean {
+    return overlap(ids, this.#deps.state.dirty) || (this.#run !== null && overlap(ids, this.#run.writes.unwritten))
   }
 
-  failed(now: Instant, failure: LocalInput & { kind: 'failed' }): void {
-    this.#run?.onFailure(failure)
-    this.#advance(now)
+  onResult(now: Instant, result: CallResult): void {
+    this.#pendingCalls -= 1
+    // An error without a code may come from a follower that cannot reach the leader.
+    const failure = failureOf(result)
+    if (failure?.cause !== 'outage' && failure?.code !== 'refused')
+      this.#deps.answers.serversResponded(now, this.#pendingCalls === 0)
+    this.#run?.onResult(now, result)
   }
 
+  /** Continues the current run, and begins the next one when it is due. Call it after every input. */
   tick(now: Instant): void {
-    const at = this.wakeAt()
-    if (at === null || now < at) return
-    this.#soonFull = null
-    this.#begin(now, true)
+    const { state, answers } = this.#deps
+    while (this.#phase !== 'stopped') {
+      if (this.#run !== null) {
+        if (!this.#run.advance(now)) return
+        this.#end(now, this.#run)
+      }
+      const isScheduled = now >= (this.wakeAt() ?? Number.POSITIVE_INFINITY)
+      if (!isScheduled && !answers.isWaiting && !(state.touched && this.#phase === 'waiting')) return
+      this.#begin(now, isScheduled)
+    }
   }
 
   wakeAt(): Instant | null {
     return this.#run !== null || this.#phase === 'stopped' ? null : earliest(this.#soonFull, this.#nextFull)
   }
 
-  #begin(now: Instant, scheduled: boolean): void {
-    const { state, settings } = this.#deps
-    const full = scheduled || state.needsFullSync
-    state.needsFullSync = false
-    this.#changed = false
+  #begin(now: Instant, isScheduled: boolean): void {
+    const { state, settings, answers } = this.#deps
+    const full = isScheduled || state.needsFullSync
+    if (isScheduled) this.#soonFull = null
     if (full) this.#nextFull = now + settings.syncInterval + this.#stagger(settings.syncInterval)
-    this.#run = new SyncRun(this.#deps, full)
-    this.#advance(now)
+    // A server that has just restarted may not have the last status of the restored checks yet.
+    const allowStale = state.restoredChecks.size === 0 && !answers.isWaiting && now - this.#wroteAt > RECENT_WRITE_MS
+    // If the reads fail, the requests that wait now have had their attempt.
+    answers.runPlanned()
+    this.#run = new SyncRun(this.#deps, {
+      full,
+      allowStale,
+      isRetry: this.#hasFailed,
+      call: (at, call) => this.#call(at, call),
+    })
   }
 
-  /** Continues the current run, and plans the next one if that ends it. */
-  #advance(now: Instant): void {
-    if (!this.#run?.advance(now)) return
-    const { state, log } = this.#deps
-    const { full, failure, refusal, hasEvicted } = this.#run
+  #call(now: Instant, call: Call): number {
+    const id = ++this.#lastCallId
+    this.#pendingCalls += 1
+    if (call.method === 'Catalog.Register' || call.method === 'Catalog.Deregister') this.#wroteAt = now
+    this.#deps.answers.called(now)
+    this.#deps.emit({ kind: 'call', id, ...call })
+    return id
+  }
+
+  #end(now: Instant, run: SyncRun): void {
+    const { answers, log } = this.#deps
+    const { full } = run.options
+    const { failure, refusal, postponed } = run.writes
     this.#run = null
+    this.#hasFailed = failure !== null
+    run.end()
+    if (failure === null) answers.serversResponded(now, true)
+    answers.runEnded(failure === null ? postponed : undefined)
     this.#phase = full && failure !== null ? 'retrying' : 'waiting'
     const error = failure ?? refusal
-    if (error !== null) {
-      log('error', full ? 'failed to sync remote state' : 'failed to sync changes', { error }, 'anti-entropy')
-      const retry = now + RETRY_MS + this.#stagger(RETRY_MS)
-      this.#nextFull = full ? retry : earliest(this.#nextFull, retry)
-    }
-    const isDirty = state.nodeDirty || state.dirtyServices.size > 0 || state.dirtyChecks.size > 0
-    if (failure === null && (this.#changed || hasEvicted) && isDirty) this.#begin(now, false)
+    if (error === null) return
+    log('error', full ? 'failed to sync remote state' : 'failed to sync changes', { error }, 'anti-entropy')
+    const retry = now + RETRY_MS + this.#stagger(RETRY_MS)
+    this.#nextFull = full ? retry : earliest(this.#nextFull, retry)
   }
 
   #stagger(ms: Millis): Millis {

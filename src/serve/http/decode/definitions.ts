@@ -242,6 +242,8 @@ export function serviceRegistrations(
   const invalidSidecar = sidecarResult && prefixed('Failed Validation: ', serviceError(sidecarResult.service))
   if (invalidSidecar !== undefined) throw new HttpError(400, invalidSidecar)
   for (const one of [definition, ...(sidecar === undefined ? [] : [sidecar])]) {
+    const idError = serviceIdError(one.service)
+    if (idError !== undefined) throw new HttpError(400, idError)
     const addressError = taggedAddressError(one.service)
     if (addressError !== undefined) throw new HttpError(500, addressError)
     for (const check of one.checks) rejectScriptCheck(check, options.scriptsAllowed)
@@ -251,6 +253,11 @@ export function serviceRegistrations(
     { ...ownRegistration(definition, token), replaceExistingChecks },
     ...(sidecarResult === undefined ? [] : [{ ...sidecarResult, replaceExistingChecks }]),
   ]
+}
+
+/** The catalog's keys end an ID with NUL, so the service's checks would count for the node or for another service. */
+export function serviceIdError({ ID, Service }: NodeService): string | undefined {
+  return (ID || Service).includes('\0') ? 'Invalid service ID: it contains a NUL character' : undefined
 }
 
 /** The registration of the service alone, without its sidecar definition. */

@@ -1,0 +1,79 @@
+/** This node's rows in the catalog, as far as anti-entropy has read or written them. As there, IDs ignore case. */
+import { fold } from '../../base/text.ts'
+import type { NodeService } from '../../model/catalog/catalog.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
+
+export const PASSING = 0
+export const CRITICAL = 2
+
+export function severity({ Status }: HealthCheck): number {
+  if (Status === 'passing') return PASSING
+  return Status === 'warning' ? 1 : CRITICAL
+}
+
+export function worst(checks: Iterable<HealthCheck>): number {
+  let found = PASSING
+  for (const check of checks) found = Math.max(found, severity(check))
+  return found
+}
+
+export class Listed {
+  readonly #names = new Map<string, string>()
+  readonly #checks = new Map<string, HealthCheck>()
+  readonly #checksByService = new Map<string, Set<HealthCheck>>()
+
+  serviceName(id: string): string | undefined {
+    return this.#names.get(fold(id))
+  }
+
+  check(id: string): HealthCheck | undefined {
+    return this.#checks.get(fold(id))
+  }
+
+  checksOf(service: string): HealthCheck[] {
+    return [...(this.#checksByService.get(fold(service)) ?? [])]
+  }
+
+  /** The severity that the catalog shows for these checks, whichever of them are written next. */
+  floor(checks: Iterable<HealthCheck>): number {
+    let found = PASSING
+    for (const check of checks) {
+      const row = this.check(check.CheckID)
+      if (row?.ServiceID === check.ServiceID) found = Math.max(found, Math.min(severity(row), severity(check)))
+    }
+    return found
+  }
+
+  setService({ ID, Service }: NodeService): void {
+    this.#names.set(fold(ID), Service)
+  }
+
+  setCheck(check: HealthCheck): void {
+    this.deleteCheck(check.CheckID)
+    this.#checks.set(fold(check.CheckID), check)
+    const key = fold(check.ServiceID)
+    this.#checksByService.set(key, (this.#checksByService.get(key) ?? new Set<HealthCheck>()).add(check))
+  }
+
+  /** The catalog deletes a service's checks with it. */
+  deleteService(id: string): void {
+    this.#names.delete(fold(id))
+    for (const { CheckID } of this.checksOf(id)) this.deleteCheck(CheckID)
+  }
+
+  deleteCheck(id: string): void {
+    const row = this.check(id)
+    if (row === undefined) return
+    this.#checks.delete(fold(id))
+    const key = fold(row.ServiceID)
+    const siblings = this.#checksByService.get(key)!
+    siblings.delete(row)
+    if (siblings.size === 0) this.#checksByService.delete(key)
+  }
+
+  clear(): void {
+    this.#names.clear()
+    this.#checks.clear()
+    this.#checksByService.clear()
+  }
+}

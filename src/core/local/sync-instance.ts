@@ -1,0 +1,129 @@
+/**
+ * Writes one service instance with its checks, normally in one request. If the servers do not accept that it is
+ * critical, the agent withdraws it from the catalog.
+ */
+import type { NodeService } from '../../model/catalog/catalog.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
+import { CRITICAL, PASSING, severity, worst } from './listed.ts'
+import type { Task } from './sync-calls.ts'
+import type { InstancePlan, Planned } from './sync-plan.ts'
+import type { SyncWrites } from './sync-writes.ts'
+
+/** One request. */
+interface Batch {
+  token: string
+  checks: Planned<HealthCheck>[]
+  /** Whether it includes the service, unless an earlier batch has written that. */
+  hasService: boolean
+}
+
+const rowsOf = ({ checks }: Pick<Batch, 'checks'>) => checks.map(({ row }) => row)
+const worstFirst = (a: Batch, b: Batch) => worst(rowsOf(b)) - worst(rowsOf(a))
+
+export class InstanceSync {
+  readonly #writes: SyncWrites
+  readonly #plan: InstancePlan
+  /** Until it is written. */
+  #service: Planned<NodeService> | undefined
+  #error: string | undefined
+
+  constructor(writes: SyncWrites, plan: InstancePlan) {
+    this.#writes = writes
+    this.#plan = plan
+    this.#service = plan.service
+  }
+
+  *run(): Task {
+    const { state, settings, log } = this.#writes.deps
+    const { id, service, checks, health } = this.#plan
+    this.#error = service && settings.refusal?.(service.row)
+    if (this.#error !== undefined) {
+      log('error', 'Service registration refused', { service: id, error: this.#error })
+      this.#service = undefined
+    }
+    for (const batch of this.#byToken()) {
+      // A healthier batch must not go ahead without a failing one that was rejected.
+      const shown = Math.max(state.listed.floor(health), worst(rowsOf(batch)))
+      if (this.#error === undefined || shown >= worst(health)) yield* this.#send(batch)
+    }
+    if (this.#isOutdated()) {
+      this.#writes.postpone({ services: service ? [id] : [], checks: checks.map(({ row }) => row.CheckID) })
+    } else if (this.#error !== undefined && this.#writes.failure === null) yield* this.#withdraw()
+  }
+
+  /** A check does not borrow its service's token. The service appears together with its worst check. */
+  #byToken(): Batch[] {
+    const batches = new Map<string, Batch>()
+    const batchOf = (token: string) => {
+      if (!batches.has(token)) batches.set(token, { token, checks: [], hasService: true })
+      return batches.get(token)!
+    }
+    if (this.#service !== undefined) batchOf(this.#service.token)
+    for (const check of this.#plan.checks) batchOf(check.token).checks.push(check)
+    return [...batches.values()].sort(worstFirst)
+  }
+
+  *#send(batch: Batch): Task {
+    const writes = this.#writes
+    const { state } = writes.deps
+    const { id } = this.#plan
+    const service = batch.hasService ? this.#service : undefined
+    if (writes.failure !== null || this.#isOutdated() || (service === undefined && batch.checks.length === 0)) return
+    const failure = yield* writes.register(batch.token, service?.row, rowsOf(batch))
+    if (failure === undefined) {
+      if (service !== undefined) this.#service = undefined
+      return
+    }
+    this.#error ??= failure.message
+    if (failure.cause === 'missing' && this.#plan.service === undefined) {
+      // Someone deleted the service, and perhaps the node's checks too.
+      state.needsFullSync = true
+      writes.postponed.services.add(id)
+    } else if (failure.cause === 'refused') {
+      const parts = this.#byRequest(batch, service)
+      if (parts.length > 1) {
+        for (const part of parts) yield* this.#send(part)
+        return
+      }
+      writes.refuse((service ?? batch.checks[0]!).ticket, failure)
+    }
+    // If the catalog has the service from earlier, its health must stay current.
+    const mayBeListed = failure.cause !== 'denied' || state.listed.serviceName(id) !== undefined
+    if (service !== undefined && mayBeListed) yield* this.#send({ ...batch, hasService: false })
+  }
+
+  /** Splits a refused batch, to find the request that is at fault. */
+  #byRequest({ token, checks }: Batch, service: Planned<NodeService> | undefined): Batch[] {
+    const { listed } = this.#writes.deps.state
+    const parts = new Map<number | undefined, Batch>()
+    if (service !== undefined) parts.set(service.ticket, { token, checks: [], hasService: true })
+    for (const check of checks) {
+      // The servers have accepted a listed check before.
+      const ticket = check.ticket ?? (listed.check(check.row.CheckID) && service?.ticket)
+      if (!parts.has(ticket)) parts.set(ticket, { token, checks: [], hasService: false })
+      parts.get(ticket)!.checks.push(check)
+    }
+    const isListed = listed.serviceName(this.#plan.id) !== undefined
+    return isListed ? [...parts.values()].sort(worstFirst) : [...parts.values()]
+  }
+
+  #isOutdated(): boolean {
+    const { services, checks } = this.#writes.postponed
+    return services.has(this.#plan.id) || this.#plan.health.some(({ CheckID }) => checks.has(CheckID))
+  }
+
+  /** An instance with a warning still serves, so it stays, unless the removal of a check would make it passing. */
+  *#withdraw(): Task {
+    const { state, log } = this.#writes.deps
+    const { id, health } = this.#plan
+    if (state.withdrawn.has(id) || state.listed.floor(health) >= worst(health)) return
+    const failing = health.find((check) => severity(check) === worst(health))!
+    const isRemoved = (row: HealthCheck) => severity(row) > PASSING && state.check(row.CheckID) === undefined
+    if (severity(failing) < CRITICAL && !state.listed.checksOf(id).some(isRemoved)) return
+    if (!(yield* this.#writes.deregister({ ServiceID: id }, state.services.get(id)))) return
+    state.withdrawn.add(id)
+    this.#writes.unwritten.services.add(id)
+    const message = 'Service withdrawn from the catalog: its check fails and cannot be synced; register it again'
+    log('warn', message, { service: id, check: failing.CheckID, error: this.#error! })
+  }
+}

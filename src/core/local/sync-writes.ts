@@ -1,0 +1,206 @@
+/** The writes of one run of anti-entropy to the node and to single rows, and the record of how they ended. */
+import type { Fields } from '../../base/log.ts'
+import type { NodeService } from '../../model/catalog/catalog.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
+import type { ErrorCode } from '../../model/errors.ts'
+import { CHECKS_MAX } from '../../model/request-limits.ts'
+import { PASSING, severity } from './listed.ts'
+import { runsDifferently } from './same.ts'
+import { type CheckEntry, type Ids, noIds, type ServiceEntry, TABLES } from './state.ts'
+import {
+  agentToken,
+  deregistration,
+  type Failure,
+  failureOf,
+  type RowId,
+  registration,
+  type SyncDeps,
+  type Task,
+  write,
+} from './sync-calls.ts'
+import type { Planned } from './sync-plan.ts'
+import { registrationToken } from './tokens.ts'
+
+/** How Consul's log names each write: when it succeeds, when it fails, and when ACLs block it. */
+const WORDING = {
+  node: ['Synced node info', 'Syncing node info', 'Node info update'],
+  service: ['Synced service', 'Syncing service', 'Service registration'],
+  check: ['Synced check', 'Syncing check', 'Check registration'],
+  'delete-service': ['Deregistered service', 'Deregistering service', 'Service deregistration'],
+  'delete-check': ['Deregistered check', 'Deregistering check', 'Check deregistration'],
+} as const
+
+/** After any other outage, the write may have been applied. */
+const NOT_APPLIED = new Set<ErrorCode>(['no-leader', 'no-servers', 'rate-limited', 'retry-elsewhere', 'retry-later'])
+
+export class SyncWrites {
+  /** The first error that ends the run, and the first that concerns only some entries. */
+  failure: string | null = null
+  refusal: string | null = null
+  /** The planned entries that are not written yet. */
+  readonly unwritten = noIds()
+  /** The entries whose plan is outdated. The next run follows at once, and writes them. */
+  readonly postponed = noIds()
+  readonly deps: SyncDeps
+
+  constructor(deps: SyncDeps) {
+    this.deps = deps
+  }
+
+  *node(): Task {
+    const { state, settings } = this.deps
+    state.nodeDirty = false
+    const failure = failureOf(yield registration(settings, agentToken(settings), { SkipNodeUpdate: false }))
+    if (failure?.cause === 'denied') return this.#report('node', { node: settings.nodeId }, failure)
+    state.nodeDirty ||= failure !== undefined
+    this.#report('node', {}, failure && { ...failure, cause: 'outage' })
+  }
+
+  *nodeCheck({ row, token, ticket }: Planned<HealthCheck>): Task {
+    const { state, settings, log } = this.deps
+    const id = row.CheckID
+    if (this.postponed.checks.has(id)) return
+    const failure = yield* this.register(token, undefined, [row])
+    if (failure?.cause === 'refused') this.refuse(ticket, failure)
+    if (failure?.cause !== 'denied' || state.listed.floor([row]) >= severity(row)) return
+    // A configured check whose token never had permission would stay critical, and the whole node with it.
+    const wasPermitted = state.listed.check(id) !== undefined || !state.checks.get(id)?.configured
+    if (!wasPermitted || (yield* this.register(agentToken(settings), undefined, [row]))) return
+    const message = "Reported a failing node check with the agent's token; it needs a valid token to pass again"
+    log('warn', message, { check: id, error: failure.message })
+  }
+
+  /** Writes a service, checks, or both, atomically. */
+  *register(token: string, Service: NodeService | undefined, rows: HealthCheck[]): Task<Failure | undefined> {
+    const { state, settings, checks } = this.deps
+    const Checks = this.#forced(rows)
+    const sent = Checks.length > 1 ? { Checks } : Checks[0] && { Check: Checks[0] }
+    const call = registration(settings, token, { ...(Service && { Service }), ...sent })
+    const owner = Service?.ID ?? rows[0]!.ServiceID
+    const foreign = rows
+      .flatMap((row) => state.listed.check(row.CheckID) ?? [])
+      .filter((row) => row.ServiceID !== owner)
+    let failure = yield* write(settings, call)
+    if (failure?.cause === 'denied' && (yield* this.#evict(owner, Service, foreign)))
+      failure = yield* write(settings, call)
+    if (Service !== undefined) this.#report('service', { service: Service.ID }, failure)
+    else if (failure?.cause !== 'missing')
+      for (const row of rows) this.#report('check', { check: row.CheckID }, failure)
+    if (failure !== undefined) return failure
+    if (Service !== undefined) {
+      state.serviceListed(Service)
+      this.unwritten.services.delete(Service.ID)
+      if (!state.dirty.services.has(Service.ID)) state.retagged.delete(Service.ID)
+    }
+    for (const row of rows) {
+      const id = row.CheckID
+      state.listed.setCheck(row)
+      state.restoredChecks.delete(id)
+      this.unwritten.checks.delete(id)
+      if (state.check(id)?.check === row) checks.sent(id)
+    }
+    return undefined
+  }
+
+  *removeService(id: string, entry: ServiceEntry): Task {
+    const { state } = this.deps
+    const rows = state.listed.checksOf(id)
+    if (!(yield* this.deregister({ ServiceID: id }, entry))) return
+    this.unwritten.services.delete(id)
+    if (state.services.get(id) === entry) state.dropService(id)
+    for (const { CheckID } of rows) {
+      // One that was deleted since the plan was made may yet be written by this run.
+      if (state.checks.get(CheckID)?.deleted && !state.dirty.checks.has(CheckID)) state.dropCheck(CheckID)
+    }
+  }
+
+  *removeCheck(id: string, entry: CheckEntry): Task {
+    const { state } = this.deps
+    const owner = state.listed.check(id)?.ServiceID ?? ''
+    // Without its checks, a service that could not be removed would be passing.
+    const isOwnerStuck = this.unwritten.services.has(owner) && state.service(owner) === undefined
+    if (isOwnerStuck || this.postponed.checks.has(id)) return
+    // It went with its service, or was registered again, in which case the next run overwrites the row.
+    if (state.checks.get(id) !== entry) {
+      if (state.checks.has(id)) this.postponed.checks.add(id)
+      return
+    }
+    if (!(yield* this.deregister({ CheckID: id }, entry))) return
+    this.unwritten.checks.delete(id)
+    if (state.checks.get(id) === entry) state.dropCheck(id)
+  }
+
+  /**
+   * Uses the agent token, since the registration's may have been deleted, and that of `entry` if the agent's is denied.
+   * @returns whether the row is gone
+   */
+  *deregister(row: RowId, entry?: ServiceEntry | CheckEntry): Task<boolean> {
+    const { state, settings } = this.deps
+    const token = agentToken(settings)
+    const own = entry && registrationToken(entry, settings.tokens)
+    let failure = yield* write(settings, deregistration(settings, token, row))
+    if (failure?.cause === 'denied' && own && own !== token)
+      failure = yield* write(settings, deregistration(settings, own, row))
+    if (failure?.errorKind === 'unknown-service' || failure?.errorKind === 'unknown-check') failure = undefined
+    if ('ServiceID' in row) this.#report('delete-service', { service: row.ServiceID }, failure)
+    else this.#report('delete-check', { check: row.CheckID }, failure)
+    if (failure !== undefined) return false
+    if ('ServiceID' in row) state.listed.deleteService(row.ServiceID)
+    else state.listed.deleteCheck(row.CheckID)
+    return true
+  }
+
+  /** Passes a refusal on to the request that caused it, which is rolled back. */
+  refuse(ticket: number | undefined, failure: Failure): void {
+    const changed = ticket === undefined ? undefined : this.deps.answers.refuse(ticket, failure)
+    if (changed !== undefined) this.postpone(changed)
+  }
+
+  postpone(ids: Record<keyof Ids, Iterable<string>>): void {
+    for (const table of TABLES) for (const id of ids[table]) this.postponed[table].add(id)
+  }
+
+  /**
+   * The catalog ignores a write that changes only how a check is run. Such a check is preceded, in the same request, by
+   * a copy with a difference that the catalog does notice.
+   */
+  #forced(rows: HealthCheck[]): HealthCheck[] {
+    const ignored = rows.filter((row) => runsDifferently(row, this.deps.state.listed.check(row.CheckID)))
+    const copies = ignored.slice(0, Math.max(0, CHECKS_MAX - rows.length))
+    return [...copies.map((row) => ({ ...row, Notes: `${row.Notes}.` })), ...rows]
+  }
+
+  /**
+   * A token may not overwrite a row that belongs to another service. If an ID has passed to a different service on this
+   * node, the agent deregisters the old row with its own token.
+   * @returns whether to repeat the write now
+   */
+  *#evict(ServiceID: string, service: NodeService | undefined, foreign: HealthCheck[]): Task<boolean> {
+    const { listed } = this.deps.state
+    const name = listed.serviceName(ServiceID)
+    const isRenamed = service !== undefined && name !== service.Service
+    // Without a failing check of the node, the instance would be healthy until that check is back as its own.
+    const losesFailure = foreign.some((row) => row.ServiceID === '' && severity(row) > PASSING)
+    if (name !== undefined && (isRenamed || losesFailure)) {
+      // Its checks go with it, so the instance needs a new plan.
+      if (!(yield* this.deregister({ ServiceID }))) return false
+      this.postponed.services.add(ServiceID)
+    }
+    let evicted = false
+    for (const { CheckID } of foreign) if (yield* this.deregister({ CheckID })) evicted = true
+    return evicted && !this.postponed.services.has(ServiceID)
+  }
+
+  #report(kind: keyof typeof WORDING, subject: Fields, failure: Failure | undefined): void {
+    const { state, log } = this.deps
+    const [done, failed, blocked] = WORDING[kind]
+    if (failure === undefined) return log('info', done, subject)
+    const { cause, code, message: error, accessor: accessorID = '' } = failure
+    if (cause === 'denied') return log('warn', `${blocked} blocked by ACLs`, { ...subject, accessorID, error })
+    log('warn', `${failed} failed.`, { ...subject, error })
+    if (cause === 'outage') {
+      this.failure ??= error
+      state.needsFullSync ||= !NOT_APPLIED.has(code)
+    } else this.refusal ??= error
+  }
+}
