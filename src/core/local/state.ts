@@ -3,6 +3,7 @@
  * until the catalog has deleted them too. Timers and RPCs are in checks.ts and sync.ts. Source: Consul's
  * agent/local/state.go.
  */
+import { deepEqual } from '../../base/deep-equal.ts'
 import { fold } from '../../base/text.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 import type { NodeService, ServiceAddress } from '../../model/catalog/catalog.ts'
@@ -142,6 +143,7 @@ export class LocalState {
   /** Checks repeat their service's name and tags. */
   copyToChecks(service: NodeService): void {
     for (const check of this.healthOf(service.ID)) {
+      if (check.ServiceName === service.Service && deepEqual(check.ServiceTags, service.Tags)) continue
       this.checks.get(check.CheckID)!.check = ofService(check, service)
       this.touchCheck(check.CheckID)
     }

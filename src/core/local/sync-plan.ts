@@ -37,7 +37,8 @@ export interface Plan {
 }
 
 /** Moves the IDs of the planned entries from the state's dirty and rejected ones to `taken`. */
-export function takePlan({ state, settings, answers }: SyncDeps, taken: Ids): Plan {
+export function takePlan(deps: SyncDeps, taken: Ids): Plan {
+  const { state, settings, answers } = deps
   const { dirty, rejected } = state
   const plan: Plan = {
     removedServices: new Map(),
@@ -91,12 +92,19 @@ export function takePlan({ state, settings, answers }: SyncDeps, taken: Ids): Pl
     const health = state.healthOf(id)
     const checks = health
       .filter(({ CheckID }) => isWhole || dirty.checks.has(CheckID) || rejected.checks.has(CheckID))
-      .map((check) => planned('checks', check.CheckID, check))
+      .map((check) => planned('checks', check.CheckID, withDueOutput(deps, check)))
     plan.instances.push({ id, service: isWhole ? planned('services', id, service) : undefined, checks, health })
   }
   dirty.services.clear()
   dirty.checks.clear()
   return plan
+}
+
+/** A check that only accompanies its service does not bring a deferred output forward, which would wake watches. */
+function withDueOutput({ state, checks }: SyncDeps, check: HealthCheck): HealthCheck {
+  const id = check.CheckID
+  const row = checks.isDeferred(id) && !state.dirty.checks.has(id) ? state.listed.check(id) : undefined
+  return row?.Status === check.Status ? { ...check, Output: row.Output } : check
 }
 
 function uncoveredServices(state: LocalState): Set<string> {

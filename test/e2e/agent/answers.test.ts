@@ -8,6 +8,7 @@ import type { HealthCheck } from '../../../src/model/catalog/health.ts'
 import { missing, PATIENT_GOSSIP, type SecuredAgent, secured } from '../../support/secured.ts'
 
 const TTL = '10m'
+const REPEATED_CHECKS_MAX = 100
 
 for (const kind of ['ours', '1.16.4'] as const) {
   suite(`a client agent's answers, with the server ${kind}`, { skip: missing(kind) }, () => {
@@ -29,7 +30,8 @@ for (const kind of ['ours', '1.16.4'] as const) {
     }
 
     before(async () => {
-      server = await cluster.start({ kind, name: 'server', server: true, settings: PATIENT_GOSSIP })
+      const limits = kind === 'ours' && { proconsul: { limits: { repeated_node_checks: REPEATED_CHECKS_MAX } } }
+      server = await cluster.start({ kind, name: 'server', server: true, settings: { ...PATIENT_GOSSIP, ...limits } })
       await cluster.until('ACLs', async () => (await server.request('GET', '/v1/acl/token/self')).status === 200)
       const NodeIdentities = [{ NodeName: 'client', Datacenter: 'dc1' }]
       const configured = await newToken({ NodeIdentities, ServiceIdentities: [{ ServiceName: 'configured' }] })
@@ -143,6 +145,24 @@ for (const kind of ['ours', '1.16.4'] as const) {
       const read = await txn('get', { Service, Check })
       const changed = { Service: { ...read.Service, Address: '127.0.0.3' }, Check: { ...read.Check, Notes: 'changed' } }
       assert.deepEqual(await txn('set', changed), changed)
+    })
+
+    test("beyond a server's limit, exactly the acknowledged services are on the agent and in the catalog", async () => {
+      const checks = Array.from({ length: 24 }, (_, i) => ({ name: `node-${i}`, ttl: TTL }))
+      assert.equal((await reload({ services: [], checks })).status, 200)
+      const accepted: string[] = []
+      for (const ID of 'abcdef') {
+        const { status } = await client.request('PUT', '/v1/agent/service/register', { ID, Name: 'many' })
+        if (status === 200) accepted.push(ID)
+        else assert.equal(status, 413)
+      }
+      assert.equal(accepted.length, kind === 'ours' ? REPEATED_CHECKS_MAX / 25 : 6)
+      assert.deepEqual(Object.keys(await client.must('GET', '/v1/agent/services?filter=Service==many')), accepted)
+      assert.deepEqual(
+        (await instances('many')).map(({ Service }) => Service.ID),
+        accepted,
+      )
+      await reload({ services: [], checks: [] })
     })
 
     test('while the server is frozen, requests succeed, and are synced afterwards', async () => {
