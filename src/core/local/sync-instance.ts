@@ -103,8 +103,16 @@ export class InstanceSync {
       if (!parts.has(ticket)) parts.set(ticket, { token, checks: [], hasService: false })
       parts.get(ticket)!.checks.push(check)
     }
-    const isListed = listed.serviceName(this.#plan.id) !== undefined
-    return isListed ? [...parts.values()].sort(worstFirst) : [...parts.values()]
+    if (service === undefined || listed.serviceName(this.#plan.id) !== undefined)
+      return [...parts.values()].sort(worstFirst)
+    // A new service must go first. It takes the bare status of another request's failing check with it.
+    const own = parts.get(service.ticket)!
+    const status = worst(rowsOf({ checks }))
+    if (worst(rowsOf(own)) < status) {
+      const { row } = checks.find((check) => severity(check.row) === status)!
+      own.checks.push({ ...service, row: { ...row, Name: row.CheckID, Notes: '', Output: '' } })
+    }
+    return [...parts.values()]
   }
 
   #isOutdated(): boolean {

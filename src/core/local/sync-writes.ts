@@ -116,15 +116,13 @@ export class SyncWrites {
 
   *removeCheck(id: string, entry: CheckEntry): Task {
     const { state } = this.deps
+    // It went with its service.
+    if (!state.checks.has(id)) return
     const owner = state.listed.check(id)?.ServiceID ?? ''
+    if (state.checks.get(id) !== entry || this.postponed.services.has(owner)) this.postponed.checks.add(id)
+    if (this.postponed.checks.has(id)) return
     // Without its checks, a service that could not be removed would be passing.
-    const isOwnerStuck = this.unwritten.services.has(owner) && state.service(owner) === undefined
-    if (isOwnerStuck || this.postponed.checks.has(id)) return
-    // It went with its service, or was registered again, in which case the next run overwrites the row.
-    if (state.checks.get(id) !== entry) {
-      if (state.checks.has(id)) this.postponed.checks.add(id)
-      return
-    }
+    if (this.unwritten.services.has(owner) && state.service(owner) === undefined) return
     if (!(yield* this.deregister({ CheckID: id }, entry))) return
     this.unwritten.checks.delete(id)
     if (state.checks.get(id) === entry) state.dropCheck(id)
