@@ -23,11 +23,11 @@ import { registrationToken } from './tokens.ts'
 
 /** How Consul's log names each write: when it succeeds, when it fails, and when ACLs block it. */
 const WORDING = {
-  node: ['Synced node info', 'Syncing node info', 'Node info update'],
-  service: ['Synced service', 'Syncing service', 'Service registration'],
-  check: ['Synced check', 'Syncing check', 'Check registration'],
-  'delete-service': ['Deregistered service', 'Deregistering service', 'Service deregistration'],
-  'delete-check': ['Deregistered check', 'Deregistering check', 'Check deregistration'],
+  node: ['Synced node info', 'Syncing node info', 'Node info update blocked by ACLs'],
+  service: ['Synced service', 'Syncing service', 'Service registration blocked by ACLs'],
+  check: ['Synced check', 'Syncing check', 'Check registration blocked by ACLs'],
+  'delete-service': ['Deregistered service', 'Deregistering service', 'Service deregistration blocked by ACLs'],
+  'delete-check': ['Deregistered check', 'Deregistering check', 'Check deregistration blocked by ACLs'],
 } as const
 
 /** After any other outage, the write may have been applied. */
@@ -194,7 +194,7 @@ export class SyncWrites {
     const [done, failed, blocked] = WORDING[kind]
     if (failure === undefined) return log('info', done, subject)
     const { cause, code, message: error, accessor: accessorID = '' } = failure
-    if (cause === 'denied') return log('warn', `${blocked} blocked by ACLs`, { ...subject, accessorID, error })
+    if (cause === 'denied') return log('warn', blocked, { ...subject, accessorID, error })
     log('warn', `${failed} failed.`, { ...subject, error })
     if (cause === 'outage') {
       this.failure ??= error

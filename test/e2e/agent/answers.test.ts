@@ -8,7 +8,7 @@ import type { HealthCheck } from '../../../src/model/catalog/health.ts'
 import { missing, PATIENT_GOSSIP, type SecuredAgent, secured } from '../../support/secured.ts'
 
 const TTL = '10m'
-const REPEATED_CHECKS_MAX = 100
+const REPEATED_CHECKS_MAX = 400
 
 for (const kind of ['ours', '1.16.4'] as const) {
   suite(`a client agent's answers, with the server ${kind}`, { skip: missing(kind) }, () => {
@@ -148,7 +148,7 @@ for (const kind of ['ours', '1.16.4'] as const) {
     })
 
     test("beyond a server's limit, exactly the acknowledged services are on the agent and in the catalog", async () => {
-      const checks = Array.from({ length: 24 }, (_, i) => ({ name: `node-${i}`, ttl: TTL }))
+      const checks = Array.from({ length: 99 }, (_, i) => ({ name: `node-${i}`, ttl: TTL }))
       assert.equal((await reload({ services: [], checks })).status, 200)
       const accepted: string[] = []
       for (const ID of 'abcdef') {
@@ -156,7 +156,7 @@ for (const kind of ['ours', '1.16.4'] as const) {
         if (status === 200) accepted.push(ID)
         else assert.equal(status, 413)
       }
-      assert.equal(accepted.length, kind === 'ours' ? REPEATED_CHECKS_MAX / 25 : 6)
+      assert.equal(accepted.length, kind === 'ours' ? REPEATED_CHECKS_MAX / (checks.length + 1) : 6)
       assert.deepEqual(Object.keys(await client.must('GET', '/v1/agent/services?filter=Service==many')), accepted)
       assert.deepEqual(
         (await instances('many')).map(({ Service }) => Service.ID),
