@@ -106,7 +106,7 @@ suite('servers with bootstrap-expect', { timeout: 400_000 }, () => {
     for (const agent of stay) await agent.http('PUT', '/v1/agent/check/register', check)
     await until('both are known', async () => (await statuses()).join() === 'passing,passing')
     await agents[lost]!.kill('SIGKILL')
-    for (const agent of stay) await agent.http('PUT', '/v1/agent/check/fail/ttl')
+    await Promise.all(stay.map((agent) => agent.http('PUT', '/v1/agent/check/fail/ttl')))
     for (const agent of stay)
       await until('the sync has failed', async () => /Syncing check failed/.test(agent.output()))
     await until('another leads', () => put(stay[0]!, 'led'))
