@@ -491,6 +491,8 @@ async function openAndDrop(port: number, count: number, index: number): Promise<
   }
   // This request is handled after all of them.
   assert.match((await exchange(port, Buffer.from(LEADER))).toString(), /^HTTP\/1\.1 200 OK/)
+  const answered = sockets.filter(({ bytesRead, destroyed }) => bytesRead > 0 || destroyed)
+  assert.equal(answered.length, 0, 'queries were answered or refused instead of blocking')
   const closed = sockets.map((socket) => new Promise((done) => socket.once('close', done)))
   for (const [i, socket] of sockets.entries()) i % 2 ? socket.destroy() : socket.resetAndDestroy()
   await Promise.all(closed)

@@ -88,6 +88,8 @@ suite('greedy and slow clients', {
     }
     for (let i = 0; i < 20; i++) assert.equal(await isServed(), true)
     assert.equal(resident() - memory < 200 * MIB, true, `${(resident() - memory) >> 20} MiB`)
+    const refused = clients.filter(({ socket, got }) => socket.destroyed || got() !== '')
+    assert.equal(refused.length, 0, `refused: ${refused[0]?.got()}`)
     dropAll()
     await until('they are gone', () => files() <= before + 1)
     assert.equal((await agent.http('GET', '/v1/kv/never')).status, 404)
