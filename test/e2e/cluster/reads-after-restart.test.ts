@@ -112,6 +112,8 @@ test('a restarted server does not call a token unknown before it has caught up',
   const leader = await cluster.leader()
   const createToken = (SecretID = '') =>
     leader.call('ACL.TokenSet', { Token: management, Create: true, ACLToken: { ...EMPTY_TOKEN, SecretID } })
+  // A new leader holds writes until it has set itself up, which can outlast this cluster's hold timeout.
+  await cluster.until('the leader takes writes', () => createToken().then(Boolean, () => false))
   await Promise.all(Array.from({ length: 100 }, () => createToken()))
   await cluster.until('it has a snapshot', () =>
     alone.log.some(({ message }) => message.startsWith('snapshot complete')),

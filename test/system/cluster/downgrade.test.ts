@@ -126,6 +126,8 @@ test('an upgraded cluster goes back to the previous release', options, async (t)
     }
   }
 
+  // Its exit fills the compile cache. Otherwise each of the four agents would strip the types of all sources.
+  await (await startAgentProcess(['-dev', '-grpc-tls-port=-1'], { command: previous })).kill('SIGTERM')
   await Promise.all(NAMES.map((_, n) => start(n, previous)))
   await caughtUp(3)
   await useFeatures('before')
