@@ -13,8 +13,11 @@ export const SOURCE_FOLDERS = ['test', 'src', 'ui', 'scripts', 'bench']
 /** These load the machine and have timeouts of their own, so each runs alone after the rest of its tier. */
 const EXCLUSIVE = ['test/interop/clients/go-api.test.ts', 'test/system/soak/run.ts']
 
-/** Started last, these would leave a core idle at the end of their tier. */
+/** Started last, these would leave a core idle at the end of the run. */
 const STARTED_FIRST = [
+  'test/system/cluster/recovery.test.ts',
+  'test/system/cluster/downgrade.test.ts',
+  'test/system/resources/memory-limit.test.ts',
   'test/interop/tls/auto-encrypt.test.ts',
   'test/interop/tls/auto-config.test.ts',
   'test/interop/vault/storage.test.ts',
