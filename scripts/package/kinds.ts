@@ -6,7 +6,7 @@ import type { Platform } from './platforms.ts'
 import { zip } from './zip.ts'
 
 export interface Kind {
-  name: string
+  name: 'zip' | 'deb' | 'image'
   isFor(platform: Platform): boolean
   /** @returns an error message if this machine lacks a tool needed for the format */
   lacks?(): string | undefined
@@ -24,3 +24,13 @@ export const KINDS: readonly Kind[] = [
   { name: 'deb', isFor: isLinux, pack: deb },
   { name: 'image', isFor: isLinux, lacks: lacksDebian, pack: image },
 ]
+
+/** @returns the platforms or kinds that the arguments name, or else the defaults */
+export function selected<T extends { name: string }>(
+  list: readonly T[],
+  names: readonly string[],
+  defaults = list,
+): readonly T[] {
+  const found = list.filter(({ name }) => names.includes(name))
+  return found.length > 0 ? found : defaults
+}

@@ -12,23 +12,36 @@ let bundledLibraries: Promise<Set<string>> | undefined
 
 /** @returns their folders */
 async function findBundledLibraries(): Promise<Set<string>> {
-  const libraries = new Set<string>()
+  const folders = new Set<string>()
   for (const settings of [SCRIPTS, UI]) {
     const { metafile } = await build({ ...settings, absWorkingDir: ROOT, outdir: ROOT, write: false, metafile: true })
     for (const path of Object.keys(metafile.inputs)) {
       const folder = /.*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0]
-      if (folder !== undefined) libraries.add(join(ROOT, folder))
+      if (folder !== undefined) folders.add(join(ROOT, folder))
     }
   }
-  return libraries
+  return folders
+}
+
+export interface Library {
+  name: string
+  version: string
+  /** An SPDX expression. */
+  license: string
+  folder: string
+}
+
+/** The npm packages whose code is in the command or the web UI. */
+export async function libraries(): Promise<Library[]> {
+  bundledLibraries ??= findBundledLibraries()
+  return [...(await bundledLibraries)].sort().map((folder) => {
+    const { name, version, license }: Library = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
+    return { name, version, license, folder }
+  })
 }
 
 export async function licences({ withNode = true } = {}): Promise<string> {
-  bundledLibraries ??= findBundledLibraries()
-  const ofLibraries = [...(await bundledLibraries)].map((folder) => {
-    const { name, license } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Record<string, string>
-    return licenceOf(name!, license!, folder)
-  })
+  const ofLibraries = (await libraries()).map(({ name, license, folder }) => licenceOf(name, license, folder))
   return [
     licenceOf('Proconsul', MANIFEST.license, ROOT),
     // Some libraries are bundled in two versions.

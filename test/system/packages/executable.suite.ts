@@ -26,7 +26,7 @@ export function executable(packages: string): void {
   before(() => {
     const [archive] = readdirSync(packages).filter((name) => name.endsWith('.zip'))
     execFileSync('python3', ['-m', 'zipfile', '-e', join(packages, archive!), root])
-    assert.deepEqual(readdirSync(root), ['consul'])
+    assert.deepEqual(readdirSync(root).sort(), ['LICENSE.txt', 'consul'])
     // Python's zipfile does not preserve the executable bit.
     execFileSync('chmod', ['755', program])
     if (!isRoot) return

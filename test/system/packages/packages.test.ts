@@ -1,11 +1,13 @@
-/** Installs each kind of package that `npm run package` builds in a bare environment, in particular without Node.js. */
+/** Installs each kind of package that `npm run release` builds in a bare environment, in particular without Node.js. */
 
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
+import { isInstalled, MANIFEST, NODE_VERSIONS, PLATFORMS } from '../../../scripts/package/platforms.ts'
+import type { Sbom } from '../../../scripts/release/sbom.ts'
 import { whyNoContainers } from '../../support/podman.ts'
 import { ROOT } from '../../support/process.ts'
 import { installed } from '../../support/programs.ts'
@@ -15,6 +17,7 @@ import { executable } from './executable.suite.ts'
 import { image } from './image.suite.ts'
 
 const SKIP = process.platform !== 'linux' && 'tried on Linux'
+const PLATFORM = PLATFORMS.find(isInstalled)!
 const PACKAGES = mkdtempSync(join(tmpdir(), 'proconsul-packages-'))
 after(() => rmSync(PACKAGES, { recursive: true }))
 const NO_CONTAINERS = SKIP || whyNoContainers()
@@ -23,7 +26,11 @@ suite('the packages', { skip: SKIP, timeout: 600_000 }, () => {
   before(() => {
     const kinds = ['zip', 'deb', ...(NO_CONTAINERS ? [] : ['image'])]
     const env = { ...process.env, PROCONSUL_IMAGE_PACKAGES: installed('image') }
-    execFileSync('npm', ['run', 'package', '--', `--out=${PACKAGES}`, ...kinds], { cwd: ROOT, env, stdio: 'pipe' })
+    execFileSync('npm', ['run', 'release', '--', `--out=${PACKAGES}`, PLATFORM.name, ...kinds], {
+      cwd: ROOT,
+      env,
+      stdio: 'pipe',
+    })
   })
 
   test('come with their checksums', () => {
@@ -32,6 +39,26 @@ suite('the packages', { skip: SKIP, timeout: 600_000 }, () => {
     const others = readdirSync(PACKAGES).filter((name) => name !== sums)
     assert.ok(others.some((name) => name.endsWith('LICENCES.txt')))
     assert.deepEqual(checked.trim().split('\n').sort(), others.map((name) => `${name}: OK`).sort())
+  })
+
+  test('come with an SBOM that lists what is in each', () => {
+    const sbom: Sbom = JSON.parse(readFileSync(join(PACKAGES, `proconsul_${MANIFEST.version}_sbom.cdx.json`), 'utf8'))
+    const known = new Set(sbom.components.map((each) => each['bom-ref']))
+    assert.equal(known.size, sbom.components.length)
+    for (const file of readdirSync(PACKAGES).filter((name) => /\.(zip|deb|tar)$/.test(name))) {
+      const { dependsOn } = sbom.dependencies.find(({ ref }) => ref === file)!
+      const has = (start: string) => dependsOn.some((ref) => ref.startsWith(start))
+      assert.ok(dependsOn.every((ref) => known.has(ref)))
+      for (const start of [
+        'npm/re2js@',
+        'npm/preact@',
+        'npm/%40peculiar/x509@',
+        `generic/node@${NODE_VERSIONS[PLATFORM.node]}`,
+      ])
+        assert.ok(has(`pkg:${start}`), `${start} in ${file}`)
+      assert.ok(!has('pkg:npm/typescript@'))
+      assert.equal(has('pkg:deb/'), file.endsWith('.tar'))
+    }
   })
 
   suite('the single executable', () => executable(PACKAGES))
