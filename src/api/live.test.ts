@@ -13,7 +13,8 @@ for (const helper of ['discover', 'watchPrefix'] as const) {
     let requests = 0
     const transport: Transport = async () =>
       ++requests > 2 ? new Promise(() => {}) : { status: 200, header: () => String(requests), body }
-    await using _live = await connect({ transport })[helper]('a')
+    const live = await connect({ transport })[helper]('a')
+    context.after(() => live[Symbol.asyncDispose]())
     const requestsAfter = async (ms: number) => {
       context.mock.timers.tick(ms)
       await setImmediate()

@@ -2,7 +2,7 @@
  * Checks that the harness applies to each agent at the end of a test: no resources are held for disconnected clients,
  * and no exception was logged. A clean agent passes immediately; only a suspect one is polled.
  */
-import { getTestContext } from 'node:test'
+import * as runner from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Resources } from '../../src/host/resource-tracker.ts'
 import type { SocketInfo } from './sockets.ts'
@@ -126,7 +126,8 @@ export function failTest(agent: string, findings: Finding[], { provokes = {} }: 
     [`${agent} failed ${unexpected.length} of the harness's checks:`, ...lines, advice].join('\n'),
   )
   unreported.add(error)
-  const context = getTestContext()
+  // Node.js 22 lacks it. The error is then reported when the process exits.
+  const context = runner.getTestContext?.()
   if (context === undefined || !('after' in context)) return
   const report = () => {
     unreported.delete(error)

@@ -1,4 +1,5 @@
 /** Tests pools over loopback sockets: joining with and without encryption, events, leaving, and malformed input. */
+
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
@@ -6,6 +7,7 @@ import { connect } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import { after, suite, test } from 'node:test'
 import { freePorts } from '../../../test/support/process.ts'
+import { NO_LOOPBACK_RANGE } from '../../../test/support/system-features.ts'
 import { type LogRecord, makeLog } from '../../base/log.ts'
 import { type Metrics, NO_METRICS, Registry } from '../../base/metrics.ts'
 import { DEV, LAN } from '../../core/gossip/config.ts'
@@ -201,7 +203,7 @@ suite('gossip pools', () => {
     await assert.rejects(insists.pool.join([plain.address]))
   })
 
-  test('rejects members outside the allowed networks', async () => {
+  test('rejects members outside the allowed networks', { skip: NO_LOOPBACK_RANGE }, async () => {
     const strict = await start('strict', { allowed: (address) => address !== '127.0.0.66' })
     const stranger = await start('stranger', { bind: { host: '127.0.0.66', port: 0 }, advertise: '127.0.0.66' })
     const friend = await start('friend')

@@ -24,13 +24,15 @@ for (const limit of [1, 2]) {
   })
 }
 
-test("the command waits for the library's lock, and shares its semaphore", async () => {
-  await using _lock = await client().lock('busy/.lock')
+test("the command waits for the library's lock, and shares its semaphore", async (t) => {
+  const held = await client().lock('busy/.lock')
+  t.after(() => held![Symbol.asyncDispose]())
   assert.deepEqual(
     await lock('-timeout=1ms', 'busy', 'exit 0'),
     failure('Shutdown triggered or timeout during lock acquisition'),
   )
-  await using _slot = await client().semaphore('shared', 2)
+  const slot = await client().semaphore('shared', 2)
+  t.after(() => slot![Symbol.asyncDispose]())
   assert.match((await lock('-verbose', '-n=2', 'shared', 'exit 0')).out, /Cleanup aborted, lock in use\n$/)
   assert.deepEqual(
     await lock('-n=3', 'shared', 'exit 0'),

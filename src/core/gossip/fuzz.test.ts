@@ -98,7 +98,7 @@ function stream(): StreamMessage {
   ])()
 }
 
-test(`fuzzed messages cause no exception, unbounded growth or lost member (seed ${SEED})`, (context) => {
+test(`fuzzed messages cause no exception, unbounded growth or lost member (seed ${SEED})`, () => {
   const sim = new Simulation({ seed: SEED })
   const all = ['n0', 'n1', 'n2'].map((each) => sim.add(each))
   sim.connectAll()
@@ -114,7 +114,6 @@ test(`fuzzed messages cause no exception, unbounded growth or lost member (seed 
   const converged = sim.run(600_000, () =>
     all.every((member) => all.every(({ name: other }) => member.serf.member(other)?.status === 'alive')),
   )
-  context.diagnostic(JSON.stringify(view(all[0]!)))
   assert.notEqual(converged, -1, all.map((member) => JSON.stringify(view(member))).join('\n'))
   for (const { serf: pool } of all) {
     assert.ok(pool.members().length <= 12)

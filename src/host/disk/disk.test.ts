@@ -64,7 +64,7 @@ suite('a data directory', () => {
     })
   })
 
-  test('fails immediately where no directory can be created', { skip: !existsSync('/proc/self') }, async () => {
+  test('fails immediately where no directory can be created', { skip: !existsSync('/proc/self/fd') }, async () => {
     await assert.rejects(openDisk('/proc/none/data', silentLog), {
       message: 'data directory "/proc/none/data": no such file or directory',
     })

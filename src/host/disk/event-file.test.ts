@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
@@ -86,7 +86,7 @@ suite('an event file', () => {
     )
   })
 
-  test('reports a full disk only once', async () => {
+  test('reports a full disk only once', { skip: !existsSync('/dev/full') && 'needs /dev/full' }, async () => {
     const file = await open('/dev/full')
     await write(file, 'one')
     await write(file, 'two')

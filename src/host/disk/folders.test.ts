@@ -28,6 +28,6 @@ suite('makeFolders', () => {
     await assert.rejects(makeFolders(join(root, 'file')), { code: 'EEXIST' })
     await assert.rejects(makeFolders(join(root, 'file/below')), { code: 'ENOTDIR' })
     await assert.rejects(makeFolders(join(root, 'dangling')), { code: 'EEXIST' })
-    if (existsSync('/proc/self')) await assert.rejects(makeFolders('/proc/none/below'), { code: 'ENOENT' })
+    if (existsSync('/proc/self/fd')) await assert.rejects(makeFolders('/proc/none/below'), { code: 'ENOENT' })
   })
 })

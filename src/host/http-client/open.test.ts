@@ -14,7 +14,7 @@ import { openConnection, ProxyError } from './open.ts'
 import { makeProxySelector } from './proxies.ts'
 import { parseUrl } from './url.ts'
 
-const LOOPBACK = '127.0.0.87'
+const LOOPBACK = '127.0.0.1'
 const PEM = readFileSync(new URL('../testdata/tls/good.pem', import.meta.url))
 const TLS = { skipVerify: true, serverName: '' }
 const NEVER = new AbortController().signal
@@ -109,7 +109,7 @@ test('a SOCKS proxy receives the host name, port and credentials', async () => {
 })
 
 test('an unreachable proxy is reported as a proxy error', async () => {
-  const selectProxy = makeProxySelector({ HTTP_PROXY: '127.0.0.88:1' })
+  const selectProxy = makeProxySelector({ HTTP_PROXY: '127.0.0.1:1' })
   const opened = openConnection(parseUrl('http://shop.example/'), {
     tls: TLS,
     protocol: 'http/1.1',

@@ -128,11 +128,9 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
   }
 
   /** Runs the method that handles an event. An exception ends only this connection. */
-  #guard(method: () => void): void
-  #guard<T>(method: (argument: T) => void, argument: T): void
-  #guard(method: (argument?: unknown) => void, argument?: unknown): void {
+  #guard<T = undefined>(method: (argument: T) => void, argument?: T): void {
     try {
-      method.call(this, argument)
+      method.call(this, argument as T)
     } catch (error) {
       this.#fail(error)
     }

@@ -1,12 +1,14 @@
 /** Dialing finds the reachable address of a name, or reports the first address's error. */
+
 import assert from 'node:assert/strict'
 import { type AddressInfo, createServer } from 'node:net'
 import { after, before, test } from 'node:test'
+import { NO_LOOPBACK_RANGE } from '../../../test/support/system-features.ts'
 import { dialTcp, resolveHost } from './dial.ts'
 
 const LONG_TIMEOUT_MS = 60_000
 const NEVER = new AbortController().signal
-const LISTENING = '127.0.0.83'
+const LISTENING = '127.0.0.1'
 const UNUSED = '127.0.0.84'
 const server = createServer((socket) => socket.on('error', () => {}).resume())
 let port = 0
@@ -23,7 +25,7 @@ async function reached(addresses: string[]): Promise<string | undefined> {
   return remoteAddress
 }
 
-test('tries every address of a name, in both families', async () => {
+test('tries every address of a name, in both families', { skip: NO_LOOPBACK_RANGE }, async () => {
   for (const addresses of [
     [LISTENING],
     [UNUSED, LISTENING],
@@ -35,7 +37,7 @@ test('tries every address of a name, in both families', async () => {
   }
 })
 
-test('reports the first of several errors', async () => {
+test('reports the first of several errors', { skip: NO_LOOPBACK_RANGE }, async () => {
   const failed = { syscall: 'connect', address: UNUSED, port, code: 'ECONNREFUSED' }
   await assert.rejects(reached([UNUSED, '127.0.0.85', '::1']), failed)
 })

@@ -241,7 +241,7 @@ suite('scripts', () => {
   })
 
   test('a child that left the process group does not block the check', async () => {
-    const { status } = await run(script('setsid sleep 10 & exit 0', { timeout: 300 }))
+    const { status } = await run(script("perl -e 'setpgrp; sleep 10' & exit 0", { timeout: 300 }))
     assert.equal(status, 'critical')
   })
 
@@ -281,7 +281,7 @@ function isAlive(pid: number): boolean {
   try {
     process.kill(pid, 0)
     const { readFileSync } = process.getBuiltinModule('node:fs')
-    return !/^State:\s+Z/m.test(readFileSync(`/proc/${pid}/status`, 'utf8'))
+    return process.platform !== 'linux' || !/^State:\s+Z/m.test(readFileSync(`/proc/${pid}/status`, 'utf8'))
   } catch {
     return false
   }

@@ -1,4 +1,5 @@
 /** Instance selection on a secured server with a read worker, and on a client agent in another zone. */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -12,6 +13,7 @@ import { startAgent } from '../../support/checked-agent.ts'
 import { queryDns } from '../../support/dns-client.ts'
 import { freePorts } from '../../support/process.ts'
 import { MANAGEMENT, PATIENT_GOSSIP } from '../../support/secured.ts'
+import { NO_READ_WORKERS } from '../../support/system-features.ts'
 import { makeUntil } from '../../support/until.ts'
 
 const until = makeUntil(60_000)
@@ -66,6 +68,7 @@ before(async () => {
   }
   await consul.acl.tokens.create({ SecretID: DNS_TOKEN, TemplatedPolicies: [{ TemplateName: 'builtin/dns' }] })
   await consul.query.create({ Name: 'q', Service: { Service: 'web' } })
+  if (NO_READ_WORKERS) return
   await until('the read worker serves', async () => {
     const { Gauges } = await connect({ address: agents[0]!.agent.http, token: MANAGEMENT }).agent.metrics()
     return Gauges.some(({ Name, Value }) => Name.endsWith('workers.serving') && Value === 1)

@@ -1,4 +1,5 @@
 /** `operator top` on two secured servers with a client agent in front, and on a server with read workers. */
+
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import type { TopCaller, TopReport } from '../../../src/model/cluster/top.ts'
@@ -8,6 +9,7 @@ import { grpcApi } from '../../support/grpc-api.ts'
 import { runCommand } from '../../support/process.ts'
 import { startWorkerServer } from '../../support/read-workers.ts'
 import { MANAGEMENT, PATIENT_GOSSIP, type SecuredAgent, secured } from '../../support/secured.ts'
+import { NO_READ_WORKERS } from '../../support/system-features.ts'
 
 interface Token {
   AccessorID: string
@@ -169,7 +171,10 @@ suite('operator top', { timeout: 240_000 }, () => {
   })
 })
 
-test('the requests and watches of read workers are in the report of their server', { timeout: 120_000 }, async (t) => {
+test('the requests and watches of read workers are in the report of their server', {
+  skip: NO_READ_WORKERS,
+  timeout: 120_000,
+}, async (t) => {
   const server = await startWorkerServer({ min: 1, max: 1 })
   t.after(server.stop)
   await server.put('/v1/kv/a', VALUE)

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { after, before, suite, type TestContext, test } from 'node:test'
 import { type Consul, connect, type Election, follow, type Leadership, LockConflict } from '../../../src/api/index.ts'
+import { Disposables } from '../../../src/base/disposables.ts'
 import { connect as connectNode } from '../../../src/client/index.ts'
 import { startFaultyProxy } from '../../support/faulty-proxy.ts'
 import { type Kind, MANAGEMENT, missing, PATIENT_GOSSIP, type SecuredAgent, secured } from '../../support/secured.ts'
@@ -75,12 +76,21 @@ export function healingSuite(kind: Kind): void {
     after(() => cluster.stop())
 
     for (const [name, run] of Object.entries({ ...REQUESTS, ...ANNOUNCE, ...LOCKS, ...LIVE, ...ELECT })) {
-      test(name, (context) => run(fixture, context))
+      test(name, async (context) => {
+        const disposables = new Disposables()
+        const using: Scope['using'] = (value) => disposables.adopt(value, () => value?.[Symbol.asyncDispose]())
+        await run({ ...fixture, using }, context).finally(() => disposables.disposeAsync())
+      })
     }
   })
 }
 
-type Cases = Record<string, (fixture: Fixture, context: TestContext) => Promise<void>>
+interface Scope {
+  /** Like `await using`, which Node.js 22 lacks. */
+  using<T extends AsyncDisposable | null>(value: T): T
+}
+
+type Cases = Record<string, (fixture: Fixture & Scope, context: TestContext) => Promise<void>>
 
 const REQUESTS: Cases = {
   async 'values are read and written as text and JSON'({ direct: { kv } }) {
@@ -167,12 +177,12 @@ const ANNOUNCE: Cases = {
     }
   },
 
-  async 'the name is taken over from an instance whose TTL has expired'({ direct, until }) {
+  async 'the name is taken over from an instance whose TTL has expired'({ direct, until, using }) {
     let beats = 0
     const check = () => (beats++ === 0 ? ('passing' as const) : new Promise<never>(() => {}))
     const hung = await direct.announce({ Name: 'expired', Port: 81 }, { ttl: '100ms', check })
     await until('it has expired', async () => (await direct.agent.health({ id: 'expired' })).status === 'critical')
-    await using next = await direct.announce({ Name: 'expired', Port: 82 })
+    const next = using(await direct.announce({ Name: 'expired', Port: 82 }))
     assert.equal(next.id, 'expired')
     await hung.stop()
   },
@@ -190,7 +200,7 @@ const LOCKS: Cases = {
     await assert.rejects(held!.release())
     await proxy.set('up')
     await sessionEnds(fixture, held!.session)
-    await using next = await fixture.direct.lock('app/lock/a', { tryMs: 0 })
+    const next = fixture.using(await fixture.direct.lock('app/lock/a', { tryMs: 0 }))
     assert.notEqual(next, null)
   },
 
@@ -224,7 +234,7 @@ const LIVE: Cases = {
     const starting = connect({ address: proxy.url, token }).discover('db', options)
     await errors.next()
     await proxy.set('up')
-    await using db = await starting
+    const db = fixture.using(await starting)
     assert.deepEqual([db.current, db.pick()], [[], undefined])
 
     await register('a', 'passing')
@@ -235,7 +245,7 @@ const LIVE: Cases = {
       found.map(({ address, weight }) => `${address} ${weight}`),
       ['192.0.2.1:5432 3', '[2001:db8::1]:5432 0'],
     )
-    await using passing = await direct.discover('db', { passing: true })
+    const passing = fixture.using(await direct.discover('db', { passing: true }))
     assert.equal(passing.current.length, 1)
 
     await proxy.set('frozen')
@@ -260,7 +270,9 @@ const LIVE: Cases = {
     await direct.kv.put('app/config/', '')
     await direct.kv.putJson('app/config/a', { n: 1 })
     const errors = errorEvents()
-    await using config = await consul.watchPrefix('app/config/', { decode: JSON.parse, onError: errors.onError })
+    const config = fixture.using(
+      await consul.watchPrefix('app/config/', { decode: JSON.parse, onError: errors.onError }),
+    )
     assert.deepEqual([...config.current], [['app/config/a', { n: 1 }]])
     const before = config.current
     const [error] = await Promise.all([errors.next(), direct.kv.put('app/config/a', '{')])
@@ -271,7 +283,7 @@ const LIVE: Cases = {
     assert.deepEqual([...(await first(config, ({ size }) => size === 2)).values()], [{ n: 1 }, 2])
     await direct.kv.delete('app/config/a')
     await first(config, ({ size }) => size === 1)
-    await using texts = await consul.watchPrefix('app/config/')
+    const texts = fixture.using(await consul.watchPrefix('app/config/'))
     assert.equal(texts.current.get('app/config/b'), '2')
   },
 
@@ -305,7 +317,7 @@ const ELECT: Cases = {
     const errors = errorEvents()
     const options = { ttl: LONG_TTL, lockDelay: '0s' }
     const consul = connect({ address: proxy.url, token })
-    await using a = await consul.elect(key, { ...options, value: 'a', onError: errors.onError })
+    const a = fixture.using(await consul.elect(key, { ...options, value: 'a', onError: errors.onError }))
     const term = await nextTerm(a)
     await Promise.all([errors.next(), proxy.set('down')])
     await errors.next()
@@ -318,7 +330,7 @@ const ELECT: Cases = {
     const again = await nextTerm(a)
     if (fixture.agent.kind === 'ours') assert.ok(again.fencingToken! > term.fencingToken!)
 
-    await using b = await direct.elect(key, { ...options, value: 'b' })
+    const b = fixture.using(await direct.elect(key, { ...options, value: 'b' }))
     const successor = nextTerm(b).then(() => again.lost.aborted)
     assert.equal((await direct.kv.getText(key)).value, 'a')
     await a.stop()

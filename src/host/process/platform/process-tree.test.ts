@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import { test } from 'node:test'
 import { descendants, signalTree, waitForExit } from './process-tree.ts'
 
-const skip = !existsSync('/proc/self/stat') && 'requires /proc'
+const skip = !existsSync(`/proc/${process.pid}/stat`) && 'requires /proc'
 
 test('signals a shell and all its descendants', { skip }, async () => {
   const child = spawn('sh', ['-c', 'sh -c "sleep 60; true" & echo; sleep 60; true'], {
