@@ -63,6 +63,25 @@ for (const kind of ['ours', '1.16.4'] as const) {
       )
     })
 
+    test('a change waits for the server, and a heartbeat overtakes it', async () => {
+      await put('service/register', { Name: 'steady', Check: { TTL, Status: 'passing' } })
+      server.agent.child.kill('SIGSTOP')
+      const change = put('service/register', { Name: 'waiting' }).then(() => 'change')
+      try {
+        await cluster.until('the agent has it', async () =>
+          Boolean(await client.must('GET', '/v1/agent/service/waiting')),
+        )
+        assert.equal(
+          await Promise.race([change, put('check/pass/service:steady').then(() => 'heartbeat')]),
+          'heartbeat',
+        )
+      } finally {
+        server.agent.child.kill('SIGCONT')
+      }
+      await change
+      assert.equal((await instances('waiting')).length, 1)
+    })
+
     test("checks follow their service's name and tags, and a change of their interval alone is stored", async () => {
       await put('service/register', { ID: 'copied', Name: 'old', Tags: ['v1'] })
       const probe = { Name: 'probe', ServiceID: 'copied', TCP: `127.0.0.1:${client.ports.http}` }
