@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import type { Log } from '../base/log.ts'
 import type { SerfMember } from '../core/gossip/serf.ts'
 import { type LaterVersionsDeps, watchLaterVersions } from './later-versions.ts'
-import { UnreadableEntry } from './raft/apply.ts'
+import { ApplyError } from './raft/apply.ts'
 
 function member(name: string, build: string): SerfMember {
   return { name, status: 'alive', tags: { role: 'consul', port: '8300', vsn: '2', build } } as unknown as SerfMember
@@ -18,7 +18,7 @@ test('warns when a newer server joins, and logs advice while stalled on an unkno
   const builds: (string | null)[] = []
   const timers: { at: number; run: () => void; over?: true }[] = []
   let onMember = (_event: string, _member: SerfMember) => {}
-  let stalled = (_entry: UnreadableEntry | undefined) => {}
+  let stalled = (_entry: ApplyError | undefined) => {}
   const stop = watchLaterVersions({
     host: {
       now: () => 0,
@@ -52,7 +52,11 @@ test('warns when a newer server joins, and logs advice while stalled on an unkno
   assert.equal(lines.length, 1)
   assert.match(lines[0]!, /may write commands that this server does not know.*"later".*"Consul 1.18.2"/)
 
-  stalled(new UnreadableEntry(1234, 'a command of type 44, which this version does not know'))
+  stalled(
+    new ApplyError({ index: 1234, term: 1 }, 'holds a command of type 44, which this version does not know', {
+      isUnknown: true,
+    }),
+  )
   assert.match(lines[1]!, /entry 1234 of the log holds a command of type 44.*or Consul 1.18.2 in its place/)
   assert.deepEqual(builds, ['stalled'])
   timers[0]!.run()

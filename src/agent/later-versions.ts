@@ -1,15 +1,16 @@
 /**
  * Warns about newer servers in the same Raft cluster, whose leader may write commands that this version does not know.
- * A warning is logged when such a server joins. If this server then stalls on an unknown command, that is shown in the
+ * A warning is logged when such a server joins. If this server stalls, on such a command or a bug, that is shown in the
  * log, in `consul members` and by the leader's autopilot (agent/dispatch/handlers.ts) for as long as it lasts.
  */
 import type { Log } from '../base/log.ts'
+import { messageOf } from '../base/message-of.ts'
 import type { Millis } from '../base/units.ts'
 import { KNOWN_CONSUL, laterVersion } from '../core/gossip/older-server.ts'
 import type { SerfMember } from '../core/gossip/serf.ts'
 import type { Cancel, Host } from '../host/host.ts'
 import type { Pools } from './gossip/pools.ts'
-import type { UnreadableEntry } from './raft/apply.ts'
+import type { ApplyError } from './raft/apply.ts'
 import type { Replica } from './raft/replica.ts'
 import { PROCONSUL_VERSION } from './version.ts'
 
@@ -43,12 +44,14 @@ export function watchLaterVersions({ host, pools, replica, log }: LaterVersionsD
     )
   }
 
-  function remind(entry: UnreadableEntry): void {
-    log.error(stallAdvice(entry, [...new Set(warned.values())]))
+  function remind(entry: ApplyError): void {
+    const { subject = '', cause = '' } = entry
+    if (entry.isUnknown) log.error(stallAdvice(entry, [...new Set(warned.values())]))
+    else log.error(skipAdvice(entry), { subject, error: (cause instanceof Error && cause.stack) || messageOf(cause) })
     cancel = host.wake(host.now() + REMIND_MS, () => remind(entry))
   }
 
-  function stalled(entry: UnreadableEntry | undefined): void {
+  function stalled(entry: ApplyError | undefined): void {
     cancel()
     cancel = () => {}
     pools.setBuildSuffix(entry === undefined ? null : STALLED)
@@ -64,8 +67,16 @@ export function watchLaterVersions({ host, pools, replica, log }: LaterVersionsD
   return () => cancel()
 }
 
+function skipAdvice({ message, index }: ApplyError): string {
+  return [
+    `this server (Proconsul ${PROCONSUL_VERSION}) has stalled: ${message}.`,
+    'No data is lost. It still stores the log, votes and serves stale reads, but never becomes leader.',
+    `Stop what sent the write, run "consul operator raft skip-entry -index=${index}", and report this bug`,
+  ].join(' ')
+}
+
 /** @param later the versions of the servers that may have written the entry */
-function stallAdvice({ message }: UnreadableEntry, later: readonly string[]): string {
+function stallAdvice({ message }: ApplyError, later: readonly string[]): string {
   const instead = later.length === 0 ? 'the version of Consul whose leader wrote it' : later.join(' or ')
   return [
     `this server (Proconsul ${PROCONSUL_VERSION}) has stalled: ${message}.`,

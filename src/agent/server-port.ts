@@ -71,7 +71,7 @@ export function servePort({ config, host, tls, disposables }: NodeDeps, served: 
     log,
   })
   if (config.connect.enabled && (config.autoConfig.signs || config.autoConfig.authorization !== undefined)) {
-    disposables.adopt(trustMesh({ store, replica, tls, log }), stop)
+    disposables.adopt(trustMesh({ store, tls, log }), stop)
   }
   const { call, peek } = servingOlderAgents(rpc.limited, () => features.onlyProconsul('templated-policies'))
   port.open({

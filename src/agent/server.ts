@@ -129,7 +129,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   monitor.onCoordinate(leader.queueCoordinate)
   const agentless = agentlessHandlers(agent, { raft, monitor, resolveToken, leader })
   dispatch.register(
-    serverHandlers(agent, { raft, pools, forwarding, acls, rpc, leader, peering, agentless }),
+    serverHandlers(agent, { raft, snapshots, pools, forwarding, acls, rpc, leader, peering, agentless }),
     immediateRenewals({ raft, monitor, resolveToken }),
   )
   openChecker(agent, { caller: dispatch, token: () => serverManagementToken(raft.store) })

@@ -20,6 +20,7 @@ export type {
 export type { ServicePort } from '../model/catalog/service.ts'
 export type { BackupSource, BackupStatus, SavedBackup } from '../model/cluster/backup.ts'
 export type * from '../model/cluster/certificates.ts'
+export type { SkipEntryResult } from '../model/cluster/skip-entry.ts'
 export type { TopAgent, TopCaller, TopDimension, TopReport, TopSort, TopUsage } from '../model/cluster/top.ts'
 export type { Acl, AclFilter, AclWriteOptions } from './acl.ts'
 export type * from './acl-types.ts'

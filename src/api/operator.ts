@@ -3,6 +3,7 @@
 import type { Index } from '../base/units.ts'
 import type { AgentlessStatus } from '../model/catalog/agentless.ts'
 import type { BackupStatus } from '../model/cluster/backup.ts'
+import type { SkipEntryResult } from '../model/cluster/skip-entry.ts'
 import type { TopReport } from '../model/cluster/top.ts'
 import {
   ApiError,
@@ -129,6 +130,11 @@ export interface Operator {
   agentless(options?: RequestOptions): Promise<AgentlessStatus>
   /** Transfers leadership to the given server, or by default to the most up-to-date one. */
   transferLeader(options?: RequestOptions & { id?: string }): Promise<void>
+  /**
+   * Resumes the servers that have stalled on a log entry: without it or, if a server has applied it, with that server's
+   * state. A Proconsul extension.
+   */
+  skipEntry(index: Index, options?: RequestOptions & { lostServers?: string[] }): Promise<SkipEntryResult>
 }
 
 export function makeOperator(caller: Caller): Operator {
@@ -174,6 +180,12 @@ export function makeOperator(caller: Caller): Operator {
     },
     async agentless(options) {
       return decodeJson<AgentlessStatus>(expectOk(await caller.send('GET', '/v1/operator/agentless', options)))
+    },
+    async skipEntry(index, options) {
+      const parameters = { entry: index, 'lost-server': options?.lostServers }
+      return decodeJson<SkipEntryResult>(
+        expectOk(await caller.send('POST', '/v1/operator/raft/skip-entry', options, parameters)),
+      )
     },
     async transferLeader(options) {
       const parameters = { id: options?.id }

@@ -216,6 +216,7 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'operator.backups': ({ operator }) => operator.backups(),
   'operator.top': ({ operator }) => operator.top({ groupBy: ['method'], sort: 'bytes', limit: 5, node: 'n' }),
   'operator.usage': ({ operator }) => operator.usage({ global: true }),
+  'operator.skipEntry': ({ operator }) => operator.skipEntry(7, { lostServers: ['a'] }),
   'operator.transferLeader': ({ operator }) => operator.transferLeader({ id: 'i' }),
 
   'peering.list': ({ peering }) => peering.list(),

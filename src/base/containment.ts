@@ -1,6 +1,6 @@
 /**
  * Contains the exceptions of bugs. One that occurs while the agent serves a request, a stream or a check ends only that
- * one, and is reported here. Raft, its log and the apply path are never contained: their state must not be served on.
+ * one, and is reported here. Raft and its log are never contained: their state must not be served on.
  */
 import type { Fields, Log } from './log.ts'
 import { messageOf } from './message-of.ts'
@@ -16,6 +16,7 @@ const MESSAGES = {
   connection: 'closed connection after an unexpected failure',
   proxy: 'failed to update a proxy',
   peering: 'ended peering stream after an unexpected failure',
+  commit: 'a listener of the state failed: resetting all caches, watches and streams',
   check: 'failed to run a local service or check',
 } as const
 

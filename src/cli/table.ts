@@ -203,6 +203,7 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'operator raft': { synopsis: 'Manage Raft peers and leadership', module: operator },
   'operator raft list-peers': { synopsis: 'List the Raft peers', module: operator },
   'operator raft remove-peer': { synopsis: 'Remove a Raft peer by ID or address', module: operator },
+  'operator raft skip-entry': { synopsis: 'Resume servers that have stalled on a log entry', module: operator },
   'operator raft transfer-leader': { synopsis: 'Transfer Raft leadership to another server', module: operator },
   'operator top': { synopsis: 'List the callers that cause the most load', module: operatorTop },
   'operator usage': { synopsis: 'Reports cluster usage', module: operatorUsage },

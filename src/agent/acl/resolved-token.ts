@@ -1,4 +1,6 @@
 /** A resolved token: the permissions of a secret, valid until the token, its roles or its policies change. */
+
+import { guarded } from '../../base/containment.ts'
 import type { Index, WallMs } from '../../base/units.ts'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
 import type { Cancel, Host } from '../../host/host.ts'
@@ -83,7 +85,10 @@ export class RevocableToken implements ResolvedToken {
     const listeners = [...this.#listeners]
     this.#listeners.clear()
     this.#onWatched(false)
-    for (const run of listeners) run()
+    // Each listener ends a read or stream of the token, so an exception must not keep the others from running.
+    const errors: unknown[] = []
+    for (const run of listeners) guarded(run, (error) => errors.push(error))()
+    if (errors.length > 0) throw errors[0]
   }
 }
 

@@ -99,8 +99,9 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
         return await transport.call(server.address, method, request, { ...context, timeoutMs })
       } catch (error) {
         if (context.signal?.aborted) throw forwarded(error)
-        // In a mixed cluster, any server that has this method reports for all.
-        if (method === 'Operator.Top' && kindOf(error) === 'unknown-method' && ++skipped < servers.length) continue
+        // In a mixed cluster, any server that has one of these methods acts for all.
+        const isForAll = method === 'Operator.Top' || method === 'Operator.RaftSkipEntry'
+        if (isForAll && kindOf(error) === 'unknown-method' && ++skipped < servers.length) continue
         const failure = forwarded(error) as Error
         host.metrics.counter('client.rpc.failed', { server: server.name }).add(1)
         // An ACL denial is not a server failure, and the caller reports it.

@@ -197,9 +197,11 @@ export class Dispatch implements Caller {
     context: CallContext,
     runLocal: () => Promise<Reply<M>>,
   ): Promise<Reply<M>> {
-    const { config } = this.#deps
+    const { config, replica } = this.#deps
+    // A bug is likely to stall every server, so that no leader will come.
+    const holdMs = replica.stalled()?.isUnknown === false ? 0 : Math.min(config.rpcHoldTimeout, STALE_HOLD_MS)
     try {
-      return await this.#leader.call(method, args, context, runLocal, Math.min(config.rpcHoldTimeout, STALE_HOLD_MS))
+      return await this.#leader.call(method, args, context, runLocal, holdMs)
     } catch (error) {
       if (!(error instanceof ConsulError && error.code === 'no-leader')) throw error
       this.#freshness.serveWithoutLeader(true)

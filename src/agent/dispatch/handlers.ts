@@ -28,12 +28,14 @@ import type { AgentTls } from '../tls/tls.ts'
 import { clusterTop } from '../top/cluster-top.ts'
 import { bootstrapHandlers } from './bootstrap-handlers.ts'
 import { caHandlers, type LeaderCa } from './ca-handlers.ts'
+import { skipEntryHandlers } from './entry-steps.ts'
 import type { Forwarding } from './forwarding.ts'
 import { keyringOperation } from './keyring-handlers.ts'
 import type { OpenDispatch } from './open.ts'
 import { operatorHandlers } from './operator.ts'
 import type { Handlers } from './routing.ts'
 import type { ServerAcls } from './server-acls.ts'
+import type { Snapshots } from './snapshots.ts'
 
 /** The `LastContact` of `Status.RaftStats`. */
 export function contactText({ role, lastContact }: RaftStatus, now: Instant): string {
@@ -64,7 +66,8 @@ export interface HandlersDeps {
 }
 
 interface Components {
-  raft: Pick<RaftState, 'store' | 'replica'>
+  raft: RaftState
+  snapshots: Snapshots
   pools: Pools
   forwarding: Pick<Forwarding, 'router' | 'calls'>
   acls: ServerAcls
@@ -75,7 +78,7 @@ interface Components {
 }
 
 export function serverHandlers({ config, host, disk, tls, callers }: HandlersDeps, components: Components): Handlers {
-  const { raft, pools, forwarding, acls, rpc, leader, peering, agentless } = components
+  const { raft, snapshots, pools, forwarding, acls, rpc, leader, peering, agentless } = components
   const { datacenter, primaryDatacenter } = config
   const { store, replica } = raft
   const { resolveToken, authorize, feed } = acls
@@ -95,6 +98,7 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
   }
   return {
     ...operatorHandlers({ datacenter, store, replica, authorize, members, health, log: log.named('operator') }),
+    ...skipEntryHandlers({ datacenter, host, raft, snapshots, pool: forwarding.calls, members, authorize, log }),
     ...aclHandlers({ config, host, disk, store, replica, resolveToken, feed, replication, log: log.named('acl') }),
     ...loginHandlers({ primaryDatacenter, host, store, replica, validators, env, call, log: log.named('login') }),
     ...bootstrapHandlers({ config, store, replica, pools, validators, env, authorize, ca, tls }),

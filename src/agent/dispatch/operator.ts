@@ -16,9 +16,13 @@ import type { OperatorHealthReply } from '../../model/cluster/operator.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Authorize } from '../acl/resolved-token.ts'
 import type { Replica } from '../raft/replica.ts'
+import type { SkipEntryHandlers } from './entry-steps.ts'
 import type { Handlers } from './routing.ts'
 
-export type OperatorHandlers = Pick<Handlers, Exclude<Extract<keyof Handlers, `Operator.${string}`>, 'Operator.Top'>>
+export type OperatorHandlers = Pick<
+  Handlers,
+  Exclude<Extract<keyof Handlers, `Operator.${string}`>, 'Operator.Top' | keyof SkipEntryHandlers>
+>
 
 export interface OperatorDeps {
   datacenter: string

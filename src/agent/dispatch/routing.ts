@@ -53,6 +53,8 @@ export type HandlerMethod =
   | 'Operator.ServerHealth'
   | 'Operator.AutopilotState'
   | 'Operator.Top'
+  | 'Operator.RaftEntryStep'
+  | 'Operator.RaftSkipEntry'
   | 'Operator.TransferLeader'
   | 'Peering.GenerateToken'
   | 'Peering.Establish'

@@ -8,6 +8,7 @@ import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { serverCrashingOnUnknown } from '../../core/gossip/older-server.ts'
 import { requirePermission } from '../../core/methods/errors.ts'
+import type { SnapshotMeta } from '../../core/raft/messages.ts'
 import type { StateReplacement } from '../../core/store/store.ts'
 import type { Host, ReceivedState } from '../../host/host.ts'
 import type { SnapshotRequest } from '../../model/cluster/snapshot.ts'
@@ -24,6 +25,7 @@ import { makePipe, yieldingBetween } from '../raft/install.ts'
 import type { RaftState } from '../raft/open.ts'
 import type { RetainedSnapshots } from '../raft/open-state.ts'
 import type { UserSnapshot } from '../raft/restores.ts'
+import { resumeFrom } from '../raft/resume.ts'
 import { requestSnapshot } from '../rpc/snapshot-stream.ts'
 import type { Forwarding } from './forwarding.ts'
 import { stateAge, statusOf } from './freshness.ts'
@@ -73,7 +75,29 @@ export class Snapshots {
     if (Op === 'save') return this.#save(AllowStale)
     if (AllowStale) throw new ConsulError('refused', 'stale not allowed for restore')
     this.#log.info('restoring a snapshot')
-    return this.#restore(archive)
+    return this.#restore(archive, request.Token)
+  }
+
+  /** Resumes this stalled server with the state of another, which may be a Consul server. It needs no leader. */
+  async copyFrom(address: string, Token: string): Promise<void> {
+    const { raft, forwarding } = this.#server
+    const request = { Datacenter: this.#datacenter, Token, AllowStale: true, Op: 'save' } as const
+    await this.#exclusively(async () => {
+      const { archive } = await requestSnapshot(forwarding.dialer, address, request, noArchive())
+      const { meta, snapshot } = await this.#receive(archive)
+      await resumeFrom(this.#host, raft.replica, meta, snapshot)
+      this.#log.warn('replaced the state with that of another server', { from: address, index: meta.index })
+    })
+  }
+
+  async #exclusively(run: () => Promise<void>): Promise<void> {
+    if (this.#restoring) throw new ConsulError('refused', 'another snapshot is being restored')
+    this.#restoring = true
+    try {
+      await run()
+    } finally {
+      this.#restoring = false
+    }
   }
 
   async #save(stale: boolean): Promise<SnapshotResponse> {
@@ -102,18 +126,20 @@ export class Snapshots {
     return { meta: { Index: meta.index, LastContact, KnownLeader: leader !== null }, archive }
   }
 
-  async #restore(archive: AsyncIterable<Uint8Array>): Promise<SnapshotResponse> {
+  async #restore(archive: AsyncIterable<Uint8Array>, token: string): Promise<SnapshotResponse> {
     const { replica } = this.#server.raft
-    if (this.#restoring) throw new ConsulError('refused', 'another snapshot is being restored')
-    this.#restoring = true
-    try {
+    await this.#exclusively(async () => {
       const { index, snapshot, unknown } = await this.#receive(archive)
-      if (unknown.length > 0) {
+      try {
+        // The caller decides how long the upload takes, and its token may have been deleted meanwhile.
+        requirePermission(await this.#server.acls.authorize(token), 'acl', 'write', '')
         const problem = this.#incompatibility(unknown)
-        if (problem !== undefined) {
-          await snapshot.discard()
-          throw new ConsulError('refused', problem)
-        }
+        if (problem !== undefined) throw new ConsulError('refused', problem)
+      } catch (error) {
+        await snapshot.discard()
+        throw error
+      }
+      if (unknown.length > 0) {
         this.#log.warn('snapshot contains data that this version stores but does not use', {
           what: unknown.map(describeUnknown).join(', '),
         })
@@ -124,9 +150,7 @@ export class Snapshots {
         const message = `Raft error when restoring snapshot: ${messageOf(error)}`
         throw new ConsulError(error instanceof ConsulError ? error.code : 'refused', message, { cause: error })
       }
-    } finally {
-      this.#restoring = false
-    }
+    })
     await replica.barrier()
     await this.#afterRestore()
     return { meta: { Index: 0, LastContact: 0, KnownLeader: false }, archive: noArchive() }
@@ -147,7 +171,7 @@ export class Snapshots {
   /** Reads an archive into uncommitted rows and onto the disk. Cleans up both on failure. */
   async #receive(
     archive: AsyncIterable<Uint8Array>,
-  ): Promise<{ index: number; snapshot: UserSnapshot; unknown: UnknownPart[] }> {
+  ): Promise<{ index: number; meta: SnapshotMeta; snapshot: UserSnapshot; unknown: UnknownPart[] }> {
     const host = this.#host
     const { store, replica, snapshots, retained, chunks } = this.#server.raft
     const replacement = store.replace()
@@ -179,7 +203,9 @@ export class Snapshots {
     }
     const { pending, unknown } = summary
     const snapshot = userSnapshot({ host, retained, chunks }, { replacement, pending, stored, size: contents.size })
-    return { index: lastLostIndex(contents, replica.stateMeta(), host.date()), snapshot, unknown }
+    const { index, term, configuration, configurationIndex } = contents
+    const meta = { index, term, configuration, configurationIndex }
+    return { index: lastLostIndex(contents, replica.stateMeta(), host.date()), meta, snapshot, unknown }
   }
 
   /** Forwards to the preferred server of another datacenter. After a failure, the next request uses another server. */

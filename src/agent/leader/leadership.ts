@@ -47,7 +47,12 @@ export interface LeadershipDeps {
   log: Log
 }
 
+/** Listeners that fail on every commit restart the duties only once in this time. */
+const RESTART_MS = 1000
+
 export interface Leadership {
+  /** Starts the duties again from the state, since one may have missed a commit. Does nothing on a follower. */
+  restart(): void
   /** Establishes leadership again after the state was restored from a snapshot. */
   reassert(): Promise<void>
   /** Sets the configured bootstrap entries. A leader writes those that do not exist yet. */
@@ -58,6 +63,7 @@ export function takeLeadership(deps: LeadershipDeps): Leadership {
   const { host, config, replica, store, dispatch, duties, log } = deps
   const meters = leadershipMeters(host.metrics)
   let leadingTerm = 0
+  let restartingTerm = 0
   let announced = ''
   let entries: readonly ConfigEntry[] = config.bootstrapEntries
   /**
@@ -154,6 +160,17 @@ export function takeLeadership(deps: LeadershipDeps): Leadership {
   }
 
   return {
+    restart() {
+      const term = leadingTerm
+      if (term === 0 || restartingTerm === term) return
+      restartingTerm = term
+      cancelRetry()
+      cancelRetry = host.wake(host.now() + RESTART_MS, () => {
+        restartingTerm = 0
+        revoke()
+        void begin(term)
+      })
+    },
     async reassert() {
       const term = leadingTerm
       if (term === 0) throw new ConsulError('not-leader')

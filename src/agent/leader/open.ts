@@ -140,6 +140,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
     nameOf: (leader) => members().find((member) => serverOf(member, config.datacenter)?.id === leader)?.name ?? leader,
     log,
   })
+  disposables.defer(store.onListenerError(leadership.restart))
   reloads.onReload((fresh) => leadership.setBootstrapEntries(fresh.bootstrapEntries))
   return {
     aclReplication: () => aclReplication.status(),

@@ -1,8 +1,9 @@
 /**
  * Applies committed entries to the state store, in time slices, and resolves the requests that wait for them. An entry
- * that this version cannot read stalls it, until a snapshot from after that entry replaces the state.
+ * that cannot be applied stalls it, until an operator skips it or a snapshot from after it replaces the state.
  */
 import type { Log } from '../../base/log.ts'
+import { messageOf } from '../../base/message-of.ts'
 import type { Index } from '../../base/units.ts'
 import type { Entry, LogEnd, RaftInput, SnapshotMeta } from '../../core/raft/messages.ts'
 import type { Slices } from '../../core/store/engine/slices.ts'
@@ -11,7 +12,8 @@ import type { Driven } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
 import type { Result } from '../../model/command.ts'
 import type { ChunkAssembler } from '../../wire/raft/chunking.ts'
-import { type ApplyMeter, type CommandDecoder, startEntry, UnreadableEntry } from './apply.ts'
+import { ApplyError, type ApplyMeter, type CommandDecoder, heldError, startEntry } from './apply.ts'
+import type { EntryMarks } from './entry-marks.ts'
 import { valueBytesOf } from './log-room.ts'
 import type { Transport } from './transport.ts'
 import { awaitedDecoder, type Waiters } from './waiters.ts'
@@ -43,6 +45,7 @@ export interface ApplierDeps {
   restored: SnapshotMeta | null
   /** Index of the first loaded entry that this version cannot apply (`findUnreadableEntry`). */
   unreadable: Index | undefined
+  marks?: EntryMarks
   reading?: CommandDecoder
   log: Log
 }
@@ -50,10 +53,10 @@ export interface ApplierDeps {
 export class Applier {
   applied: LogEnd
   snapshotIndex: Index
-  stall: UnreadableEntry | undefined
+  stall: ApplyError | undefined
   observer: ReplicaObserver | undefined
   readonly replacedListeners: (() => void)[] = []
-  readonly stallListeners: ((entry: UnreadableEntry | undefined) => void)[] = []
+  readonly stallListeners: ((entry: ApplyError | undefined) => void)[] = []
   readonly #deps: ApplierDeps
   readonly #raft: Driven<RaftInput>
   readonly #waiters: Waiters
@@ -90,6 +93,8 @@ export class Applier {
 
   start(): void {
     if (this.#unreadable !== undefined) this.#raft.send({ kind: 'abstain', on: true })
+    // No leader may be left to announce the commit index.
+    for (const entry of this.#deps.marks?.all() ?? []) this.#raft.send({ kind: 'committed', entry })
   }
 
   stop(): void {
@@ -97,10 +102,26 @@ export class Applier {
   }
 
   commit(entries: Entry[]): void {
-    // Entries after an unreadable one cannot be applied.
-    if (this.stall !== undefined) return this.#countStalledBytes(entries)
     this.#queue.push(entries)
-    if (!this.#applying) this.#applySlice()
+    if (this.stall !== undefined) this.#countStalledBytes(entries)
+    else if (!this.#applying) this.#applySlice()
+  }
+
+  /** Call once the entry is marked as skipped. */
+  skip(entry: LogEnd): void {
+    this.#raft.send({ kind: 'skip', entry })
+    if (this.stall?.index !== entry.index) return
+    this.#setStall(undefined)
+    this.#applySlice()
+  }
+
+  /** Replaces the state of a stalled server with a snapshot that ends at a committed entry of its own log. */
+  fastForward(meta: SnapshotMeta, commit: () => void): void {
+    const later = this.#queue.flat().filter(({ index }) => index > meta.index)
+    this.replace(meta, commit)
+    this.#raft.send({ kind: 'applied', index: meta.index })
+    this.#raft.send({ kind: 'snapshot-taken', meta })
+    this.commit(later)
   }
 
   /** Replaces the state with a leader's snapshot. */
@@ -147,7 +168,7 @@ export class Applier {
 
   /** @returns true if the time slice ended before the queue was empty */
   #applyUntilDeadline(): boolean {
-    const { host } = this.#deps
+    const { host, marks } = this.#deps
     const queue = this.#queue
     const deadline = host.now() + APPLY_SLICE_MS
     for (let batch = queue[0]; batch !== undefined; batch = queue[0]) {
@@ -155,6 +176,7 @@ export class Applier {
       const bytesEnd = this.observer === undefined ? Number.POSITIVE_INFINITY : this.#bytesApplied + OBSERVED_BYTES_MAX
       for (; at < batch.length && this.#bytesApplied < bytesEnd; at++) {
         if (at > 0 && host.now() > deadline) break
+        if (marks !== undefined) batch[at] = marks.effective(batch[at]!)
         if (!this.#apply(batch[at]!)) break
       }
       const last = batch[at - 1]
@@ -163,17 +185,14 @@ export class Applier {
         this.observer?.applied(at === batch.length ? batch : batch.slice(0, at))
         this.#raft.send({ kind: 'applied', index: last.index })
       }
-      if (this.stall !== undefined) {
-        queue.length = 0
-        return false
-      }
+      if (at < batch.length) queue[0] = batch.slice(at)
+      else queue.shift()
+      if (this.stall !== undefined) return false
       // The unreadable entry was overwritten by another leader.
       if (this.#unreadable !== undefined && this.applied.index >= this.#unreadable) {
         this.#unreadable = undefined
         this.#raft.send({ kind: 'abstain', on: false })
       }
-      if (at < batch.length) queue[0] = batch.slice(at)
-      else queue.shift()
       if (this.#unfinished !== undefined || (queue.length > 0 && host.now() > deadline)) return true
     }
     return false
@@ -181,9 +200,10 @@ export class Applier {
 
   /** @returns false if the entry needs another tick, or stalls the state machine */
   #apply(entry: Entry): boolean {
-    const { store, chunks, reading } = this.#deps
+    const { store, chunks, reading, marks } = this.#deps
     const decoder = this.#waiters.awaits(entry) ? this.#awaitedDecoder : reading
     try {
+      if (this.#unfinished === undefined && marks?.stateOf(entry) === 'held') throw heldError(entry)
       let outcome = this.#unfinished ?? startEntry(store, chunks, entry, this.#meter, decoder)
       if (outcome !== undefined && !('kind' in outcome)) {
         const step = outcome.next()
@@ -195,15 +215,27 @@ export class Applier {
       this.#waiters.applied(entry, outcome)
       return true
     } catch (error) {
-      if (!(error instanceof UnreadableEntry)) throw error
-      this.#setStall(error)
+      if (store.applied >= entry.index) throw error
+      this.#unfinished = undefined
+      this.#fail(error instanceof ApplyError ? error : new ApplyError(entry, 'failed unexpectedly', { cause: error }))
       return false
     }
   }
 
-  #setStall(entry: UnreadableEntry | undefined): void {
+  #fail(error: ApplyError): void {
+    const { marks, log } = this.#deps
+    this.#waiters.stalled(error)
+    this.#setStall(error)
+    if (error.isUnknown) return
+    marks?.advance(error, 'failed').catch((cause: unknown) => {
+      log.warn('failed to record the entry that could not be applied', { error: messageOf(cause) })
+    })
+  }
+
+  #setStall(entry: ApplyError | undefined): void {
     if (this.stall === entry) return
     this.stall = entry
+    this.#bytesWhileStalled = 0
     // Abstain from leadership while stalled, so that the outdated state is not served as current.
     this.#raft.send({ kind: 'abstain', on: entry !== undefined })
     for (const listener of this.stallListeners) listener(entry)
@@ -214,7 +246,9 @@ export class Applier {
     for (const { data } of entries) this.#bytesWhileStalled += data.length
     if (this.#bytesWhileStalled < STALLED_BYTES_MAX) return
     this.#bytesWhileStalled = Number.NEGATIVE_INFINITY
-    this.#deps.log.error('the state machine has been stalled for too long: this server stops replicating and voting')
+    this.#deps.log.error(
+      'the state machine has been stalled for too long: this server stops replicating and voting until it is restarted',
+    )
     this.#deps.transport.stop()
   }
 }

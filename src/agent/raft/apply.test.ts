@@ -4,13 +4,13 @@ import type { Entry } from '../../core/raft/messages.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
 import { drain } from '../../core/store/engine/slices.ts'
 import { makeStore } from '../../core/store/store.ts'
-import { sampleCheck } from '../../core/store/testing/samples.ts'
+import { sampleCheck, sampleEntry } from '../../core/store/testing/samples.ts'
 import type { Command } from '../../model/command.ts'
 import { completeEntry } from '../../model/config-entries/config-entry.ts'
-import { ChunkAssembler } from '../../wire/raft/chunking.ts'
+import { CHUNK_BYTES, ChunkAssembler, splitCommand } from '../../wire/raft/chunking.ts'
 import { decodeDocumentCommand, encodeCommand } from '../../wire/raft/command.ts'
 import { encodeRestore } from '../../wire/raft/restore.ts'
-import { startEntry } from './apply.ts'
+import { ApplyError, applyEntry, startEntry } from './apply.ts'
 
 function registration(index: number, checks: number): Entry {
   const Checks = Array.from({ length: checks }, (_, n) => sampleCheck('n', `c${n}`))
@@ -61,4 +61,18 @@ test('a restore is not decoded as the transaction whose type number it has', () 
   const stamp = { time: 1, accessor: 'a' }
   const [data] = encodeRestore({ type: 'KVRestore', body: { Prefix: 'p', Count: 0, Runs: [] }, stamp })
   assert.equal(decodeDocumentCommand(data!), undefined)
+})
+
+test('the snapshot of a server that has stalled on a chunked command keeps its earlier chunks', (t) => {
+  const [store, chunks] = [makeStore(memoryRows()), new ChunkAssembler()]
+  const DirEnt = sampleEntry('k', { Value: new Uint8Array(CHUNK_BYTES) })
+  const [first, last] = splitCommand(encodeCommand({ type: 'KVS', body: { Op: 'set', DirEnt } }), 1n).map(
+    (chunk, n): Entry => ({ type: 'command', index: n + 1, term: 1, ...chunk }),
+  )
+  t.mock.method(store, 'start', () => assert.fail('bug'), { times: 1 })
+  applyEntry(store, chunks, first!)
+  assert.throws(() => applyEntry(store, chunks, last!), ApplyError)
+  chunks.restore(chunks.pending())
+  applyEntry(store, chunks, last!)
+  assert.deepEqual([store.count('kvs'), chunks.pending()], [1, []])
 })

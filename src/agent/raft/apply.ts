@@ -1,10 +1,10 @@
 /**
- * Applies a log entry to the state store: reassembles chunks, decodes the command and applies it. An unknown command
- * stops the state machine unless it is marked ignorable, because skipping it would make the state diverge silently.
+ * Applies a log entry to the state store: reassembles chunks, decodes the command and applies it. A command that
+ * throws, or is unknown and not marked ignorable, stops the state machine: skipping it would make the state diverge.
  */
 import { type Activity, startActivity } from '../../base/activity.ts'
-import type { Index, Instant, Millis } from '../../base/units.ts'
-import type { Entry } from '../../core/raft/messages.ts'
+import type { Index, Instant, Millis, Term } from '../../base/units.ts'
+import type { Entry, LogEnd } from '../../core/raft/messages.ts'
 import { drain, type Slices } from '../../core/store/engine/slices.ts'
 import type { Commit, Store } from '../../core/store/store.ts'
 import { type Command, IGNORABLE, type Result } from '../../model/command.ts'
@@ -22,15 +22,29 @@ export interface ApplyMeter {
 }
 
 /** An entry that cannot be applied, which stalls the state machine. */
-export class UnreadableEntry extends Error {
-  override name = 'UnreadableEntry'
+export class ApplyError extends Error {
+  override name = 'ApplyError'
   readonly index: Index
+  readonly term: Term
+  /** It is a command of a later version, and not a bug. */
+  readonly isUnknown: boolean
+  /** What the command writes, to find its sender by. Only for the log: the message is public. */
+  readonly subject: string | undefined
 
-  constructor(index: Index, description: string, cause?: unknown) {
-    super(`entry ${index} of the log holds ${description}`, { cause })
+  constructor(
+    { index, term }: LogEnd,
+    description: string,
+    options: ErrorOptions & { isUnknown?: boolean; subject?: string | undefined } = {},
+  ) {
+    super(`entry ${index} of the log ${description}`, options)
     this.index = index
+    this.term = term
+    this.isUnknown = options.isUnknown ?? false
+    this.subject = options.subject
   }
 }
+
+export const heldError = (entry: LogEnd): ApplyError => new ApplyError(entry, 'is held by an unfinished skip')
 
 /** The commands that this version understands. Tests replace it to simulate an older version. */
 export interface CommandDecoder {
@@ -44,7 +58,7 @@ export const DEFAULT_DECODER: CommandDecoder = { decode: decodeCommand, knows: i
 /**
  * Applies an entry at once.
  * @returns undefined for an entry that is not a command or does not complete one
- * @throws UnreadableEntry, without changing the state
+ * @throws ApplyError, without changing the state
  */
 export function applyEntry(store: Store, chunks: ChunkAssembler, entry: Entry): Result | undefined {
   const outcome = startEntry(store, chunks, entry)
@@ -93,24 +107,31 @@ function startCommand(
   const info = entry.extensions === null ? undefined : decodeChunkInfo(entry.extensions)
   const pieces = info && chunks.addPiece(entry.term, info, entry.data)
   if ((info !== undefined && pieces === undefined) || entry.index <= store.applied) return undefined
+  // A snapshot ends before this entry until it is applied, and needs the command's other chunks.
+  const releaseChunks = info && chunks.hold(entry.term, info, pieces!)
   const isLong = info === undefined && entry.data.length > LARGE_COMMAND_BYTES && decoder.knows(entry.data[0]!)
   const decoding = isLong ? decodeDocumentCommand(entry.data) : undefined
   if (decoding !== undefined) return decodeAndApply(store, entry, decoding, meter)
-  const command = decodeOrSkip(pieces ?? entry.data, entry.index, decoder)
-  if (command === undefined) return undefined
+  const command = decodeOrSkip(pieces ?? entry.data, entry, decoder)
+  if (command === undefined) return void releaseChunks?.()
   startActivity(new Applying(command.type, entry.index))
   const isLarge = command.type !== 'KVS' && (pieces !== undefined || entry.data.length > LARGE_COMMAND_BYTES)
   const startedAt = meter?.now() ?? 0
-  const outcome = isLarge ? applyNextTick(store, entry.index, command) : store.start(entry.index, command)
-  if (!('result' in outcome))
-    return timedSlices(outcome, command, meter, () => info && chunks.hold(entry.term, info, pieces!))
+  let outcome: Commit | Slices<Commit>
+  try {
+    outcome = isLarge ? applyNextTick(store, entry.index, command) : store.start(entry.index, command)
+  } catch (error) {
+    throw failed(entry, command, error)
+  }
+  if (!('result' in outcome)) return timedSlices(outcome, entry, command, meter, releaseChunks)
+  releaseChunks?.()
   meter?.applied(command, meter.now() - startedAt)
   return outcome.result
 }
 
 function* decodeAndApply(
   store: Store,
-  { index, data }: Entry,
+  entry: Entry,
   decoding: Slices<Command>,
   meter: ApplyMeter | undefined,
 ): Slices<Result> {
@@ -118,15 +139,28 @@ function* decodeAndApply(
   try {
     command = yield* decoding
   } catch (error) {
-    throw unreadable(index, data, error)
+    throw unreadable(entry, entry.data, error)
   }
   yield
-  startActivity(new Applying(command.type, index))
-  return yield* timedSlices(applyNextTick(store, index, command), command, meter, () => undefined)
+  startActivity(new Applying(command.type, entry.index))
+  return yield* timedSlices(applyNextTick(store, entry.index, command), entry, command, meter)
 }
 
-function unreadable(index: Index, data: Uint8Array, cause: unknown): UnreadableEntry {
-  return new UnreadableEntry(index, `a command of type ${data[0]! & ~IGNORABLE} that cannot be read`, cause)
+function unreadable(entry: LogEnd, data: Uint8Array, cause: unknown): ApplyError {
+  return new ApplyError(entry, `holds a command of type ${data[0]! & ~IGNORABLE} that cannot be read`, { cause })
+}
+
+function failed(entry: LogEnd, command: Command, cause: unknown): ApplyError {
+  return new ApplyError(entry, `holds a ${command.type} command that failed unexpectedly`, {
+    cause,
+    subject: subjectOf(command),
+  })
+}
+
+function subjectOf({ type, body }: Command): string | undefined {
+  if (type === 'Register' || type === 'Deregister') return `node ${body.Node}`
+  if (type === 'ConfigEntry') return `${body.Entry.Kind} ${body.Entry.Name}`
+  return type === 'KVS' ? `key ${body.DirEnt.Key}` : undefined
 }
 
 function* applyNextTick(store: Store, index: Index, command: Command): Slices<Commit> {
@@ -137,34 +171,36 @@ function* applyNextTick(store: Store, index: Index, command: Command): Slices<Co
 
 function* timedSlices(
   slices: Slices<Commit>,
+  entry: LogEnd,
   command: Command,
   meter: ApplyMeter | undefined,
-  holdChunks: () => (() => void) | undefined,
+  releaseChunks?: () => void,
 ): Slices<Result> {
   const startedAt = meter?.now() ?? 0
-  const releaseChunks = holdChunks()
   try {
     const { result } = yield* slices
+    releaseChunks?.()
     meter?.applied(command, meter.now() - startedAt)
     return result
-  } finally {
-    releaseChunks?.()
+  } catch (error) {
+    throw failed(entry, command, error)
   }
 }
 
 /** @returns undefined for an unknown ignorable command, which Consul skips too */
-function decodeOrSkip(data: Uint8Array | Uint8Array[], index: Index, { decode }: CommandDecoder): Command | undefined {
+function decodeOrSkip(data: Uint8Array | Uint8Array[], entry: LogEnd, { decode }: CommandDecoder): Command | undefined {
   const first = Array.isArray(data) ? data[0]! : data
   let command: ReturnType<typeof decodeCommand>
   try {
     if (!Array.isArray(data)) command = decode(data)
     else command = isRestore(first) ? decodeRestore(data) : decode(concat(data))
   } catch (error) {
-    throw unreadable(index, first, error)
+    throw unreadable(entry, first, error)
   }
   if (command.type !== 'Opaque') return command
   if (command.ignorable) return undefined
-  throw new UnreadableEntry(index, `a command of type ${command.number}, which this version does not know`)
+  const description = `holds a command of type ${command.number}, which this version does not know`
+  throw new ApplyError(entry, description, { isUnknown: true })
 }
 
 /** Returns the index of the first entry that would stall this version if committed. */

@@ -7,7 +7,7 @@ import { makeStore } from '../../core/store/store.ts'
 import { completeEntry } from '../../model/config-entries/config-entry.ts'
 import { ChunkAssembler } from '../../wire/raft/chunking.ts'
 import { encodeCommand } from '../../wire/raft/command.ts'
-import { applyEntry, startEntry, UnreadableEntry } from './apply.ts'
+import { ApplyError, applyEntry, startEntry } from './apply.ts'
 
 const Paths = Array.from({ length: 20_000 }, (_, n) => ({ Path: `/${n}` }))
 const Entry = completeEntry({ Kind: 'service-defaults', Name: 'web', Expose: { Paths } })
@@ -26,6 +26,6 @@ test('a large config entry is decoded in steps', () => {
 test('one that is damaged near its end is unreadable, and changes nothing', () => {
   const store = makeStore(memoryRows())
   const damaged = { ...entry, data: Uint8Array.from(data).fill(0xc1, data.length - 100) }
-  assert.throws(() => applyEntry(store, new ChunkAssembler(), damaged), UnreadableEntry)
+  assert.throws(() => applyEntry(store, new ChunkAssembler(), damaged), ApplyError)
   assert.equal(store.applied, 0)
 })

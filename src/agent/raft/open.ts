@@ -2,6 +2,7 @@
  * Assembles a server's Raft subsystem: the state loaded from disk, the Raft core, the transport and the snapshotter.
  */
 
+import { containment } from '../../base/containment.ts'
 import { close, type Disposables, stop } from '../../base/disposables.ts'
 import { loadRegexpEngine } from '../../base/go-regexp.ts'
 import { joinHostPort } from '../../base/host-port.ts'
@@ -21,6 +22,7 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import { type MemoryWatch, watchMemory } from '../telemetry/memory.ts'
 import { restoreMeter } from '../telemetry/raft-meters.ts'
 import { findUnreadableEntry } from './apply.ts'
+import { type EntryMarks, loadEntryMarks } from './entry-marks.ts'
 import { limitGrowth } from './growth.ts'
 import { makeSink, makeSource } from './install.ts'
 import { checkRejoinAge, startRecordingLastSeen } from './last-seen.ts'
@@ -72,6 +74,7 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
   /** This server's Raft ID. */
   id: string
   replica: Replica
+  marks: EntryMarks
   /** Absent with ACLs disabled. */
   pendingWrites: Pick<PendingWrites, 'conflict'> | undefined
   logRoom: LogRoom
@@ -96,6 +99,8 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   if (!config.dev) loadRegexpEngine()
   const rows = memoryRows()
   const store = disposables.adopt(makeStore(rows), close)
+  const contain = containment(host, log)
+  store.onListenerError((error) => contain('commit', error))
   const memory = disposables.adopt(watchMemory({ host, config, onReload: reloads.onReload, rows, log }), stop)
   const restored = restoreMeter(host.metrics)
   const opened = await openState(store, disk, log, {
@@ -105,7 +110,9 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   })
   disposables.adopt(opened.logDisk, close)
   await removeOldRows(disk)
-  const saved = config.dev ? opened.saved : await recover({ disk, host, opened, raftProtocol, log })
+  const marks = await loadEntryMarks(disk)
+  opened.saved.entries = opened.saved.entries.map((entry) => marks.effective(entry))
+  const saved = config.dev ? opened.saved : await recover({ disk, host, opened, marks, raftProtocol, log })
   const raft = makeRaft({
     id: self.id,
     address,
@@ -140,6 +147,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
     transport,
     restored: saved.snapshot,
     unreadable: findUnreadableEntry(saved.entries),
+    marks,
     log: log.named('raft'),
   })
   disposables.adopt(replica, stop)
@@ -163,6 +171,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
       logDisk,
       logMemory: { size: raft.logSize, bytesMax: memory.logBytesMax },
       config: snapshotSettings,
+      marks,
       replica,
       log: log.named('snapshot'),
     }),
@@ -176,6 +185,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
     retained,
     chunks,
     replica: pendingWrites === undefined ? limited : { ...limited, propose: pendingWrites.propose },
+    marks,
     pendingWrites,
     logRoom: watchGrowth(host, memory, rows, replica),
     accept: transport.accept,

@@ -13,7 +13,8 @@ import type { Disk, Host } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { encodeState } from '../../wire/archive/snapshot.ts'
 import { encodeMeta, snapshotId } from '../../wire/archive/snapshot-meta.ts'
-import { applyEntry } from './apply.ts'
+import { ApplyError, applyEntry, heldError } from './apply.ts'
+import { type EntryMarks, MARKS_FILE } from './entry-marks.ts'
 import { yieldingBetween } from './install.ts'
 import type { OpenedState } from './open-state.ts'
 
@@ -56,6 +57,7 @@ export interface RecoveryDeps {
   disk: Pick<Disk, 'readFile' | 'writeFile' | 'removeFile'>
   host: Pick<Host, 'date' | 'soon'>
   opened: OpenedState
+  marks?: EntryMarks
   /** The configured Raft protocol version. Below 3, a server's ID is its address. */
   raftProtocol: number
   log: Log
@@ -71,7 +73,14 @@ export async function isRecovery(disk: RecoveryDeps['disk']): Promise<boolean> {
  * @returns the persisted state after any recovery
  * @throws ConsulError if peers.json is invalid, in which case the file is left in place
  */
-export async function recover({ disk, host, opened, raftProtocol, log }: RecoveryDeps): Promise<OpenedState['saved']> {
+export async function recover({
+  disk,
+  host,
+  opened,
+  marks,
+  raftProtocol,
+  log,
+}: RecoveryDeps): Promise<OpenedState['saved']> {
   const { saved } = opened
   const bytes = await disk.readFile(PEERS)
   if ((await disk.readFile(INFO)) === undefined) {
@@ -90,7 +99,7 @@ export async function recover({ disk, host, opened, raftProtocol, log }: Recover
   } catch (error) {
     throw new ConsulError('refused', `recovery failed to parse peers.json: ${messageOf(error)}`, { cause: error })
   }
-  const recovered = await rewrite(opened, configuration, host)
+  const recovered = await rewrite(opened, configuration, host, marks)
   await disk.removeFile(PEERS)
   log.info('deleted peers.json file after successful recovery')
   return recovered
@@ -100,6 +109,7 @@ async function rewrite(
   { store, saved, logDisk, snapshots, retained, chunks }: OpenedState,
   configuration: Configuration,
   host: RecoveryDeps['host'],
+  marks: EntryMarks | undefined,
 ): Promise<OpenedState['saved']> {
   const { snapshot } = saved
   // The operator's decision to recover lifts any voting restriction left by lost log entries (`floor`, see
@@ -110,7 +120,17 @@ async function rewrite(
     const reason = 'refused to recover cluster with no initial state, this is probably an operator error'
     throw new ConsulError('refused', `recovery failed: ${reason}`)
   }
-  for (const entry of entries) if (entry.index > (snapshot?.index ?? 0)) applyEntry(store, chunks, entry)
+  try {
+    for (const entry of entries.filter(({ index }) => index > (snapshot?.index ?? 0))) {
+      if (marks?.stateOf(entry) === 'held') throw heldError(entry)
+      applyEntry(store, chunks, entry)
+    }
+  } catch (error) {
+    if (!(error instanceof ApplyError) || error.isUnknown) throw error
+    const mark = JSON.stringify({ index: error.index, term: error.term, state: 'skipped' })
+    const advice = `To recover without it, add ${mark} to the list in ${MARKS_FILE} on every remaining server`
+    throw new ConsulError('refused', `recovery failed: ${error.message}. ${advice}`, { cause: error })
+  }
   const last = entries.at(-1)
   const index = Math.max(snapshot?.index ?? 0, last?.index ?? 0)
   const term = last !== undefined && last.index === index ? last.term : snapshot!.term

@@ -6,6 +6,7 @@ import { unreachable } from '../../base/assert.ts'
 import type { Index, Instant, ServerId, Term } from '../../base/units.ts'
 import type {
   Configuration,
+  LogEnd,
   RaftEffect,
   RaftInput,
   Server,
@@ -19,7 +20,7 @@ import type { Command } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { replicaMeters } from '../telemetry/raft-meters.ts'
 import { Applier, type ApplierDeps, type ReplicaObserver } from './applier.ts'
-import type { UnreadableEntry } from './apply.ts'
+import type { ApplyError } from './apply.ts'
 import { LogWriter } from './log-writer.ts'
 import { type Proposer, propose } from './propose.ts'
 import { Restores, type UserSnapshot } from './restores.ts'
@@ -82,9 +83,15 @@ export interface Replica {
   /** Calls the listener whenever a leader's or a user-supplied snapshot replaces the state. */
   onReplaced(listener: () => void): void
   /** The entry that has stalled the state machine, if any. A stalled server keeps replicating the log. */
-  stalled(): UnreadableEntry | undefined
+  stalled(): ApplyError | undefined
   /** Calls the listener whenever `stalled` changes. */
-  onStalled(listener: (entry: UnreadableEntry | undefined) => void): void
+  onStalled(listener: (entry: ApplyError | undefined) => void): void
+  /** Commits up to an entry that another server has reached. @returns false if this server's log lacks it */
+  commitTo(entry: LogEnd): boolean
+  /** Resumes without an entry that is marked as skipped (entry-marks.ts). */
+  skip(entry: LogEnd): void
+  /** Resumes a stalled server from a stored snapshot, which ends at a committed entry of its log. */
+  fastForward(meta: SnapshotMeta, commit: () => void): void
   /** Call after storing a snapshot, so that the core compacts the log. */
   snapshotTaken(meta: SnapshotMeta, trailingLogs?: number): void
   /** Does not close the log, which belongs to the caller. */
@@ -148,6 +155,12 @@ export function makeReplica(deps: ReplicaDeps): Replica {
     onReplaced: (listener) => void applier.replacedListeners.push(listener),
     stalled: () => applier.stall,
     onStalled: (listener) => void applier.stallListeners.push(listener),
+    commitTo(entry) {
+      driver.driven.sendNow({ kind: 'committed', entry })
+      return raft.hasEntry(entry)
+    },
+    skip: (entry) => applier.skip(entry),
+    fastForward: (meta, commit) => applier.fastForward(meta, commit),
     start: (first) => driver.start(first),
     stop: () => driver.stop(),
   }

@@ -9,6 +9,7 @@ import { encodeMeta, snapshotId } from '../../wire/archive/snapshot-meta.ts'
 import type { ChunkAssembler } from '../../wire/raft/chunking.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { type SnapshotMeters, snapshotMeters } from '../telemetry/raft-meters.ts'
+import type { EntryMarks } from './entry-marks.ts'
 import { yieldingBetween } from './install.ts'
 import type { RetainedSnapshots } from './open-state.ts'
 import type { Replica } from './replica.ts'
@@ -42,6 +43,7 @@ export interface SnapshotterDeps {
   snapshots: SnapshotDisk
   retained: RetainedSnapshots
   chunks: ChunkAssembler
+  marks?: EntryMarks
   /** The log in memory, and the room for it. Beyond that, a snapshot is taken at once. */
   logMemory?: { size(): LogSize; bytesMax(): number }
   log: Log
@@ -65,7 +67,7 @@ export function startSnapshotter(deps: SnapshotterDeps): () => Promise<void> {
   function due(): boolean {
     const { entries, bytes } = replica.sinceSnapshot()
     if (failed?.entries === entries && host.now() < failed.retryAt) return false
-    if (failed !== undefined || replica.isDiskFull() || isLogTooLarge()) return entries > 0
+    if (failed !== undefined || replica.isDiskFull() || isLogTooLarge() || hasSkipped(deps)) return entries > 0
     if (entries < config.raftSnapshotThreshold && bytes < LOG_BYTES_MAX) return false
     deferrals = deps.chunks.pending().length > 0 && deferrals < DEFERRALS_MAX ? deferrals + 1 : 0
     return deferrals === 0
@@ -131,6 +133,11 @@ export function startSnapshotter(deps: SnapshotterDeps): () => Promise<void> {
     cancel()
     return running
   }
+}
+
+/** The log on disk still has a skipped entry, which an earlier release would apply unless a snapshot covers it. */
+function hasSkipped({ marks, retained }: SnapshotterDeps): boolean {
+  return marks?.all().some(({ index, state }) => state === 'skipped' && index > retained.newest) ?? false
 }
 
 interface TakeSnapshotDeps extends SnapshotterDeps {

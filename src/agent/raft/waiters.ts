@@ -8,7 +8,7 @@ import type { Entry, RefusalReason } from '../../core/raft/messages.ts'
 import type { Result } from '../../model/command.ts'
 import { ConsulError, ERRORS } from '../../model/errors.ts'
 import { releaseReads } from '../../model/txn.ts'
-import { type CommandDecoder, DEFAULT_DECODER } from './apply.ts'
+import { type ApplyError, type CommandDecoder, DEFAULT_DECODER } from './apply.ts'
 
 export interface Outcome {
   index: Index
@@ -103,6 +103,13 @@ export class Waiters {
       this.#byIndex.delete(index)
       this.refused(ticket, 'lost-leadership', undefined, '')
     }
+  }
+
+  /** Rejects all accepted proposals. They may still be applied once the server resumes. */
+  stalled({ index, message }: ApplyError): void {
+    const ticket = this.#byIndex.get(index)?.ticket
+    if (ticket !== undefined) this.refused(ticket, 'invalid', `this write has stalled the server: ${message}`, '')
+    this.replaced(Number.POSITIVE_INFINITY)
   }
 
   stop(): void {

@@ -80,7 +80,7 @@ export interface SubscribeDeps {
   host: Pick<Host, 'now' | 'wake' | 'soon' | 'dial' | 'metrics'>
   config: Pick<RuntimeConfig, 'datacenter' | 'rpcHoldTimeout' | 'streaming'>
   store: Store
-  replica: Pick<Replica, 'role' | 'status' | 'onReplaced' | 'stalled' | 'onStalled'>
+  replica: Pick<Replica, 'role' | 'status' | 'stalled' | 'onStalled'>
   pool: Pick<Pool, 'call'>
   /** Selects servers in other datacenters. */
   router: Pick<Router, 'of' | 'failed'>
@@ -110,7 +110,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
   const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
   const aclChanges = new Map<string, Index>()
   let stopped = false
-  replica.onReplaced(() => endAll(RESET))
+  store.onReplace(() => endAll(RESET))
   // If this server stalls on a log entry that it cannot apply, end all subscriptions so that the subscribers move to
   // servers that are further ahead.
   replica.onStalled((entry) => {

@@ -9,15 +9,13 @@ import type { Store } from '../../core/store/store.ts'
 import type { AgentTls } from './tls.ts'
 
 export interface MeshRootsDeps {
-  store: Pick<Store, 'read' | 'onCommit'>
-  /** Notifies when the state is replaced by a snapshot. */
-  replica: { onReplaced(run: () => void): void }
+  store: Pick<Store, 'read' | 'onCommit' | 'onReplace'>
   tls: Pick<AgentTls, 'updateAutoTls'>
   log: Log
 }
 
 /** Applies the current roots and every later change. */
-export function trustMesh({ store, replica, tls, log }: MeshRootsDeps): { stop(): void } {
+export function trustMesh({ store, tls, log }: MeshRootsDeps): { stop(): void } {
   let applied = ''
 
   function update(): void {
@@ -34,7 +32,7 @@ export function trustMesh({ store, replica, tls, log }: MeshRootsDeps): { stop()
   }
 
   update()
-  replica.onReplaced(update)
+  store.onReplace(update)
   const unsubscribe = store.onCommit(({ changes }) => {
     if (changes.some(({ table }) => table === 'ca-roots')) update()
   })

@@ -5,7 +5,7 @@ import { quoteGo } from '../../base/go-flags.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withConnectError } from '../client.ts'
 import { command, fail, group } from '../command.ts'
-import { namedFlag, stringFlag } from '../flag-kinds.ts'
+import { namedFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { HTTP_FLAGS } from '../http-flags.ts'
 import { printColumns } from '../terminal.ts'
 
@@ -185,6 +185,30 @@ Each subcommand has its own help.`,
         }
         io.out('Success')
         return 0
+      }),
+  }),
+  'operator raft skip-entry': command({
+    usage: 'consul operator raft skip-entry -index=INDEX [options]',
+    about:
+      'Resumes servers that have stalled because applying a log entry failed. All servers skip the entry. If one has applied it, none skips it: the stalled servers take the state of that server, and the exit code is 2. The command needs no leader, and can be repeated.',
+    flags: [
+      ...HTTP_FLAGS,
+      stringFlag('index', 'Index of the entry, from the log of a stalled server. Required.'),
+      stringsFlag(
+        'lost-server',
+        'Name or ID of an unreachable server that will never start on its data directory again. May be repeated.',
+      ),
+    ],
+    parseErrorPrefix: PARSE_ERROR,
+    run: (io, flags) =>
+      withAgent(io, flags, 'Error skipping the entry', async ({ operator }) => {
+        const { index = '', 'lost-server': lostServers } = flags
+        if (!/^[1-9]\d*$/.test(index)) return fail(io, 'Must specify -index with the index of the log entry')
+        const { Skipped, AppliedBy, Servers } = await operator.skipEntry(Number(index), { lostServers })
+        const servers = Servers.join(', ')
+        if (Skipped) io.out(`Skipped entry ${index} on: ${servers}`)
+        else io.out(`Did not skip entry ${index}: ${AppliedBy} has applied it. Resumed with its state: ${servers}`)
+        return Skipped ? 0 : 2
       }),
   }),
   'operator raft remove-peer': command({

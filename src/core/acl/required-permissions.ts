@@ -185,6 +185,8 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Operator.ServerHealth': OPERATOR_READ,
   'Operator.AutopilotState': OPERATOR_READ,
   'Operator.Top': OPERATOR_READ,
+  'Operator.RaftEntryStep': OPERATOR_WRITE,
+  'Operator.RaftSkipEntry': OPERATOR_WRITE,
   'Operator.TransferLeader': OPERATOR_WRITE,
   'Operator.Backups': OPERATOR_READ,
   'Operator.Usage': OPERATOR_READ,

@@ -24,6 +24,8 @@ const IDEMPOTENT_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'Operator.ServerHealth',
   'Operator.AutopilotState',
   'Operator.Top',
+  'Operator.RaftEntryStep',
+  'Operator.RaftSkipEntry',
 ])
 
 /** Repeating them changes nothing. Their clients expect an agent, on which they do not fail in an election. */

@@ -38,7 +38,7 @@ function heartbeatTimedOut(raft: RaftState): void {
     return
   }
   if (!mayCampaign(raft)) {
-    warnOnce(raft, 'not part of stable configuration, aborting election')
+    warnOnce(raft, `${raft.abstains ? 'cannot apply the log' : 'not part of stable configuration'}, aborting election`)
     return
   }
   if (raft.writes.failing) {

@@ -14,6 +14,10 @@ export function endsBefore(a: LogEnd, b: LogEnd): boolean {
   return a.term === b.term ? a.index < b.index : a.term < b.term
 }
 
+export function asNoop({ index, term }: LogEnd): Entry {
+  return { index, term, type: 'noop', data: new Uint8Array(0), extensions: null }
+}
+
 /** The memory that a log's entries take with their data. */
 export interface LogSize {
   readonly bytes: number
@@ -104,6 +108,14 @@ export class RaftLog implements LogSize {
     assert(entry.index === this.base + this.entries.length + 1, 'appended entry does not follow the last one')
     this.entries.push(entry)
     this.bytes += entry.data.length
+  }
+
+  /** Replaces a command with a no-op, if the log has it. */
+  skip({ index, term }: LogEnd): void {
+    const entry = this.entries[index - this.base - 1]
+    if (entry?.term !== term || entry.type !== 'command') return
+    this.entries[index - this.base - 1] = asNoop(entry)
+    this.onDropped(entry.data.length)
   }
 
   /** Drops the entries from `index` on. */

@@ -206,6 +206,10 @@ export type RaftInput =
    * campaign, because a leader needs a current state.
    */
   | { kind: 'abstain'; on: boolean }
+  /** Some state machine has reached this entry. If our log has it, we commit up to it without waiting for a leader. */
+  | { kind: 'committed'; entry: LogEnd }
+  /** All servers have agreed not to apply this entry. Followers that lack it get a no-op in its place. */
+  | { kind: 'skip'; entry: LogEnd }
   /** Writes the initial configuration of a new cluster as entry 1. Fails if the server has any state. */
   | { kind: 'bootstrap'; configuration: Configuration }
   | { kind: 'shutdown' }

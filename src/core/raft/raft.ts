@@ -44,6 +44,7 @@ import {
 import type { LogSize } from './log.ts'
 import type {
   Configuration,
+  LogEnd,
   RaftEffect,
   RaftInput,
   RaftReply,
@@ -97,6 +98,7 @@ export interface Raft extends Core<RaftInput, RaftEffect> {
   voterSilenceMs(now: Instant): Millis[]
   /** Whether this server has applied everything that was committed when it first heard from a leader. */
   isCaughtUp(): boolean
+  hasEntry(entry: LogEnd): boolean
   logSize(): LogSize
 }
 
@@ -112,6 +114,7 @@ export function makeRaft(options: RaftOptions): Raft {
     lastContact: (now) => lastContact(raft, now),
     voterSilenceMs: (now) => voterSilenceMs(raft, now),
     isCaughtUp: () => isCaughtUp(raft),
+    hasEntry: ({ index, term }) => raft.log.termAt(index) === term,
     logSize: () => raft.log,
   }
 }
@@ -176,6 +179,12 @@ function step(raft: RaftState, now: Instant, input: RaftInput): void {
     case 'abstain':
       abstain(raft, input.on)
       break
+    case 'committed':
+      committed(raft, input.entry)
+      break
+    case 'skip':
+      raft.log.skip(input.entry)
+      break
     case 'bootstrap':
       return
     case 'shutdown':
@@ -189,7 +198,15 @@ function step(raft: RaftState, now: Instant, input: RaftInput): void {
 
 function abstain(raft: RaftState, on: boolean): void {
   raft.abstains = on
+  if (!on && raft.isSoleVoter()) raft.resetElectionTimer()
   if (on && raft.role !== 'follower' && raft.role !== 'shutdown') raft.becomeFollower(raft.term)
+}
+
+function committed(raft: RaftState, { index, term }: LogEnd): void {
+  if (raft.log.termAt(index) !== term) return
+  raft.clusterCommitIndex = Math.max(raft.clusterCommitIndex, index)
+  if (raft.leaderState !== null) advanceLeader(raft, raft.leaderState)
+  else raft.advance()
 }
 
 function take(raft: RaftState): RaftEffect[] {

@@ -285,7 +285,7 @@ export class RaftState {
   /** Picks a new random election timeout. A sole voter does not wait. */
   resetElectionTimer(): void {
     this.electionTimeoutMs = this.timing.heartbeatTimeoutMs * (1 + this.random.float())
-    this.electionDeadline = this.isSoleVoter() ? this.now : this.now + this.electionTimeoutMs
+    this.electionDeadline = this.isSoleVoter() && !this.abstains ? this.now : this.now + this.electionTimeoutMs
   }
 
   /** Drops the leader state and rejects all pending requests. */

@@ -25,7 +25,6 @@ import { drain } from './engine/slices.ts'
 import { type Steps, stepsOf } from './engine/steps.ts'
 import { applyKVS, reapTombstones } from './kv/kv.ts'
 import { applySession } from './kv/session.ts'
-import { applyCompaction } from './kv-history/apply.ts'
 import { applyEntryInSlices } from './mesh/config-entry.ts'
 import { applyConnectCA, applyConnectCALeaf } from './mesh/connect-ca.ts'
 import { applyFederationState } from './mesh/federation-state.ts'
@@ -137,9 +136,8 @@ function dispatch(txn: WriteTxn, index: Index, command: Command): Result | Steps
     case 'ManualVirtualIPs':
       return applyManualVirtualIps(txn, index, command.body)
     case 'KVHistory':
-      return applyCompaction(txn.history())
     case 'KVRestore':
-      throw new Error('a restore is applied in slices')
+      throw new Error(`${command.type} is applied in slices`)
     default:
       return unreachable(command)
   }

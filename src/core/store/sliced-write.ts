@@ -3,11 +3,9 @@ import type { Result } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Change, Tables, WriteTxn } from './engine/rows.ts'
 import type { Slices } from './engine/slices.ts'
-import { runSteps, type Steps, UNITS_PER_SLICE } from './engine/steps.ts'
+import { LOOKUP, runSteps, type Steps } from './engine/steps.ts'
 import type { Applied, SlicedCommand } from './kv-history/apply.ts'
 import { raiseReadIndexes } from './read-indexes.ts'
-
-const CHANGES_PER_SLICE = 1024
 
 export function needsRollback(result: Result): boolean {
   return result.kind === 'failed' || (result.kind === 'txn' && result.response.Errors !== null)
@@ -16,13 +14,14 @@ export function needsRollback(result: Result): boolean {
 /** @param start gets the transaction, which is the same object in all writes of a command */
 export function* writeInSlices(
   { index, write, undo }: SlicedCommand,
+  unitsPerSlice: number,
   start: (txn: WriteTxn) => Steps<Result>,
 ): Slices<Applied> {
   const changes: Change[] = []
   const state: { steps?: Steps<Result>; result?: Result } = {}
   const slice = (txn: WriteTxn) => {
     state.steps ??= start(txn)
-    const step = runSteps(state.steps, UNITS_PER_SLICE)
+    const step = runSteps(state.steps, unitsPerSlice)
     if (step.done === true) state.result = step.value
   }
   try {
@@ -43,13 +42,14 @@ export function* writeInSlices(
     return { result, changes: [] }
   }
   const count = changes.length
+  const changesPerSlice = Math.ceil(unitsPerSlice / LOOKUP)
   const seen = new Set<string>()
-  for (let at = 0; at < count; at += CHANGES_PER_SLICE) {
-    if (count > CHANGES_PER_SLICE) yield
-    const some = changes.slice(at, Math.min(at + CHANGES_PER_SLICE, count))
+  for (let at = 0; at < count; at += changesPerSlice) {
+    if (count > changesPerSlice) yield
+    const some = changes.slice(at, Math.min(at + changesPerSlice, count))
     for (const change of write((txn) => raiseReadIndexes(txn, index, some, seen))) changes.push(change)
   }
-  if (count > CHANGES_PER_SLICE) yield
+  if (count > changesPerSlice) yield
   return { result, changes }
 }
 

@@ -10,11 +10,12 @@ import type { Index } from '../../base/units.ts'
 import type { Command, Result } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { applyCommand, commandSteps, isStepwise } from './apply.ts'
+import { copyState } from './engine/copy.ts'
 import type { Change, ReadTxn, Rows, RowsSnapshot, TableName, WriteTxn } from './engine/rows.ts'
 import { drain, type Slices } from './engine/slices.ts'
-import { runSteps } from './engine/steps.ts'
+import { runSteps, UNITS_PER_SLICE } from './engine/steps.ts'
 import { tableIndexKey } from './engine/tables.ts'
-import { TracingTxn, Watches, type WatchSet } from './engine/watch.ts'
+import { TracingTxn, type WatchSet } from './engine/watch.ts'
 import {
   type Applied,
   applyHistoryCommand,
@@ -26,7 +27,8 @@ import {
   type SlicedCommand,
 } from './kv-history/apply.ts'
 import { raiseDroppedIndexes } from './kv-history/dropped.ts'
-import type { History } from './kv-history/history.ts'
+import type { History, HistoryView } from './kv-history/history.ts'
+import { Listeners } from './listeners.ts'
 import { concernsManyServices } from './mesh/sliced-entries.ts'
 import { raiseReadIndexes } from './read-indexes.ts'
 import { needsRollback, writeInSlices } from './sliced-write.ts'
@@ -45,7 +47,10 @@ export interface Store {
   readonly applied: Index
   /** The latest restore of the whole state: a new object for each restore, undefined before the first. */
   readonly lastRestore: { readonly at: Index } | undefined
-  /** Does not throw on an invalid command: it returns a failed result and changes only `applied`. */
+  /**
+   * Does not throw on an invalid command: it returns a failed result and changes only `applied`.
+   * @throws on a bug, after the command has been rolled back
+   */
   apply(index: Index, command: Command): Commit
   /**
    * Like `apply`, but returns the time slices of a command that takes long. Until the last slice, reads and snapshots
@@ -74,8 +79,13 @@ export interface Store {
   notify(index: string): void
   /** Calls the listener for every commit, in order, once its rows are readable. */
   onCommit(listener: (commit: Commit) => void): () => void
-  /** Calls the listener when the whole state is replaced, before the watches fire. A restore produces no commit. */
+  /**
+   * Calls the listener when the whole state is replaced, before the watches fire. A restore produces no commit. It is
+   * also called after another listener has thrown (listeners.ts).
+   */
   onReplace(listener: () => void): () => void
+  /** Contains the exceptions of listeners and watches, and reports them. */
+  onListenerError(listener: (error: unknown) => void): () => void
   snapshot(): { applied: Index; rows: RowsSnapshot }
   /** Replaces the whole state with the loaded rows and fires all watches. */
   restore(applied: Index, load: (put: WriteTxn) => void): void
@@ -101,11 +111,19 @@ class Rollback {
 /** A command that has not finished after this much work is rolled back, and starts again in time slices. */
 export const UNITS_AT_ONCE_MAX = 4096
 
+/** Where work is split. It affects neither the state nor any result. */
+export interface Slicing {
+  unitsAtOnceMax: number
+  unitsPerSlice: number
+}
+
+const SLICING: Slicing = { unitsAtOnceMax: UNITS_AT_ONCE_MAX, unitsPerSlice: UNITS_PER_SLICE }
+
 const lastKvIndex = (txn: ReadTxn): Index => txn.tableIndex('kvs')
 
-function tryAtOnce(txn: WriteTxn, index: Index, command: Command): Result | undefined {
+function tryAtOnce(txn: WriteTxn, index: Index, command: Command, unitsMax: number): Result | undefined {
   const steps = commandSteps(txn, index, command)
-  const step = runSteps(steps, UNITS_AT_ONCE_MAX)
+  const step = runSteps(steps, unitsMax)
   if (step.done === true) return step.value
   steps.return(undefined as never)
   return undefined
@@ -113,14 +131,15 @@ function tryAtOnce(txn: WriteTxn, index: Index, command: Command): Result | unde
 
 class RowsStore implements Store {
   private readonly rows: Rows
-  private readonly watches = new Watches()
-  private readonly listeners = new Set<(commit: Commit) => void>()
-  private readonly replaceListeners = new Set<() => void>()
+  private readonly slicing: Slicing
+  private readonly listeners = new Listeners<Commit>()
+  /** A rollback has failed. Readers keep the frozen state from before its command. */
+  private isDamaged = false
   lastRestore: Store['lastRestore']
-  private batchDepth = 0
 
-  constructor(rows: Rows) {
+  constructor(rows: Rows, slicing: Slicing) {
     this.rows = rows
+    this.slicing = slicing
   }
 
   get applied(): Index {
@@ -134,20 +153,26 @@ class RowsStore implements Store {
 
   start(index: Index, command: Command): Commit | Slices<Commit> {
     assert(index > this.applied, 'entries are applied once, in order')
+    assert(!this.isDamaged, 'an earlier entry could not be rolled back: restart this server')
     const { rows } = this
     const { history } = rows
     if (needsSlices(history, command) || concernsManyServices(rows, command))
       return this.slicesOf(index, command, false)
     const { stamp } = command
     const lastChange = stamp === undefined ? 0 : rows.read(lastKvIndex)
-    // A stamp is not rolled back, so it must wait until the command is known to fit into this tick.
-    const mayRestart = isStepwise(command)
-    if (stamp !== undefined && !mayRestart) applyStamp(history, lastChange, index, stamp)
     const changes: Change[] = []
-    const result = this.write(index, command, changes, mayRestart)
+    const result = this.write(index, command, changes)
     if (result === undefined) return this.slicesOf(index, command, true)
-    if (stamp !== undefined && mayRestart) applyStamp(history, lastChange, index, stamp)
-    if (history.isOn) recordChanges(history, index, stamp, changes)
+    if (stamp === undefined && !history.isOn) return this.publish(index, changes, result)
+    const past = history.snapshot()
+    try {
+      if (stamp !== undefined) applyStamp(history, lastChange, index, stamp)
+      if (history.isOn) recordChanges(history, index, stamp, changes)
+      this.raiseDropped(index, changes)
+    } catch (error) {
+      return this.failAfterWrite(changes, past.view, error)
+    }
+    past.release()
     return this.publish(index, changes, result)
   }
 
@@ -159,52 +184,76 @@ class RowsStore implements Store {
   private *slicesOf(index: Index, command: Command, isRestart: boolean): Slices<Commit> {
     const { rows } = this
     const { before, current, undo, thaw, release } = rows.freeze()
+    const write = (run: (txn: WriteTxn) => void) => {
+      const changes: Change[] = []
+      rows.write(run, changes)
+      return changes
+    }
     try {
       if (isRestart) yield
       if (command.stamp !== undefined) applyStamp(rows.history, lastKvIndex(before), index, command.stamp)
-      const write = (run: (txn: WriteTxn) => void) => {
-        const changes: Change[] = []
-        rows.write(run, changes)
-        return changes
-      }
       const sliced = { index, history: rows.history, before, current, write, undo }
       const { result, changes } = yield* this.applySliced(sliced, command)
+      this.raiseDropped(index, changes)
       thaw()
       return this.publish(index, changes, result)
+    } catch (error) {
+      if (this.applied < index) yield* this.revertTo(before)
+      throw error
     } finally {
-      release()
+      if (!this.isDamaged) release()
     }
+  }
+
+  private *failAfterWrite(changes: Change[], past: HistoryView, error: unknown): Slices<never> {
+    const written = this.rows.freeze()
+    drain(written.undo(changes))
+    written.release()
+    const { before, release } = this.rows.freeze()
+    yield* this.revertTo(before, past)
+    release()
+    throw error
+  }
+
+  private *revertTo(before: ReadTxn, past = before.history()): Slices<void> {
+    this.isDamaged = true
+    const replacement = this.rows.replace()
+    yield* copyState(before, past, replacement.txn)
+    replacement.commit()
+    this.isDamaged = false
   }
 
   private *applySliced(sliced: SlicedCommand, command: Command): Slices<Applied> {
     if (command.type === 'KVRestore') return yield* applyRestore(sliced, command.body, command.stamp)
     if (command.type === 'KVHistory') return yield* applyHistoryCommand(sliced, command.body, command.stamp)
-    const applied = yield* writeInSlices(sliced, (txn) => commandSteps(txn, sliced.index, command))
+    const applied = yield* writeInSlices(sliced, this.slicing.unitsPerSlice, (txn) =>
+      commandSteps(txn, sliced.index, command),
+    )
     if (sliced.history.isOn) yield* recordInSlices(sliced, command.stamp, applied.changes)
     return applied
   }
 
+  private raiseDropped(index: Index, changes: Change[]): void {
+    if (this.rows.history.droppedKeys.length === 0) return
+    const raised: Change[] = []
+    this.rows.write((txn) => raiseDroppedIndexes(txn, index), raised)
+    pushAll(changes, raised)
+  }
+
   private publish(index: Index, changes: Change[], result: Result): Commit {
-    if (this.rows.history.droppedKeys.length > 0) {
-      const raised: Change[] = []
-      this.rows.write((txn) => raiseDroppedIndexes(txn, index), raised)
-      pushAll(changes, raised)
-    }
     this.rows.history.applied = index
     const commit: Commit = { index, changes, result }
-    if (this.listeners.size > 0) for (const listener of this.listeners) listener(commit)
-    if (this.watches.size > 0) {
-      this.watches.touch(changes)
-      if (this.batchDepth === 0) this.watches.wake()
-    }
+    this.listeners.committed(commit)
     return commit
   }
 
   /** @returns undefined if the command must restart in time slices */
-  private write(index: Index, command: Command, changes: Change[], mayRestart: boolean): Result | undefined {
+  private write(index: Index, command: Command, changes: Change[]): Result | undefined {
     try {
       return this.rows.write((txn) => {
-        const result = mayRestart ? tryAtOnce(txn, index, command) : applyCommand(txn, index, command)
+        const result = isStepwise(command)
+          ? tryAtOnce(txn, index, command, this.slicing.unitsAtOnceMax)
+          : applyCommand(txn, index, command)
         if (result === undefined || (needsRollback(result) && changes.length > 0)) throw new Rollback(result)
         raiseReadIndexes(txn, index, changes)
         return result
@@ -222,13 +271,7 @@ class RowsStore implements Store {
   }
 
   batch<T>(run: () => T): T {
-    this.batchDepth += 1
-    try {
-      return run()
-    } finally {
-      this.batchDepth -= 1
-      if (this.batchDepth === 0) this.watches.wake()
-    }
+    return this.listeners.batch(run)
   }
 
   read<T>(query: (txn: ReadTxn) => T): T {
@@ -247,22 +290,23 @@ class RowsStore implements Store {
   }
 
   watch(watchSet: WatchSet, wake: (replaced: boolean) => void): () => void {
-    return this.watches.add(watchSet, wake)
+    return this.listeners.watches.add(watchSet, wake)
   }
 
   notify(index: string): void {
-    this.watches.touch([{ table: 'index', key: tableIndexKey(index) }])
-    if (this.batchDepth === 0) this.watches.wake()
+    this.listeners.changed([{ table: 'index', key: tableIndexKey(index) }])
   }
 
   onCommit(listener: (commit: Commit) => void): () => void {
-    this.listeners.add(listener)
-    return () => this.listeners.delete(listener)
+    return subscribe(this.listeners.ofCommits, listener)
   }
 
   onReplace(listener: () => void): () => void {
-    this.replaceListeners.add(listener)
-    return () => this.replaceListeners.delete(listener)
+    return subscribe(this.listeners.ofReplacements, listener)
+  }
+
+  onListenerError(listener: (error: unknown) => void): () => void {
+    return subscribe(this.listeners.ofErrors, listener)
   }
 
   snapshot(): { applied: Index; rows: RowsSnapshot } {
@@ -283,22 +327,26 @@ class RowsStore implements Store {
         replacement.commit()
         this.rows.history.finishLoading(applied)
         this.lastRestore = { at: applied }
-        for (const listener of this.replaceListeners) listener()
-        this.watches.touchAll()
-        this.watches.wake(true)
+        this.isDamaged = false
+        this.listeners.replaced()
       },
     }
   }
 
   close(): void {
-    this.listeners.clear()
-    this.replaceListeners.clear()
+    this.listeners.ofCommits.clear()
+    this.listeners.ofReplacements.clear()
     const { applied } = this
     this.rows.clear()
     this.rows.history.applied = applied
   }
 }
 
-export function makeStore(rows: Rows): Store {
-  return new RowsStore(rows)
+function subscribe<T>(listeners: Set<T>, listener: T): () => void {
+  listeners.add(listener)
+  return () => listeners.delete(listener)
+}
+
+export function makeStore(rows: Rows, slicing = SLICING): Store {
+  return new RowsStore(rows, slicing)
 }

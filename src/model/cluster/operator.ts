@@ -6,6 +6,7 @@ import type { FederationState } from '../mesh/federation-state.ts'
 import type { QueryMeta, ToDatacenter, WriteRequest } from '../query.ts'
 import type { AutopilotConfig, AutopilotSetConfigRequest } from './autopilot.ts'
 import type { BackupRecords } from './backup.ts'
+import type { EntryStatus, EntryStepRequest, SkipEntryRequest, SkipEntryResult } from './skip-entry.ts'
 import type { TopReport, TopRequest } from './top.ts'
 
 export interface RaftServer {
@@ -128,6 +129,8 @@ export interface OperatorMethods {
   'Operator.Backups': { args: DCSpecificRequest; reply: BackupRecords }
   /** A Proconsul extension. */
   'Operator.Top': { args: TopRequest; reply: TopReport }
+  'Operator.RaftSkipEntry': { args: SkipEntryRequest; reply: SkipEntryResult }
+  'Operator.RaftEntryStep': { args: EntryStepRequest; reply: EntryStatus }
   'Operator.Usage': { args: UsageRequest; reply: Usage }
   /** A Proconsul extension. Consul servers use gRPC for this. */
   'Operator.TransferLeader': { args: TransferLeaderRequest; reply: { Success: boolean } }

@@ -85,7 +85,7 @@ export class ChunkAssembler {
   }
 
   /**
-   * Keeps the other chunks of a complete command `pending` while it is applied over several ticks. A snapshot taken
+   * Keeps the other chunks of a complete command `pending` until it is applied. A snapshot taken
    * meanwhile ends before the last chunk, and needs them.
    * @returns a function to call once it is applied
    */
@@ -99,12 +99,15 @@ export class ChunkAssembler {
 
   /** Frees the chunks of earlier terms, whose commands can no longer be completed. */
   expire(term: Term): void {
-    if (term > this.#term && this.#open.size > 0) this.#open.clear()
+    if (term <= this.#term) return
+    if (this.#open.size > 0) this.#open.clear()
+    if (this.#held.length > 0) this.#held = []
   }
 
   /** Restores the chunks that `pending` returned when the snapshot was taken. */
   restore(pending: PendingChunk[]): void {
     this.#open.clear()
+    this.#held = []
     for (const chunk of pending) this.add(chunk.term, chunk, chunk.data)
   }
 

@@ -13,6 +13,12 @@ import type {
   Usage,
   UsageRequest,
 } from '../../model/cluster/operator.ts'
+import type {
+  EntryStatus,
+  EntryStepRequest,
+  SkipEntryRequest,
+  SkipEntryResult,
+} from '../../model/cluster/skip-entry.ts'
 import { time, ZERO_TIME } from '../go-time.ts'
 import {
   bool,
@@ -120,6 +126,30 @@ export const autopilotState = struct<AutopilotState>({
 
 export const transferLeaderRequest = struct<TransferLeaderRequest>({ ...WRITE_REQUEST, ...TO_DATACENTER, ID: text })
 export const transferLeaderResponse = struct<{ Success: boolean }>({ Success: bool })
+
+const serverNames = filled(list(text), () => [])
+export const skipEntryRequest = struct<SkipEntryRequest>({
+  ...WRITE_REQUEST,
+  ...TO_DATACENTER,
+  Index: int,
+  LostServers: list(text),
+})
+export const skipEntryResult = struct<SkipEntryResult>({ Skipped: bool, AppliedBy: text, Servers: serverNames })
+export const entryStepRequest = struct<EntryStepRequest>({
+  ...WRITE_REQUEST,
+  ...TO_DATACENTER,
+  Step: text as Codec<EntryStepRequest['Step']>,
+  Index: int,
+  Term: int,
+  Coordinator: text,
+  Source: text,
+})
+export const entryStatus = struct<EntryStatus>({
+  State: text as Codec<EntryStatus['State']>,
+  Term: int,
+  StalledAt: int,
+  Servers: serverNames,
+})
 
 export const usageRequest = struct<UsageRequest>({
   ...QUERY_OPTIONS,

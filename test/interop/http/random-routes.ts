@@ -35,6 +35,7 @@ export const NOT_COVERED: Record<string, string> = {
   'GET /v1/snapshot': 'the archives differ; covered by restoring each in the other agent',
   'PUT /v1/catalog/renew/': "is Proconsul's own",
   'GET /v1/catalog/monitors': "is Proconsul's own",
+  'POST /v1/operator/raft/skip-entry': "is Proconsul's own",
   'GET /v1/operator/agentless': "is Proconsul's own",
   'GET /v1/kv-changes/': "is Proconsul's own",
   'PUT /v1/kv-restore/': "is Proconsul's own",

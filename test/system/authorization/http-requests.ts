@@ -249,4 +249,5 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
   'POST /v1/peering/token': () => ({ body: { PeerName: 'dc1' } }),
   'POST /v1/peering/establish': () => ({ body: { PeerName: 'dc1', PeeringToken: 'junk' } }),
   ...each(() => ({ query: { id: 'none' } }), 'DELETE /v1/operator/raft/peer', 'POST /v1/operator/raft/transfer-leader'),
+  ...each(() => ({ query: { entry: '1' } }), 'POST /v1/operator/raft/skip-entry'),
 }

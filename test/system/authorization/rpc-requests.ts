@@ -253,6 +253,8 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'Operator.ServerHealth': none,
   'Operator.AutopilotState': none,
   'Operator.TransferLeader': () => ({ ID: 'none' }),
+  'Operator.RaftSkipEntry': () => ({ Index: 1, LostServers: null }),
+  'Operator.RaftEntryStep': () => ({ Step: 'inspect', Index: 1, Term: 0, Coordinator: '', Source: '' }),
   'Operator.Backups': none,
   'Operator.Top': () => ({ GroupBy: ['method'], Sort: 'time', Limit: 1, Node: '', Local: false }),
   'Operator.Usage': none,

@@ -28,6 +28,8 @@ export const operatorMethods = {
   'Operator.ServerHealth': { kind: 'handler' },
   'Operator.AutopilotState': { kind: 'handler' },
   'Operator.Top': { kind: 'handler' },
+  'Operator.RaftEntryStep': { kind: 'handler' },
+  'Operator.RaftSkipEntry': { kind: 'handler' },
   'Operator.TransferLeader': { kind: 'handler' },
   'Operator.Backups': {
     kind: 'read',

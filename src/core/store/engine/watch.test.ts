@@ -62,7 +62,7 @@ suite('watches', () => {
               if (hit) one.state = 'touched'
             }
           } else {
-            watches.wake()
+            watches.wake(false, assert.ifError)
             const expected = model.flatMap((one, at) => (one.state === 'touched' ? [at] : []))
             assert.deepEqual(
               woken.splice(0).sort((a, b) => a - b),

@@ -257,8 +257,9 @@ export class Watches {
   /**
    * Wakes each marked watcher once.
    * @param replaced whether the whole state was replaced, which invalidates anything derived from it
+   * @param onError gets what a watcher throws
    */
-  wake(replaced = false): void {
+  wake(replaced: boolean, onError: (error: unknown) => void): void {
     if (this.touched.length === 0) return
     const { touched } = this
     this.touched = []
@@ -267,7 +268,11 @@ export class Watches {
         if (watcher.ended) continue
         if (watcher.single) this.end(watcher)
         else this.unregister(watcher)
-        watcher.wake(replaced)
+        try {
+          watcher.wake(replaced)
+        } catch (error) {
+          onError(error)
+        }
       }
     }
   }

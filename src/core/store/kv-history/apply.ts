@@ -53,8 +53,7 @@ export interface Applied {
 
 /** Whether the time to apply the command does not depend on its size alone. */
 export function needsSlices(history: History, { type, body, stamp }: Command): boolean {
-  if (type === 'KVRestore') return true
-  if (type === 'KVHistory') return body.Op !== 'compact'
+  if (type === 'KVRestore' || type === 'KVHistory') return true
   // Also without retention, since a later operation may fail, and rolling a deletion back visits each key.
   if (type === 'Txn') return (body.Ops ?? []).some(({ KV }) => KV?.Verb === 'delete-tree')
   // In dev mode, the command's own stamp may turn retention on.
@@ -62,7 +61,7 @@ export function needsSlices(history: History, { type, body, stamp }: Command): b
 }
 
 /**
- * Call before a command with a stamp is applied.
+ * Call before a command with a stamp reads or writes the history.
  * @param lastChange the index of the last change of any key
  */
 export function applyStamp(history: History, lastChange: Index, index: Index, stamp: Stamp): void {
@@ -136,11 +135,6 @@ export function* recordInSlices(
   yield* recordListed(undefined)
 }
 
-export function applyCompaction(history: History): Result {
-  history.compact(COMPACTION_STEP)
-  return { kind: 'done' }
-}
-
 export function* applyHistoryCommand(
   { index, history, before, write }: SlicedCommand,
   body: KVHistoryCommand,
@@ -150,6 +144,10 @@ export function* applyHistoryCommand(
     result,
     changes: write((txn) => txn.put('read-indexes', { Key: HISTORY_INDEX_KEY, Value: index })),
   })
+  if (body.Op === 'compact') {
+    history.compact(COMPACTION_STEP)
+    return { result: { kind: 'done' }, changes: [] }
+  }
   if (body.Op === 'purge') {
     return changed({ kind: 'number', value: yield* history.purge(kvKey(body.Key), body.Recurse, index) })
   }

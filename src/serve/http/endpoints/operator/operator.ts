@@ -55,6 +55,19 @@ export async function transferLeader(exchange: Exchange): Promise<HttpResponse> 
   return jsonCompact(exchange, `{"Success":${Success}}`)
 }
 
+export async function skipEntry(exchange: Exchange): Promise<HttpResponse> {
+  const { params, backend } = exchange
+  const entry = params.get('entry')
+  if (!/^[1-9]\d{0,14}$/.test(entry)) throw badRequest('Must specify ?entry with the index of the log entry')
+  const result = await backend.call('Operator.RaftSkipEntry', {
+    Datacenter: datacenter(exchange),
+    Token: token(exchange),
+    Index: Number(entry),
+    LostServers: params.all('lost-server'),
+  })
+  return jsonCompact(exchange, JSON.stringify(result))
+}
+
 /** With `?global`, reports every datacenter. */
 export function usage(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   refuseNamespace(exchange)

@@ -7,7 +7,7 @@ import { agentlessStatus } from './agentless.ts'
 import { autopilotConfiguration, autopilotState, serverHealth } from './autopilot.ts'
 import { backups } from './backups.ts'
 import { keyring } from './keyring.ts'
-import { raftConfiguration, raftPeer, transferLeader, usage } from './operator.ts'
+import { raftConfiguration, raftPeer, skipEntry, transferLeader, usage } from './operator.ts'
 import { snapshot } from './snapshot.ts'
 import { leader, peers } from './status.ts'
 import { operatorTop } from './top.ts'
@@ -35,6 +35,12 @@ export const OPERATOR_ENDPOINTS: readonly Endpoint[] = [
     permission: viaRpc('Operator.TransferLeader'),
     parameters: ['dc', 'id'],
     response: 'LeaderTransfer',
+  }),
+  post('/v1/operator/raft/skip-entry', skipEntry, SMALL_BODY, {
+    summary: 'Resume the servers that have stalled on a log entry (a Proconsul extension)',
+    permission: viaRpc('Operator.RaftSkipEntry'),
+    parameters: ['dc', 'entry', 'lost-server'],
+    response: 'SkippedEntry',
   }),
   {
     path: '/v1/operator/keyring',

@@ -109,6 +109,11 @@ export const PARAMETERS = {
   sort: parameter('Figure to sort callers by: time (the default), requests, bytes or watches'),
   pem: parameter('true returns the certificates as a PEM bundle', boolean),
   connect: parameter('true returns only mesh-capable instances', boolean),
+  entry: parameter('Index of the Raft log entry', integer),
+  'lost-server': parameter(
+    'Name or ID of a server that will never start on its data directory again, may be repeated',
+    listOrNull(string),
+  ),
   'relay-factor': parameter('Number of other members that relay each response, 0 to 5', integer),
   'local-only': parameter('true lists the keys of the local datacenter only', boolean),
 } satisfies Record<string, Parameter>

@@ -58,6 +58,7 @@ export const OPERATOR_SCHEMAS = {
     Meta: mapOrNull(string),
     NodeType: string,
   }),
+  SkippedEntry: object({ Skipped: boolean, AppliedBy: string, Servers: listOrNull(string) }),
   LeaderTransfer: object({ Success: boolean }),
   Usage: object({
     Usage: map(ref('ServiceUsage')),
