@@ -41,8 +41,7 @@ export interface LocalWritesDeps {
   config: Pick<RuntimeConfig, 'rpcHoldTimeout'>
   store: Store
   replica: Replica
-  /** Absent with ACLs disabled. */
-  pendingWrites?: Pick<PendingWrites, 'conflict'> | undefined
+  pendingWrites?: Pick<PendingWrites, 'conflict'>
   /** Absent if the log's memory is not limited. */
   logRoom?: Pick<LogRoom, 'delay'>
   kvRestores: Pick<KvRestores, 'conflict'>

@@ -28,6 +28,7 @@ import { makeSink, makeSource } from './install.ts'
 import { checkRejoinAge, startRecordingLastSeen } from './last-seen.ts'
 import { LogRoom } from './log-room.ts'
 import { type OpenedState, openState } from './open-state.ts'
+import { trackPendingLocks } from './pending-locks.ts'
 import type { PendingWrites } from './pending-writes.ts'
 import { trackPendingWrites } from './pending-writes.ts'
 import { isRecovery, recover } from './recovery.ts'
@@ -75,8 +76,7 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
   id: string
   replica: Replica
   marks: EntryMarks
-  /** Absent with ACLs disabled. */
-  pendingWrites: Pick<PendingWrites, 'conflict'> | undefined
+  pendingWrites: Pick<PendingWrites, 'conflict'>
   logRoom: LogRoom
   /** Updates a server's address from its gossip member. */
   updateAddress(member: SerfMember): void
@@ -177,14 +177,14 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
     }),
   )
   const limited = limitGrowth(withStamps(replica, { host, store, dev: config.dev }), store, memory, limitReporter(host))
-  const pendingWrites = config.acl.enabled ? trackPendingWrites(store, limited) : undefined
+  const pendingWrites = trackPendingLocks(store, config.acl.enabled ? trackPendingWrites(store, limited) : limited)
   return {
     id: self.id,
     store,
     snapshots,
     retained,
     chunks,
-    replica: pendingWrites === undefined ? limited : { ...limited, propose: pendingWrites.propose },
+    replica: { ...limited, propose: pendingWrites.propose },
     marks,
     pendingWrites,
     logRoom: watchGrowth(host, memory, rows, replica),

@@ -7,30 +7,20 @@
 import { writeScope } from '../../core/methods/write-scope.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Command } from '../../model/command.ts'
+import { PendingKeys } from './pending-keys.ts'
 import type { Replica } from './replica.ts'
 
 export interface PendingWrites {
   /** Wraps the replica's `propose`. Every proposer must use it, including the leader's background tasks. */
   propose: Replica['propose']
   /** @returns a promise that resolves when a conflicting command is applied or has failed; undefined without a conflict */
-  conflict(command: Command): Promise<void> | undefined
+  conflict(command: Command): Promise<unknown> | undefined
 }
 
 export function trackPendingWrites(store: Pick<Store, 'read'>, replica: Pick<Replica, 'propose'>): PendingWrites {
-  /** The pending commands, by the keys that they change (`WriteScope.changes`). No set is empty. */
-  const pending = new Map<string, Set<Promise<void>>>()
+  /** By the keys that the commands change (`WriteScope.changes`). */
+  const pending = new PendingKeys()
   const scopeOf = (command: Command) => store.read((txn) => writeScope(txn, command))
-
-  function hold(keys: readonly string[], outcome: Promise<unknown>): void {
-    const release = () => {
-      for (const key of keys) {
-        const holders = pending.get(key)
-        if (holders?.delete(settled) && holders.size === 0) pending.delete(key)
-      }
-    }
-    const settled = outcome.then(release, release)
-    for (const key of keys) pending.set(key, (pending.get(key) ?? new Set()).add(settled))
-  }
 
   return {
     propose(command, accessor) {
@@ -39,15 +29,10 @@ export function trackPendingWrites(store: Pick<Store, 'read'>, replica: Pick<Rep
       if (scope === undefined) return outcome
       // While a conflicting command is pending, the applied state cannot predict what this one will change, so hold
       // every key that it depends on.
-      const keys = scope.depends.some((key) => pending.has(key)) ? scope.depends : scope.changes
-      if (keys.length > 0) hold(keys, outcome)
+      pending.hold(pending.find(scope.depends) === undefined ? scope.changes : scope.depends, outcome)
       return outcome
     },
 
-    conflict(command) {
-      if (pending.size === 0) return undefined
-      const key = scopeOf(command)?.depends.find((each) => pending.has(each))
-      return key === undefined ? undefined : pending.get(key)!.values().next().value
-    },
+    conflict: (command) => (pending.isEmpty ? undefined : pending.find(scopeOf(command)?.depends ?? [])),
   }
 }

@@ -6,7 +6,7 @@
 import type { Core, Tick } from '../../base/core.ts'
 import { Deadlines } from '../../base/deadlines.ts'
 import { type Instant, NANOS_PER_MS } from '../../base/units.ts'
-import { lockDelays } from '../store/kv/session.ts'
+import { LOCK_DELAY_MAX, lockDelays } from '../store/kv/session.ts'
 import type { Change } from '../store/store.ts'
 
 export type LockDelayInput =
@@ -20,12 +20,19 @@ export interface LockDelays extends Core<LockDelayInput, never> {
 
 export function makeLockDelays(): LockDelays {
   const deadlines = new Deadlines<string>()
+  /** If reading a commit has thrown, any key may have a delay. */
+  let allUntil = Number.NEGATIVE_INFINITY
 
   return {
     step(now, input: LockDelayInput | Tick) {
       if (input.kind === 'restored') deadlines.clear()
       if (input.kind === 'commit') {
-        for (const { Key, delay } of lockDelays(input.changes)) deadlines.set(Key, now + delay / NANOS_PER_MS)
+        try {
+          for (const { Key, delay } of lockDelays(input.changes)) deadlines.set(Key, now + delay / NANOS_PER_MS)
+        } catch (error) {
+          allUntil = now + LOCK_DELAY_MAX / NANOS_PER_MS
+          throw error
+        }
       }
       while (deadlines.takeDue(now) !== undefined);
     },
@@ -34,6 +41,6 @@ export function makeLockDelays(): LockDelays {
 
     wakeAt: () => deadlines.next(),
 
-    delayed: (now, key) => (deadlines.at(key) ?? now) > now,
+    delayed: (now, key) => allUntil > now || (deadlines.at(key) ?? now) > now,
   }
 }

@@ -112,7 +112,7 @@ export function writeScope(txn: ReadTxn, command: Command): WriteScope | undefin
   return scope.depends.length === 0 ? undefined : scope
 }
 
-class Scope implements WriteScope {
+export class Scope implements WriteScope {
   readonly depends: string[] = []
   readonly changes: string[] = []
   readonly #txn: ReadTxn

@@ -20,7 +20,7 @@ import { checkKey, nodeKey, nodePrefix, sessionCheckKey, sessionKey, sessionPref
 import { kvDelete, kvRelease, sessionIdError } from './kv.ts'
 
 /** Maximum lock delay (Consul's structs.MaxLockDelay). */
-const LOCK_DELAY_MAX: Nanos = 60 * NANOS_PER_SECOND
+export const LOCK_DELAY_MAX: Nanos = 60 * NANOS_PER_SECOND
 
 export function* applySession(txn: WriteTxn, index: Index, body: SessionRequest): Steps<Result> {
   switch (body.Op) {
@@ -65,7 +65,7 @@ export function putSession(txn: WriteTxn, session: Session): void {
 }
 
 /** Returns the IDs of all checks that a session depends on, node and service checks alike. */
-function checkIds(session: Session): string[] {
+export function checkIds(session: Session): string[] {
   const ids = [...(session.Checks ?? []), ...(session.NodeChecks ?? [])]
   for (const check of session.ServiceChecks ?? []) ids.push(check.ID)
   return ids
