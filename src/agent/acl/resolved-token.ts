@@ -33,6 +33,14 @@ export function tokenOfAuthorizer(authorizer: Authorizer): AclToken | undefined 
   return tokensByAuthorizer.get(authorizer)
 }
 
+/**
+ * Whether two resolutions of one secret allow the same. A stored token keeps its authorizer until it, its roles or its
+ * policies change. The permissions of other secrets are fixed.
+ */
+export function sameAccess(before: Authorizer, now: Authorizer): boolean {
+  return before === now || (before.accessor === now.accessor && ![before, now].some(tokenOfAuthorizer))
+}
+
 export function staticToken(authorizer: Authorizer, token?: AclToken): ResolvedToken {
   if (token !== undefined) tokensByAuthorizer.set(authorizer, token)
   return { authorizer, token, onRevoke: () => noop }

@@ -146,8 +146,10 @@ export class CaManager {
     })
   }
 
-  configure(requested: CaConfiguration): Promise<void> {
+  /** @param permit authorizes the caller again after each wait for other changes or for the provider */
+  configure(requested: CaConfiguration, permit = async () => {}): Promise<void> {
     return this.#serialize(async () => {
+      await permit()
       const startedTerm = this.#term
       const before = this.#rows.configuration() ?? this.#initialConfiguration()
       // `State` is read-only, but a caller doing a read-modify-write may send it back unchanged.
@@ -163,12 +165,13 @@ export class CaManager {
         if (this.#rows.active() !== undefined) checkRootKeyKept(before, next, this.#deps.env)
         return this.#install(
           startedTerm,
-          await reconfigurePrimary(this.#primaryDeps(startedTerm), this.#provider, next),
+          await reconfigurePrimary({ ...this.#primaryDeps(startedTerm), permit }, this.#provider, next),
         )
       }
       if (this.#primaryRoot === undefined) throw new ConsulError('refused', 'CA has not finished initializing')
       const created = await this.#makeProvider(next)
       try {
+        await permit()
         await this.#adoptPrimaryRoot(created, this.#primaryRoot, next)
       } catch (error) {
         created.stop?.()

@@ -21,6 +21,8 @@ export interface PrimaryDeps extends IntermediateDeps {
   makeProvider: MakeProvider
   /** @throws if this server is no longer the leader */
   assertLeader(): void
+  /** Rejects if the caller who requested the change may no longer make it. */
+  permit?(): Promise<void>
   log: Log
 }
 
@@ -76,6 +78,7 @@ export async function reconfigurePrimary(
   const next = await makeProvider(configuration)
   try {
     const root = await rootFrom(next, configuration)
+    await deps.permit?.()
     const requested = withState(configuration, next)
     const active = rows.active()
     assertLeader()
@@ -131,6 +134,7 @@ async function activate(deps: PrimaryDeps, provider: Provider, root: CaRoot, req
   const signed = provider.generateIntermediate
     ? await withIntermediate(deps, root, await provider.generateIntermediate())
     : root
+  await deps.permit?.()
   assertLeader()
   await rows.propose(store.read((txn) => setRootCommand(txn, signed, host.date(), requested)))
 }

@@ -38,9 +38,10 @@ export function caHandlers({ config, authorize, ca }: CaHandlersDeps): CaHandler
 
     async 'ConnectCA.ConfigurationSet'({ Config, Token }) {
       if (!connect.enabled) throwConnectDisabled()
-      requirePermission(await authorize(Token), 'operator', 'write', '')
+      const permit = async () => requirePermission(await authorize(Token), 'operator', 'write', '')
+      await permit()
       if (Config === null) throw new ConsulError('refused', 'missing CA configuration')
-      await ca.configure(Config)
+      await ca.configure(Config, permit)
       return null
     },
   }

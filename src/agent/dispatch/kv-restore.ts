@@ -13,7 +13,7 @@ import type { Command } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { KeyRestoreReply, KeyRestoreRequest } from '../../model/kv/history.ts'
 import { RestoreEncoder } from '../../wire/raft/restore.ts'
-import type { Authorize } from '../acl/resolved-token.ts'
+import { type Authorize, sameAccess } from '../acl/resolved-token.ts'
 import type { Replica } from '../raft/replica.ts'
 
 /** Every server holds the whole command in memory, and Consul's limit on a record of a snapshot must hold it too. */
@@ -63,6 +63,7 @@ export function makeKvRestores({ host, store, replica, authorize }: KvRestoresDe
       const authorizer = await authorize(args.Token)
       const { reply, body } = await plan(args, authorizer)
       if (body === undefined || body.Count === 0 || reply.Gone !== null || reply.Conflict !== '') return reply
+      if (!sameAccess(authorizer, await authorize(args.Token))) continue
       const stamp = { time: Math.floor(host.date()), accessor: authorizer.accessor ?? '' }
       const { index, result } = await replica.propose({ type: 'KVRestore', body, stamp })
       if (result.kind === 'failed') throw new ConsulError('refused', result.message)

@@ -12,7 +12,7 @@ import type { Host } from '../../host/host.ts'
 import { ConsulError, kindFromText, refused } from '../../model/errors.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
-import type { ResolveToken } from '../acl/resolved-token.ts'
+import { type ResolveToken, sameAccess } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { LogRoom } from '../raft/log-room.ts'
 import type { PendingWrites } from '../raft/pending-writes.ts'
@@ -83,6 +83,14 @@ export function makeLocalWrites(deps: LocalWritesDeps, leader: Pick<LeaderCalls,
     if ('response' in proposal) return proposal.response
     if (proposal.check !== undefined && checked === undefined)
       return writeNow(definition, args, context, waitingSince, await finishWork(host, store.read(proposal.check)))
+    if (
+      definition.proposeInSteps !== undefined &&
+      !sameAccess(authorizer, (await resolveRequestToken(args)).authorizer)
+    ) {
+      const since = waitingSince ?? host.now()
+      if (host.now() - since > config.rpcHoldTimeout) throw new ConsulError('refused', CONTENDED)
+      return writeNow(definition, args, context, since, checked, delayedSince)
+    }
     const conflict = deps.pendingWrites?.conflict(proposal.command) ?? deps.kvRestores.conflict(proposal.command)
     if (conflict !== undefined) {
       const since = waitingSince ?? host.now()

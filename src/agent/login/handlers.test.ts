@@ -84,6 +84,14 @@ suite('logins', () => {
     )
   })
 
+  test('a login starts over if its method changes while the bearer token is validated', async () => {
+    const { login, world } = setup()
+    const token = login()
+    const method = world.store.read((txn) => txn.get('acl-auth-methods', 'm'))!
+    world.apply({ type: 'ACLAuthMethodSet', body: { AuthMethods: [{ ...method, TokenLocality: 'global' }] } })
+    assert.equal((await token).Local, false)
+  })
+
   test('a login over the size of an HTTP one is refused before its token is parsed', async () => {
     const { acts: handlers, login } = setup()
     const withMeta = (chars: number) =>

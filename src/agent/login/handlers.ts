@@ -16,7 +16,7 @@ import { fold } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
 import { schedulerOf } from '../../host/scheduler.ts'
-import type { AclAuthMethod, AclToken } from '../../model/acl/acl.ts'
+import type { AclAuthMethod, AclBindingRule, AclToken } from '../../model/acl/acl.ts'
 import type { AclMethods } from '../../model/acl/methods.ts'
 import { ConsulError, kindFromText } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
@@ -28,6 +28,9 @@ import type { Validators } from './validators.ts'
 
 /** Of the bearer token and the metadata, which are parsed and escaped in one step. It is the size of an HTTP login. */
 export const LOGIN_CHARS_MAX = 128 << 10
+
+const ATTEMPTS = 3
+const CHANGED = 'the auth method or its binding rules changed during the login: log in again'
 
 type LoginMethod = 'ACL.Login' | 'ACL.Logout' | 'ACL.OIDCAuthURL' | 'ACL.OIDCCallback'
 
@@ -65,12 +68,19 @@ export function loginHandlers({
     throw new ConsulError('acl-not-found', `ACL not found: auth method ${quoteGo(name)} not found`)
   }
 
-  async function tokenFor(method: AclAuthMethod, identity: Identity, description: string): Promise<AclToken> {
+  /** @returns undefined if the method or a matching rule has changed since it was read */
+  async function tokenFor(
+    method: AclAuthMethod,
+    identity: Identity,
+    description: string,
+  ): Promise<AclToken | undefined> {
     const scheduler = schedulerOf(host)
     const rules = await scheduler.run(store.read((txn) => loginRules(txn, method, identity)))
     const command = await scheduler.run(
       store.read((txn) => loginCommand(txn, method, identity, rules, description, env)),
     )
+    const isStored = (rule: AclBindingRule) => store.read((txn) => txn.get('acl-binding-rules', fold(rule.ID))) === rule
+    if (methodNamed(method.Name) !== method || !rules.every(isStored)) return undefined
     const { result } = await replica.propose(command)
     if (result.kind !== 'failed') return writtenToken(store, command)
     if (kindFromText(result.message) === 'unprivileged-token') throw new ConsulError('permission-denied')
@@ -89,9 +99,13 @@ export function loginHandlers({
       if (Auth === null) throw refused('Invalid Login request: Missing auth parameters')
       if (Token) throw refused('do not provide a token when logging in')
       limitSize(Auth.BearerToken, Auth.Meta)
-      const method = methodNamed(Auth.AuthMethod)
-      const identity = await (await validators.get(method)).identify(Auth.BearerToken)
-      return tokenFor(method, identity, describe('token created via login', Auth.Meta))
+      for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+        const method = methodNamed(Auth.AuthMethod)
+        const identity = await (await validators.get(method)).identify(Auth.BearerToken)
+        const token = await tokenFor(method, identity, describe('token created via login', Auth.Meta))
+        if (token !== undefined) return token
+      }
+      throw refused(CHANGED)
     },
 
     async 'ACL.Logout'(args) {
@@ -135,7 +149,9 @@ export function loginHandlers({
         throw failed('the client nonce does not match the one that started the login')
       const identity = await flow.finish(login, Code, host.date() / 1000)
       log.debug('OIDC login completed', { method: method.Name })
-      return tokenFor(method, identity, describe('token created via OIDC login', Meta ?? login.Meta))
+      const token = await tokenFor(method, identity, describe('token created via OIDC login', Meta ?? login.Meta))
+      if (token === undefined) throw refused(CHANGED)
+      return token
     },
   }
 }

@@ -1,6 +1,6 @@
 /** What the leader needs to generate tokens and establish peerings, and the steps that the two share. */
 import type { Log } from '../../base/log.ts'
-import { refused } from '../../core/methods/errors.ts'
+import { refused, requirePermission } from '../../core/methods/errors.ts'
 import { type PeeringIdentity, peeringIdentity } from '../../core/peering/identity.ts'
 import { metadataError } from '../../core/store/catalog/metadata.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
@@ -10,6 +10,7 @@ import type { Host } from '../../host/host.ts'
 import { sleep } from '../../host/sleep.ts'
 import type { Command } from '../../model/command.ts'
 import { DELETING, type Peering, peerNameError } from '../../model/peering/peering.ts'
+import type { Authorize } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { PeeringStreams } from './streams.ts'
@@ -25,10 +26,16 @@ export interface ControlDeps {
   host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'dial' | 'interfaces'>
   store: Store
   replica: Pick<Replica, 'propose'>
+  authorize: Authorize
   withoutStream: PeeringStreams['withoutStream']
   /** Aborted when the agent stops. */
   stopped: AbortSignal
   log: Log
+}
+
+/** Repeat it after a wait, during which the token may have lost the permission. */
+export async function authorizeWrite({ authorize }: ControlDeps, request: { Token?: string }): Promise<void> {
+  requirePermission(await authorize(request.Token), 'peering', 'write', '')
 }
 
 /** @throws ConsulError with Consul's text */

@@ -6,7 +6,7 @@
 
 import type { Disposables } from '../../base/disposables.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { refused, requirePermission } from '../../core/methods/errors.ts'
+import { refused } from '../../core/methods/errors.ts'
 import { dials } from '../../core/store/peering/peering.ts'
 import type { Host } from '../../host/host.ts'
 import { lazyModule } from '../../host/process/descriptors.ts'
@@ -20,6 +20,7 @@ import type { ServerAcls } from '../dispatch/server-acls.ts'
 import type { RaftState } from '../raft/open.ts'
 import type { PeerCredentials } from '../tls/tls.ts'
 import type { CertificateKeeper } from './certificate.ts'
+import { authorizeWrite } from './control-deps.ts'
 import type { PeeringStreams } from './streams.ts'
 
 export interface PeeringControlDeps {
@@ -50,7 +51,16 @@ export function openPeeringControl(
   const log = host.log.named('peering')
   const { datacenter, peering } = config
   const stopped = new AbortController()
-  const controlDeps = { config, host, store, replica, withoutStream, log, stopped: stopped.signal }
+  const controlDeps = {
+    config,
+    host,
+    store,
+    replica,
+    authorize: acls.authorize,
+    withoutStream,
+    log,
+    stopped: stopped.signal,
+  }
   const accepts = peering.enabled && config.connect.enabled && config.ports.grpcTls >= 0
   /** The tail of the requests for each peer name, which run one at a time. */
   const queues = new Map<string, Promise<unknown>>()
@@ -58,7 +68,7 @@ export function openPeeringControl(
 
   async function run<T>({ PeerName, Token = '' }: { PeerName: string; Token?: string }, task: () => Promise<T>) {
     if (!peering.enabled) throw refused(PEERING_DISABLED, 'peering-disabled')
-    requirePermission(await acls.authorize(Token), 'peering', 'write', '')
+    await authorizeWrite(controlDeps, { Token })
     const result = Promise.resolve(queues.get(PeerName)).then(task)
     const tail: Promise<unknown> = result
       .catch(() => {})

@@ -23,7 +23,14 @@ import {
   type PeeringToken,
 } from '../../model/peering/peering.ts'
 import { decodePeeringToken } from '../../wire/json/peering-token.ts'
-import { awaitIdentity, type ControlDeps, commit, settledPeering, validateRequest } from './control-deps.ts'
+import {
+  authorizeWrite,
+  awaitIdentity,
+  type ControlDeps,
+  commit,
+  settledPeering,
+  validateRequest,
+} from './control-deps.ts'
 import { makeExchange } from './exchange.ts'
 
 const ROOTS_MAX = 32
@@ -42,6 +49,7 @@ export async function establish(deps: ControlDeps, request: EstablishRequest): P
     )
   }
   const before = await dialingPeering(deps, Name)
+  await authorizeWrite(deps, request)
   const wanted: Peering = {
     ...NO_PEERING,
     ID: before?.ID ?? uuid(host.random),
@@ -69,6 +77,7 @@ export async function establish(deps: ControlDeps, request: EstablishRequest): P
   if (secret === undefined) throw exchange.unreachable()
   // The peering may have been deleted during the exchange.
   const { ID } = (await dialingPeering(deps, Name)) ?? { ID: before === undefined ? wanted.ID : uuid(host.random) }
+  await authorizeWrite(deps, request)
   const SecretsRequest = { ...NO_SECRETS, PeerID: ID, Establish: { ActiveStreamSecret: secret } }
   // The previous stream writes the same row: its peer's addresses, roots or termination would undo this write.
   await deps.withoutStream(ID, () =>

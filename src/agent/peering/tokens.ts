@@ -23,7 +23,15 @@ import {
   TERMINATED,
 } from '../../model/peering/peering.ts'
 import { encodePeeringToken } from '../../wire/json/peering-token.ts'
-import { awaitIdentity, type ControlDeps, commit, holdUntil, settledPeering, validateRequest } from './control-deps.ts'
+import {
+  authorizeWrite,
+  awaitIdentity,
+  type ControlDeps,
+  commit,
+  holdUntil,
+  settledPeering,
+  validateRequest,
+} from './control-deps.ts'
 
 export async function generateToken(deps: ControlDeps, request: GenerateTokenRequest): Promise<GenerateTokenResponse> {
   const { config, host, log } = deps
@@ -73,6 +81,7 @@ async function ownAddresses(deps: ControlDeps) {
 async function acceptingPeering(deps: ControlDeps, request: GenerateTokenRequest): Promise<Peering> {
   const { PeerName: Name, Meta } = request
   const existing = await settledPeering(deps, Name)
+  await authorizeWrite(deps, request)
   if (existing === undefined) return { ...NO_PEERING, ID: uuid(deps.host.random), Name, Meta }
   if (dials(existing)) {
     throw refused(`cannot create peering with name: ${quoteGo(Name)}; there is already an established peering`)
