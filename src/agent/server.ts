@@ -58,8 +58,8 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     ? (await import('./wan-federation/open.ts')).openFederation(bound, raft.store)
     : undefined
   const pools = await openPools(bound, federation?.gossip)
-  pools.lanMembers().forEach(raft.updateAddress)
-  pools.onMember('lan', (_, member) => raft.updateAddress(member))
+  pools.lanMembers().forEach(raft.updatePeer)
+  pools.onMember('lan', (_, member) => raft.updatePeer(member))
   const agent = withPorts(bound, pools.ports)
 
   // RPC dispatch, and the state outside the store that its methods need.

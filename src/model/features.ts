@@ -21,9 +21,11 @@ export const FEATURE_TAG = 'proconsul_ft'
 /** The Serf tag of a server with `proconsul.agentless.leases`. */
 export const LEASES_TAG = 'proconsul_leases'
 /** Raise it with the first release that adds a feature below. */
-export const FEATURE_LEVEL = 4
+export const FEATURE_LEVEL = 5
 /** From this level on, every change of a result raises its index, and wakes its blocking queries and streams. */
 export const EXACT_WATCHES_LEVEL = 3
+/** From this level on, a server loads the gateway mappings of a snapshot instead of rebuilding them. */
+export const EXACT_SNAPSHOTS_LEVEL = 5
 
 export const FEATURES = {
   'templated-policies': { title: 'templated policies', consul: [1, 17], level: 1 },

@@ -110,7 +110,8 @@ export class Snapshots {
     if (meta.index === 0) throw new ConsulError('refused', 'Raft error when taking snapshot: nothing new to snapshot')
     const pending = chunks.pending()
     const { rows } = store.snapshot()
-    const state = () => yieldingBetween(encodeState(rows, meta.index, pending), host)
+    const isExact = this.#server.raft.isExact()
+    const state = () => yieldingBetween(encodeState(rows, meta.index, pending, isExact), host)
     let size = 0
     try {
       // The archive needs the size before the data, so encode twice. The view is immutable, so both passes give the
@@ -129,7 +130,7 @@ export class Snapshots {
   async #restore(archive: AsyncIterable<Uint8Array>, token: string): Promise<SnapshotResponse> {
     const { replica } = this.#server.raft
     await this.#exclusively(async () => {
-      const { index, snapshot, unknown } = await this.#receive(archive)
+      const { index, snapshot, unknown } = await this.#receive(archive, Number.POSITIVE_INFINITY)
       try {
         // The caller decides how long the upload takes, and its token may have been deleted meanwhile.
         requirePermission(await this.#server.acls.authorize(token), 'acl', 'write', '')
@@ -171,11 +172,12 @@ export class Snapshots {
   /** Reads an archive into uncommitted rows and onto the disk. Cleans up both on failure. */
   async #receive(
     archive: AsyncIterable<Uint8Array>,
+    loadedAt?: number,
   ): Promise<{ index: number; meta: SnapshotMeta; snapshot: UserSnapshot; unknown: UnknownPart[] }> {
     const host = this.#host
     const { store, replica, snapshots, retained, chunks } = this.#server.raft
     const replacement = store.replace()
-    const reader = new StateReader(replacement.txn)
+    const reader = new StateReader(replacement.txn, loadedAt)
     let drained = () => {}
     const pipe = makePipe(() => drained())
     const storing = snapshots.receive!(pipe.chunks).finally(() => pipe.unwanted())

@@ -39,6 +39,8 @@ export interface InstallDeps {
   snapshots: SnapshotDisk
   retained: RetainedSnapshots
   chunks: ChunkAssembler
+  /** Whether all servers load exact snapshots (`encodeState`). Absent where all run this version. */
+  isExact?(): boolean
   /** Records how long it takes to restore a leader's snapshot. */
   restored?: Instrument
 }
@@ -73,7 +75,8 @@ export function makeSource(deps: InstallDeps): SnapshotSource & { start(replica:
     const meta = replica.snapshotMeta()
     const pending = chunks.pending()
     const { rows } = store.snapshot()
-    const encoded = () => yieldingBetween(encodeState(rows, meta.index, pending), host)
+    const isExact = deps.isExact?.()
+    const encoded = () => yieldingBetween(encodeState(rows, meta.index, pending, isExact), host)
     let size = 0
     for await (const chunk of encoded()) size += chunk.length
     if (stopped) {
@@ -142,7 +145,7 @@ export function makeSink(
 ): SnapshotSink {
   const id = snapshotId(meta, host.date())
   const replacement = store.replace()
-  const reader = new StateReader(replacement.txn)
+  const reader = new StateReader(replacement.txn, meta.index)
   const pipe = makePipe(drained)
   const saving = snapshots.save(id, encodeMeta(meta, id, size), pipe.chunks, alone).finally(() => pipe.unwanted())
   // Avoids an unhandled rejection; `finish` reports the error.

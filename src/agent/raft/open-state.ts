@@ -132,7 +132,7 @@ async function restoreState(
 ): Promise<void> {
   const { id, index } = decodeMeta(found.meta)
   const replacement = store.replace()
-  const { pending } = await readState(found.state, replacement.txn)
+  const { pending } = await readState(found.state, replacement.txn, index)
   for (const { term, data, ...info } of pending) chunks.add(term, info, data)
   replacement.commit(index)
   log.info('restored from snapshot', { id, index })

@@ -16,6 +16,7 @@ import { memoryRows } from '../../core/store/engine/memory.ts'
 import type { Rows } from '../../core/store/engine/rows.ts'
 import { makeStore } from '../../core/store/store.ts'
 import type { Disk, Host } from '../../host/host.ts'
+import { EXACT_SNAPSHOTS_LEVEL, FEATURE_TAG } from '../../model/features.ts'
 import { decodeConfiguration, decodePeers, encodeConfiguration } from '../../wire/raft/log.ts'
 import type { ReloadableConfig, Reloads } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -78,8 +79,10 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
   marks: EntryMarks
   pendingWrites: Pick<PendingWrites, 'conflict'>
   logRoom: LogRoom
-  /** Updates a server's address from its gossip member. */
-  updateAddress(member: SerfMember): void
+  /** Whether all servers load exact snapshots (`encodeState`). */
+  isExact(): boolean
+  /** Updates a server's address and version from its gossip member. */
+  updatePeer(member: SerfMember): void
   /** Takes over an inbound Raft connection. */
   accept: Transport['accept']
 }
@@ -127,15 +130,15 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   })
   memory.watchRaftLog(raft.logSize)
   const { logDisk, snapshots, retained, chunks } = opened
-  const installs = { host, store, snapshots, retained, chunks, restored }
+  const peers = gossipedPeers(config.datacenter)
+  const isExact = () => peers.loadExactSnapshots(raft.status(host.now()).configuration.servers)
+  const installs = { host, store, snapshots, retained, chunks, restored, isExact }
   const source = makeSource(installs)
-  /** Server addresses learned from gossip, by Raft ID. */
-  const addresses = new Map<ServerId, string>()
   const transport = makeTransport({
     host: dialer,
     source,
     sink: (restore, size, drained) => makeSink(installs, restore, size, drained),
-    addressOf: (id) => addresses.get(id),
+    addressOf: peers.addressOf,
     log: log.named('raft'),
   })
   const replica = makeReplica({
@@ -163,11 +166,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   reloads.onReload((reloaded) => void Object.assign(snapshotSettings, snapshotSettingsOf(reloaded)))
   disposables.defer(
     startSnapshotter({
-      host,
-      store,
-      snapshots,
-      retained,
-      chunks,
+      ...installs,
       logDisk,
       logMemory: { size: raft.logSize, bytesMax: memory.logBytesMax },
       config: snapshotSettings,
@@ -189,9 +188,21 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
     pendingWrites,
     logRoom: watchGrowth(host, memory, rows, replica),
     accept: transport.accept,
-    updateAddress(member) {
-      const server = serverOf(member, config.datacenter)
-      if (server !== undefined) addresses.set(server.id, server.address)
+    isExact,
+    updatePeer: peers.update,
+  }
+}
+
+/** What gossip says about the servers, by Raft ID. */
+function gossipedPeers(datacenter: string) {
+  const peers = new Map<ServerId, { address: string; isExact: boolean }>()
+  return {
+    addressOf: (id: ServerId) => peers.get(id)?.address,
+    loadExactSnapshots: (servers: readonly Server[]) => servers.every(({ id }) => peers.get(id)?.isExact ?? true),
+    update(member: SerfMember) {
+      const server = serverOf(member, datacenter)
+      const isExact = Number(member.tags[FEATURE_TAG]) >= EXACT_SNAPSHOTS_LEVEL
+      if (server !== undefined) peers.set(server.id, { address: server.address, isExact })
     },
   }
 }

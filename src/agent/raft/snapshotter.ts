@@ -10,7 +10,7 @@ import type { ChunkAssembler } from '../../wire/raft/chunking.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { type SnapshotMeters, snapshotMeters } from '../telemetry/raft-meters.ts'
 import type { EntryMarks } from './entry-marks.ts'
-import { yieldingBetween } from './install.ts'
+import { type InstallDeps, yieldingBetween } from './install.ts'
 import type { RetainedSnapshots } from './open-state.ts'
 import type { Replica } from './replica.ts'
 
@@ -33,7 +33,7 @@ const DEFERRALS_MAX = 3
 export type SnapshotSettings = Pick<RuntimeConfig, 'raftSnapshotInterval' | 'raftSnapshotThreshold'> &
   Partial<Pick<RuntimeConfig, 'raftTrailingLogs'>>
 
-export interface SnapshotterDeps {
+export interface SnapshotterDeps extends Pick<InstallDeps, 'isExact'> {
   /** Updated in place on reload. */
   config: SnapshotSettings
   host: Host
@@ -161,7 +161,8 @@ async function takeSnapshot(deps: TakeSnapshotDeps, isFull: boolean): Promise<vo
   meters.captured.add(viewTakenAt - startedAt)
   log.info('starting snapshot up to', { index: meta.index })
   try {
-    await snapshots.save(id, encodeMeta(meta, id), yieldingBetween(encodeState(rows, meta.index, pending), host))
+    const state = encodeState(rows, meta.index, pending, deps.isExact?.())
+    await snapshots.save(id, encodeMeta(meta, id), yieldingBetween(state, host))
   } finally {
     rows.release()
   }

@@ -29,6 +29,15 @@ export const gatewayService = struct('GatewayService', {
 })
 export type GatewayService = Infer<typeof gatewayService>
 
+export interface MappingRow extends GatewayService {
+  /**
+   * For a service that is listed beside "*". Consul overwrites its mapping with the wildcard's when an instance
+   * registers, and deletes that with the last instance. We keep the listed settings, but must allocate the same virtual
+   * IPs, for which a mapping that Consul has deleted does not count.
+   */
+  inConsul?: 'overwritten' | 'deleted'
+}
+
 export interface IndexedGatewayServices extends QueryMeta {
   Services: GatewayService[] | null
 }

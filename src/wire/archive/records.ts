@@ -11,6 +11,7 @@ import { setTableIndex } from '../../core/store/engine/table-indexes.ts'
 import { nodeKey, nodePrefix } from '../../core/store/engine/tables.ts'
 import { putSession } from '../../core/store/kv/session.ts'
 import { putConfigEntry } from '../../core/store/mesh/config-entry.ts'
+import { GATEWAY_INDEX_KEY } from '../../core/store/mesh/gateway-services.ts'
 import { catalogOf, writableCatalogOf } from '../../core/store/peering/imported.ts'
 import type { Node, RegisterRequest } from '../../model/catalog/catalog.ts'
 import type { NodeCoordinate } from '../../model/catalog/coordinate.ts'
@@ -39,6 +40,7 @@ import { preparedQuery } from '../structs/prepared-query.ts'
 import { session } from '../structs/session.ts'
 import { systemMetadata } from '../structs/system-metadata.ts'
 import { freeVirtualIp, serviceVirtualIp } from '../structs/virtual-ip.ts'
+import { loadMappingBlock, mappingBlocks } from './gateway-mappings.ts'
 import { historyBlocks, loadHistoryBlock } from './kv-history.ts'
 
 /** State shared between the records of one restore. */
@@ -48,12 +50,14 @@ export interface LoadContext {
   node: string
   /** Names of the table indexes whose local-cluster value (key `peer.~:<name>`) has been read; see `tableIndexes`. */
   readonly localIndexKeys: Set<string>
+  /** Whether stored gateway mappings replace the rebuilt ones. */
+  loadsMappings: boolean
 }
 
 /** Writes one group of records. */
 export interface Section {
   /** Yields after each record. */
-  write(w: Writer, rows: ReadTxn, lastIndex: number): Iterable<void>
+  write(w: Writer, rows: ReadTxn, lastIndex: number, isExact: boolean): Iterable<void>
 }
 
 export interface RecordKind extends Section {
@@ -113,7 +117,7 @@ const registrations: RecordKind = {
   type: REGISTER,
   name: 'Register',
   shape: registerRequest.shape,
-  *write(w, rows) {
+  *write(w, rows, _lastIndex, isExact) {
     const write = (body: RegisterRequest) => {
       w.byte(REGISTER)
       registerRequest.write(w, body)
@@ -125,7 +129,9 @@ const registrations: RecordKind = {
         const nodeRequest = registration(node)
         const catalog = catalogOf(rows, node.PeerName)
         yield write(nodeRequest)
-        for (const { Service } of catalog.prefix('services', prefix)) yield write({ ...nodeRequest, Service })
+        // An instance may spell its node in another case.
+        for (const { Node, Service } of catalog.prefix('services', prefix))
+          yield write({ ...nodeRequest, Node: isExact ? Node : node.Node, Service })
         for (const Check of catalog.prefix('checks', prefix)) yield write({ ...nodeRequest, Check })
       }
     }
@@ -150,10 +156,16 @@ function registration({ Meta, ...node }: Node): RegisterRequest {
 }
 
 const coordinates: Codec<NodeCoordinate[]> = filled(list<NodeCoordinate>(nodeCoordinate), () => [])
-const indexEntry = struct<{ Key: string; Value: number; KVHistory?: Uint8Array | null }>({
+const indexEntry = struct<{
+  Key: string
+  Value: number
+  KVHistory?: Uint8Array | null
+  GatewayMappings?: Uint8Array | null
+}>({
   Key: text,
   Value: int,
   KVHistory: sparse(bytes),
+  GatewayMappings: sparse(bytes),
 })
 
 /**
@@ -162,8 +174,9 @@ const indexEntry = struct<{ Key: string; Value: number; KVHistory?: Uint8Array |
  */
 const tableIndexes: RecordKind = {
   ...recordKind(16, 'Index', indexEntry, ofAllClusters, () => {}),
-  read(from, { txn, localIndexKeys }) {
-    const { Key, Value, KVHistory } = indexEntry.read(from)
+  read(from, { txn, localIndexKeys, loadsMappings }) {
+    const { Key, Value, KVHistory, GatewayMappings } = indexEntry.read(from)
+    if (GatewayMappings && loadsMappings) return loadMappingBlock(txn, GatewayMappings)
     if (KVHistory) return loadHistoryBlock(txn.history(), KVHistory)
     const own = /^peer\.~:(.*)$/s.exec(Key)?.[1]
     if (own !== undefined) localIndexKeys.add(own)
@@ -181,6 +194,17 @@ const kvHistory: Section = {
     for (const KVHistory of historyBlocks(rows.history(), lastIndex)) {
       w.byte(tableIndexes.type)
       yield indexEntry.write(w, { Key: 'kvs', Value: rows.tableIndex('kvs'), KVHistory })
+    }
+  },
+}
+
+/** Hidden from Consul like the KV history. They must follow the config entries. */
+const gatewayMappings: Section = {
+  *write(w, rows, _lastIndex, isExact) {
+    const Value = rows.tableIndex(GATEWAY_INDEX_KEY)
+    for (const GatewayMappings of isExact && Value > 0 ? mappingBlocks(rows) : []) {
+      w.byte(tableIndexes.type)
+      yield indexEntry.write(w, { Key: GATEWAY_INDEX_KEY, Value, GatewayMappings })
     }
   },
 }
@@ -306,7 +330,14 @@ const FOLLOWING: readonly RecordKind[] = [
 ]
 
 /** The sections of a state, in write order. */
-export const SECTIONS: readonly Section[] = [...LEADING, unknown(true), ...FOLLOWING, kvHistory, unknown(false)]
+export const SECTIONS: readonly Section[] = [
+  ...LEADING,
+  unknown(true),
+  ...FOLLOWING,
+  kvHistory,
+  gatewayMappings,
+  unknown(false),
+]
 
 export const RECORD_KINDS: readonly RecordKind[] = [...LEADING, ...FOLLOWING]
 

@@ -19,7 +19,7 @@ suite('an encoded state', () => {
     const state = REAL['state.bin']!
     const { rows, summary } = load([state])
     assert.equal(summary.lastIndex, 250)
-    const again = Buffer.concat([...encodeState(snapshot(rows), summary.lastIndex, summary.pending)])
+    const again = Buffer.concat([...encodeState(snapshot(rows), summary.lastIndex, summary.pending, false)])
     const want = records(state)
     const got = records(again)
     assert.equal(got.length, want.length)

@@ -38,12 +38,19 @@ const header = struct<{ LastIndex: number }>({ LastIndex: int })
  * @param rows a view that must not change until the generator finishes
  * @param lastIndex index of the last command included in `rows`
  * @param pending chunks of commands that were incomplete at that index
+ * @param isExact includes what Consul and earlier releases derive again on a restore, with another result. It must be
+ *   false beside such a server, which would otherwise differ from us after both have restarted.
  */
-export function* encodeState(rows: ReadTxn, lastIndex: Index, pending: PendingChunk[] = []): Generator<Uint8Array> {
+export function* encodeState(
+  rows: ReadTxn,
+  lastIndex: Index,
+  pending: PendingChunk[] = [],
+  isExact = true,
+): Generator<Uint8Array> {
   const w = new Writer(CHUNK_BYTES * 2)
   header.write(w, { LastIndex: lastIndex })
   for (const section of SECTIONS)
-    for (const _record of section.write(w, rows, lastIndex)) if (w.at >= CHUNK_BYTES) yield w.take()
+    for (const _record of section.write(w, rows, lastIndex, isExact)) if (w.at >= CHUNK_BYTES) yield w.take()
   w.byte(CHUNKING_STATE)
   pendingChunks.write(w, pending)
   yield w.take()
@@ -83,10 +90,16 @@ export class StateReader {
   /** Number of preserved records of unknown types. */
   #unknownCount = 0
   readonly #unknown = new UnknownParts()
+  readonly #loadedAt: Index | undefined
 
-  /** @param txn a transaction on an empty state */
-  constructor(txn: WriteTxn) {
-    this.#to = { txn, node: '', localIndexKeys: new Set() }
+  /**
+   * @param txn a transaction on an empty state
+   * @param loadedAt the index at which the state takes effect, by default its own. A user's snapshot gets a higher one.
+   *   Servers of all versions load that together, so it is read as Consul reads it.
+   */
+  constructor(txn: WriteTxn, loadedAt?: Index) {
+    this.#to = { txn, node: '', localIndexKeys: new Set(), loadsMappings: true }
+    this.#loadedAt = loadedAt
   }
 
   /**
@@ -144,8 +157,10 @@ export class StateReader {
 
   /** Decodes the next record completely before storing any of it. */
   #read(type: number | 'header', from: Reader): void {
-    if (type === 'header') this.#lastIndex = header.read(from).LastIndex
-    else if (type === CHUNKING_STATE) this.#pending = pendingChunks.read(from)
+    if (type === 'header') {
+      this.#lastIndex = header.read(from).LastIndex
+      this.#to.loadsMappings = (this.#loadedAt ?? this.#lastIndex) === this.#lastIndex
+    } else if (type === CHUNKING_STATE) this.#pending = pendingChunks.read(from)
     else {
       const kind = KINDS[type]
       this.#unknown.begin()
@@ -183,8 +198,12 @@ export class StateReader {
  * Reads a whole state from a stream of chunks.
  * @throws SnapshotError, or any error from `chunks`
  */
-export async function readState(chunks: AsyncIterable<Uint8Array>, txn: WriteTxn): Promise<StateSummary> {
-  const reader = new StateReader(txn)
+export async function readState(
+  chunks: AsyncIterable<Uint8Array>,
+  txn: WriteTxn,
+  loadedAt?: Index,
+): Promise<StateSummary> {
+  const reader = new StateReader(txn, loadedAt)
   for await (const chunk of chunks) reader.push(chunk)
   return reader.finish()
 }

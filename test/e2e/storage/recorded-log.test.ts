@@ -28,7 +28,7 @@ suite('a log that Consul 1.16.4 applied', () => {
         reader.push(theirs)
         reader.finish()
       })
-      const again = Buffer.concat([...encodeState(store.snapshot().rows, 1)])
+      const again = Buffer.concat([...encodeState(store.snapshot().rows, 1, [], false)])
       assert.deepEqual(differences(again, theirs), [])
     })
   }

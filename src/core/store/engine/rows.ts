@@ -20,7 +20,7 @@ import type { DirEntry, Tombstone } from '../../../model/kv/kv.ts'
 import type { Session } from '../../../model/kv/session.ts'
 import type { CaConfiguration, CaProviderState, CaRoot } from '../../../model/mesh/connect-ca.ts'
 import type { FederationState } from '../../../model/mesh/federation-state.ts'
-import type { GatewayService } from '../../../model/mesh/gateway.ts'
+import type { MappingRow } from '../../../model/mesh/gateway.ts'
 import type { Intention } from '../../../model/mesh/intention.ts'
 import type { FreeVirtualIp, ServiceVirtualIp } from '../../../model/mesh/virtual-ip.ts'
 import type { Peering, PeeringSecrets, PeeringTrustBundle } from '../../../model/peering/peering.ts'
@@ -57,7 +57,7 @@ export interface Tables {
    */
   'chain-problems': { Name: string; Problem: 'invalid' | 'crossing' }
   /** Derived from gateway config entries and service instances. */
-  'gateway-services': GatewayService
+  'gateway-services': MappingRow
   /** Includes the intentions derived from service-intentions entries. */
   intentions: Intention
   'system-metadata': SystemMetadata

@@ -1,6 +1,7 @@
 /**
  * Maintains the mapping of services to gateways, derived from gateway config entries and, for "*", from the registered
- * instances. The table is not part of snapshots and is rebuilt on restore. Source: Consul's
+ * instances. A restore rebuilds the table, unless the snapshot has it (wire/archive/gateway-mappings.ts).
+ * Source: Consul's
  * agent/consul/state/catalog.go, from `updateGatewayServices` on.
  */
 
@@ -13,7 +14,7 @@ import {
   type TerminatingGateway,
   WILDCARD,
 } from '../../../model/config-entries/config-entry.ts'
-import type { GatewayService } from '../../../model/mesh/gateway.ts'
+import type { GatewayService, MappingRow } from '../../../model/mesh/gateway.ts'
 import { deepEqual } from '../catalog/same.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { raiseTableIndex } from '../engine/table-indexes.ts'
@@ -95,25 +96,35 @@ function addToWildcards(
   ServiceKind: string,
   pending: { inMesh?: boolean; outOfMesh?: boolean } = {},
 ): void {
-  const wildcards = [...gatewaysOf(txn, WILDCARD)]
+  const wildcards = mappingsInConsul(txn, WILDCARD)
   if (wildcards.length === 0) return
   const inMesh = pending.inMesh ?? isInMesh(txn, name)
   const outOfMesh = pending.outOfMesh ?? (ServiceKind === 'destination' || isOutOfMesh(txn, name))
   for (const row of wildcards) {
     if (!wildcardMatches(row, inMesh, outOfMesh)) continue
-    putMapping(txn, index, { ...row, Service: { Name: name }, FromWildcard: true, ServiceKind })
+    const Service = { Name: name }
+    const own = txn.get('gateway-services', keyOf({ ...row, Service }))
+    if (own?.FromWildcard === false) putMapping(txn, index, { ...own, Service, ServiceKind, inConsul: 'overwritten' })
+    else putMapping(txn, index, { ...row, Service, FromWildcard: true, ServiceKind })
   }
 }
 
 function dropFromWildcards(txn: WriteTxn, index: Index, name: string, losesDestination = false): void {
-  const rows = [...gatewaysOf(txn, name)]
+  const rows = mappingsInConsul(txn, name)
   if (rows.length === 0) return
   const inMesh = isInMesh(txn, name)
   const outOfMesh = isOutOfMesh(txn, name) || (!losesDestination && destinationOf(txn, name) !== null)
   for (const row of rows) {
-    if (!row.FromWildcard) setServiceKind(txn, index, row.Service.Name, serviceKindOf(txn, row.Service.Name))
+    if (!row.FromWildcard && row.inConsul === undefined)
+      setServiceKind(txn, index, row.Service.Name, serviceKindOf(txn, row.Service.Name))
     else if (!wildcardMatches(row, inMesh, outOfMesh)) {
-      txn.delete('gateway-services', keyOf(row))
+      if (row.FromWildcard) txn.delete('gateway-services', keyOf(row))
+      else
+        putMapping(txn, index, {
+          ...row,
+          ServiceKind: losesDestination ? '' : serviceKindOf(txn, name),
+          inConsul: 'deleted',
+        })
       raiseTableIndex(txn, GATEWAY_INDEX_KEY, index)
     }
   }
@@ -121,7 +132,7 @@ function dropFromWildcards(txn: WriteTxn, index: Index, name: string, losesDesti
 
 /** Sets `ServiceKind` in the service's first gateway mapping only, like Consul. */
 function setServiceKind(txn: WriteTxn, index: Index, name: string, ServiceKind: string): void {
-  for (const row of gatewaysOf(txn, name)) {
+  for (const row of mappingsInConsul(txn, name)) {
     putMapping(txn, index, { ...row, Service: { Name: name }, ServiceKind })
     return
   }
@@ -153,7 +164,7 @@ function isOutOfMesh(txn: ReadTxn, name: string): boolean {
 /** Whether a terminating gateway has "*", and none has this name although it has instances, such as those of a gateway. */
 export function isLeftOutOfTerminatingWildcard(txn: ReadTxn, name: string): boolean {
   const isTerminated = (service: string) =>
-    [...gatewaysOf(txn, service)].some(({ GatewayKind }) => GatewayKind === 'terminating-gateway')
+    mappingsInConsul(txn, service).some(({ GatewayKind }) => GatewayKind === 'terminating-gateway')
   return isTerminated(WILDCARD) && !isTerminated(name) && isOutOfMesh(txn, name)
 }
 
@@ -165,6 +176,12 @@ export function gatewayMappings(txn: ReadTxn, gateway: string): Iterable<Gateway
 /** Returns a service's mappings. */
 export function gatewaysOf(txn: ReadTxn, service: string): Iterable<GatewayService> {
   return txn.by('gateway-services-by-service', serviceNamePrefix(service))
+}
+
+/** Returns those of a service's mappings that a Consul server has too. Only they may affect other rows. */
+export function mappingsInConsul(txn: ReadTxn, service: string): MappingRow[] {
+  const rows = [...txn.by('gateway-services-by-service', serviceNamePrefix(service))]
+  return rows.filter(({ inConsul }) => inConsul !== 'deleted')
 }
 
 function listed(entry: IngressGateway | TerminatingGateway): unknown {
@@ -220,7 +237,7 @@ function* addAllServices(txn: WriteTxn, index: Index, wildcard: GatewayService):
   })
 }
 
-function putMapping(txn: WriteTxn, index: Index, mapping: GatewayService): void {
+function putMapping(txn: WriteTxn, index: Index, mapping: MappingRow): void {
   const before = txn.get('gateway-services', keyOf(mapping))
   if (before !== undefined && sameMapping(before, mapping)) return
   txn.put('gateway-services', { ...mapping, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })

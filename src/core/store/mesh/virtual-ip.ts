@@ -20,6 +20,7 @@ import { raiseTableIndex } from '../engine/table-indexes.ts'
 import { configKey, serviceNamePrefix, virtualIpKey } from '../engine/tables.ts'
 import { systemMetadata } from '../system-metadata.ts'
 import { forEachService } from './each-service.ts'
+import { mappingsInConsul } from './gateway-services.ts'
 
 export const VIRTUAL_IP_INDEX_KEY = 'service-virtual-ips'
 const IMPORTED_INDEX_KEY = `${VIRTUAL_IP_INDEX_KEY}.imported`
@@ -116,7 +117,7 @@ export function keepsVirtualIp(txn: ReadTxn, service: string, except = ''): bool
   if (!isEnabled(txn)) return true
   if (NAMING_KINDS.some((kind) => txn.get('config-entries', configKey(kind, service)) !== undefined)) return true
   if (!isEnabledAtGateways(txn)) return false
-  for (const { Gateway, GatewayKind } of txn.by('gateway-services-by-service', serviceNamePrefix(service))) {
+  for (const { Gateway, GatewayKind } of mappingsInConsul(txn, service)) {
     if (GatewayKind === 'terminating-gateway' && Gateway.Name !== except) return true
   }
   return false
@@ -207,7 +208,7 @@ function* updateGatewayInstances(txn: WriteTxn, index: Index, entry: Terminating
 /** Whether the service has a proxy or a running terminating gateway, including the one that is about to unlink it. */
 function isInMesh(txn: ReadTxn, service: string): boolean {
   for (const _proxy of txn.by('services-by-destination', serviceNamePrefix(service))) return true
-  for (const { Gateway, GatewayKind } of txn.by('gateway-services-by-service', serviceNamePrefix(service))) {
+  for (const { Gateway, GatewayKind } of mappingsInConsul(txn, service)) {
     if (GatewayKind !== 'terminating-gateway') continue
     for (const _instance of txn.by('services-by-name', serviceNamePrefix(Gateway.Name))) return true
   }

@@ -145,7 +145,7 @@ export function applyTrustBundleWrite(txn: WriteTxn, index: Index, bundle: Peeri
     return failed(`cannot write peering trust bundle for unknown peering ${bundle.PeerName}`)
   }
   if (peering.State === DELETING) return failed('cannot write to peering that is marked for deletion')
-  const PeerCAPems = (bundle.RootPEMs ?? []).map((pem) => (pem === '' || pem.endsWith('\n') ? pem : `${pem}\n`))
+  const PeerCAPems = bundle.RootPEMs?.map((pem) => (pem === '' || pem.endsWith('\n') ? pem : `${pem}\n`)) ?? null
   put(txn, index, { ...peering, PeerCAPems, ModifyIndex: index })
   const before = txn.get('peering-trust-bundles', fold(bundle.PeerName))
   txn.put('peering-trust-bundles', { ...bundle, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
