@@ -17,7 +17,7 @@ import { PROCONSUL_VERSION } from './version.ts'
 /** Interval at which the error about a stall is logged again, so that it stays near the end of the log. */
 const REMIND_MS: Millis = 60_000
 /** Appended to a stalled server's version in `consul members`. */
-export const STALLED = 'stalled'
+const suffixOf = ({ isUnknown, index }: ApplyError) => (isUnknown ? 'stalled' : `stalled-at-${index}`)
 
 export interface LaterVersionsDeps {
   host: Pick<Host, 'now' | 'wake'>
@@ -54,7 +54,7 @@ export function watchLaterVersions({ host, pools, replica, log }: LaterVersionsD
   function stalled(entry: ApplyError | undefined): void {
     cancel()
     cancel = () => {}
-    pools.setBuildSuffix(entry === undefined ? null : STALLED)
+    pools.setBuildSuffix(entry === undefined ? null : suffixOf(entry))
     if (entry === undefined) log.info('resumed applying the Raft log')
     else remind(entry)
   }

@@ -182,9 +182,10 @@ export class Dispatch implements Caller {
 
   #routeRead<M extends Method>(method: M, args: Args<M>, context: CallContext, runLocal: () => Promise<Reply<M>>) {
     if (this.#freshness.canServeStale(method, args as QueryOptions)) return runLocal()
+    const { replica } = this.#deps
     // Without a snapshot, a restarted server's state is empty, and would report every service and token as missing.
     const reply =
-      acceptsUnknownAge(method, args as QueryOptions) && this.#deps.replica.status().appliedIndex > 0
+      acceptsUnknownAge(method, args as QueryOptions, replica) && replica.status().appliedIndex > 0
         ? this.#forwardStaleRead(method, args, context, runLocal)
         : this.#leader.call(method, args, context, runLocal)
     return this.#leader.ready ? reply : this.#watchSelection(method, args, reply)

@@ -117,8 +117,8 @@ async function runStep(deps: EntryStepsDeps, request: EntryStepRequest): Promise
 }
 
 /**
- * Applies the log up to the entry, if this server has it. A stalled leader steps down before its followers learn of the
- * commit, and a restarted server may have applied and acknowledged the entry before.
+ * Applies the log up to the entry, if this server has it. A follower may not have learned of the commit, and a
+ * restarted server may have applied and acknowledged the entry before.
  */
 async function tryEntry({ host, raft: { store, replica } }: EntryStepsDeps, entry: LogEnd): Promise<void> {
   if (!replica.commitTo(entry)) return

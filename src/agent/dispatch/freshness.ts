@@ -29,14 +29,17 @@ export interface Freshness {
 export interface ReplicaStatus extends Pick<Replica, 'leaseHolds' | 'isCaughtUp' | 'lastContact'> {
   isLeader(): boolean
   knowsLeader(): boolean
+  /** Absent in worker threads, which serve nothing during a stall. */
+  lacksOnlyData?(): boolean
 }
 
 export function statusOf(replica: Replica): ReplicaStatus {
-  const { leaseHolds, isCaughtUp, lastContact, role } = replica
+  const { leaseHolds, isCaughtUp, lastContact, lacksOnlyData, role } = replica
   return {
     leaseHolds,
     isCaughtUp,
     lastContact,
+    lacksOnlyData,
     isLeader: () => role().leading,
     knowsLeader: () => role().leader !== null,
   }
@@ -64,10 +67,15 @@ const AUTHORITATIVE_READS: ReadonlySet<Method> = new Set<Method>([
   'Intention.Match',
 ])
 
-/** Whether a restarted server may serve the read from its snapshot while there is no leader. */
-export function acceptsUnknownAge(method: Method, { AllowStale, MaxStaleDuration }: QueryOptions): boolean {
+/** Whether a restarted or stalled server may serve the read from its state while there is no leader. */
+export function acceptsUnknownAge(
+  method: Method,
+  { AllowStale, MaxStaleDuration }: QueryOptions,
+  replica: Pick<ReplicaStatus, 'lacksOnlyData'>,
+): boolean {
   if (AllowStale !== true) return false
-  return MaxStaleDuration ? MaxStaleDuration >= UNKNOWN_AGE : !AUTHORITATIVE_READS.has(method)
+  if (MaxStaleDuration) return MaxStaleDuration >= UNKNOWN_AGE
+  return !AUTHORITATIVE_READS.has(method) || replica.lacksOnlyData?.() === true
 }
 
 /** Nanoseconds since the last contact with the leader; 0 on the leader. */
@@ -91,7 +99,9 @@ export function makeFreshness(host: Pick<Host, 'now'>, replica: ReplicaStatus): 
 
   /** A stale read must not go back in time, so a restarted server first has to catch up with its own log. */
   function canServeStale(method: Method, args: QueryOptions): boolean {
-    return args.AllowStale === true && (replica.isCaughtUp() || (leaderless && acceptsUnknownAge(method, args)))
+    return (
+      args.AllowStale === true && (replica.isCaughtUp() || (leaderless && acceptsUnknownAge(method, args, replica)))
+    )
   }
 
   /** A response served from incomplete state reports no known leader. */

@@ -52,7 +52,7 @@ export async function skipEntry(all: Peer[], run: RunStep, request: SkipEntryReq
   if (source !== undefined && !isDecided) {
     const stalled = inState(tried, 'failed', 'held')
     requireAll(await onEach(stalled, 'copy', term, source.id), `failed to take the state of server "${source.name}"`)
-    return { Skipped: false, AppliedBy: source.name, Servers: stalled.map(({ name }) => name) }
+    return { Skipped: false, AppliedBy: source.name, Servers: stalled.map(({ name }) => name).sort() }
   }
 
   const remaining = inState(tried, 'pending', 'failed', 'held', 'skipped')
@@ -61,7 +61,7 @@ export async function skipEntry(all: Peer[], run: RunStep, request: SkipEntryReq
   requireSameServers(tried, all)
   requireAll(await onEach(remaining, 'hold', term), 'the entry was not skipped')
   requireAll(await onEach(remaining, 'skip', term), 'some servers have not skipped the entry yet')
-  return { Skipped: true, AppliedBy: '', Servers: remaining.map(({ name }) => name) }
+  return { Skipped: true, AppliedBy: '', Servers: remaining.map(({ name }) => name).sort() }
 }
 
 function inState(reports: readonly Report[], ...states: EntryStatus['State'][]): Peer[] {

@@ -163,7 +163,7 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
     },
     ...events.subscriptions,
     setBuildSuffix(suffix) {
-      const build = suffix === null ? lanTags.build : `${lanTags.build}+${suffix}`
+      const build = suffix === null ? lanTags.build : lanTags.build?.replace(':', `+${suffix}:`)
       lan.setTags({ ...lanTags, build: build! }).catch((error: unknown) => {
         log.warn('failed to update the build tag', { error: messageOf(error) })
       })

@@ -24,6 +24,7 @@ import type { ApplyError } from './apply.ts'
 import { LogWriter } from './log-writer.ts'
 import { type Proposer, propose } from './propose.ts'
 import { Restores, type UserSnapshot } from './restores.ts'
+import { lacksOnlyData } from './unapplied.ts'
 import { type Outcome, Waiters } from './waiters.ts'
 
 export interface RoleChange {
@@ -86,6 +87,8 @@ export interface Replica {
   stalled(): ApplyError | undefined
   /** Calls the listener whenever `stalled` changes. */
   onStalled(listener: (entry: ApplyError | undefined) => void): void
+  /** Whether it is stalled without a leader, and no later entry of its log changes ACLs or the mesh's settings. */
+  lacksOnlyData(): boolean
   /** Commits up to an entry that another server has reached. @returns false if this server's log lacks it */
   commitTo(entry: LogEnd): boolean
   /** Resumes without an entry that is marked as skipped (entry-marks.ts). */
@@ -155,6 +158,7 @@ export function makeReplica(deps: ReplicaDeps): Replica {
     onReplaced: (listener) => void applier.replacedListeners.push(listener),
     stalled: () => applier.stall,
     onStalled: (listener) => void applier.stallListeners.push(listener),
+    lacksOnlyData: lacksOnlyData(host, raft, () => applier.stall),
     commitTo(entry) {
       driver.driven.sendNow({ kind: 'committed', entry })
       return raft.hasEntry(entry)

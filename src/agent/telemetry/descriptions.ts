@@ -204,7 +204,8 @@ export const DESCRIPTIONS = {
     'client.views.hit': 'Stale reads and DNS lookups that this client agent served from a view.',
     'client.views.miss': 'Stale reads and DNS lookups that could have a view but were sent to a server.',
     'dns.stale_queries': 'DNS queries answered from stale data.',
-    'exception.contained': 'Exceptions that ended one request, stream, connection or check, by scope. Each is a bug.',
+    'exception.contained':
+      'Exceptions in a request, stream, connection, check or commit listener, by scope. Each is a bug.',
     'grpc.server.connection.count': 'Accepted gRPC connections.',
     'grpc.server.request.count': 'gRPC requests.',
     'grpc.server.stream.count': 'gRPC streams opened.',

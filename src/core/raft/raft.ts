@@ -44,6 +44,7 @@ import {
 import type { LogSize } from './log.ts'
 import type {
   Configuration,
+  Entry,
   LogEnd,
   RaftEffect,
   RaftInput,
@@ -55,7 +56,7 @@ import type {
   TimeoutNowRequest,
 } from './messages.ts'
 import type { RaftOptions } from './options.ts'
-import { replicate } from './replication.ts'
+import { announceCommit, replicate } from './replication.ts'
 import { RaftState, type Sent } from './state.ts'
 
 export type { PersistedState, RaftOptions } from './options.ts'
@@ -99,6 +100,8 @@ export interface Raft extends Core<RaftInput, RaftEffect> {
   /** Whether this server has applied everything that was committed when it first heard from a leader. */
   isCaughtUp(): boolean
   hasEntry(entry: LogEnd): boolean
+  /** @param index not before the applied one */
+  entriesAfter(index: Index): Entry[]
   logSize(): LogSize
 }
 
@@ -115,6 +118,7 @@ export function makeRaft(options: RaftOptions): Raft {
     voterSilenceMs: (now) => voterSilenceMs(raft, now),
     isCaughtUp: () => isCaughtUp(raft),
     hasEntry: ({ index, term }) => raft.log.termAt(index) === term,
+    entriesAfter: (index) => raft.log.slice(index + 1, raft.log.lastIndex),
     logSize: () => raft.log,
   }
 }
@@ -198,6 +202,8 @@ function step(raft: RaftState, now: Instant, input: RaftInput): void {
 
 function abstain(raft: RaftState, on: boolean): void {
   raft.abstains = on
+  // No leader may follow, and the followers' stale reads should have every acknowledged write.
+  if (on && raft.leaderState !== null) announceCommit(raft, raft.leaderState)
   if (!on && raft.isSoleVoter()) raft.resetElectionTimer()
   if (on && raft.role !== 'follower' && raft.role !== 'shutdown') raft.becomeFollower(raft.term)
 }

@@ -49,28 +49,42 @@ export function replicate(raft: RaftState, leaderState: LeaderState, peer: Progr
       sendSnapshotToDiverged(raft, leaderState, peer)
       return
     }
-    const prevIndex = peer.next - 1
-    const prevTerm = log.termAt(prevIndex)
+    const prevTerm = log.termAt(peer.next - 1)
     if (prevTerm === undefined) {
       assert(raft.snapshot !== null, 'the log is compacted but there is no snapshot')
       sendSnapshot(raft, leaderState, peer, raft.snapshot)
       return
     }
-    const entriesMax = Math.min(raft.appendEntriesMax, peer.target(log.lastIndex) - prevIndex)
-    const body = appendFor(raft, leaderState, prevIndex, prevTerm, entriesMax)
-    const upTo = prevIndex + body.entries!.length
-    raft.send(peer.server, body, {
-      kind: 'append',
-      peer: peer.server.id,
-      round: leaderState.round,
-      at: raft.now,
-      epoch: peer.epoch,
-      prevIndex,
-      upTo,
-    })
-    peer.sentAppend(raft.now, upTo, log.lastIndex, raft.timing, raft.random)
-    if (upTo > leaderState.sentIndex) leaderState.sentIndex = upTo
+    sendAppend(raft, leaderState, peer, prevTerm)
   }
+}
+
+/** Sends the commit index at once, without flow control, for a leader that is about to step down. */
+export function announceCommit(raft: RaftState, leaderState: LeaderState): void {
+  for (const peer of leaderState.peers.values()) {
+    const prevTerm = raft.log.termAt(peer.next - 1)
+    if (prevTerm !== undefined && peer.mode !== 'install' && !peer.diverged)
+      sendAppend(raft, leaderState, peer, prevTerm)
+  }
+}
+
+function sendAppend(raft: RaftState, leaderState: LeaderState, peer: Progress, prevTerm: Term): void {
+  const { log } = raft
+  const prevIndex = peer.next - 1
+  const entriesMax = Math.min(raft.appendEntriesMax, peer.target(log.lastIndex) - prevIndex)
+  const body = appendFor(raft, leaderState, prevIndex, prevTerm, entriesMax)
+  const upTo = prevIndex + body.entries!.length
+  raft.send(peer.server, body, {
+    kind: 'append',
+    peer: peer.server.id,
+    round: leaderState.round,
+    at: raft.now,
+    epoch: peer.epoch,
+    prevIndex,
+    upTo,
+  })
+  peer.sentAppend(raft.now, upTo, log.lastIndex, raft.timing, raft.random)
+  if (upTo > leaderState.sentIndex) leaderState.sentIndex = upTo
 }
 
 /** Builds an append. Followers at the same position get the same object, so that it is encoded only once. */

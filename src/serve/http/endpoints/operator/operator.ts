@@ -59,13 +59,13 @@ export async function skipEntry(exchange: Exchange): Promise<HttpResponse> {
   const { params, backend } = exchange
   const entry = params.get('entry')
   if (!/^[1-9]\d{0,14}$/.test(entry)) throw badRequest('Must specify ?entry with the index of the log entry')
-  const result = await backend.call('Operator.RaftSkipEntry', {
+  const { Skipped, AppliedBy, Servers } = await backend.call('Operator.RaftSkipEntry', {
     Datacenter: datacenter(exchange),
     Token: token(exchange),
     Index: Number(entry),
     LostServers: params.all('lost-server'),
   })
-  return jsonCompact(exchange, JSON.stringify(result))
+  return jsonCompact(exchange, JSON.stringify({ Skipped, AppliedBy, Servers }))
 }
 
 /** With `?global`, reports every datacenter. */

@@ -1,0 +1,115 @@
+/** Servers and a client agent with default deny and default timing, for scripted scenarios in virtual time. */
+import assert from 'node:assert/strict'
+import dnsPacket from 'dns-packet'
+import { textLine } from '../../../src/base/log-lines.ts'
+import { World } from '../../../src/sim/world.ts'
+import { bodyOf, Machine } from './machine.ts'
+import { IpNetwork, keyOf } from './network.ts'
+import { prepareProcess, watched } from './runtime.ts'
+
+export const ROOT = '00000000-0000-4000-8000-00000000ffff'
+const SEED = Number(process.env.PROCONSUL_SIM_SEED ?? 1)
+
+export class Datacenter {
+  readonly world = new World()
+  readonly network = new IpNetwork(this.world, SEED)
+  /** Each line starts with the agent's name. */
+  readonly errors: string[] = []
+  readonly servers: Machine[]
+  readonly client: Machine
+  readonly machines: Machine[] = []
+
+  constructor(size: number) {
+    this.servers = Array.from({ length: size }, (_, i) =>
+      this.add(`s${i + 1}`, { server: true, bootstrap_expect: size }),
+    )
+    this.client = this.add('client', {})
+  }
+
+  add(name: string, own: object): Machine {
+    const number = this.machines.length + 1
+    const tokens = { initial_management: ROOT, agent: ROOT, default: ROOT }
+    const settings = {
+      node_name: name,
+      bind_addr: `192.0.2.${number}`,
+      retry_join: ['192.0.2.1', '192.0.2.2'],
+      retry_interval: '1s',
+      acl: { enabled: true, default_policy: 'deny', tokens },
+      ports: { grpc_tls: -1 },
+      telemetry: { enable_host_metrics: false },
+      ...own,
+    }
+    const machine = new Machine(this.network, 100 * SEED + number, settings, (record) => {
+      if (record.level === 'error') this.errors.push(`${name} ${textLine(record, 0)}`)
+      if (process.env.PROCONSUL_SIM_LOG) console.log(name, textLine(record, this.world.now))
+    })
+    this.machines.push(machine)
+    return machine
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((done) => this.world.after(ms, done))
+  }
+
+  async until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
+    for (const deadline = this.world.now + 90_000; !(await holds()); await this.sleep(200))
+      assert.ok(this.world.now < deadline, `timed out: ${what}\n${this.errors.slice(-10).join('\n')}`)
+  }
+
+  /** @param request such as "PUT /v1/kv/a". @returns the status and the body */
+  async send(request: string, content: object | string = '', { at = this.client, token = ROOT } = {}): Promise<string> {
+    const [method, url] = request.split(' ') as [string, string]
+    const body = typeof content === 'string' ? content : JSON.stringify(content)
+    const response = await at.request(url, { method, body, headers: { 'x-consul-token': token } })
+    return `${response.status} ${await bodyOf(response)}`.trim()
+  }
+
+  async json<T>(request: string, content: object | string = ''): Promise<T> {
+    const response = await this.send(request, content)
+    assert.match(response, /^200 /)
+    return JSON.parse(response.slice(4))
+  }
+
+  /** @returns the number of A records that the client agent gives within 2 s */
+  lookUp(name: string): Promise<number> {
+    const local = { host: this.client.ip, port: this.network.freePort() }
+    const query = dnsPacket.encode({ type: 'query', id: 1, questions: [{ type: 'A', name }] })
+    return new Promise((done) => {
+      this.network.udpPorts.set(keyOf(local), (bytes) => done(dnsPacket.decode(Buffer.from(bytes)).answers!.length))
+      this.network.sendPacket(local, { ...local, port: 8600 }, query)
+      this.world.after(2000, () => done(0))
+    })
+  }
+
+  async leader(): Promise<Machine> {
+    const address = await this.json<string>('GET /v1/status/leader')
+    return this.servers.find(({ ip }) => address.startsWith(`${ip}:`))!
+  }
+
+  writable(): Promise<void> {
+    return this.until('a write', async () => (await this.send('PUT /v1/kv/writable')) === '200 true')
+  }
+}
+
+/** Runs the script once the datacenter accepts writes. */
+export async function inDatacenter(size: number, script: (dc: Datacenter) => Promise<void>): Promise<void> {
+  await prepareProcess()
+  const dc = new Datacenter(size)
+  const failures: unknown[] = []
+  const fail = (error: unknown) => void failures.push(error)
+  let isOver = false
+  dc.world.onError = fail
+  async function play(): Promise<void> {
+    await Promise.all(dc.machines.map((machine) => machine.start()))
+    await dc.writable()
+    await script(dc)
+    isOver = true
+  }
+  await watched(() => {
+    play().catch(fail)
+    return dc.world.run(900_000, () => isOver || failures.length > 0)
+  }, fail)
+  for (const machine of dc.machines) machine.crash()
+  if (failures.length > 0) throw failures[0]
+  assert.ok(isOver, 'the scenario hangs')
+}
