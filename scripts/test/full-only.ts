@@ -97,6 +97,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/resources/cost.test.ts',
   'test/system/resources/datacenter.test.ts',
   'test/system/resources/descriptor-exhaustion.test.ts',
+  'test/system/sim/large-commands.test.ts',
   'test/system/storage/backup-faults.test.ts',
   'test/system/storage/full-disk.test.ts',
 

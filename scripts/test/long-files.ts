@@ -56,6 +56,8 @@ export const LONG_FILES: readonly string[] = [
 
   'test/sim/kv-expiry.test.ts',
   'test/sim/watchers.test.ts',
+  'test/sim/replicas.test.ts',
+  'test/sim/stalls.test.ts',
   'src/agent/ca/aws-pca.test.ts',
   'src/base/arena.test.ts',
   'src/base/ordered-map.test.ts',

@@ -41,7 +41,9 @@ async function server(t: TestContext) {
     return agent
   }
   writeFileSync(join(folder, 'bug.cjs'), BUG)
-  const buggy = { env: { NODE_OPTIONS: `--require=${folder}/bug.cjs` }, provokes: { exceptions: 'the injected bug' } }
+  const node = join(folder, 'node')
+  writeFileSync(node, `#!/bin/sh\nexec '${process.execPath}' --require '${folder}/bug.cjs' "$@"\n`, { mode: 0o755 })
+  const buggy = { env: { PROCONSUL_NODE: node }, provokes: { exceptions: 'the injected bug' } }
   return { folder, ports, start, buggy }
 }
 
@@ -70,9 +72,9 @@ test('a recovery with peers.json says how to leave the entry out', async (t) => 
     JSON.stringify([{ id: NODE_ID, address: `127.0.0.1:${ports.server}` }]),
   )
   const refusing = await start({ ...buggy, wait: false })
-  assert.equal(await refusing.exited, 1)
   const advice = () => /add (\{.*\}) to the list in (\S+)/.exec(refusing.output())
   await makeUntil(30_000, refusing.output)('the advice', async () => advice() !== null)
+  assert.equal(await refusing.exited, 1)
   writeFileSync(`${folder}/data/${advice()![2]}`, `[${advice()![1]}]`)
   assert.deepEqual(JSON.parse((await (await start(buggy)).http('GET', '/v1/kv/?keys')).body), ['acknowledged'])
 })
