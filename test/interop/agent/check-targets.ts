@@ -225,7 +225,7 @@ export const CASES: Record<string, Case> = {
   },
   'udp: nobody': { check: { UDP: '127.0.0.86:1' }, serve: echoes },
   'h2ping: old HTTP': {
-    check: { H2PING: 'AT', H2PingUseTLS: false, Timeout: '2s' },
+    check: { H2PING: 'AT', H2PingUseTLS: false },
     serve: replyAndClose(`${OK}\r\n`),
   },
   'h2ping: nobody': { check: { H2PING: '127.0.0.86:1', H2PingUseTLS: false }, serve: echoes },

@@ -120,7 +120,7 @@ test('a follower with a damaged log recovers it from the leader', { timeout: 180
     await until('all writes are replicated', async () => (await ownCopy('d')) === 'value of d')
     await kill(2)
     corruptLog(join(dataDir(2), 'raft', 'log'), 'value of b')
-    assert.ok(await put('e'))
+    await until('the other two have a leader', () => put('e'))
     await start(2)
     await agents[2]!.printed(
       /raft log entries were lost and must be replicated from the leader again: .*at byte \d+.* from=\d+ to=\d+/,
