@@ -15,6 +15,7 @@ const EXCLUSIVE = ['test/interop/clients/go-api.test.ts', 'test/system/soak/run.
 
 /** Started last, these would leave a core idle at the end of the run. */
 const STARTED_FIRST = [
+  'test/system/sim/gossip.test.ts',
   'test/system/cluster/recovery.test.ts',
   'test/system/cluster/downgrade.test.ts',
   'test/system/resources/memory-limit.test.ts',
@@ -30,7 +31,6 @@ const STARTED_FIRST = [
  */
 const BACKGROUND = [
   'test/system/regexps/linear-time.test.ts',
-  'test/system/sim/gossip.test.ts',
   'test/system/sim/mutants.test.ts',
 ]
 
