@@ -22,7 +22,7 @@ test('the package and the upgrade guide have the version of the program', () => 
 
 test('the changelog has one section per numbered version', () => {
   assert.deepEqual(
-    readPage('CHANGELOG.md').match(/(?<=^## ).*/gm),
+    readPage('CHANGELOG.md').match(/(?<=^## )(?!Unreleased$).*/gm),
     RELEASES.map(({ version }) => version).filter((version) => /^\d/.test(version)),
   )
 })

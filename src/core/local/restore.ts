@@ -33,7 +33,8 @@ function restoreService({ state, registry, log, forget }: RestoreContext, raw: u
   if (file === undefined) return log('error', 'Failed decoding service file')
   const id = file.service.ID
   if (state.serviceIdLike(id) !== undefined) {
-    log('debug', 'service exists, not restoring from file', { service: id })
+    // One whose ID differs in case is another registration, which the catalog cannot hold as well.
+    log(state.service(id) ? 'debug' : 'warn', 'service exists, not restoring from file', { service: id })
     return forget('services', id)
   }
   registry.storeService(file.service, file.token)
@@ -53,7 +54,7 @@ function restoreCheck({ state, checks, settings, now, log, forget }: RestoreCont
   const { run, token } = file
   const { CheckID: id, ServiceID } = file.check
   if (state.checkIdLike(id) !== undefined) {
-    log('debug', 'check exists, not restoring from file', { check: id })
+    log(state.check(id) ? 'debug' : 'warn', 'check exists, not restoring from file', { check: id })
     return forget('checks', id)
   }
   const service = state.service(ServiceID)
