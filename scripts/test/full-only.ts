@@ -66,6 +66,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/cluster/kv-change-feed.test.ts',
   'test/system/cluster/many-clients.test.ts',
   'test/system/ui/acl-clusters.test.ts',
+  'test/system/ui/acl.test.ts',
   'test/system/ui/all-pages.test.ts',
   'test/system/ui/availability.test.ts',
   'test/system/ui/config-entries.test.ts',
@@ -102,10 +103,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/storage/full-disk.test.ts',
 
   // The guides and examples.
-  'test/system/docs/commands.test.ts',
-  'test/system/docs/hcl-examples.test.ts',
-  'test/system/docs/secured-cluster.test.ts',
-  'test/system/docs/troubleshooting.test.ts',
+  'test/system/docs',
   'test/system/examples',
 ]
 
