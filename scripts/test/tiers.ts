@@ -29,10 +29,7 @@ const STARTED_FIRST = [
  * These only compute, and have no timeouts. They run beside all others at the lowest priority, in the time that those
  * spend waiting.
  */
-const BACKGROUND = [
-  'test/system/regexps/linear-time.test.ts',
-  'test/system/sim/mutants.test.ts',
-]
+const BACKGROUND = ['test/system/regexps/linear-time.test.ts', 'test/system/sim/mutants.test.ts']
 
 export function tierOf(file: string): Tier {
   if (LONG_FILES.includes(file)) return 'long'
