@@ -45,7 +45,8 @@ ln -s fd/0 /dev/stdin
 ln -s fd/1 /dev/stdout
 ln -s fd/2 /dev/stderr
 mkdir /proc/self
-for name in self/exe self/stat self/statm stat cpuinfo meminfo; do ln -s "$work/proc/$name" "/proc/$name"; done
+ln -s "$node" /proc/self/exe
+for name in self/stat self/statm stat cpuinfo meminfo; do ln -s "$work/proc/$name" "/proc/$name"; done
 for folder in /dev /proc; do mount -o remount,ro,bind none "$folder"; done
 
 PATH=$work/bin exec "$node" "$@"

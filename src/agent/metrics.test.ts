@@ -84,6 +84,8 @@ suite('agent metrics', () => {
     const kinds = new Map([...text.matchAll(/^# TYPE (\S+) (\w+)/gm)].map(([, name, kind]) => [name!, kind!]))
     const differing = theirs.filter((line) => {
       const [kind, name = ''] = line.split(' ')
+      // These come from /proc.
+      if (process.platform !== 'linux' && /^process_(\w+_fds|virtual_memory)/.test(name)) return false
       return kinds.get(name) !== kind && ![DYNAMIC_NAMES, ...LEFT_OUT].some((pattern) => pattern.test(name))
     })
     assert.deepEqual(differing, [])

@@ -1,9 +1,11 @@
 /** A key that is declared reloadable must have a handler that applies it. */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { NO_READ_WORKERS } from '../../test/support/system-features.ts'
 import { silentLog } from '../base/log.ts'
 import { nodeHost } from '../host/node.ts'
 import { startAgentOn } from './agent.ts'
@@ -42,6 +44,7 @@ test('every reloadable field is read by a reload handler of a server or a client
   const server = await fieldsReadByReload(['-server', '-bind=127.0.0.1', `-data-dir=${folder}/server`])
   const client = await fieldsReadByReload(['-bind=127.0.0.1', `-data-dir=${folder}/client`])
   const declared = new Set<string>([...KEYS.values()].flatMap(({ reload }) => reload ?? []))
+  if (NO_READ_WORKERS) declared.delete('readWorkers')
   const unread = [...declared].filter((field) => !server.has(field) && !client.has(field))
   assert.deepEqual(unread.sort(), APPLIED_BY_CALLER)
 })

@@ -1,4 +1,5 @@
 /** How flags and environment select the agent and the credentials, and how connection errors are reported. */
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -10,6 +11,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
+import { NO_SSL_CERT_FILE } from '../../test/support/system-features.ts'
 import { cannedAgent, run } from './canned.suite.ts'
 import { SILENCE_MS } from './observer.ts'
 import { SILENT_AGENT_HINT } from './remedies.ts'
@@ -255,6 +257,7 @@ suite('HTTPS', () => {
     )
     assert.deepEqual(await runWith({ CONSUL_HTTP_SSL_VERIFY: 'false' }), success)
     assert.deepEqual(await runWith({ CONSUL_CACERT: file('authority') }), success)
+    if (NO_SSL_CERT_FILE) return
     process.env.SSL_CERT_FILE = file('authority')
     assert.deepEqual(await runWith(), success)
     assert.deepEqual(await runWith({ CONSUL_HTTP_ADDR: url.replace('127.0.0.1', 'localhost') }), success)

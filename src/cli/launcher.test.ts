@@ -20,6 +20,11 @@ import { join, relative, resolve } from 'node:path'
 import { after, suite, test } from 'node:test'
 import { MEMORY_SHARE } from '../agent/telemetry/memory.ts'
 
+// These tests choose the launcher's Node.js themselves.
+delete process.env.PROCONSUL_NODE
+/** This Node.js stands in for each version, so it must know the flags of the newest. */
+const NEWEST = { skip: Number.parseInt(process.versions.node, 10) < 26 && 'needs Node.js 26' }
+
 const ROOT = resolve(import.meta.dirname, '../..')
 const BIN = join(ROOT, 'bin/consul')
 const work = realpathSync(mkdtempSync(join(tmpdir(), 'proconsul-bin-')))
@@ -116,7 +121,7 @@ suite('selects Node.js', () => {
     return JSON.parse(out) as { node: string; execArgv: string[]; argv: string[] }
   }
 
-  test('on the PATH, and passes the arguments unchanged', () => {
+  test('on the PATH, and passes the arguments unchanged', NEWEST, () => {
     const argv = ['a b', '', '-x=*', '--']
     const bin = published('on-path')
     for (const version of ['v20.19.0', 'v22.12.0', 'v100.0.0']) {
@@ -124,7 +129,7 @@ suite('selects Node.js', () => {
       assert.deepEqual([started.node, started.argv], [version, argv])
     }
   })
-  test('in PROCONSUL_NODE, before the pinned one, before that on the PATH', () => {
+  test('in PROCONSUL_NODE, before the pinned one, before that on the PATH', NEWEST, () => {
     const bin = published('order')
     fakeNode(pinned('order'), 'v26.1.0')
     const env = pathWith('v20.19.0')
@@ -147,7 +152,7 @@ suite('selects Node.js', () => {
     fakeNode('prefix/bin', 'v22.20.0')
     assert.equal(launch(bin, { PATH: tools }).node, 'v22.20.0')
   })
-  test("with a heap limit for agents that follows the machine's memory", () => {
+  test("with a heap limit for agents that follows the machine's memory", NEWEST, () => {
     const bin = published('heap')
     const heapOn = (version: string) =>
       launch(bin, pathWith(version), ['agent']).execArgv.find((flag) => flag.includes('old-space'))

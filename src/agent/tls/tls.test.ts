@@ -8,7 +8,7 @@ import { nodeHost } from '../../host/node.ts'
 import { secureDialer } from '../../host/tls/secure-conn.ts'
 import { type AgentTls, openTls } from './tls.ts'
 
-const LOOPBACK = { host: '127.87.60.1', port: 0 }
+const LOOPBACK = { host: '127.0.0.1', port: 0 }
 
 suite('a server that trusts the mesh', () => {
   const host = nodeHost(silentLog)

@@ -1,4 +1,5 @@
 /** Every kind of probe against real sockets and programs, checking status and output. */
+
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
@@ -10,6 +11,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { gzipSync } from 'node:zlib'
+import { IMITATED_MAC } from '../../../test/support/system-features.ts'
 import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
 import { runProbe } from './probes.ts'
 
@@ -198,7 +200,7 @@ suite('HTTP probes', () => {
 })
 
 suite('scripts', () => {
-  test('can write to /dev/stdout and /dev/stderr, and output keeps its order', async () => {
+  test('can write to /dev/stdout and /dev/stderr, and output keeps its order', { skip: IMITATED_MAC }, async () => {
     const source = 'echo 1; echo 2 >/dev/stderr; echo 3 >&2; echo 4 >/dev/stdout; cat /dev/stdin'
     assert.deepEqual(await run(script(source)), { status: 'passing', output: '1\n2\n3\n4\n' })
     // Output does not leak between concurrent or consecutive scripts.
