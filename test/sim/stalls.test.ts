@@ -109,6 +109,7 @@ test('if one server has applied the entry, the others take its state', (t) =>
     const index = await poison(dc, /^200 /)
     await dc.json('PUT /v1/kv/later')
     await dc.sleep(1000)
+    for (const at of dc.servers) assert.match(await dc.send('GET /v1/snapshot?stale', '', { at }), /later/)
     // It has acknowledged the entry, although it has not replayed it yet.
     await restart([leader])
     assert.match(await skip(dc, index), new RegExp(`^200 {"Skipped":false,"AppliedBy":"${leader.name}"`))

@@ -66,7 +66,8 @@ export class Snapshots {
     const { Datacenter, AllowStale, Op } = request
     if (Datacenter !== this.#datacenter) return this.#forwardToDatacenter(request, archive)
     const { leading, leader } = raft.replica.role()
-    if (!AllowStale && !leading) {
+    const isBehind = leader !== null && raft.replica.stalled() !== undefined
+    if ((!AllowStale || isBehind) && !leading) {
       if (leader === null) throw new ConsulError('no-leader')
       return requestSnapshot(forwarding.dialer, leader.address, request, archive)
     }
