@@ -110,7 +110,7 @@ export const STATE_SCHEMAS = {
         Verb: verb,
         Node: string,
         Service: requestBody(nodeService, {
-          as: { Proxy: ref('GivenProxy'), Connect: anything },
+          as: { Proxy: ref('GivenProxy'), Connect: body({ Native: boolean }) },
         }),
       }),
       Check: body({ Verb: verb, Check: ref('TxnCheck') }),
@@ -119,8 +119,13 @@ export const STATE_SCHEMAS = {
   TxnCheck: requestBody(healthCheck, {
     as: {
       Definition: requestBody(healthCheckDefinition, {
-        hidden: ['OutputMaxSize', 'ScriptArgs', 'TTL'],
-        as: { Interval: requestDuration, Timeout: requestDuration, DeregisterCriticalServiceAfter: requestDuration },
+        hidden: ['OutputMaxSize', 'ScriptArgs'],
+        as: {
+          TTL: requestDuration,
+          Interval: requestDuration,
+          Timeout: requestDuration,
+          DeregisterCriticalServiceAfter: requestDuration,
+        },
         more: {
           IntervalDuration: requestDuration,
           TimeoutDuration: requestDuration,
