@@ -166,7 +166,12 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   reloads.onReload((reloaded) => void Object.assign(snapshotSettings, snapshotSettingsOf(reloaded)))
   disposables.defer(
     startSnapshotter({
-      ...installs,
+      host,
+      store,
+      snapshots,
+      retained,
+      chunks,
+      isExact,
       logDisk,
       logMemory: { size: raft.logSize, bytesMax: memory.logBytesMax },
       config: snapshotSettings,

@@ -11,7 +11,6 @@ import { keyVersion } from '../../../../wire/structs/kv-history.ts'
 import { preparedQuery } from '../../../../wire/structs/prepared-query.ts'
 import { session } from '../../../../wire/structs/session.ts'
 import {
-  anything,
   body,
   boolean,
   bytes,
