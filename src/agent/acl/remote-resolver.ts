@@ -41,6 +41,8 @@ const DISABLED_MS: Millis = 30_000
 const TRIES_MAX = 5
 /** Minimum interval between two refreshes of a watched token. */
 const REFRESH_MS_MIN: Millis = 1_000
+/** How long requests wait for the refresh of a cached token under `extend-cache`. */
+const REFRESH_WAIT_MS: Millis = 2_000
 /** For this long after a row has changed it is read from the leader: a follower may still have the old one. */
 const FOLLOWER_LAG_MS: Millis = 10_000
 
@@ -72,13 +74,15 @@ export interface LocalAcls {
 
 interface CachedToken {
   resolved: RevocableToken
-  /** The entry is served without an RPC until this time. */
+  /** The entry is served without an RPC until this time; 0 after a reported change. */
   until: Instant
   expires: WallMs
   /** Digests of the token, its roles and its policies. */
   sources: readonly string[]
   /** One of the sources is known to have changed, so not even `async-cache` may serve this entry. */
   outdated: boolean
+  /** Whether the refresh in flight takes longer than `REFRESH_WAIT_MS`. */
+  overdue?: Promise<boolean> | undefined
 }
 
 /** A token as resolved by the servers, with the time until which it may be cached. */
@@ -155,9 +159,26 @@ export class RemoteResolver {
     }
     this.#misses.add(1)
     const pending = this.#refreshShared(secret)
+    if (unexpired && acl.downPolicy === 'extend-cache') return this.#unlessOverdue(secret, before, pending)
     if (!unexpired || before.outdated || acl.downPolicy !== 'async-cache') return pending
     pending.catch(() => {})
     return before.resolved
+  }
+
+  /** Servers that hang count as down, unless they have reported a change that may concern the token. */
+  async #unlessOverdue(secret: string, entry: CachedToken, refresh: Promise<ResolvedToken>): Promise<ResolvedToken> {
+    const { host } = this.#deps
+    entry.overdue ??= new Promise((resolve) => {
+      const cancel = host.wake(host.now() + REFRESH_WAIT_MS, () => resolve(true))
+      const settled = () => {
+        cancel()
+        entry.overdue = undefined
+        resolve(false)
+      }
+      refresh.then(settled, settled)
+    })
+    const isUsable = (await entry.overdue) && this.#resolvedTokens.get(secret) === entry && entry.until > 0
+    return isUsable && host.date() < entry.expires ? entry.resolved : refresh
   }
 
   #onChanges({ Reset, Changed }: AclChanges): void {

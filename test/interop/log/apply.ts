@@ -9,10 +9,8 @@ import type { Step } from './commands.ts'
 
 export interface Applied {
   results: Result[]
-  /** The snapshot's `state.bin`, as it is written beside a Consul server. */
+  /** The snapshot's `state.bin`. */
   state: Uint8Array
-  /** Whether Consul has replaced the mapping of a service that a gateway lists beside "*". */
-  keepsListedService: boolean
 }
 
 /** Encodes and decodes the commands first, as a follower would receive them. */
@@ -28,8 +26,7 @@ export function applyBytes(entries: readonly { index: Index; bytes: Uint8Array }
     return store.apply(index, command).result
   })
   const { rows, applied } = store.snapshot()
-  const state = Buffer.concat([...encodeState(rows, applied, [], false)])
-  const keepsListedService = [...rows.prefix('gateway-services', '')].some(({ inConsul }) => inConsul !== undefined)
+  const state = Buffer.concat([...encodeState(rows, applied)])
   rows.release()
-  return { results, state, keepsListedService }
+  return { results, state }
 }

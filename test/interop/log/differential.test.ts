@@ -26,8 +26,6 @@ const MISSED_CHANGES =
 const EMPTY_META = '"Meta":{},'
 /** In these reads Consul ignores the intentions to a service with a `Destination` (docs/reference/compatibility.md). */
 const BY_SOURCE = /^\/v1\/connect\/intentions\/(match\?by=source|check)/
-/** Consul forgets the settings of a service that a gateway lists beside "*" (docs/reference/compatibility.md). */
-const OF_GATEWAYS = /gateway-services|^\/v1\/(catalog|health)\/(connect|ingress)\//
 
 /** Tries sequences until the time is up. If one differs, fails with its shortest form that still does. */
 async function fuzz(level: Level, share: number, differ: (steps: readonly Step[]) => Promise<string[]>): Promise<void> {
@@ -80,7 +78,6 @@ suite('followers with the same log', { skip: missing('1.16.4'), timeout: SECONDS
         const [ours, theirs] = await Promise.all(followers.map(({ agent }) => readAll(agent)))
         const isMigrated = steps.some(({ command }) => command.type === 'Intention' && command.body.Op === 'delete-all')
         const hasDestination = theirs!.get('/v1/config/service-defaults')!.body.includes('"Destination"')
-        const { keepsListedService } = applyAll(steps)
         return [...ours!]
           .filter(([path, response]) => {
             const expected = theirs!.get(path)!
@@ -88,7 +85,6 @@ suite('followers with the same log', { skip: missing('1.16.4'), timeout: SECONDS
             // entries.
             if (expected.status === 500 || (!isMigrated && path.includes('intentions'))) return false
             if (hasDestination && BY_SOURCE.test(path)) return false
-            if (keepsListedService && OF_GATEWAYS.test(path)) return false
             const isLater = MISSED_CHANGES.test(path) && Number(response.index) > Number(expected.index)
             const body = path.startsWith('/v1/connect/intentions')
               ? response.body.replaceAll(EMPTY_META, '')

@@ -111,10 +111,11 @@ suite('config entries', () => {
     ])
     register(20, 'web')
     register(21, 'consul')
+    // As in Consul 1.8.7, the wildcard mapping replaces the explicit one for db and is removed with the last instance.
     register(22, 'db')
     assert.deepEqual(mapped(), [
       ['*', false],
-      ['db', false],
+      ['db', true],
       ['web', true],
     ])
     assert.equal(
@@ -127,10 +128,7 @@ suite('config entries', () => {
     ] as const) {
       store.apply(index, { type: 'Deregister', body: { Node: 'n', ServiceID } })
     }
-    assert.deepEqual(mapped(), [
-      ['*', false],
-      ['db', false],
-    ])
+    assert.deepEqual(mapped(), [['*', false]])
     assert.equal(
       store.read((txn) => txn.tableIndex('gateway-services')),
       24,
