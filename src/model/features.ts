@@ -24,8 +24,8 @@ export const LEASES_TAG = 'proconsul_leases'
 export const FEATURE_LEVEL = 5
 /** From this level on, every change of a result raises its index, and wakes its blocking queries and streams. */
 export const EXACT_WATCHES_LEVEL = 3
-/** From this level on, a server loads the gateway mappings of a snapshot instead of rebuilding them. */
-export const EXACT_SNAPSHOTS_LEVEL = 5
+/** From this level on, a server loads the gateway mappings of a snapshot, and follows `KEEP_LISTED_SERVICES`. */
+export const EXACT_GATEWAYS_LEVEL = 5
 
 export const FEATURES = {
   'templated-policies': { title: 'templated policies', consul: [1, 17], level: 1 },

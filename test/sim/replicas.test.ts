@@ -8,7 +8,9 @@ import { test } from 'node:test'
 import { memoryRows } from '../../src/core/store/engine/memory.ts'
 import { sessionKey, sessionPrefix, TABLES } from '../../src/core/store/engine/tables.ts'
 import { makeStore, type Store } from '../../src/core/store/store.ts'
+import { KEEP_LISTED_SERVICES } from '../../src/model/cluster/system-metadata.ts'
 import type { Command, Result } from '../../src/model/command.ts'
+import { completeEntry } from '../../src/model/config-entries/config-entry.ts'
 import { CommandGenerator } from '../interop/log/fixture.ts'
 import { fromLog, REPLICATED, restore, stateOf, unslicedStore } from './replicas/replica.ts'
 import { COMMAND_TYPES, initialCommands, MIXTURES } from './watchers/commands.ts'
@@ -102,4 +104,31 @@ test('replicas agree however they apply the log', () => {
       [...COMMAND_TYPES, 'slices', 'rollback'].filter((each) => !covered.has(each)),
       [],
     )
+})
+
+test("keeping the settings of listed services changes no virtual IP, and ends in Consul's mappings", () => {
+  const marks = new Set<string | undefined>()
+  const mappings = (store: Store) => store.read((txn) => [...txn.prefix('gateway-services', '')])
+  const settings = (store: Store) => mappings(store).map((row) => ({ ...row, CreateIndex: 0, ModifyIndex: 0 }))
+  const Services = ['*', 'web', 'api'].map((Name) => ({ Name, CAFile: Name }))
+  const Entry = completeEntry({ Kind: 'terminating-gateway', Name: 'out', Services })
+  for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+    const gen = new CommandGenerator(seed, '1.16.4')
+    const [consul, ours] = [unslicedStore(), unslicedStore()]
+    const initial: Command[] = [...initialCommands(gen), { type: 'ConfigEntry', body: { Op: 'upsert', Entry } }]
+    const flag = { Key: KEEP_LISTED_SERVICES, Value: 'true', CreateIndex: 0, ModifyIndex: 0 }
+    for (gen.index = 2; gen.index < 2 * COMMANDS; gen.index += 2) {
+      const command = initial.shift() ?? consul.read((txn) => gen.one(MIXTURES[1]!)(gen, txn))
+      for (const store of [consul, ours]) store.apply(gen.index, fromLog(command))
+      if (!gen.chance(0.15)) continue
+      for (const { inConsul } of mappings(ours)) marks.add(inConsul)
+      restore(ours)
+      const Op = gen.one(['upsert', 'upsert', 'delete'] as const)
+      ours.apply(gen.index + 1, { type: 'SystemMetadata', body: { Op, Entry: flag } })
+      const tables = ['services', 'service-virtual-ips', 'free-virtual-ips'] as const
+      assert.deepEqual(stateOf(ours, tables), stateOf(consul, tables), `seed ${seed}`)
+      if (Op === 'delete') assert.deepEqual(settings(ours), settings(consul), `seed ${seed}`)
+    }
+  }
+  if (SEEDS >= 96) assert.equal(marks.size, 3)
 })

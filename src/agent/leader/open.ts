@@ -33,6 +33,7 @@ import { federationDuty } from './federation-state.ts'
 import { kvHistoryDuty } from './kv-history.ts'
 import type { Leadership } from './leadership.ts'
 import { type Duty, takeLeadership } from './leadership.ts'
+import { listedServicesDuty } from './listed-services.ts'
 import { endedPeeringsDuty } from './peerings.ts'
 import { reconcileDuty } from './reconcile.ts'
 import type { ConfigReplicationDuty } from './replication.ts'
@@ -112,6 +113,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
     apiGatewayDuty({ config, host, store, propose, olderServer, log: log.named('api_gateway_controller') }),
   )
   const kvHistory = adopt(kvHistoryDuty({ config, host, store, replica, hasHistoryPeer, log }))
+  const listedServices = adopt(listedServicesDuty({ host, store, propose, members }))
   const autopilot = adopt(new Autopilot({ config, nodeId, host, store, replica, pool, members, forceLeave, log }))
   const expectBootstrap = adopt(makeExpectBootstrap({ config, nodeId, host, replica, pool, members, log }))
   pools.onMember('lan', (event, member) => {
@@ -121,12 +123,14 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
     aclInit.recheck()
     upgrade.recheck()
     apiGateways.recheck()
-    if (isServer(member.tags)) kvHistory.serverChanged()
+    if (!isServer(member.tags)) return
+    kvHistory.serverChanged()
+    listedServices.recheck()
   })
   expectBootstrap.recheck()
 
   const duties: Duty[] = [timers, catalog, autopilot, replication, federation, aclInit, aclReplication, expired]
-  duties.push(peerings, ca, upgrade, apiGateways, kvHistory)
+  duties.push(peerings, ca, upgrade, apiGateways, kvHistory, listedServices)
   const leadership = takeLeadership({
     config,
     host,

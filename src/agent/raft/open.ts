@@ -8,6 +8,7 @@ import { loadRegexpEngine } from '../../base/go-regexp.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import { limitReporter } from '../../base/limits.ts'
 import type { ServerId } from '../../base/units.ts'
+import { hasFeatureLevel } from '../../core/gossip/feature-support.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { serverOf } from '../../core/leader/autopilot.ts'
 import type { ConfigurationCodec, RaftTiming, Server } from '../../core/raft/messages.ts'
@@ -16,7 +17,7 @@ import { memoryRows } from '../../core/store/engine/memory.ts'
 import type { Rows } from '../../core/store/engine/rows.ts'
 import { makeStore } from '../../core/store/store.ts'
 import type { Disk, Host } from '../../host/host.ts'
-import { EXACT_SNAPSHOTS_LEVEL, FEATURE_TAG } from '../../model/features.ts'
+import { EXACT_GATEWAYS_LEVEL } from '../../model/features.ts'
 import { decodeConfiguration, decodePeers, encodeConfiguration } from '../../wire/raft/log.ts'
 import type { ReloadableConfig, Reloads } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -206,7 +207,7 @@ function gossipedPeers(datacenter: string) {
     loadExactSnapshots: (servers: readonly Server[]) => servers.every(({ id }) => peers.get(id)?.isExact ?? true),
     update(member: SerfMember) {
       const server = serverOf(member, datacenter)
-      const isExact = Number(member.tags[FEATURE_TAG]) >= EXACT_SNAPSHOTS_LEVEL
+      const isExact = hasFeatureLevel(member, EXACT_GATEWAYS_LEVEL)
       if (server !== undefined) peers.set(server.id, { address: server.address, isExact })
     },
   }

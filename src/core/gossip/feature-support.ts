@@ -11,10 +11,14 @@ export function lacksFeature({ tags, status }: TaggedMember, feature: Feature): 
   if (status === 'left' || !isServer(tags)) return false
   const { level, consul }: FeatureInfo = FEATURES[feature]
   if (level === undefined) return false
-  if (tags[LOG_TAG] !== undefined) return !(Number(tags[FEATURE_TAG]) >= level)
+  if (tags[LOG_TAG] !== undefined) return !hasFeatureLevel({ tags }, level)
   if (consul === undefined) return true
   const [major = 0, minor = 0] = (tags.build ?? '').split('.').map(Number)
   return !(major > consul[0] || (major === consul[0] && minor >= consul[1]))
+}
+
+export function hasFeatureLevel({ tags }: Pick<TaggedMember, 'tags'>, level: number): boolean {
+  return Number(tags[FEATURE_TAG]) >= level
 }
 
 /** The product that a server runs, for messages. */

@@ -1,6 +1,7 @@
 /** Dispatches each Raft log command to the function that applies it. */
 import { unreachable } from '../../base/assert.ts'
 import type { Index } from '../../base/units.ts'
+import { KEEP_LISTED_SERVICES } from '../../model/cluster/system-metadata.ts'
 import type { Command, Result } from '../../model/command.ts'
 import {
   applyAuthMethodDelete,
@@ -28,6 +29,7 @@ import { applySession } from './kv/session.ts'
 import { applyEntryInSlices } from './mesh/config-entry.ts'
 import { applyConnectCA, applyConnectCALeaf } from './mesh/connect-ca.ts'
 import { applyFederationState } from './mesh/federation-state.ts'
+import { convertListedServices } from './mesh/gateway-services.ts'
 import { applyIntention } from './mesh/intention.ts'
 import { applyManualVirtualIps } from './mesh/virtual-ip.ts'
 import {
@@ -117,8 +119,11 @@ function dispatch(txn: WriteTxn, index: Index, command: Command): Result | Steps
       return stepsOf(applyEntryInSlices(txn, index, command.body))
     case 'FederationState':
       return applyFederationState(txn, index, command.body)
-    case 'SystemMetadata':
-      return applySystemMetadata(txn, index, command.body)
+    case 'SystemMetadata': {
+      const result = applySystemMetadata(txn, index, command.body)
+      if (command.body.Entry?.Key === KEEP_LISTED_SERVICES) convertListedServices(txn, index)
+      return result
+    }
     case 'PeeringWrite':
       return applyPeeringWrite(txn, index, command.body)
     case 'PeeringDelete':

@@ -24,3 +24,6 @@ export const SERVER_TOKEN = 'server-management-token'
  */
 export const VIRTUAL_IPS = 'virtual-ips'
 export const GATEWAY_VIRTUAL_IPS = 'virtual-ips-term-gateway'
+
+/** While this key is set, a service that a gateway lists beside "*" keeps its own settings, unlike in Consul. */
+export const KEEP_LISTED_SERVICES = 'proconsul-keep-listed-services'

@@ -32,8 +32,8 @@ export type GatewayService = Infer<typeof gatewayService>
 export interface MappingRow extends GatewayService {
   /**
    * For a service that is listed beside "*". Consul overwrites its mapping with the wildcard's when an instance
-   * registers, and deletes that with the last instance. We keep the listed settings, but must allocate the same virtual
-   * IPs, for which a mapping that Consul has deleted does not count.
+   * registers, and deletes that with the last instance. Under `KEEP_LISTED_SERVICES` we keep the listed settings, but
+   * allocate the same virtual IPs, for which a mapping that Consul has deleted does not count.
    */
   inConsul?: 'overwritten' | 'deleted'
 }

@@ -3,13 +3,13 @@ import { test } from 'node:test'
 import { aRegistration, aService, makeCluster } from '../../../test/support/cluster.ts'
 import { gatewaysOf } from '../../core/store/mesh/gateway-services.ts'
 import { addressOf, virtualIp } from '../../core/store/mesh/virtual-ip.ts'
-import { GATEWAY_VIRTUAL_IPS, VIRTUAL_IPS } from '../../model/cluster/system-metadata.ts'
+import { GATEWAY_VIRTUAL_IPS, KEEP_LISTED_SERVICES, VIRTUAL_IPS } from '../../model/cluster/system-metadata.ts'
 import { completeEntry } from '../../model/config-entries/config-entry.ts'
 import { encodeState, StateReader } from './snapshot.ts'
 
 function server() {
   const { store, apply } = makeCluster()
-  for (const Key of [VIRTUAL_IPS, GATEWAY_VIRTUAL_IPS])
+  for (const Key of [VIRTUAL_IPS, GATEWAY_VIRTUAL_IPS, KEEP_LISTED_SERVICES])
     apply({
       type: 'SystemMetadata',
       body: { Op: 'upsert', Entry: { Key, Value: 'true', CreateIndex: 0, ModifyIndex: 0 } },

@@ -9,7 +9,7 @@ import type { Step } from './commands.ts'
 
 export interface Applied {
   results: Result[]
-  /** The snapshot's `state.bin`. */
+  /** The snapshot's `state.bin`, as it is written beside a Consul server. */
   state: Uint8Array
 }
 
@@ -26,7 +26,7 @@ export function applyBytes(entries: readonly { index: Index; bytes: Uint8Array }
     return store.apply(index, command).result
   })
   const { rows, applied } = store.snapshot()
-  const state = Buffer.concat([...encodeState(rows, applied)])
+  const state = Buffer.concat([...encodeState(rows, applied, [], false)])
   rows.release()
   return { results, state }
 }

@@ -8,7 +8,9 @@
 import type { Slices } from '../../../base/slices.ts'
 import type { Index } from '../../../base/units.ts'
 import type { NodeService } from '../../../model/catalog/catalog.ts'
+import { KEEP_LISTED_SERVICES } from '../../../model/cluster/system-metadata.ts'
 import {
+  type ConfigEntry,
   type IngressGateway,
   type ServiceDefaults,
   type TerminatingGateway,
@@ -19,6 +21,7 @@ import { deepEqual } from '../catalog/same.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { raiseTableIndex } from '../engine/table-indexes.ts'
 import { configKey, configPrefix, gatewayServiceKey, serviceNamePrefix } from '../engine/tables.ts'
+import { systemMetadata } from '../system-metadata.ts'
 import { forEachService, SERVICES_PER_STEP } from './each-service.ts'
 
 export const GATEWAY_INDEX_KEY = 'gateway-services'
@@ -83,6 +86,41 @@ export function updateDestination(txn: WriteTxn, index: Index, name: string, cha
   setServiceKind(txn, index, name, kind)
 }
 
+export const keepsListedServices = (txn: ReadTxn): boolean => systemMetadata(txn, KEEP_LISTED_SERVICES) !== undefined
+
+export function gatewayEntries(txn: ReadTxn): (IngressGateway | TerminatingGateway)[] {
+  const kinds = ['ingress-gateway', 'terminating-gateway']
+  return kinds.flatMap((kind) => [...txn.prefix('config-entries', configPrefix(kind))] as IngressGateway[])
+}
+
+export function listsBesideWildcard(entry: ConfigEntry): boolean {
+  const isMixed = ({ Services }: { Services: readonly { Name: string }[] | null }) =>
+    Services !== null && Services.length > 1 && Services.some(({ Name }) => Name === WILDCARD)
+  if (entry.Kind === 'ingress-gateway') return entry.Listeners?.some(isMixed) ?? false
+  return entry.Kind === 'terminating-gateway' && isMixed(entry)
+}
+
+/** Converts the mappings of listed services from or to Consul's, after `KEEP_LISTED_SERVICES` has changed. */
+export function convertListedServices(txn: WriteTxn, index: Index): void {
+  const keeps = keepsListedServices(txn)
+  for (const entry of gatewayEntries(txn).filter(listsBesideWildcard)) {
+    for (const own of mappingsOf(txn, entry)) {
+      const wildcard = txn.get('gateway-services', keyOf({ ...own, Service: { Name: WILDCARD } }))
+      if (own.Service.Name === WILDCARD || wildcard?.GatewayKind !== entry.Kind) continue
+      const row = txn.get('gateway-services', keyOf(own))
+      const { Service, ServiceKind } = row ?? own
+      if (keeps && row?.FromWildcard !== false) {
+        putMapping(txn, index, { ...own, Service, ServiceKind, inConsul: row ? 'overwritten' : 'deleted' })
+      } else if (!keeps && row?.inConsul === 'overwritten') {
+        putMapping(txn, index, { ...wildcard, Service, ServiceKind, FromWildcard: true })
+      } else if (!keeps && row?.inConsul === 'deleted') {
+        txn.delete('gateway-services', keyOf(row))
+        raiseTableIndex(txn, GATEWAY_INDEX_KEY, index)
+      }
+    }
+  }
+}
+
 /** Whether a wildcard matches a service: ingress gateways need it in the mesh, terminating gateways outside. */
 function wildcardMatches({ GatewayKind }: GatewayService, inMesh: boolean, outOfMesh: boolean): boolean {
   return GatewayKind === 'terminating-gateway' ? outOfMesh : inMesh
@@ -104,7 +142,8 @@ function addToWildcards(
     if (!wildcardMatches(row, inMesh, outOfMesh)) continue
     const Service = { Name: name }
     const own = txn.get('gateway-services', keyOf({ ...row, Service }))
-    if (own?.FromWildcard === false) putMapping(txn, index, { ...own, Service, ServiceKind, inConsul: 'overwritten' })
+    const isKept = own?.FromWildcard === false && name !== WILDCARD && keepsListedServices(txn)
+    if (isKept) putMapping(txn, index, { ...own, Service, ServiceKind, inConsul: 'overwritten' })
     else putMapping(txn, index, { ...row, Service, FromWildcard: true, ServiceKind })
   }
 }
