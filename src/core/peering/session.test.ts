@@ -8,6 +8,7 @@ import {
   RESOURCE_URLS,
   UPSERT,
 } from '../../model/peering/peer-stream.ts'
+import { NAME_LENGTH_MAX } from '../../model/request-limits.ts'
 import {
   HELD_ACKS_MAX,
   PeerSession,
@@ -122,7 +123,7 @@ suite('a peering session', () => {
       { Operation: 0 },
       { Resource: null },
       { Resource: { ...encoded(), TypeUrl: 'other' } },
-      { ResourceID: 'x'.repeat(1_025) },
+      { ResourceID: 'x'.repeat(NAME_LENGTH_MAX + 1) },
     ]) {
       const effects = receive(response(fields))
       const [nack] = sent(effects)
