@@ -21,7 +21,24 @@ function checkIds({ body }: RawResponse, keep = (_: { ServiceID: string }) => tr
   return services.flatMap(({ Checks }) => (Checks ?? []).filter(keep).map(({ CheckID }) => CheckID)).sort()
 }
 
+/** The JSON body without the maintenance check of the instance that the requests rename, and with its checks sorted. */
+function withoutRenamedCheck({ body }: RawResponse): unknown {
+  if (!/^[[{]/.test(String(body))) return String(body)
+  return JSON.parse(String(body), (key, value) => {
+    if (value?.CheckID === '_service_maintenance:own-a') return undefined
+    return key === 'Checks' ? new Set(value?.filter(Boolean)) : value
+  })
+}
+
 export const OWN_EXPLANATIONS: readonly KnownDifference[] = [
+  {
+    request: /^GET \/v1\/agent\/(checks|health\/service\/)/,
+    reason: 'a check follows the new name of its service, and so do the permissions to read it',
+    applies: (ours, theirs) =>
+      ours.status === theirs.status &&
+      !ours.body.equals(theirs.body) &&
+      isDeepStrictEqual(withoutRenamedCheck(ours), withoutRenamedCheck(theirs)),
+  },
   {
     request: /./,
     reason: 'a denial may or may not carry the query metadata headers',

@@ -39,11 +39,39 @@ function withoutUnknownField({ body }: Request, theirs: RawResponse): string {
   return String(body).replace(new RegExp(String.raw`${pair}\s*,|,?\s*${pair}(?=\s*\})`, 'i'), '')
 }
 
+interface Mapping {
+  Service: { Name: string }
+  FromWildcard?: boolean
+}
+
+/** Whether the mappings differ only in listed services that Consul has replaced by the wildcard's, or dropped. */
+function keepsListedService(ours: RawResponse, theirs: RawResponse): boolean {
+  if (ours.status !== 200 || theirs.status !== 200) return false
+  const parse = ({ body }: RawResponse): Mapping[] =>
+    JSON.parse(String(body), (key, value) => (key.endsWith('Index') ? undefined : value)) ?? []
+  const [own, other] = [parse(ours), parse(theirs)]
+  const listed = (rows: Mapping[]) => rows.filter((row) => !row.FromWildcard).map(({ Service }) => Service.Name)
+  const kept = listed(own).filter((name) => !listed(other).includes(name))
+  const rest = (rows: Mapping[]) => JSON.stringify(rows.filter(({ Service }) => !kept.includes(Service.Name)))
+  return kept.length > 0 && rest(own) === rest(other)
+}
+
 export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
   {
     request: /./,
     reason: 'errors have the same status, but their text and query metadata headers may differ',
     applies: (ours, theirs) => ours.status === theirs.status && isErrorResponse(ours) && isErrorResponse(theirs),
+  },
+  {
+    request: /^GET \/v1\/catalog\/gateway-services\//,
+    reason: 'a service that a gateway lists beside "*" keeps its settings',
+    applies: keepsListedService,
+  },
+  {
+    request: /^GET \/v1\/internal\/ui\/gateway-services-nodes\/in$/,
+    reason: 'a service that an ingress gateway lists beside "*" keeps its hosts',
+    applies: (ours, theirs) =>
+      String(ours.body).replace(/"a\.b:8080",\s*"\*\.c:8080"/, '"web.ingress.dc1.consul:8080"') === String(theirs.body),
   },
   {
     request: /^GET \/v1\/health\/\w+\/.*(cached|index)/,

@@ -198,7 +198,7 @@ const NOT_COVERED = [
   'POST /v1/acl/templated-policy/preview/{name}',
   'GET /v1/operator/backups',
   ...['PUT /v1/catalog/renew/{check}', 'GET /v1/catalog/monitors', 'GET /v1/operator/agentless'],
-  ...['GET /v1/operator/top', 'GET /v1/agent/top', 'POST /v1/operator/raft/skip-entry'],
+  ...['GET /v1/operator/top', 'GET /v1/agent/top'],
   'GET /v1/internal/ui/health-history',
   ...[
     'GET /v1/exported-services',
