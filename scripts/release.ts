@@ -17,9 +17,13 @@ import { checkNotices, smokeTest } from './release/smoke.ts'
 import { unpack } from './release/unpack.ts'
 
 const { values, positionals } = parseArgs({
-  options: { tag: { type: 'string' }, out: { type: 'string' } },
+  options: { tag: { type: 'string' }, out: { type: 'string' }, help: { type: 'boolean' } },
   allowPositionals: true,
 })
+if (values.help) {
+  console.log('usage: npm run release -- [--tag=vVERSION] [--out=FOLDER] [PLATFORM | KIND]...')
+  process.exit(0)
+}
 const OUT = resolve(values.out ?? join(ROOT, 'packages'))
 const withNpm = positionals.length === 0 || positionals.includes('npm')
 const platforms = selected(PLATFORMS, positionals)

@@ -51,7 +51,6 @@ export const FULL_ONLY: readonly string[] = [
   'test/e2e/tls/rolling-enable.test.ts',
   'test/e2e/x509/cluster.test.ts',
   'test/interop/aws/discover.test.ts',
-  'test/interop/aws/private-ca.test.ts',
   'test/interop/aws/vault-login.test.ts',
   'test/interop/envoy/command.test.ts',
   'test/interop/envoy/definitions.test.ts',

@@ -23,7 +23,16 @@ const path = process.env.PROCONSUL_TEST_TIMES
 delete process.env.PROCONSUL_TEST_TIMES
 if (path !== undefined) {
   const file = relative('.', process.argv[1]!)
-  process.once('exit', () => {
+  let isComplete = !file.endsWith('.test.ts')
+  process.once('beforeExit', () => {
+    isComplete = true
+  })
+  process.once('exit', (code) => {
+    // node:test would count the file as passed, although its later tests and unreported failures are lost.
+    if (code === 0 && !isComplete) {
+      console.error('the test file called process.exit before its end')
+      process.exitCode = 1
+    }
     const { user, system } = process.cpuUsage()
     const cpuMs = Math.round((user + system) / 1000 + childrenCpuMs())
     const time: FileTime = { file, wallMs: Math.round(process.uptime() * 1000), cpuMs }

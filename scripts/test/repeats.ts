@@ -16,6 +16,9 @@ export function mayRepeat(file: string, events: readonly TestEvent[]): boolean {
   const failures = events
     .flatMap(({ type, data }): Failure[] => (type === 'test:fail' && !data.todo ? [data.details.error] : []))
     .filter(({ failureType }) => failureType !== 'subtestsFailed' && failureType !== 'cancelledByParent')
+  const hasEnded = events.some(({ type, data }) => type === 'test:summary' && data.file !== undefined)
+  const hasLateError = events.some(({ type, data }) => type === 'test:diagnostic' && data.message.startsWith('Error:'))
+  if (!hasEnded || hasLateError) return false
   return !NEVER_REPEATED.test(file) && failures.length > 0 && failures.every(isTimeout)
 }
 

@@ -157,6 +157,8 @@ suite('repeats', () => {
   const final: Record<string, [body: string, files?: string[]]> = {
     'a failed assertion beside a timeout': [`test('b', () => assert.fail('timed out waiting'))`],
     'an error whose log mentions a timeout': [`test('b', () => { throw new Error('exited:\\ntimed out waiting') })`],
+    'a failed assertion after its test': [`test('b', () => void setImmediate(() => setImmediate(assert.fail)))`],
+    'a kill after a timeout': [`test('b', () => new Promise(() => setTimeout(process.kill, 50, process.pid, 9)))`],
     'a timeout in a simulation': ['', ['test/sim/a.test.ts']],
     'a timeout in many files': ['', Array.from({ length: REPEATS_MAX + 1 }, (_, n) => `${n}.test.ts`)],
   }
@@ -172,6 +174,16 @@ suite('repeats', () => {
     const events = await eventsOf(`test('a', (t) => { console.log('out'); t.diagnostic('figures') })`)
     assert.deepEqual([resultsOf(events).passed, describeFailures(events)], [1, []])
   })
+})
+
+test('a file that exits early fails', () => {
+  const file = join(folder, 'exits.test.ts')
+  const env = { PROCONSUL_TEST_TIMES: join(folder, 'times') }
+  const statuses = ['', 'process.exit(0)'].map((text) => {
+    writeFileSync(file, text)
+    return spawnSync(process.execPath, ['--import', import.meta.resolve('./record-time.ts'), file], { env }).status
+  })
+  assert.deepEqual(statuses, [0, 1])
 })
 
 test('the compile cache is filled without running a test, and spares its process the type stripper', async () => {
