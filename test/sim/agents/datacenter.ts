@@ -1,6 +1,7 @@
 /** Servers and a client agent with default deny and default timing, for scripted scenarios in virtual time. */
 import assert from 'node:assert/strict'
 import dnsPacket from 'dns-packet'
+import type { LogRecord } from '../../../src/base/log.ts'
 import { textLine } from '../../../src/base/log-lines.ts'
 import { World } from '../../../src/sim/world.ts'
 import { bodyOf, Machine } from './machine.ts'
@@ -12,16 +13,23 @@ const SEED = Number(process.env.PROCONSUL_SIM_SEED ?? 1)
 
 export class Datacenter {
   readonly world = new World()
-  readonly network = new IpNetwork(this.world, SEED)
+  readonly network: IpNetwork
   /** Each line starts with the agent's name. */
   readonly errors: string[] = []
   readonly servers: Machine[]
   readonly client: Machine
   readonly machines: Machine[] = []
+  onLog: ((machine: Machine, record: LogRecord) => void) | undefined
+  readonly #seed: number
+  readonly #shared: object
 
-  constructor(size: number) {
+  /** `shared` has settings of every agent, and `ofServers` further ones of the servers. */
+  constructor(size: number, { seed = SEED, shared = {}, ofServers = {} } = {}) {
+    this.network = new IpNetwork(this.world, seed)
+    this.#seed = seed
+    this.#shared = shared
     this.servers = Array.from({ length: size }, (_, i) =>
-      this.add(`s${i + 1}`, { server: true, bootstrap_expect: size }),
+      this.add(`s${i + 1}`, { server: true, bootstrap_expect: size, ...ofServers }),
     )
     this.client = this.add('client', {})
   }
@@ -37,9 +45,11 @@ export class Datacenter {
       acl: { enabled: true, default_policy: 'deny', tokens },
       ports: { grpc_tls: -1 },
       telemetry: { enable_host_metrics: false },
+      ...this.#shared,
       ...own,
     }
-    const machine = new Machine(this.network, 100 * SEED + number, settings, (record) => {
+    const machine: Machine = new Machine(this.network, 100 * this.#seed + number, settings, (record) => {
+      this.onLog?.(machine, record)
       if (record.level === 'error') this.errors.push(`${name} ${textLine(record, 0)}`)
       if (process.env.PROCONSUL_SIM_LOG) console.log(name, textLine(record, this.world.now))
     })
@@ -71,13 +81,24 @@ export class Datacenter {
   }
 
   /** @returns the number of A records that the client agent gives within 2 s */
-  lookUp(name: string): Promise<number> {
-    const local = { host: this.client.ip, port: this.network.freePort() }
+  async lookUp(name: string): Promise<number> {
+    return (await this.resolve(name, this.client, 2000))?.length ?? 0
+  }
+
+  /** @returns the addresses in the response; undefined at the timeout */
+  resolve(name: string, at: Machine, timeoutMs: number): Promise<string[] | undefined> {
+    const local = { host: at.ip, port: this.network.freePort() }
     const query = dnsPacket.encode({ type: 'query', id: 1, questions: [{ type: 'A', name }] })
     return new Promise((done) => {
-      this.network.udpPorts.set(keyOf(local), (bytes) => done(dnsPacket.decode(Buffer.from(bytes)).answers!.length))
+      const cancel = this.world.after(timeoutMs, () => done(undefined))
+      this.network.udpPorts.set(keyOf(local), (bytes) => {
+        cancel()
+        this.network.udpPorts.delete(keyOf(local))
+        done(
+          dnsPacket.decode(Buffer.from(bytes)).answers!.flatMap((answer) => (answer.type === 'A' ? answer.data : [])),
+        )
+      })
       this.network.sendPacket(local, { ...local, port: 8600 }, query)
-      this.world.after(2000, () => done(0))
     })
   }
 
@@ -92,9 +113,13 @@ export class Datacenter {
 }
 
 /** Runs the script once the datacenter accepts writes. */
-export async function inDatacenter(size: number, script: (dc: Datacenter) => Promise<void>): Promise<void> {
+export function inDatacenter(size: number, script: (dc: Datacenter) => Promise<void>): Promise<void> {
+  return runIn(new Datacenter(size), script)
+}
+
+/** Starts the agents, and runs the script once they accept writes. */
+export async function runIn<D extends Datacenter>(dc: D, script: (dc: D) => Promise<void>): Promise<void> {
   await prepareProcess()
-  const dc = new Datacenter(size)
   const failures: unknown[] = []
   const fail = (error: unknown) => void failures.push(error)
   let isOver = false

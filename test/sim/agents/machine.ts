@@ -7,10 +7,14 @@ import { loadConfig } from '../../../src/agent/config/build.ts'
 import { type LogRecord, makeLog } from '../../../src/base/log.ts'
 import { NO_METRICS } from '../../../src/base/metrics.ts'
 import { type Random, seededRandom } from '../../../src/base/random.ts'
-import { memoryDisk } from '../../../src/host/disk/memory.ts'
+import type { Millis } from '../../../src/base/units.ts'
+import { runLifecycle } from '../../../src/cli/agent/lifecycle.ts'
 import type { Address, Host, HttpHandler, HttpResponse, Listener, UdpPort } from '../../../src/host/host.ts'
-import { each, SimDisk } from '../../../src/sim/disk.ts'
-import { type IpNetwork, keyOf, type SimConn } from './network.ts'
+import { each } from '../../../src/sim/disk.ts'
+import type { SimConn } from './conn.ts'
+import { DataDirectory } from './disk.ts'
+import { type IpNetwork, keyOf } from './network.ts'
+import { SimProcess } from './process.ts'
 import { SYNCHRONOUS_GZIP, unwatched } from './runtime.ts'
 import { seededSigner } from './signer.ts'
 
@@ -30,24 +34,20 @@ export interface Response {
   chunks: AsyncIterable<Uint8Array>
 }
 
-/** What ends with an agent's process. */
-interface Process {
-  isAlive: boolean
-  agent?: Agent
-  http?: HttpHandler | undefined
-  onExit: Set<() => void>
-}
-
 export class Machine {
   readonly name: string
-  readonly ip: string
-  readonly disk: SimDisk
+  /** May change while the agent does not run. */
+  ip: string
+  readonly disk: DataDirectory
+  /** The error of the wall clock. */
+  clockOffsetMs: Millis = 0
+  process: SimProcess
   readonly #settings: Record<string, unknown>
   readonly #network: IpNetwork
   readonly #random: Random
   readonly #log: (record: LogRecord) => void
-  readonly #smallFiles = memoryDisk()
-  #process: Process = { isAlive: false, onExit: new Set() }
+  #running: { agent: Agent; terminate(): Promise<unknown> } | undefined
+  #http: HttpHandler | undefined
 
   constructor(
     network: IpNetwork,
@@ -57,37 +57,68 @@ export class Machine {
   ) {
     this.name = settings.node_name
     this.ip = settings.bind_addr
-    this.#settings = { ...settings, client_addr: this.ip, data_dir: '/simulated' }
+    this.#settings = { ...settings, data_dir: '/simulated' }
     this.#network = network
     this.#random = seededRandom(seed)
     this.#log = log
-    this.disk = new SimDisk(network.world, this.#random)
+    this.disk = new DataDirectory(network.world, this.#random)
+    this.process = new SimProcess(network.world)
+    this.process.exit()
   }
 
   async start(): Promise<void> {
-    const process: Process = { isAlive: true, onExit: new Set() }
-    this.#process = process
-    const { config } = loadConfig({ args: [], settings: this.#settings, hostname: this.name, interfaces: [] })
-    process.agent = await startAgentOn(config, this.#hostOf(process))
+    this.#network.poweredOff.delete(this.ip)
+    this.process = new SimProcess(this.#network.world)
+    const settings = { ...this.#settings, bind_addr: this.ip, client_addr: this.ip }
+    const { config } = loadConfig({ args: [], settings, hostname: this.name, interfaces: [] })
+    const host = this.#hostOf(this.process)
+    const agent = await startAgentOn(config, host)
+    const terminate = () => {
+      let signal = () => {}
+      return runLifecycle({
+        log: host.log,
+        leaveOn: { SIGINT: !config.skipLeaveOnInterrupt, SIGTERM: config.leaveOnTerminate },
+        start: async () => agent,
+        cancelStart() {},
+        onSignal(run) {
+          signal = () => run('SIGTERM')
+        },
+        onRunning: () => host.soon(signal),
+        after: (ms, run) => host.wake(host.now() + ms, run),
+      })
+    }
+    this.#running = { agent, terminate }
   }
 
   /** Shuts the agent down, without leaving the cluster. */
   async stop(): Promise<void> {
-    await this.#process.agent?.stop()
+    await this.#running?.agent.stop()
     this.crash()
   }
 
+  /** Sends SIGTERM, which the command's own code handles. Resolves when the process has exited. */
+  async terminate(): Promise<void> {
+    await this.#running?.terminate()
+    this.crash()
+  }
+
+  /** Kills the process. The kernel resets its connections, and refuses new ones. */
   crash(): void {
-    this.#process.isAlive = false
-    this.#process.http = undefined
+    this.#running = undefined
+    this.#http = undefined
     this.disk.crash()
-    for (const run of this.#process.onExit) run()
-    this.#process.onExit.clear()
+    this.process.exit()
+  }
+
+  /** Nothing is sent or answered any more, not even a reset. */
+  powerOff(): void {
+    this.#network.poweredOff.add(this.ip)
+    this.crash()
   }
 
   async request(url: string, { method = 'GET', headers = {}, body = '' }: Request = {}): Promise<Response> {
     await new Promise<void>((done) => this.#network.world.after(1, done))
-    const { http, onExit } = this.#process
+    const { isAlive, onExit, run } = this.process
     const unlessExited = <T>(result: T | Promise<T>) =>
       new Promise<T | undefined>((resolve, reject) => {
         const exited = () => resolve(undefined)
@@ -97,8 +128,9 @@ export class Machine {
           .finally(() => onExit.delete(exited))
       })
     const bytes = Buffer.from(body)
+    if (isAlive) await unlessExited(new Promise<void>(run))
     const response = await unlessExited(
-      http?.({
+      this.#http?.({
         method,
         url,
         header: (name) => headers[name],
@@ -127,11 +159,11 @@ export class Machine {
     return { status, header, chunks: chunks() }
   }
 
-  #hostOf(process: Process): Host {
+  #hostOf(process: SimProcess): Host {
     const network = this.#network
     const { world } = network
-    const schedule = (at: number, run: () => void) => world.at(at, () => process.isAlive && run())
     const own = (conn: SimConn) => {
+      conn.inProcess = process.run
       if (process.isAlive) process.onExit.add(() => conn.kill())
       else conn.kill()
       return conn
@@ -145,31 +177,34 @@ export class Machine {
     }
     return {
       now: () => world.now,
-      date: () => EPOCH + world.now,
+      date: () => EPOCH + world.now + this.clockOffsetMs,
       random: this.#random,
       // As in Node, a timer takes at least 1 ms. Otherwise one that is always due would stop the clock.
-      wake: (at, run) => schedule(Math.max(Math.ceil(at), world.now + 1), run),
-      soon: (run) => void schedule(world.now, run),
-      async http(address, _bodyBytesMax, handle) {
-        process.http = handle
+      wake: (at, run) => process.timer(Math.max(Math.ceil(at), world.now + 1), run),
+      soon: (run) => void world.after(0, () => process.run(run)),
+      http: async (address, _bodyBytesMax, handle) => {
+        this.#http = handle
         const close = async () => {
-          process.http = undefined
+          this.#http = undefined
         }
         return { address, close }
       },
       async udp(address, receive) {
-        const listener: Listener = bind(network.udpPorts, address, (bytes, from) => receive(bytes, from, port))
+        const listener: Listener = bind(network.udpPorts, address, (bytes, from) =>
+          process.run(() => receive(bytes, from, port)),
+        )
         const send = (bytes: Uint8Array, to: Address) => network.sendPacket(listener.address, to, bytes)
         const port: UdpPort = { ...listener, send }
         return port
       },
       messages: async (address) => ({ address, close: async () => {} }),
-      listen: async (address, accept) => bind(network.listeners, address, (conn) => accept(own(conn))),
-      dial: async (to, timeoutMs) => own(await network.dial(this.ip, to, timeoutMs)),
-      disk: async () => {
-        const { openLog, openSnapshots } = this.disk.mount()
-        return { ...this.#smallFiles, openLog, openSnapshots }
-      },
+      listen: async (address, accept) =>
+        bind(network.listeners, address, (conn) => {
+          own(conn)
+          process.run(() => accept(conn))
+        }),
+      dial: (to, timeoutMs) => process.completed(network.dial(this.ip, to, timeoutMs).then(own)),
+      disk: async () => this.disk.mount(process),
       probe: async () => ({ status: 'critical', output: 'probes are not simulated' }),
       run: async () => 255,
       certSigner: () => seededSigner(this.#random, (task) => world.outside(() => unwatched(task))),

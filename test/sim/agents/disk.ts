@@ -1,0 +1,62 @@
+/** A machine's data directory, whose writes can be slow or hang. Reads come from the page cache, and never wait. */
+import type { Random } from '../../../src/base/random.ts'
+import type { Instant, Millis } from '../../../src/base/units.ts'
+import { memoryDisk } from '../../../src/host/disk/memory.ts'
+import type { Disk } from '../../../src/host/host.ts'
+import { SimDisk } from '../../../src/sim/disk.ts'
+import type { World } from '../../../src/sim/world.ts'
+import type { SimProcess } from './process.ts'
+
+export class DataDirectory {
+  /** Added to each write that starts from now on. If infinite, the disk hangs for good. */
+  writeMs: Millis = 0
+  readonly #world: World
+  readonly #raft: SimDisk
+  readonly #smallFiles = memoryDisk()
+  #busyUntil: Instant = 0
+
+  constructor(world: World, random: Random) {
+    this.#world = world
+    this.#raft = new SimDisk(world, random)
+  }
+
+  crash(): void {
+    this.#raft.crash()
+  }
+
+  mount(process: SimProcess): Disk {
+    const raft = this.#raft.mount()
+    const files = this.#smallFiles
+    const delayed =
+      <A extends unknown[], R>(write: (...args: A) => Promise<R>) =>
+      (...args: A) =>
+        process.completed(this.#afterDelay(process, () => write(...args)))
+    return {
+      ...files,
+      writeFile: delayed(files.writeFile),
+      appendFile: delayed(files.appendFile),
+      removeFile: delayed(files.removeFile),
+      async openLog() {
+        const log = await raft.openLog()
+        return { ...log, write: delayed(log.write) }
+      },
+      async openSnapshots() {
+        const snapshots = await raft.openSnapshots()
+        const receive = delayed(async (state: AsyncIterable<Uint8Array>) => {
+          const { keep, discard } = await snapshots.receive!(state)
+          return { keep: delayed(keep), discard: delayed(discard) }
+        })
+        return { ...snapshots, save: delayed(snapshots.save), receive }
+      },
+    }
+  }
+
+  #afterDelay<R>(process: SimProcess, write: () => Promise<R>): Promise<R> {
+    const { now } = this.#world
+    this.#busyUntil = Math.max(this.#busyUntil, now + this.writeMs)
+    if (this.#busyUntil === now) return write()
+    return new Promise((resolve) => {
+      if (Number.isFinite(this.#busyUntil)) this.#world.at(this.#busyUntil, () => process.isAlive && resolve(write()))
+    })
+  }
+}

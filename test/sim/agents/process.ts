@@ -1,0 +1,72 @@
+/** The event loop of a simulated process, which can be paused or starved of CPU. Every event of an agent passes it. */
+import type { Millis } from '../../../src/base/units.ts'
+import type { World } from '../../../src/sim/world.ts'
+
+/** What a starved process gets done. Any other takes no time for an event. */
+const EVENTS_PER_MS = 10
+
+export class SimProcess {
+  isAlive = true
+  readonly onExit = new Set<() => void>()
+  readonly #world: World
+  /** How many more events may run. */
+  #budget = Number.POSITIVE_INFINITY
+  readonly #dueTimers: (() => void)[] = []
+  readonly #input: (() => void)[] = []
+
+  constructor(world: World) {
+    this.#world = world
+  }
+
+  /** Handles an event now, or when the process next runs. */
+  readonly run = (event: () => void): void => this.#runOrQueue(event, this.#input)
+
+  /** Passes on the outcome of I/O as an event. */
+  completed<T>(outcome: Promise<T>): Promise<T> {
+    return outcome.finally(() => new Promise<void>(this.run))
+  }
+
+  /** @returns a function that cancels the timer, also if it is overdue */
+  timer(at: number, event: () => void): () => void {
+    let isCancelled = false
+    const cancel = this.#world.at(at, () => this.#runOrQueue(() => isCancelled || event(), this.#dueTimers))
+    return () => {
+      isCancelled = true
+      cancel()
+    }
+  }
+
+  pause(): void {
+    this.#budget = 0
+  }
+
+  /** As in Node, overdue timers run before the input that has arrived meanwhile. */
+  resume(events = Number.POSITIVE_INFINITY): void {
+    this.#budget = events
+    for (const queue of [this.#dueTimers, this.#input])
+      for (const event of queue.splice(0)) this.#runOrQueue(event, queue)
+  }
+
+  /** From now on, the process runs only at the end of each second. */
+  starve(msPerSecond: Millis): void {
+    if (!this.isAlive) return
+    this.pause()
+    this.#world.after(1000 - msPerSecond, () => this.resume(msPerSecond * EVENTS_PER_MS))
+    this.#world.after(1000, () => this.starve(msPerSecond))
+  }
+
+  exit(): void {
+    this.isAlive = false
+    for (const run of this.onExit) run()
+    this.onExit.clear()
+  }
+
+  #runOrQueue(event: () => void, queue: (() => void)[]): void {
+    if (!this.isAlive) return
+    if (this.#budget === 0) queue.push(event)
+    else {
+      this.#budget--
+      event()
+    }
+  }
+}

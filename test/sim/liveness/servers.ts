@@ -1,0 +1,86 @@
+/** Checks of the sick side: waiting reads fail there, autopilot names its servers, and those that can catch up do. */
+import type { Instant, Millis } from '../../../src/base/units.ts'
+import { ROOT } from '../agents/datacenter.ts'
+import type { Machine } from '../agents/machine.ts'
+import { ANSWER_MS, CUT_OFF_MS, DIAGNOSIS_MS, RESUME_MS, TOLERANCE_MS, WATCH_MS } from './allowance.ts'
+import type { Checker } from './checker.ts'
+import { seconds } from './cluster.ts'
+import { KEY } from './versions.ts'
+
+/** Consul's agents send a read again after these. */
+const RETRIED_ERRORS = /No cluster leader|EOF/
+const HEALTH_POLL_MS: Millis = 1000
+
+/** Every agent has two non-stale reads that wait on a key that never changes. */
+export const waitingReads: Checker = async ({ cluster, allowance, measure }) => {
+  await cluster.json('PUT /v1/kv/constant')
+  const index = (await cluster.call(cluster.client, 'GET /v1/kv/constant')).header('x-consul-index')
+  const reads: { at: Machine; mode: string; sentAt: Instant; endedAt?: Instant; body?: string }[] = []
+  for (const at of [...cluster.servers, ...cluster.clients])
+    for (const mode of ['', '&consistent'])
+      cluster.spawn(async () => {
+        for (; ; await cluster.sleep(1000)) {
+          const read: (typeof reads)[number] = { at, mode, sentAt: cluster.world.now }
+          reads.push(read)
+          read.body = (await cluster.call(at, `GET /v1/kv/constant?index=${index}&wait=10m${mode}`)).body
+          read.endedAt = cluster.world.now
+        }
+      })
+  return () => {
+    for (const { at, mode, sentAt, endedAt = cluster.world.now, body } of reads) {
+      const since = allowance.cutOff.get(at)?.since
+      if (since === undefined || sentAt > since || endedAt < since) continue
+      measure('cut-off-read', endedAt - since)
+      const ending = body === undefined ? 'still waits' : `ends with "${body}"`
+      const detail = `a read${mode} ${ending} ${seconds(endedAt - since)} s after the cut`
+      if (endedAt > since + CUT_OFF_MS + TOLERANCE_MS) cluster.fail('cut-off-read-waits', at, detail)
+      else if (cluster.servers.includes(at) && RETRIED_ERRORS.test(body ?? ''))
+        cluster.fail('cut-off-error', at, detail)
+    }
+  }
+}
+
+export const autopilot: Checker = async ({ cluster, allowance, measure }) => {
+  const namedAt = new Map<Machine, Instant>()
+  cluster.every(HEALTH_POLL_MS, async () => {
+    const unnamed = [...allowance.sick.keys()].filter((server) => !namedAt.has(server))
+    // The operator asks a server that is well.
+    const at = cluster.servers.find((server) => !allowance.behind.has(server) && server.process.isAlive)!
+    if (unnamed.length === 0) return
+    const asked = allowance.behind.has(cluster.lastLeader) ? at : cluster.lastLeader
+    const { status, body } = await cluster.call(asked, 'GET /v1/operator/autopilot/health', '', ROOT)
+    if (status !== 200 && status !== 429) return
+    const listed: { Name: string; Healthy: boolean }[] = JSON.parse(body).Servers ?? []
+    // A dead server may have been removed already.
+    for (const server of listed.length > 0 ? unnamed : [])
+      if (!namedAt.has(server) && !listed.some(({ Name, Healthy }) => Name === server.name && Healthy))
+        namedAt.set(server, cluster.world.now)
+  })
+  return () => {
+    for (const [server, dueAt] of allowance.sick) {
+      const since = dueAt - DIAGNOSIS_MS
+      const tookMs = (namedAt.get(server) ?? cluster.world.now) - since
+      measure('diagnosis', tookMs)
+      if (since + tookMs > Math.max(dueAt, allowance.resumesBy(since, 0)) + HEALTH_POLL_MS)
+        cluster.fail('not-diagnosed', server, `autopilot does not report it for ${seconds(tookMs)} s`)
+    }
+  }
+}
+
+export const catchUp: Checker =
+  async ({ cluster, allowance, versions }) =>
+  async () => {
+    const sentAt = cluster.world.now
+    const able = cluster.servers.filter((server) => allowance.hasPremise && !allowance.behind.has(server))
+    const check = async (server: Machine) => {
+      const reply = await Promise.race([cluster.call(server, `GET ${KEY}?stale`), cluster.sleep(ANSWER_MS)])
+      const version = versions.see(reply?.body ?? '')
+      // Its state is as late as a watch may be.
+      const missedAt = versions.committedAt[(version ?? -1) + 1] ?? sentAt
+      if (sentAt <= allowance.resumesBy(missedAt, WATCH_MS) + WATCH_MS + RESUME_MS.other) return
+      const state =
+        version === undefined ? `has no state: ${reply?.body}` : `lacks the change of ${cluster.time(missedAt)}`
+      cluster.fail('not-caught-up', server, `at ${cluster.time(sentAt)} it ${state}`)
+    }
+    await Promise.all(able.map(check))
+  }
