@@ -105,6 +105,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/sim/large-commands.test.ts',
   'test/system/storage/backup-faults.test.ts',
   'test/system/storage/full-disk.test.ts',
+  'test/system/storage/hung-disk.test.ts',
 
   // The guides and examples.
   'test/system/docs',

@@ -5,13 +5,13 @@
 
 import { close, Disposables, stop as stopPart } from '../base/disposables.ts'
 import { joinHostPort, socketPath } from '../base/host-port.ts'
-import type { Log } from '../base/log.ts'
 import { messageOf } from '../base/message-of.ts'
 import type { Interval } from '../base/metrics.ts'
 import { limitRepeatedErrors } from '../base/repeated-errors.ts'
 import { type Index, type Instant, NANOS_PER_MS } from '../base/units.ts'
+import { watchDisk } from '../host/disk/watched-disk.ts'
 import type { Address, Host, Listener } from '../host/host.ts'
-import { sleep } from '../host/sleep.ts'
+import { settledWithin, sleep } from '../host/sleep.ts'
 import { makeCertSigner } from '../host/x509/signer.ts'
 import { ConsulError } from '../model/errors.ts'
 import type { Caller } from '../model/rpc.ts'
@@ -60,6 +60,11 @@ const READY_WAIT_MS = 60_000
 /** Retry delay of `ready`: a client agent without known servers fails immediately. */
 const READY_RETRY_MS = 50
 
+/** After this time, a shutdown no longer waits for a component, so that a hung disk cannot keep the ports open. */
+const SHUTDOWN_MS = 10_000
+/** The time that each of the remaining components then gets. */
+const LATE_STOP_MS = 1_000
+
 export interface StartOptions {
   /** Called once the node ID is known, before the agent does anything visible to others. */
   identified?(nodeId: string): void
@@ -87,10 +92,18 @@ export async function startAgentOn(
   }
   let config = initialConfig
   hideSecrets(config)
-  const lifecycle = makeLifecycle(config, baseHost.log)
+  const lifecycle = makeLifecycle(config, baseHost)
   const { disposables, ended, stop } = lifecycle
   try {
-    const disk = disposables.adopt(await baseHost.disk(config.dataDir, config.encryption), close)
+    const disk = watchDisk(
+      await baseHost.disk(config.dataDir, config.encryption),
+      config.dataDir,
+      baseHost,
+      baseHost.log,
+    )
+    disposables.defer(disk.stopWatching)
+    disposables.adopt(disk, close)
+    options.signal?.addEventListener('abort', disk.enforceDeadlines)
     const nodeId = await findNodeId(config, baseHost, disk)
     const { dataDir, server } = config
     const telemetry = await startTelemetry(config.telemetry, baseHost, { nodeId, dataDir, server }, disposables)
@@ -150,6 +163,7 @@ export async function startAgentOn(
     onReload((fresh) => telemetry.reload(fresh.telemetry))
     if (options.reloaded !== undefined) onReread(options.reloaded)
     disposables.defer(logStalls(host, backend))
+    disk.enforceDeadlines()
     node.opened()
     await node.joinAtStart()
     let ready: Promise<void> | undefined
@@ -190,7 +204,8 @@ async function bootstrapFromServers(
 }
 
 /** Creates an agent's single shutdown path, which works at any stage of startup. */
-function makeLifecycle(config: RuntimeConfig, log: Log) {
+function makeLifecycle(config: RuntimeConfig, host: Host) {
+  const { log } = host
   const kind = config.server ? 'server' : 'client'
   const disposables = new Disposables()
   let nodeStarted = false
@@ -207,7 +222,12 @@ function makeLifecycle(config: RuntimeConfig, log: Log) {
     if (nodeStarted) log.named(kind).info(`shutting down ${kind}`)
     // Listeners wait for in-flight requests when they close, so end blocking queries first.
     node?.rejectRequests()
-    return disposables.disposeAsync()
+    const deadline = host.now() + SHUTDOWN_MS
+    return disposables.disposeAsync(async (result) => {
+      if (!(result instanceof Promise)) return
+      if (await settledWithin(host, Math.max(LATE_STOP_MS, deadline - host.now()), result)) return result
+      throw new Error(`a component did not stop within ${SHUTDOWN_MS / 1000}s; check whether a disk hangs`)
+    })
   }
 
   async function shutdown(failure?: Error): Promise<void> {

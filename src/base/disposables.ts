@@ -16,12 +16,15 @@ export class Disposables {
     return value
   }
 
-  /** Runs all callbacks even if some fail, then rejects with the first error. Safe to call again. */
-  async disposeAsync(): Promise<void> {
+  /**
+   * Runs all callbacks even if some fail, then rejects with the first error. Safe to call again.
+   * @param limit replaces the result of each callback, to end the wait for it
+   */
+  async disposeAsync(limit = (result: unknown) => result): Promise<void> {
     const failures: unknown[] = []
     for (let dispose = this.#stack.pop(); dispose !== undefined; dispose = this.#stack.pop()) {
       try {
-        await dispose()
+        await limit(dispose())
       } catch (error) {
         failures.push(error)
       }

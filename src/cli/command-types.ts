@@ -1,12 +1,6 @@
 /** Types of CLI commands, their flags and their I/O. */
 import type { FlagSpec } from '../base/go-flags.ts'
-
-export interface OutputLosses {
-  /** Called for each line that is dropped. */
-  dropped?(): void
-  /** Called when the reader has caught up, with the number of lines that it has missed. */
-  resumed(lines: number): void
-}
+import type { Log } from '../base/log.ts'
 
 /** A command's access to the process: standard streams and environment. */
 export interface Io {
@@ -19,8 +13,14 @@ export interface Io {
   isTerminal?: boolean
   /** Shows a line of progress in place of the previous one; "" removes it. Absent unless stderr is a terminal. */
   status?(text: string): void
-  /** From now on, `out` and `err` never wait for their reader (output-queue.ts). Absent if they never do. */
-  stopBlocking?(losses: OutputLosses): void
+  /**
+   * From now on, `out` and `err` never wait for their reader or disk (output-queue.ts). Absent if they never do.
+   * @param log is told of a gap in the output
+   * @param dropped called for each line that is dropped
+   */
+  stopBlocking?(log: Log, dropped?: () => void): void
+  /** Waits for the lines that are queued for a file, but not for a hung disk. */
+  flush?(): Promise<unknown>
   /** Reads all of stdin. */
   stdin(): Uint8Array
   env: Readonly<Record<string, string | undefined>>

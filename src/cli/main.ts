@@ -9,8 +9,9 @@ import { escapeControlsInLines } from '../base/controls.ts'
 import { writeToWindowsConsole } from '../host/process/platform/console.ts'
 import { isLinux } from '../host/process/platform/os.ts'
 import { onSignals } from '../host/process/platform/signals.ts'
+import { enlargeThreadPool } from '../host/process/thread-pool.ts'
 import { type Command, fail, type Io } from './command.ts'
-import { type OutputQueue, queueOutput } from './output-queue.ts'
+import { type Output, type Outputs, queueOutputs } from './output-queue.ts'
 import { makeStatusLine } from './status-line.ts'
 import { TABLE } from './table.ts'
 
@@ -128,10 +129,10 @@ async function load(name: string): Promise<Command> {
 
 /** Writes to stdout and stderr synchronously, so that output stays in order and needs no flushing. */
 function processIo(encode: (text: string) => Uint8Array = Buffer.from): Io {
-  let queues: Partial<Record<1 | 2, OutputQueue | undefined>> = {}
+  let queues: Outputs = {}
   const terminals = { 1: isTerminal(1), 2: isTerminal(2) }
   const statusLine = terminals[2] ? makeStatusLine((text) => writeAll(2, encode(text))) : undefined
-  const write = (fd: 1 | 2, bytes: Uint8Array, queue?: OutputQueue) => {
+  const write = (fd: 1 | 2, bytes: Uint8Array, queue?: Output) => {
     statusLine?.before(bytes, terminals[fd])
     if (queue === undefined) writeAll(fd, bytes)
     else queue.write(bytes)
@@ -144,9 +145,10 @@ function processIo(encode: (text: string) => Uint8Array = Buffer.from): Io {
     err: writer(2),
     isTerminal: terminals[1],
     status: statusLine?.show,
-    stopBlocking(losses) {
-      queues = { 1: queueOutput(1, losses), 2: queueOutput(2, losses) }
+    stopBlocking(log, dropped) {
+      queues = queueOutputs(log, dropped)
     },
+    flush: () => Promise.all([queues[1]?.flush?.(), queues[2]?.flush?.()]),
     stdin: readAll,
     env: process.env,
   }
@@ -241,6 +243,7 @@ async function complete(io: Io, line: string, argv: readonly string[]): Promise<
 export async function start(argv: string[]): Promise<number> {
   // Before anything is loaded. By default, SIGHUP and SIGUSR2 end the process, and SIGUSR1 starts Node's inspector.
   if (argv[0] === 'agent') onSignals(['SIGHUP', 'SIGUSR1', 'SIGUSR2'], () => {})
+  if (argv[0] === 'agent') enlargeThreadPool(process.env)
   restoreEnvironment(process.env)
   if (process.env.PROCONSUL_ENVIRON !== undefined)
     (await import('../host/process/child-bytes.ts')).restoreNames(process.env)

@@ -1,23 +1,58 @@
 /**
  * Standard output and error of the commands that serve others. A reader that stalls, such as journald or a terminal after
- * Ctrl-S, must not stop them: lines are queued within a bound, and dropped beyond it.
+ * Ctrl-S, must not stop them, nor must a hung disk: lines are queued within a bound, and dropped beyond it.
  */
+
+import { attempt } from '../base/attempt.ts'
 import { codeOf } from '../base/errno.ts'
 import type { Log } from '../base/log.ts'
 import type { Millis } from '../base/units.ts'
+import { FLUSH_MS, LineQueue, writeLines } from '../host/disk/line-queue.ts'
 import { isWindows } from '../host/process/platform/os.ts'
-import type { OutputLosses } from './command-types.ts'
 
-const { writeSync } = process.getBuiltinModule('node:fs')
+const { fstatSync, readlinkSync, writeSync } = process.getBuiltinModule('node:fs')
 
 export const QUEUE_BYTES_MAX = 4 * 1024 * 1024
 const RETRY_MS: Millis = 10
 /** How long the process waits for the reader before it exits. */
 const EXIT_WAIT_MS: Millis = 1_000
 
-/** Marks the gap in the log. */
-export function logLosses(log: Log): OutputLosses {
-  return { resumed: (lines) => log.warn('dropped log lines while their reader was stalled', { lines }) }
+export interface OutputLosses {
+  /** Called for each line that is dropped. */
+  dropped?: (() => void) | undefined
+  /** Called when the reader has caught up, with the number of lines that it has missed. */
+  resumed(lines: number): void
+}
+
+export interface Output {
+  write(line: Uint8Array): void
+  flush?(): Promise<unknown>
+}
+
+export type Outputs = Partial<Record<1 | 2, Output | undefined>>
+
+/** A descriptor without a queue, such as /dev/null, is written directly. */
+export function queueOutputs(log: Log, dropped?: () => void): Outputs {
+  const resumed = (lines: number) => log.warn('dropped log lines while their reader was stalled', { lines })
+  const queue = (fd: 1 | 2) =>
+    fileOf(fd) === undefined ? queueStream(fd, { dropped, resumed }) : queueFile(fd, log, { dropped, resumed })
+  const out = queue(1)
+  // With `2>&1`, one queue keeps the lines in order.
+  return { 1: out, 2: fileOf(1) !== undefined && fileOf(1) === fileOf(2) ? out : queue(2) }
+}
+
+/** @returns the identity of a regular file */
+function fileOf(fd: number): string | undefined {
+  const found = attempt(() => fstatSync(fd, { bigint: true }))
+  return found?.isFile() ? `${found.dev} ${found.ino}` : undefined
+}
+
+function queueFile(fd: 1 | 2, log: Log, losses: OutputLosses): Output {
+  const path = attempt(() => readlinkSync(`/proc/self/fd/${fd}`)) ?? `standard ${fd === 1 ? 'output' : 'error'}`
+  const write = async (lines: Uint8Array[]) => void (await writeLines(fd, lines))
+  const queue = new LineQueue<Uint8Array>({ path, log, write, ...losses })
+  queue.writeAtExit(() => fd)
+  return { write: (line) => queue.write(line), flush: () => queue.flush(FLUSH_MS) }
 }
 
 /** @returns the number of bytes written; 0 if the reader is behind */
@@ -29,8 +64,8 @@ export interface OutputQueue {
   drain(): boolean
 }
 
-/** Undefined for a file, which has no reader, and on Windows, which has no non-blocking writes. */
-export function queueOutput(fd: 1 | 2, losses: OutputLosses): OutputQueue | undefined {
+/** Undefined on Windows, which has no non-blocking writes. */
+function queueStream(fd: 1 | 2, losses: OutputLosses): OutputQueue | undefined {
   const tryWrite = isWindows ? undefined : nonBlockingWriter(fd)
   if (tryWrite === undefined) return undefined
   const queue = makeOutputQueue(tryWrite, losses)

@@ -78,7 +78,7 @@ export function nodeHost(log: Log): Host {
       return (await import('./disk/disk.ts')).openDisk(path, log, encryption)
     },
     // Loaded lazily: only the audit log needs it.
-    eventFile: async (options) => (await import('./disk/event-file.ts')).openEventFile(options),
+    eventFile: async (options) => (await import('./disk/event-file.ts')).openEventFile(options, log),
     // Loaded lazily: only agents that run checks need the probe clients.
     probe: (probe, signal) =>
       loadProbes().then(

@@ -26,3 +26,15 @@ export function every(host: Pick<Host, 'now' | 'wake'>, ms: Millis, run: () => v
   let cancel = host.wake(host.now() + ms, tick)
   return () => cancel()
 }
+
+/** Waits for `work`, which continues after the timeout. @returns whether it has settled; its outcome is ignored */
+export function settledWithin(host: Pick<Host, 'now' | 'wake'>, ms: Millis, work: Promise<unknown>): Promise<boolean> {
+  return new Promise((resolve) => {
+    const cancel = host.wake(host.now() + ms, () => resolve(false))
+    const settled = () => {
+      cancel()
+      resolve(true)
+    }
+    work.then(settled, settled)
+  })
+}

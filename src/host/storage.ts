@@ -132,7 +132,7 @@ export interface EventFileOptions {
 /** An append-only file of lines. Writes do not wait for the disk. */
 export interface EventFile {
   write(line: string): void
-  /** Resolves when all lines written so far have reached the kernel. */
+  /** Resolves when all lines written so far have reached the kernel. Like the others, it gives up on a hung disk. */
   flush(): Promise<void>
   /** Reopens the path, for example after external log rotation. */
   reopen(): Promise<void>

@@ -248,6 +248,7 @@ test('the agent reads only configuration and credential files without its host',
   assert.deepEqual(direct.sort(), [
     'agent/auto-config/bootstrap.ts',
     'agent/ca/vault-files.ts',
+    'agent/config/async-disk.ts',
     'agent/config/files.ts',
     'agent/discover/files.ts',
   ])

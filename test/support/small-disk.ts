@@ -1,5 +1,6 @@
-/** Small file systems for disk-full tests. Mounting them requires root, and is not possible in every environment. */
-import { execFileSync } from 'node:child_process'
+/** Small file systems for tests of full and hung disks. Mounting them requires root, and is not possible in every environment. */
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { rmSync, truncateSync, writeFileSync } from 'node:fs'
 
 /** The skip reason for when `mountMemory` fails. */
@@ -32,6 +33,26 @@ export function mountImage(path: string, kind: 'ext4' | 'btrfs', megabytes: numb
   // The loop device keeps the file open.
   rmSync(image, { force: true })
   return mounted
+}
+
+/**
+ * Blocks every write to a file system of `mountImage`. A process that waits for it cannot be killed, so a child process
+ * thaws it when this one ends, however that happens.
+ * @returns a function that thaws it
+ */
+export function freeze(path: string): () => Promise<void> {
+  // fsfreeze would freeze the file system that contains a plain directory.
+  run('mountpoint', '-q', path)
+  const thawer = spawn('sh', ['-c', 'read line; exec fsfreeze -u "$0"', path], {
+    stdio: ['pipe', 'ignore', 'ignore'],
+    detached: true,
+  })
+  const thawed = once(thawer, 'exit')
+  run('fsfreeze', '-f', path)
+  return async () => {
+    thawer.stdin.end()
+    await thawed
+  }
 }
 
 /** Retries, because a child process of the agent may keep files open a little longer. */

@@ -4,7 +4,7 @@
  * agent/auto-config.
  */
 
-import { readFileSync } from 'node:fs'
+import { promises as fs } from 'node:fs'
 import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import { textOfFile } from '../../base/file-text.ts'
 import { joinHostPort } from '../../base/host-port.ts'
@@ -93,7 +93,7 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
     const { request: CSR, privateKey } = await makeCsr(signer, config, client)
     const { datacenter: Datacenter, nodeName: Node } = config
     const extra = { Segment: '', Partition: '', ConsulToken: '' }
-    const args = async () => ({ Datacenter, Node, ...extra, JWT: introToken(client, log), CSR })
+    const args = async () => ({ Datacenter, Node, ...extra, JWT: await introToken(client, log), CSR })
     const reply = await callWithRetry(search(known, signal), 'AutoConfig.InitialConfiguration', args)
     const { Certificate } = reply
     return { ...reply, Certificate: Certificate && { ...Certificate, PrivateKeyPEM: privateKey } }
@@ -220,11 +220,11 @@ function makeCsr(signer: CertSigner, config: RuntimeConfig, client: AutoConfigCl
   return signer.run('request', { names: [...client.names, id], authority: false, keyType: 'ec', keyBits: 256 })
 }
 
-function introToken(client: AutoConfigClient, log: Log): string {
+async function introToken(client: AutoConfigClient, log: Log): Promise<string> {
   if (client.introToken !== '') return client.introToken
   let text: string
   try {
-    text = textOfFile(readFileSync(client.introTokenFile))
+    text = textOfFile(await fs.readFile(client.introTokenFile))
   } catch (error) {
     throw new Error(`Failed to read intro token from file: ${messageOf(error)}`, { cause: error })
   }

@@ -5,6 +5,7 @@
  */
 import { isBlank } from '../../base/file-text.ts'
 import { messageOf } from '../../base/message-of.ts'
+import { DiskHung } from '../../host/disk/hang-watch.ts'
 import type { Disk } from '../../host/host.ts'
 import type { AutoConfigResponse, AutoConfigSettings } from '../../model/cluster/auto-config.ts'
 import type { CaRoot, IssuedCert } from '../../model/mesh/connect-ca.ts'
@@ -53,7 +54,10 @@ export async function persistAutoConfig(disk: Pick<Disk, 'writeFile'>, response:
     },
     Certificate: Certificate && certificateJson(Certificate),
   }
-  await disk.writeFile(FILE, Buffer.from(JSON.stringify(json, omitEmptyReplacer, 3)))
+  await disk.writeFile(FILE, Buffer.from(JSON.stringify(json, omitEmptyReplacer, 3))).catch((error: unknown) => {
+    // The write stays queued, and the certificate is in use already.
+    if (!(error instanceof DiskHung)) throw error
+  })
 }
 
 /** Omits empty fields, because older versions reject unknown field names whatever their value. */

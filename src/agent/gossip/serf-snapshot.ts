@@ -8,7 +8,9 @@ import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import { type Clocks, type PreviousNode, type SerfMember, SnapshotLog } from '../../core/gossip/serf.ts'
+import { DiskHung } from '../../host/disk/hang-watch.ts'
 import type { Cancel, Disk, Host } from '../../host/host.ts'
+import { settledWithin } from '../../host/sleep.ts'
 import type { MemberEvent, PoolName } from './pool.ts'
 
 const FILES: Record<PoolName, string> = { lan: 'serf/local.snapshot', wan: 'serf/remote.snapshot' }
@@ -16,6 +18,8 @@ const FILES: Record<PoolName, string> = { lan: 'serf/local.snapshot', wan: 'serf
 const FLUSH_MS: Millis = 500
 /** Delay before rewriting the file after a failure. */
 const RECOVER_MS: Millis = 30_000
+/** The cluster should learn of a leave even if the disk hangs. */
+const LEAVE_MS: Millis = 2_000
 
 export interface SerfSnapshot {
   /** The state loaded at startup. */
@@ -24,7 +28,7 @@ export interface SerfSnapshot {
   onMember(event: MemberEvent, member: SerfMember): void
   /** Records the pool's current Lamport clocks. Called frequently. */
   onClocks(now: Clocks): void
-  /** Resolves once the leave is on disk. Nothing is recorded afterwards. */
+  /** Resolves once the leave is on disk, or after `LEAVE_MS`. Nothing is recorded afterwards. */
   leave(): Promise<void>
   stop(): Promise<void>
 }
@@ -82,7 +86,7 @@ export async function openSerfSnapshot(deps: SerfSnapshotDeps): Promise<SerfSnap
         ;(content === undefined ? appended : compacted).add(host.now() - startedAt)
       })
       .catch((error: unknown) => {
-        log.error('serf: Failed to update snapshot', { error: messageOf(error) })
+        if (!(error instanceof DiskHung)) log.error('serf: Failed to update snapshot', { error: messageOf(error) })
         needsRewrite = true
         if (!stopped) timer ??= host.wake(host.now() + RECOVER_MS, retry)
       })
@@ -104,13 +108,13 @@ export async function openSerfSnapshot(deps: SerfSnapshotDeps): Promise<SerfSnap
     onClocks(now) {
       append(state.advanceClocks(now))
     },
-    leave() {
+    async leave() {
       if (state.leave() !== '') {
         // Rewrite the file, which fsyncs unlike an append: a node that left must not rejoin on restart.
         needsRewrite = true
         flush()
       }
-      return writing
+      await settledWithin(host, LEAVE_MS, writing)
     },
     async stop() {
       stopped = true

@@ -55,7 +55,7 @@ export class LocalDriver {
       onDefaults: (id, defaults) => this.#sendAndNotify({ kind: 'central-defaults', id, defaults }),
       onDenied: (id) => this.#sendAndNotify({ kind: 'central-denied', id }),
     })
-    this.files = localFiles(disk, host.log)
+    this.files = localFiles(disk, host, host.log)
     const contain = containment(host, host.log)
     this.#onException = (error) => contain('check', error)
     const guardedLocal = guardedCore<LocalInput, LocalEffect>(core, (error, input) => {

@@ -2,8 +2,10 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { silentLog } from '../../base/log.ts'
+import { SYSTEM_CLOCK } from '../../host/disk/hang-watch.ts'
+import { hangingDisk } from '../../host/disk/hanging.testing.ts'
 import { memoryDisk } from '../../host/disk/memory.ts'
-import { localFiles } from './files.ts'
+import { localFiles, STATE_WAIT_MS } from './files.ts'
 
 test('files with names from older Consul versions are loaded, and stay deleted after deregistration', async () => {
   const disk = memoryDisk()
@@ -16,14 +18,14 @@ test('files with names from older Consul versions are loaded, and stay deleted a
   await write('md5', 'both', 2)
   await write('sha256', 'both', 3)
 
-  const files = localFiles(disk, silentLog)
+  const files = localFiles(disk, SYSTEM_CLOCK, silentLog)
   const { services } = await files.read()
   const ports = (services as { Service: { Port: number } }[]).map(({ Service }) => Service.Port)
   assert.deepEqual(ports.sort(), [1, 3])
   files.forget('services', 'old')
   await files.written()
   assert.deepEqual(
-    await localFiles(disk, silentLog)
+    await localFiles(disk, SYSTEM_CLOCK, silentLog)
       .read()
       .then((found) => found.services),
     [{ Token: '', Service: { ID: 'both', Port: 3 } }],
@@ -34,7 +36,7 @@ test("a failed save fails only its own request, and skips that request's other c
   const disk = memoryDisk()
   const writeFile: typeof disk.writeFile = (name, bytes) =>
     name.startsWith('services/') ? Promise.reject(new Error('no space')) : disk.writeFile(name, bytes)
-  const files = localFiles({ ...disk, writeFile }, silentLog)
+  const files = localFiles({ ...disk, writeFile }, SYSTEM_CLOCK, silentLog)
   files.save('checks', 'old', {}, 1)
   files.save('services', 'web', {}, 2)
   files.forget('checks', 'old', 2)
@@ -45,4 +47,31 @@ test("a failed save fails only its own request, and skips that request's other c
     ['fulfilled', 'rejected', 'fulfilled'],
   )
   assert.equal((await disk.listFiles('checks')).length, 2)
+})
+
+test('heartbeats do not wait for a hung disk, which later gets only the newest state', async () => {
+  const { disk, clock, hang, resume, pass, started } = hangingDisk()
+  const files = localFiles(disk, clock, silentLog)
+  const acknowledged: number[] = []
+  hang()
+  files.save('services', 'web', {}, 0)
+  void files.written(0).then(() => acknowledged.push(0))
+  for (const ticket of [1, 2, 3]) {
+    files.save('checks/state', 'ttl', { ticket }, ticket)
+    void files.written(ticket).then(() => acknowledged.push(ticket))
+  }
+  await pass(STATE_WAIT_MS)
+  assert.deepEqual(acknowledged, [1, 2, 3])
+  await resume()
+  assert.equal(started.length, 2)
+  assert.deepEqual((await files.read()).states, [{ ticket: 3 }])
+})
+
+test('a state that is saved after its removal is kept', async () => {
+  const files = localFiles(memoryDisk(), SYSTEM_CLOCK, silentLog)
+  files.save('checks/state', 'ttl', { n: 1 })
+  files.forget('checks/state', 'ttl')
+  files.save('checks/state', 'ttl', { n: 2 })
+  await files.settled()
+  assert.deepEqual((await files.read()).states, [{ n: 2 }])
 })

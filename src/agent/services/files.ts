@@ -1,13 +1,17 @@
 /**
  * Persists registrations made over HTTP in the data directory, one file each. Writes are serialized, so the last change
- * to a file wins.
+ * to a file wins. The state of a TTL check only spares it a critical status after a restart, so a heartbeat neither
+ * fails with the disk nor waits long for it.
  */
 import { createHash } from 'node:crypto'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
+import type { Millis } from '../../base/units.ts'
 import type { PersistFolder } from '../../core/local/local.ts'
 import { DiskError } from '../../host/disk/error.ts'
+import { type Clock, DiskHung } from '../../host/disk/hang-watch.ts'
 import type { Disk } from '../../host/host.ts'
+import { settledWithin } from '../../host/sleep.ts'
 
 type Stored = Record<string, unknown>
 
@@ -20,6 +24,9 @@ const ID_OF: Record<PersistFolder, (stored: Stored) => unknown> = {
 }
 export const FOLDERS = Object.keys(ID_OF) as PersistFolder[]
 
+/** On a healthy disk, the state of a check is durable when its heartbeat is acknowledged. */
+export const STATE_WAIT_MS: Millis = 100
+
 export interface LocalFiles {
   /** Reads all persisted registrations, skipping unreadable files. */
   read(): Promise<Record<'services' | 'checks' | 'states' | 'configs', unknown[]>>
@@ -27,35 +34,67 @@ export interface LocalFiles {
   save(folder: PersistFolder, id: string, value: unknown, ticket?: number): void
   forget(folder: PersistFolder, id: string, ticket?: number): void
   /**
-   * Resolves when all queued changes have finished, and rejects if one of this request's failed. Call it once per
-   * request.
+   * Resolves when the queued changes of registrations have finished, and rejects if one of this request's failed. Call it
+   * once per request.
    */
   written(ticket?: number): Promise<void>
+  /** Resolves when all queued changes have finished, also those of check states. */
+  settled(): Promise<void>
 }
 
 export function localFiles(
   disk: Pick<Disk, 'listFiles' | 'readFile' | 'writeFile' | 'removeFile'>,
+  clock: Clock,
   log: Log,
 ): LocalFiles {
   let last: Promise<void> = Promise.resolve()
+  let lastRegistration = last
   /** Failures by ticket. */
   const failures = new Map<number, { error: unknown; skipsRest: boolean }>()
+  /** The check states whose write has not started, by file. A heartbeat replaces the value, which bounds the queue. */
+  const states = new Map<string, { value: unknown; saved: Promise<void> }>()
+  /** The write of each heartbeat, by ticket. */
+  const heartbeats = new Map<number, Promise<void>>()
 
-  function enqueue(run: () => Promise<void>, ticket?: number, skipsRest = false): void {
+  function schedule(run: () => Promise<void>, ticket?: number, skipsRest = false): Promise<void> {
     last = last.then(async () => {
       if (ticket !== undefined && failures.get(ticket)?.skipsRest) return
       try {
         await run()
       } catch (error) {
-        log.error('failed to write to the data directory', { error: messageOf(error) })
+        // A hang is logged once, where it is detected.
+        if (!(error instanceof DiskHung))
+          log.error('failed to write to the data directory', { error: messageOf(error) })
         if (ticket !== undefined) failures.set(ticket, { error, skipsRest })
       }
     })
+    return last
+  }
+
+  function enqueue(run: () => Promise<void>, ticket?: number, skipsRest = false): void {
+    lastRegistration = schedule(run, ticket, skipsRest)
+  }
+
+  const write = (name: string, value: unknown) => disk.writeFile(name, Buffer.from(JSON.stringify(value)))
+
+  function saveState(name: string, value: unknown, ticket?: number): void {
+    const state = states.get(name) ?? {
+      value,
+      saved: schedule((): Promise<void> => {
+        if (states.get(name) === state) states.delete(name)
+        return write(name, state.value)
+      }),
+    }
+    state.value = value
+    states.set(name, state)
+    if (ticket !== undefined) heartbeats.set(ticket, state.saved)
   }
 
   async function written(ticket?: number): Promise<void> {
-    await last
-    if (ticket === undefined) return
+    if (ticket === undefined) return lastRegistration
+    const heartbeat = heartbeats.get(ticket)
+    heartbeats.delete(ticket)
+    await (heartbeat === undefined ? lastRegistration : settledWithin(clock, STATE_WAIT_MS, heartbeat))
     const failure = failures.get(ticket)
     failures.delete(ticket)
     if (failure !== undefined) throw failure.error
@@ -97,10 +136,18 @@ export function localFiles(
       const [services, checks, states, configs] = await Promise.all(FOLDERS.map(readAll))
       return { services: services!, checks: checks!, states: states!, configs: configs! }
     },
-    save: (folder, id, value, ticket) =>
-      enqueue(() => disk.writeFile(fileName(folder, id), Buffer.from(JSON.stringify(value))), ticket, true),
-    forget: (folder, id, ticket) => enqueue(() => disk.removeFile(fileName(folder, id)), ticket),
+    save(folder, id, value, ticket) {
+      if (folder === 'checks/state') saveState(fileName(folder, id), value, ticket)
+      else enqueue(() => write(fileName(folder, id), value), ticket, true)
+    },
+    forget(folder, id, ticket) {
+      const name = fileName(folder, id)
+      // A later state must be written after the removal.
+      states.delete(name)
+      enqueue(() => disk.removeFile(name), ticket)
+    },
     written,
+    settled: () => last,
   }
 }
 

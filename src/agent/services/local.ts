@@ -92,6 +92,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   })
   const driver = new LocalDriver(core, deps)
   const { driven, central, files } = driver
+  disposables.defer(files.settled)
   disposables.defer(() => driver.stop())
 
   async function withDefaults(registration: LocalServiceRegistration): Promise<LocalServiceRegistration> {

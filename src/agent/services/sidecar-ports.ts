@@ -32,6 +32,8 @@ export async function openSidecarPorts(disk: Pick<Disk, 'readFile' | 'writeFile'
       await disk.writeFile(FILE, Buffer.from(text))
       recorded = text
     } catch (error) {
+      // A write that has timed out may still take effect.
+      recorded = ''
       log.warn('failed to save the ports of sidecars; they may change at the next start', { error: messageOf(error) })
     }
   }

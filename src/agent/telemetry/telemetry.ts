@@ -15,7 +15,7 @@ import { dogstatsdFormat, sendDatagrams, sendStream, sendToSocket, statsdFormat 
 const LOG_BACKLOG: Limit = {
   name: 'log_backlog',
   message:
-    'dropping log lines on standard output: its reader has stalled; check journald, the log driver or the terminal',
+    'dropping log lines: their reader or disk has stalled; check journald, the log driver, the terminal or the disk',
 }
 
 /** The agent that is measured. */

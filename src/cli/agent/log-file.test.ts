@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
+import { silentLog } from '../../base/log.ts'
 import { type LogFileOptions, openLogFile } from './log-file.ts'
 
 suite('log file', () => {
@@ -13,13 +15,14 @@ suite('log file', () => {
   })
   after(() => rmSync(root, { recursive: true, force: true }))
 
-  function open(name: string, options: Partial<LogFileOptions>, folder = mkdtempSync(join(root, 'x-'))) {
-    const file = openLogFile({
+  async function open(name: string, options: Partial<LogFileOptions>, folder = mkdtempSync(join(root, 'x-'))) {
+    const file = await openLogFile({
       path: `${folder}/${name}`,
       rotateBytes: 0,
       rotateMs: 0,
       maxFiles: 0,
       clock: () => now++,
+      log: silentLog,
       ...options,
     })
     return {
@@ -32,74 +35,98 @@ suite('log file', () => {
     }
   }
 
-  test('uses the configured name and appends after a restart', () => {
+  test('uses the configured name and appends after a restart', async () => {
     for (const [given, shown] of [
       ['a.txt', 'a.txt'],
       ['a', 'a'],
       ['', 'consul.log'],
     ] as const) {
-      const first = open(given, {})
+      const first = await open(given, {})
       first.file.write('one')
-      first.file.close()
-      const { file, texts } = open(given, {}, first.folder)
+      await first.file.close()
+      const { file, texts } = await open(given, {}, first.folder)
       file.write('two')
-      file.close()
+      await file.close()
       assert.deepEqual(texts(), [[shown, 'one\ntwo\n']])
     }
   })
 
-  test('rotates by size, and prunes old files on rotation and at startup', () => {
-    const { file, texts, folder } = open('a.log', { rotateBytes: 8, maxFiles: 2 })
+  test('rotates by size, and prunes old files on rotation and at startup', async () => {
+    const { file, texts, folder } = await open('a.log', { rotateBytes: 8, maxFiles: 2 })
     for (let i = 0; i < 10; i++) file.write(`line ${i}`)
-    file.close()
+    await file.close()
     assert.deepEqual(texts(), [
       ['a-TIME.log', 'line 4\nline 5\n'],
       ['a-TIME.log', 'line 6\nline 7\n'],
       ['a.log', 'line 8\nline 9\n'],
     ])
     writeFileSync(join(folder, 'a-readme.log'), 'of somebody else')
-    open('a.log', { maxFiles: 1 }, folder).file.close()
+    await (await open('a.log', { maxFiles: 1 }, folder)).file.close()
     assert.deepEqual(
       texts().map(([name, text]) => `${name} ${text}`),
       ['a-TIME.log line 6\nline 7\n', 'a-readme.log of somebody else', 'a.log line 8\nline 9\n'],
     )
   })
 
-  test('keeps both files when two rotations have the same timestamp', () => {
-    const { file, texts } = open('a', { rotateBytes: 1, clock: () => 5 })
+  test('keeps both files when two rotations have the same timestamp', async () => {
+    const { file, texts } = await open('a', { rotateBytes: 1, clock: () => 5 })
     for (const text of ['one', 'two', 'three']) file.write(text)
-    file.close()
+    await file.close()
     assert.deepEqual(
       texts().map(([, text]) => text),
       ['three\n', 'one\n', 'two\n'],
     )
   })
 
-  test('rotates by age, and keeps no old files if maxFiles is negative', () => {
-    const { file, texts } = open('a.log', { rotateMs: 60_000, maxFiles: -1 })
+  test('rotates by age, and keeps no old files if maxFiles is negative', async () => {
+    const { file, texts } = await open('a.log', { rotateMs: 60_000, maxFiles: -1 })
     file.write('old')
+    await file.flush()
     now += 60_000
     file.write('new')
-    file.close()
+    await file.close()
     assert.deepEqual(texts(), [['a.log', 'new\n']])
   })
 
-  test('recreates a moved file at the next rotation', () => {
-    const { file, texts, folder } = open('a.log', { rotateMs: 60_000 })
+  test('recreates a moved file at the next rotation', async () => {
+    const { file, texts, folder } = await open('a.log', { rotateMs: 60_000 })
     file.write('old')
+    await file.flush()
     renameSync(join(folder, 'a.log'), join(folder, 'b'))
     now += 60_000
     file.write('new')
-    file.close()
+    await file.close()
     assert.deepEqual(texts(), [
       ['a.log', 'new\n'],
       ['b', 'old\n'],
     ])
   })
 
-  test('reports a missing directory', () => {
-    assert.throws(
-      () => openLogFile({ path: `${root}/none/a.log`, rotateBytes: 0, rotateMs: 0, maxFiles: 0, clock: () => 0 }),
+  test('has the last lines before an uncaught exception', () => {
+    const path = join(root, 'crash.log')
+    const program = `
+      const { openLogFile } = await import(${JSON.stringify(import.meta.resolve('./log-file.ts'))})
+      const file = await openLogFile({ path: process.argv[1], rotateBytes: 0, rotateMs: 0, maxFiles: 0, clock: Date.now })
+      setImmediate(() => {
+        for (const line of ['one', 'two', 'three']) file.write(line)
+        throw new Error('crash')
+      })`
+    const { stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', program, path], { encoding: 'utf8' })
+    assert.match(stderr, /Error: crash/)
+    assert.equal(readFileSync(path, 'utf8'), 'one\ntwo\nthree\n')
+  })
+
+  test('reports a missing directory', async () => {
+    await assert.rejects(
+      () =>
+        openLogFile({
+          path: `${root}/none/a.log`,
+          rotateBytes: 0,
+          rotateMs: 0,
+          maxFiles: 0,
+          clock: () => 0,
+          log: silentLog,
+        }),
       /^Error: Failed to setup logging: open .*: no such file or directory$/,
     )
   })

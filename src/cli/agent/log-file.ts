@@ -1,13 +1,15 @@
 /**
  * The agent's log file, with rotation. The active file always has the configured name and is appended to across
  * restarts. When it reaches its size or age limit it is renamed with a timestamp, and the oldest rotated files are
- * deleted. Write errors never stop the agent. Source: Consul's logging/logfile.go.
+ * deleted. Neither a write error nor a hung disk stops the agent. Source: Consul's logging/logfile.go.
  */
 
-import { closeSync, existsSync, fstatSync, openSync, readdirSync, renameSync, rmSync, writeSync } from 'node:fs'
+import { type FileHandle, open, readdir } from 'node:fs/promises'
 import { basename, dirname, extname, join } from 'node:path'
-import { openError } from '../../base/errno.ts'
-import { endsWithSeparator } from '../../host/process/platform/files.ts'
+import { codeOf, openError } from '../../base/errno.ts'
+import type { Log } from '../../base/log.ts'
+import { FLUSH_MS, LineQueue, writeLines } from '../../host/disk/line-queue.ts'
+import { endsWithSeparator, rename, rm } from '../../host/process/platform/files.ts'
 
 export interface LogFileOptions {
   /** File path, or a directory if it ends with a separator. */
@@ -20,13 +22,25 @@ export interface LogFileOptions {
   maxFiles: number
   /** Wall-clock time in fractional milliseconds. */
   clock(): number
+  /** Is told when the disk hangs, and how many lines were dropped. */
+  log: Log
+  /** Called for each line that is dropped. */
+  dropped?(): void
 }
 
 export interface LogFile {
   write(line: string): void
   /** Opens the path again, after another program has rotated the file. Keeps the open file if that fails. */
   reopen(): void
-  close(): void
+  /** Waits for the queued lines, but not for a hung disk. @returns whether they are written */
+  flush(): Promise<boolean>
+  close(): Promise<void>
+}
+
+interface ActiveFile {
+  handle: FileHandle
+  since: number
+  bytes: number
 }
 
 const DAY_MS = 86_400_000
@@ -34,8 +48,8 @@ const DEFAULT_NAME = 'consul.log'
 const MODE = 0o640
 
 /** @throws Error when the file cannot be opened */
-export function openLogFile(options: LogFileOptions): LogFile {
-  const { path, rotateBytes, maxFiles, clock } = options
+export async function openLogFile(options: LogFileOptions): Promise<LogFile> {
+  const { path, rotateBytes, maxFiles, clock, log, dropped } = options
   const folder = endsWithSeparator(path) ? path : dirname(path)
   const name = endsWithSeparator(path) ? DEFAULT_NAME : basename(path)
   const active = join(folder, name)
@@ -43,41 +57,34 @@ export function openLogFile(options: LogFileOptions): LogFile {
   const stem = name.endsWith(extension) ? name.slice(0, -extension.length) : name
   const rotateMs = options.rotateMs || DAY_MS
   let lastNanos = 0n
-  let file = open()
-  prune()
+  let mustReopen = false
+  let file = await openActive(active, clock)
+  await prune()
 
-  function open(): { fd: number; since: number; bytes: number } {
-    try {
-      const fd = openSync(active, 'a', MODE)
-      const { size, birthtimeMs } = fstatSync(fd)
-      // An existing file keeps its age, so that agents that restart daily still rotate.
-      return { fd, since: size === 0 ? clock() : birthtimeMs || clock(), bytes: size }
-    } catch (error) {
-      throw new Error(`Failed to setup logging: ${openError(error, active)}`, { cause: error })
-    }
-  }
-
-  function rotate(): void {
+  async function rotate(): Promise<void> {
     const nanos = BigInt(Math.round(clock() * 1000)) * 1000n
     lastNanos = nanos > lastNanos ? nanos : lastNanos + 1000n
-    // The file may have been moved or deleted.
-    if (existsSync(active)) renameSync(active, join(folder, `${stem}-${lastNanos}${extension}`))
-    prune()
-    reopen()
+    await rename(active, join(folder, `${stem}-${lastNanos}${extension}`)).catch((error: unknown) => {
+      // The file may have been moved or deleted.
+      if (codeOf(error) !== 'ENOENT') throw error
+    })
+    await prune()
+    await reopen()
   }
 
-  function reopen(): void {
-    const { fd } = file
-    file = open()
-    closeSync(fd)
+  async function reopen(): Promise<void> {
+    const { handle } = file
+    mustReopen = false
+    file = await openActive(active, clock)
+    await handle.close()
   }
 
   /** Deletes the oldest rotated files. Their names have equal length, so they sort by time. */
-  function prune(): void {
+  async function prune(): Promise<void> {
     if (maxFiles === 0) return
-    const old = readdirSync(folder).filter(isRotated).sort()
+    const old = (await readdir(folder)).filter(isRotated).sort()
     const stale = maxFiles < 0 ? old.length : old.length - maxFiles
-    for (const one of old.slice(0, Math.max(0, stale))) rmSync(join(folder, one), { force: true })
+    for (const one of old.slice(0, Math.max(0, stale))) await rm(join(folder, one), { force: true })
   }
 
   function isRotated(one: string): boolean {
@@ -88,35 +95,44 @@ export function openLogFile(options: LogFileOptions): LogFile {
     )
   }
 
+  /** If the directory is missing or not writable, the open file stays in use. */
+  async function write(lines: Uint8Array[]): Promise<void> {
+    if (mustReopen) await reopen().catch(() => {})
+    for (let from = 0; from < lines.length; ) {
+      const isFull = rotateBytes > 0 && file.bytes >= rotateBytes
+      if (isFull || clock() - file.since >= rotateMs) await rotate().catch(() => {})
+      let room = rotateBytes > file.bytes ? rotateBytes - file.bytes : Number.POSITIVE_INFINITY
+      const start = from
+      while (from < lines.length && room > 0) room -= lines[from++]!.length
+      file.bytes += await writeLines(file.handle.fd, lines.slice(start, from))
+    }
+  }
+
+  const resumed = (lines: number) => log.warn('dropped log lines while the disk was too slow', { path: active, lines })
+  const queue = new LineQueue<Uint8Array>({ path: folder, log, write, dropped, resumed })
+  const cancelAtExit = queue.writeAtExit(() => file.handle.fd)
   return {
-    write(line) {
-      const bytes = Buffer.from(`${line}\n`)
-      const full = rotateBytes > 0 && file.bytes >= rotateBytes
-      try {
-        if (full || clock() - file.since >= rotateMs) rotate()
-      } catch {
-        // The directory may be missing or not writable: keep using the open file.
-      }
-      try {
-        // A write may be partial, for example when the disk fills up.
-        for (let at = 0; at < bytes.length; ) {
-          const written = writeSync(file.fd, bytes, at)
-          at += written
-          file.bytes += written
-        }
-      } catch {
-        // The disk may be full. Logging to stdout continues.
-      }
-    },
+    write: (line) => queue.write(Buffer.from(`${line}\n`)),
     reopen() {
-      try {
-        reopen()
-      } catch {
-        // As for a rotation.
-      }
+      mustReopen = true
+      queue.wake()
     },
-    close() {
-      closeSync(file.fd)
+    flush: () => queue.flush(FLUSH_MS),
+    async close() {
+      if (!(await queue.flush(FLUSH_MS))) return
+      cancelAtExit()
+      await file.handle.close()
     },
+  }
+}
+
+async function openActive(path: string, clock: () => number): Promise<ActiveFile> {
+  try {
+    const handle = await open(path, 'a', MODE)
+    const { size, birthtimeMs } = await handle.stat()
+    // An existing file keeps its age, so that agents that restart daily still rotate.
+    return { handle, since: size === 0 ? clock() : birthtimeMs || clock(), bytes: size }
+  } catch (error) {
+    throw new Error(`Failed to setup logging: ${openError(error, path)}`, { cause: error })
   }
 }

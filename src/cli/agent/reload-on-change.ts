@@ -42,16 +42,18 @@ export function reloadOnChange({ paths, changed, after }: ReloadOnChangeOptions)
   }
 }
 
-/** Returns a string that changes when any file changes, appears or disappears. */
+/**
+ * Returns a string that changes when any file changes, appears or disappears. It makes one call at a time, since each
+ * holds a thread of the pool if the disk hangs.
+ */
 async function fingerprint(paths: readonly string[]): Promise<string> {
-  const fingerprints = await Promise.all(
-    paths.map(async (path) => {
-      const names = await readdir(path).catch(() => undefined)
-      const files = names === undefined ? [path] : names.sort().map((name) => join(path, name))
-      return Promise.all(files.map(fileFingerprint))
-    }),
-  )
-  return fingerprints.flat().join('\n')
+  const fingerprints: string[] = []
+  for (const path of paths) {
+    const names = await readdir(path).catch(() => undefined)
+    const files = names === undefined ? [path] : names.sort().map((name) => join(path, name))
+    for (const file of files) fingerprints.push(await fileFingerprint(file))
+  }
+  return fingerprints.join('\n')
 }
 
 async function fileFingerprint(path: string): Promise<string> {

@@ -43,8 +43,10 @@ export function makeWatchManager(
         import('./own-api.ts'),
         import('../../client/credentials.ts'),
       ])
-      const token = readToken({}, env)
       compiled = compileWatches(watches, log, ports.http >= 0 || ports.https >= 0)
+      // The client is created once, so a reload need not block on the token file.
+      if (running !== undefined) return
+      const token = readToken({}, env)
       open = (at) => {
         const api = ownApi(at, { ports, tls }, token)
         return { api, watches: runWatches(api.consul, log.named('watch')) }

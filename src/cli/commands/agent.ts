@@ -3,9 +3,11 @@
  * on signals. The agent itself is in src/agent; the process lifecycle is in cli/agent/lifecycle.ts.
  */
 
-import { rmSync, writeFileSync } from 'node:fs'
+import { rm, writeFile } from 'node:fs/promises'
+import { asyncLoader } from '../../agent/config/async-disk.ts'
 import { loadConfig } from '../../agent/config/build.ts'
 import { ConfigError } from '../../agent/config/error.ts'
+import type { ConfigDisk } from '../../agent/config/files.ts'
 import { AGENT_FLAGS } from '../../agent/config/flags.ts'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { CONSUL_API_VERSION } from '../../agent/version.ts'
@@ -14,11 +16,13 @@ import { type Level, type Log, makeLog } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Interval } from '../../base/metrics.ts'
 import { makeWallClock } from '../../base/wall-clock.ts'
+import { FLUSH_MS } from '../../host/disk/line-queue.ts'
 import type { Host } from '../../host/host.ts'
 import { nodeHost } from '../../host/node.ts'
-import { skipLookupsAtExit } from '../../host/process/exit.ts'
+import { skipThreadPoolAtExit } from '../../host/process/exit.ts'
 import { isWindows } from '../../host/process/platform/os.ts'
 import { onSignals } from '../../host/process/platform/signals.ts'
+import { settledWithin } from '../../host/sleep.ts'
 import { type RunningAgent, runLifecycle } from '../agent/lifecycle.ts'
 import { type LogFile, openLogFile } from '../agent/log-file.ts'
 import { type AgentOutput, type BannerInfo, makeAgentOutput, uiUrlOf } from '../agent/output.ts'
@@ -26,7 +30,6 @@ import { KEY_REMEDIES, startRemedy } from '../agent/start-remedies.ts'
 import { openSyslog } from '../agent/syslog.ts'
 import { makeWatchManager } from '../agent/watch-manager.ts'
 import { type Command, type Io, suggestFlag } from '../command.ts'
-import { logLosses } from '../output-queue.ts'
 
 const agent: Command = {
   usage: 'consul agent [options]',
@@ -65,13 +68,14 @@ async function run(io: Io, argv: string[]): Promise<number> {
   }
   let loaded: ReturnType<typeof loadConfig>
   const introToken = io.env.CONSUL_INTRO_TOKEN
-  const load = (given?: Record<string, unknown>) =>
+  const load = (given?: Record<string, unknown>, disk?: ConfigDisk) =>
     loadConfig({
       args: argv,
       hostname: host.hostname(),
       interfaces: host.interfaces(),
       ...(introToken !== undefined && { introToken }),
       ...(given && { given }),
+      ...(disk && { disk }),
     })
   const starting = new AbortController()
   try {
@@ -82,7 +86,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
   const { config, warnings } = loaded
   let { paths } = loaded
   let level = config.logLevel
-  const logWriters = openLogWriters(config, io)
+  const logWriters = await openLogWriters(config, io, host.log, () => countDrop())
   if (logWriters === undefined) return 1
   const output = makeAgentOutput({
     tee: logWriters.write,
@@ -96,7 +100,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
       }
     },
   })
-  io.stopBlocking?.({ ...logLosses(host.log), dropped: () => countDrop() })
+  io.stopBlocking?.(host.log, () => countDrop())
   for (const warning of warnings) host.log.warn(warning)
   onSignals(['SIGUSR1'], () => void showMetrics(io, latestMetrics))
   onSignals(['SIGHUP'], logWriters.reopen)
@@ -113,9 +117,10 @@ async function run(io: Io, argv: string[]): Promise<number> {
         bannerShown = true
       }
       const watches = makeWatchManager(config, io.env, host.log)
+      const loadAsync = asyncLoader(host, config.dataDir)
       const reread = async (given?: Record<string, unknown>) => {
         logWriters.reopen()
-        const fresh = load(given)
+        const fresh = await loadAsync((disk) => load(given, disk))
         paths = fresh.paths
         await watches.compile(fresh.config).catch((error: unknown) => {
           throw new Error(`Failed reloading watches: ${messageOf(error)}`)
@@ -130,7 +135,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
       try {
         const { startAgentOn } = await import('../../agent/agent.ts')
         await watches.compile(config)
-        return await withPidFile(config.pidFile, async () => {
+        return await withPidFile(config.pidFile, host, async () => {
           const measuring = (read: () => Interval) => {
             latestMetrics = read
           }
@@ -168,10 +173,13 @@ async function run(io: Io, argv: string[]): Promise<number> {
     },
     onSignal: (handler) => void onSignals(['SIGINT', 'SIGTERM', 'SIGHUP'], handler),
     after: (ms, callback) => host.wake(host.now() + ms, callback),
-  }).finally(() => {
+  }).finally(async () => {
     // Last, where the log does not hide it.
     printHint(io, remedy)
-    skipLookupsAtExit()
+    await Promise.all([logWriters.flush(), io.flush?.()])
+    // A write counts as pending until its callback has returned.
+    await new Promise((resolve) => setImmediate(resolve))
+    skipThreadPoolAtExit()
   })
 }
 
@@ -223,13 +231,24 @@ const wallClock = makeWallClock()
 
 type WriteLine = (line: string, level: Level) => void
 
+interface LogWriters {
+  write: WriteLine
+  reopen(): void
+  flush(): Promise<unknown>
+}
+
 /** Opens the additional log destinations: the log file and syslog. */
-function openLogWriters(config: RuntimeConfig, io: Io): { write: WriteLine; reopen(): void } | undefined {
+async function openLogWriters(
+  config: RuntimeConfig,
+  io: Io,
+  log: Log,
+  dropped: () => void,
+): Promise<LogWriters | undefined> {
   const writers: WriteLine[] = []
   let file: LogFile | undefined
   try {
     if (config.logFile.path !== '') {
-      file = openLogFile({ ...config.logFile, clock: wallClock })
+      file = await openLogFile({ ...config.logFile, clock: wallClock, log, dropped })
       writers.push(file.write)
     }
     if (config.syslogFacility !== undefined) {
@@ -250,6 +269,7 @@ function openLogWriters(config: RuntimeConfig, io: Io): { write: WriteLine; reop
   }
   return {
     reopen: () => file?.reopen(),
+    flush: async () => file?.flush(),
     write(line, level) {
       for (const write of writers) write(line, level)
     },
@@ -287,14 +307,18 @@ function showBanner(
 }
 
 /** Keeps the PID file in place while the agent runs. */
-async function withPidFile(path: string, start: () => Promise<RunningAgent>): Promise<RunningAgent> {
+async function withPidFile(
+  path: string,
+  host: Pick<Host, 'now' | 'wake'>,
+  start: () => Promise<RunningAgent>,
+): Promise<RunningAgent> {
   if (path === '') return start()
   try {
-    writeFileSync(path, String(process.pid))
+    await writeFile(path, String(process.pid))
   } catch (error) {
     throw new Error(`Could not open pid file: ${openError(error, path)}`, { cause: error })
   }
-  const remove = () => rmSync(path, { force: true })
+  const remove = () => settledWithin(host, FLUSH_MS, rm(path, { force: true }))
   try {
     const agent = await start()
     return {
@@ -304,7 +328,7 @@ async function withPidFile(path: string, start: () => Promise<RunningAgent>): Pr
       stop: () => agent.stop().finally(remove),
     }
   } catch (error) {
-    remove()
+    await remove()
     throw error
   }
 }

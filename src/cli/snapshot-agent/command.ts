@@ -9,7 +9,6 @@ import { onSignals } from '../../host/process/platform/signals.ts'
 import { openSyslog } from '../agent/syslog.ts'
 import { command, fail, type Io } from '../command.ts'
 import { interruptible } from '../interrupt.ts'
-import { logLosses } from '../output-queue.ts'
 import { loadSnapshotAgentConfig, type SnapshotAgentConfig } from './config.ts'
 import { backupsOf, openConnection, type SnapshotAgentDeps } from './connection.ts'
 import { runDaemon } from './daemon.ts'
@@ -77,7 +76,7 @@ function openLog(io: Io, { logLevel, syslogFacility: facility, secrets }: Snapsh
     () => logLevel,
   )
   for (const secret of secrets) log.secrets.hide(secret)
-  io.stopBlocking?.(logLosses(log))
+  io.stopBlocking?.(log)
   return log
 }
 

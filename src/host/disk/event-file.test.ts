@@ -3,6 +3,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync,
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
+import { silentLog } from '../../base/log.ts'
 import type { EventFile, EventFileOptions } from '../host.ts'
 import { openEventFile } from './event-file.ts'
 
@@ -17,17 +18,20 @@ suite('an event file', () => {
 
   function open(path: string, options: Partial<EventFileOptions> = {}): Promise<EventFile> {
     reports.length = 0
-    return openEventFile({
-      path,
-      mode: 0o600,
-      rotateBytes: 0,
-      rotateMs: 0,
-      maxFiles: 0,
-      clock: () => now,
-      failed: (error) => reports.push(error),
-      recovered: (lost) => reports.push(`${lost} lost`),
-      ...options,
-    })
+    return openEventFile(
+      {
+        path,
+        mode: 0o600,
+        rotateBytes: 0,
+        rotateMs: 0,
+        maxFiles: 0,
+        clock: () => now,
+        failed: (error) => reports.push(error),
+        recovered: (lost) => reports.push(`${lost} lost`),
+        ...options,
+      },
+      silentLog,
+    )
   }
 
   /** Writes the lines and flushes them. */

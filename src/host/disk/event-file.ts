@@ -5,13 +5,15 @@
 import { constants } from 'node:fs'
 import { type FileHandle, open, readdir, rm, stat } from 'node:fs/promises'
 import { basename, dirname, extname, join } from 'node:path'
+import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import type { WallMs } from '../../base/units.ts'
+import type { Millis, WallMs } from '../../base/units.ts'
 import type { EventFile, EventFileOptions } from '../host.ts'
 import { makeFolders } from './folders.ts'
+import { FLUSH_MS, LineQueue } from './line-queue.ts'
 
-/** Maximum bytes buffered for a slow disk. Further lines are dropped. */
-const BUFFERED_BYTES_MAX = 16 << 20
+/** How long closing waits for the disk. */
+const CLOSE_MS: Millis = 5_000
 /** Interval between checks of whether the file has been moved or deleted. */
 const MOVE_CHECK_MS = 1000
 const FOLDER_MODE = 0o700
@@ -25,9 +27,12 @@ interface OpenFile {
   isRegular: boolean
 }
 
-/** @throws Error when the file cannot be opened */
-export function openEventFile(options: EventFileOptions): Promise<EventFile> {
-  return new RotatingFile(options).open()
+/**
+ * @param log is told when the disk hangs
+ * @throws Error when the file cannot be opened
+ */
+export function openEventFile(options: EventFileOptions, log: Log): Promise<EventFile> {
+  return new RotatingFile(options, log).open()
 }
 
 class RotatingFile implements EventFile {
@@ -36,9 +41,11 @@ class RotatingFile implements EventFile {
   readonly #stem: string
   readonly #folder: string
   readonly #rotates: boolean
-  #waiting: string[] = []
-  #waitingBytes = 0
-  #writing: Promise<void> | undefined
+  readonly #queue: LineQueue<string>
+  /** The file is closed after the next batch, and opened again by a later line. */
+  #mustClose = false
+  #isDropping = false
+  #isFailing = false
   #lost = 0
   /** The file ends with a partial line. */
   #torn = false
@@ -46,7 +53,7 @@ class RotatingFile implements EventFile {
   #lastName = 0n
   #current: OpenFile | undefined
 
-  constructor(options: EventFileOptions) {
+  constructor(options: EventFileOptions, log: Log) {
     const { path, rotateMs, rotateBytes, clock } = options
     this.#options = options
     this.#extension = extname(path)
@@ -54,6 +61,19 @@ class RotatingFile implements EventFile {
     this.#folder = dirname(path)
     this.#rotates = rotateBytes > 0 || rotateMs > 0
     this.#checkedAt = clock()
+    this.#queue = new LineQueue({
+      path: this.#folder,
+      log,
+      write: (lines) => this.#writeBatch(lines),
+      dropped: () => {
+        this.#isDropping = true
+        this.#lose(1, 'the write buffer is full because the disk is too slow')
+      },
+      resumed: () => {
+        this.#isDropping = false
+        if (!this.#isFailing) this.#recover()
+      },
+    })
   }
 
   async open(): Promise<this> {
@@ -62,34 +82,23 @@ class RotatingFile implements EventFile {
   }
 
   async flush(): Promise<void> {
-    await this.#writing
-    this.#start()
-    await this.#writing
+    await this.#queue.flush(CLOSE_MS)
   }
 
   write(line: string): void {
-    if (this.#waitingBytes > BUFFERED_BYTES_MAX) {
-      if (this.#lost === 0) this.#options.failed('the write buffer is full because the disk is too slow')
-      this.#lost += 1
-      return
-    }
-    this.#waiting.push(line)
-    this.#waitingBytes += line.length
-    // Batch the lines written during this tick.
-    if (this.#waiting.length === 1 && this.#writing === undefined) setImmediate(() => this.#start())
+    this.#queue.write(line)
   }
 
   async reopen(): Promise<void> {
-    await this.flush()
-    const last = this.#current
-    this.#current = undefined
-    await last?.file.close()
+    this.#mustClose = true
+    this.#queue.wake()
+    await this.#queue.flush(FLUSH_MS)
   }
 
   async close(): Promise<void> {
-    await this.flush()
-    await this.#current?.file.close()
-    this.#current = undefined
+    this.#mustClose = true
+    this.#queue.wake()
+    if (!(await this.#queue.flush(CLOSE_MS))) this.#options.failed('the disk did not respond before the shutdown')
   }
 
   async #openNext(): Promise<OpenFile> {
@@ -154,32 +163,41 @@ class RotatingFile implements EventFile {
     return here === undefined || here.ino !== ours.ino || here.dev !== ours.dev
   }
 
-  async #writeAll(): Promise<void> {
-    while (this.#waiting.length > 0) {
-      const lines = this.#waiting
-      this.#waiting = []
-      this.#waitingBytes = 0
-      try {
-        const at = await this.#currentFile()
-        const bytes = Buffer.from(`${this.#torn ? '\n' : ''}${lines.join('\n')}\n`)
-        for (let done = 0; done < bytes.length; ) {
-          const { bytesWritten } = await at.file.write(bytes, done)
-          done += bytesWritten
-          at.bytes += bytesWritten
-          this.#torn = done < bytes.length
-        }
-        if (this.#lost > 0) this.#options.recovered(this.#lost)
-        this.#lost = 0
-      } catch (error) {
-        if (this.#lost === 0) this.#options.failed(messageOf(error))
-        this.#lost += lines.length
-      }
+  async #writeBatch(lines: string[]): Promise<void> {
+    const closes = this.#mustClose
+    this.#mustClose = false
+    try {
+      if (lines.length > 0) await this.#append(lines)
+    } catch (error) {
+      this.#isFailing = true
+      this.#lose(lines.length, messageOf(error))
     }
+    if (!closes) return
+    const last = this.#current
+    this.#current = undefined
+    await last?.file.close().catch(() => {})
   }
 
-  #start(): void {
-    this.#writing ??= this.#writeAll().finally(() => {
-      this.#writing = undefined
-    })
+  async #append(lines: string[]): Promise<void> {
+    const at = await this.#currentFile()
+    const bytes = Buffer.from(`${this.#torn ? '\n' : ''}${lines.join('\n')}\n`)
+    for (let done = 0; done < bytes.length; ) {
+      const { bytesWritten } = await at.file.write(bytes, done)
+      done += bytesWritten
+      at.bytes += bytesWritten
+      this.#torn = done < bytes.length
+    }
+    this.#isFailing = false
+    if (!this.#isDropping) this.#recover()
+  }
+
+  #lose(lines: number, reason: string): void {
+    if (this.#lost === 0) this.#options.failed(reason)
+    this.#lost += lines
+  }
+
+  #recover(): void {
+    if (this.#lost > 0) this.#options.recovered(this.#lost)
+    this.#lost = 0
   }
 }

@@ -1,0 +1,24 @@
+/** The queue in front of a log whose disk hangs. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { hangingDisk } from './hanging.testing.ts'
+import { LINE_QUEUE_BYTES_MAX, LineQueue } from './line-queue.ts'
+
+test('lines are queued up to the bound, then dropped and counted, with one write at a time', async () => {
+  const { disk, log, hang, resume, started } = hangingDisk()
+  let dropped = 0
+  const queue: LineQueue<string> = new LineQueue({
+    path: '/logs',
+    log,
+    write: (lines) => disk.appendFile('log', Buffer.from(lines.join(''))),
+    dropped: () => void dropped++,
+    resumed: (lines) => queue.write(`lost ${lines}`),
+  })
+  const lines = Array.from({ length: 20 }, (_, n) => String(n).padEnd(LINE_QUEUE_BYTES_MAX / 16))
+  hang()
+  for (const line of lines) queue.write(line)
+  assert.deepEqual([started.length, dropped], [1, 4])
+  await resume()
+  assert.equal(await queue.flush(1_000), true)
+  assert.ok(Buffer.from((await disk.readFile('log'))!).toString() === `${lines.slice(0, 16).join('')}lost 4`)
+})

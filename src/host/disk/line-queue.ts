@@ -1,0 +1,119 @@
+/**
+ * The queue in front of every log on a disk: the log file, the audit log, and standard output that is redirected to a
+ * file. No caller waits for the disk. One batch is written at a time, so a hung disk holds one thread of the pool per
+ * file. Lines beyond a bound are dropped and counted.
+ */
+import type { Log } from '../../base/log.ts'
+import type { Millis } from '../../base/units.ts'
+import { settledWithin } from '../sleep.ts'
+import { HangWatch, SYSTEM_CLOCK } from './hang-watch.ts'
+
+// Not an `import`: every command loads this module (see cli/main.ts).
+const { write } = process.getBuiltinModule('node:fs')
+
+/** Includes the batch that is being written. */
+export const LINE_QUEUE_BYTES_MAX = 16 << 20
+/** How long an exit or a reload waits for a log. */
+export const FLUSH_MS: Millis = 1_000
+/** Enough for a thread of the pool to write a batch to the page cache. */
+const BATCH_MS: Millis = 50
+
+export interface LineQueueOptions<Line> {
+  /** Named in `log` when the disk hangs. */
+  path: string
+  log: Log
+  /** Must not reject. The batch is empty after `wake`. */
+  write(batch: Line[]): Promise<void>
+  /** Called for each line that is dropped. */
+  dropped?: (() => void) | undefined
+  /** Called when lines are accepted again, with the number that were dropped. */
+  resumed(lines: number): void
+}
+
+export class LineQueue<Line extends string | Uint8Array> {
+  readonly #options: LineQueueOptions<Line>
+  readonly #watch: HangWatch
+  #waiting: Line[] = []
+  #bytes = 0
+  #dropped = 0
+  #isDue = false
+  #isWriting = false
+  #written: Promise<void> = Promise.resolve()
+
+  constructor(options: LineQueueOptions<Line>) {
+    this.#options = options
+    this.#watch = new HangWatch(SYSTEM_CLOCK, options.log, options.path)
+  }
+
+  write(line: Line): void {
+    // Dropping continues until the queue is empty, so that the log has one gap and not many.
+    if (this.#dropped > 0 || this.#bytes >= LINE_QUEUE_BYTES_MAX) {
+      this.#dropped += 1
+      this.#options.dropped?.()
+      return
+    }
+    this.#waiting.push(line)
+    this.#bytes += line.length
+    this.wake()
+  }
+
+  /** Causes another batch, even if no line is waiting. */
+  wake(): void {
+    this.#isDue = true
+    if (this.#isWriting) return
+    this.#isWriting = true
+    this.#written = this.#writeAll()
+  }
+
+  /** @returns whether the lines have reached the kernel in that time */
+  flush(waitMs: Millis): Promise<boolean> {
+    return settledWithin(SYSTEM_CLOCK, waitMs, this.#written)
+  }
+
+  /**
+   * Hands the waiting lines to the thread pool if the process exits without a flush, as after an uncaught exception. The
+   * exit waits for the pool.
+   * @returns a function that cancels this
+   */
+  writeAtExit(this: LineQueue<Uint8Array>, fd: () => number): () => void {
+    const onExit = () => {
+      if (this.#waiting.length === 0) return
+      // The event loop has ended, so the completion of the previous batch cannot be awaited.
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, BATCH_MS)
+      void writeLines(fd(), this.#waiting.splice(0))
+    }
+    process.on('exit', onExit)
+    return () => void process.off('exit', onExit)
+  }
+
+  async #writeAll(): Promise<void> {
+    while (this.#isDue) {
+      const batch = this.#waiting
+      const bytes = this.#bytes
+      this.#waiting = []
+      this.#isDue = false
+      await this.#watch.track(this.#options.write(batch))
+      this.#bytes -= bytes
+      if (this.#bytes > 0 || this.#dropped === 0) continue
+      const lost = this.#dropped
+      this.#dropped = 0
+      this.#options.resumed(lost)
+    }
+    this.#isWriting = false
+  }
+}
+
+/**
+ * Writes at the descriptor's position. An error, such as a full disk, discards the rest.
+ * @returns the number of bytes written
+ */
+export function writeLines(fd: number, lines: readonly Uint8Array[]): Promise<number> {
+  const bytes = Buffer.concat(lines)
+  return new Promise((resolve) => {
+    const next = (from: number): void => {
+      if (from === bytes.length) resolve(from)
+      else write(fd, bytes, from, (error, written) => (error === null ? next(from + written) : resolve(from)))
+    }
+    next(0)
+  })
+}
