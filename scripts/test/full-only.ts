@@ -91,6 +91,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/e2e/http/large-responses.test.ts',
   'test/system/authorization/properties.test.ts',
   'test/system/chaos/client-partition.test.ts',
+  'test/system/chaos/failover-benchmark.test.ts',
   'test/system/chaos/fresh-reads.test.ts',
   'test/system/chaos/partitions.test.ts',
   'test/system/chaos/processes.test.ts',

@@ -14,6 +14,8 @@ export interface Namespaces {
   add(): string
   /** The name of an address's namespace, in /run/netns. */
   nameOf(host: string): string
+  /** The name of an address's port on the bridge. */
+  vethOf(host: string): string
   /** Wraps a command to run in the namespace of that address. */
   within(host: string, command: string, args: string[]): { command: string; args: string[] }
   /** Disconnects a server from all others. */
@@ -96,6 +98,7 @@ export function makeNamespaces(count: number): Namespaces {
     bridge,
     add,
     nameOf: namespaceOf,
+    vethOf,
     within: (host, command, args) => ({ command: 'ip', args: ['netns', 'exec', namespaceOf(host), command, ...args] }),
     unplug: (host) => ip('link', 'set', vethOf(host), 'down'),
     plug: (host) => ip('link', 'set', vethOf(host), 'up'),

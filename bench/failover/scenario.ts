@@ -1,0 +1,93 @@
+/**
+ * The process that measures one fault on one cluster. measure.ts starts it in new network and mount namespaces, with a
+ * `Job` as its argument. It prints a `Result`.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Disposables } from '../../src/base/disposables.ts'
+import { scoped } from '../table/scoped.ts'
+import { type Agent, type Cluster, raftStats, startCluster } from './cluster.ts'
+import { FAULTS, type Fault } from './faults.ts'
+import { Lock } from './lock.ts'
+import type { Job, Result } from './measure.ts'
+import { figureOf, recoveredAt } from './outages.ts'
+import { type Probe, type Probes, startProbes } from './probes.ts'
+
+const SETTLE_MS = 3000
+/** Long enough for an election, and for gossip to declare a host failed. */
+const HOLD_MS_MIN = 15_000
+const HOLD_MS_MAX = 40_000
+const HARMLESS_HOLD_MS = 30_000
+/** A second holder needs an election, the end of the first one's session, and the lock delay of 15 s. */
+const LOCK_HOLD_MS_MAX = 70_000
+/** How long all probes must be well for a scenario to end early. */
+const QUIET_MS = 5000
+
+async function measure(disposables: Disposables, job: Job & { folder: string }): Promise<Result> {
+  const fault = FAULTS[job.fault]!
+  const [cluster, release] = await startCluster({ ...job, disposables, layout: fault })
+  const { probes: common, lock } = await startProbes(cluster)
+  const contender = fault.extra === 'client' ? new Lock(cluster.extra!) : undefined
+  void contender?.run()
+  const probes: Probes = contender
+    ? { twoHolders: overlap(lock, contender) }
+    : { ...common, ...(await fault.probe?.(cluster)) }
+  release()
+  await checkRoles(cluster, fault)
+  if (lock.lostAt !== undefined) throw new Error('the lock was lost before the fault')
+
+  const [termBefore, dialsBefore] = [await termOf(cluster), cluster.network.dials()]
+  await fault.inject(cluster, disposables)
+  const start = performance.now()
+  const isOver = (now: number) => {
+    if (fault.harmless) return now - start > HARMLESS_HOLD_MS
+    if (now - start > (contender ? LOCK_HOLD_MS_MAX : HOLD_MS_MAX)) return true
+    if (now - start < HOLD_MS_MIN || (contender && now - (contender.acquiredAt ?? now) < QUIET_MS)) return false
+    return Object.values(probes).every((probe) => recoveredAt(probe(start, now)) < now - QUIET_MS)
+  }
+  while (!isOver(performance.now())) await sleep(250)
+
+  const end = performance.now()
+  const secondsTo = (at: number | undefined) => (at === undefined ? undefined : (at - start) / 1000)
+  return {
+    startedAt: new Date(performance.timeOrigin + start).toISOString(),
+    leader: cluster.leader.name,
+    clientServer: cluster[fault.via].name,
+    heldSeconds: (end - start) / 1000,
+    figures: Object.fromEntries(
+      Object.entries(probes).map(([name, probe]) => [name, figureOf(probe(start, end), end)]),
+    ),
+    lockLostSeconds: secondsTo(lock.lostAt),
+    lockTakenSeconds: secondsTo(contender?.acquiredAt),
+    dials: cluster.network.dials() - dialsBefore,
+    elections: fault.harmless && (await termOf(cluster)) - termBefore,
+  }
+}
+
+function overlap(first: Lock, second: Lock): Probe {
+  return (_, end) => {
+    const [from, to] = [second.acquiredAt ?? end, Math.min(first.lostAt ?? end, second.lostAt ?? end)]
+    return from < to ? [{ from, to }] : []
+  }
+}
+
+/** Lets the cluster settle, and verifies from the client agent's connections that it uses the intended server. */
+async function checkRoles(cluster: Cluster, fault: Fault): Promise<void> {
+  const received = (server: Agent) =>
+    cluster.network
+      .connections(cluster.client)
+      .reduce((sum, { peer, bytesReceived }) => sum + (peer === server.address ? bytesReceived : 0), 0)
+  const before = cluster.servers.map(received)
+  await sleep(SETTLE_MS)
+  const bytes = cluster.servers.map((server, n) => received(server) - before[n]!)
+  const used = cluster.servers[bytes.indexOf(Math.max(...bytes))]!
+  if (used !== cluster[fault.via]) throw new Error(`the client agent moved to ${used.name} before the fault`)
+  if ((await raftStats(cluster.leader)).state !== 'Leader') throw new Error('the leader changed before the fault')
+}
+
+async function termOf({ servers }: Cluster): Promise<number> {
+  return Math.max(...(await Promise.all(servers.map(raftStats))).map(({ term }) => Number(term)))
+}
+
+console.log(JSON.stringify(await scoped((disposables) => measure(disposables, JSON.parse(process.argv[2]!)))))
+// The probes never end by themselves.
+process.exit()
