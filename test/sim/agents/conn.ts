@@ -35,6 +35,7 @@ export class SimConn implements Conn {
   peer: SimConn | undefined
   /** The first byte that this end has sent, which selects the protocol. */
   firstByte: number | undefined
+  bytesWritten = 0
   /** Hands an event to the process that owns this end. */
   inProcess = (event: () => void) => event()
   readonly #network: Network
@@ -84,6 +85,7 @@ export class SimConn implements Conn {
 
   write(bytes: Uint8Array): boolean {
     this.firstByte ??= bytes[0]
+    this.bytesWritten += bytes.length
     if (!this.#isEnded && !this.#isClosed) this.#send(Buffer.from(bytes))
     return true
   }

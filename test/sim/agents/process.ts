@@ -2,8 +2,11 @@
 import type { Millis } from '../../../src/base/units.ts'
 import type { World } from '../../../src/sim/world.ts'
 
-/** What a starved process gets done. Any other takes no time for an event. */
-const EVENTS_PER_MS = 10
+/**
+ * The cost of an event in a starved process; in any other it is free. With this, a busy leader that runs for 20 ms a
+ * second falls ever further behind, as a real one does.
+ */
+const EVENT_MS: Millis = 0.4
 
 export class SimProcess {
   isAlive = true
@@ -51,7 +54,7 @@ export class SimProcess {
   starve(msPerSecond: Millis): void {
     if (!this.isAlive) return
     this.pause()
-    this.#world.after(1000 - msPerSecond, () => this.resume(msPerSecond * EVENTS_PER_MS))
+    this.#world.after(1000 - msPerSecond, () => this.resume(Math.ceil(msPerSecond / EVENT_MS)))
     this.#world.after(1000, () => this.starve(msPerSecond))
   }
 

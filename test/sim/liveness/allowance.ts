@@ -4,7 +4,7 @@ import type { Machine } from '../agents/machine.ts'
 
 /** Within which writes and consistent reads resume. */
 export const RESUME_MS = { leaderStopped: 500, leaderKilled: 5000, leaderDisk: 10_000, leader: 15_000, other: 5000 }
-/** For DNS, stale reads, and what an agent answers by itself. */
+/** For DNS and stale reads. */
 export const ANSWER_MS: Millis = 2000
 /** After the bound, for a watch to have a change. */
 export const WATCH_MS: Millis = 5000
@@ -16,6 +16,8 @@ export const ELECTION_MS: Millis = 12_000
 export const DIAGNOSIS_MS: Millis = 15_000
 /** The longest that a request takes at normal speed: ten times the usual, and half a write to a slow disk. */
 export const NORMAL_MS: Millis = 500
+/** For so long after the last allowed outage, requests show whether service stays. */
+export const STEADY_MS: Millis = 10_000
 /** For the latency of healthy links, which an observer cannot subtract. */
 export const TOLERANCE_MS: Millis = 50
 
@@ -50,6 +52,11 @@ export class Allowance {
 
   allowRecurring(from: Instant, boundMs: Millis): void {
     this.#recurring.push({ from, boundMs })
+  }
+
+  /** Whether service has had to be steady for `STEADY_MS`. */
+  hasSettled(now: Instant): boolean {
+    return this.#outages.length > 0 && this.#recurring.length === 0 && now > this.until + STEADY_MS
   }
 
   /** Whether the applications of this agent are promised service. */

@@ -49,10 +49,12 @@ export class Cluster extends Datacenter {
   readonly secondary: Machine
   /** Only the first of each kind at each agent. */
   readonly violations: Violation[] = []
+  /** What is unwelcome, but breaks no promise. */
+  readonly remarks: string[] = []
   /** The dialing end of every connection to a server port so far. */
   readonly connections: SimConn[] = []
-  /** The winners of the primary datacenter's elections. */
-  readonly leaders: Machine[] = []
+  /** Those of the primary datacenter that were won. */
+  readonly elections: { winner: Machine; at: Instant }[] = []
   onElection: ((winner: Machine) => void) | undefined
   /** Reports give times from here. */
   firstFaultAt: Instant | undefined
@@ -81,7 +83,7 @@ export class Cluster extends Datacenter {
     this.network.onConnect.add((conn) => conn.remote.port === SERVER_PORT && this.connections.push(conn))
     this.onLog = (machine, record) => {
       if (record.message === 'election won' && machine !== this.secondary) {
-        this.leaders.push(machine)
+        this.elections.push({ winner: machine, at: this.world.now })
         this.onElection?.(machine)
       }
       if (print === undefined && record.level !== 'error') return
@@ -93,7 +95,7 @@ export class Cluster extends Datacenter {
 
   /** The winner of the last election, which may have lost its office since. */
   get lastLeader(): Machine {
-    return this.leaders.at(-1)!
+    return this.elections.at(-1)!.winner
   }
 
   get followers(): Machine[] {

@@ -8,6 +8,7 @@ import { type Cluster, SERVER_PORT, seconds } from './cluster.ts'
 
 export type Direction = 'both' | 'out' | 'in'
 
+const WAN_GOSSIP_PORT = 8302
 /** By the first byte on the server port. */
 const PROTOCOLS: Record<number, string> = { 1: 'raft', 4: 'rpc', 8: 'grpc' }
 
@@ -26,15 +27,15 @@ export class Faults {
   readonly allowance = new Allowance()
   readonly descriptions: string[] = []
   readonly #cluster: Cluster
-  /** The faults of followers that would be worse in a leader. */
-  readonly #dormant = new Map<Machine, Traits>()
+  /** The sick servers, and the number of faults from which on another one may be the cause of their election. */
+  readonly #dormant = new Map<Machine, Traits & { faultsMin: number }>()
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster
-    // If another fault brings a sick follower into office, its fault becomes one of the leader.
+    // If another fault brings a sick server into office, its fault becomes one of the leader.
     cluster.onElection = (winner) => {
       const traits = this.#dormant.get(winner)
-      if (traits === undefined || this.descriptions.length < 2) return
+      if (traits === undefined || this.descriptions.length < traits.faultsMin) return
       this.#dormant.delete(winner)
       this.#allow(traits.leaderMs ?? RESUME_MS.leader, traits)
     }
@@ -62,6 +63,7 @@ export class Faults {
     this.#dormant.delete(server)
     this.#cluster.world.after(afterMs, () => {
       if (moves) server.ip = server.ip.replace(/\d+$/, (last) => String(Number(last) + 100))
+      this.#allow(Math.max(0, RESUME_MS.other - this.#allowedMs))
       this.#cluster.spawn(() => server.start())
     })
   }
@@ -98,12 +100,14 @@ export class Faults {
     const { loss, delayMs, flapping, port, protocol, rejects } = effect
     const recurs = (loss ?? 1) < 1 || delayMs !== undefined || flapping !== undefined
     const sparesRaft = protocol === 'udp' || (port ?? SERVER_PORT) !== SERVER_PORT
+    // Autopilot removes a server that the LAN's gossip declares failed.
+    const catchesUp = protocol === 'udp' || port === WAN_GOSSIP_PORT || !others.some((peer) => servers.includes(peer))
     const reachesNoServer = servers.every((server) => server === machine || others.includes(server))
     const isEvident = (loss === 1 || rejects === true) && !recurs && !sparesRaft && reachesNoServer
     const names = others.length === this.#cluster.machines.length - 1 ? 'all' : this.#names(others)
     const text = `${describe(effect)} ${{ both: 'with', out: 'to', in: 'from' }[direction]} ${names}`
     const isLeadersLink = others.length === 1 && others[0] === lastLeader
-    this.#record(text, machine, { recurs, catchesUp: sparesRaft, isEvident }, isLeadersLink)
+    this.#record(text, machine, { recurs, catchesUp, isEvident }, isLeadersLink)
     this.#link([machine], others, effect, direction)
   }
 
@@ -112,7 +116,7 @@ export class Faults {
     const { machines, servers, world, lastLeader } = this.#cluster
     const minority = side.filter((machine) => servers.includes(machine))
     this.#describe(`${this.#names(side)}: cut off`)
-    this.#allow(side.includes(lastLeader) || world.now < this.allowance.until ? RESUME_MS.leader : RESUME_MS.other)
+    this.#allow(side.includes(lastLeader) ? RESUME_MS.leader : RESUME_MS.other)
     for (const machine of side) this.allowance.cutOff.set(machine, { since: world.now, hasServer: minority.length > 0 })
     for (const server of minority) this.#expect(server, { isEvident: true })
     const rest = machines.filter((machine) => !side.includes(machine))
@@ -162,12 +166,12 @@ export class Faults {
 
   /** A firewall forgets the connections between two machines. New ones work. */
   forget(a: Machine, b: Machine): void {
-    const { lastLeader, world } = this.#cluster
+    const { lastLeader } = this.#cluster
     this.#describe(`connections of ${this.#names([a, b])} forgotten`)
     const boundMs = a === lastLeader || b === lastLeader ? RESUME_MS.leader : RESUME_MS.other
     this.#allow(boundMs)
     // An idle one becomes a fault when it is used.
-    const onFirstDrop = () => this.#allow(Math.max(0, RESUME_MS.other - Math.max(0, this.allowance.until - world.now)))
+    const onFirstDrop = () => this.#allow(Math.max(0, RESUME_MS.other - this.#allowedMs))
     for (const { conn, from, to } of this.connections())
       if ((from === a && to === b) || (from === b && to === a)) conn.silenceAfter(0, onFirstDrop)
   }
@@ -181,11 +185,19 @@ export class Faults {
   #record(text: string, machine: Machine, traits: Traits, isLeadersLink = false): void {
     const { lastLeader, servers } = this.#cluster
     this.#describe(`${this.#names([machine])}: ${text}`)
-    if (machine === lastLeader) this.#allow(traits.leaderMs ?? RESUME_MS.leader, traits)
+    const count = this.descriptions.length
+    // Earlier faults last, and recovery from this one may run into them.
+    const leaderMs = Math.max(traits.leaderMs ?? RESUME_MS.leader, count > 1 ? RESUME_MS.other : 0)
+    if (machine === lastLeader) this.#allow(leaderMs, traits)
     else this.#allow(isLeadersLink ? RESUME_MS.leader : RESUME_MS.other, traits)
     if (!servers.includes(machine)) return
-    if (machine !== lastLeader) this.#dormant.set(machine, traits)
+    this.#dormant.set(machine, { ...traits, faultsMin: machine === lastLeader ? count + 1 : 2 })
     this.#expect(machine, traits)
+  }
+
+  /** What is left of the outage that is allowed now. */
+  get #allowedMs(): Millis {
+    return Math.max(0, this.allowance.until - this.#cluster.world.now)
   }
 
   #allow(boundMs: Millis, { recurs }: Traits = {}): void {

@@ -33,6 +33,9 @@ export const requests: Checker = async (run) => {
   function probe(name: string, at: Machine, everyMs: Millis, judge: Judge | undefined, send: Send): void {
     const attempts: Attempt[] = []
     cluster.every(everyMs, async () => {
+      const last = attempts.at(-1)
+      // Saves CPU time while only sessions and watches are still of interest.
+      if (last?.endedAt !== undefined && last.error === undefined && run.allowance.hasSettled(cluster.world.now)) return
       const attempt: Attempt = { sentAt: cluster.world.now }
       attempt.error = await send(attempts.push(attempt))
       attempt.endedAt = cluster.world.now
@@ -70,7 +73,8 @@ export const requests: Checker = async (run) => {
     })
     // No view can serve a query that is not repeated.
     probe('stale', at, 500, answers, (n) => (n % 2 ? get(`${SERVICE}?stale`) : get(`/v1/kv/absent/${n}?stale`, 404)))
-    probe('ttl-check', at, 2000, answers, async () =>
+    // It may have to resolve its token at a server, but must not wait for the disk.
+    probe('ttl-check', at, 2000, resumes, async () =>
       errorOf(await cluster.call(at, 'PUT /v1/agent/check/pass/heartbeat')),
     )
     // Unlike a key, a session shows a second application even if the first one's reply is passed on.

@@ -2,6 +2,7 @@
 import type { Millis } from '../../../src/base/units.ts'
 import { runIn } from '../agents/datacenter.ts'
 import type { Machine } from '../agents/machine.ts'
+import { STEADY_MS } from './allowance.ts'
 import type { Run } from './checker.ts'
 import { APP_TOKEN, Cluster, SERVER_PORT, type Shape, type Tracing, type Violation } from './cluster.ts'
 import { Faults } from './faults.ts'
@@ -19,8 +20,6 @@ const WARM_UP_MS: Millis = 3000
 const OBSERVE_MS: Millis = 35_000
 /** If a client agent is cut off, a lock delay follows that. */
 const LOCK_DELAY_MS: Millis = 20_000
-/** After the last outage that is allowed. */
-const STEADY_MS: Millis = 12_000
 
 const APP_RULES = ['key', 'session', 'node', 'service'].map((kind) => `${kind}_prefix "" { policy = "write" }`)
 
@@ -30,8 +29,6 @@ export interface Scenario extends Shape {
   /** The server that the client agents use when the fault strikes. By default they choose. */
   via?(cluster: Cluster): Machine
   inject(faults: Faults, cluster: Cluster): void | Promise<void>
-  /** For a fault that is no reason to act: the most elections, and new connections to server ports, over `seeds`. */
-  alarmsMax?: { seeds: number; elections: number; connections: number }
 }
 
 export interface Outcome {
@@ -42,6 +39,7 @@ export interface Outcome {
   elections: number
   connections: number
   violations: Violation[]
+  remarks: string[]
 }
 
 export async function simulate(scenario: Scenario, seed: number, tracing: Tracing = {}): Promise<Outcome> {
@@ -65,17 +63,23 @@ export async function simulate(scenario: Scenario, seed: number, tracing: Tracin
     await cluster.sleep(WARM_UP_MS)
     release?.()
     await cluster.sleep(cluster.random.int(WARM_UP_MS))
-    const [elections, connections] = [cluster.leaders.length, cluster.connections.length]
+    const [elections, connections] = [cluster.elections.length, cluster.connections.length]
     await scenario.inject(faults, cluster)
     await cluster.sleep(OBSERVE_MS + (allowance.cutOff.has(holder) ? LOCK_DELAY_MS : 0))
     await cluster.sleep(Math.max(0, allowance.until + STEADY_MS - cluster.world.now))
-    counts.elections = cluster.leaders.length - elections
+    counts.elections = cluster.elections.length - elections
     counts.connections = cluster.connections.length - connections
     await Promise.all(verdicts.map((verdict) => verdict()))
   }
 
   await runIn(cluster, script).catch((error) => cluster.fail('exception', cluster.client, error?.stack ?? error))
-  return { faults: faults.descriptions, measured, ...counts, violations: cluster.violations.slice() }
+  return {
+    faults: faults.descriptions,
+    measured,
+    ...counts,
+    violations: cluster.violations.slice(),
+    remarks: cluster.remarks,
+  }
 }
 
 async function setUp(cluster: Cluster): Promise<void> {

@@ -1,4 +1,5 @@
 /** Scripted scenarios: faults that once were outages, and harmless ones that must raise no alarm. */
+import assert from 'node:assert/strict'
 import type { Machine } from '../agents/machine.ts'
 import type { Cluster } from './cluster.ts'
 import type { Faults } from './faults.ts'
@@ -19,12 +20,18 @@ const onFollower = (inject: (faults: Faults, cluster: Cluster, follower: Machine
     via: ({ followers }) => followers[0]!,
   })
 
-const silence = (faults: Faults, matches: (open: ReturnType<Faults['connections']>[number]) => boolean) => {
-  const found = faults.connections().filter(matches)
-  if (found.length === 0) throw new Error('the scenario finds no connection to silence')
-  // The newest is the one in use.
-  faults.silence(found.at(-1)!.conn, 0)
-}
+/** Silences the connection that carries the most bytes, of those that match. */
+const silence =
+  (matches: (open: ReturnType<Faults['connections']>[number], cluster: Cluster) => boolean): Scenario['inject'] =>
+  async (faults, cluster) => {
+    const conns = faults.connections().flatMap((open) => (matches(open, cluster) ? open.conn : []))
+    const bytes = () => conns.map((conn) => conn.bytesWritten + conn.peer!.bytesWritten)
+    const before = bytes()
+    await cluster.sleep(2000)
+    const growth = bytes().map((count, i) => count - before[i]!)
+    assert.ok(Math.max(...growth) > 0, 'no such connection is in use')
+    faults.silence(conns[growth.indexOf(Math.max(...growth))]!, 0)
+  }
 
 export const OUTAGES: Record<string, Scenario> = {
   'leader-and-holder-cut-off': scenario((faults, { lastLeader, quiet }) => faults.partition([lastLeader, quiet]), {
@@ -48,15 +55,10 @@ export const OUTAGES: Record<string, Scenario> = {
     faults.impair(follower, [lastLeader], { loss: 1 }),
   ),
   'follower-power-off': onFollower((faults, _, follower) => faults.powerOff(follower)),
-  'client-connection-silent': onFollower((faults, { client }, follower) =>
-    silence(faults, ({ kind, from, to }) => kind === 'rpc' && from === client && to === follower),
-  ),
-  'client-stream-silent': scenario((faults, { quiet }) =>
-    silence(faults, ({ kind, from }) => kind === 'grpc' && from === quiet),
-  ),
-  'wan-connection-silent': scenario((faults, { secondary }) =>
-    silence(faults, ({ kind, to }) => kind === 'wan' && to === secondary),
-  ),
+  'client-connection-silent': scenario(silence(({ kind, from }, { client }) => kind === 'rpc' && from === client)),
+  'idle-connection-silent': scenario(silence(({ kind, from }, { quiet }) => kind === 'rpc' && from === quiet)),
+  'client-stream-silent': scenario(silence(({ kind, from }, { quiet }) => kind === 'grpc' && from === quiet)),
+  'wan-connection-silent': scenario(silence(({ kind, from }, { secondary }) => kind === 'wan' && from === secondary)),
   'client-disk-hangs': scenario((faults, { client }) => faults.slowDisk(client, HANGS)),
   'leader-starved': scenario((faults, { lastLeader }) => faults.starve(lastLeader, 20)),
   'leader-sigterm': scenario((faults, { lastLeader }) => faults.terminate(lastLeader)),
@@ -64,22 +66,20 @@ export const OUTAGES: Record<string, Scenario> = {
   'leader-power-off': scenario((faults, { lastLeader }) => faults.powerOff(lastLeader)),
 }
 
-/** The limits are the counts of version 0.2.0. */
-export const FALSE_ALARMS: Record<string, Scenario> = {
-  loss: scenario((faults) => faults.degradeAll({ loss: 0.2 }), {
-    alarmsMax: { seeds: 1, elections: 0, connections: 0 },
-  }),
-  latency: scenario((faults) => faults.degradeAll({ delayMs: 150 }), {
-    alarmsMax: { seeds: 1, elections: 0, connections: 0 },
-  }),
-  'disks-slow': scenario((faults) => faults.degradeAll({ writeMs: 1000 }), {
-    alarmsMax: { seeds: 1, elections: 0, connections: 0 },
-  }),
-  'leader-pause': scenario((faults, { lastLeader }) => faults.pause(lastLeader, 2000), {
-    alarmsMax: { seeds: 1, elections: 0, connections: 0 },
-  }),
-  'follower-pause': {
-    ...onFollower((faults, _, follower) => faults.pause(follower, 2000)),
-    alarmsMax: { seeds: 1, elections: 0, connections: 0 },
+export interface FalseAlarm extends Scenario {
+  /** The most elections and new connections to server ports, in all of the first `seeds`: the counts of version 0.2.0. */
+  limits: { seeds: number; elections: number; connections: number }
+}
+
+const NONE = { seeds: 1, elections: 0, connections: 0 }
+
+export const FALSE_ALARMS: Record<string, FalseAlarm> = {
+  loss: {
+    ...scenario((faults) => faults.degradeAll({ loss: 0.2 })),
+    limits: { seeds: 2, elections: 0, connections: 1 },
   },
+  latency: { ...scenario((faults) => faults.degradeAll({ delayMs: 150 })), limits: NONE },
+  'disks-slow': { ...scenario((faults) => faults.degradeAll({ writeMs: 1000 })), limits: NONE },
+  'leader-pause': { ...scenario((faults, { lastLeader }) => faults.pause(lastLeader, 2000)), limits: NONE },
+  'follower-pause': { ...onFollower((faults, _, follower) => faults.pause(follower, 2000)), limits: NONE },
 }

@@ -5,38 +5,39 @@ import type { Machine } from '../agents/machine.ts'
 import { ANSWER_MS, CUT_OFF_MS, DIAGNOSIS_MS, RESUME_MS, TOLERANCE_MS, WATCH_MS } from './allowance.ts'
 import type { Checker } from './checker.ts'
 import { seconds } from './cluster.ts'
+import { PROBE_MS } from './requests.ts'
 import { KEY } from './versions.ts'
 
 /** Consul's agents send a read again after these. */
 const RETRIED_ERRORS = /No cluster leader|EOF/
+const MODES = ['', '&consistent']
 const HEALTH_POLL_MS: Millis = 1000
 
 /** Every agent has two non-stale reads that wait on a key that never changes. */
 export const waitingReads: Checker = async ({ cluster, allowance, measure }) => {
   await cluster.json('PUT /v1/kv/constant')
   const index = (await cluster.call(cluster.client, 'GET /v1/kv/constant')).header('x-consul-index')
-  const reads: { at: Machine; mode: string; sentAt: Instant; endedAt?: Instant; body?: string }[] = []
+  const failures: { at: Machine; mode: string; time: Instant; error: string }[] = []
   for (const at of [...cluster.servers, ...cluster.clients])
-    for (const mode of ['', '&consistent'])
+    for (const mode of MODES)
       cluster.spawn(async () => {
-        for (; ; await cluster.sleep(1000)) {
-          const read: (typeof reads)[number] = { at, mode, sentAt: cluster.world.now }
-          reads.push(read)
-          read.body = (await cluster.call(at, `GET /v1/kv/constant?index=${index}&wait=10m${mode}`)).body
-          read.endedAt = cluster.world.now
+        for (; ; await cluster.sleep(PROBE_MS)) {
+          const { status, body } = await cluster.call(at, `GET /v1/kv/constant?index=${index}&wait=10m${mode}`)
+          if (status !== 200) failures.push({ at, mode, time: cluster.world.now, error: body })
         }
       })
   return () => {
-    for (const { at, mode, sentAt, endedAt = cluster.world.now, body } of reads) {
-      const since = allowance.cutOff.get(at)?.since
-      if (since === undefined || sentAt > since || endedAt < since) continue
-      measure('cut-off-read', endedAt - since)
-      const ending = body === undefined ? 'still waits' : `ends with "${body}"`
-      const detail = `a read${mode} ${ending} ${seconds(endedAt - since)} s after the cut`
-      if (endedAt > since + CUT_OFF_MS + TOLERANCE_MS) cluster.fail('cut-off-read-waits', at, detail)
-      else if (cluster.servers.includes(at) && RETRIED_ERRORS.test(body ?? ''))
-        cluster.fail('cut-off-error', at, detail)
-    }
+    for (const [at, { since }] of allowance.cutOff)
+      for (const mode of MODES) {
+        const first = failures.find((failure) => failure.at === at && failure.mode === mode && failure.time >= since)
+        const tookMs = (first?.time ?? cluster.world.now) - since
+        measure('cut-off-read', tookMs)
+        const ending = first === undefined ? 'still waits' : `fails with "${first.error}"`
+        const detail = `a read${mode} ${ending} ${seconds(tookMs)} s after the cut`
+        if (tookMs > CUT_OFF_MS + TOLERANCE_MS) cluster.fail('cut-off-read-waits', at, detail)
+        else if (cluster.servers.includes(at) && RETRIED_ERRORS.test(first!.error))
+          cluster.fail('cut-off-error', at, detail)
+      }
   }
 }
 
@@ -44,10 +45,9 @@ export const autopilot: Checker = async ({ cluster, allowance, measure }) => {
   const namedAt = new Map<Machine, Instant>()
   cluster.every(HEALTH_POLL_MS, async () => {
     const unnamed = [...allowance.sick.keys()].filter((server) => !namedAt.has(server))
-    // The operator asks a server that is well.
-    const at = cluster.servers.find((server) => !allowance.behind.has(server) && server.process.isAlive)!
     if (unnamed.length === 0) return
-    const asked = allowance.behind.has(cluster.lastLeader) ? at : cluster.lastLeader
+    // The operator asks a server that is well.
+    const asked = [cluster.lastLeader, ...cluster.servers].find((server) => !allowance.behind.has(server))!
     const { status, body } = await cluster.call(asked, 'GET /v1/operator/autopilot/health', '', ROOT)
     if (status !== 200 && status !== 429) return
     const listed: { Name: string; Healthy: boolean }[] = JSON.parse(body).Servers ?? []

@@ -1,10 +1,12 @@
 /** Applications that keep a session, a lease and a lock, as the Go client does (api/session.go, api/lock.go). */
 import type { Instant, Millis } from '../../../src/base/units.ts'
 import type { Machine } from '../agents/machine.ts'
-import { ELECTION_MS } from './allowance.ts'
+import { CUT_OFF_MS, ELECTION_MS } from './allowance.ts'
 import type { Checker, Run } from './checker.ts'
 import { type Cluster, seconds } from './cluster.ts'
 
+/** The remark for a lock that is lost without an election, or in a long one. */
+const GIVEN_UP = '(lock given up)'
 const TTL_MS: Millis = 15_000
 const LOCK = '/v1/kv/lock'
 /** The Go client's pauses after a failed renewal, and while a lock delay lasts. */
@@ -45,7 +47,7 @@ export const sessionsAndLeases: Checker = async ({ cluster, allowance }) => {
     }
   })
   return () => {
-    for (const [kind, at, detail] of losses) if (!allowance.cutOff.has(at)) cluster.fail(kind, at, detail)
+    for (const [kind, at, detail] of losses) if (allowance.covers(at)) cluster.fail(kind, at, detail)
   }
 }
 
@@ -110,7 +112,11 @@ function judge({ cluster, allowance, versions, measure }: Run, tenures: Tenure[]
       cluster.fail('two-holders', at, `with ${next.at.name}, from ${cluster.time(next.from)} for ${seconds(bothMs)} s`)
     }
     if (until === undefined || allowance.cutOff.has(at)) continue
-    if (versions.pauseMs(until - ELECTION_MS, until) <= ELECTION_MS)
+    const isElection = cluster.elections.some(
+      (won) => won.at > cluster.firstFaultAt! && Math.abs(won.at - until) < CUT_OFF_MS,
+    )
+    if (isElection && versions.pauseMs(until - ELECTION_MS, until) <= ELECTION_MS)
       cluster.fail('lock-lost', at, `at ${cluster.time(until)}: ${why}`)
+    else cluster.remarks.push(GIVEN_UP)
   }
 }

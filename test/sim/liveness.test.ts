@@ -1,0 +1,41 @@
+/**
+ * The promise of availability holds while a fault lasts. Whole agents run in virtual time, with default timing.
+ *
+ * `npm run sim:liveness -- NAME --seeds N --trace` repeats a run with the agents' logs.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { randomScenario } from './liveness/random-faults.ts'
+import { detailOf, summaryOf } from './liveness/report.ts'
+import { type Outcome, simulate } from './liveness/run.ts'
+import { FALSE_ALARMS, OUTAGES } from './liveness/scenarios.ts'
+
+const RANDOM_SEEDS = [1, 2]
+
+function assertHolds(outcome: Outcome): void {
+  const details = outcome.violations.map(detailOf)
+  assert.equal(details.length, 0, [summaryOf(outcome), ...details].join('\n'))
+}
+
+for (const [name, scenario] of Object.entries(OUTAGES))
+  test(`the promise holds: ${name}`, async () => assertHolds(await simulate(scenario, 1)))
+
+for (const [name, scenario] of Object.entries(FALSE_ALARMS)) {
+  test(`no false alarm: ${name}`, async () => {
+    const { limits } = scenario
+    const outcomes: Outcome[] = []
+    for (let seed = 1; seed <= limits.seeds; seed++) outcomes.push(await simulate(scenario, seed))
+    for (const count of ['elections', 'connections'] as const) {
+      const total = outcomes.reduce((sum, outcome) => sum + outcome[count], 0)
+      assert.ok(total <= limits[count], `${total} ${count}, and ${limits[count]} are allowed`)
+    }
+    for (const outcome of outcomes) {
+      assertHolds(outcome)
+      assert.deepEqual(outcome.remarks, [])
+    }
+  })
+}
+
+for (const seed of RANDOM_SEEDS)
+  test(`the promise holds under random faults: seed ${seed}`, async () =>
+    assertHolds(await simulate(randomScenario(seed), seed)))
