@@ -33,6 +33,8 @@ export class Allowance {
   readonly sick = new Map<Machine, Instant>()
   /** The servers that may be unable to catch up. */
   readonly behind = new Set<Machine>()
+  /** By sick server, the healthy ones to which it may be unable to replicate while it leads. */
+  readonly outOfReach = new Map<Machine, Machine[]>()
   /** False if no majority is healthy. Then only safety is promised. */
   hasPremise = true
   readonly #outages: Span[] = []

@@ -108,6 +108,7 @@ export class Faults {
     const text = `${describe(effect)} ${{ both: 'with', out: 'to', in: 'from' }[direction]} ${names}`
     const isLeadersLink = others.length === 1 && others[0] === lastLeader
     this.#record(text, machine, { recurs, catchesUp, isEvident }, isLeadersLink)
+    if (!sparesRaft) this.allowance.outOfReach.set(machine, others)
     this.#link([machine], others, effect, direction)
   }
 

@@ -71,7 +71,8 @@ export const catchUp: Checker =
   async ({ cluster, allowance, versions }) =>
   async () => {
     const sentAt = cluster.world.now
-    const able = cluster.servers.filter((server) => allowance.hasPremise && !allowance.behind.has(server))
+    const unable = [...allowance.behind, ...(allowance.outOfReach.get(cluster.lastLeader) ?? [])]
+    const able = cluster.servers.filter((server) => allowance.hasPremise && !unable.includes(server))
     const check = async (server: Machine) => {
       const reply = await Promise.race([cluster.call(server, `GET ${KEY}?stale`), cluster.sleep(ANSWER_MS)])
       const version = versions.see(reply?.body ?? '')
