@@ -20,6 +20,10 @@ export interface Sighting {
   version: number
 }
 
+export interface Change extends Sighting {
+  sentAt: number
+}
+
 /** A shorter outage does not count as a failure to recover. */
 const NEGLIGIBLE_MS = 500
 /** How long before the end an outage may stop, and still count as lasting: a slow disk causes one after the other. */
@@ -31,10 +35,15 @@ export function gaps(successes: number[], periodMs: number, start: number, end: 
   return times.slice(1).map((to, n) => ({ from: Math.min(times[n]! + periodMs, to), to }))
 }
 
-/** For each answer that lacks an acknowledged change, the time since the first such change. */
-export function staleness(answers: Sighting[], changes: Sighting[], start: number): Outage[] {
+/**
+ * For each answer that lacks an acknowledged change, the time since the first such change. Concurrent changes commit
+ * in any order, so only one that was sent after the answer's version had committed is known to be newer.
+ */
+export function staleness(answers: Sighting[], changes: Change[], start: number): Outage[] {
   return answers.flatMap(({ at, version }) => {
-    const missed = changes.find((change) => change.version > version)
+    const firstIn = (sightings: Sighting[]) => sightings.find((other) => other.version === version)?.at ?? Infinity
+    const committedBy = Math.min(firstIn(changes), firstIn(answers))
+    const missed = changes.find(({ sentAt }) => sentAt > committedBy)
     return missed !== undefined && missed.at < at && at > start ? { from: Math.max(missed.at, start), to: at } : []
   })
 }

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { queryDns } from '../../test/support/dns-client.ts'
 import { type Agent, type Cluster, call, MANAGEMENT_TOKEN } from './cluster.ts'
 import { Lock } from './lock.ts'
-import { gaps, type Outage, type Sighting, staleness } from './outages.ts'
+import { type Change, gaps, type Outage, type Sighting, staleness } from './outages.ts'
 
 export type Measure = 'writes' | 'dns' | 'staleDns' | 'staleWatch' | 'heartbeats' | 'remoteWrites' | 'twoHolders'
 /** @returns the outages between the two times */
@@ -80,14 +80,14 @@ async function poll(agent: Agent, what: string, periodMs: number, send: () => Pr
 }
 
 /** Writes to the servers in turn, so that changes go on while any of them can commit. @returns the acknowledged ones */
-function changeService(servers: Agent[]): Sighting[] {
-  const changes: Sighting[] = []
+function changeService(servers: Agent[]): Change[] {
+  const changes: Change[] = []
   let latest = 0
   setInterval(() => {
-    const version = ++latest
+    const [version, sentAt] = [++latest, performance.now()]
     const body = { Node: 'external', Address: addressOf(0), Service: { Service: 'web', Address: addressOf(version) } }
     call(servers[version % servers.length]!, 'PUT', 'catalog/register', { body, token: MANAGEMENT_TOKEN }).then(
-      () => changes.push({ at: performance.now(), version }),
+      () => changes.push({ at: performance.now(), sentAt, version }),
       () => {},
     )
   }, CHANGE_PERIOD_MS)

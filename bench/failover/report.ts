@@ -19,6 +19,7 @@ const NOTES = { twoHolders: 'two holders', heartbeats: 'no TTL heartbeats', remo
 const REPEATED_SECONDS = 2
 
 const LEGEND = `Seconds of the longest outage at a client agent, while the fault lasts; of several runs, the median and the range.
+A write or DNS query that takes over 2 s has failed.
 † In at least one run, it lasted or recurred until the fault was ended.`
 
 export function report(rows: Row[]): string {
