@@ -29,14 +29,10 @@ export interface Agent extends Host {
   logs: string
 }
 
-export interface Cluster {
+export interface Agents {
   network: Network
   folder: string
   servers: Agent[]
-  leader: Agent
-  /** The follower that `client` uses, unless it uses the leader. */
-  follower: Agent
-  otherFollower: Agent
   /** The client agent at which the probes run. */
   client: Agent
   /** A second client agent, or the server of a second datacenter. */
@@ -60,7 +56,7 @@ export interface CallOptions {
 /** Calls the HTTP API, by default as the application. Rejects unless the status is 200 or 404. */
 export async function call<T>(
   agent: Host,
-  method: 'GET' | 'PUT',
+  method: 'GET' | 'PUT' | 'POST',
   path: string,
   { body, token = APPLICATION_TOKEN, timeoutMs = REQUEST_TIMEOUT_MS }: CallOptions = {},
 ): Promise<{ value: T | undefined; index: number }> {
@@ -76,11 +72,6 @@ export async function call<T>(
   return { value: JSON.parse(content || 'null'), index }
 }
 
-export async function raftStats(server: Agent): Promise<{ state: string; term: string }> {
-  type Self = { Stats: { raft: { state: string; term: string } } }
-  return (await call<Self>(server, 'GET', 'agent/self', { token: MANAGEMENT_TOKEN })).value!.Stats.raft
-}
-
 export interface Setup {
   disposables: Disposables
   command: string
@@ -90,8 +81,7 @@ export interface Setup {
   layout: Layout
 }
 
-/** @returns the cluster, and a function that lets the client agent connect to the other servers too */
-export async function startCluster(setup: Setup): Promise<[Cluster, () => void]> {
+export async function startCluster(setup: Setup): Promise<Agents> {
   const { layout, folder } = setup
   const network = new Network(layout.extra ? 5 : 4)
   const ca = await makeTestCa()
@@ -102,17 +92,12 @@ export async function startCluster(setup: Setup): Promise<[Cluster, () => void]>
     [0, 1, 2].map((n) => start(n, `server-${n + 1}`, { server: true, bootstrap_expect: 3, retry_join })),
   )
   await createApplicationToken(servers[0]!)
-  const states = await Promise.all(servers.map(raftStats))
-  const leader = servers.find((_, n) => states[n]!.state === 'Leader')
-  if (leader === undefined) throw new Error('the leader was lost during the start')
-  const [follower, otherFollower] = servers.filter((server) => server !== leader) as [Agent, Agent]
-  const release = network.steer(network.hosts[3]!, layout.via === 'leader' ? leader : follower)
   const remote = { server: true, bootstrap_expect: 1, datacenter: 'dc2', retry_join_wan: retry_join }
   const [client, extra] = await Promise.all([
     start(3, 'client', { retry_join }),
     layout.extra && (layout.extra === 'client' ? start(4, 'client-2', { retry_join }) : start(4, 'remote', remote)),
   ])
-  return [{ network, folder, servers, leader, follower, otherFollower, client, extra }, release]
+  return { network, folder, servers, client, extra }
 }
 
 async function createApplicationToken(server: Agent): Promise<void> {

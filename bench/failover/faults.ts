@@ -1,8 +1,9 @@
 /** The faults, each with the cluster that it needs. A fault lasts until its scenario ends. */
 import type { Disposables } from '../../src/base/disposables.ts'
-import { type Agent, type Cluster, call, type Layout } from './cluster.ts'
+import { type Agent, call, type Layout } from './cluster.ts'
 import { freeze } from './disk.ts'
 import { type Probes, probeHeartbeats, probeRemoteWrites } from './probes.ts'
+import type { Cluster } from './roles.ts'
 
 export interface Fault extends Layout {
   title: string

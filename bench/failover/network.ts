@@ -119,7 +119,7 @@ export class Network {
     return Number(/packets (\d+)/.exec(run(['nft', 'list', 'counter', 'bridge', 'bench', 'dials']))![1])
   }
 
-  /** Makes all servers but one refuse the client's RPC connections. @returns a function that ends this */
+  /** Makes all servers but one reset and refuse the client's RPC connections. @returns a function that ends this */
   steer(client: Host, server: Host): () => void {
     const rule = `ip daddr != ${server.address} tcp dport ${RPC_PORT} reject with tcp reset`
     const nft = (input: string) => void run(this.within(client, 'nft', '-f', '-'), input)

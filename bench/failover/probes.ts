@@ -1,7 +1,7 @@
 /** The applications at the client agent, and a writer that changes their service. They run until the process exits. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { queryDns } from '../../test/support/dns-client.ts'
-import { type Agent, type Cluster, call, MANAGEMENT_TOKEN } from './cluster.ts'
+import { type Agent, type Agents, call, MANAGEMENT_TOKEN } from './cluster.ts'
 import { Lock } from './lock.ts'
 import { type Change, gaps, type Outage, type Sighting, staleness } from './outages.ts'
 
@@ -27,9 +27,18 @@ const versionOf = (address: string) =>
     .slice(2)
     .reduce((sum, byte) => sum * 256 + Number(byte), 0)
 
+/** The service's acknowledged changes, and samples of what a health watch at the client agent knows. */
+interface Service {
+  changes: Change[]
+  views: Sighting[]
+}
+
+export async function startService({ client, servers }: Agents): Promise<Service> {
+  return { changes: changeService(servers), views: await watchService(client) }
+}
+
 /** Resolves once each probe has had a success. */
-export async function startProbes({ client, servers }: Cluster): Promise<{ probes: Probes; lock: Lock }> {
-  const changes = changeService(servers)
+export async function startProbes(client: Agent, { changes, views }: Service): Promise<{ probes: Probes; lock: Lock }> {
   const writes = await poll(client, 'a write', WRITE_PERIOD_MS, () => call(client, 'PUT', 'kv/probe', { body: VALUE }))
   const answers: Sighting[] = []
   const dns = await poll(client, 'a DNS answer', READ_PERIOD_MS, async () => {
@@ -39,7 +48,6 @@ export async function startProbes({ client, servers }: Cluster): Promise<{ probe
     // A late answer was possibly right when it was read.
     if (performance.now() - at < DEADLINE_MS) answers.push({ at, version: versionOf(record.data) })
   })
-  const views = await watchService(client)
   const lock = new Lock(client)
   void lock.run()
   await client.process.until('the lock', async () => lock.acquiredAt !== undefined)
@@ -54,13 +62,13 @@ export async function startProbes({ client, servers }: Cluster): Promise<{ probe
   return { probes: { writes, dns, staleDns: stale(answers), staleWatch: stale(views) }, lock }
 }
 
-export async function probeHeartbeats({ client }: Cluster): Promise<Probes> {
+export async function probeHeartbeats({ client }: Agents): Promise<Probes> {
   await call(client, 'PUT', 'agent/service/register', { body: { Name: 'job', Check: { TTL: '10s' } } })
   const pass = () => call(client, 'PUT', 'agent/check/pass/service:job')
   return { heartbeats: await poll(client, 'a heartbeat', READ_PERIOD_MS, pass) }
 }
 
-export async function probeRemoteWrites({ client }: Cluster): Promise<Probes> {
+export async function probeRemoteWrites({ client }: Agents): Promise<Probes> {
   const write = () => call(client, 'PUT', 'kv/probe?dc=dc2', { body: VALUE })
   return { remoteWrites: await poll(client, 'a write to dc2', READ_PERIOD_MS, write) }
 }
@@ -96,7 +104,7 @@ function changeService(servers: Agent[]): Change[] {
 
 /** Follows the service's health with blocking queries. @returns samples of what the application believes */
 async function watchService(client: Agent): Promise<Sighting[]> {
-  let version = 0
+  let [version, responses] = [0, 0]
   void (async () => {
     for (let index = 0; ; ) {
       try {
@@ -104,12 +112,14 @@ async function watchService(client: Agent): Promise<Sighting[]> {
         const result = await call<{ Service: { Address: string } }[]>(client, 'GET', path, { timeoutMs: 600_000 })
         version = versionOf(result.value![0]!.Service.Address)
         index = result.index
+        responses++
       } catch {
         await sleep(READ_PERIOD_MS)
       }
     }
   })()
-  await client.process.until('the health watch', async () => version > 0)
+  // The first read does not block, so only a later one opens the stream to the server.
+  await client.process.until('the health watch', async () => responses > 2)
   const views: Sighting[] = []
   setInterval(() => views.push({ at: performance.now(), version }), WRITE_PERIOD_MS)
   return views

@@ -5,14 +5,14 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Disposables } from '../../src/base/disposables.ts'
 import { scoped } from '../table/scoped.ts'
-import { type Agent, type Cluster, raftStats, startCluster } from './cluster.ts'
-import { FAULTS, type Fault } from './faults.ts'
+import { startCluster } from './cluster.ts'
+import { FAULTS } from './faults.ts'
 import { Lock } from './lock.ts'
 import type { Job, Result } from './measure.ts'
 import { figureOf, recoveredAt } from './outages.ts'
-import { type Probe, type Probes, startProbes } from './probes.ts'
+import { type Probe, type Probes, startProbes, startService } from './probes.ts'
+import { assignRoles, checkRoles, highestTerm } from './roles.ts'
 
-const SETTLE_MS = 3000
 /** Long enough for an election, and for gossip to declare a host failed. */
 const HOLD_MS_MIN = 15_000
 const HOLD_MS_MAX = 40_000
@@ -24,18 +24,21 @@ const QUIET_MS = 5000
 
 async function measure(disposables: Disposables, job: Job & { folder: string }): Promise<Result> {
   const fault = FAULTS[job.fault]!
-  const [cluster, release] = await startCluster({ ...job, disposables, layout: fault })
-  const { probes: common, lock } = await startProbes(cluster)
+  const agents = await startCluster({ ...job, disposables, layout: fault })
+  const service = await startService(agents)
+  const cluster = await assignRoles(agents, fault.via)
+  const release = cluster.network.steer(cluster.client, cluster[fault.via])
+  const { probes: common, lock } = await startProbes(cluster.client, service)
   const contender = fault.extra === 'client' ? new Lock(cluster.extra!) : undefined
   void contender?.run()
   const probes: Probes = contender
     ? { twoHolders: overlap(lock, contender) }
     : { ...common, ...(await fault.probe?.(cluster)) }
   release()
-  await checkRoles(cluster, fault)
+  await checkRoles(cluster, fault.via)
   if (lock.lostAt !== undefined) throw new Error('the lock was lost before the fault')
 
-  const [termBefore, dialsBefore] = [await termOf(cluster), cluster.network.dials()]
+  const [termBefore, dialsBefore] = [await highestTerm(cluster), cluster.network.dials()]
   await fault.inject(cluster, disposables)
   const start = performance.now()
   const isOver = (now: number) => {
@@ -59,7 +62,7 @@ async function measure(disposables: Disposables, job: Job & { folder: string }):
     lockLostSeconds: secondsTo(lock.lostAt),
     lockTakenSeconds: secondsTo(contender?.acquiredAt),
     dials: cluster.network.dials() - dialsBefore,
-    elections: fault.harmless && (await termOf(cluster)) - termBefore,
+    elections: fault.harmless && (await highestTerm(cluster)) - termBefore,
   }
 }
 
@@ -68,24 +71,6 @@ function overlap(first: Lock, second: Lock): Probe {
     const [from, to] = [second.acquiredAt ?? end, Math.min(first.lostAt ?? end, second.lostAt ?? end)]
     return from < to ? [{ from, to }] : []
   }
-}
-
-/** Lets the cluster settle, and verifies from the client agent's connections that it uses the intended server. */
-async function checkRoles(cluster: Cluster, fault: Fault): Promise<void> {
-  const received = (server: Agent) =>
-    cluster.network
-      .connections(cluster.client)
-      .reduce((sum, { peer, bytesReceived }) => sum + (peer === server.address ? bytesReceived : 0), 0)
-  const before = cluster.servers.map(received)
-  await sleep(SETTLE_MS)
-  const bytes = cluster.servers.map((server, n) => received(server) - before[n]!)
-  const used = cluster.servers[bytes.indexOf(Math.max(...bytes))]!
-  if (used !== cluster[fault.via]) throw new Error(`the client agent moved to ${used.name} before the fault`)
-  if ((await raftStats(cluster.leader)).state !== 'Leader') throw new Error('the leader changed before the fault')
-}
-
-async function termOf({ servers }: Cluster): Promise<number> {
-  return Math.max(...(await Promise.all(servers.map(raftStats))).map(({ term }) => Number(term)))
 }
 
 console.log(JSON.stringify(await scoped((disposables) => measure(disposables, JSON.parse(process.argv[2]!)))))
