@@ -19,15 +19,15 @@ const OBSERVE_MS = 3000
 export async function assignRoles(agents: Agents, via: Layout['via']): Promise<Cluster> {
   const { servers } = agents
   const used = await busiestServer(agents)
-  const selves = await Promise.all(servers.map(selfOf))
-  const current = servers[selves.findIndex(({ Stats }) => Stats.raft.state === 'Leader')]
-  if (current === undefined) throw new Error('the leader was lost during the start')
-  const leader = via === 'leader' ? used : [current, ...servers].find((server) => server !== used)!
-  if (leader !== current) {
-    const id = selves[servers.indexOf(leader)]!.Config.NodeID
-    await call(current, 'POST', `operator/raft/transfer-leader?id=${id}`, { token: MANAGEMENT_TOKEN })
-    await leader.process.until('leadership', () => isLeader(leader), { pollMs: 250 })
+  const leader = via === 'leader' ? used : [await leaderOf(servers), ...servers].find((one) => one && one !== used)!
+  const transfer = `operator/raft/transfer-leader?id=${(await selfOf(leader)).Config.NodeID}`
+  // Another server may win the election that a transfer starts.
+  const leads = async () => {
+    const current = await leaderOf(servers)
+    if (current && current !== leader) await call(current, 'POST', transfer, { token: MANAGEMENT_TOKEN })
+    return current === leader
   }
+  await leader.process.until('leadership', leads, { pollMs: 1000 })
   const [follower, otherFollower] = [...new Set([used, ...servers])].filter((server) => server !== leader)
   return { ...agents, leader, follower: follower!, otherFollower: otherFollower! }
 }
@@ -36,7 +36,7 @@ export async function assignRoles(agents: Agents, via: Layout['via']): Promise<C
 export async function checkRoles(cluster: Cluster, via: Layout['via']): Promise<void> {
   const used = await busiestServer(cluster)
   if (used !== cluster[via]) throw new Error(`the client agent moved to ${used.name} before the fault`)
-  if (!(await isLeader(cluster.leader))) throw new Error('the leader changed before the fault')
+  if ((await leaderOf(cluster.servers)) !== cluster.leader) throw new Error('the leader changed before the fault')
 }
 
 export async function highestTerm({ servers }: Agents): Promise<number> {
@@ -55,8 +55,9 @@ async function busiestServer({ network, client, servers }: Agents): Promise<Agen
   return servers[bytes.indexOf(Math.max(...bytes))]!
 }
 
-async function isLeader(server: Agent): Promise<boolean> {
-  return (await selfOf(server)).Stats.raft.state === 'Leader'
+async function leaderOf(servers: Agent[]): Promise<Agent | undefined> {
+  const selves = await Promise.all(servers.map(selfOf))
+  return servers.find((_, n) => selves[n]!.Stats.raft.state === 'Leader')
 }
 
 async function selfOf(server: Agent) {
