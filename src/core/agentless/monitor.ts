@@ -4,6 +4,7 @@
  */
 import type { Core, Tick } from '../../base/core.ts'
 import { pushAll } from '../../base/lists.ts'
+import { RUNNING_TICK_MS, RunningClock } from '../../base/running-clock.ts'
 import type { Instant, Millis, WallMs } from '../../base/units.ts'
 import { NODE_PROBE_CHECK, type PollReply, type PollRequest } from '../../model/catalog/agentless.ts'
 import type { Node } from '../../model/catalog/catalog.ts'
@@ -17,11 +18,8 @@ import { asksForProbe } from './node-probes.ts'
 import { Tenure } from './tenure.ts'
 import type { WriteOutcome } from './writes.ts'
 
-const TICK_MS: Millis = 250
 /** The timers of many leases share a tick, which delays an expiry by up to this much. */
 const TIMER_SLACK_MS: Millis = 20
-/** A longer time between two inputs is a stall, during which no renewal or poll could be read. It does not count. */
-const GAP_MS_MAX: Millis = 500
 
 export type MonitorInput =
   /** This server leads, and has applied all earlier entries. `epoch` is unique. */
@@ -36,8 +34,7 @@ export class AgentlessMonitor implements Core<MonitorInput, MonitorEffect> {
   readonly #context: MonitorContext
   readonly #out: MonitorEffect[] = []
   #tenure: Tenure | undefined
-  #time: MonitorTime = 0
-  #lastInputAt: Instant = 0
+  readonly #clock = new RunningClock()
   #lastTickAt: Instant = 0
   #lastId = 0
 
@@ -54,9 +51,7 @@ export class AgentlessMonitor implements Core<MonitorInput, MonitorEffect> {
 
   /** Advances the monitor's clock. */
   time(now: Instant): MonitorTime {
-    this.#time += Math.min(now - this.#lastInputAt, this.#tenure?.isIdle ? Infinity : GAP_MS_MAX)
-    this.#lastInputAt = now
-    return this.#time
+    return this.#clock.read(now, this.#tenure?.isIdle === true)
   }
 
   step(now: Instant, input: MonitorInput | Tick): void {
@@ -65,7 +60,7 @@ export class AgentlessMonitor implements Core<MonitorInput, MonitorEffect> {
     switch (input.kind) {
       case 'lead':
         this.#stop()
-        this.#time = input.date
+        this.#clock.time = input.date
         this.#tenure = new Tenure(this.#context, input.epoch, () => ++this.#lastId)
         return
       case 'follow':
@@ -115,10 +110,10 @@ export class AgentlessMonitor implements Core<MonitorInput, MonitorEffect> {
   wakeAt(): Instant | null {
     const tenure = this.#tenure
     if (tenure === undefined || tenure.isIdle) return null
-    const dueAt = tenure.isScanning ? -Infinity : (tenure.leases?.nextAt() ?? Infinity) - this.#time + this.#lastInputAt
+    const dueAt = tenure.isScanning ? -Infinity : this.#clock.instantOf(tenure.leases?.nextAt() ?? Infinity)
     // Other work gets a turn between two slices.
     if (dueAt <= this.#lastTickAt) return this.#lastTickAt + 1
-    return Math.max(this.#lastTickAt + TIMER_SLACK_MS, Math.min(dueAt, this.#lastTickAt + TICK_MS))
+    return Math.max(this.#lastTickAt + TIMER_SLACK_MS, Math.min(dueAt, this.#lastTickAt + RUNNING_TICK_MS))
   }
 
   #restart(time: MonitorTime, key: string): void {

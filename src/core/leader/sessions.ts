@@ -1,13 +1,14 @@
 /**
  * The leader's session TTL timers, as a pure core. It proposes to destroy a session that was not renewed for twice its
  * TTL. A new leader restarts every timer, since it cannot know the renewals that its predecessor saw, so a session may
- * outlive its TTL but never expires early. Source: Consul's agent/consul/session_ttl.go.
+ * outlive its TTL but never expires early. Neither does the time count in which this process did not run. Source: Consul's agent/consul/session_ttl.go.
  */
 
 import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import type { Core, Tick } from '../../base/core.ts'
 import { Deadlines } from '../../base/deadlines.ts'
 import { parseGoDuration } from '../../base/go-duration.ts'
+import { RUNNING_TICK_MS, RunningClock } from '../../base/running-clock.ts'
 import { type Instant, NANOS_PER_MS } from '../../base/units.ts'
 import type { Command } from '../../model/command.ts'
 import { NO_SESSION, type Session } from '../../model/kv/session.ts'
@@ -43,6 +44,7 @@ export interface SessionTimers extends Core<SessionTimersInput, SessionExpiry> {
 
 export function makeSessionTimers(datacenter: string): SessionTimers {
   const deadlines = new Deadlines<string>()
+  const clock = new RunningClock()
   /** Attempts so far to destroy each expired session. */
   const attempts = new Map<string, number>()
   let out: SessionExpiry[] = []
@@ -81,7 +83,8 @@ export function makeSessionTimers(datacenter: string): SessionTimers {
   }
 
   return {
-    step(now, input: SessionTimersInput | Tick) {
+    step(instant, input: SessionTimersInput | Tick) {
+      const now = clock.read(instant, deadlines.size === 0)
       if (input.kind === 'lead') {
         reset()
         leading = true
@@ -117,7 +120,10 @@ export function makeSessionTimers(datacenter: string): SessionTimers {
       return taken
     },
 
-    wakeAt: () => deadlines.next(),
+    wakeAt() {
+      const next = deadlines.next()
+      return next === null ? null : Math.min(clock.instantOf(next), clock.readAt + RUNNING_TICK_MS)
+    },
     active: () => deadlines.size,
   }
 }

@@ -5,7 +5,7 @@ import { anEntry, aRegistration, aSession, makeCluster, type TestCluster } from 
 import { NANOS_PER_SECOND } from '../../base/units.ts'
 import type { Session } from '../../model/kv/session.ts'
 import { makeLockDelays } from './lock-delay.ts'
-import { makeSessionTimers } from './sessions.ts'
+import { makeSessionTimers, type SessionTimers } from './sessions.ts'
 import { makeTombstoneClock, REAP_STEP, TOMBSTONE_BIN_MS, TOMBSTONE_TTL_MS } from './tombstones.ts'
 
 const TICK = { kind: 'tick' } as const
@@ -32,16 +32,22 @@ suite('session timers', () => {
     return { cluster, timers, clock }
   }
 
+  /** Delivers the ticks that the timers ask for. @returns when the next session expired, and its expiry */
+  function nextExpiry(timers: SessionTimers, until = Number.POSITIVE_INFINITY) {
+    for (let at = timers.wakeAt(); at !== null && at <= until; at = timers.wakeAt()) {
+      timers.step(at, TICK)
+      const [expiry] = timers.take()
+      if (expiry !== undefined) return { at, ...expiry }
+    }
+    return undefined
+  }
+
   test('a session expires after twice its TTL, and the proposed command destroys it', () => {
     const { cluster, timers, clock } = leading()
     const session = createSession(cluster, { TTL: '10s' })
-    assert.equal(timers.wakeAt(), 20_000)
-    timers.step(19_999, TICK)
-    assert.deepEqual(timers.take(), [])
+    const expiry = nextExpiry(timers)
     clock.now = 20_000
-    timers.step(20_000, TICK)
-    const [expiry, ...others] = timers.take()
-    assert.deepEqual([expiry?.id, others.length, timers.wakeAt()], [session.ID, 0, null])
+    assert.deepEqual([expiry?.id, expiry?.at, timers.wakeAt()], [session.ID, 20_000, null])
     cluster.apply(expiry!.command)
     assert.equal(cluster.call('Session.Get', { SessionID: session.ID }).Sessions, null)
     assert.deepEqual(timers.take(), [])
@@ -54,11 +60,13 @@ suite('session timers', () => {
   })
 
   test('renewing resets the timer, and destroying cancels it', () => {
-    const { cluster, timers } = leading()
+    const { cluster, timers, clock } = leading()
     const session = createSession(cluster, { TTL: '10s' })
+    nextExpiry(timers, 15_000)
     timers.step(15_000, { kind: 'renew', session })
-    timers.step(20_000, TICK)
-    assert.deepEqual([timers.take(), timers.wakeAt()], [[], 35_000])
+    assert.equal(nextExpiry(timers, 34_750), undefined)
+    assert.equal(timers.wakeAt(), 35_000)
+    clock.now = 34_750
     cluster.call('Session.Apply', { Op: 'destroy', Session: aSession({ ID: session.ID }) })
     assert.equal(timers.wakeAt(), null)
   })
@@ -67,12 +75,17 @@ suite('session timers', () => {
     const timers = makeSessionTimers('dc1')
     const sessions = [aSession({ ID: 'x', TTL: '10s' }), aSession({ ID: 'y', TTL: '1m' }), aSession({ ID: 'z' })]
     timers.step(1_000_000, { kind: 'lead', sessions })
-    assert.equal(timers.wakeAt(), 1_020_000)
-    timers.step(2_000_000, TICK)
-    assert.deepEqual(
-      timers.take().map((expiry) => expiry.id),
-      ['x', 'y'],
-    )
+    const expiries = [1, 2, 3].map(() => nextExpiry(timers)).map((expiry) => expiry && [expiry.id, expiry.at])
+    assert.deepEqual(expiries, [['x', 1_020_000], ['y', 1_120_000], undefined])
+  })
+
+  test('a pause of the leader, in which it could read no renewal, does not count', () => {
+    const timers = makeSessionTimers('dc1')
+    timers.step(0, { kind: 'lead', sessions: [aSession({ ID: 'x', TTL: '10s' })] })
+    nextExpiry(timers, 5_000)
+    timers.step(65_000, TICK)
+    assert.deepEqual(timers.take(), [])
+    assert.equal(nextExpiry(timers)?.at, 79_500)
   })
 
   test('a follower has no timers', () => {
@@ -88,12 +101,10 @@ suite('session timers', () => {
     const timers = makeSessionTimers('dc1')
     timers.step(0, { kind: 'lead', sessions: [aSession({ ID: 'x', TTL: '10s' })] })
     const waits: number[] = []
-    for (let at = timers.wakeAt(), before = 0; at !== null; at = timers.wakeAt()) {
-      waits.push(at - before)
-      before = at
-      timers.step(at, TICK)
-      assert.equal(timers.take().length, 1)
-      timers.step(at, { kind: 'failed', id: 'x' })
+    for (let expiry = nextExpiry(timers), before = 0; expiry !== undefined; expiry = nextExpiry(timers)) {
+      waits.push(expiry.at - before)
+      before = expiry.at
+      timers.step(expiry.at, { kind: 'failed', id: 'x' })
     }
     assert.deepEqual(waits, [20_000, 10_000, 20_000, 40_000, 80_000, 160_000])
   })
