@@ -26,7 +26,7 @@ export interface Freshness {
 }
 
 /** What a read needs to know about this server's Raft replica. */
-export interface ReplicaStatus extends Pick<Replica, 'leaseHolds' | 'isCaughtUp' | 'lastContact'> {
+export interface ReplicaStatus extends Pick<Replica, 'leaseHolds' | 'isCaughtUp' | 'freshUntil'> {
   isLeader(): boolean
   knowsLeader(): boolean
   /** Absent in worker threads, which serve nothing during a stall. */
@@ -34,11 +34,11 @@ export interface ReplicaStatus extends Pick<Replica, 'leaseHolds' | 'isCaughtUp'
 }
 
 export function statusOf(replica: Replica): ReplicaStatus {
-  const { leaseHolds, isCaughtUp, lastContact, lacksOnlyData, role } = replica
+  const { leaseHolds, isCaughtUp, freshUntil, lacksOnlyData, role } = replica
   return {
     leaseHolds,
     isCaughtUp,
-    lastContact,
+    freshUntil,
     lacksOnlyData,
     isLeader: () => role().leading,
     knowsLeader: () => role().leader !== null,
@@ -78,11 +78,10 @@ export function acceptsUnknownAge(
   return !AUTHORITATIVE_READS.has(method) || replica.lacksOnlyData?.() === true
 }
 
-/** Nanoseconds since the last contact with the leader; 0 on the leader. */
-export function stateAge(host: Pick<Host, 'now'>, replica: ReplicaStatus): Nanos {
-  if (replica.isLeader()) return 0
-  const contact = replica.isCaughtUp() ? replica.lastContact() : null
-  return contact === null ? UNKNOWN_AGE : Math.round((host.now() - contact) * NANOS_PER_MS)
+/** An upper bound of the state's age (core/raft/state-age.ts); 0 on a leader with a lease. */
+export function stateAge(host: Pick<Host, 'now'>, replica: Pick<ReplicaStatus, 'isCaughtUp' | 'freshUntil'>): Nanos {
+  const until = replica.isCaughtUp() ? replica.freshUntil() : null
+  return until === null ? UNKNOWN_AGE : Math.max(0, Math.round((host.now() - until) * NANOS_PER_MS))
 }
 
 export function makeFreshness(host: Pick<Host, 'now'>, replica: ReplicaStatus): Freshness {

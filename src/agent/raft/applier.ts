@@ -32,7 +32,7 @@ const OBSERVED_BYTES_MAX = 256 << 10
 export interface ReplicaObserver {
   /** The entries were applied to the store. */
   applied(entries: readonly Entry[]): void
-  /** The role, the lease, `isCaughtUp` or `lastContact` may have changed. */
+  /** The role, the lease, `isCaughtUp` or `freshUntil` may have changed. */
   statusChanged(): void
 }
 

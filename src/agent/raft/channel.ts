@@ -1,11 +1,12 @@
 /**
  * An outbound Raft connection to one peer. Requests are pipelined and responses matched in order. A pre-vote is sent
- * only after the peer has confirmed support on this connection (pre-vote.ts). Requests are reported as lost on a
- * timeout or connection failure, and the core retries them.
+ * only after the peer has confirmed support on this connection (pre-vote.ts). Requests are reported as lost when
+ * the connection fails or goes silent, and the core retries them.
  */
 import type { Instant, Millis } from '../../base/units.ts'
 import type { PreVoteRequest, RaftReply, RaftRequest } from '../../core/raft/messages.ts'
 import type { Cancel, Conn, Host } from '../../host/host.ts'
+import { type PathTiming, SILENCE_MS_MAX, Watchdog } from '../../host/net/watchdog.ts'
 import { MsgpackError } from '../../wire/msgpack/msgpack.ts'
 import { encodeRequest, type RaftResponse, ReplyReader } from '../../wire/raft/raft.ts'
 import { parseHostPort } from '../rpc/pool.ts'
@@ -13,8 +14,6 @@ import { confirmsPreVote, PRE_VOTE_PROBE } from './pre-vote.ts'
 
 /** The first byte of a Raft connection. */
 export const RAFT_CONN_TYPE = new Uint8Array([1])
-/** The same timeout as Consul's. */
-export const RESPONSE_TIMEOUT_MS: Millis = 10_000
 const IDLE_TIMEOUT_MS: Millis = 60_000
 
 export interface Channel {
@@ -23,15 +22,22 @@ export interface Channel {
   close(): void
 }
 
+/** See the core's input `lost`. */
+export type LossCause = { unknownType: true } | { refused: true }
+
 export interface ChannelOwner {
   onResponse(id: number, body: RaftReply, tookMs: Millis): void
-  /** @param unknownType the peer is alive but does not support the message */
-  lost(id: number, unknownType?: boolean): void
+  lost(id: number, cause?: LossCause): void
   onClose(): void
 }
 
 /** Dials immediately. Requests are buffered until the connection is established. */
-export function makeChannel(host: Pick<Host, 'now' | 'wake' | 'dial'>, address: string, owner: ChannelOwner): Channel {
+export function makeChannel(
+  host: Pick<Host, 'now' | 'wake' | 'dial'>,
+  address: string,
+  path: PathTiming,
+  owner: ChannelOwner,
+): Channel {
   /**
    * Outstanding requests. For a pre-vote support probe, `after` is the pre-vote to send once the peer has confirmed
    * support.
@@ -46,21 +52,24 @@ export function makeChannel(host: Pick<Host, 'now' | 'wake' | 'dial'>, address: 
   let usedAt = host.now()
   let cancel: Cancel | undefined
 
-  function close(): void {
+  const watchdog = new Watchdog(host, path, {
+    awaits: () => (waiting.length > 0 ? 'response' : undefined),
+    onSilent: () => close(),
+  })
+
+  function close(cause?: LossCause): void {
     if (closed) return
     closed = true
+    watchdog.stop()
     cancel?.()
     conn?.destroy()
     owner.onClose()
-    for (const { id } of waiting.splice(0)) owner.lost(id)
+    for (const { id } of waiting.splice(0)) owner.lost(id, cause)
   }
 
-  /** Uses one timer for the oldest request instead of one per request. */
-  function checkTimeout(): void {
-    const oldest = waiting[0]
-    const until = oldest === undefined ? usedAt + IDLE_TIMEOUT_MS : oldest.sentAt + RESPONSE_TIMEOUT_MS
-    if (host.now() >= until) close()
-    else cancel = host.wake(until, checkTimeout)
+  function closeIfIdle(): void {
+    if (host.now() >= usedAt + IDLE_TIMEOUT_MS) close()
+    else cancel = host.wake(usedAt + IDLE_TIMEOUT_MS, closeIfIdle)
   }
 
   function onResponse(response: RaftResponse): void {
@@ -70,7 +79,7 @@ export function makeChannel(host: Pick<Host, 'now' | 'wake' | 'dial'>, address: 
     else if (confirmsPreVote(response.body)) {
       supportsPreVote = true
       send(id, after)
-    } else owner.lost(id, true)
+    } else owner.lost(id, { unknownType: true })
   }
 
   function send(id: number, body: RaftRequest, encoded?: Uint8Array): void {
@@ -84,13 +93,14 @@ export function makeChannel(host: Pick<Host, 'now' | 'wake' | 'dial'>, address: 
       outgoing = PRE_VOTE_PROBE
       waiting.push({ id, type: outgoing.type, sentAt: usedAt, after: body })
     } else waiting.push({ id, type: body.type, sentAt: usedAt })
+    watchdog.onRequest()
     const bytes = encoded ?? encodeRequest(outgoing)
     if (conn === undefined) unsent.push(bytes)
     else conn.write(bytes)
   }
 
   host
-    .dial(parseHostPort(address), RESPONSE_TIMEOUT_MS)
+    .dial(parseHostPort(address), SILENCE_MS_MAX)
     .then((opened) => {
       if (closed) {
         opened.destroy()
@@ -99,6 +109,7 @@ export function makeChannel(host: Pick<Host, 'now' | 'wake' | 'dial'>, address: 
       conn = opened
       conn.open({
         data(chunk) {
+          watchdog.onHeard()
           try {
             reader.push(chunk, () => waiting[0]?.type, onResponse)
           } catch (error) {
@@ -106,16 +117,16 @@ export function makeChannel(host: Pick<Host, 'now' | 'wake' | 'dial'>, address: 
             close()
           }
         },
-        end: close,
-        close,
+        end: () => close(),
+        close: () => close(),
       })
       conn.cork()
       for (const bytes of unsent) conn.write(bytes)
       conn.uncork()
       unsent = []
-      checkTimeout()
+      closeIfIdle()
     })
-    .catch(close)
+    .catch((error: { code?: string }) => close(error.code === 'ECONNREFUSED' ? { refused: true } : undefined))
 
-  return { send, close }
+  return { send, close: () => close() }
 }

@@ -8,6 +8,7 @@ import { messageOf } from '../../base/message-of.ts'
 import type { Instant, Term } from '../../base/units.ts'
 import type { RaftInput, RaftReply, RaftRequest, SnapshotMeta } from '../../core/raft/messages.ts'
 import type { Conn, ConnHandler, Host } from '../../host/host.ts'
+import { SILENCE_MS_MAX } from '../../host/net/watchdog.ts'
 import { MsgpackError } from '../../wire/msgpack/msgpack.ts'
 import { encodeRefusal, encodeReply, RequestReader } from '../../wire/raft/raft.ts'
 import { rpcHandlerMeters } from '../telemetry/raft-meters.ts'
@@ -106,6 +107,7 @@ class InboundConnection implements ConnHandler {
   readonly #reader = new RequestReader()
   readonly #slots: ResponseSlot[] = []
   #paused = false
+  #hasDeadline = false
   /** The highest term seen from the peer on this connection. */
   #peerTerm: Term | null = null
   #receiving: ResponseSlot | undefined
@@ -131,6 +133,7 @@ class InboundConnection implements ConnHandler {
       return this.#conn.destroy()
     }
     this.flush()
+    this.#watchSnapshot()
   }
 
   end(): void {
@@ -150,6 +153,15 @@ class InboundConnection implements ConnHandler {
     if (!this.#paused || slots.length >= PENDING_REQUESTS_MAX || this.#receiving?.full) return
     this.#paused = false
     this.#conn.resume()
+    this.#watchSnapshot()
+  }
+
+  /** While a snapshot arrives, the core accepts no other and does not campaign, so its sender must not fall silent. */
+  #watchSnapshot(): void {
+    const awaitsBytes = this.#receiving !== undefined && !this.#paused
+    if (awaitsBytes || this.#hasDeadline)
+      this.#conn.deadline(awaitsBytes ? this.#shared.host.now() + SILENCE_MS_MAX : null)
+    this.#hasDeadline = awaitsBytes
   }
 
   #pause(): void {

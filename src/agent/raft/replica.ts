@@ -47,8 +47,10 @@ export interface Replica {
   leaseHolds(): boolean
   /** When the lease ends unless it is renewed or given up. */
   leaseEnd(): Instant
-  /** When this server last heard from the leader; null if it never has. */
-  lastContact(): Instant | null
+  /** The state has every write that was acknowledged before this time, which may be in the future; null if unknown. */
+  freshUntil(): Instant | null
+  /** The last time at which a leader is known to have had a quorum. */
+  quorumAt(): Instant | null
   /** Sets the only observer, or removes it. */
   observe(observer: ReplicaObserver | undefined): void
   /** Whether this server has applied everything that was committed when it first heard from a leader. */
@@ -133,7 +135,8 @@ export function makeReplica(deps: ReplicaDeps): Replica {
     isDiskFull: () => disk.lowSpace?.() !== undefined || writer.isDiskFull(),
     leaseHolds: () => raft.leaseHolds(host.now()),
     leaseEnd: () => raft.leaseEnd(host.now()),
-    lastContact: () => raft.lastContact(host.now()),
+    freshUntil: () => raft.freshUntil(),
+    quorumAt: () => raft.quorumAt(host.now()),
     observe(next) {
       applier.observer = next
     },

@@ -5,12 +5,15 @@
 import type { Millis } from '../../base/units.ts'
 import type { InstallRequest, RaftReply } from '../../core/raft/messages.ts'
 import type { Conn, Host } from '../../host/host.ts'
+import { SILENCE_MS_MAX } from '../../host/net/watchdog.ts'
 import { sleep } from '../../host/sleep.ts'
 import { encodeRequest, ReplyReader } from '../../wire/raft/raft.ts'
-import { RAFT_CONN_TYPE, RESPONSE_TIMEOUT_MS } from './channel.ts'
+import { RAFT_CONN_TYPE } from './channel.ts'
 
-/** The timeout grows by one response timeout per this many bytes, as in hashicorp/raft. */
-const INSTALL_BYTES_PER_TIMEOUT = 256 * 1024
+/** After the last byte, a Consul server still has to load the snapshot. It gets a further timeout per this many bytes. */
+const LOADED_BYTES_PER_TIMEOUT = 32 << 20
+/** A follower may be slow and not silent, so the timeouts double after each that has passed, up to this factor. */
+const TIMEOUT_FACTOR_MAX = 16
 /**
  * Size of a burst. While the leader is replicating writes, each burst is followed by an equally long pause, up to
  * INSTALL_PAUSE_MS_MAX. The transfer then takes half of the follower's time, like log catch-up (core/raft/pace.ts).
@@ -39,18 +42,23 @@ export async function* paced(
   }
 }
 
-/** Streams a snapshot and waits for the response. Rejects on a connection failure or timeout. */
+/**
+ * Streams a snapshot and waits for the response. Rejects if the connection fails or makes no progress.
+ * @param timeouts how many attempts in a row have timed out
+ */
 export function sendSnapshot(
   host: Pick<Host, 'now'>,
   conn: Conn,
   body: InstallRequest,
   chunks: AsyncIterable<Uint8Array>,
+  timeouts = 0,
 ): Promise<RaftReply> {
   return new Promise((resolve, reject) => {
     const reader = new ReplyReader()
     let onDrain = () => {}
     let closed = false
-    conn.deadline(host.now() + RESPONSE_TIMEOUT_MS * Math.max(1, body.size / INSTALL_BYTES_PER_TIMEOUT))
+    const timeoutMs = SILENCE_MS_MAX * Math.min(2 ** timeouts, TIMEOUT_FACTOR_MAX)
+    conn.deadline(host.now() + timeoutMs)
     conn.open({
       data(chunk) {
         try {
@@ -82,8 +90,10 @@ export function sendSnapshot(
           })
         }
         if (closed) return
+        conn.deadline(host.now() + timeoutMs)
         isBufferFull = !conn.write(chunk)
       }
+      if (!closed) conn.deadline(host.now() + timeoutMs * (1 + body.size / LOADED_BYTES_PER_TIMEOUT))
     }
     pump().catch((error: unknown) => {
       conn.destroy()

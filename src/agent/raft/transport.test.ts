@@ -100,8 +100,8 @@ suite('a snapshot for a follower', { timeout: 120_000 }, () => {
       ...host,
       now: () => (now += 7),
       wake: (at: number, run: () => void) => {
-        // Ignore connection timeouts, which are many seconds away.
-        if (at - now > 1000) return () => {}
+        // Ignore connection timeouts, which are longer than any pause.
+        if (at - now > 200) return () => {}
         found.push(at - now)
         now = at
         setImmediate(run)
@@ -277,10 +277,10 @@ suite('pre-votes on the wire', { timeout: 120_000 }, () => {
     const candidate = start()
     const peer = await listenAsOldPeer(() => undefined)
     candidate.ask(1, peer.address)
-    assert.deepEqual(await candidate.next(), { kind: 'lost', id: 1, unknownType: false })
+    assert.deepEqual(await candidate.next(), { kind: 'lost', id: 1 })
     await peer.close()
     candidate.ask(2, peer.address)
-    assert.deepEqual(await candidate.next(), { kind: 'lost', id: 2, unknownType: false })
+    assert.deepEqual(await candidate.next(), { kind: 'lost', id: 2, refused: true })
   })
 
   test('a Consul server that replaces a Proconsul server is probed again', async () => {

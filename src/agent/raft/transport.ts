@@ -7,10 +7,11 @@ import { messageOf } from '../../base/message-of.ts'
 import type { ServerId } from '../../base/units.ts'
 import type { InstallRequest, RaftEffect, RaftReply, RaftRequest } from '../../core/raft/messages.ts'
 import type { Conn, ConnHandler, Host } from '../../host/host.ts'
+import { PathTiming } from '../../host/net/watchdog.ts'
 import { encodeRequest } from '../../wire/raft/raft.ts'
 import { parseHostPort } from '../rpc/pool.ts'
 import { type PeerMeters, peerMeters } from '../telemetry/raft-meters.ts'
-import { type Channel, makeChannel } from './channel.ts'
+import { type Channel, type LossCause, makeChannel } from './channel.ts'
 import { type InboundDeps, makeInbound, type RaftHandle } from './inbound.ts'
 import type { Restore, SnapshotSource } from './install.ts'
 import { paced, sendSnapshot } from './send-snapshot.ts'
@@ -47,8 +48,13 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportD
   const inbound = makeInbound({ host, sink, log }, () => core!)
   const meters = new Map<ServerId, PeerMeters>()
 
-  const lost = (id: number, unknownType = false): void => {
-    if (!stopped) core?.step({ kind: 'lost', id, unknownType })
+  /** By peer and kind of connection, since only appends wait for the peer's disk. */
+  const paths = new Map<string, PathTiming>()
+  /** By peer: the snapshots in a row whose installation has timed out. */
+  const installTimeouts = new Map<ServerId, number>()
+
+  const lost = (id: number, cause?: LossCause): void => {
+    if (!stopped) core?.step({ kind: 'lost', id, ...cause })
   }
 
   function meterOf(peer: ServerId): PeerMeters {
@@ -65,7 +71,9 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportD
     let found = channels.get(key)
     if (found === undefined) {
       const meter = meterOf(peer)
-      found = makeChannel(host, address, {
+      const path = paths.get(`${kind} ${peer}`) ?? new PathTiming()
+      paths.set(`${kind} ${peer}`, path)
+      found = makeChannel(host, address, path, {
         onResponse(id, body, tookMs) {
           meter.responded(body, kind === 'heartbeat', tookMs)
           core?.step({ kind: 'reply', id, body })
@@ -88,10 +96,15 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportD
       if (stopped) return conn.destroy()
       sending.add(conn)
       const chunks = paced(host, snapshot.chunks(), () => appends)
+      const timeouts = installTimeouts.get(peer) ?? 0
       try {
-        const reply = await sendSnapshot(host, conn, { ...body, size: snapshot.size }, chunks)
+        const reply = await sendSnapshot(host, conn, { ...body, size: snapshot.size }, chunks, timeouts)
+        installTimeouts.delete(peer)
         meterOf(peer).installed.add(host.now() - startedAt)
         if (!stopped) core?.step({ kind: 'reply', id, body: reply })
+      } catch (error) {
+        if ((error as { code?: string }).code === 'ETIMEDOUT') installTimeouts.set(peer, timeouts + 1)
+        throw error
       } finally {
         sending.delete(conn)
         conn.destroy()

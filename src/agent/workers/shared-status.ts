@@ -8,7 +8,7 @@ import type { ReplicaStatus } from '../dispatch/freshness.ts'
 
 /** Slots of the 64-bit array, in microseconds. */
 const LEASE_END = 0
-const LAST_CONTACT = 1
+const FRESH_UNTIL = 1
 /** Slots of the 32-bit array. */
 const FLAGS = 0
 const LOG_LEVEL = 1
@@ -37,7 +37,7 @@ export class SharedStatus implements ReplicaStatus {
   /** @param leaseEnd undefined unless this server leads and has applied all entries from before its term */
   publish(replica: Omit<ReplicaStatus, 'leaseHolds'>, leaseEnd: Instant | undefined): void {
     Atomics.store(this.#times, LEASE_END, toMicros(leaseEnd ?? 0))
-    Atomics.store(this.#times, LAST_CONTACT, toMicros(replica.lastContact() ?? 0))
+    Atomics.store(this.#times, FRESH_UNTIL, toMicros(replica.freshUntil() ?? 0))
     const role = (replica.isLeader() ? LEADER : 0) | (replica.knowsLeader() ? KNOWS_LEADER : 0)
     Atomics.store(
       this.#words,
@@ -57,8 +57,8 @@ export class SharedStatus implements ReplicaStatus {
     return this.#now() * 1000 < end
   }
 
-  lastContact(): Instant | null {
-    const micros = Number(Atomics.load(this.#times, LAST_CONTACT))
+  freshUntil(): Instant | null {
+    const micros = Number(Atomics.load(this.#times, FRESH_UNTIL))
     return micros === 0 ? null : micros / 1000
   }
 

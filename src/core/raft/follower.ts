@@ -2,18 +2,27 @@
  * Follower handlers for AppendEntries and InstallSnapshot. See the Raft paper, section 5.3 and figure 2, and section 7
  * and figure 13.
  */
-import type { Index, Term } from '../../base/units.ts'
+import type { Index } from '../../base/units.ts'
 import { noteLeaderCommit } from './catch-up.ts'
 import { validateConfiguration } from './configuration.ts'
+import { leaseProtectedUntil, mayCampaign } from './election.ts'
 import { endsBefore } from './log.ts'
-import { type AppendRequest, type Configuration, type Entry, type InstallRequest, UNKNOWN_INDEX } from './messages.ts'
+import {
+  type AppendReply,
+  type AppendRequest,
+  type Configuration,
+  type Entry,
+  type InstallRequest,
+  UNKNOWN_INDEX,
+} from './messages.ts'
 import type { RaftState } from './state.ts'
 
 /**
  * Adopts the sender as leader, along with its term.
  * @returns false if the term is stale or we lead that term ourselves
  */
-function acceptLeader(raft: RaftState, term: Term, leader: string): boolean {
+function acceptLeader(raft: RaftState, request: AppendRequest | InstallRequest): boolean {
+  const { term, leader } = request
   if (term < raft.term) return false
   if (raft.leaderState !== null && term === raft.term) {
     raft.emitLog('error', 'another server claims to be leader in our term', { leader, term })
@@ -21,10 +30,19 @@ function acceptLeader(raft: RaftState, term: Term, leader: string): boolean {
   }
   if (term > raft.term || raft.role !== 'follower') raft.becomeFollower(term)
   raft.campaign = null
+  raft.elections = 0
   raft.warned = false
   raft.lastContact = raft.now
-  raft.noVoteUntil = raft.now + raft.timing.heartbeatTimeoutMs
-  raft.electionDeadline = raft.now + raft.electionTimeoutMs
+  if (request.type === 'append')
+    raft.leaderLeaseMs = request.status ? Math.max(request.status.leaseMs, raft.timing.leaderLeaseTimeoutMs) : null
+  else if (raft.leader !== leader) raft.leaderLeaseMs = null
+  raft.leaderCheckAt = raft.now + (raft.leaderLeaseMs ?? Number.POSITIVE_INFINITY)
+  raft.noVoteUntil = Math.max(raft.now + raft.timing.heartbeatTimeoutMs, leaseProtectedUntil(raft))
+  // Among servers of this version a split vote costs little, so their timeouts are spread over half the range.
+  const { electionTimeoutMs, timing } = raft
+  const timeoutMs =
+    raft.leaderLeaseMs === null ? electionTimeoutMs : (timing.heartbeatTimeoutMs + electionTimeoutMs) / 2
+  raft.electionDeadline = Math.max(raft.now + timeoutMs, raft.noVoteUntil)
   raft.follow(leader)
   return true
 }
@@ -33,10 +51,12 @@ export function onAppend(raft: RaftState, id: number, request: AppendRequest): v
   const lastIndex = raft.log.lastIndex
   const reject = (last: Index, noRetryBackoff: boolean): void =>
     raft.respond(id, { type: 'append', term: raft.term, lastIndex: last, success: false, noRetryBackoff }, 0)
-  if (!acceptLeader(raft, request.term, request.leader)) {
+  if (!acceptLeader(raft, request)) {
     reject(lastIndex, false)
     return
   }
+  raft.age.onAppend(raft.now, request, raft.vitals.hasJustStalled)
+  raft.updateAge()
 
   const entries = request.entries ?? []
   const { prevIndex } = request
@@ -90,7 +110,12 @@ export function onAppend(raft: RaftState, id: number, request: AppendRequest): v
   noteLeaderCommit(raft, request.commit)
   raft.clusterCommitIndex = Math.max(raft.clusterCommitIndex, Math.min(request.commit, upTo))
   raft.advance()
-  raft.respond(id, { type: 'append', term: raft.term, lastIndex, success: true, noRetryBackoff: false }, upTo)
+  const reply: AppendReply = { type: 'append', term: raft.term, lastIndex, success: true, noRetryBackoff: false }
+  if (request.entries === null && request.status !== undefined) {
+    const mayLead = mayCampaign(raft) && !raft.writes.failing
+    reply.report = { ...raft.vitals.recent(raft.now), mayLead, holdsOff: raft.now < raft.holdOffUntil }
+  }
+  raft.respond(id, reply, upTo)
 }
 
 /**
@@ -159,7 +184,7 @@ function appendEntries(raft: RaftState, entries: Entry[]): string | undefined {
 }
 
 export function onInstall(raft: RaftState, id: number, request: InstallRequest): void {
-  const accepted = acceptLeader(raft, request.term, request.leader)
+  const accepted = acceptLeader(raft, request)
   if (!accepted) {
     raft.emitLog('info', 'ignoring installSnapshot request with older term than current term', {
       'request-term': request.term,

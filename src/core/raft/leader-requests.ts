@@ -8,6 +8,7 @@ import type { Index, ServerId } from '../../base/units.ts'
 import { applyChange, describeServers, validateConfiguration } from './configuration.ts'
 import { type LeaderState, PENDING_CHANGES_MAX, type PendingRequest } from './leader-state.ts'
 import type { ServerChange, SnapshotMeta } from './messages.ts'
+import type { Progress } from './progress.ts'
 import { sendHeartbeat, syncPeers } from './replication.ts'
 import { NO_DATA, type RaftState } from './state.ts'
 
@@ -196,7 +197,7 @@ export function transferLeadership(raft: RaftState, ticket: number, to: ServerId
   }
   const peer =
     to === null
-      ? leaderState.mostCaughtUp(raft.configurations.voters, raft.now - raft.timing.leaderLeaseTimeoutMs)
+      ? leaderState.bestSuccessor(raft.configurations.voters, raft.now - raft.timing.leaderLeaseTimeoutMs)
       : raft.configurations.isVoter(to)
         ? leaderState.peers.get(to)
         : undefined
@@ -204,9 +205,19 @@ export function transferLeadership(raft: RaftState, ticket: number, to: ServerId
     raft.refuse(ticket, 'invalid', 'cannot find peer')
     return
   }
+  startTransfer(raft, leaderState, peer, ticket, false)
+}
+
+export function startTransfer(
+  raft: RaftState,
+  leaderState: LeaderState,
+  peer: Progress,
+  ticket: number | null,
+  isForced: boolean,
+): void {
   const { id, address } = peer.server
   raft.emitLog('debug', 'starting leadership transfer', { id, address })
-  leaderState.transfer = { ticket, to: id, deadline: raft.now + raft.timing.electionTimeoutMs, sent: false }
+  leaderState.transfer = { ticket, to: id, deadline: raft.now + raft.timing.electionTimeoutMs, sent: false, isForced }
   advanceTransfer(raft, leaderState)
 }
 
@@ -215,7 +226,7 @@ export function advanceTransfer(raft: RaftState, leaderState: LeaderState): void
   const { transfer } = leaderState
   if (transfer === null || transfer.sent) return
   const peer = leaderState.peers.get(transfer.to)
-  if (peer === undefined || peer.match < raft.log.lastIndex) return
+  if (peer === undefined || (peer.match < raft.log.lastIndex && !transfer.isForced)) return
   transfer.sent = true
   leaderState.leaseBroken = true
   raft.send(peer.server, { type: 'timeout-now', term: raft.term }, { kind: 'timeout-now', peer: transfer.to })
@@ -224,7 +235,7 @@ export function advanceTransfer(raft: RaftState, leaderState: LeaderState): void
 export function abortTransfer(raft: RaftState, leaderState: LeaderState, message: string): void {
   if (leaderState.transfer === null) return
   raft.emitLog('debug', message, {})
-  raft.refuse(leaderState.transfer.ticket, 'invalid', message)
+  if (leaderState.transfer.ticket !== null) raft.refuse(leaderState.transfer.ticket, 'invalid', message)
   leaderState.transfer = null
   startChange(raft, leaderState)
 }

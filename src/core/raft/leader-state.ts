@@ -3,7 +3,7 @@
  * over them. It produces no effects. See the Raft paper, sections 5.3, 5.4.2 and 8, and the thesis, sections 6.4
  * (reads) and 3.10 (transfer).
  */
-import type { Index, Instant, Millis, ServerId, Term } from '../../base/units.ts'
+import type { Index, Instant, Millis, ServerId } from '../../base/units.ts'
 import type { AppendRequest, Server, ServerChange, SnapshotMeta } from './messages.ts'
 import type { Progress } from './progress.ts'
 import { reachedByMajority } from './quorum.ts'
@@ -25,8 +25,6 @@ export class LeaderState {
   /** The highest index sent to any peer. */
   sentIndex: Index = 0
   readonly peers = new Map<ServerId, Progress>()
-  /** Built once, since all followers get the same heartbeat. */
-  readonly heartbeat: AppendRequest
   /** The last append sent, reused for other followers at the same position. */
   lastAppend: AppendRequest | null = null
   readonly proposals = new Tickets()
@@ -39,7 +37,12 @@ export class LeaderState {
   /** The configuration change in progress. `changes` holds the queued ones. */
   change: PendingRequest | null = null
   changes: { ticket: number; change: ServerChange }[] = []
-  transfer: { ticket: number; to: ServerId; deadline: Instant; sent: boolean } | null = null
+  /** Our own handover has no ticket. A forced transfer does not wait for the target to catch up. */
+  transfer: { ticket: number | null; to: ServerId; deadline: Instant; sent: boolean; isForced: boolean } | null = null
+  /** No handover starts before this time. */
+  handoverAt: Instant = Number.NEGATIVE_INFINITY
+  /** The highest index that has reached a quorum, and since when it has been stuck (handover.ts). */
+  progress: { index: Index; at: Instant } = { index: -1, at: 0 }
   /** The restore of a user-supplied snapshot in progress. */
   restore: { ticket: number; meta: SnapshotMeta } | null = null
   /** Stays infinite for a sole voter, which cannot lose its lease. */
@@ -51,18 +54,9 @@ export class LeaderState {
   private readonly self: ServerId
   private readonly scratch: number[] = []
 
-  constructor(self: ServerId, address: string, term: Term, startIndex: Index) {
+  constructor(self: ServerId, startIndex: Index) {
     this.self = self
     this.startIndex = startIndex
-    this.heartbeat = {
-      type: 'append',
-      term,
-      leader: address,
-      prevIndex: 0,
-      prevTerm: 0,
-      entries: null,
-      commit: 0,
-    }
   }
 
   /** The highest index that is durable on a quorum of `voters`; `own` is our durable index. */
@@ -74,6 +68,12 @@ export class LeaderState {
   /** When we last had contact with a quorum, counting ourselves. */
   contactAt(voters: Server[], now: Instant): Instant {
     return this.quorumValue(voters, now, (peer) => peer.contactAt)
+  }
+
+  /** The latest time for which a quorum has confirmed our leadership; null if it has not responded yet. */
+  quorumAt(voters: Server[], now: Instant): Instant | null {
+    const at = this.quorumValue(voters, now, (peer) => peer.ackedSentAt)
+    return Number.isFinite(at) ? at : null
   }
 
   /**
@@ -98,17 +98,18 @@ export class LeaderState {
     return this.quorumValue(voters, this.round, (peer) => peer.round) >= this.round
   }
 
-  /** The other voter with the highest match index, preferring voters that have responded since `since`. */
-  mostCaughtUp(voters: Server[], since: Instant): Progress | undefined {
-    let best: Progress | undefined
-    for (const { id } of voters) {
-      const peer = this.peers.get(id)
-      if (peer === undefined) continue
-      const isAlive = peer.contactAt >= since
-      const bestIsAlive = best !== undefined && best.contactAt >= since
-      if (best === undefined || (isAlive === bestIsAlive ? peer.match > best.match : isAlive)) best = peer
-    }
-    return best
+  /**
+   * The other voter to transfer leadership to: one that has responded since `since` and can lead, then the one with the
+   * highest match index, then one that has not just handed over.
+   */
+  bestSuccessor(voters: Server[], since: Instant): Progress | undefined {
+    const isFit = (peer: Progress) => peer.contactAt >= since && !peer.unreachable && peer.report?.mayLead !== false
+    const holdsOff = ({ report }: Progress) => report?.holdsOff === true
+    return voters
+      .flatMap(({ id }) => this.peers.get(id) ?? [])
+      .sort(
+        (a, b) => Number(isFit(b)) - Number(isFit(a)) || b.match - a.match || Number(holdsOff(a)) - Number(holdsOff(b)),
+      )[0]
   }
 
   private quorumValue(voters: Server[], own: number, read: (peer: Progress) => number): number {

@@ -5,6 +5,7 @@
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
 import { describeServer } from './configuration.ts'
+import { checkHandover } from './handover.ts'
 import { abortTransfer, advanceTransfer, settleVerifyRound, startChange } from './leader-requests.ts'
 import { LeaderState } from './leader-state.ts'
 import type { AppendReply, InstallReply } from './messages.ts'
@@ -20,11 +21,12 @@ type ReplicationRequest = Extract<Sent, { kind: 'append' | 'install' | 'heartbea
 /** Takes office and appends a no-op, since entries of earlier terms commit only together with one of our term. */
 export function becomeLeader(raft: RaftState): void {
   raft.campaign = null
+  raft.elections = 0
   raft.sent.clear()
   raft.role = 'leader'
   raft.leader = raft.address
   const startIndex = raft.log.lastIndex + 1
-  const leaderState = new LeaderState(raft.id, raft.address, raft.term, startIndex)
+  const leaderState = new LeaderState(raft.id, startIndex)
   raft.leaderState = leaderState
   raft.emitLog('info', 'entering leader state', { leader: raft.describe() })
   raft.emitRole()
@@ -37,6 +39,8 @@ export function tickLeader(raft: RaftState, leaderState: LeaderState): void {
     abortTransfer(raft, leaderState, 'leadership transfer timeout')
   }
   if (raft.now >= leaderState.leaseCheckAt && !checkLease(raft, leaderState)) return
+  raft.recordLeaderAge()
+  checkHandover(raft, leaderState)
   for (const peer of leaderState.peers.values()) {
     if (raft.now >= peer.heartbeatAt) sendHeartbeat(raft, leaderState, peer)
   }
@@ -120,7 +124,7 @@ export function onPeerResponse(
   const peer = leaderState.peers.get(sent.peer)
   if (peer === undefined) return
   peer.contacted(raft.now, sent)
-  if (sent.kind === 'heartbeat') peer.inflightHeartbeats--
+  if (sent.kind === 'heartbeat') peer.heartbeatAnswered((body as AppendReply).report)
   else if (body.success) onPeerAccepted(raft, leaderState, peer, sent)
   else if (sent.epoch === peer.epoch) onPeerRejected(raft, peer, sent, body)
   // The response may have committed our own removal, in which case we have stepped down.
@@ -134,6 +138,7 @@ function onPeerAccepted(raft: RaftState, leaderState: LeaderState, peer: Progres
     raft.emitLog('info', 'pipelining replication', { peer: describeServer(peer.server) })
   }
   if (peer.match === before) return
+  peer.appendMs = raft.now - sent.at
   if (peer.removedAtIndex !== null && peer.match >= peer.removedAtIndex) leaderState.peers.delete(peer.server.id)
   advanceTransfer(raft, leaderState)
   advanceLeader(raft, leaderState)
@@ -178,6 +183,7 @@ export function onPeerRequestLost(raft: RaftState, leaderState: LeaderState, sen
   if (peer === undefined) return
   if (sent.kind === 'heartbeat') {
     peer.inflightHeartbeats--
+    peer.missedHeartbeat = true
     logUnreachable(raft, peer, 'failed to heartbeat to')
     return
   }

@@ -4,7 +4,8 @@
  * opaque.
  */
 import type { Tick } from '../../base/core.ts'
-import type { Index, ServerId, Term } from '../../base/units.ts'
+import type { Index, Instant, Millis, ServerId, Term } from '../../base/units.ts'
+import type { DelayReport } from './vitals.ts'
 
 /** Wire codes of the entry types (docs/internals/raft.md). */
 export const ENTRY_TYPES = {
@@ -54,6 +55,23 @@ export interface AppendRequest {
   /** null for a heartbeat, which the wire format distinguishes from an empty append. */
   entries: Entry[] | null
   commit: Index
+  /** Absent from Consul and releases before 0.3.0. */
+  status?: LeaderStatus
+}
+/** The times are those of the leader's clock. */
+export interface LeaderStatus {
+  sentAt: Instant
+  /** A quorum has responded to requests from this time or later; null if it has not responded yet. */
+  quorumAt: Instant | null
+  /** How long the leader serves reads after a quorum has responded; 0 if it has given up its lease. */
+  leaseMs: Millis
+  /** No acknowledged write has a higher index. */
+  commit: Index
+}
+export interface FollowerReport extends DelayReport {
+  mayLead: boolean
+  /** It has recently handed leadership over (handover.ts). */
+  holdsOff: boolean
 }
 export interface AppendReply {
   type: 'append'
@@ -61,6 +79,8 @@ export interface AppendReply {
   lastIndex: Index
   success: boolean
   noRetryBackoff: boolean
+  /** In the response to a heartbeat that has a `status`. */
+  report?: FollowerReport
 }
 export interface VoteRequest {
   type: 'vote'
@@ -87,6 +107,8 @@ export interface PreVoteReply {
   type: 'pre-vote'
   term: Term
   granted: boolean
+  /** Set by the leader, from 0.3.0 on. */
+  leading?: true
 }
 /** Sent during a leadership transfer to make the target start an election immediately. */
 export interface TimeoutNowRequest {
@@ -169,9 +191,9 @@ export type RaftInput =
   | { kind: 'reply'; id: number; body: RaftReply }
   /**
    * The `send` effect with this ID will get no response. `unknownType` means that the peer is alive but does not
-   * support the message.
+   * support the message, and `refused` that its host refused the connection.
    */
-  | { kind: 'lost'; id: number; unknownType?: boolean }
+  | { kind: 'lost'; id: number; unknownType?: boolean; refused?: boolean }
   /** The `persist` effect with this number, and all earlier ones, are durable. */
   | { kind: 'persisted'; write: number }
   /**

@@ -11,8 +11,8 @@
 
 import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import type { Random } from '../../base/random.ts'
-import type { Index, Instant } from '../../base/units.ts'
-import type { RaftTiming, Server } from './messages.ts'
+import type { Index, Instant, Millis } from '../../base/units.ts'
+import type { FollowerReport, RaftTiming, Server } from './messages.ts'
 import { Pace } from './pace.ts'
 
 /**
@@ -57,6 +57,12 @@ export class Progress {
   diverged = false
   /** A failure has been logged, and the follower has not responded since. */
   unreachable = false
+  /** The last heartbeat got no response. */
+  missedHeartbeat = false
+  /** From the last response to a heartbeat. Absent for Consul and releases before 0.3.0. */
+  report: FollowerReport | undefined
+  /** How long it took to acknowledge the last entries. */
+  appendMs: Millis = Number.POSITIVE_INFINITY
   private readonly pace = new Pace(INFLIGHT_APPENDS_MAX)
   /** The lag, in entries, at which throttling starts. */
   private readonly farBehind: number
@@ -111,6 +117,14 @@ export class Progress {
     if (at > this.ackedSentAt) this.ackedSentAt = at
     this.unreachable = false
     if (round > this.round) this.round = round
+  }
+
+  heartbeatAnswered(report: FollowerReport | undefined): void {
+    this.inflightHeartbeats--
+    this.report = report
+    // The follower is back, and may be needed for a quorum.
+    if (this.missedHeartbeat) this.resetBackoff()
+    this.missedHeartbeat = false
   }
 
   resetBackoff(): void {

@@ -19,10 +19,14 @@ import type { Index, Instant, Millis, Term } from '../../base/units.ts'
 import { isCaughtUp } from './catch-up.ts'
 import { describeServers, validateConfiguration } from './configuration.ts'
 import {
+  electionWakeAt,
   mayCampaign,
+  onLeaderGone,
   onPreVote,
+  onPreVoteUnsupported,
   onVote,
   onVoteGranted,
+  onVoteRefused,
   requestVotes,
   startElection,
   tickNonLeader,
@@ -58,6 +62,7 @@ import type {
 import type { RaftOptions } from './options.ts'
 import { announceCommit, replicate } from './replication.ts'
 import { RaftState, type Sent } from './state.ts'
+import type { DelayReport } from './vitals.ts'
 
 export type { PersistedState, RaftOptions } from './options.ts'
 
@@ -82,6 +87,8 @@ export interface RaftStatus {
   leaseValid: boolean
   /** How many times this server stepped down because it lost contact with a quorum. */
   leasesLost: number
+  /** The delays of this server's disk and CPU; 0 unless they have lasted. */
+  delays: DelayReport
 }
 
 export interface Raft extends Core<RaftInput, RaftEffect> {
@@ -93,8 +100,13 @@ export interface Raft extends Core<RaftInput, RaftEffect> {
    * lease early, so ask again before performing its effects.
    */
   leaseEnd(now: Instant): Instant
-  /** As in `status`, without its cost. */
-  lastContact(now: Instant): Instant | null
+  /**
+   * The applied state has every write that was acknowledged before this time (state-age.ts); null if its age is unknown.
+   * While a leader's lease holds, the time is in the future.
+   */
+  freshUntil(): Instant | null
+  /** The last time at which a leader is known to have had a quorum. */
+  quorumAt(now: Instant): Instant | null
   /** On a leader, the time since each other voter last responded. */
   voterSilenceMs(now: Instant): Millis[]
   /** Whether this server has applied everything that was committed when it first heard from a leader. */
@@ -114,7 +126,8 @@ export function makeRaft(options: RaftOptions): Raft {
     status: (now) => status(raft, now),
     leaseHolds: (now) => leaseHolds(raft, now),
     leaseEnd: (now) => leaseEnd(raft, now),
-    lastContact: (now) => lastContact(raft, now),
+    freshUntil: () => raft.freshUntil(),
+    quorumAt: (now) => raft.quorumAt(now),
     voterSilenceMs: (now) => voterSilenceMs(raft, now),
     isCaughtUp: () => isCaughtUp(raft),
     hasEntry: ({ index, term }) => raft.log.termAt(index) === term,
@@ -128,6 +141,7 @@ const NEVER = Number.POSITIVE_INFINITY
 function step(raft: RaftState, now: Instant, input: RaftInput): void {
   assert(now >= raft.now, 'time went backwards')
   raft.now = now
+  raft.vitals.advance(now)
   if (input.kind === 'bootstrap') bootstrap(raft, input.configuration)
   if (!raft.opened) open(raft)
   switch (input.kind) {
@@ -151,7 +165,7 @@ function step(raft: RaftState, now: Instant, input: RaftInput): void {
       reply(raft, input.id, input.body)
       break
     case 'lost':
-      lost(raft, input.id, input.unknownType === true)
+      lost(raft, input)
       break
     case 'persist-failed':
       persistFailed(raft, input.write, input.why)
@@ -223,7 +237,11 @@ function take(raft: RaftState): RaftEffect[] {
     for (const peer of leaderState.peers.values()) replicate(raft, leaderState, peer)
   }
   const write = raft.writes.flush(raft.now, raft.log)
-  if (write !== null) raft.effects.push(write)
+  if (write !== null) {
+    raft.vitals.writeStarted(raft.now)
+    raft.effects.push(write)
+  }
+  raft.vitals.setSampling(raft.now, raft.configurations.latest.servers.length > 1)
   const { effects } = raft
   raft.effects = []
   return effects
@@ -232,10 +250,10 @@ function take(raft: RaftState): RaftEffect[] {
 function wakeAt(raft: RaftState): Instant | null {
   if (!raft.opened) return raft.now
   if (raft.role === 'shutdown') return null
-  let at = raft.writes.wakeAt(raft.log) ?? NEVER
+  let at = Math.min(raft.writes.wakeAt(raft.log) ?? NEVER, raft.vitals.sampleAt)
   const { leaderState } = raft
   if (leaderState === null) {
-    if (!raft.isRestoring) at = Math.min(at, raft.electionDeadline)
+    if (!raft.isRestoring) at = Math.min(at, electionWakeAt(raft))
   } else {
     at = Math.min(at, leaderState.leaseCheckAt, leaderState.transfer?.deadline ?? NEVER)
     for (const peer of leaderState.peers.values()) {
@@ -261,14 +279,11 @@ function status(raft: RaftState, now: Instant): RaftStatus {
     configurationIndex: configurations.latestIndex,
     committedConfiguration: configurations.committed,
     committedConfigurationIndex: configurations.committedIndex,
-    lastContact: lastContact(raft, now),
+    lastContact: raft.leaderState === null ? raft.lastContact : now,
     leaseValid: leaseHolds(raft, now),
     leasesLost: raft.leasesLost,
+    delays: raft.vitals.sustained(now),
   }
-}
-
-function lastContact(raft: RaftState, now: Instant): Instant | null {
-  return raft.leaderState === null ? raft.lastContact : now
 }
 
 function leaseEnd(raft: RaftState, now: Instant): Instant {
@@ -328,10 +343,12 @@ function shutdown(raft: RaftState): void {
 function applied(raft: RaftState, index: Index): void {
   assert(index <= raft.commitIndex, 'applied beyond the commit index')
   if (index > raft.appliedIndex) raft.appliedIndex = index
+  raft.updateAge()
   if (raft.leaderState !== null) settleApplied(raft, raft.leaderState)
 }
 
 function persisted(raft: RaftState, write: number): void {
+  raft.vitals.writeEnded(raft.now)
   raft.release(raft.writes.persisted(write))
   if (raft.role === 'shutdown') return
   requestVotes(raft)
@@ -340,6 +357,7 @@ function persisted(raft: RaftState, write: number): void {
 }
 
 function persistFailed(raft: RaftState, write: number, reason: string): void {
+  raft.vitals.writeEnded(raft.now)
   for (const { id, body } of raft.writes.failed(write, raft.now)) {
     raft.effects.push({ kind: 'respond', id, body: raft.asRejection(body) })
   }
@@ -435,11 +453,11 @@ function reply(raft: RaftState, id: number, body: RaftReply): void {
   if (sent !== undefined) settle(raft, sent, body)
 }
 
-function lost(raft: RaftState, id: number, unknownType: boolean): void {
+function lost(raft: RaftState, { id, unknownType, refused }: RaftInput & { kind: 'lost' }): void {
   const sent = raft.sent.get(id)
   raft.sent.delete(id)
-  // A peer without pre-vote support counts as granting, so that it cannot block a candidate that could win.
-  if (sent?.kind === 'pre-vote' && unknownType) onVoteGranted(raft, sent.peer, sent.ballot)
+  if (sent?.kind === 'pre-vote' && unknownType) onPreVoteUnsupported(raft, sent.peer, sent.ballot)
+  else if (sent?.kind === 'leader-check' && refused) onLeaderGone(raft, sent.contact)
   else if (sent !== undefined) settle(raft, sent, null)
 }
 
@@ -450,6 +468,10 @@ function settle(raft: RaftState, sent: Sent, body: RaftReply | null): void {
     case 'vote':
     case 'pre-vote':
       if (body?.type === sent.kind && body.granted) onVoteGranted(raft, sent.peer, sent.ballot)
+      else if (body?.type === 'vote' && body.term === raft.term && raft.campaign !== null) onVoteRefused(raft)
+      return
+    case 'leader-check':
+      if (body?.type === 'pre-vote' && !body.leading) onLeaderGone(raft, sent.contact)
       return
     case 'timeout-now':
       if (leaderState !== null && body === null) abortTransfer(raft, leaderState, 'failed to transfer leadership')

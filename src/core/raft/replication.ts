@@ -5,7 +5,7 @@
 import { assert } from '../../base/assert.ts'
 import type { Index, Term } from '../../base/units.ts'
 import type { LeaderState } from './leader-state.ts'
-import type { AppendRequest, InstallRequest, SnapshotMeta } from './messages.ts'
+import type { AppendRequest, InstallRequest, LeaderStatus, SnapshotMeta } from './messages.ts'
 import { INFLIGHT_HEARTBEATS_MAX, Progress } from './progress.ts'
 import type { RaftState } from './state.ts'
 
@@ -102,6 +102,7 @@ function appendFor(
     last.prevIndex === prevIndex &&
     last.prevTerm === prevTerm &&
     last.commit === raft.commitIndex &&
+    last.status?.sentAt === Math.floor(raft.now) &&
     last.entries?.length === entries.length &&
     last.entries.at(-1) === entries.at(-1)
   ) {
@@ -115,8 +116,19 @@ function appendFor(
     prevTerm,
     entries,
     commit: raft.commitIndex,
+    status: statusOf(raft, leaderState),
   }
   return leaderState.lastAppend
+}
+
+function statusOf(raft: RaftState, leaderState: LeaderState): LeaderStatus {
+  const quorumAt = leaderState.quorumAt(raft.configurations.voters, raft.now)
+  return {
+    sentAt: Math.floor(raft.now),
+    quorumAt: quorumAt === null ? null : Math.floor(quorumAt),
+    leaseMs: raft.leaseMs(leaderState),
+    commit: Math.max(raft.commitIndex, leaderState.startIndex),
+  }
 }
 
 /** Sends the latest snapshot or, if there is none, has the driver take one of the applied state. */
@@ -168,7 +180,17 @@ export function sendHeartbeat(raft: RaftState, leaderState: LeaderState, peer: P
   peer.heartbeatAt = raft.now + intervalMs * (1 + raft.random.float())
   if (peer.inflightHeartbeats >= INFLIGHT_HEARTBEATS_MAX) return
   peer.inflightHeartbeats++
-  raft.send(peer.server, leaderState.heartbeat, {
+  const heartbeat: AppendRequest = {
+    type: 'append',
+    term: raft.term,
+    leader: raft.address,
+    prevIndex: 0,
+    prevTerm: 0,
+    entries: null,
+    commit: 0,
+    status: statusOf(raft, leaderState),
+  }
+  raft.send(peer.server, heartbeat, {
     kind: 'heartbeat',
     peer: peer.server.id,
     round: leaderState.round,

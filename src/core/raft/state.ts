@@ -25,6 +25,8 @@ import type {
   SnapshotMeta,
 } from './messages.ts'
 import type { RaftOptions } from './options.ts'
+import { StateAge } from './state-age.ts'
+import { Vitals } from './vitals.ts'
 import { Writes } from './writes.ts'
 
 export const NO_DATA = new Uint8Array(0)
@@ -38,6 +40,8 @@ type LogEffect = Extract<RaftEffect, { kind: 'log' }>
 export type Sent =
   | { kind: 'vote' | 'pre-vote'; peer: ServerId; ballot: number }
   | { kind: 'timeout-now'; peer: ServerId }
+  /** Asks a silent leader whether it still leads. `contact` is our last contact with it. */
+  | { kind: 'leader-check'; peer: ServerId; contact: Instant }
   | { kind: 'heartbeat'; peer: ServerId; round: number; at: Instant }
   | SentReplication
 
@@ -63,6 +67,8 @@ export interface Campaign {
   /** Vote requests are sent only once our own vote is durable. */
   requestsSent: boolean
   votes: Set<ServerId>
+  /** When to repeat the requests that were lost or rejected. */
+  repeatAt: Instant
 }
 
 export class RaftState {
@@ -113,7 +119,16 @@ export class RaftState {
    */
   replacing: number | null = null
 
+  readonly vitals = new Vitals()
+  readonly age = new StateAge()
+  /** The end of the hold-off after a handover (handover.ts). */
+  holdOffUntil: Instant = Number.NEGATIVE_INFINITY
+
   lastContact: Instant | null = null
+  /** The lease that the leader has announced, and no less than our own; null if it announces none. */
+  leaderLeaseMs: Millis | null = null
+  /** When to check whether a silent leader is gone (`checkLeader`). */
+  leaderCheckAt: Instant = Number.POSITIVE_INFINITY
   /**
    * We vote for no other server before this time, because a leader's lease relies on that: see
    * `LeaderState.leaseHolds`.
@@ -125,6 +140,8 @@ export class RaftState {
   warned = false
 
   campaign: Campaign | null = null
+  /** Our elections since we last knew a leader. */
+  elections = 0
   /** A TimeoutNow that is answered when the campaign that it started ends, or at `until`. */
   heldTimeoutNow: { id: number; campaign: Campaign; until: Instant } | null = null
   ballot = 0
@@ -239,7 +256,7 @@ export class RaftState {
   /** Sends a response once the hard state and the log up to `index` are durable. */
   respond(id: number, body: RaftReply, index: Index): void {
     if (!this.writes.waitsFor(index)) this.effects.push({ kind: 'respond', id, body })
-    else if (this.writes.failing) this.effects.push({ kind: 'respond', id, body: this.asRejection(body) })
+    else if (!this.writes.canHold) this.effects.push({ kind: 'respond', id, body: this.asRejection(body) })
     else this.writes.hold(id, body, index)
   }
 
@@ -292,6 +309,7 @@ export class RaftState {
   stopLeading(why: RefusalReason, newTerm = false): void {
     const { leaderState } = this
     if (leaderState === null) return
+    this.recordLeaderAge()
     this.leaderState = null
     // Another leader may have been elected since the last contact with a quorum.
     this.lastContact = leaderState.contactAt(this.configurations.voters, this.now)
@@ -301,10 +319,39 @@ export class RaftState {
     if (change !== null) this.refuse(change.ticket, why)
     for (const { ticket } of changes) this.refuse(ticket, why)
     if (restore !== null) this.refuse(restore.ticket, why)
-    if (transfer === null) return
+    if (transfer === null || transfer.ticket === null) return
     // A newer term means that the transfer started an election, as intended.
     if (newTerm) this.resolve(transfer.ticket)
     else this.refuse(transfer.ticket, why)
+  }
+
+  /** See `Raft.freshUntil`. */
+  freshUntil(): Instant | null {
+    const { leaderState } = this
+    if (leaderState === null || this.appliedIndex < leaderState.startIndex) return this.age.freshAt
+    if (this.isSoleVoter()) return Number.POSITIVE_INFINITY
+    const quorumAt = leaderState.quorumAt(this.configurations.voters, this.now)
+    return quorumAt === null ? this.age.freshAt : quorumAt + this.leaseMs(leaderState)
+  }
+
+  /** Retains what the lease shows now, for when it no longer does. */
+  recordLeaderAge(): void {
+    const until = this.freshUntil()
+    this.age.advance(until === null ? null : Math.min(this.now, until), this.quorumAt(this.now))
+  }
+
+  /** See `StateAge.quorumAt`. */
+  quorumAt(now: Instant): Instant | null {
+    return this.leaderState?.quorumAt(this.configurations.voters, now) ?? this.age.quorumAt
+  }
+
+  leaseMs({ leaseBroken }: LeaderState): Millis {
+    return leaseBroken ? 0 : this.timing.leaderLeaseTimeoutMs
+  }
+
+  /** Call when the applied index or the leader's commit index may have changed. */
+  updateAge(): void {
+    if (!this.abstains) this.age.onApplied(this.appliedIndex, this.log.termAt(this.appliedIndex) ?? 0)
   }
 
   send(to: Server, body: RaftRequest, sent: Sent): void {

@@ -13,6 +13,9 @@ import type { HardState, RaftEffect, RaftReply } from './messages.ts'
 /** Delay before retrying a failed write. */
 export const RETRY_MS = 250
 
+/** A disk that hangs holds every response, and peers keep sending requests on new connections. */
+const HELD_MAX = 4_096
+
 type Persist = Extract<RaftEffect, { kind: 'persist' }>
 
 interface HeldResponse {
@@ -55,6 +58,15 @@ export class Writes {
   /** True from a failed write until one succeeds. */
   get failing(): boolean {
     return this.retryAt !== null
+  }
+
+  /** The last index of the write in flight. */
+  get writingIndex(): Index {
+    return this.inflight?.lastIndex ?? this.durableIndex
+  }
+
+  get canHold(): boolean {
+    return !this.failing && this.held.length < HELD_MAX
   }
 
   get hardStateDurable(): boolean {

@@ -9,13 +9,15 @@ import {
   ENTRY_TYPES,
   type Entry,
   type EntryType,
+  type FollowerReport,
   type InstallRequest,
+  type LeaderStatus,
   type RaftReply,
   type RaftRequest,
 } from '../../core/raft/messages.ts'
 import { encodeWith, MsgpackError, Reader } from '../msgpack/msgpack.ts'
 import { ValueScanner } from '../msgpack/stream.ts'
-import { bool, bytes, type Codec, int, keyOf, list, struct, text } from '../schema.ts'
+import { bool, bytes, type Codec, int, keyOf, list, optional, pointer, sparse, struct, text } from '../schema.ts'
 import { concat } from './chunking.ts'
 import { decodeConfiguration, encodeConfiguration, encodePeers } from './log.ts'
 
@@ -130,7 +132,20 @@ const address: Codec<string> = {
 
 const HEADER = { ProtocolVersion: int }
 
-const appendRequest = struct({
+/** `Status`, `Report` and `Leading` are our extensions. Consul servers ignore unknown fields. */
+const leaderStatus = struct<LeaderStatus>({ sentAt: int, quorumAt: pointer(int), leaseMs: int, commit: int })
+const followerReport = struct<FollowerReport>({ diskMs: int, cpuMs: int, mayLead: bool, holdsOff: bool })
+
+const appendRequest = struct<{
+  ProtocolVersion: number
+  Term: number
+  Leader: string
+  PrevLogEntry: number
+  PrevLogTerm: number
+  Entries: Entry[] | null
+  LeaderCommitIndex: number
+  Status: LeaderStatus | undefined
+}>({
   ...HEADER,
   Term: int,
   Leader: address,
@@ -138,8 +153,16 @@ const appendRequest = struct({
   PrevLogTerm: int,
   Entries: list(entry),
   LeaderCommitIndex: int,
+  Status: optional(leaderStatus),
 })
-const appendReply = struct({ ...HEADER, Term: int, LastLog: int, Success: bool, NoRetryBackoff: bool })
+const appendReply = struct<{
+  ProtocolVersion: number
+  Term: number
+  LastLog: number
+  Success: boolean
+  NoRetryBackoff: boolean
+  Report: FollowerReport | undefined
+}>({ ...HEADER, Term: int, LastLog: int, Success: bool, NoRetryBackoff: bool, Report: optional(followerReport) })
 const voteRequest = struct({
   ...HEADER,
   Term: int,
@@ -150,7 +173,12 @@ const voteRequest = struct({
 })
 const voteReply = struct({ ...HEADER, Term: int, Peers: bytes, Granted: bool })
 const preVoteRequest = struct({ ...HEADER, Term: int, Candidate: address, LastLogIndex: int, LastLogTerm: int })
-const preVoteReply = struct({ ...HEADER, Term: int, Granted: bool })
+const preVoteReply = struct<{ ProtocolVersion: number; Term: number; Granted: boolean; Leading: boolean | undefined }>({
+  ...HEADER,
+  Term: int,
+  Granted: bool,
+  Leading: sparse(bool),
+})
 const installRequest = struct({
   ...HEADER,
   SnapshotVersion: int,
@@ -165,7 +193,7 @@ const installRequest = struct({
 })
 const installReply = struct({ ...HEADER, Term: int, Success: bool })
 const headerOnly = struct(HEADER)
-/** `Term` is our extension. Consul servers ignore unknown fields. */
+/** `Term` is our extension. */
 const timeoutNow = struct({ ...HEADER, Term: int })
 
 export function encodeRequest(body: RaftRequest): Uint8Array {
@@ -179,6 +207,7 @@ export function encodeRequest(body: RaftRequest): Uint8Array {
         PrevLogTerm: body.prevTerm,
         Entries: body.entries,
         LeaderCommitIndex: body.commit,
+        Status: body.status,
       })
     case 'vote':
       return encodeTyped(body.type, voteRequest, {
@@ -233,6 +262,7 @@ export function encodeReply(body: RaftReply): Uint8Array {
         LastLog: body.lastIndex,
         Success: body.success,
         NoRetryBackoff: body.noRetryBackoff,
+        Report: body.report,
       })
     case 'vote':
       return encodeSuccess(voteReply, {
@@ -247,7 +277,12 @@ export function encodeReply(body: RaftReply): Uint8Array {
     case 'timeout-now':
       return encodeSuccess(headerOnly, { ProtocolVersion: PROTOCOL })
     case 'pre-vote':
-      return encodeSuccess(preVoteReply, { ProtocolVersion: PROTOCOL, Term: body.term, Granted: body.granted })
+      return encodeSuccess(preVoteReply, {
+        ProtocolVersion: PROTOCOL,
+        Term: body.term,
+        Granted: body.granted,
+        Leading: body.leading,
+      })
   }
 }
 
@@ -348,6 +383,7 @@ function readRequest(type: WireType, r: Reader): { version: number; body: RaftRe
         entries: m.Entries,
         commit: m.LeaderCommitIndex,
       }
+      if (m.Status !== undefined) body.status = m.Status
       return { version: m.ProtocolVersion, body }
     }
     case 'vote': {
@@ -439,7 +475,8 @@ function readReply(type: WireType, r: Reader): RaftReply {
   switch (type) {
     case 'append': {
       const m = appendReply.read(r)
-      return { type, term: m.Term, lastIndex: m.LastLog, success: m.Success, noRetryBackoff: m.NoRetryBackoff }
+      const reply = { type, term: m.Term, lastIndex: m.LastLog, success: m.Success, noRetryBackoff: m.NoRetryBackoff }
+      return m.Report === undefined ? reply : { ...reply, report: m.Report }
     }
     case 'vote': {
       const m = voteReply.read(r)
@@ -454,7 +491,7 @@ function readReply(type: WireType, r: Reader): RaftReply {
       return { type }
     case 'pre-vote': {
       const m = preVoteReply.read(r)
-      return { type, term: m.Term, granted: m.Granted }
+      return { type, term: m.Term, granted: m.Granted, ...(m.Leading && { leading: true }) }
     }
   }
 }

@@ -1,0 +1,90 @@
+/**
+ * Measures how long this server waits for its disk and for the CPU. Followers report that to the leader, which compares
+ * it with its own (handover.ts). The thresholds describe hardware, so they do not scale with the Raft timing.
+ */
+import { Decaying } from '../../base/decaying.ts'
+import type { Instant, Millis } from '../../base/units.ts'
+
+/** A longer write, or a timer that is later than this, counts as slow. */
+export const SLOW_MS: Millis = 250
+/** This much recent time in slow writes or stalls is more than a hiccup. */
+const SUSTAINED_MS: Millis = 3_000
+/** The interval of the timer whose lateness shows that the process did not run. */
+const SAMPLE_MS: Millis = 200
+/** A single pause of the process, however long, is over once it can be measured. */
+const STALL_COUNTED_MS_MAX: Millis = 1_000
+
+class Delays {
+  readonly #peak = new Decaying(5_000)
+  readonly #slowTime = new Decaying(10_000)
+
+  add(now: Instant, delayMs: Millis): void {
+    this.#peak.raise(now, Math.min(delayMs, 2 * SUSTAINED_MS))
+    if (delayMs >= SLOW_MS) this.#slowTime.set(now, Math.min(this.#slowTime.at(now) + delayMs, 2 * SUSTAINED_MS))
+  }
+
+  /** @param ongoingMs a delay that has not ended yet */
+  recentMs(now: Instant, ongoingMs: Millis): Millis {
+    return Math.round(Math.max(this.#peak.at(now), ongoingMs))
+  }
+
+  /** Like `recentMs`, but 0 unless the delays have lasted. */
+  sustainedMs(now: Instant, ongoingMs: Millis): Millis {
+    const slowMs = this.#slowTime.at(now) + (ongoingMs >= SLOW_MS ? ongoingMs : 0)
+    return slowMs >= SUSTAINED_MS ? this.recentMs(now, ongoingMs) : 0
+  }
+}
+
+export interface DelayReport {
+  diskMs: Millis
+  cpuMs: Millis
+}
+
+export class Vitals {
+  /** Infinite on a single server, which has no peer to compare itself with. */
+  sampleAt: Instant = Number.POSITIVE_INFINITY
+  /** The last sample was late, so the messages that are read now may have waited for long. */
+  hasJustStalled = false
+  readonly #disk = new Delays()
+  readonly #cpu = new Delays()
+  /** The start of the write in flight, moved forward by the stalls since. */
+  #writeStartedAt: Instant | null = null
+
+  setSampling(now: Instant, on: boolean): void {
+    this.sampleAt = on ? Math.min(this.sampleAt, now + SAMPLE_MS) : Number.POSITIVE_INFINITY
+  }
+
+  /** Call with every input. */
+  advance(now: Instant): void {
+    if (now < this.sampleAt) return
+    const lateMs = now - this.sampleAt
+    this.sampleAt = now + SAMPLE_MS
+    this.hasJustStalled = lateMs >= SLOW_MS
+    this.#cpu.add(now, Math.min(lateMs, STALL_COUNTED_MS_MAX))
+    if (this.#writeStartedAt !== null) this.#writeStartedAt += lateMs
+  }
+
+  writeStarted(now: Instant): void {
+    this.#writeStartedAt = now
+  }
+
+  writeEnded(now: Instant): void {
+    this.#disk.add(now, this.writingMs(now))
+    this.#writeStartedAt = null
+  }
+
+  /** For how long the write in flight has lasted while the process ran; 0 if there is none. */
+  writingMs(now: Instant): Millis {
+    return this.#writeStartedAt === null ? 0 : Math.min(now, this.sampleAt) - this.#writeStartedAt
+  }
+
+  /** The longest recent delays. */
+  recent(now: Instant): DelayReport {
+    return { diskMs: this.#disk.recentMs(now, this.writingMs(now)), cpuMs: this.#cpu.recentMs(now, 0) }
+  }
+
+  /** Like `recent`, with 0 for a delay that has not lasted. */
+  sustained(now: Instant): DelayReport {
+    return { diskMs: this.#disk.sustainedMs(now, this.writingMs(now)), cpuMs: this.#cpu.sustainedMs(now, 0) }
+  }
+}
