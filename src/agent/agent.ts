@@ -233,6 +233,8 @@ function makeLifecycle(config: RuntimeConfig, host: Host) {
   async function shutdown(failure?: Error): Promise<void> {
     log.info('Requesting shutdown')
     try {
+      const handover = failure === undefined ? node?.handOver?.() : undefined
+      if (handover !== undefined) await handover
       await end()
       log.info(`consul ${kind} down`)
       log.info('shutdown complete')

@@ -51,7 +51,15 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   const agent = withPorts(deps, pools.ports)
   const { config } = agent
   const pool = disposables.adopt(withGrpcMethods(makePool(host, CLIENT_POOL), host), stop)
-  const routing = { host, pools, area: 'lan', datacenter, pool, log: log.named('manager') } as const
+  const routing = {
+    host,
+    pools,
+    area: 'lan',
+    datacenter,
+    holdMs: config.rpcHoldTimeout,
+    pool,
+    log: log.named('manager'),
+  } as const
   const router = disposables.adopt(runRouter(routing), stop)
   disposables.adopt(watchMemory({ host, config, onReload, log }), stop)
   disposables.defer(limitHeapGrowth(host))
@@ -101,6 +109,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     snapshot: views.snapshot,
     resolveToken,
     features,
+    watchFreshness: () => router.monitor.freshness(datacenter),
     roleInfo: () => ({ kind: 'client', servers: router.of(datacenter).length }),
   })
   openChecker(agent, { caller: direct, token: tokens.forAgent })
@@ -149,6 +158,7 @@ function startWatchedReads({ config, disposables }: NodeDeps, deps: WatchedReads
   if (!config.streamingBackend) return { streams: undefined, watched: caller, stopWatched() {} }
   const log = host.log.named('client').named('streams')
   const peers = disposables.adopt(makePeers(host), stop)
+  router.monitor.watch(peers)
   const streams = new HealthStreams({ host, datacenter: config.datacenter, peers, router, log })
   const health = disposables.adopt(new StreamedHealth({ host, config, caller, streams, log }), stop)
   pools.onMember('lan', (event, member) => {

@@ -12,6 +12,7 @@ import { hostInfo } from '../host/process/info.ts'
 import { GOOS } from '../host/process/platform/os.ts'
 import type { CertSigner } from '../host/x509/signer.ts'
 import type { SnapshotCaller } from '../model/cluster/snapshot.ts'
+import type { WatchFreshness } from '../model/query.ts'
 import type { Caller } from '../model/rpc.ts'
 import type { Backend, Self } from '../serve/backend.ts'
 import { accessorOf, authorizeWith, type ResolveToken } from './acl/resolved-token.ts'
@@ -79,6 +80,8 @@ export interface RunningNode {
   /** Joins the addresses in the configuration. Call after `opened`. */
   joinAtStart(): Promise<void>
   leave(): Promise<void>
+  /** Call before an orderly stop. Never rejects. @returns undefined unless this is a leader with a successor */
+  handOver?(): Promise<void> | undefined
   /** Rejects new requests and ends blocking queries. In-flight writes continue. */
   rejectRequests(): void
 }
@@ -98,6 +101,8 @@ export interface Role {
   resolveToken: ResolveToken
   /** Refuses the features that a server lacks. */
   features: FeatureGate
+  /** How fresh the blocking queries of this datacenter are. */
+  watchFreshness(): WatchFreshness
   /** Information specific to the agent's role. */
   roleInfo(): RoleInfo
   /** Only on servers, which share the streams of agentless proxies. */
@@ -159,7 +164,9 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
       }),
     )
   }
-  const cache = disposables.adopt(new AgentCache(host, caller, resolveToken), stop)
+  const freshnessOf = (of: string | undefined) =>
+    (of || config.datacenter) === config.datacenter ? role.watchFreshness() : undefined
+  const cache = disposables.adopt(new AgentCache(host, caller, resolveToken, freshnessOf), stop)
   cache.limit(config.cacheLimit)
   onReload((fresh) => cache.limit(fresh.cacheLimit))
   const observer = trackLeafExpiry({ host, config: config.telemetry.certificate, registry, datacenter })

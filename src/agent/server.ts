@@ -31,7 +31,7 @@ import type { NodeDeps, RunningNode } from './node.ts'
 import { runCommon, withPorts } from './node.ts'
 import { openPeeringControl } from './peering/control.ts'
 import { openPeeringStreams } from './peering/streams.ts'
-import { leaveRaft } from './raft/leave.ts'
+import { handOverBeforeStop, leaveRaft } from './raft/leave.ts'
 import { openRaft } from './raft/open.ts'
 import { startMonitors } from './server-monitors.ts'
 import { bindPort, servePort } from './server-port.ts'
@@ -95,6 +95,10 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     snapshot: snapshots.call,
     resolveToken,
     features,
+    watchFreshness: () => ({
+      freshAt: raft.replica.freshUntil() ?? Number.NEGATIVE_INFINITY,
+      knownLeader: raft.replica.role().leader !== null,
+    }),
     roleInfo: () => ({
       kind: 'server',
       raft: raft.replica.status(),
@@ -124,7 +128,8 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     disposables.adopt(healthMetricsDuty(agent, raft.store), stop),
     { start: local.leaderChanged, stop() {} },
   ]
-  const leader = openLeader(agent, { raft, pools, forwarding, dispatch, serialize, internalToken, duties })
+  const ownStats = () => rpc.condition.stats()
+  const leader = openLeader(agent, { raft, pools, forwarding, dispatch, ownStats, serialize, internalToken, duties })
   snapshots.afterRestore(leader.reassert)
   monitor.onCoordinate(leader.queueCoordinate)
   const agentless = agentlessHandlers(agent, { raft, monitor, resolveToken, leader })
@@ -151,6 +156,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     },
     joinAtStart: pools.joinAtStart,
     leave: node.leave,
+    handOver: () => handOverBeforeStop({ host, raft, drain: () => dispatch.drain(), log: host.log.named('server') }),
     rejectRequests() {
       dispatch.stop()
       void subscriptions.stop()

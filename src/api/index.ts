@@ -120,7 +120,14 @@ export type { KVPages, Page, PageOptions, ScanOptions } from './kv-pages.ts'
 export type { Live, LiveOptions } from './live.ts'
 export type { Held, LockOptions } from './lock.ts'
 export { LockConflict } from './lock-format.ts'
-export type { AutopilotConfiguration, ClusterHealth, Operator, RaftServer, ServerHealth } from './operator.ts'
+export type {
+  AutopilotConfiguration,
+  ClusterHealth,
+  Operator,
+  RaftServer,
+  ServerHealth,
+  ServerProblem,
+} from './operator.ts'
 export type {
   ExportedService,
   Peering,

@@ -43,6 +43,13 @@ export interface AutopilotConfiguration {
   ModifyIndex: Index
 }
 
+/** Why a server is unhealthy. Consul does not report it. */
+export interface ServerProblem {
+  /** disk, cpu, link or lag. */
+  Kind: string
+  Detail: string
+}
+
 export interface ServerHealth {
   ID: string
   Name: string
@@ -56,6 +63,7 @@ export interface ServerHealth {
   Healthy: boolean
   Voter: boolean
   StableSince: string
+  Problem?: ServerProblem
 }
 
 export interface ClusterHealth {
@@ -81,6 +89,7 @@ export interface AutopilotServer {
   Status: string
   Meta: Record<string, string> | null
   NodeType: string
+  Problem?: ServerProblem
 }
 
 export interface AutopilotState {

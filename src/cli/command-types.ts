@@ -15,7 +15,7 @@ export interface Io {
   status?(text: string): void
   /**
    * From now on, `out` and `err` never wait for their reader or disk (output-queue.ts). Absent if they never do.
-   * @param log is told of a gap in the output
+   * @param log receives the report of a gap in the output
    * @param dropped called for each line that is dropped
    */
   stopBlocking?(log: Log, dropped?: () => void): void

@@ -14,6 +14,14 @@ export class Cancellation implements CancelSignal {
     if (at >= 0) this.#listeners.splice(at, 1)
   }
 
+  /** Aborts this with `parent`. @returns a function that ends that */
+  follow(parent: CancelSignal | undefined): () => void {
+    const abort = () => this.abort()
+    if (parent?.aborted) abort()
+    parent?.addEventListener('abort', abort)
+    return () => parent?.removeEventListener('abort', abort)
+  }
+
   abort(): void {
     if (this.aborted) return
     this.aborted = true

@@ -1,5 +1,5 @@
 /** Options and metadata common to all RPC reads and writes. See docs/internals/rpc.md for the wire format. */
-import type { Index, Nanos } from '../base/units.ts'
+import { type Index, type Instant, NANOS_PER_MS, type Nanos } from '../base/units.ts'
 
 export interface QueryOptions {
   Token?: string
@@ -20,7 +20,7 @@ export interface QueryOptions {
 export interface QueryMeta {
   /** Never 0 in a successful response. */
   Index: Index
-  /** Time since this server last heard from the leader; 0 on the leader. */
+  /** An upper bound of the result's age; 0 on the leader. Consul reports the time since it heard from the leader. */
   LastContact: Nanos
   KnownLeader: boolean
   /** Results were omitted because the token may not read them. */
@@ -32,6 +32,18 @@ export interface QueryMeta {
  * That exceeds any real `max_stale`, but not the ten years that stand for no limit in DNS.
  */
 export const UNKNOWN_AGE: Nanos = 100 * 86_400e9
+
+/** What an agent knows about the results that its watches keep current. */
+export interface WatchFreshness {
+  /** They have every write that was acknowledged before this time; negative infinity if that is unknown. */
+  freshAt: Instant
+  knownLeader: boolean
+}
+
+export function metaAt(now: Instant, { freshAt, knownLeader }: WatchFreshness): Omit<QueryMeta, 'Index'> {
+  const age = Math.max(0, Math.ceil((now - freshAt) * NANOS_PER_MS))
+  return { KnownLeader: knownLeader, LastContact: Math.min(age, UNKNOWN_AGE) }
+}
 
 export interface WriteRequest {
   Token?: string

@@ -81,6 +81,8 @@ export interface CallContext {
   signal?: CancelSignal
   /** The request that causes the call, to which a stall is attributed. */
   activity?: Activity | undefined
+  /** The caller is another agent, which can try another server. */
+  isRemote?: boolean
 }
 
 export interface Caller {

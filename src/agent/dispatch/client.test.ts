@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorFromText } from '../../model/errors.ts'
 import { type ClientDispatchDeps, clientDispatch } from './client.ts'
+import { PLAIN_ROUTING } from './router.testing.ts'
 
 test('keyring operations are sent to a server', async () => {
   const calls: unknown[] = []
@@ -17,7 +18,7 @@ test('keyring operations are sent to a server', async () => {
         return reply
       },
     },
-    router: { of: () => [{ name: 's1', address: '127.0.0.1:8300' }] },
+    router: { ...PLAIN_ROUTING, responsive: () => [{ name: 's1', address: '127.0.0.1:8300' }] },
     limit: { take: () => true },
   } as unknown as ClientDispatchDeps)
   const args = { Datacenter: 'dc1', Operation: 'list' } as const
@@ -37,7 +38,7 @@ test('in a mixed cluster, the list of callers comes from the first server that h
         return 'report'
       },
     },
-    router: { of: () => ['a', 'b', 'c'].map((address) => ({ address })) },
+    router: { ...PLAIN_ROUTING, responsive: () => ['a', 'b', 'c'].map((address) => ({ address })) },
     limit: { take: () => true },
   } as unknown as ClientDispatchDeps)
   assert.equal(

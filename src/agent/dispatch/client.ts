@@ -6,7 +6,8 @@
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { TokenBucket } from '../../base/token-bucket.ts'
-import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
+import type { Millis } from '../../base/units.ts'
+import type { ServerInfo } from '../../core/gossip/servers.ts'
 import { requestUse } from '../../core/methods/feature-uses.ts'
 import type { Host } from '../../host/host.ts'
 import { sleep } from '../../host/sleep.ts'
@@ -17,13 +18,14 @@ import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.t
 import { isRevalidated } from '../../wire/rpc/revalidation.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import { ConnectionLost, type Pool } from '../rpc/pool.ts'
+import { ConnectionLost, Evicted, type Pool } from '../rpc/pool.ts'
 import { requestSnapshot } from '../rpc/snapshot-stream.ts'
 import type { FeatureGate } from './feature-gate.ts'
+import { Hold, isNoLeader, QUORUM_LOSS_MS, waitMsOf, withRemainingWait } from './hold.ts'
 import { selectionWatcher } from './ignored-selection.ts'
 import { LeaderRoute } from './leader-route.ts'
 import { rateReporter } from './rate-limit.ts'
-import { forwarded, Hold, inDatacenter, mayRetry, RETRY_FRACTION } from './remote.ts'
+import { forwarded, inDatacenter, mayRetry, RETRY_FRACTION } from './remote.ts'
 import type { Router } from './router.ts'
 
 /** Timeout of the ping to a server that gossip has marked as failed. */
@@ -36,10 +38,10 @@ export interface ClientDispatchDeps {
   config: ClientTimeouts & Pick<RuntimeConfig, 'datacenter' | 'rpcClientTimeout'>
   onReload: OnReload
   host: Pick<Host, 'now' | 'wake' | 'dial' | 'metrics' | 'random'>
-  pool: Pick<Pool, 'call'>
+  pool: Pick<Pool, 'call' | 'link'>
   /** Takes the place of the pool for the reads that callers can share (rpc/shared-reads.ts). */
   sharedReads: Pick<Pool, 'call'>
-  router: Pick<Router, 'of' | 'failed'>
+  router: Pick<Router, 'responsive' | 'failed' | 'send' | 'whileQuorum' | 'monitor'>
   /** RPC rate limit. Every attempt counts. */
   limit: TokenBucket
   log: Log
@@ -59,6 +61,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
   const { config, host, pool, sharedReads, router, limit, log } = deps
   const reportExceeded = rateReporter({ now: () => host.now(), metrics: host.metrics, log })
   const leaderRoute = new LeaderRoute({ host, datacenter: config.datacenter, pool })
+  const quorumAt = () => router.monitor.evidence(config.datacenter).quorumAt
   let stopped = false
   let { rpcClientTimeout } = config
   deps.onReload((reloaded) => {
@@ -71,21 +74,33 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
     throw new ConsulError('rate-limited')
   }
 
-  async function call<M extends Method>(
+  function call<M extends Method>(
     features: Gate | undefined,
     method: M,
     args: Args<M>,
     context: CallContext = {},
   ): Promise<Reply<M>> {
-    const hold = new Hold(host.now(), config.rpcHoldTimeout, args)
-    const request = inDatacenter(args, config.datacenter)
+    return router.whileQuorum(config.datacenter, args, context, (own) => callServers(features, method, args, own))
+  }
+
+  async function callServers<M extends Method>(
+    features: Gate | undefined,
+    method: M,
+    args: Args<M>,
+    context: CallContext,
+  ): Promise<Reply<M>> {
+    const hold = new Hold(host.now(), config.rpcHoldTimeout, method, args, quorumAt)
+    const original = inDatacenter(args, config.datacenter)
+    let request = original
+    /** The most telling failure so far: the lack of a leader says more than a server that is down. */
+    let failure: Error | undefined
     const use = requestUse(method, args)
     const transport = isRevalidated(method) ? sharedReads : pool
-    const lookup = leaderRoute.prepare(method, request as QueryOptions, router.of(config.datacenter))
+    const lookup = leaderRoute.prepare(method, request as QueryOptions, router.responsive(config.datacenter))
     if (lookup !== undefined) await lookup
     for (let tries = 1, skipped = 0; ; tries++) {
       if (stopped) throw new ConsulError('shutting-down')
-      const servers = router.of(config.datacenter)
+      const servers = router.responsive(config.datacenter)
       const leader = tries === 1 ? leaderRoute.serverFor(method, request as QueryOptions, servers) : undefined
       const server = leader ?? servers[skipped] ?? servers[0]
       if (server === undefined) throw new ConsulError('no-servers')
@@ -93,41 +108,49 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
       if (refusal !== undefined) return refusal
       checkRateLimit()
       const start = host.now()
+      if (tries > 1) request = withRemainingWait(original, start - hold.arrivedAt, config)
       const timeoutMs = blockingTimeoutMs(request as QueryOptions, config) ?? rpcClientTimeout
+      const attempt = (to: ServerInfo) => {
+        if (to !== server) checkRateLimit()
+        return transport.call(to.address, method, request, { signal: context.signal, timeoutMs })
+      }
       try {
         if (server.failed) await ping(server.address)
-        return await transport.call(server.address, method, request, { ...context, timeoutMs })
+        return await router.send(server, method, request, attempt)
       } catch (error) {
         if (context.signal?.aborted) throw forwarded(error)
         // In a mixed cluster, any server that has one of these methods acts for all.
         const isForAll = method === 'Operator.Top' || method === 'Operator.RaftSkipEntry'
         if (isForAll && kindOf(error) === 'unknown-method' && ++skipped < servers.length) continue
-        const failure = forwarded(error) as Error
-        host.metrics.counter('client.rpc.failed', { server: server.name }).add(1)
-        // An ACL denial is not a server failure, and the caller reports it.
-        const level = error instanceof ConsulError && isAclError(error.code) ? 'debug' : 'error'
-        log[level]('RPC failed to server', { method, server: server.address, error: failure.message })
-        if (error instanceof ConnectionLost || mayRetry(method, error, 'retry-elsewhere')) {
+        const mayRepeat = mayRetry(method, error, 'retry-elsewhere')
+        if (!(mayRepeat && error instanceof ConnectionLost && isNoLeader(failure))) failure = forwarded(error) as Error
+        if (!(error instanceof Evicted)) report(method, server, error)
+        if (error instanceof ConnectionLost || mayRepeat) {
           router.failed(server)
           leaderRoute.failed(server)
+          if ((args as QueryOptions).MinQueryIndex) router.monitor.onWatchLost()
         }
         // Gossip has marked all servers as failed. Each was tried once in case gossip is behind; do not wait for them.
         if (server.failed && tries >= servers.length && error instanceof ConnectionLost && !error.sent) {
           throw new ConsulError('no-servers', undefined, { cause: error })
         }
-        if (error instanceof ConnectionLost) hold.lost(error, server.address, start, host.now())
+        hold.failed(error, server.address, start, host.now())
         const timedOut = host.now() - start >= timeoutMs
-        if (timedOut || !mayRetry(method, error, 'retry-elsewhere') || host.now() >= hold.until) throw failure
+        if (timedOut || !mayRepeat || host.now() >= hold.until) throw failure
       }
       // Try the next server at once, and back off once all have been tried.
       if (tries >= servers.length) await sleep(host, host.random.float() * config.rpcHoldTimeout * RETRY_FRACTION)
     }
   }
 
-  /**
-   * Pings a server that gossip has marked as failed before using it. A frozen process still accepts connections and
-   * would block the call until the session times out.
-   */
+  function report(method: Method, server: ServerInfo, error: unknown): void {
+    host.metrics.counter('client.rpc.failed', { server: server.name }).add(1)
+    // An ACL denial is not a server failure, and the caller reports it.
+    const level = error instanceof ConsulError && isAclError(error.code) ? 'debug' : 'error'
+    log[level]('RPC failed to server', { method, server: server.address, error: messageOf(forwarded(error)) })
+  }
+
+  /** Pings a server that gossip has marked as failed, so that a write is not sent to a frozen process. */
   async function ping(address: string): Promise<void> {
     try {
       await pool.call(address, 'Status.Ping', {}, { timeoutMs: FAILED_PING_MS })
@@ -145,7 +168,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
 
     /** Not retried, because the archive of a restore can be read only once. */
     async snapshot(request, archive) {
-      const server = router.of(config.datacenter)[0]
+      const server = router.responsive(config.datacenter)[0]
       if (server === undefined) throw new ConsulError('no-servers')
       checkRateLimit()
       try {
@@ -162,9 +185,9 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
   }
 }
 
-/** Timeout of a blocking query: its wait time, the jitter, and the RPC hold timeout for an election. */
+/** Timeout of a blocking query: its wait time, the jitter, and the time for which a server waits for a leader. */
 function blockingTimeoutMs(args: QueryOptions, timeouts: ClientTimeouts): Millis | undefined {
   if (!args.MinQueryIndex) return undefined
-  const wait = Math.min(args.MaxQueryTime || timeouts.defaultQueryTime, timeouts.maxQueryTime) / NANOS_PER_MS
-  return wait + wait / 16 + timeouts.rpcHoldTimeout
+  const wait = waitMsOf(args, timeouts)
+  return wait + wait / 16 + Math.max(timeouts.rpcHoldTimeout, args.AllowStale ? 0 : QUORUM_LOSS_MS)
 }

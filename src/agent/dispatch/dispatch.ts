@@ -15,13 +15,14 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Pool } from '../rpc/pool.ts'
 import type { DispatchMeters } from '../telemetry/meters.ts'
 import { dispatchMeters } from '../telemetry/meters.ts'
+import type { Condition } from './condition.ts'
 import { failOver } from './failover.ts'
 import type { FeatureGate } from './feature-gate.ts'
 import type { Forwarding } from './forwarding.ts'
 import type { Freshness } from './freshness.ts'
 import { acceptsUnknownAge, makeFreshness, statusOf } from './freshness.ts'
 import { selectionWatcher, type WatchSelection } from './ignored-selection.ts'
-import type { LeaderCalls } from './leader-calls.ts'
+import type { LeaderCalls, RunLocal } from './leader-calls.ts'
 import { makeLeaderCalls } from './leader-calls.ts'
 import { LocalReads } from './local-reads.ts'
 import type { LocalWrite, LocalWritesDeps } from './local-writes.ts'
@@ -51,6 +52,8 @@ export interface DispatchDeps extends LocalWritesDeps {
   methods: MethodTable
   /** Connections to the other servers of this datacenter. */
   pool: Pick<Pool, 'call'>
+  /** Absent where servers do not call each other. */
+  condition?: Pick<Condition, 'isCutOff' | 'quorumAt' | 'onCutOff'>
   callRemote: Forwarding['callRemote']
   /** Absent where all servers run this version. */
   features?: Pick<FeatureGate, 'check' | 'refusal' | 'lacking'>
@@ -76,7 +79,7 @@ export class Dispatch implements Caller {
     replica.onRole(({ leader }) => {
       if (leader !== null) this.#freshness.serveWithoutLeader(false)
     })
-    this.#leader = makeLeaderCalls({ host, config, replica, pool })
+    this.#leader = makeLeaderCalls({ host, config, replica, pool, condition: deps.condition })
     this.#meters = dispatchMeters(host.metrics)
     this.#reads = new LocalReads({
       host,
@@ -131,7 +134,7 @@ export class Dispatch implements Caller {
     switch (definition.kind) {
       case 'read':
       case 'once':
-        return this.#routeRead(method, args, context, () => this.#reads.call(method, definition, args, context))
+        return this.#routeRead(method, args, context, (...attempt) => this.#reads.call(method, definition, ...attempt))
       case 'write':
         // Awaiting takes two microtasks fewer than returning the promise.
         return await this.#leader.call(method, args, context, () =>
@@ -174,14 +177,19 @@ export class Dispatch implements Caller {
     this.#leader.stopHolding()
   }
 
+  /** Sends the further calls of other agents away, before this server stops. */
+  drain(): void {
+    this.#leader.drain()
+  }
+
   /** Releases all waiting calls. */
   stop(): void {
     this.#leader.stop()
     this.#reads.stop()
   }
 
-  #routeRead<M extends Method>(method: M, args: Args<M>, context: CallContext, runLocal: () => Promise<Reply<M>>) {
-    if (this.#freshness.canServeStale(method, args as QueryOptions)) return runLocal()
+  #routeRead<M extends Method>(method: M, args: Args<M>, context: CallContext, runLocal: RunLocal<M>) {
+    if (this.#freshness.canServeStale(method, args as QueryOptions)) return runLocal(args, context)
     const { replica } = this.#deps
     // Without a snapshot, a restarted server's state is empty, and would report every service and token as missing.
     const reply =
@@ -196,17 +204,17 @@ export class Dispatch implements Caller {
     method: M,
     args: Args<M>,
     context: CallContext,
-    runLocal: () => Promise<Reply<M>>,
+    runLocal: RunLocal<M>,
   ): Promise<Reply<M>> {
     const { config, replica } = this.#deps
     // A bug is likely to stall every server, so that no leader will come.
     const holdMs = replica.stalled()?.isUnknown === false ? 0 : Math.min(config.rpcHoldTimeout, STALE_HOLD_MS)
     try {
-      return await this.#leader.call(method, args, context, runLocal, holdMs)
+      return await this.#leader.call(method, args, { ...context, isRemote: false }, runLocal, holdMs)
     } catch (error) {
       if (!(error instanceof ConsulError && error.code === 'no-leader')) throw error
       this.#freshness.serveWithoutLeader(true)
-      return runLocal()
+      return runLocal(args, context)
     }
   }
 

@@ -74,16 +74,14 @@ export function callTargets<R>(
     isOverdue = true
     decide()
   })
-  const abort = () => calls.abort()
-  signal?.addEventListener('abort', abort)
-  if (signal?.aborted) abort()
+  const unfollow = calls.follow(signal)
   callNext()
   decide()
   return promise.finally(() => {
     cancelDeadline()
     cancelStagger?.()
-    signal?.removeEventListener('abort', abort)
-    abort()
+    unfollow()
+    calls.abort()
   })
 }
 

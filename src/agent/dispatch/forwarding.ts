@@ -41,7 +41,7 @@ export interface Forwarding {
 export interface ForwardingDeps {
   config: Pick<
     RuntimeConfig,
-    'acl' | 'bindAddr' | 'datacenter' | 'primaryDatacenter' | 'defaultQueryTime' | 'maxQueryTime'
+    'acl' | 'bindAddr' | 'datacenter' | 'primaryDatacenter' | 'defaultQueryTime' | 'maxQueryTime' | 'rpcHoldTimeout'
   >
   host: Host
   tls: Pick<AgentTls, 'secure' | 'secureBootstrap' | 'clientSettings'>
@@ -66,7 +66,10 @@ export function openForwarding(
   const dialer = { ...peersHost({ host, tls, datacenter, bindAddr, members }), tunnel: gateways?.tunnel }
   const pool = disposables.adopt(withGrpcMethods(makePool(dialer), dialer), stop)
   const log = host.log.named('server').named('manager')
-  const router = disposables.adopt(runRouter({ host, pools, area: 'wan', datacenter, pool, gateways, log }), stop)
+  const router = disposables.adopt(
+    runRouter({ host, pools, area: 'wan', datacenter, holdMs: config.rpcHoldTimeout, pool, gateways, log }),
+    stop,
+  )
   const bootstrapping = withBootstrapCalls(pool, { host, tls, datacenter, bindAddr })
   const calls = withSharedWatches(withSharedReads(bootstrapping, host), { host, config })
 
@@ -81,7 +84,7 @@ export function openForwarding(
     // Only known datacenters are counted: the name comes from the caller and becomes a metric label.
     if (router.of(target).length > 0) host.metrics.counter('rpc.cross-dc', { datacenter: target }).add(1)
     const outgoing = await localTokens.outgoingArgs(method, args)
-    return callDatacenter({ router, pool: calls }, target, method, outgoing, context)
+    return callDatacenter({ host, config, router, pool: calls }, target, method, outgoing, context)
   }
   return { dialer, pool, calls, router, localTokens, writableTokens, callRemote }
 }

@@ -4,19 +4,15 @@
  */
 
 import type { RecentCallers } from '../../base/callers.ts'
-import { formatGoDuration } from '../../base/go-duration.ts'
-import { type Instant, NANOS_PER_MS } from '../../base/units.ts'
 import { datacenterMaps, datacentersByDistance } from '../../core/gossip/servers.ts'
 import { coordinateUpdate } from '../../core/methods/catalog/coordinate.ts'
 import { requirePermission } from '../../core/methods/errors.ts'
 import { renewal } from '../../core/methods/kv/session.ts'
 import type { Server } from '../../core/raft/messages.ts'
-import type { RaftStatus } from '../../core/raft/raft.ts'
 import type { Disk, Host } from '../../host/host.ts'
 import type { AclReplicationStatus } from '../../model/acl/methods.ts'
 import type { NodeCoordinate } from '../../model/catalog/coordinate.ts'
 import type { OperatorHealthReply } from '../../model/cluster/operator.ts'
-import { ConsulError } from '../../model/errors.ts'
 import type { Session } from '../../model/kv/session.ts'
 import { aclHandlers } from '../acl/handlers.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -36,12 +32,6 @@ import { operatorHandlers } from './operator.ts'
 import type { Handlers } from './routing.ts'
 import type { ServerAcls } from './server-acls.ts'
 import type { Snapshots } from './snapshots.ts'
-
-/** The `LastContact` of `Status.RaftStats`. */
-export function contactText({ role, lastContact }: RaftStatus, now: Instant): string {
-  if (role === 'leader') return '0'
-  return lastContact === null ? 'never' : formatGoDuration(Math.round((now - lastContact) * NANOS_PER_MS))
-}
 
 export type PeeringHandlers = Pick<Handlers, 'Peering.GenerateToken' | 'Peering.Establish'>
 export type AgentlessHandlers = Pick<Handlers, `Agentless.${'Renew' | 'Poll' | 'Monitors' | 'Status'}`>
@@ -110,19 +100,7 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
     'Status.Ping': () => ({}),
     'Status.Leader': () => replica.role().leader?.address ?? '',
     'Status.Peers': () => replica.status().configuration.servers.map(({ address }: Server) => address),
-    'Status.RaftStats'() {
-      // Autopilot uses this RPC to judge server health, so a stalled server fails it.
-      const stall = replica.stalled()
-      if (stall !== undefined) throw new ConsulError('refused', `this server is stalled: ${stall.message}`)
-      const status = replica.status()
-      const { lastIndex, lastTerm } = status
-      return {
-        LastContact: contactText(status, host.now()),
-        LastIndex: lastIndex,
-        LastTerm: lastTerm,
-        DiskError: replica.diskError(),
-      }
-    },
+    'Status.RaftStats': () => rpc.condition.stats(),
     async 'Internal.EventFire'({ Name, Payload, Token }) {
       requirePermission(await authorize(Token), 'event', 'write', Name)
       await fireUserEvent(pools, Name, Payload ?? new Uint8Array(0))

@@ -6,9 +6,10 @@ import { seededRandom } from '../../base/random.ts'
 import { ConnectionLost } from '../rpc/pool.ts'
 import { type ClientDispatchDeps, clientDispatch } from './client.ts'
 import { type LeaderCallsDeps, makeLeaderCalls } from './leader-calls.ts'
+import { PLAIN_ROUTING } from './router.testing.ts'
 
 const ATTEMPTS_MAX = 20
-const config = { datacenter: 'dc1', rpcHoldTimeout: 7_000, rpcClientTimeout: 60_000 }
+const config = { datacenter: 'dc1', rpcHoldTimeout: 7_000, rpcClientTimeout: 60_000, maxQueryTime: 600e9 }
 const dialTimeout = () => new ConnectionLost('i/o timeout', false)
 
 /** Each failed attempt takes 10 s. @param failure undefined makes the attempt succeed */
@@ -17,6 +18,7 @@ function setUp(failure: (address: string, attempt: number) => Error | undefined)
   const tried: string[] = []
   const host = {
     now: () => now,
+    soon: setImmediate,
     random: seededRandom(1),
     metrics: { counter: () => ({ add() {} }) },
     wake(at: number, run: () => void) {
@@ -37,7 +39,7 @@ function setUp(failure: (address: string, attempt: number) => Error | undefined)
     },
   }
   const servers = ['a', 'b', 'c'].map((name) => ({ name, address: name, failed: false }))
-  const router = { of: () => servers, failed: () => servers.push(servers.shift()!) }
+  const router = { ...PLAIN_ROUTING, responsive: () => servers, failed: () => servers.push(servers.shift()!) }
   const { ungated: caller } = clientDispatch({
     config,
     host,
@@ -48,7 +50,7 @@ function setUp(failure: (address: string, attempt: number) => Error | undefined)
     onReload() {},
     limit: { take: () => true },
   } as unknown as ClientDispatchDeps)
-  const replica = { role: () => ({ leading: false, leader: { address: 'a' } }), onRole() {} }
+  const replica = { role: () => ({ leading: false, leader: { address: 'a' } }), onRole() {}, quorumAt: () => null }
   const leader = makeLeaderCalls({ host, config, replica, pool } as unknown as LeaderCallsDeps)
   return {
     tried,
@@ -76,7 +78,7 @@ const lostUntil = (last: number) => (_: string, attempt: number) =>
 
 for (const where of ['onClient', 'onFollower'] as const) {
   test(`${where}: a blocking query that had waited long is retried each time its connection is lost`, async () => {
-    const blocking = { MinQueryIndex: 7, MaxQueryTime: 300e9 }
+    const blocking = { MinQueryIndex: 7, MaxQueryTime: 300e9, AllowStale: true }
     assert.equal(await setUp(lostUntil(6))[where](blocking), 'reply')
   })
 

@@ -24,7 +24,11 @@ function setUp() {
     world.lookups += 1
     return world.leaders[address] ?? Promise.reject(new Error('unreachable'))
   }
-  const route = new LeaderRoute({ host: { now: () => world.now }, datacenter: 'dc1', pool: { call: call as never } })
+  const route = new LeaderRoute({
+    host: { now: () => world.now },
+    datacenter: 'dc1',
+    pool: { call: call as never, link: () => undefined },
+  })
   const target = (method: Method = 'KVS.Get', args: QueryOptions & ToDatacenter = {}) =>
     route.serverFor(method, { Datacenter: 'dc1', ...args }, servers)?.name
   /** @returns the target of the last call of a window */

@@ -28,7 +28,7 @@ const CATALOG_DUMPS: ReadonlySet<Method> = new Set([
 export interface LeaderRouteDeps {
   host: Pick<Host, 'now'>
   datacenter: string
-  pool: Pick<Pool, 'call'>
+  pool: Pick<Pool, 'call' | 'link'>
 }
 
 export class LeaderRoute {
@@ -66,7 +66,8 @@ export class LeaderRoute {
       this.#calls = 0
     }
     if (++this.#calls === BUSY_CALLS) void this.#sharedLookup(servers)
-    return now < this.#expiresAt ? aliveAt(this.#address, servers) : undefined
+    const leader = now < this.#expiresAt ? aliveAt(this.#address, servers) : undefined
+    return leader !== undefined && this.#deps.pool.link(leader.address)?.isSuspect ? undefined : leader
   }
 
   /** Reports a failed call. */

@@ -5,7 +5,7 @@
 
 import { startActivity } from '../../base/activity.ts'
 import { firstSlice } from '../../base/slices.ts'
-import { type Index, NANOS_PER_MS } from '../../base/units.ts'
+import type { Index } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { PendingWork } from '../../core/methods/pending-work.ts'
 import type { Failover } from '../../core/methods/table.ts'
@@ -26,6 +26,7 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import type { DispatchMeters } from '../telemetry/meters.ts'
 import { finishWork } from './finish-work.ts'
 import type { Freshness } from './freshness.ts'
+import { waitMsOf } from './hold.ts'
 import { makeReads } from './reads.ts'
 import { timed } from './timed.ts'
 
@@ -160,9 +161,8 @@ export class LocalReads {
       countLookup?.(args, found)
       return freshness.withMeta<M>(found)
     }
-    const maxWait = Math.min(options.MaxQueryTime || config.defaultQueryTime, config.maxQueryTime)
     const jitter = Math.floor(host.random.float() * WAIT_JITTER_STEPS) / WAIT_JITTER_STEPS
-    const waitMs = Math.ceil((maxWait / NANOS_PER_MS) * (1 + jitter * WAIT_JITTER_FRACTION))
+    const waitMs = Math.ceil(waitMsOf(options, config) * (1 + jitter * WAIT_JITTER_FRACTION))
     const wait = { minIndex: options.MinQueryIndex, until: host.now() + waitMs, signal: context.signal }
     const unblock = meters.startBlocking()
     const { lastRestore } = store
@@ -171,6 +171,8 @@ export class LocalReads {
         startActivity(context.activity)
         const found = await this.#reads.blockingRead(definition, args, requestToken, wait)
         if (found !== undefined) {
+          // The wait may have outlasted the lease, as it does when the process is paused.
+          if (!options.AllowStale && freshness.needsQuorum({})) await this.#verifyLeader()
           countLookup?.(args, found)
           return freshness.withMeta<M>(found)
         }

@@ -15,6 +15,7 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Pools } from '../gossip/pools.ts'
 import { makeValidators, type Validators } from '../login/validators.ts'
 import type { RaftState } from '../raft/open.ts'
+import { Condition } from './condition.ts'
 import type { DispatchDeps } from './dispatch.ts'
 import { Dispatch } from './dispatch.ts'
 import type { FeatureGate } from './feature-gate.ts'
@@ -51,6 +52,7 @@ export interface OpenDispatch {
   /** `dispatch` behind `limits.request_limits` and, if enabled, per-call metrics. */
   limited: Caller
   admit: Admit
+  condition: Condition
   env: Env
   validators: Validators
   kvRestores: KvRestores
@@ -70,6 +72,10 @@ export function openDispatch(agent: OpenDispatchDeps, components: Components): O
   const validators = makeValidators(host, log.named('authmethod'))
   const env = environment(agent, components, validators)
   const kvRestores = makeKvRestores({ host, store, replica, authorize: acls.authorize })
+  const hasFailed = (id: string) =>
+    components.pools.lanServers().some(({ tags, status }) => tags.id === id && status === 'failed')
+  const condition = new Condition({ host, id: raft.id, replica, pool: forwarding.pool, hasFailed, log })
+  disposables.adopt(condition, stop)
   const dispatch = new Dispatch({
     host,
     config,
@@ -82,6 +88,7 @@ export function openDispatch(agent: OpenDispatchDeps, components: Components): O
     serialize,
     resolveToken: acls.resolveToken,
     pool: forwarding.calls,
+    condition,
     callRemote: forwarding.callRemote,
     features,
     env,
@@ -93,7 +100,7 @@ export function openDispatch(agent: OpenDispatchDeps, components: Components): O
   const measured = measuredCaller(dispatch, { host, config, methods, onReload, leads })
   const limits = config.requestLimits
   const limited = limitedServer(measured, { host, methods, onReload, leads, limits, log: log.named('limits') })
-  return { dispatch, limited, admit: limited.admit, env, validators, kvRestores }
+  return { dispatch, limited, admit: limited.admit, condition, env, validators, kvRestores }
 }
 
 /** Builds the environment of write methods: everything that they need besides the state. */

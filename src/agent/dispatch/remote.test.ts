@@ -3,6 +3,7 @@ import { suite, test } from 'node:test'
 import { ConsulError, errorFromText } from '../../model/errors.ts'
 import { ConnectionLost } from '../rpc/pool.ts'
 import { callDatacenter, mayRetry } from './remote.ts'
+import { PLAIN_ROUTING } from './router.testing.ts'
 
 suite('mayRetry', () => {
   test('retries any method when the call had no effect', () => {
@@ -37,11 +38,18 @@ suite('mayRetry', () => {
 
 suite('callDatacenter', () => {
   const servers = (...failed: boolean[]) => ({
-    of: () => failed.map((one, i) => ({ name: `s${i}`, address: `s${i}:1`, failed: one })) as never,
+    responsive: () => failed.map((one, i) => ({ name: `s${i}`, address: `s${i}:1`, failed: one })) as never,
     failed: () => {},
+    ...PLAIN_ROUTING,
   })
   const callDc2 = (router: ReturnType<typeof servers>, call: () => Promise<never>) =>
-    callDatacenter({ router, pool: { call } }, 'dc2', 'KVS.Get', {} as never, {})
+    callDatacenter(
+      { host: { now: () => 0 }, config: {} as never, router, pool: { call } },
+      'dc2',
+      'KVS.Get',
+      {} as never,
+      {},
+    )
   const lost = () => Promise.reject(new ConnectionLost('refused', false))
 
   test('distinguishes an unknown datacenter from one whose servers are all unreachable', async () => {

@@ -2,12 +2,14 @@
  * RPCs to other servers: retry rules, wrapping of forwarded errors, and forwarding to another datacenter. Source:
  * Consul's agent/consul/rpc.go (canRetry, forwardDC).
  */
-import type { Instant, Millis } from '../../base/units.ts'
 import { isIdempotent } from '../../core/methods/idempotent.ts'
+import type { Host } from '../../host/host.ts'
+import { SILENCE_MS_MAX } from '../../host/net/watchdog.ts'
 import { ConsulError, type ErrorCode } from '../../model/errors.ts'
-import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
+import type { ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
 import { ConnectionLost, type Pool } from '../rpc/pool.ts'
+import { CUT_OFF_HOLD_MS, isNoLeader, type QueryTimes, withRemainingWait } from './hold.ts'
 import type { Router } from './router.ts'
 
 /**
@@ -35,37 +37,6 @@ export function mayRetry(method: Method, error: unknown, retryableCode?: 'retry-
   )
 }
 
-/** The retry deadline of one call. */
-export class Hold {
-  until: Instant
-  readonly #holdMs: Millis
-  /** The servers to which a dial has stalled. */
-  #stalled: Set<string> | undefined
-  /** How many more times an attempt that reached a server may restart the timeout. */
-  #renewals: number
-
-  constructor(now: Instant, holdMs: Millis, args: unknown) {
-    this.until = now + holdMs
-    this.#holdMs = holdMs
-    this.#renewals = (args as QueryOptions).MinQueryIndex ? Number.POSITIVE_INFINITY : 1
-  }
-
-  /**
-   * Restarts the timeout after a long attempt: a blocking query was not waiting for a server all that time, and a dial
-   * that stalled left no time for other servers. A dial does so once per server, or a firewall would hold the call forever.
-   * A read that does not block does so once: its server may have been frozen, but the read may also be what overloaded it.
-   */
-  lost({ sent }: ConnectionLost, address: string, start: Instant, now: Instant): void {
-    if (now - start <= this.#holdMs / 2) return
-    if (!sent) {
-      this.#stalled ??= new Set()
-      if (this.#stalled.has(address)) return
-      this.#stalled.add(address)
-    } else if (this.#renewals-- <= 0) return
-    this.until = now + this.#holdMs
-  }
-}
-
 /** Adds the prefix that Consul adds to an error at every hop. */
 export function forwarded(error: unknown): unknown {
   const prefix = 'rpc error making call: '
@@ -80,32 +51,52 @@ export function inDatacenter<A>(args: A, datacenter: string): A {
   return (args as ToDatacenter).Datacenter ? args : { ...args, Datacenter: datacenter }
 }
 
+export interface DatacenterCallDeps {
+  host: Pick<Host, 'now'>
+  config: QueryTimes
+  router: Pick<Router, 'responsive' | 'failed' | 'send' | 'whileQuorum'>
+  pool: Pick<Pool, 'call'>
+}
+
 /**
- * Calls a server of another datacenter, failing over to the next if it is unreachable.
+ * Calls a server of another datacenter, failing over to the next if it is unreachable or has no leader.
  * @throws ConsulError without waiting: no-path-to-datacenter if no server is known, datacenter-unreachable if all have
  *   failed
  */
-export async function callDatacenter<M extends Method>(
-  { router, pool }: { router: Pick<Router, 'of' | 'failed'>; pool: Pick<Pool, 'call'> },
+export function callDatacenter<M extends Method>(
+  { host, config, router, pool }: DatacenterCallDeps,
   datacenter: string,
   method: M,
   args: Args<M>,
-  context: CallContext,
+  outerContext: CallContext,
 ): Promise<Reply<M>> {
-  let cause: unknown
-  const servers = router.of(datacenter)
-  for (const server of servers) {
-    if (server.failed) break
-    try {
-      return await pool.call(server.address, method, args, context)
-    } catch (error) {
-      if (!(error instanceof ConnectionLost)) throw forwarded(error)
-      if (context.signal?.aborted) throw forwarded(error)
-      router.failed(server)
-      if (!mayRetry(method, error)) throw forwarded(error)
-      cause = error
+  const arrivedAt = host.now()
+  return router.whileQuorum(datacenter, args, outerContext, async (context) => {
+    let failure: unknown
+    // A server whose connection broke gets one more attempt, since a new connection may work.
+    const attemptsLeft = new Map<string, number>()
+    for (;;) {
+      const servers = router.responsive(datacenter).filter(({ failed }) => !failed)
+      const server = servers.find(({ address }) => attemptsLeft.get(address) !== 0)
+      if (server === undefined) break
+      const start = host.now()
+      const request = withRemainingWait(args, start - arrivedAt, config)
+      try {
+        return await router.send(server, method, args, ({ address }) => pool.call(address, method, request, context))
+      } catch (error) {
+        const isLost = error instanceof ConnectionLost
+        if (context.signal?.aborted) throw forwarded(error)
+        if (isLost || mayRetry(method, error)) router.failed(server)
+        // A server that has waited for a leader speaks for its datacenter. One that is cut off does not wait.
+        const hasWaited = isNoLeader(error) && host.now() - start > 2 * CUT_OFF_HOLD_MS
+        if (!mayRetry(method, error) || hasWaited) throw forwarded(error)
+        if (host.now() - start > SILENCE_MS_MAX) attemptsLeft.clear()
+        attemptsLeft.set(server.address, isLost && error.sent && !attemptsLeft.has(server.address) ? 1 : 0)
+        if (!isLost || !(failure instanceof ConsulError)) failure = error
+      }
     }
-  }
-  const code = servers.length === 0 ? 'no-path-to-datacenter' : 'datacenter-unreachable'
-  throw new ConsulError(code, undefined, { cause })
+    if (failure instanceof ConsulError) throw forwarded(failure)
+    const code = router.responsive(datacenter).length === 0 ? 'no-path-to-datacenter' : 'datacenter-unreachable'
+    throw new ConsulError(code, undefined, { cause: failure })
+  })
 }

@@ -1,24 +1,46 @@
 /**
- * Keeps the server list (core/gossip/servers.ts) in sync with a gossip pool and sends the pings that it requests. Drops
- * the connections to a server that gossip marks as failed: if the process is frozen rather than dead, calls would
- * otherwise hang for almost a minute. That leaves the outcome of writes in flight unknown, so a server that can still
- * respond keeps its connection.
+ * The one place that chooses a server, for calls, views and subscriptions. It keeps the server list
+ * (core/gossip/servers.ts) in sync with a gossip pool, and passes over a server while it is silent (hedging.ts). One that
+ * fails, falls silent repeatedly, is cut off or lags goes to the back of the list (server-monitor.ts).
+ *
+ * It drops the connections to a server that gossip marks as failed. That leaves the outcome of writes in flight unknown,
+ * so a server that can still respond keeps its connection.
  */
 
 import type { Log } from '../../base/log.ts'
-import { messageOf } from '../../base/message-of.ts'
+import type { Millis } from '../../base/units.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { makeServers, type ServerInfo, type Servers, type ServersInput, serverInfo } from '../../core/gossip/servers.ts'
+import { mayDuplicate } from '../../core/methods/idempotent.ts'
 import { drive } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
+import type { QueryMeta, QueryOptions, ToDatacenter } from '../../model/query.ts'
+import type { CallContext, Method } from '../../model/rpc.ts'
 import type { PoolName } from '../gossip/pool.ts'
 import type { Pools } from '../gossip/pools.ts'
 import type { Pool } from '../rpc/pool.ts'
-
-/** Ping timeout. A server that exceeds it is not selected. */
-const PING_MS = 10_000
+import { Hedging } from './hedging.ts'
+import { isWaitingRead } from './hold.ts'
+import { QuorumDeadline } from './quorum-deadline.ts'
+import { ServerMonitor } from './server-monitor.ts'
 
 export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
+  readonly monitor: ServerMonitor
+  /** Like `of`, for the next call: a server that is silent at this moment comes after those that are not. */
+  responsive(datacenter: string): readonly ServerInfo[]
+  /** Makes one attempt of a call. If the server goes silent, a read or a renewal is also sent to another. */
+  send<R>(server: ServerInfo, method: Method, args: unknown, attempt: (to: ServerInfo) => Promise<R>): Promise<R>
+  /**
+   * Runs a call with all its attempts. A blocking read that is not stale fails once there has long been no evidence of a
+   * leader (quorum-deadline.ts).
+   * @param datacenter that of the servers which are called
+   */
+  whileQuorum<R>(
+    datacenter: string,
+    args: unknown,
+    context: CallContext,
+    run: (context: CallContext) => Promise<R>,
+  ): Promise<R>
   stop(): void
 }
 
@@ -28,7 +50,9 @@ export interface RouterDeps {
   /** The pool whose servers are listed: LAN on a client agent, WAN on a server. */
   area: PoolName
   datacenter: string
-  pool: Pick<Pool, 'call' | 'drop'>
+  /** The RPC hold timeout. */
+  holdMs: Millis
+  pool: Omit<Pool, 'stop'>
   /** Set if other datacenters are reached through mesh gateways. */
   gateways?: GatewayRouting | undefined
   log: Log
@@ -41,18 +65,11 @@ export interface GatewayRouting {
   isOneWay(datacenter: string): boolean
 }
 
-export function runRouter({ host, pools, area, datacenter, pool, gateways, log }: RouterDeps): Router {
+export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateways, log }: RouterDeps): Router {
   const addressed = (member: SerfMember) => gateways?.addressed(member) ?? member
   const servers = makeServers({ random: host.random })
   const driven = drive<ServersInput, { server: ServerInfo }>(servers, host, ({ server }) => {
-    const pinged = (alive: boolean) => driven.send({ kind: 'pinged', server, alive })
-    pool.call(server.address, 'Status.Ping', {}, { timeoutMs: PING_MS }).then(
-      () => pinged(true),
-      (error: unknown) => {
-        log.debug('pinging server failed', { server: server.name, error: messageOf(error) })
-        pinged(false)
-      },
-    )
+    void monitor.check(server).then((status) => driven.send({ kind: 'pinged', server, alive: status?.degraded === '' }))
   })
   for (const member of pools[area]?.serf.members() ?? [])
     driven.send({ kind: 'member', event: 'join', member: addressed(member) })
@@ -69,18 +86,67 @@ export function runRouter({ host, pools, area, datacenter, pool, gateways, log }
       if (server !== undefined && (each === 'lan' || server.datacenter !== datacenter)) pool.drop(server.address)
     })
   }
+
+  function of(wanted: string): readonly ServerInfo[] {
+    const known = servers.of(wanted)
+    // A server whose refutations cannot arrive may only seem to have failed.
+    const isDoubtful = gateways !== undefined && known.at(-1)?.failed === true && gateways.isOneWay(wanted)
+    return isDoubtful ? known.map((server) => ({ ...server, failed: false })) : known
+  }
+
+  function failed(server: ServerInfo): void {
+    servers.failed(server)
+    log.debug('cycled away from server', { server: server.name })
+  }
+
+  // Within its datacenter, a server calls only the leader.
+  const chosen = () => servers.datacenters().flatMap((each) => (area === 'wan' && each === datacenter ? [] : of(each)))
+  const monitor = new ServerMonitor({ host, pool, of, failed, all: chosen, log })
+  const isSuspect = ({ address }: ServerInfo) => pool.link(address)?.isSuspect === true
+
+  function responsive(wanted: string): readonly ServerInfo[] {
+    const known = of(wanted)
+    if (known.length < 2 || !isSuspect(known[0]!)) return known
+    const rank = (server: ServerInfo) => (server.failed ? 2 : Number(isSuspect(server)))
+    return known.toSorted((a, b) => rank(a) - rank(b))
+  }
+
+  const hedging = new Hedging(responsive)
+  pool.onSuspect((address) => {
+    const server = chosen().find((each) => each.address === address)
+    if (server === undefined) return
+    monitor.onSuspect(server)
+    hedging.onSuspect(address)
+  })
+  const deadlines = new Map<string, QuorumDeadline>()
+
   return {
-    of(datacenter) {
-      const known = servers.of(datacenter)
-      // A server whose refutations cannot arrive may only seem to have failed.
-      const isDoubtful = gateways !== undefined && known.at(-1)?.failed === true && gateways.isOneWay(datacenter)
-      return isDoubtful ? known.map((server) => ({ ...server, failed: false })) : known
-    },
+    of,
+    responsive,
+    failed,
     datacenters: servers.datacenters,
-    failed(server) {
-      servers.failed(server)
-      log.debug('cycled away from server', { server: server.name })
+    monitor,
+    async send(server, method, args, attempt) {
+      const isHedged = !(args as QueryOptions).MinQueryIndex && mayDuplicate(method)
+      const reply = await (isHedged ? hedging.call(server, attempt) : attempt(server))
+      monitor.onReply(server, reply as Partial<QueryMeta>)
+      return reply
     },
-    stop: () => driven.stop(),
+    whileQuorum(via, args, context, run) {
+      if (!isWaitingRead(args) || of(via).length === 0) return run(context)
+      // A read for another datacenter needs no leader in this one.
+      const needsLeader = ((args as ToDatacenter).Datacenter || via) === via
+      const key = `${via} ${needsLeader}`
+      const deadline =
+        deadlines.get(key) ??
+        new QuorumDeadline({ host, holdMs, monitor, servers: () => responsive(via), datacenter: via, needsLeader })
+      deadlines.set(key, deadline)
+      return deadline.run(context, run)
+    },
+    stop() {
+      driven.stop()
+      monitor.stop()
+      for (const deadline of deadlines.values()) deadline.stop()
+    },
   }
 }

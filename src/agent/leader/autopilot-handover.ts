@@ -1,16 +1,18 @@
 /**
- * A leader whose disk is full or failing transfers leadership to a voter whose disk works. When there is none it stays
- * leader: it still serves reads, and the deletes that free space.
+ * Transfers leadership for the faults that Raft does not see (core/raft/handover.ts has the others): the leader's disk is
+ * full or failing, or its followers cannot reach it. Without a better voter it stays leader: it still serves
+ * reads, and the deletes that free space.
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import type { ServerStats } from '../../model/cluster/status.ts'
+import type { ServerSample } from '../../core/leader/health.ts'
+import { majority } from '../../core/raft/quorum.ts'
 import type { Replica } from '../raft/replica.ts'
+import type { StatsOf } from './server-health.ts'
 
 export interface HandoverDeps {
   replica: Pick<Replica, 'status' | 'diskError' | 'transfer'>
-  /** Resolves with undefined when the server does not respond. */
-  statsOf(id: string, address: string): Promise<ServerStats | undefined>
+  statsOf: StatsOf
   log: Log
 }
 
@@ -30,13 +32,36 @@ export async function handOverOnDiskError(
   const to = await Promise.any(
     voters.map(async ({ id, address }) => {
       const stats = await statsOf(id, address)
-      const isFit = stats !== undefined && !stats.DiskError && stats.LastIndex + trailingLogsMax >= lastIndex
+      const isFit =
+        stats !== undefined &&
+        !(stats instanceof Error) &&
+        !stats.DiskError &&
+        stats.LastIndex + trailingLogsMax >= lastIndex
       return isFit ? id : Promise.reject(new Error(`server ${id} cannot take over`))
     }),
   ).catch(() => undefined)
   if (to === undefined) return
   log.warn('transferring leadership because the raft log cannot be written', { to, error })
-  await replica.transfer(to).catch((cause: unknown) => {
-    log.error('failed to transfer leadership, will retry', { to, error: messageOf(cause) })
+  await transfer({ replica, log }, to)
+}
+
+/**
+ * The leader opens the Raft connections, so it stays in office behind a firewall that lets no request in. One that is cut
+ * off from gossip would soon declare every node failed.
+ */
+export async function handOverIfUnreachable(
+  deps: Omit<HandoverDeps, 'statsOf'>,
+  samples: readonly ServerSample[],
+): Promise<void> {
+  const voters = samples.filter(({ peer }) => peer.suffrage === 'voter')
+  const cutOff = voters.filter(({ stats }) => stats?.Condition?.LeaderUnreachable)
+  if (cutOff.length < majority(voters.length)) return
+  deps.log.warn('transferring leadership because the followers cannot reach this server by RPC or gossip')
+  await transfer(deps, null)
+}
+
+function transfer({ replica, log }: Omit<HandoverDeps, 'statsOf'>, to: string | null): Promise<void> {
+  return replica.transfer(to).catch((cause: unknown) => {
+    log.error('failed to transfer leadership, will retry', { ...(to !== null && { to }), error: messageOf(cause) })
   })
 }

@@ -31,13 +31,13 @@ import type { OperatorHealthReply } from '../../model/cluster/operator.ts'
 import type { ServerStats } from '../../model/cluster/status.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import { contactText } from '../dispatch/handlers.ts'
 import type { MemberEvent } from '../gossip/pool.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Pool } from '../rpc/pool.ts'
-import { handOverOnDiskError } from './autopilot-handover.ts'
+import { handOverIfUnreachable, handOverOnDiskError } from './autopilot-handover.ts'
 import type { Duty } from './leadership.ts'
-import { healthFromFollower, sampleServers } from './server-health.ts'
+import { ProblemReports } from './problem-reports.ts'
+import { healthFromFollower, type StatsOf, sampleServers } from './server-health.ts'
 
 /** Consul's intervals. */
 const HEALTH_MS: Millis = 2_000
@@ -62,6 +62,8 @@ export interface AutopilotDeps {
   store: Pick<Store, 'read'>
   replica: Pick<Replica, 'status' | 'change' | 'role' | 'diskError' | 'transfer'>
   pool: Pick<Pool, 'call'>
+  /** This server's reply to `Status.RaftStats`. */
+  ownStats(): ServerStats
   members(): SerfMember[]
   forceLeave(name: string): Promise<void>
   log: Log
@@ -70,6 +72,7 @@ export interface AutopilotDeps {
 export class Autopilot implements Duty {
   readonly #deps: AutopilotDeps
   readonly #log: Log
+  readonly #problems: ProblemReports
   #leading = false
   readonly #timers: Cancel[] = []
   #lastHealth: ClusterHealth | null = null
@@ -83,6 +86,7 @@ export class Autopilot implements Duty {
   constructor(deps: AutopilotDeps) {
     this.#deps = deps
     this.#log = deps.log.named('autopilot')
+    this.#problems = new ProblemReports(deps.host.metrics, this.#log)
   }
 
   start(): void {
@@ -107,6 +111,7 @@ export class Autopilot implements Duty {
   stop(): void {
     this.#leading = false
     this.#generation += 1
+    this.#problems.clear()
     for (const cancel of this.#timers.splice(0)) cancel()
   }
 
@@ -181,18 +186,14 @@ export class Autopilot implements Duty {
     for (const member of this.#deps.members()) this.#reconcile(member)
   }
 
-  /** @returns undefined if the server does not respond in time */
-  readonly #statsOf = async (id: string, address: string): Promise<ServerStats | undefined> => {
-    if (id === this.#deps.nodeId) {
-      const status = this.#deps.replica.status()
-      const { lastIndex, lastTerm } = status
-      const LastContact = contactText(status, this.#deps.host.now())
-      return { LastContact, LastIndex: lastIndex, LastTerm: lastTerm, DiskError: this.#deps.replica.diskError() }
-    }
-    return this.#deps.pool.call(address, 'Status.RaftStats', {}, { timeoutMs: HEALTH_MS }).catch((error: unknown) => {
+  readonly #statsOf: StatsOf = async (id, address) => {
+    const { nodeId, ownStats, pool } = this.#deps
+    try {
+      return id === nodeId ? ownStats() : await pool.call(address, 'Status.RaftStats', {}, { timeoutMs: HEALTH_MS })
+    } catch (error) {
       this.#log.debug('failed to get the stats of a server', { id, error: messageOf(error) })
-      return undefined
-    })
+      return error instanceof ConsulError ? error : undefined
+    }
   }
 
   #sampling() {
@@ -215,6 +216,8 @@ export class Autopilot implements Duty {
       now: this.#deps.host.now(),
       date: this.#deps.host.date(),
     })
+    this.#problems.update(this.#lastHealth.reply.Servers ?? [])
+    void handOverIfUnreachable({ replica: this.#deps.replica, log: this.#log }, samples)
   }
 
   #updateHealth(): Promise<void> {
@@ -272,7 +275,7 @@ function describeMember(member: SerfMember | undefined): string {
   return `{${name} ${addr} ${port} map[${pairs.join(' ')}] ${status} ${vsn.join(' ')}}`
 }
 
-export interface ExpectBootstrapDeps extends Omit<AutopilotDeps, 'forceLeave' | 'store' | 'replica'> {
+export interface ExpectBootstrapDeps extends Omit<AutopilotDeps, 'forceLeave' | 'store' | 'replica' | 'ownStats'> {
   replica: Pick<Replica, 'status' | 'change' | 'role' | 'start'>
 }
 

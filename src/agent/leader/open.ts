@@ -26,7 +26,7 @@ import type { Pool } from '../rpc/pool.ts'
 import { AclInitDuty } from './acl.ts'
 import { aclReplicationDuty } from './acl-replication.ts'
 import { apiGatewayDuty } from './api-gateways.ts'
-import { Autopilot, makeExpectBootstrap } from './autopilot.ts'
+import { Autopilot, type AutopilotDeps, makeExpectBootstrap } from './autopilot.ts'
 import { leaderDuties } from './duties.ts'
 import { expiredTokensDuty } from './expired-tokens.ts'
 import { federationDuty } from './federation-state.ts'
@@ -54,6 +54,7 @@ interface Components {
   pools: Pools
   forwarding: { pool: Pool }
   dispatch: Dispatch
+  ownStats: AutopilotDeps['ownStats']
   serialize: Serialize
   internalToken: string
   /** The duties of other components. */
@@ -68,7 +69,7 @@ export interface RunningLeader extends Leader, Pick<Leadership, 'reassert'> {
 
 export function openLeader(agent: LeaderDeps, components: Components): RunningLeader {
   const { config, host, tokens, signer, reloads, disposables } = agent
-  const { raft, pools, forwarding, dispatch: caller } = components
+  const { raft, pools, forwarding, dispatch: caller, ownStats } = components
   const { id: nodeId, store, replica } = raft
   const { pool } = forwarding
   const { propose } = replica
@@ -114,7 +115,9 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   )
   const kvHistory = adopt(kvHistoryDuty({ config, host, store, replica, hasHistoryPeer, log }))
   const listedServices = adopt(listedServicesDuty({ host, store, propose, members }))
-  const autopilot = adopt(new Autopilot({ config, nodeId, host, store, replica, pool, members, forceLeave, log }))
+  const autopilot = adopt(
+    new Autopilot({ config, nodeId, host, store, replica, pool, ownStats, members, forceLeave, log }),
+  )
   const expectBootstrap = adopt(makeExpectBootstrap({ config, nodeId, host, replica, pool, members, log }))
   pools.onMember('lan', (event, member) => {
     catalog.onMember(event, member)

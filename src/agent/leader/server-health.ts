@@ -9,12 +9,14 @@ import type { Host } from '../../host/host.ts'
 import type { AutopilotConfig } from '../../model/cluster/autopilot.ts'
 import type { ServerStats } from '../../model/cluster/status.ts'
 
+/** Resolves with the error of a server that refuses, and with undefined if it does not respond in time. */
+export type StatsOf = (id: string, address: string) => Promise<ServerStats | Error | undefined>
+
 export interface SampleDeps {
   datacenter: string
   peers: readonly Peer[]
   members: readonly SerfMember[]
-  /** @returns undefined if the server does not respond in time */
-  statsOf(id: string, address: string): Promise<ServerStats | undefined>
+  statsOf: StatsOf
 }
 
 export function sampleServers({ datacenter, peers, members, statsOf }: SampleDeps): Promise<ServerSample[]> {
@@ -23,6 +25,7 @@ export function sampleServers({ datacenter, peers, members, statsOf }: SampleDep
       const member = members.find((each) => each.status !== 'left' && serverOf(each, datacenter)?.id === peer.id)
       const identity = member && serverOf(member, datacenter)
       const stats = identity?.alive ? await statsOf(peer.id, peer.address) : undefined
+      if (stats instanceof Error) return { peer, member, identity, stats: undefined, error: stats }
       return { peer, member, identity, stats }
     }),
   )

@@ -1,6 +1,7 @@
 /**
- * Graceful leave of a server. It leaves gossip, and the leader then removes it from Raft. A leader first transfers
- * leadership, to avoid an election timeout; if that fails, it removes itself. Source: agent/consul/server.go (Leave).
+ * Graceful leave and stop of a server. One that leaves does so in gossip, and the leader then removes it from Raft. A
+ * leader first transfers leadership, to avoid an election timeout; if that fails, a leaving one removes itself.
+ * Source: agent/consul/server.go (Leave).
  */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import type { Log } from '../../base/log.ts'
@@ -8,11 +9,16 @@ import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
 import { sleep } from '../../host/sleep.ts'
+import { Cancellation } from '../../model/cancellation.ts'
 import type { Replica } from './replica.ts'
 
 /** How long to wait for our removal; Consul's `raftRemoveGracePeriod`. */
 const REMOVAL_TIMEOUT_MS = 5_000
 const REMOVAL_POLL_MS = 50
+/** A stop waits no longer for a transfer. It normally takes a few milliseconds. */
+const STOP_TRANSFER_MS: Millis = 2_000
+/** After the transfer, the time for this server's vote and for the calls that it has already forwarded. */
+const STOP_DRAIN_MS: Millis = 100
 
 export interface LeaveDeps {
   host: Pick<Host, 'now' | 'wake'>
@@ -29,9 +35,9 @@ export async function leaveRaft(deps: LeaveDeps): Promise<void> {
   const { host, raft, leaveGossip, stopHoldingRequests, drainMs, log } = deps
   const { id, replica } = raft
   const { servers } = replica.status().configuration
-  const hasOtherVoter = servers.some((server) => server.id !== id && server.suffrage === 'voter')
-  const isLeader = replica.role().leading && !(hasOtherVoter && (await transferLeadership()))
-  if (isLeader && hasOtherVoter) {
+  const hasSuccessor = hasOtherVoter(raft)
+  const isLeader = replica.role().leading && !(hasSuccessor && (await transferLeadership(deps)))
+  if (isLeader && hasSuccessor) {
     await replica.change({ kind: 'remove', id }).catch((error: Error) => {
       log.error('failed to remove ourself as raft peer', { error: error.message })
     })
@@ -50,14 +56,32 @@ export async function leaveRaft(deps: LeaveDeps): Promise<void> {
     await sleep(host, REMOVAL_POLL_MS)
   }
   if (listed()) log.warn('failed to leave raft configuration gracefully, timeout')
+}
 
-  async function transferLeadership(): Promise<boolean> {
-    try {
-      await replica.transfer()
-      return true
-    } catch (error) {
-      log.warn('failed to transfer leadership', { error: messageOf(error) })
-      return false
-    }
+type HandoverDeps = Pick<LeaveDeps, 'host' | 'raft' | 'log'>
+
+/** @returns undefined if there is nothing to hand over */
+export function handOverBeforeStop(deps: HandoverDeps & { drain(): void }): Promise<void> | undefined {
+  const { host, raft, drain } = deps
+  if (!raft.replica.role().leading || !hasOtherVoter(raft)) return undefined
+  const settled = new Cancellation()
+  return Promise.race([transferLeadership(deps), sleep(host, STOP_TRANSFER_MS, settled)]).then((isTransferred) => {
+    settled.abort()
+    drain()
+    return isTransferred ? sleep(host, STOP_DRAIN_MS) : undefined
+  })
+}
+
+function hasOtherVoter({ id, replica }: LeaveDeps['raft']): boolean {
+  return replica.status().configuration.servers.some((server) => server.id !== id && server.suffrage === 'voter')
+}
+
+async function transferLeadership({ raft, log }: HandoverDeps): Promise<boolean> {
+  try {
+    await raft.replica.transfer()
+    return true
+  } catch (error) {
+    log.warn('failed to transfer leadership', { error: messageOf(error) })
+    return false
   }
 }

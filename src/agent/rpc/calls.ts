@@ -248,7 +248,7 @@ export class CallServer implements DuplexHandler {
     this.#isRepeatable = isIdempotent(method)
     if (peeked !== undefined) return
     if (MinQueryIndex) activity.beginWatch()
-    this.#deps.caller.call(method, args, { signal: this.#signal(), activity }).then(
+    this.#deps.caller.call(method, args, { signal: this.#signal(), activity, isRemote: true }).then(
       (reply) => this.#deliver(header, codec, reply),
       (error: unknown) => this.#failCall(header, error),
     )

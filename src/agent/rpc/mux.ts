@@ -84,6 +84,12 @@ export class Mux {
     return duplex
   }
 
+  /** Makes the peer send an acknowledgement. */
+  ping(): void {
+    this.#session.probe()
+    this.#schedule()
+  }
+
   /** Closes the session and all its streams with `error`. */
   destroy(error?: Error): void {
     this.#deps.conn.destroy(error)

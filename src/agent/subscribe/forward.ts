@@ -2,6 +2,7 @@
  * Forwards subscriptions for another datacenter to one of its servers and relays the response bytes unchanged. All
  * subscriptions to a server share one connection.
  */
+import type { ServerInfo } from '../../core/gossip/servers.ts'
 import type { Host } from '../../host/host.ts'
 import type { Http2ClientCall, Http2Peer } from '../../host/http2/client.ts'
 import { ERRORS } from '../../model/errors.ts'
@@ -24,11 +25,17 @@ export interface Forwarding {
 
 export function makeForwarding(
   host: Pick<Host, 'dial' | 'now' | 'soon' | 'wake'>,
-  router: Pick<Router, 'of' | 'failed'>,
+  router: Pick<Router, 'of' | 'failed' | 'monitor'>,
 ): Forwarding {
   const peers = makePeers(host)
+  router.monitor.watch(peers)
 
-  function relay(call: FramedCall, peer: Http2Peer, message: Uint8Array): ResponseListener {
+  function relay(
+    call: FramedCall,
+    server: ServerInfo,
+    peer: Pick<Http2Peer, 'call'>,
+    message: Uint8Array,
+  ): ResponseListener {
     let closed = false
     const headers = { ...GRPC_HEADERS, te: 'trailers' }
     const upstream: Http2ClientCall = peer.call(call.path, headers, frame(message), {
@@ -37,7 +44,10 @@ export function makeForwarding(
       },
       close(trailers) {
         if (closed) return
-        if (trailers === undefined) return call.end(LOST)
+        if (trailers === undefined) {
+          router.failed(server)
+          return call.end(LOST)
+        }
         call.end(new GrpcError(Number(trailers['grpc-status']), textOfHeader(trailers['grpc-message'] ?? '')))
       },
     })
@@ -56,7 +66,7 @@ export function makeForwarding(
       for (const server of servers) {
         if (server.failed) break
         try {
-          return relay(call, await peers.at(server.address), message)
+          return relay(call, server, await peers.at(server), message)
         } catch {
           router.failed(server)
         }

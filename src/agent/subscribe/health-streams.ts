@@ -5,20 +5,23 @@
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Slices } from '../../base/slices.ts'
-import type { Instant, Millis } from '../../base/units.ts'
+import type { Index, Instant, Millis } from '../../base/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { Http2ClientCall, Http2Peer } from '../../host/http2/client.ts'
+import { IDLE_PROBE_MS } from '../../host/net/watchdog.ts'
 import { schedulerOf } from '../../host/scheduler.ts'
 import type { ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { SERVICE_HEALTH, SERVICE_HEALTH_CONNECT, type SubscribeEvent } from '../../model/catalog/subscribe.ts'
 import { errorFromText, isAclError } from '../../model/errors.ts'
-import type { QueryMeta } from '../../model/query.ts'
+import type { WatchFreshness } from '../../model/query.ts'
 import { frame, GRPC, GRPC_HEADERS, makeUnframe } from '../../wire/grpc/frames.ts'
 import { SUBSCRIBE_PATH, subscribeEvent, subscribeRequest } from '../../wire/grpc/subscribe.ts'
 import { decode, encode } from '../../wire/protobuf/protobuf.ts'
 import type { Router } from '../dispatch/router.ts'
+import type { ServerMonitor } from '../dispatch/server-monitor.ts'
+import { watchFreshAt } from '../dispatch/server-status.ts'
 import type { Peers } from './peers.ts'
 import { View } from './view.ts'
 
@@ -35,7 +38,8 @@ const STREAMS_MAX = 9_900
 const HEADERS = { ...GRPC_HEADERS, te: 'trailers' }
 
 /** All instances of a service that the token may read. The list is never modified. */
-export interface StreamedInstances extends QueryMeta {
+export interface StreamedInstances {
+  Index: Index
   Nodes: readonly CheckServiceNode[]
 }
 
@@ -59,7 +63,9 @@ export interface HealthStreamsDeps {
   host: Pick<Host, 'now' | 'soon' | 'wake'>
   datacenter: string
   peers: Peers
-  router: Pick<Router, 'of' | 'failed'>
+  router: Pick<Router, 'of' | 'failed'> & {
+    monitor: Pick<ServerMonitor, 'statusOf' | 'check' | 'polledFreshAt' | 'onWatchLost'>
+  }
   log: Log
 }
 
@@ -91,36 +97,50 @@ export class HealthStreams {
       this.#open -= 1
       if (end === 'closed' || end === 'denied') return
       log.debug('event stream ended', { service: args.ServiceName, server: server.name, end })
+      router.monitor.onWatchLost()
       if (end === 'unserved') this.#onUnsupported(server)
       else if (end !== 'reset') router.failed(server)
     })
   }
 
   /**
-   * Makes a round trip on the connection of the server's streams, and closes that after the timeout. It subscribes
-   * without a service name, which every server rejects at once. HTTP/2 pings will not do: Consul closes a connection
-   * that sends more than one in 15 s.
+   * Makes a round trip on the connection of the server's streams. It subscribes without a service name, which every
+   * server rejects at once.
    */
-  async ping({ address }: ServerInfo, timeoutMs: Millis): Promise<void> {
-    const { host, peers } = this.#deps
-    const cancel = host.wake(host.now() + timeoutMs, () => peers.drop(address))
-    try {
-      const peer = await peers.at(address)
-      await new Promise<void>((resolve, reject) => {
-        peer.call(SUBSCRIBE_PATH, HEADERS, this.#request({ ServiceName: '' }, 0), {
-          data() {},
-          close: (trailers) => (trailers === undefined ? reject(new Error('gRPC connection lost')) : resolve()),
-        })
+  async ping(server: ServerInfo): Promise<void> {
+    const peer = await this.#deps.peers.at(server)
+    await new Promise<void>((resolve, reject) => {
+      peer.call(SUBSCRIBE_PATH, HEADERS, this.#request({ ServiceName: '' }, 0), {
+        data() {},
+        close: (trailers) => (trailers === undefined ? reject(new Error('gRPC connection lost')) : resolve()),
       })
-    } finally {
-      cancel()
-    }
+    })
+  }
+
+  /** What is known of the server's open streams. */
+  freshness(server: ServerInfo): WatchFreshness {
+    const { peers, router } = this.#deps
+    const status = router.monitor.statusOf(server)
+    const freshAt = Math.max(this.lastFreshAt(), watchFreshAt(status, peers.watchedAt(server.address)))
+    return { freshAt, knownLeader: status?.knownLeader === true }
+  }
+
+  /** Until when a stream that has just ended was current. */
+  lastFreshAt(): Instant {
+    return this.#deps.router.monitor.polledFreshAt(this.#deps.datacenter)
+  }
+
+  /** Asks for the server's status, unless the monitor has been polling it. */
+  async learnStatus(server: ServerInfo): Promise<void> {
+    const { host, router } = this.#deps
+    const sentAt = router.monitor.statusOf(server)?.sentAt
+    if (sentAt === undefined || host.now() - sentAt > IDLE_PROBE_MS) await router.monitor.check(server)
   }
 
   /** Reports a gossip event about a server. @param gone whether the server has failed or left */
   onServerEvent({ name, address }: ServerInfo, gone: boolean): void {
     this.#unsupportedUntil.delete(name)
-    if (gone) this.#deps.peers.drop(address)
+    if (gone) this.#deps.peers.evict(address)
   }
 
   #onUnsupported({ name }: ServerInfo): void {
@@ -144,6 +164,9 @@ export class HealthStream {
   /** The last complete snapshot with the changes since. */
   view: View | undefined
   ended: EndReason | undefined
+  readonly server: ServerInfo
+  /** Whether the view follows the server's state. A Consul server sends nothing if the view that it resumes is current. */
+  isCurrent: boolean
   readonly #onEnd: (reason: EndReason) => void
   /** The snapshot being received. */
   #incoming: View | undefined
@@ -163,9 +186,11 @@ export class HealthStream {
     onEnd: (reason: EndReason) => void,
   ) {
     this.view = resumed
+    this.server = server
+    this.isCurrent = resumed !== undefined && !server.proconsul
     this.#incoming = resumed === undefined ? new View() : undefined
     this.#onEnd = onEnd
-    deps.peers.at(server.address).then(
+    deps.peers.at(server).then(
       (peer) => this.#subscribe(deps, server, peer, request),
       (error: unknown) => {
         deps.log.debug('failed to connect for streaming', { server: server.name, error: messageOf(error) })
@@ -195,7 +220,12 @@ export class HealthStream {
     this.#deliver()
   }
 
-  #subscribe({ host, log }: HealthStreamsDeps, server: ServerInfo, peer: Http2Peer, request: Uint8Array): void {
+  #subscribe(
+    { host, log }: HealthStreamsDeps,
+    server: ServerInfo,
+    peer: Pick<Http2Peer, 'call' | 'handshakeDone'>,
+    request: Uint8Array,
+  ): void {
     if (this.ended !== undefined) return
     const unframe = makeUnframe(EVENT_BYTES_MAX)
     const onLost = () => this.close(peer.handshakeDone ? 'lost' : 'unserved')
@@ -267,7 +297,8 @@ export class HealthStream {
     if (reader === undefined) return
     if (this.#changed && view !== undefined && !view.partial) {
       this.#changed = false
-      reader.resolve({ Index: view.index, LastContact: 0, KnownLeader: true, Nodes: view.instances })
+      this.isCurrent = true
+      reader.resolve({ Index: view.index, Nodes: view.instances })
     } else if (this.ended !== undefined) reader.reject(new StreamEnded(this.ended))
     else return
     this.#reader = undefined

@@ -1,61 +1,130 @@
-/** Pool of gRPC connections to servers: one per server, opened on first use and shared by all calls. */
+/**
+ * Pool of gRPC connections to servers: one per server, opened on first use, shared by all calls, and closed when it goes
+ * silent (host/net/watchdog.ts).
+ */
 
-import type { Host } from '../../host/host.ts'
+import type { ServerInfo } from '../../core/gossip/servers.ts'
+import type { Conn, Host } from '../../host/host.ts'
 import { type Http2Peer, openHttp2 } from '../../host/http2/client.ts'
 import { PacedConn } from '../../host/net/paced-conn.ts'
+import { PathTiming, Watchdog, type Watched } from '../../host/net/watchdog.ts'
 import { type EventLoop, schedulerOf } from '../../host/scheduler.ts'
-import { parseHostPort } from '../rpc/pool.ts'
+import { GRPC_HEADERS } from '../../wire/grpc/frames.ts'
+import { parseHostPort, type ServerConnections } from '../rpc/pool.ts'
 import { dialServer, type ServerDialer } from '../rpc/protocols.ts'
 
 const RECEIVING = { method: 'events of subscriptions' }
+/** No server has this method, so each rejects it at once. */
+const PROBE_PATH = '/proconsul.Probe/Ping'
+/** The timing of this many paths is remembered. Addresses can change without limit. */
+const PATHS_MAX = 1_024
 
-export interface Peers {
-  /** @param address `host:port`. Rejects if the server is unreachable */
-  at(address: string): Promise<Http2Peer>
-  /** Closes the connection to a failed server, which fails its calls in flight. */
-  drop(address: string): void
+type PeersHost = ServerDialer & EventLoop & Pick<Host, 'wake'>
+type Server = Pick<ServerInfo, 'address' | 'proconsul'>
+
+/** All calls can be repeated, so `evict` closes the connection. */
+export interface Peers extends ServerConnections {
+  /** Rejects if the server is unreachable. */
+  at(server: Server): Promise<Pick<Http2Peer, 'call' | 'handshakeDone'>>
   stop(): void
 }
 
-export function makePeers(host: ServerDialer & EventLoop & Pick<Host, 'wake'>): Peers {
-  const peers = new Map<string, Promise<Http2Peer>>()
+export function makePeers(host: PeersHost): Peers {
+  const connections = new Map<string, Connection>()
+  const paths = new Map<string, PathTiming>()
   let stopped = false
 
-  async function open(address: string): Promise<Http2Peer> {
-    const conn = await dialServer(host, parseHostPort(address), 'consul/rpc-grpc')
-    const peer = openHttp2(host, new PacedConn(conn, schedulerOf(host), RECEIVING))
-    if (stopped) peer.destroy()
-    return peer
-  }
-
-  function drop(address: string): void {
-    const dropped = peers.get(address)
-    peers.delete(address)
-    dropped?.then((peer) => peer.destroy()).catch(() => {})
-  }
-
-  async function at(address: string): Promise<Http2Peer> {
-    const existing = peers.get(address)
-    if (existing !== undefined) {
-      const peer = await existing
-      if (!peer.closed) return peer
-      // Another caller may have reconnected meanwhile.
-      if (peers.get(address) !== existing) return at(address)
-    }
-    const opening = open(address)
-    peers.set(address, opening)
-    opening.catch(() => {
-      if (peers.get(address) === opening) peers.delete(address)
-    })
-    return opening
-  }
-
   return {
-    at,
-    drop,
+    async at(server) {
+      const { address } = server
+      if (stopped) throw new Error('shutting down')
+      let connection = connections.get(address)
+      if (connection === undefined || connection.isClosed) {
+        if (paths.size >= PATHS_MAX) paths.clear()
+        const path = paths.get(address) ?? new PathTiming()
+        paths.set(address, path)
+        connection = new Connection(host, server, path)
+        connections.set(address, connection)
+      }
+      return connection.opened.promise
+    },
+    watchedAt(address) {
+      const connection = connections.get(address)
+      return connection?.awaits() && connection.watchdog.heardAt
+    },
+    ping(address) {
+      const connection = connections.get(address)
+      if (connection?.awaits() === 'event') connection.probe()
+    },
+    evict(address) {
+      connections.get(address)?.onSilent(new Error('the server has failed'))
+      connections.delete(address)
+    },
     stop() {
       stopped = true
-      for (const address of [...peers.keys()]) drop(address)
+      for (const connection of connections.values()) connection.onSilent(new Error('shutting down'))
+      connections.clear()
     },
+  }
+}
+
+class Connection implements Watched {
+  readonly opened = Promise.withResolvers<Connection>()
+  readonly watchdog: Watchdog
+  readonly #server: Server
+  #conn: Conn | undefined
+  #peer: Http2Peer | undefined
+  /** It was closed on this side, so it says nothing about the server's support of gRPC. */
+  #isAbandoned = false
+
+  constructor(host: PeersHost, server: Server, path: PathTiming) {
+    this.#server = server
+    this.watchdog = new Watchdog(host, path, this)
+    this.watchdog.onRequest()
+    this.#dial(host).catch((error: Error) => this.onSilent(error))
+  }
+
+  get isClosed(): boolean {
+    return this.#isAbandoned || this.#peer?.closed === true
+  }
+
+  get handshakeDone(): boolean {
+    return this.#isAbandoned || this.#peer!.handshakeDone
+  }
+
+  readonly call: Http2Peer['call'] = (...request) => {
+    const call = this.#peer!.call(...request)
+    this.watchdog.onRequest()
+    return call
+  }
+
+  awaits(): 'response' | 'event' | undefined {
+    if (this.isClosed) return undefined
+    if (this.#peer?.handshakeDone !== true) return 'response'
+    return this.#peer.calls > 0 ? 'event' : undefined
+  }
+
+  /** Consul closes a connection that sends more than one PING in 15 s. */
+  probe(): void {
+    if (this.isClosed || this.#peer === undefined) return
+    if (this.#server.proconsul) this.#peer.ping()
+    else this.#peer.call(PROBE_PATH, { ...GRPC_HEADERS, te: 'trailers' }, new Uint8Array(), { data() {}, close() {} })
+  }
+
+  onSilent(error: Error): void {
+    this.#isAbandoned = true
+    this.watchdog.stop()
+    this.opened.reject(error)
+    this.#peer?.destroy()
+    // The session would wait for its GOAWAY to be written.
+    this.#conn?.destroy()
+  }
+
+  async #dial(host: PeersHost): Promise<void> {
+    const conn = await dialServer(host, parseHostPort(this.#server.address), 'consul/rpc-grpc')
+    if (this.#isAbandoned) return conn.destroy()
+    this.#conn = new PacedConn(conn, schedulerOf(host), RECEIVING, () => this.watchdog.onHeard())
+    this.#peer = openHttp2(host, this.#conn)
+    this.opened.resolve(this)
   }
 }

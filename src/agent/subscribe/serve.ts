@@ -83,7 +83,7 @@ export interface SubscribeDeps {
   replica: Pick<Replica, 'role' | 'status' | 'stalled' | 'onStalled'>
   pool: Pick<Pool, 'call'>
   /** Selects servers in other datacenters. */
-  router: Pick<Router, 'of' | 'failed'>
+  router: Pick<Router, 'of' | 'failed' | 'monitor'>
   localTokens: Pick<LocalTokens, 'outgoingToken'>
   resolveToken: ResolveToken
   /** Handles unary calls, subject to the request limits. */

@@ -75,8 +75,19 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true } = {}
   const router = {
     of: () => order.map((name) => ({ name, address: name, proconsul }) as ServerInfo),
     failed: ({ name }: ServerInfo) => void order.push(...order.splice(order.indexOf(name), 1)),
+    monitor: {
+      statusOf: () => undefined,
+      check: async () => undefined,
+      polledFreshAt: () => 0,
+      onWatchLost() {},
+    },
   }
-  const peers = { at: async (address: string) => peerOf(address), drop() {}, stop() {} }
+  const peers = {
+    at: async ({ address }: ServerInfo) => peerOf(address),
+    watchedAt: host.now,
+    evict() {},
+    stop() {},
+  }
   const streams = new HealthStreams({ host, datacenter: 'dc1', peers, router, log: silentLog })
   /** The leader's result; undefined while there is no leader. */
   const leader: { state?: [index: number, node: string] } = {}

@@ -17,7 +17,7 @@ import type { Host } from '../../host/host.ts'
 import { schedulerOf } from '../../host/scheduler.ts'
 import type { ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
 import type { CheckServiceNode, IndexedCheckServiceNodes } from '../../model/catalog/health-methods.ts'
-import type { QueryOptions } from '../../model/query.ts'
+import { metaAt, type QueryMeta, type QueryOptions, type WatchFreshness } from '../../model/query.ts'
 import type { Args, CallContext, Caller, CancelSignal, Method, Reply } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { LiveStore, SharedResult } from '../live/store.ts'
@@ -62,7 +62,13 @@ export class StreamedHealth {
   async call<M extends Method>(method: M, args: Args<M>, context: CallContext = {}): Promise<Reply<M>> {
     const query = args as ServiceSpecificRequest
     const found = method === 'Health.ServiceNodes' && isStreamable(query) && (await this.#health(query, context.signal))
-    return found ? (found as Reply<M>) : this.#deps.caller.call(method, args, context)
+    if (!found) return this.#deps.caller.call(method, args, context)
+    if (!query.MaxStaleDuration || found.LastContact <= query.MaxStaleDuration) return found as Reply<M>
+    // The wait is over, but the age of a stream is known only to within seconds.
+    const current = { ...args, MinQueryIndex: 0 }
+    const reply = (await this.#deps.caller.call(method, current, context)) as IndexedCheckServiceNodes
+    if (reply.LastContact <= query.MaxStaleDuration && reply.Index >= found.Index) return reply as Reply<M>
+    return this.#deps.caller.call(method, { ...current, AllowStale: false, MaxStaleDuration: 0 }, context)
   }
 
   /** Tries streaming again for the queries that have fallen back, because a server has joined. */
@@ -88,8 +94,9 @@ export class StreamedHealth {
       await subscription.wait(after, until, signal)
     const { result, index } = subscription
     if (result === undefined) return undefined
+    const meta = subscription.meta()
     const Nodes = await schedulerOf(host).run(filter.select(result), signal)
-    return { Index: index, KnownLeader: true, LastContact: 0, Nodes, streamed: true }
+    return { Index: index, ...meta, Nodes, streamed: true }
   }
 
   #subscriptionFor(args: ServiceSpecificRequest): Subscription | undefined {
@@ -125,6 +132,8 @@ class Subscription extends SharedResult<readonly CheckServiceNode[]> implements 
   #stream: HealthStream | undefined
   /** The view of the last stream, from which the next one resumes. */
   #resumed: View | undefined
+  /** As last known; it ages while there is no stream. */
+  #freshness: WatchFreshness = { freshAt: Number.NEGATIVE_INFINITY, knownLeader: false }
 
   constructor(deps: StreamedHealthDeps, store: LiveStore<Subscription>, key: string, subject: ServiceSpecificRequest) {
     super(deps.host, key)
@@ -138,25 +147,41 @@ class Subscription extends SharedResult<readonly CheckServiceNode[]> implements 
     return now - this.usedAt >= IDLE_MS
   }
 
+  meta(): Omit<QueryMeta, 'Index'> {
+    this.#updateFreshness()
+    return metaAt(this.host.now(), this.#freshness)
+  }
+
+  #updateFreshness(): void {
+    const stream = this.#stream
+    if (stream?.isCurrent !== true || stream.ended !== undefined) return
+    const { freshAt, knownLeader } = this.#deps.streams.freshness(stream.server)
+    this.#freshness = { freshAt: Math.max(freshAt, this.#freshness.freshAt), knownLeader }
+  }
+
   async read(options: QueryOptions, signal: CancelSignal): Promise<StreamedInstances> {
     const { streams, caller } = this.#deps
     if (options.RequireConsistent) {
       this.#stream?.close('behind')
       this.#stream = undefined
+      const sentAt = this.host.now()
       const reply = await caller.call('Health.ServiceNodes', { ...this.#subject, ...options }, { signal })
-      return { ...reply, Nodes: reply.Nodes ?? [] }
+      this.#freshness = { freshAt: sentAt, knownLeader: true }
+      return { Index: reply.Index, Nodes: reply.Nodes ?? [] }
     }
     if (this.#stream === undefined) {
       const server = streams.preferred()
       if (server === undefined) throw new StreamEnded('unserved')
       this.#stream = streams.open(server, this.#subject, this.#resumed)
       this.#resumed = undefined
+      return (await Promise.all([this.#stream.next(), streams.learnStatus(server)]))[0]
     }
     return this.#stream.next()
   }
 
   onReply({ Nodes, Index }: StreamedInstances, replaces: boolean): void {
     this.#store.set(this, this.#stream?.view?.bytes ?? sizeOf(Nodes))
+    this.#updateFreshness()
     this.publish(Nodes, Index, replaces)
   }
 
@@ -168,6 +193,8 @@ class Subscription extends SharedResult<readonly CheckServiceNode[]> implements 
   }
 
   onError(_: unknown, { failure }: FailedAttempt): void {
+    const lastAt = this.#stream?.isCurrent ? this.#deps.streams.lastFreshAt() : Number.NEGATIVE_INFINITY
+    this.#freshness = { freshAt: Math.max(lastAt, this.#freshness.freshAt), knownLeader: false }
     this.#resumed = this.#stream?.view
     this.#stream = undefined
     if (failure === 'revoked') this.result = undefined

@@ -3,14 +3,14 @@
  * when nothing changes and when its server is frozen, unreachable or cut off from the leader; only a round trip tells
  * these apart. Probes are triggered by reads, so none is sent while no view is read.
  */
-import { parseGoDuration } from '../../base/go-duration.ts'
-import { type Instant, type Millis, NANOS_PER_MS } from '../../base/units.ts'
+import type { Instant, Millis } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
+import { serverStatus } from '../dispatch/server-status.ts'
 
 /** Minimum interval between two probes. */
 export const PROBE_INTERVAL_MS: Millis = 500
-/** A view is not served if its server may have had no contact with the leader for longer than this. */
+/** A view is not served if it may be older than this. */
 export const STALENESS_MS_MAX: Millis = 1_500
 
 type StatusMethod = 'Status.RaftStats' | 'Status.Leader'
@@ -25,8 +25,8 @@ export interface HeartbeatDeps {
 
 export class Heartbeat {
   readonly #deps: HeartbeatDeps
-  /** The server was in contact with the leader at this time or later. */
-  #contactAt: Instant = Number.NEGATIVE_INFINITY
+  /** The views have every write that was acknowledged before this time. */
+  #freshAt: Instant = Number.NEGATIVE_INFINITY
   #probedAt: Instant = Number.NEGATIVE_INFINITY
   #readAt: Instant = Number.NEGATIVE_INFINITY
   #probing = false
@@ -36,7 +36,7 @@ export class Heartbeat {
   }
 
   /**
-   * Returns an upper bound of the time since the server's last contact with the leader, and starts a probe if one is
+   * Returns an upper bound of the views' age, and starts a probe if one is
    * due.
    * @returns undefined if the bound exceeds `STALENESS_MS_MAX`, or the server knows no leader
    */
@@ -46,7 +46,7 @@ export class Heartbeat {
     const isBusy = now - this.#readAt < STALENESS_MS_MAX
     this.#readAt = now
     if (isBusy && !this.#probing && now - this.#probedAt >= PROBE_INTERVAL_MS) void this.#probe(now)
-    const stalenessMs = now - this.#contactAt
+    const stalenessMs = now - this.#freshAt
     return stalenessMs <= STALENESS_MS_MAX ? stalenessMs : undefined
   }
 
@@ -60,10 +60,8 @@ export class Heartbeat {
       ping?.(),
     ])
     this.#probing = false
-    this.#contactAt = Number.NEGATIVE_INFINITY
+    this.#freshAt = Number.NEGATIVE_INFINITY
     if (stats.status === 'rejected' || leader.status === 'rejected' || pong.status === 'rejected') return
-    // "never" is not a duration.
-    const lastContact = parseGoDuration(stats.value.LastContact)
-    if (leader.value !== '' && lastContact !== undefined) this.#contactAt = sentAt - lastContact / NANOS_PER_MS
+    if (leader.value !== '') this.#freshAt = serverStatus(stats.value, sentAt).freshAt
   }
 }

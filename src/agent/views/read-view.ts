@@ -1,7 +1,7 @@
 /**
  * The view of one query with one token: the newest result that its source or an RPC has returned. It is served only if:
  *
- * - its source is open, on a server that is alive and in contact with the leader (heartbeat.ts);
+ * - its source is open, on a server that is alive, current and has a leader (heartbeat.ts);
  * - an RPC has confirmed it since the last write through this agent;
  * - its index is at least the highest that an RPC has returned for the query;
  * - an RPC has recently returned the same result, if the server's watches can miss changes (`exactWatches`).
@@ -74,7 +74,7 @@ export class ReadView implements Retained, Watcher<Result> {
   #source: Source | undefined
   #watch: Watch | undefined
   /** A stream's state that has not been filtered yet. That waits for a read, since changes may be more frequent. */
-  #unfiltered: StreamedInstances | undefined
+  #unfiltered: (Result & StreamedInstances) | undefined
   #awaitsSnapshot = false
   #sourceUsed = false
   /** Each change costs a credit and each read earns one, so that a view never costs more RPCs than it saves. */
@@ -201,7 +201,7 @@ export class ReadView implements Retained, Watcher<Result> {
   onReply(reply: Result): void {
     const stream = this.#source!.streamed?.stream
     if (!this.#resize(stream?.view?.bytes ?? sizeOf(reply))) return
-    if (stream !== undefined) this.#unfiltered = reply as StreamedInstances
+    if (stream !== undefined) this.#unfiltered = reply as Result & StreamedInstances
     else {
       if (reply.Index >= this.#result!.Index) this.#result = reply
       if (--this.#credit === 0) this.#closeSource()

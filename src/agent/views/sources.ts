@@ -8,7 +8,7 @@ import type { Host } from '../../host/host.ts'
 import { ANONYMOUS_SECRET, isAuthenticated } from '../../model/acl/acl.ts'
 import type { ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
 import { ConsulError } from '../../model/errors.ts'
-import type { QueryOptions } from '../../model/query.ts'
+import { type QueryOptions, UNKNOWN_AGE } from '../../model/query.ts'
 import type { CancelSignal } from '../../model/rpc.ts'
 import type { ResolvedToken } from '../acl/resolved-token.ts'
 import type { Router } from '../dispatch/router.ts'
@@ -23,6 +23,9 @@ const SUBSCRIPTIONS_PER_SECOND = 500
 const SUBSCRIPTIONS_BURST = 500
 /** Timeout of a probe, and of a blocking query beyond its wait. */
 const TIMEOUT_MS: Millis = 15_000
+
+/** A stream tells neither. The view replaces both when it serves the result. */
+const UNKNOWN_META = { LastContact: UNKNOWN_AGE, KnownLeader: false }
 
 export interface Source {
   readonly server: ServerInfo
@@ -82,7 +85,7 @@ export class Sources {
 
   /** The source's next state. */
   read({ server, streamed }: Source, query: Query, options: QueryOptions, signal: CancelSignal): Promise<Result> {
-    if (streamed !== undefined) return streamed.stream.next()
+    if (streamed !== undefined) return streamed.stream.next().then((state) => ({ ...state, ...UNKNOWN_META }))
     const args = { ...query.args, Datacenter: this.#deps.datacenter, MaxStaleDuration: 0, ...options }
     const timeoutMs = POLICIES.view.waitMs + TIMEOUT_MS
     return this.#call(server.address, query.method, args as never, { signal, timeoutMs })
@@ -110,7 +113,7 @@ export class Sources {
       new Heartbeat({
         host: this.#deps.host,
         call: (method, args) => this.#call(server.address, method, args, { timeoutMs: TIMEOUT_MS }),
-        ping: over && (() => over.ping(server, TIMEOUT_MS)),
+        ping: over && (() => over.ping(server)),
       })
     this.#heartbeats.set(key, heartbeat)
     return heartbeat

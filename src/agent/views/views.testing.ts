@@ -52,7 +52,7 @@ class FakeStream {
   send(state: State): void {
     const Nodes = instances(state)
     this.view.bytes = sizeOf(Nodes)
-    this.#next.resolve({ Index: state.index, LastContact: 0, KnownLeader: true, Nodes })
+    this.#next.resolve({ Index: state.index, Nodes })
   }
 
   async next(): Promise<StreamedInstances> {

@@ -7,9 +7,11 @@ import { detached, sizeOf } from '../../base/heap-size.ts'
 import { type Limit, limitReporter, type ReportLimit } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import type { Instrument } from '../../base/metrics.ts'
+import type { Millis } from '../../base/units.ts'
 import { RETENTIONS } from '../../core/live/policies.ts'
 import { CONSISTENT, mayBeOlder } from '../../core/live/query.ts'
 import type { Host } from '../../host/host.ts'
+import { Cancellation } from '../../model/cancellation.ts'
 import type { SnapshotCaller } from '../../model/cluster/snapshot.ts'
 import type { KVSRequest } from '../../model/kv/kv.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
@@ -33,6 +35,8 @@ import { Sources, type SourcesDeps } from './sources.ts'
 
 /** Maximum estimated size of a view's query, which has arguments that are not part of its key. */
 const QUERY_BYTES_MAX = 8 << 10
+/** How long a stale read waits for the leader to settle a doubt. A server goes on naming a leader that has just failed. */
+const CONFIRM_MS: Millis = 1_000
 const BYTES: Limit = {
   name: 'max_view_bytes',
   message: 'views of stale reads are too large: sending further reads to the servers; spread them over more agents',
@@ -125,7 +129,7 @@ export class Views implements Caller {
 
   async #staleRead(query: Query, context: CallContext | undefined): Promise<Result> {
     const { host, direct, datacenter } = this.#deps
-    const send = (args: ViewArgs): Promise<Result> => direct.call(query.method, args as never, context)
+    const send = (args: ViewArgs, own = context): Promise<Result> => direct.call(query.method, args as never, own)
     const key = keyOf(query.method, query.args, datacenter)
     if (key === undefined) return send(query.args)
     const view = this.#store.get(key)
@@ -143,7 +147,12 @@ export class Views implements Caller {
     }
     if (mayBeOlder(reply, ticket.index)) {
       const confirming = { ...query.args, ...CONSISTENT, MaxStaleDuration: 0 }
-      const current = reply.KnownLeader ? await send(confirming).catch(() => undefined) : undefined
+      const signal = new Cancellation()
+      const cancel = host.wake(host.now() + CONFIRM_MS, () => signal.abort())
+      const current = reply.KnownLeader
+        ? await send(confirming, { ...context, signal }).catch(() => undefined)
+        : undefined
+      cancel()
       if (current === undefined) return view.latestInsteadOf(reply)
       if (current.Index < ticket.index) this.#store.drop(view)
       reply = current

@@ -39,7 +39,14 @@ function setUp(status: SerfMember['status'], MeshGateways: object[]) {
     { read: () => ({ State: { MeshGateways } }) as never },
   )
   const pools = { wan: { serf: { members: () => members } }, onMember() {} }
-  const router = runRouter({ host, pools, area: 'wan', gateways, log: silentLog } as unknown as RouterDeps)
+  const router = runRouter({
+    host,
+    pools,
+    area: 'wan',
+    pool: { onSuspect() {} },
+    gateways,
+    log: silentLog,
+  } as unknown as RouterDeps)
   return { gateways, handshakes, serverOf: (dc: string) => router.of(dc)[0]! }
 }
 

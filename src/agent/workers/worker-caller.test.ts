@@ -11,8 +11,8 @@ import { loadConfig } from '../config/build.ts'
 import { SharedStatus } from './shared-status.ts'
 import { workerCaller } from './worker-caller.ts'
 
-const LEADER = { isLeader: () => true, knowsLeader: () => true, isCaughtUp: () => true, lastContact: () => null }
-const FOLLOWER = { ...LEADER, isLeader: () => false, lastContact: () => 90 }
+const LEADER = { isLeader: () => true, knowsLeader: () => true, isCaughtUp: () => true, freshUntil: () => null }
+const FOLLOWER = { ...LEADER, isLeader: () => false, freshUntil: () => 90 }
 
 function setUp() {
   const host = { ...nodeHost(silentLog), now: () => 100 }
@@ -94,4 +94,14 @@ test('the main thread serves the health history, which only it records', async (
   assert.equal(caller.peek('Internal.HealthHistory', {}), undefined)
   await caller.call('Internal.HealthHistory', {})
   assert.deepEqual(steps, ['main'])
+})
+
+test('a waiting read goes to the main thread when its server no longer leads', async (t) => {
+  const { main, caller, steps } = setUp()
+  t.after(caller.stop)
+  main.publish(LEADER, Number.POSITIVE_INFINITY)
+  const reply = caller.call('KVS.Get', { Key: 'a', MinQueryIndex: 5 })
+  main.publish(FOLLOWER, undefined)
+  await reply
+  assert.equal(steps.at(-1), 'main')
 })

@@ -3,21 +3,27 @@
  * and passes every other call to the main thread.
  */
 
-import type { Index } from '../../base/units.ts'
+import type { Index, Millis } from '../../base/units.ts'
 import type { MethodTable } from '../../core/methods/table.ts'
 import type { Store } from '../../core/store/store.ts'
-import type { Host } from '../../host/host.ts'
+import type { Cancel, Host } from '../../host/host.ts'
+import { every } from '../../host/sleep.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
 import type { ResolveToken } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { makeFreshness } from '../dispatch/freshness.ts'
+import { isWaitingRead, withRemainingWait } from '../dispatch/hold.ts'
 import { LocalReads, type ReadDefinition } from '../dispatch/local-reads.ts'
 import { type MeasuredCallerDeps, measuredCaller } from '../dispatch/measured-calls.ts'
+import { MovableCalls } from '../dispatch/movable-calls.ts'
 import { hasRoutingRule, remoteDatacenter } from '../dispatch/routing.ts'
 import { dispatchMeters } from '../telemetry/meters.ts'
 import type { SharedStatus } from './shared-status.ts'
+
+/** How often a worker with waiting reads looks whether its server still leads. */
+const LEADERSHIP_POLL_MS: Millis = 250
 
 export interface WorkerCallerDeps {
   host: Host
@@ -64,6 +70,16 @@ export function workerCaller(deps: WorkerCallerDeps): Caller & { stop(): void } 
     { host, config, methods, onReload, leads: status.isLeader },
   )
 
+  const waiting = new MovableCalls()
+  let cancelPoll: Cancel | undefined
+
+  function pollLeadership(): void {
+    if (!status.isLeader()) waiting.abortAll()
+    if (waiting.size > 0) return
+    cancelPoll?.()
+    cancelPoll = undefined
+  }
+
   /** The order matters: the state must have every write that was acknowledged before the lease was seen to hold. */
   function needsQuorum(args: QueryOptions): boolean {
     return freshness.needsQuorum(args) || !catchUp()
@@ -80,12 +96,15 @@ export function workerCaller(deps: WorkerCallerDeps): Caller & { stop(): void } 
     async call<M extends Method>(method: M, args: Args<M>, context?: CallContext): Promise<Reply<M>> {
       if (!isLocal(method, args) || !catchUp()) return main.call(method, args, context)
       calls.add(1)
+      const start = host.now()
       try {
-        return await local.call(method, args, context)
+        if (!isWaitingRead(args)) return await local.call(method, args, context)
+        cancelPoll ??= every(host, LEADERSHIP_POLL_MS, pollLeadership)
+        return await waiting.run(context ?? {}, (own) => local.call(method, args, own))
       } catch (error) {
         // The main thread waits for a leader, or forwards to it.
         if (!(error instanceof ConsulError && error.code === 'no-leader')) throw error
-        return main.call(method, args, context)
+        return main.call(method, withRemainingWait(args, host.now() - start, config), context)
       }
     },
 
@@ -96,6 +115,9 @@ export function workerCaller(deps: WorkerCallerDeps): Caller & { stop(): void } 
       return reply
     },
 
-    stop: () => reads.stop(),
+    stop() {
+      cancelPoll?.()
+      reads.stop()
+    },
   }
 }

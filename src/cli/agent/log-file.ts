@@ -22,7 +22,7 @@ export interface LogFileOptions {
   maxFiles: number
   /** Wall-clock time in fractional milliseconds. */
   clock(): number
-  /** Is told when the disk hangs, and how many lines were dropped. */
+  /** Receives the reports of a hung disk and of dropped lines. */
   log: Log
   /** Called for each line that is dropped. */
   dropped?(): void

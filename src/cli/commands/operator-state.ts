@@ -58,6 +58,7 @@ function serverLines(server: AutopilotServer): string[] {
     line('Node Type', server.NodeType),
     line('Node Status', server.NodeStatus),
     line('Healthy', server.Healthy),
+    ...(server.Problem ? [line('Problem', `${server.Problem.Kind}: ${server.Problem.Detail}`)] : []),
     line('Last Contact', server.LastContact),
     line('Last Term', server.LastTerm),
     line('Last Index', server.LastIndex),

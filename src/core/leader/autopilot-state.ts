@@ -48,7 +48,7 @@ function stateOf(server: ServerHealth, { raftVersion, meta }: ServerDetails): Au
     },
     State: Leader ? 'leader' : Voter ? 'voter' : 'non-voter',
     Stats: { LastContact, LastTerm, LastIndex },
-    Health: { Healthy, StableSince },
+    Health: { Healthy, StableSince, ...(server.Problem && { Problem: server.Problem }) },
   }
 }
 

@@ -14,6 +14,7 @@ import {
   type PoolMember,
   type ServerIdentity,
 } from './autopilot.ts'
+import { problemOf } from './server-problem.ts'
 
 const STATUS_NUMBERS: Record<PoolMember['status'], number> = { none: 0, alive: 1, leaving: 2, left: 3, failed: 4 }
 
@@ -25,6 +26,8 @@ export interface ServerSample {
   identity: ServerIdentity | undefined
   /** Undefined if it did not respond. */
   stats: ServerStats | undefined
+  /** Its response, if that had no stats. */
+  error?: Error | undefined
 }
 
 export interface HealthInputs {
@@ -48,10 +51,21 @@ export type HealthSummary = Pick<OperatorHealthReply, 'Healthy' | 'FailureTolera
 
 export function assess({ servers, leader, criteria, before, now, date }: HealthInputs): ClusterHealth {
   const health = new Map<string, Health>()
-  const listed = servers.map(({ peer, member, identity, stats }): ServerHealth => {
+  const mostHave = (delay: 'DiskMs' | 'CpuMs') =>
+    2 * servers.filter(({ stats }) => stats?.Condition?.[delay]).length > servers.length
+  const shared = { disk: mostHave('DiskMs'), cpu: mostHave('CpuMs') }
+  const listed = servers.map(({ peer, member, identity, stats, error }): ServerHealth => {
     const last = before?.health.get(peer.id)
     const contact = stats === undefined ? undefined : parseGoDuration(stats.LastContact)
-    const healthy = isHealthy(identity?.alive === true, stats, contact, criteria)
+    const isAlive = identity?.alive === true
+    const Problem = problemOf({
+      isAlive,
+      stats: stats ?? error,
+      isHealthy: isHealthy(isAlive, stats, contact, criteria),
+      isOutOfContact: contact === undefined || contact > criteria.config.LastContactThreshold,
+      shared,
+    })
+    const healthy = Problem === undefined
     const changed = last === undefined || last.healthy !== healthy
     // A server that does not respond has no known state, and so no stable time.
     const stableSince = stats === undefined ? null : changed ? date : last.stableSince
@@ -69,6 +83,7 @@ export function assess({ servers, leader, criteria, before, now, date }: HealthI
       Healthy: healthy,
       Voter: peer.suffrage === 'voter',
       StableSince: stableSince === null ? null : timeOf(stableSince),
+      ...(Problem && { Problem }),
     }
   })
   const voters = listed.filter(({ Voter }) => Voter)

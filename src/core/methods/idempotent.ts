@@ -11,6 +11,8 @@ const IDEMPOTENT_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'Status.Leader',
   'Status.Peers',
   'Status.RaftStats',
+  'ACL.PolicyResolve',
+  'ACL.RoleResolve',
   'Catalog.ListDatacenters',
   'Coordinate.ListDatacenters',
   'Coordinate.Update',
@@ -28,6 +30,16 @@ const IDEMPOTENT_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'Operator.RaftSkipEntry',
 ])
 
+const DUPLICABLE_HANDLERS: ReadonlySet<Method> = new Set<Method>([
+  'Status.Leader',
+  'Status.Peers',
+  'ACL.PolicyResolve',
+  'ACL.RoleResolve',
+  'Catalog.ListDatacenters',
+  'Session.Renew',
+  'Agentless.Renew',
+])
+
 /** Repeating them changes nothing. Their clients expect an agent, on which they do not fail in an election. */
 const IDEMPOTENT_WRITES: ReadonlySet<Method> = new Set<Method>([
   'Agentless.RegisterService',
@@ -35,6 +47,12 @@ const IDEMPOTENT_WRITES: ReadonlySet<Method> = new Set<Method>([
   'Agentless.Deregister',
   'Agentless.Maintenance',
 ])
+
+/** Whether two servers may handle the call at the same time: a read, or a renewal. */
+export function mayDuplicate(method: Method): boolean {
+  const { kind } = methods[method]
+  return kind === 'read' || kind === 'once' || DUPLICABLE_HANDLERS.has(method)
+}
 
 export function isIdempotent(method: Method): boolean {
   const { kind } = methods[method]

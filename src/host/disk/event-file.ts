@@ -28,7 +28,7 @@ interface OpenFile {
 }
 
 /**
- * @param log is told when the disk hangs
+ * @param log receives the report of a hung disk
  * @throws Error when the file cannot be opened
  */
 export function openEventFile(options: EventFileOptions, log: Log): Promise<EventFile> {

@@ -42,12 +42,18 @@ const SESSION_WINDOW_BYTES = 8 << 20
  */
 const PING_MS = 30_000
 const PONG_MS = 10_000
+/** Node would send the time, which makes a simulation irreproducible. */
+const PING_PAYLOAD = new Uint8Array(8)
 
 export interface Http2Peer {
   /** True once the session accepts no new calls. */
   readonly closed: boolean
   /** True once the peer has sent its SETTINGS. A peer that closes earlier does not support gRPC on this port. */
   readonly handshakeDone: boolean
+  /** The number of open calls. */
+  readonly calls: number
+  /** Sends a PING. Consul closes a connection that sends more than one in 15 s. */
+  ping(): void
   /** @param body the entire request body */
   call(path: string, headers: Record<string, string>, body: Uint8Array, handler: ResponseHandler): Http2ClientCall
   destroy(): void
@@ -85,7 +91,7 @@ export function openHttp2(host: Pick<Host, 'now' | 'wake'>, conn: Conn, prefix?:
     // Destroy the connection if the ping is not acknowledged. Destroying only the session would wait for its GOAWAY to
     // be written.
     cancelPong = after(PONG_MS, () => conn.destroy())
-    session.ping(() => cancelPong())
+    session.ping(PING_PAYLOAD, () => cancelPong())
   })
   session.once('close', () => {
     cancelPing()
@@ -121,6 +127,10 @@ export function openHttp2(host: Pick<Host, 'now' | 'wake'>, conn: Conn, prefix?:
     get handshakeDone() {
       return handshakeDone
     },
+    get calls() {
+      return calls
+    },
+    ping: () => void (session.destroyed || session.ping(PING_PAYLOAD, () => {})),
     call(path, headers, body, handler) {
       const stream = request(path, headers, handler)
       stream.end(body)

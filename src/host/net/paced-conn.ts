@@ -16,6 +16,7 @@ export class PacedConn implements Conn {
   readonly #conn: Conn
   readonly #scheduler: Pick<Scheduler, 'hasTime' | 'defer'>
   readonly #activity: Activity
+  readonly #onArrival: (() => void) | undefined
   #handler: ConnHandler | undefined
   /** Input, and the end and close that follow it. */
   #backlog: (Uint8Array | (() => void))[] = []
@@ -24,11 +25,15 @@ export class PacedConn implements Conn {
   #isPausedByOwner = false
   #isPaused = false
 
-  /** @param activity what the log of a stall calls this work */
-  constructor(conn: Conn, scheduler: Pick<Scheduler, 'hasTime' | 'defer'>, activity: Activity) {
+  /**
+   * @param activity what the log of a stall calls this work
+   * @param onArrival called when input arrives, which may be before it is delivered
+   */
+  constructor(conn: Conn, scheduler: Pick<Scheduler, 'hasTime' | 'defer'>, activity: Activity, onArrival?: () => void) {
     this.#conn = conn
     this.#scheduler = scheduler
     this.#activity = activity
+    this.#onArrival = onArrival
   }
 
   get remote(): Address {
@@ -90,6 +95,7 @@ export class PacedConn implements Conn {
   }
 
   #onData(chunk: Uint8Array): void {
+    this.#onArrival?.()
     this.#backlog.push(chunk)
     this.#backlogBytes += chunk.length
     while (!this.#isScheduled && this.#backlog.length > 0 && this.#scheduler.hasTime()) this.#deliverNext()

@@ -34,6 +34,13 @@ export interface RaftRemovePeerRequest extends WriteRequest, ToDatacenter {
   ID: string
 }
 
+/** Why a server is unhealthy. */
+export interface ServerProblem {
+  Kind: 'disk' | 'cpu' | 'link' | 'lag'
+  /** A clause for the operator. */
+  Detail: string
+}
+
 export interface ServerHealth {
   ID: string
   Name: string
@@ -51,6 +58,8 @@ export interface ServerHealth {
   Voter: boolean
   /** When `Healthy` last changed. Null is Go's zero time, for a server that did not respond. */
   StableSince: FederationState['UpdatedAt'] | null
+  /** Proconsul only; set unless it is healthy. */
+  Problem?: ServerProblem | undefined
 }
 
 export interface OperatorHealthReply {
@@ -78,7 +87,7 @@ export interface AutopilotServer {
   /** none, leader, voter, non-voter or staging. */
   State: string
   Stats: Pick<ServerHealth, 'LastContact' | 'LastTerm' | 'LastIndex'>
-  Health: Pick<ServerHealth, 'Healthy' | 'StableSince'>
+  Health: Pick<ServerHealth, 'Healthy' | 'StableSince' | 'Problem'>
 }
 
 export interface AutopilotState {

@@ -1,5 +1,5 @@
 /** Types of the `Status` RPC methods. */
-import type { Index, Term } from '../../base/units.ts'
+import type { Index, Millis, Term } from '../../base/units.ts'
 import type { QueryOptions, ToDatacenter } from '../query.ts'
 
 /** Stats that autopilot fetches from each server to determine its health. */
@@ -10,6 +10,24 @@ export interface ServerStats {
   LastIndex: Index
   /** Proconsul only: why the server cannot write its Raft log. */
   DiskError?: string | undefined
+  /** Proconsul only, from 0.3.0 on. */
+  Condition?: ServerCondition | undefined
+}
+
+/** What a server knows about its own fitness. An age is null if it is unknown. */
+export interface ServerCondition {
+  /** An upper bound of the age of its state. */
+  AgeMs: Millis | null
+  /** The time since it last knew and reached a leader with a quorum. */
+  QuorumAgeMs: Millis | null
+  KnownLeader: boolean
+  /** The leader's Raft messages arrive, but its RPC port or its gossip cannot be reached. */
+  LeaderUnreachable: boolean
+  /** Why agents should prefer another server, or "". An election that affects all servers is no reason. */
+  Degraded: '' | 'link' | 'lag'
+  /** How long it waits for its disk and for the CPU; 0 unless that has been long for some seconds. */
+  DiskMs: Millis
+  CpuMs: Millis
 }
 
 export interface StatusMethods {

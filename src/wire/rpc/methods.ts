@@ -26,7 +26,7 @@ import type {
 } from '../../model/catalog/health-methods.ts'
 import type { ServiceTopologyRequest } from '../../model/catalog/internal.ts'
 import type { EventFireRequest } from '../../model/cluster/event.ts'
-import type { ServerStats } from '../../model/cluster/status.ts'
+import type { ServerCondition, ServerStats } from '../../model/cluster/status.ts'
 import type { ConfigEntryListAllRequest } from '../../model/config-entries/config-entry.ts'
 import type { IndexedDirEntries, IndexedKeyList, KeyListRequest, KeyRequest } from '../../model/kv/kv.ts'
 import type { IndexedSessions, SessionSpecificRequest } from '../../model/kv/session.ts'
@@ -237,7 +237,22 @@ const indexedCoordinates = struct<IndexedCoordinates & Consistency>({
   Coordinates: list(nodeCoordinate),
 })
 const meta = struct<QueryMeta & Consistency>(QUERY_META)
-const serverStats = struct<ServerStats>({ LastContact: text, LastIndex: int, LastTerm: int, DiskError: sparse(text) })
+const serverCondition = struct<ServerCondition>({
+  AgeMs: pointer(int),
+  QuorumAgeMs: pointer(int),
+  KnownLeader: bool,
+  LeaderUnreachable: bool,
+  Degraded: textOf(),
+  DiskMs: int,
+  CpuMs: int,
+})
+const serverStats = struct<ServerStats>({
+  LastContact: text,
+  LastIndex: int,
+  LastTerm: int,
+  DiskError: sparse(text),
+  Condition: optional(serverCondition),
+})
 const texts: Codec<string[]> = filled(list(text), () => [])
 
 export interface MethodCodec<M extends Method> {

@@ -240,6 +240,11 @@ export class Yamux {
     this.#out.frame({ type: 'ping', flags: { syn: true }, stream: 0, length: this.#pingId })
   }
 
+  /** Sends a ping whose acknowledgement the session does not wait for. */
+  probe(): void {
+    this.#out.frame({ type: 'ping', flags: { syn: true }, stream: 0, length: (this.#pingId - 1) >>> 0 })
+  }
+
   /** When `tick` must next be called. */
   wakeAt(): Instant {
     return this.#pingSentAt === null ? this.#pingAt : this.#pingSentAt + PING_TIMEOUT_MS

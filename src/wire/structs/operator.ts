@@ -8,6 +8,7 @@ import type {
   RaftRemovePeerRequest,
   RaftServer,
   ServerHealth,
+  ServerProblem,
   ServiceUsage,
   TransferLeaderRequest,
   Usage,
@@ -29,8 +30,10 @@ import {
   list,
   map,
   pointer,
+  sparse,
   struct,
   text,
+  textOf,
   WRITE_REQUEST,
 } from '../schema.ts'
 import { type Consistency, QUERY_META, QUERY_OPTIONS, querySource, TO_DATACENTER } from './query.ts'
@@ -78,6 +81,8 @@ const stableSince: Codec<ServerHealth['StableSince']> = {
   shape: { kind: 'time' },
 }
 
+export const serverProblem = struct<ServerProblem>({ Kind: textOf(), Detail: text })
+
 export const serverHealth = struct<ServerHealth>({
   ID: text,
   Name: text,
@@ -91,6 +96,7 @@ export const serverHealth = struct<ServerHealth>({
   Healthy: bool,
   Voter: bool,
   StableSince: stableSince,
+  Problem: sparse(serverProblem),
 })
 
 export const operatorHealthReply = struct<OperatorHealthReply>({
@@ -117,7 +123,11 @@ export const autopilotState = struct<AutopilotState>({
       }),
       State: text,
       Stats: struct<AutopilotServer['Stats']>({ LastContact: int, LastTerm: int, LastIndex: int }),
-      Health: struct<AutopilotServer['Health']>({ Healthy: bool, StableSince: stableSince }),
+      Health: struct<AutopilotServer['Health']>({
+        Healthy: bool,
+        StableSince: stableSince,
+        Problem: sparse(serverProblem),
+      }),
     }),
   ),
   Leader: text,

@@ -32,7 +32,7 @@ suite('signals and output', { skip: process.platform !== 'linux' && 'needs Linux
       await reload()
       await until('a new log file', async () => existsSync(join(folder, 'consul.log')))
       await agent.http('PUT', '/v1/agent/service/deregister/after-reload')
-      assert.match(logged(), /after-reload/)
+      await until('the line is in the new file', async () => /after-reload/.test(logged()))
     }
   })
 

@@ -5,7 +5,7 @@ import { connect } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import { after, before, suite, test } from 'node:test'
 import { withGrpcMethods } from '../../../src/agent/rpc/grpc-calls.ts'
-import { UnknownMethod } from '../../../src/agent/rpc/pool.ts'
+import { type Pool, UnknownMethod } from '../../../src/agent/rpc/pool.ts'
 import { makeLog } from '../../../src/base/log.ts'
 import { nodeHost } from '../../../src/host/node.ts'
 import { type Cluster, type Member, startCluster } from '../../support/servers.ts'
@@ -129,7 +129,7 @@ suite('operator RPCs', { timeout: 200_000 }, () => {
   })
 
   test('a server that lacks the RPC method, like Consul, is called over gRPC', async () => {
-    const withoutMethod = { call: () => Promise.reject(new UnknownMethod('refused')), drop() {}, stop() {} }
+    const withoutMethod = { call: () => Promise.reject(new UnknownMethod('refused')), stop() {} } as unknown as Pool
     const pool = withGrpcMethods(
       withoutMethod,
       nodeHost(

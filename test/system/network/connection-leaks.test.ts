@@ -16,6 +16,7 @@ import { makePeers } from '../../../src/agent/subscribe/peers.ts'
 import { sendStream } from '../../../src/agent/telemetry/statsd.ts'
 import { silentLog } from '../../../src/base/log.ts'
 import { Registry } from '../../../src/base/metrics.ts'
+import { PathTiming } from '../../../src/host/net/watchdog.ts'
 import { nodeHost } from '../../../src/host/node.ts'
 import type { Probe } from '../../../src/model/catalog/check-settings.ts'
 import { type Agent, startTestAgent } from '../../../src/testing.ts'
@@ -245,7 +246,7 @@ suite('connections free their descriptors', OPTIONS, () => {
       async (at, _, atEnd) => {
         const peers = makePeers(host)
         atEnd(peers.stop)
-        await peers.at(at)
+        await peers.at({ address: at })
       },
     ],
     snapshot: [
@@ -255,7 +256,9 @@ suite('connections free their descriptors', OPTIONS, () => {
     Raft: [
       [['after the type byte', 'idle', receive]],
       (at, _, atEnd) =>
-        new Promise<void>((onClose) => atEnd(makeChannel(host, at, { onResponse() {}, lost() {}, onClose }).close)),
+        new Promise<void>((onClose) =>
+          atEnd(makeChannel(host, at, new PathTiming(), { onResponse() {}, lost() {}, onClose }).close),
+        ),
     ],
     'gossip join': [
       responding('timeout', '\x06\x83'),

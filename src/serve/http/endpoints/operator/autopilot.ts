@@ -120,8 +120,12 @@ function serverHealthJson(server: ServerHealth): string {
     `"SerfStatus":${jsonText(SERF_STATUSES[server.SerfStatus] ?? '')},"Version":${jsonText(server.Version)},` +
     `"Leader":${server.Leader},"LastContact":${durationJson(server.LastContact)},"LastTerm":${server.LastTerm},` +
     `"LastIndex":${server.LastIndex},"Healthy":${server.Healthy},"Voter":${server.Voter},` +
-    `"StableSince":${jsonText(timeText(server.StableSince))}}`
+    `"StableSince":${jsonText(timeText(server.StableSince))}${problemJson(server)}}`
   )
+}
+
+function problemJson({ Problem }: Pick<ServerHealth, 'Problem'>): string {
+  return Problem ? `,"Problem":{"Kind":${jsonText(Problem.Kind)},"Detail":${jsonText(Problem.Detail)}}` : ''
 }
 
 function durationJson(nanos: number): string {
@@ -149,6 +153,6 @@ function stateServerJson({ Server, State, Stats, Health }: AutopilotServer): str
     `"NodeStatus":${jsonText(Server.NodeStatus)},"Version":${jsonText(Server.Version)},` +
     `"LastContact":${durationJson(Stats.LastContact)},"LastTerm":${Stats.LastTerm},"LastIndex":${Stats.LastIndex},` +
     `"Healthy":${Health.Healthy},"StableSince":${timeJson(Health.StableSince ?? ZERO_TIME)},"ReadReplica":false,` +
-    `"Status":${jsonText(State)},"Meta":${jsonTextMap(Server.Meta)},"NodeType":${jsonText(Server.NodeType)}}`
+    `"Status":${jsonText(State)},"Meta":${jsonTextMap(Server.Meta)},"NodeType":${jsonText(Server.NodeType)}${problemJson(Health)}}`
   )
 }

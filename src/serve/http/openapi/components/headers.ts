@@ -24,7 +24,7 @@ export const HEADERS = {
   },
   LastContact: {
     name: 'X-Consul-LastContact',
-    description: 'Milliseconds since the responding server last heard from the leader',
+    description: 'An upper bound of the age of the result, in milliseconds',
     schema: integer,
     required: true,
   },
@@ -62,7 +62,7 @@ export const HEADERS = {
   },
   ReadLastContact: {
     name: 'X-Consul-LastContact',
-    description: 'Read-only transactions: milliseconds since the server last heard from the leader',
+    description: 'Read-only transactions: an upper bound of the age of the result, in milliseconds',
     schema: integer,
     required: false,
   },

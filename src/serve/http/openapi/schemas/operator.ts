@@ -2,7 +2,7 @@
 
 import { autopilotConfig } from '../../../../wire/structs/autopilot.ts'
 import { keyringResponse } from '../../../../wire/structs/keyring.ts'
-import { raftServer, serverHealth, serviceUsage } from '../../../../wire/structs/operator.ts'
+import { raftServer, serverHealth, serverProblem, serviceUsage } from '../../../../wire/structs/operator.ts'
 import { topReport } from '../../../../wire/structs/top.ts'
 import {
   body,
@@ -42,22 +42,26 @@ export const OPERATOR_SCHEMAS = {
     Leader: string,
     Voters: listOrNull(string),
   }),
-  AutopilotServer: object({
-    ID: string,
-    Name: string,
-    Address: string,
-    NodeStatus: string,
-    Version: string,
-    LastContact: goDuration,
-    LastTerm: integer,
-    LastIndex: integer,
-    Healthy: boolean,
-    StableSince: time,
-    ReadReplica: boolean,
-    Status: string,
-    Meta: mapOrNull(string),
-    NodeType: string,
-  }),
+  AutopilotServer: object(
+    {
+      ID: string,
+      Name: string,
+      Address: string,
+      NodeStatus: string,
+      Version: string,
+      LastContact: goDuration,
+      LastTerm: integer,
+      LastIndex: integer,
+      Healthy: boolean,
+      StableSince: time,
+      ReadReplica: boolean,
+      Status: string,
+      Meta: mapOrNull(string),
+      NodeType: string,
+      Problem: row(serverProblem),
+    },
+    ['Problem'],
+  ),
   SkippedEntry: object({ Skipped: boolean, AppliedBy: string, Servers: listOrNull(string) }),
   LeaderTransfer: object({ Success: boolean }),
   Usage: object({

@@ -1,0 +1,62 @@
+/**
+ * Sends the reads that wait on a silent server to a second one as well, and takes the first reply. Only a silent
+ * connection causes that, and no server gets a read twice, so a slow query is never multiplied.
+ */
+import type { ServerInfo } from '../../core/gossip/servers.ts'
+import { ConnectionLost } from '../rpc/pool.ts'
+
+interface HedgedCall {
+  /** The server of the latest attempt. */
+  address: string
+  resend(): void
+}
+
+export class Hedging {
+  readonly #serversOf: (datacenter: string) => readonly ServerInfo[]
+  readonly #calls = new Set<HedgedCall>()
+
+  constructor(serversOf: (datacenter: string) => readonly ServerInfo[]) {
+    this.#serversOf = serversOf
+  }
+
+  /** Rejects with the first server's error, unless that is a lost connection and another server replies. */
+  call<R>(first: ServerInfo, attempt: (to: ServerInfo) => Promise<R>): Promise<R> {
+    return new Promise((resolve, reject) => {
+      const tried = [first.address]
+      let inFlight = 1
+      let firstError: unknown
+      const onReply = (reply: R) => {
+        this.#calls.delete(call)
+        resolve(reply)
+      }
+      const onFailure = (isFinal: boolean) => {
+        if (--inFlight > 0 && !isFinal) return
+        this.#calls.delete(call)
+        reject(firstError)
+      }
+      const call: HedgedCall = {
+        address: first.address,
+        resend: () => {
+          const next = this.#serversOf(first.datacenter).find((each) => !each.failed && !tried.includes(each.address))
+          if (next === undefined) return
+          tried.push(next.address)
+          call.address = next.address
+          inFlight++
+          void (async () => attempt(next))().then(onReply, () => {
+            if (this.#calls.has(call) && call.address === next.address) call.resend()
+            onFailure(false)
+          })
+        },
+      }
+      attempt(first).then(onReply, (error: unknown) => {
+        firstError = error
+        onFailure(!(error instanceof ConnectionLost))
+      })
+      this.#calls.add(call)
+    })
+  }
+
+  onSuspect(address: string): void {
+    for (const call of this.#calls) if (call.address === address) call.resend()
+  }
+}

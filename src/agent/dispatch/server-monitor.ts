@@ -1,0 +1,187 @@
+/**
+ * Polls the servers on which this agent waits. A blocking query or stream is silent both when nothing changes and when its
+ * server is cut off or lags, and only the server can tell which (condition.ts). The monitor leaves such a server once
+ * another has proved to be better.
+ */
+import type { Log } from '../../base/log.ts'
+import { messageOf } from '../../base/message-of.ts'
+import { type Instant, type Millis, NANOS_PER_MS } from '../../base/units.ts'
+import type { ServerInfo } from '../../core/gossip/servers.ts'
+import type { Cancel, Host } from '../../host/host.ts'
+import { IDLE_PROBE_MS, SILENCE_MS_MAX } from '../../host/net/watchdog.ts'
+import { every } from '../../host/sleep.ts'
+import type { QueryMeta, WatchFreshness } from '../../model/query.ts'
+import { ConnectionLost, type Pool, type ServerConnections } from '../rpc/pool.ts'
+import { callTargets } from './failover.ts'
+import { type ServerStatus, serverStatus, watchFreshAt } from './server-status.ts'
+
+/** A reply that is older than this has its server checked before the next poll, at most once in this time. */
+const OLD_REPLY_MS: Millis = 2_000
+const REVIEW_INTERVAL_MS: Millis = 1_000
+/** A server that falls silent twice within this time is left. One pause moves no agent. */
+const SUSPECT_AGAIN_MS: Millis = 15_000
+/** Outlasts the backoff after which a watch that has lost its connection is on another one. */
+const RETRY_GAP_MS: Millis = 3_500
+const NEVER = Number.NEGATIVE_INFINITY
+
+export interface ServerMonitorDeps {
+  host: Pick<Host, 'now' | 'wake'>
+  pool: Pick<Pool, 'call' | 'watchedAt' | 'evict'>
+  all(): ServerInfo[]
+  of(datacenter: string): readonly ServerInfo[]
+  /** Moves a server to the back of its list. */
+  failed(server: ServerInfo): void
+  log: Log
+}
+
+/** The latest times for which any server of a datacenter has reported a leader with a quorum, and has responded. */
+export interface Evidence {
+  quorumAt: Instant
+  respondedAt: Instant
+}
+
+interface Monitored {
+  status?: ServerStatus | undefined
+  check?: Promise<ServerStatus | undefined> | undefined
+  /** Infinite during a review. */
+  reviewAt: Instant
+  suspectAt: Instant
+}
+
+export class ServerMonitor {
+  readonly #deps: ServerMonitorDeps
+  readonly #connections: ServerConnections[]
+  /** By address. */
+  readonly #servers = new Map<string, Monitored>()
+  readonly #evidence = new Map<string, Evidence>()
+  /** By datacenter; see `polledFreshAt`. */
+  readonly #freshAt = new Map<string, Instant>()
+  #watchLostAt: Instant = NEVER
+  readonly stop: Cancel
+
+  constructor(deps: ServerMonitorDeps) {
+    this.#deps = deps
+    this.#connections = [deps.pool]
+    this.stop = every(deps.host, IDLE_PROBE_MS, () => this.#poll())
+  }
+
+  /** Adds connections other than those of the RPC pool. */
+  watch(connections: ServerConnections): void {
+    this.#connections.push(connections)
+  }
+
+  /** The last status that the server has reported. */
+  statusOf({ address }: ServerInfo): ServerStatus | undefined {
+    return this.#servers.get(address)?.status
+  }
+
+  evidence(datacenter: string): Evidence {
+    return this.#evidence.get(datacenter) ?? { quorumAt: NEVER, respondedAt: NEVER }
+  }
+
+  /** Holds for all blocking queries and streams: none is fresher than its server's state, or than its connection. */
+  freshness(datacenter: string): WatchFreshness {
+    let oldestAt = this.#deps.host.now() < this.#watchLostAt + RETRY_GAP_MS ? NEVER : Number.POSITIVE_INFINITY
+    let knownLeader = true
+    for (const server of this.#deps.of(datacenter)) {
+      for (const connections of this.#connections) {
+        const heardAt = connections.watchedAt(server.address)
+        if (heardAt === undefined) continue
+        const status = this.statusOf(server)
+        oldestAt = Math.min(oldestAt, watchFreshAt(status, heardAt))
+        knownLeader &&= status?.knownLeader !== false
+      }
+    }
+    return {
+      freshAt: Math.max(this.polledFreshAt(datacenter), Number.isFinite(oldestAt) ? oldestAt : NEVER),
+      knownLeader,
+    }
+  }
+
+  /** The `freshness` before the last check. It also holds for a watch whose connection has closed since. */
+  polledFreshAt(datacenter: string): Instant {
+    return this.#freshAt.get(datacenter) ?? NEVER
+  }
+
+  /** Asks a server for its status. @returns undefined if it does not respond */
+  check(server: ServerInfo): Promise<ServerStatus | undefined> {
+    const monitored = this.#monitored(server)
+    monitored.check ??= this.#ask(server).then((status) => {
+      monitored.check = undefined
+      monitored.status = status ?? monitored.status
+      return status
+    })
+    return monitored.check
+  }
+
+  /** A blocking query or stream has failed, and will be sent again. */
+  onWatchLost(): void {
+    this.#watchLostAt = this.#deps.host.now()
+  }
+
+  onSuspect(server: ServerInfo): void {
+    const { host, failed } = this.#deps
+    const monitored = this.#monitored(server)
+    if (host.now() - monitored.suspectAt < SUSPECT_AGAIN_MS) failed(server)
+    monitored.suspectAt = host.now()
+  }
+
+  onReply(server: ServerInfo, reply: Partial<QueryMeta> | null): void {
+    if ((reply?.LastContact ?? 0) > OLD_REPLY_MS * NANOS_PER_MS) void this.#review(server)
+  }
+
+  #monitored({ address }: ServerInfo): Monitored {
+    const monitored = this.#servers.get(address) ?? { reviewAt: NEVER, suspectAt: NEVER }
+    this.#servers.set(address, monitored)
+    return monitored
+  }
+
+  async #ask(server: ServerInfo): Promise<ServerStatus | undefined> {
+    const { host, pool, failed, log } = this.#deps
+    const sentAt = host.now()
+    this.#freshAt.set(server.datacenter, this.freshness(server.datacenter).freshAt)
+    for (const connections of this.#connections) connections.ping?.(server.address)
+    let status: ServerStatus
+    try {
+      const stats = await pool.call(server.address, 'Status.RaftStats', {}, { timeoutMs: SILENCE_MS_MAX })
+      status = serverStatus(stats, sentAt)
+    } catch (error) {
+      log.debug('failed to get the status of a server', { server: server.name, error: messageOf(error) })
+      if (error instanceof ConnectionLost) return void failed(server)
+      // A stalled server refuses this call. It still forwards others, and ends them by its own deadline.
+      status = { sentAt, freshAt: NEVER, quorumAt: sentAt, knownLeader: false, degraded: 'lag' }
+    }
+    const { quorumAt } = this.evidence(server.datacenter)
+    this.#evidence.set(server.datacenter, { quorumAt: Math.max(quorumAt, status.quorumAt), respondedAt: sentAt })
+    return status
+  }
+
+  #poll(): void {
+    const servers = this.#deps.all()
+    for (const address of this.#servers.keys())
+      if (!servers.some((server) => server.address === address)) this.#servers.delete(address)
+    for (const server of servers)
+      if (this.#connections.some((each) => each.watchedAt(server.address) !== undefined)) void this.#review(server)
+  }
+
+  async #review(server: ServerInfo): Promise<void> {
+    const { host } = this.#deps
+    const monitored = this.#monitored(server)
+    if (host.now() < monitored.reviewAt) return
+    monitored.reviewAt = Number.POSITIVE_INFINITY
+    const reason = (await this.check(server))?.degraded
+    if (reason) await this.#leave(server, reason)
+    monitored.reviewAt = host.now() + REVIEW_INTERVAL_MS
+  }
+
+  async #leave(server: ServerInfo, reason: string): Promise<void> {
+    const { host, of, failed, log } = this.#deps
+    const others = of(server.datacenter).filter((each) => each.address !== server.address && !each.failed)
+    const call = async (target: number) => (await this.check(others[target]!))?.degraded === ''
+    const better = others[(await callTargets(host, { count: others.length, call, isFinal: Boolean })).indexOf(true)]
+    if (better === undefined) return
+    log.warn('switching to another server', { from: server.name, to: better.name, reason })
+    for (const each of [...others.slice(0, others.indexOf(better)), server]) failed(each)
+    for (const connections of this.#connections) connections.evict(server.address)
+  }
+}

@@ -1,0 +1,40 @@
+/** Interprets a server's reply to `Status.RaftStats`, which needs no token and is never forwarded, in Consul too. */
+import { parseGoDuration } from '../../base/go-duration.ts'
+import { type Instant, type Millis, NANOS_PER_MS } from '../../base/units.ts'
+import type { ServerCondition, ServerStats } from '../../model/cluster/status.ts'
+
+/** A server that reports only its last contact is taken to have lost its leader after the default lease. */
+const CONTACT_MS_MAX: Millis = 2_500
+
+/** The times are lower bounds on the caller's clock, and negative infinity if they are unknown. */
+export interface ServerStatus {
+  sentAt: Instant
+  /** The server's state has every write that was acknowledged before this time. */
+  freshAt: Instant
+  /** When it last knew and reached a leader with a quorum. */
+  quorumAt: Instant
+  knownLeader: boolean
+  degraded: ServerCondition['Degraded']
+}
+
+export function serverStatus({ LastContact, Condition }: ServerStats, sentAt: Instant): ServerStatus {
+  const before = (ms: Millis | null) => sentAt - (ms ?? Number.POSITIVE_INFINITY)
+  if (Condition !== undefined) {
+    const { AgeMs, QuorumAgeMs, KnownLeader: knownLeader, Degraded: degraded } = Condition
+    return { sentAt, freshAt: before(AgeMs), quorumAt: before(QuorumAgeMs), knownLeader, degraded }
+  }
+  // "never" is not a duration.
+  const contactMs = (parseGoDuration(LastContact) ?? Number.POSITIVE_INFINITY) / NANOS_PER_MS
+  const contactAt = before(contactMs)
+  return { sentAt, freshAt: contactAt, quorumAt: contactAt, knownLeader: contactMs <= CONTACT_MS_MAX, degraded: '' }
+}
+
+/**
+ * Until when the watches on a connection were current. A status says so only if the connection was still delivering.
+ * @param heardAt when it last delivered anything
+ */
+export function watchFreshAt(status: ServerStatus | undefined, heardAt: Instant | undefined): Instant {
+  return status !== undefined && heardAt !== undefined && heardAt >= status.sentAt
+    ? status.freshAt
+    : Number.NEGATIVE_INFINITY
+}
