@@ -25,7 +25,7 @@ for (const [name, scenario] of Object.entries(FALSE_ALARMS)) {
     const { limits } = scenario
     const outcomes: Outcome[] = []
     for (let seed = 1; seed <= limits.seeds; seed++) outcomes.push(await simulate(scenario, seed))
-    for (const count of ['elections', 'connections'] as const) {
+    for (const count of ['elections', 'reconnections'] as const) {
       const total = outcomes.reduce((sum, outcome) => sum + outcome[count], 0)
       assert.ok(total <= limits[count], `${total} ${count}, and ${limits[count]} are allowed`)
     }

@@ -17,6 +17,8 @@ export interface LinkEffect {
   /** Limits the fault to one protocol, or to the traffic from and to one port. */
   protocol?: Packet['protocol']
   port?: number
+  /** With `port`: spares the traffic from it, as a stateful firewall does. */
+  isInbound?: boolean
   /** The share of packets that are dropped; 1 cuts the link. */
   loss?: number
   delayMs?: Millis
@@ -50,12 +52,12 @@ export function fateOf(packet: Packet, faults: Iterable<LinkFault>, now: Instant
   return isLost ? 'lost' : delayMs
 }
 
-function applies({ from, to, protocol, port, flapping }: LinkFault, packet: Packet, now: Instant): boolean {
+function applies({ from, to, protocol, port, isInbound, flapping }: LinkFault, packet: Packet, now: Instant): boolean {
   return (
     from.some(({ ip }) => ip === packet.from.host) &&
     to.some(({ ip }) => ip === packet.to.host) &&
     (protocol === undefined || protocol === packet.protocol) &&
-    (port === undefined || port === packet.from.port || port === packet.to.port) &&
+    (port === undefined || (port === packet.from.port && !isInbound) || port === packet.to.port) &&
     (flapping === undefined || (now - flapping.since) % (flapping.onMs + flapping.offMs) < flapping.onMs)
   )
 }

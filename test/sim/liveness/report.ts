@@ -6,11 +6,19 @@ import type { Outcome } from './run.ts'
 const NOTABLE_MS = 300
 const ORDER = ['write', 'read', 'dns', 'stale', 'watch']
 
-export function summaryOf({ faults, measured, elections, connections, violations, remarks }: Outcome): string {
+export function summaryOf({
+  faults,
+  measured,
+  elections,
+  connections,
+  reconnections,
+  violations,
+  remarks,
+}: Outcome): string {
   const names = new Set([...ORDER, ...[...measured.keys()].filter((name) => measured.get(name)! >= NOTABLE_MS)])
   const waits = [...names].map((name) => `${name} ${measured.has(name) ? seconds(measured.get(name)!) : '-'}`)
   const verdict = violations.length === 0 ? 'ok' : `FAILED ${kindsOf(violations).join(' ')}`
-  return `${faults.join('; ')} | ${[...waits, ...remarks].join(' ')} | elections ${elections} connections ${connections} | ${verdict}`
+  return `${faults.join('; ')} | ${[...waits, ...remarks].join(' ')} | elections ${elections} connections ${connections} reconnections ${reconnections} | ${verdict}`
 }
 
 export const kindsOf = (violations: Violation[]) => [...new Set(violations.map(({ kind }) => kind))]

@@ -35,9 +35,10 @@ export interface Outcome {
   faults: string[]
   /** The longest wait of each kind. */
   measured: Map<string, Millis>
-  /** Both since the first fault. */
+  /** All since the first fault. A reconnection replaces a connection of the same kind to the same server. */
   elections: number
   connections: number
+  reconnections: number
   violations: Violation[]
   remarks: string[]
 }
@@ -49,7 +50,7 @@ export async function simulate(scenario: Scenario, seed: number, tracing: Tracin
   const measured = new Map<string, Millis>()
   const measure = (name: string, ms: Millis) => void measured.set(name, Math.max(ms, measured.get(name) ?? 0))
   const run: Run = { cluster, allowance, versions: new Versions(cluster), measure }
-  const counts = { elections: 0, connections: 0 }
+  const counts = { elections: 0, connections: 0, reconnections: 0 }
 
   async function script(): Promise<void> {
     await setUp(cluster)
@@ -64,11 +65,15 @@ export async function simulate(scenario: Scenario, seed: number, tracing: Tracin
     release?.()
     await cluster.sleep(cluster.random.int(WARM_UP_MS))
     const [elections, connections] = [cluster.elections.length, cluster.connections.length]
+    const open = cluster.connections.filter(({ isOpen }) => isOpen)
     await scenario.inject(faults, cluster)
     await cluster.sleep(OBSERVE_MS + (allowance.cutOff.has(holder) ? LOCK_DELAY_MS : 0))
     await cluster.sleep(Math.max(0, allowance.until + STEADY_MS - cluster.world.now))
     counts.elections = cluster.elections.length - elections
     counts.connections = cluster.connections.length - connections
+    const all = [...open, ...cluster.connections.slice(connections)]
+    const routes = all.map(({ local, remote, firstByte }) => `${local.host} ${remote.host} ${firstByte}`)
+    counts.reconnections = all.filter((conn, i) => !conn.isOpen && routes.includes(routes[i]!, i + 1)).length
     await Promise.all(verdicts.map((verdict) => verdict()))
   }
 

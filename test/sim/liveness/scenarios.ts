@@ -44,6 +44,15 @@ export const OUTAGES: Record<string, Scenario> = {
   'leader-large-packets': scenario((faults, { lastLeader, machines }) =>
     faults.impair(lastLeader, machines, { dropsLarge: true }, 'out'),
   ),
+  'leader-receives-no-large-packets': scenario((faults, { lastLeader, machines }) =>
+    faults.impair(lastLeader, machines, { dropsLarge: true }, 'in'),
+  ),
+  'leader-port-blocked': scenario((faults, { lastLeader, machines }) =>
+    faults.impair(lastLeader, machines, { loss: 1, port: 8300, isInbound: true }, 'in'),
+  ),
+  'leader-gossip-blocked': scenario((faults, { lastLeader, machines }) =>
+    faults.impair(lastLeader, machines, { loss: 1, port: 8301 }),
+  ),
   'remaining-servers-forgotten': scenario(async (faults, cluster) => {
     const [dead, remaining] = cluster.followers
     faults.kill(dead!)
@@ -67,16 +76,17 @@ export const OUTAGES: Record<string, Scenario> = {
 }
 
 export interface FalseAlarm extends Scenario {
-  /** The most elections and new connections to server ports, in all of the first `seeds`: the counts of version 0.2.0. */
-  limits: { seeds: number; elections: number; connections: number }
+  /** The most elections and reconnections in all of the first `seeds`. */
+  limits: { seeds: number; elections: number; reconnections: number }
 }
 
-const NONE = { seeds: 1, elections: 0, connections: 0 }
+const NONE = { seeds: 1, elections: 0, reconnections: 0 }
 
 export const FALSE_ALARMS: Record<string, FalseAlarm> = {
   loss: {
     ...scenario((faults) => faults.degradeAll({ loss: 0.2 })),
-    limits: { seeds: 2, elections: 0, connections: 1 },
+    // Five losses in a row stall a connection for 6 s, which nothing tells from the silence that must be detected.
+    limits: { seeds: 2, elections: 0, reconnections: 2 },
   },
   latency: { ...scenario((faults) => faults.degradeAll({ delayMs: 150 })), limits: NONE },
   'disks-slow': { ...scenario((faults) => faults.degradeAll({ writeMs: 1000 })), limits: NONE },
