@@ -22,6 +22,11 @@ groups:
         labels: { severity: warning }
         annotations: { summary: 'A server of {{ $labels.cluster }} is down or lags behind the leader' }
 
+      - alert: ConsulServerProblem
+        expr: max by (cluster, server, problem) (consul_autopilot_server_problem{problem!=""}) == 1
+        labels: { severity: warning }
+        annotations: { summary: 'Server {{ $labels.server }} of {{ $labels.cluster }} is unhealthy: {{ $labels.problem }}' }
+
       - alert: ConsulFrequentElections
         expr: sum by (cluster) (increase(consul_raft_state_leader[30m])) > 3.5
         labels: { severity: warning }

@@ -196,6 +196,9 @@ function ServerHealth({ server: { known, member } }: { server: ServerRow }) {
   return (
     <div class="catalog-lines">
       <Status health={known.Healthy ? 'passing' : 'critical'}>{known.Healthy ? texts.healthy : texts.unhealthy}</Status>
+      {known.Problem && (
+        <span title={known.Problem.Detail}>{texts.problems[known.Problem.Kind] ?? known.Problem.Detail}</span>
+      )}
       {!known.Healthy && (
         <span class="quiet">
           <RelativeTime time={known.StableSince} />
