@@ -27,6 +27,7 @@ const ENTRIES: Record<BundleName, string> = {
   aws_profile: 'src/host/aws/sdk-profile.ts',
   aws_container: 'src/host/aws/sdk-container.ts',
   discover: 'src/agent/discover/lookup.ts',
+  direct_lookup: 'src/host/net/direct-lookup.ts',
   backup: 'src/agent/backup/server.ts',
   snapshot_agent: 'src/cli/snapshot-agent/command.ts',
   proxy: 'src/cli/commands/connect-proxy.ts',
@@ -78,6 +79,7 @@ const lazyBundles: Plugin = {
     context.onResolve({ filter: /^\.\/aws-client\.ts$/ }, () => ({ path: './aws.cjs', external: true }))
     context.onResolve({ filter: /^\.\/sdk-profile\.ts$/ }, () => ({ path: './aws_profile.cjs', external: true }))
     context.onResolve({ filter: /^\.\/sdk-container\.ts$/ }, () => ({ path: './aws_container.cjs', external: true }))
+    context.onResolve({ filter: /^\.\/direct-lookup\.ts$/ }, () => ({ path: './direct_lookup.cjs', external: true }))
     context.onResolve({ filter: /^\.\/lookup\.ts$/ }, ({ importer }) =>
       /agent.discover.discover\.ts$/.test(importer) ? { path: './discover.cjs', external: true } : undefined,
     )

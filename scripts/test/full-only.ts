@@ -99,6 +99,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/network/connection-leaks.test.ts',
   'test/system/network/fuzz-http.test.ts',
   'test/system/regexps/linear-time.test.ts',
+  'test/system/network/resolver.test.ts',
   'test/system/resources/cost.test.ts',
   'test/system/resources/datacenter.test.ts',
   'test/system/resources/descriptor-exhaustion.test.ts',

@@ -19,6 +19,7 @@ export type BundleName =
   | 'aws_profile'
   | 'aws_container'
   | 'discover'
+  | 'direct_lookup'
   | 'backup'
   | 'snapshot_agent'
   | 'proxy'

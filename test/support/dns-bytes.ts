@@ -1,7 +1,7 @@
 /** Sends raw DNS queries and returns the raw responses. */
 import { createSocket } from 'node:dgram'
 import { connect } from 'node:net'
-import { makeFrameReader } from '../../src/host/net/net.ts'
+import { makeFrameReader } from '../../src/host/net/frame-reader.ts'
 import type { TableQuestion } from '../../src/serve/dns-questions.testing.ts'
 
 /** Response timeout. */

@@ -5,23 +5,28 @@
 import { createSocket } from 'node:dgram'
 import { connect, isIPv6 } from 'node:net'
 import type { Address } from '../host.ts'
-import { makeFrameReader } from './net.ts'
+import { makeFrameReader } from './frame-reader.ts'
 
 const ID_BYTES = 2
 const LENGTH_BYTES = 2
 
 /**
  * @returns the first answer with the query's ID; others are ignored, since anyone could send them
- * @throws the system error, or ETIMEDOUT
+ * @throws the system error, ETIMEDOUT, or the signal's reason
  */
 export function exchangeMessage(
   network: 'udp' | 'tcp',
   to: Address,
   message: Uint8Array,
   timeoutMs: number,
+  signal?: AbortSignal,
 ): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
+    signal?.throwIfAborted()
+    const onAbort = () => onError(signal?.reason)
+    signal?.addEventListener('abort', onAbort)
     const end = (settle: () => void) => {
+      signal?.removeEventListener('abort', onAbort)
       clearTimeout(timer)
       close()
       settle()
@@ -48,9 +53,9 @@ function overUdp(
   let open = true
   socket.on('message', (bytes) => open && onAnswer(bytes))
   socket.on('error', (error) => open && onError(error))
-  socket.connect(to.port, to.host, () => {
-    if (open) socket.send(message, (error) => error !== null && open && onError(error))
-  })
+  // Not the callback of `connect`, which is also called if there is no route.
+  socket.on('connect', () => open && socket.send(message, (error) => error !== null && open && onError(error)))
+  socket.connect(to.port, to.host)
   return () => {
     open = false
     socket.close()

@@ -6,7 +6,8 @@ import { connect, type Socket } from 'node:net'
 import { suite, test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
 import type { Address, MessageHandler } from '../host.ts'
-import { listenMessages, makeFrameReader } from './net.ts'
+import { makeFrameReader } from './frame-reader.ts'
+import { listenMessages } from './net.ts'
 import { listenUdp } from './udp.ts'
 
 const LOOPBACK: Address = { host: '127.0.0.1', port: 0 }

@@ -5,7 +5,6 @@
 
 import { once } from 'node:events'
 import { createServer, type Socket } from 'node:net'
-import { ByteCollector } from '../../base/byte-collector.ts'
 import { IGNORE_LIMITS } from '../../base/limits.ts'
 import type { ArrivingRequest } from '../../base/request-budget.ts'
 import { type Transfer, UNCOUNTED_BYTES_MAX } from '../../base/transfer-budget.ts'
@@ -13,6 +12,7 @@ import { makeTransfers, type Transfers } from '../../base/transfers.ts'
 import type { Address, Listener, MessageHandler, StreamLimits } from '../host.ts'
 import { shedConnection } from '../process/descriptors.ts'
 import { bindServer } from './bind.ts'
+import { makeFrameReader } from './frame-reader.ts'
 import { limitConnections } from './stream.ts'
 import { afterUnref } from './timer.ts'
 
@@ -159,50 +159,4 @@ function serve(socket: Socket, handle: MessageHandler, idleMs: number, { request
     clearTimeout(timer)
     updateBudgets()
   })
-}
-
-/**
- * Splits a stream into length-prefixed messages.
- * @param onMessage returns false to stop; the rest of the chunk is then returned and must be passed in again
- * @param onPartial called with what has arrived of an incomplete message, and what is still due
- */
-export function makeFrameReader(
-  onMessage: (message: Uint8Array) => boolean,
-  onPartial: (bytes: number, dueBytes: number) => void = () => {},
-): (chunk: Uint8Array) => Uint8Array | undefined {
-  /** First byte of an incomplete length prefix, or -1. */
-  let lengthHigh = -1
-  let partial: ByteCollector | undefined
-  let dueBytes = 0
-  return (chunk) => {
-    let at = 0
-    while (at < chunk.length) {
-      let message: Uint8Array | undefined
-      if (partial !== undefined) {
-        const taken = Math.min(dueBytes, chunk.length - at)
-        partial.append(chunk.subarray(at, at + taken))
-        dueBytes -= taken
-        at += taken
-        if (dueBytes > 0) {
-          onPartial(partial.length, dueBytes)
-          return undefined
-        }
-        message = Buffer.concat(partial.takeParts())
-        partial = undefined
-      } else if (lengthHigh === -1) lengthHigh = chunk[at++]!
-      else {
-        const length = (lengthHigh << 8) | chunk[at++]!
-        lengthHigh = -1
-        if (chunk.length - at >= length) {
-          message = chunk.subarray(at, at + length)
-          at += length
-        } else {
-          partial = new ByteCollector()
-          dueBytes = length
-        }
-      }
-      if (message !== undefined && !onMessage(message) && at < chunk.length) return chunk.subarray(at)
-    }
-    return undefined
-  }
 }

@@ -7,11 +7,17 @@ import { isLinux, isWindows } from '../process/platform/os.ts'
 export interface ResolverSettings {
   /** Addresses by lower-case name. */
   hosts: ReadonlyMap<string, string[]>
+  /** The addresses of the name servers. */
+  servers: readonly string[]
+  /** Without final dots, so the root is "". */
   search: readonly string[]
   /** A name with at least this many dots is tried as it is before the search domains. */
   ndots: number
   timeoutMs: number
   attempts: number
+  usesTcp: boolean
+  /** A name without dots is tried only in the search domains. */
+  skipsSingleLabel: boolean
   /** The system has no sources for this name but the hosts file and DNS, in this order. */
   isComplete(name: string): boolean
 }
@@ -21,6 +27,9 @@ const HOSTS = isWindows ? `${process.env.SystemRoot ?? 'C:\\Windows'}\\System32\
 /** Defaults of Red Hat and of desktops. They know only single labels, the machine's own name and `LOCAL_DOMAINS`. */
 const LOCAL_SOURCES = /\bmyhostname |\bmdns[46]?_minimal (?:\[NOTFOUND=return\] )?/g
 const LOCAL_DOMAINS = /\.(?:local|localhost|localdomain)$/
+
+/** glibc, musl and Go ignore further name servers. */
+const SERVERS_MAX = 3
 
 const hosts = cachedFile(HOSTS, parseHosts)
 const resolvConf = cachedFile('/etc/resolv.conf', (text) => parseResolvConf(text, hostname(), process.env))
@@ -45,7 +54,9 @@ export function parseHosts(text: string): Map<string, string[]> {
 }
 
 export function parseResolvConf(text: string, ownName: string, { LOCALDOMAIN, RES_OPTIONS }: NodeJS.ProcessEnv) {
-  const lines = wordsByLine(`${text}\noptions ${RES_OPTIONS ?? ''}\n${LOCALDOMAIN ? `search ${LOCALDOMAIN}` : ''}`)
+  // A keyword must start its line.
+  const effective = text.replace(/^[ \t].*/gm, '')
+  const lines = wordsByLine(`${effective}\noptions ${RES_OPTIONS ?? ''}\n${LOCALDOMAIN ? `search ${LOCALDOMAIN}` : ''}`)
   const options = lines.filter(([key]) => key === 'options').flat()
   const option = (name: string, fallback: number, min: number, max: number) => {
     const value = Number(options.findLast((word) => word.startsWith(`${name}:`))?.slice(name.length + 1))
@@ -54,16 +65,21 @@ export function parseResolvConf(text: string, ownName: string, { LOCALDOMAIN, RE
   const ownDomain = ownName.includes('.') ? [ownName.slice(ownName.indexOf('.') + 1)] : []
   const domains = lines.findLast(([key]) => key === 'search' || key === 'domain')?.slice(1) ?? ownDomain
   return {
-    search: domains.map((domain) => domain.replace(/\.$/, '')).filter((domain) => domain !== ''),
+    servers: lines
+      .flatMap(([key, host = '']) => (key === 'nameserver' && isIP(host) ? host : []))
+      .slice(0, SERVERS_MAX),
+    search: domains.map((domain) => domain.replace(/\.$/, '')),
     ndots: option('ndots', 1, 0, 15),
     timeoutMs: 1000 * option('timeout', 5, 1, 30),
     attempts: option('attempts', 2, 1, 5),
+    usesTcp: options.includes('use-vc'),
+    skipsSingleLabel: options.includes('no-tld-query'),
   }
 }
 
 /** @returns whether the system looks a name up only in the hosts file and in DNS */
 export function parseNsswitch(text: string, ownName: string): (name: string) => boolean {
-  const line = wordsByLine(text).find(([key]) => key === 'hosts:')
+  const line = wordsByLine(text.replaceAll(':', ': ')).find(([key]) => key === 'hosts:')
   const sources = line?.slice(1).join(' ') ?? 'files dns'
   if (sources === 'files dns') return () => true
   if (`${sources} `.replace(LOCAL_SOURCES, '') !== 'files dns ') return () => false

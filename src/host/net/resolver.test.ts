@@ -4,7 +4,7 @@ import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { type TestContext, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { decode, encode } from 'dns-packet'
+import { decode, encode, RECURSION_AVAILABLE } from 'dns-packet'
 import { lookUpDirectly } from './direct-lookup.ts'
 import { makeResolver } from './resolver.ts'
 import { parseHosts, parseNsswitch, parseResolvConf } from './resolver-files.ts'
@@ -28,7 +28,11 @@ async function stalledResolver(t: TestContext, isComplete = true) {
     const own = data?.includes(':') ? 'AAAA' : 'A'
     const flags = name.endsWith('.broken.test') ? SERVFAIL : data === undefined ? NXDOMAIN : 0
     const answers = data !== undefined && type === own ? [{ name, type: own, data } as const] : []
-    server.send(encode({ type: 'response', id, flags, questions, answers }), from.port, from.address)
+    server.send(
+      encode({ type: 'response', id, flags: flags | RECURSION_AVAILABLE, questions, answers }),
+      from.port,
+      from.address,
+    )
   })
   await once(server.bind(0, '127.0.0.1'), 'listening')
   const system = new Map<string, (addresses: string[]) => void>()
@@ -40,7 +44,8 @@ async function stalledResolver(t: TestContext, isComplete = true) {
   let isOver = false
   const resolve = makeResolver({
     system: (name) => new Promise((done) => (isOver ? done([]) : system.set(name, done))),
-    direct: (name, given, signal) => lookUpDirectly(name, given, signal, [`127.0.0.1:${server.address().port}`]),
+    direct: (name, given, signal) =>
+      lookUpDirectly(name, given, signal, [{ host: '127.0.0.1', port: server.address().port }]),
     settings: () => settings,
   })
   t.after(() => {
@@ -93,7 +98,8 @@ test('a name that DNS lacks waits for a system that has other sources', async (t
 
 test("reads the system resolver's configuration", () => {
   const text = 'domain old.test\nsearch a.test. b.test ; comment\noptions ndots:5 timeout:99\noptions attempts:x'
-  const expected = { search: ['a.test', 'b.test'], ndots: 5, timeoutMs: 30_000, attempts: 2 }
+  const defaults = { servers: [], usesTcp: false, skipsSingleLabel: false }
+  const expected = { ...defaults, search: ['a.test', 'b.test'], ndots: 5, timeoutMs: 30_000, attempts: 2 }
   assert.deepEqual(parseResolvConf(text, 'vm', {}), expected)
   const env = { LOCALDOMAIN: 'c.test', RES_OPTIONS: 'ndots:2' }
   assert.deepEqual(parseResolvConf(text, 'vm', env), { ...expected, search: ['c.test'], ndots: 2 })
@@ -109,6 +115,10 @@ test('sources that know only local names do not hold up the others', () => {
     assert.deepEqual(complete(`hosts: ${sources}`), ['db.corp.test'])
   for (const sources of ['dns files', 'files mdns4 dns', 'files myhostname resolve [!UNAVAIL=return] dns'])
     assert.deepEqual(complete(`hosts: ${sources}`), [])
+})
+
+test('nsswitch.conf needs no space after the colon', () => {
+  assert.equal(parseNsswitch('hosts:files ldap dns', 'vm')('db.corp.test'), false)
 })
 
 test('a lookup that waits for a thread is withdrawn when its last caller gives up', async (t) => {
@@ -127,4 +137,26 @@ test('a lookup that waits for a thread is withdrawn when its last caller gives u
   system.get('silent1.test')!(['10.0.0.1'])
   system.get('silent3.test')!(['10.0.0.3'])
   assert.deepEqual([await running, await wanted], [['10.0.0.1'], ['10.0.0.3']])
+})
+
+test("one server's SERVFAIL neither fails a name nor selects the next search domain", async (t) => {
+  const servers = [(name: string) => name === 'db.prod.test', () => false].map(async (fails) => {
+    const server = createSocket('udp4').on('message', (bytes, from) => {
+      const { id, questions = [] } = decode(bytes)
+      const { name, type } = questions[0]!
+      const answers =
+        type === 'A' && !fails(name) ? [{ name, type, data: name === 'db.prod.test' ? '10.0.0.1' : '10.9.9.9' }] : []
+      const flags = RECURSION_AVAILABLE | (fails(name) ? SERVFAIL : 0)
+      server.send(encode({ type: 'response', id, flags, questions, answers }), from.port, from.address)
+    })
+    t.after(() => server.close())
+    await once(server.bind(0, '127.0.0.1'), 'listening')
+    return { host: '127.0.0.1', port: server.address().port }
+  })
+  const settings = {
+    ...parseResolvConf('search prod.test other.test', 'vm', {}),
+    hosts: new Map(),
+    isComplete: () => true,
+  }
+  assert.deepEqual(await lookUpDirectly('db', settings, t.signal, await Promise.all(servers)), ['10.0.0.1'])
 })

@@ -9,7 +9,7 @@
 import { lookup } from 'node:dns/promises'
 import { codeOf } from '../../base/errno.ts'
 import type { Millis } from '../../base/units.ts'
-import { lookUpDirectly } from './direct-lookup.ts'
+import { lazyModule } from '../process/descriptors.ts'
 import { type ResolverSettings, readResolverSettings } from './resolver-files.ts'
 
 /** libuv gives lookups half of its four threads. Further ones wait here, where they can be withdrawn. */
@@ -116,8 +116,11 @@ export function makeResolver(sources: ResolverSources): (name: string, signal?: 
   }
 }
 
+/** Loaded lazily, since it brings the DNS codec. */
+const loadDirect = lazyModule(() => import('./direct-lookup.ts'))
+
 export const resolveName = makeResolver({
   system: async (name) => (await lookup(name, { all: true, order: 'verbatim' })).map(({ address }) => address),
-  direct: lookUpDirectly,
+  direct: async (...args) => (await loadDirect()).lookUpDirectly(...args),
   settings: readResolverSettings,
 })
