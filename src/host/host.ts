@@ -48,6 +48,8 @@ export interface NetworkInterface {
   prefixLength: number
   /** The default route uses this interface. */
   defaultRoute: boolean
+  /** Absent if the interface is running. */
+  link?: 'down' | 'no-carrier'
 }
 
 export interface HttpRequest {

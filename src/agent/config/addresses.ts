@@ -5,7 +5,7 @@
 import { isIP } from 'node:net'
 import { quoteGo } from '../../base/go-flags.ts'
 import { socketPath } from '../../base/host-port.ts'
-import { expandTemplate, type Interface, NOT_PUBLIC } from './sockaddr.ts'
+import { expandTemplate, type Interface, isUp, NOT_PUBLIC } from './sockaddr.ts'
 
 export type { Interface } from './sockaddr.ts'
 
@@ -74,16 +74,19 @@ export function isAnyAddress(text: string | undefined): boolean {
 
 /** Private IPv4 addresses of the non-loopback interfaces, or of loopback if there are no others. */
 export function privateIpv4(interfaces: readonly Interface[]): string[] {
-  const external = interfaces.filter((one) => !one.internal)
-  return (external.length > 0 ? external : interfaces)
-    .filter((one) => one.family === 4 && NOT_PUBLIC.check(one.address, 'ipv4'))
-    .map((one) => one.address)
+  const external = interfaces.filter((one) => !one.internal && isUp(one))
+  const candidates = external.length > 0 ? external : interfaces
+  return usable(candidates.filter((one) => one.family === 4 && NOT_PUBLIC.check(one.address, 'ipv4')))
 }
 
 export function publicIpv6(interfaces: readonly Interface[]): string[] {
-  return interfaces
-    .filter((one) => one.family === 6 && !NOT_PUBLIC.check(one.address, 'ipv6'))
-    .map((one) => one.address)
+  return usable(interfaces.filter((one) => one.family === 6 && !NOT_PUBLIC.check(one.address, 'ipv6')))
+}
+
+/** An interface without a carrier counts only if none is running: an idle bridge must not make the choice ambiguous. */
+function usable(interfaces: readonly Interface[]): string[] {
+  const running = interfaces.filter(({ link }) => link === undefined)
+  return (running.length > 0 ? running : interfaces.filter(isUp)).map(({ address }) => address)
 }
 
 /** The canonical text of an IP address (RFC 5952), or undefined. */

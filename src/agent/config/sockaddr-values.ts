@@ -11,6 +11,8 @@ export interface Interface {
   prefixLength?: number
   /** Whether the default route uses this interface. */
   defaultRoute?: boolean
+  /** Absent if the interface is running. */
+  link?: 'down' | 'no-carrier'
 }
 
 export class TemplateError extends Error {}

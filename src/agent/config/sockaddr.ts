@@ -89,7 +89,8 @@ const UNSUPPORTED =
   'math, attr and join are supported'
 
 function sourceOf({ name, args }: Stage, interfaces: readonly Interface[]): readonly Interface[] | string {
-  const useful = outwardFirst(interfaces.filter(isForwardable))
+  const forwardable = outwardFirst(interfaces.filter(isForwardable))
+  const useful = forwardable.filter(isUp)
   const wanted = name.startsWith('GetInterfaceIP') ? 1 : 0
   if (args.length !== wanted) throw new TemplateError(UNSUPPORTED)
   switch (name) {
@@ -110,7 +111,7 @@ function sourceOf({ name, args }: Stage, interfaces: readonly Interface[]): read
     case 'GetPublicIPs':
       return joined(useful.filter(isPublic), 'address', ' ')
     case 'GetInterfaceIP':
-      return first(named(useful, args[0]!), `no address on an interface ${quoteGo(args[0]!)}`)
+      return first(named(forwardable, args[0]!), `no address on an interface ${quoteGo(args[0]!)}`)
     case 'GetInterfaceIPs':
       return joined(
         named(
@@ -213,9 +214,9 @@ function withoutRepeats(list: readonly Interface[], by: string): Interface[] {
   return list.filter((_one, at) => keys[at] !== keys[at - 1])
 }
 
-/** Tests for interface flags. `up` is always true, because the interface list contains only interfaces that are up. */
+/** Tests for interface flags. */
 const FLAGS: Record<string, (one: Interface) => boolean> = {
-  up: () => true,
+  up: isUp,
   loopback: ({ internal }) => internal,
   forwardable: isForwardable,
   'global unicast': isForwardable,
@@ -304,6 +305,10 @@ function familyOf({ family }: Interface): 'ipv4' | 'ipv6' {
 
 function outwardFirst(list: readonly Interface[]): Interface[] {
   return sorted(list, 'default,type,size')
+}
+
+export function isUp({ link }: Interface): boolean {
+  return link !== 'down'
 }
 
 function isForwardable(one: Interface): boolean {

@@ -6,12 +6,20 @@ import { readFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { attempt } from '../../base/attempt.ts'
 import type { NetworkInterface } from '../host.ts'
+import { allInterfaceAddresses, type InterfaceAddress } from './interface-addresses.ts'
 
 const ROUTES_FILE = '/proc/net/route'
 const ZERO_ADDRESS = '00000000'
 
 export function interfaces(): NetworkInterface[] {
   const defaultName = defaultInterface(readRoutes(ROUTES_FILE))
+  // A sandbox may forbid netlink sockets. An agent whose addresses are configured needs no list.
+  const addresses = allInterfaceAddresses() ?? attempt(runningAddresses) ?? []
+  // An address may have a label, such as `eth0:1`.
+  return addresses.map((each) => ({ ...each, defaultRoute: each.name.split(':')[0] === defaultName }))
+}
+
+function runningAddresses(): InterfaceAddress[] {
   return Object.entries(networkInterfaces()).flatMap(([name, addresses]) =>
     (addresses ?? []).map(({ address, family, internal, cidr }) => ({
       name,
@@ -19,7 +27,6 @@ export function interfaces(): NetworkInterface[] {
       family: family === 'IPv6' ? (6 as const) : (4 as const),
       internal,
       prefixLength: Number(cidr?.split('/')[1] ?? 0),
-      defaultRoute: name === defaultName,
     })),
   )
 }

@@ -14,16 +14,21 @@ interface Functions {
   epoll_create1(flags: number): number
   epoll_ctl(epoll: number, operation: number, fd: number, event: Pointer): number
   fcntl(fd: number, command: number, argument: number): number
+  freeifaddrs(list: bigint): void
+  getifaddrs(list: Pointer): number
   if_indextoname(index: number, name: Pointer): bigint
   inet_ntop(family: number, address: Pointer, text: Pointer, size: number): bigint
   recvmmsg(fd: number, headers: Pointer, count: number, flags: number, timeout: Pointer): number
   sendmmsg(fd: number, headers: Pointer, count: number, flags: number): number
   setsockopt(fd: number, level: number, name: number, value: Pointer, size: number): number
   socket(domain: number, type: number, protocol: number): number
+  strlen(text: bigint): bigint
 }
 
 export interface Libc extends Functions {
   addressOf(bytes: Uint8Array): bigint
+  /** Copies native memory. */
+  read(address: bigint, length: number): Buffer
 }
 
 const SIGNATURES = {
@@ -33,12 +38,15 @@ const SIGNATURES = {
   epoll_ctl: { arguments: ['int32', 'int32', 'int32', 'pointer'], return: 'int32' },
   // Variadic, but on these platforms integers are passed like fixed arguments.
   fcntl: { arguments: ['int32', 'int32', 'int32'], return: 'int32' },
+  freeifaddrs: { arguments: ['pointer'], return: 'void' },
+  getifaddrs: { arguments: ['pointer'], return: 'int32' },
   if_indextoname: { arguments: ['uint32', 'pointer'], return: 'pointer' },
   inet_ntop: { arguments: ['int32', 'pointer', 'pointer', 'uint32'], return: 'pointer' },
   recvmmsg: { arguments: ['int32', 'pointer', 'uint32', 'int32', 'pointer'], return: 'int32' },
   sendmmsg: { arguments: ['int32', 'pointer', 'uint32', 'int32'], return: 'int32' },
   setsockopt: { arguments: ['int32', 'int32', 'int32', 'pointer', 'uint32'], return: 'int32' },
   socket: { arguments: ['int32', 'int32', 'int32'], return: 'int32' },
+  strlen: { arguments: ['pointer'], return: 'uint64' },
 }
 
 const F_DUPFD_CLOEXEC = 1030
@@ -69,7 +77,13 @@ function load(): Libc | undefined {
   if (!hasLibc()) return undefined
   try {
     const ffi = loadFfi()
-    return ffi && { ...ffi.dlopen<Functions>(null, SIGNATURES).functions, addressOf: ffi.getRawPointer }
+    if (ffi === undefined) return undefined
+    const { functions } = ffi.dlopen<Functions>(null, SIGNATURES)
+    return {
+      ...functions,
+      addressOf: ffi.getRawPointer,
+      read: (address, length) => ffi.toBuffer(address, length, true),
+    }
   } catch {
     return undefined
   }
