@@ -244,6 +244,7 @@ export async function start(argv: string[]): Promise<number> {
   // Before anything is loaded. By default, SIGHUP and SIGUSR2 end the process, and SIGUSR1 starts Node's inspector.
   if (argv[0] === 'agent') onSignals(['SIGHUP', 'SIGUSR1', 'SIGUSR2'], () => {})
   if (argv[0] === 'agent') enlargeThreadPool(process.env)
+  if (argv[0] === 'agent' && isLinux) (await import('../host/process/heap-limit.ts')).correctHeapLimit()
   restoreEnvironment(process.env)
   if (process.env.PROCONSUL_ENVIRON !== undefined)
     (await import('../host/process/child-bytes.ts')).restoreNames(process.env)

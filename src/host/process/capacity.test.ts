@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { availableParallelism, totalmem } from 'node:os'
 import { test } from 'node:test'
-import { idleCpuMs, type SystemInfo, spareMemoryBytes, usableCores } from './capacity.ts'
+import { idleCpuMs, memoryLimitBytes, type SystemInfo, spareMemoryBytes, usableCores } from './capacity.ts'
 
 function capacity(files: Record<string, string>): [cores: number, bytes: number] {
   const system: SystemInfo = { cores: () => 16, availableBytes: () => 9000, read: (path) => files[path] ?? '' }
@@ -66,4 +66,19 @@ test('idle time includes waiting for I/O, and is unknown without /proc', () => {
   const idleOf = (stat: string) => idleCpuMs({ cores: () => 2, availableBytes: () => 0, read: () => stat })
   assert.equal(idleOf('cpu  10 1 20 300 40 0 5 0 0 0\ncpu0 5 1 10 150 20 0 5 0 0 0\n'), 3400)
   assert.equal(idleOf(''), undefined)
+})
+
+test('the memory limit is the lowest that the kernel enforces', () => {
+  const limit = (files: Record<string, string>) =>
+    memoryLimitBytes({ cores: () => 1, availableBytes: () => 0, read: (path) => files[path] ?? '' }, 9000)
+  assert.equal(limit(V2), 9000)
+  assert.equal(limit({ ...V2, '/sys/fs/cgroup/pod/memory.max': '512\n' }), 512)
+  const v1 = {
+    '/proc/self/cgroup': '4:memory:/ecs/task/agent\n',
+    '/proc/self/mountinfo': '5 0 0:4 /ecs/task/agent /cg rw - cgroup cgroup rw,memory',
+    '/cg/memory.limit_in_bytes': '9223372036854771712\n',
+    '/cg/memory.soft_limit_in_bytes': '100\n',
+  }
+  assert.equal(limit(v1), 9000)
+  assert.equal(limit({ ...v1, '/cg/memory.stat': 'cache 1\nhierarchical_memory_limit 512\n' }), 512)
 })

@@ -4,7 +4,7 @@
  * the cgroup files are read here. Sources: cgroups(7), proc_pid_mountinfo(5).
  */
 import { readFileSync } from 'node:fs'
-import { availableParallelism, freemem } from 'node:os'
+import { availableParallelism, freemem, totalmem } from 'node:os'
 import { posix } from 'node:path'
 import { attempt } from '../../base/attempt.ts'
 import { minOf } from '../../base/lists.ts'
@@ -45,13 +45,31 @@ export function usableCores(system = SYSTEM): number {
 }
 
 /**
+ * The machine's memory, or the lowest limit of an enclosing cgroup. `process.constrainedMemory` misses the limits of
+ * parents, and takes v1's soft limit, a mere reservation, for one.
+ */
+export function memoryLimitBytes(system = SYSTEM, machineBytes = totalmem()): number {
+  const limits = cgroupsOf('memory', system).flatMap((cgroup) => [
+    limitOf(cgroup),
+    // v1 also reports the limit of the ancestors that a container cannot see.
+    Number(/^hierarchical_memory_limit (\d+)$/m.exec(cgroup.read('memory.stat'))?.[1] ?? machineBytes),
+  ])
+  return minOf(limits, machineBytes)
+}
+
+/** Infinite if there is none. Above `memory.high`, the kernel throttles the process to a standstill. */
+function limitOf({ isV2, read }: Cgroup): number {
+  const limits = (isV2 ? ['memory.max', 'memory.high'] : ['memory.limit_in_bytes']).map((name) => Number(read(name)))
+  return minOf(limits.filter((bytes) => bytes > 0))
+}
+
+/**
  * The memory that can still be allocated within the machine and every enclosing cgroup. Inactive page cache counts as
  * free, since the kernel reclaims it first.
  */
 export function spareMemoryBytes(system = SYSTEM): number {
   const spare = cgroupsOf('memory', system).map(({ isV2, read }) => {
-    const limits = (isV2 ? ['memory.max', 'memory.high'] : ['memory.limit_in_bytes']).map((name) => Number(read(name)))
-    const limit = minOf(limits.filter((bytes) => bytes > 0))
+    const limit = limitOf({ isV2, read })
     if (limit >= Number.MAX_SAFE_INTEGER) return limit
     const used = Number(read(isV2 ? 'memory.current' : 'memory.usage_in_bytes'))
     const cache = (isV2 ? /^inactive_file (\d+)$/m : /^total_inactive_file (\d+)$/m).exec(read('memory.stat'))

@@ -1,7 +1,7 @@
 /** Memory usage of this process, and the garbage collections that make it measurable. */
-import { totalmem } from 'node:os'
 import { constants, PerformanceObserver } from 'node:perf_hooks'
 import { getHeapStatistics } from 'node:v8'
+import { memoryLimitBytes } from './capacity.ts'
 import { makeTrimmer } from './malloc-trim.ts'
 
 export interface MemoryUsage {
@@ -11,7 +11,7 @@ export interface MemoryUsage {
 }
 
 export interface Memory {
-  /** The machine's memory, or the cgroup's limit if that is lower. */
+  /** The machine's memory, or the limit of an enclosing cgroup if that is lower. */
   totalBytes(): number
   /** V8 aborts the process when its heap exceeds this. */
   heapLimitBytes(): number
@@ -35,8 +35,7 @@ const EAGER_HEAP_BYTES_MAX = 256 << 20
 let collecting = false
 
 export const processMemory: Memory = {
-  // Without a cgroup limit, constrainedMemory is 0 or 2^64.
-  totalBytes: () => Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY),
+  totalBytes: () => memoryLimitBytes(),
   heapLimitBytes: () => getHeapStatistics().heap_size_limit,
 
   usage() {
