@@ -11,7 +11,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { NO_SSL_CERT_FILE } from '../../test/support/system-features.ts'
 import { cannedAgent, run } from './canned.suite.ts'
 import { SILENCE_MS } from './observer.ts'
 import { SILENT_AGENT_HINT } from './remedies.ts'
@@ -257,7 +256,6 @@ suite('HTTPS', () => {
     )
     assert.deepEqual(await runWith({ CONSUL_HTTP_SSL_VERIFY: 'false' }), success)
     assert.deepEqual(await runWith({ CONSUL_CACERT: file('authority') }), success)
-    if (NO_SSL_CERT_FILE) return
     process.env.SSL_CERT_FILE = file('authority')
     assert.deepEqual(await runWith(), success)
     assert.deepEqual(await runWith({ CONSUL_HTTP_ADDR: url.replace('127.0.0.1', 'localhost') }), success)

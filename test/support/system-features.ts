@@ -13,6 +13,5 @@ function canListen(host: string): Promise<boolean> {
 
 export const NO_LOOPBACK_RANGE = !(await canListen('127.0.0.83')) && 'needs all of 127.0.0.0/8 on loopback'
 export const NO_READ_WORKERS = !hasLibc() && 'read workers need Linux and Node.js 26'
-export const NO_SSL_CERT_FILE = isMac && 'the system CAs are those of the key chain'
 /** For code that relies on the kernel of macOS there. */
 export const IMITATED_MAC = isMac && type() !== 'Darwin' && 'needs a real Mac'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { isIP } from 'node:net'
 import { suite, test } from 'node:test'
-import { defaultInterface, interfaces } from './interfaces.ts'
+import { defaultInterface, defaultInterfaceOfMac, interfaces } from './interfaces.ts'
 
 const ROUTES = `Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT
 wlan0\t00000000\t0102A8C0\t0003\t0\t0\t600\t00000000\t0\t0\t0
@@ -15,6 +15,12 @@ suite('interfaces', () => {
     assert.equal(defaultInterface(ROUTES), 'eth1')
     assert.equal(defaultInterface(ROUTES.split('\n').slice(0, 1).join('\n')), undefined)
     assert.equal(defaultInterface(''), undefined)
+  })
+
+  test('on macOS, the route command names it', () => {
+    const route = '   route to: default\n    gateway: 192.168.1.1\n  interface: en0\n      flags: <UP,GATEWAY>\n'
+    assert.equal(defaultInterfaceOfMac(route), 'en0')
+    assert.equal(defaultInterfaceOfMac(''), undefined)
   })
 
   test('local interfaces have valid addresses and prefix lengths', () => {

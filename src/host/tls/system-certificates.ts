@@ -4,7 +4,7 @@
  */
 
 import { readdir, readFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { delimiter, join } from 'node:path'
 import tls from 'node:tls'
 import { certificateBlocks } from '../../base/pem.ts'
 import { isOutOfDescriptors } from '../process/descriptors.ts'
@@ -29,19 +29,27 @@ const HASH_LINK = /^[0-9a-f]{8}\.\d+$/
  * @returns deduplicated PEM certificates (the files and directories overlap); empty if none are found
  * @throws EMFILE or ENFILE, rather than return an incomplete list
  */
-export async function systemCertificates(env: NodeJS.ProcessEnv = process.env): Promise<string[]> {
-  if (isMac || isWindows) {
-    // Node before 22.15 lacks `getCACertificates`.
-    return [...new Set(tls.getCACertificates?.('system'))]
+export async function systemCertificates(
+  env: NodeJS.ProcessEnv = process.env,
+  hasSystemStore = isMac || isWindows,
+): Promise<string[]> {
+  if (hasSystemStore && !env.SSL_CERT_FILE && !env.SSL_CERT_DIR) {
+    // Node reads only what was added to the keychain, and Windows downloads public roots when it first needs them.
+    return [...new Set([...(tls.getCACertificates?.('system') ?? []), ...nodeCertificates()])]
   }
   const files = env.SSL_CERT_FILE ? [env.SSL_CERT_FILE] : FILES
-  const folders = env.SSL_CERT_DIR ? env.SSL_CERT_DIR.split(':') : FOLDERS
+  const folders = env.SSL_CERT_DIR ? env.SSL_CERT_DIR.split(delimiter) : FOLDERS
   const found = new Set<string>()
   for (const file of files) if (await collect(file, found)) break
   for (const folder of folders) {
     for (const name of await namesIn(folder)) await collect(join(folder, name), found)
   }
   return [...found]
+}
+
+/** Node's public roots. `getCACertificates` includes NODE_EXTRA_CA_CERTS, but Node before 22.15 lacks it. */
+export function nodeCertificates(): readonly string[] {
+  return tls.getCACertificates?.('default') ?? tls.rootCertificates
 }
 
 /** @returns false if the file cannot be read */

@@ -14,7 +14,6 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { promisify } from 'node:util'
-import { NO_SSL_CERT_FILE } from '../../../test/support/system-features.ts'
 import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
 import { runProbe } from '../probes/probes.ts'
 import { systemCertificates } from './system-certificates.ts'
@@ -147,9 +146,7 @@ suite('probes over TLS', () => {
     ])
   })
 
-  test('certificates from the CA in SSL_CERT_FILE are accepted for their names and validity period', {
-    skip: NO_SSL_CERT_FILE,
-  }, async () => {
+  test('certificates from the CA in SSL_CERT_FILE are accepted for their names and validity period', async () => {
     const env = { SSL_CERT_FILE: AUTHORITY, SSL_CERT_DIR: empty }
     const name = (serverName: string) => ({ serverName })
     const cases = [
@@ -214,7 +211,7 @@ suite('probes over TLS', () => {
     assert.match(output, /"transport: authentication handshake failed: remote error: tls: no application protocol"$/)
   })
 
-  test('files without a valid certificate are ignored', { skip: NO_SSL_CERT_FILE }, async () => {
+  test('files without a valid certificate are ignored', async () => {
     const folder = join(empty, 'folder')
     mkdirSync(folder)
     writeFileSync(join(folder, 'broken.pem'), '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n')

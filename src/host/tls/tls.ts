@@ -3,14 +3,14 @@
  * and the context for a connection. The system's certificates are read once, when first needed.
  */
 import type { Duplex } from 'node:stream'
-import tls, { type SecureContext, type TLSSocket } from 'node:tls'
+import type { SecureContext, TLSSocket } from 'node:tls'
 import type { Millis } from '../../base/units.ts'
 import type { ProbeCredentials } from '../../model/catalog/check-settings.ts'
 import { dialTcp } from '../net/dial.ts'
 import { makeTrustStore, type TrustStore, trustStoreOf } from '../x509/trust-store.ts'
 import { outboundContext } from './contexts.ts'
 import { connectTls } from './handshake.ts'
-import { systemCertificates } from './system-certificates.ts'
+import { nodeCertificates, systemCertificates } from './system-certificates.ts'
 
 export interface TlsClientOptions {
   host: string
@@ -70,14 +70,6 @@ function trustOf({ ca, credentials }: TlsClientOptions): TrustStore | Promise<Tr
     })
   }
   return system.store
-}
-
-/**
- * Fallback for a system without certificates. `getCACertificates` includes NODE_EXTRA_CA_CERTS, but Node before 22.15
- * lacks it.
- */
-function nodeCertificates(): readonly string[] {
-  return tls.getCACertificates?.('default') ?? tls.rootCertificates
 }
 
 const ANONYMOUS: ProbeCredentials = { ca: [], cert: '', key: '' }
