@@ -10,6 +10,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { type CollectedGauges, INTERVAL_MS, type Registry, type Series } from '../../base/metrics.ts'
 import { Pace, type Slices } from '../../base/slices.ts'
 import type { Address, Cancel, Host, UdpPort } from '../../host/host.ts'
+import { LIBC_REQUIREMENT } from '../../host/net/libc.ts'
 import { loadLibc, openDatagrams, unixAddress } from '../../host/net/unix-datagram.ts'
 import { schedulerOf } from '../../host/scheduler.ts'
 
@@ -204,7 +205,7 @@ export async function sendDatagrams(
 export function sendToSocket(registry: Registry, host: Host, path: string, format: Format): () => void {
   const library = loadLibc()
   if (library === undefined) {
-    host.log.warn('metrics are not sent: Unix datagram sockets require Node.js 26 on Linux', { path })
+    host.log.warn(`metrics are not sent: Unix datagram sockets need ${LIBC_REQUIREMENT}`, { path })
     return () => {}
   }
   unixAddress(path)

@@ -2,10 +2,12 @@
  * Lets a server's reads use every core: measures the load, and runs read workers while it is high (docs/architecture.md).
  * Until then it costs a counter per request, and without requests not even a timer.
  */
+
 import type { OpenWatches } from '../../base/callers.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 import type { Cancel, HttpHandler, HttpLimits, Threads, UdpPort } from '../../host/host.ts'
+import { LIBC_REQUIREMENT } from '../../host/net/libc.ts'
 import type { Memory } from '../../host/process/memory.ts'
 import type { DnsOptions } from '../../serve/dns.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
@@ -40,7 +42,7 @@ export function openReadWorkers(deps: ReadWorkersDeps, server: Components): Read
   const { threads, memory } = host
   const obstacle = obstacleIn(config)
   if (threads === undefined || memory === undefined || obstacle !== undefined) {
-    const reason = obstacle ?? 'they need Linux on x64 or arm64, and Node.js 26'
+    const reason = obstacle ?? `they need ${LIBC_REQUIREMENT}`
     if (config.readWorkers.min > 0) host.log.warn('read workers are disabled', { reason })
     return undefined
   }

@@ -3,7 +3,7 @@
  * refuses to adopt a raw socket, so the descriptor replaces that of a UDP socket.
  */
 import type { Socket } from 'node:dgram'
-import { loadLibc } from './libc.ts'
+import { LIBC_REQUIREMENT, loadLibc } from './libc.ts'
 import { bindSocket, handleOf } from './udp-socket.ts'
 
 const FAMILIES = { 4: { domain: 2, protocol: 1, any: '0.0.0.0' }, 6: { domain: 10, protocol: 58, any: '::' } }
@@ -12,7 +12,7 @@ const SOCK_RAW = 3
 const SOCK_NONBLOCK = 0o4000
 const CLOEXEC = 0o2000000
 
-const UNSUPPORTED = 'ICMP needs Linux on x64 or arm64, and Node.js 26 or later: add a checker that has them'
+const UNSUPPORTED = `ICMP needs ${LIBC_REQUIREMENT}: add a checker that has them`
 const NOT_PERMITTED =
   "ICMP sockets are not permitted: add the agent's group to the sysctl net.ipv4.ping_group_range, or give it CAP_NET_RAW"
 

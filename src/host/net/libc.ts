@@ -4,7 +4,7 @@
  */
 
 import { loadFfi } from '../process/ffi.ts'
-import { isLinux } from '../process/platform/os.ts'
+import { GOOS, isLinux } from '../process/platform/os.ts'
 
 type Pointer = bigint | ArrayBufferView
 
@@ -52,6 +52,9 @@ const SIGNATURES = {
 const F_DUPFD_CLOEXEC = 1030
 /** Skips the standard streams, which Node never closes. */
 const DESCRIPTOR_MIN = 3
+
+/** For messages. Early releases of Node.js 26 have `node:ffi` only behind a flag. */
+export const LIBC_REQUIREMENT = `Linux on x64 or arm64, and a Node.js with node:ffi, such as 26.15 (this is ${process.version} on ${GOOS} ${process.arch})`
 
 let loaded: { libc: Libc | undefined } | undefined
 
