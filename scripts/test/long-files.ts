@@ -25,6 +25,7 @@ export const LONG_FILES: readonly string[] = [
   'test/e2e/agent/bootstrap-config-entries.test.ts',
   'test/e2e/agent/client-agent.test.ts',
   'test/e2e/agent/client-views.test.ts',
+  'test/e2e/agent/odd-rows.test.ts',
   'test/e2e/agent/restart-checks.test.ts',
   'test/e2e/agent/service-definitions.test.ts',
   'test/e2e/agent/shared-node.test.ts',

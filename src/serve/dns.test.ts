@@ -83,7 +83,12 @@ suite('DNS handler', () => {
     }
     const edns = { udpSize: 4096 }
     const unwritable = question('unwritable.service.consul.', TYPE.SRV, { edns })
-    const reply = syncResponse(makeDns(fakeBackend(CATALOG), options()).tcp(unwritable))
+    // The node's name gives way to an `.addr` target, but no target can hold this datacenter.
+    const zone = { ...options().zone, datacenter: 'd'.repeat(64) }
+    const backend = fakeBackend(CATALOG)
+    const { peek } = backend
+    backend.peek = (method, args) => peek(method, { ...args, Datacenter: options().zone.datacenter })
+    const reply = syncResponse(makeDns(backend, { ...options(), zone }).tcp(unwritable))
     assert.equal(rcodeOf(reply.flags), RCODE.serverFailure)
     assert.deepEqual(reply.edns, edns)
   })

@@ -1,6 +1,6 @@
 /** A DNS client for tests. It uses a third-party codec, which checks Proconsul's encoding independently. */
 import { createSocket } from 'node:dgram'
-import dnsPacket, { type DecodedPacket, type RecordType } from 'dns-packet'
+import dnsPacket, { type DecodedPacket, type OptAnswer, type RecordType } from 'dns-packet'
 
 /** Response timeout. Packets are not lost on loopback, so it can be generous. */
 const WAIT_MS = 30_000
@@ -11,12 +11,14 @@ export function queryDns(
   name: string,
   type: RecordType = 'A',
   host = '127.0.0.1',
+  udpPayloadSize?: number,
 ): Promise<DecodedPacket> {
   const question = dnsPacket.encode({
     type: 'query',
     id: 1 + Math.floor(Math.random() * 0xfffe),
     flags: dnsPacket.RECURSION_DESIRED,
     questions: [{ type, name }],
+    additionals: udpPayloadSize === undefined ? [] : [{ type: 'OPT', name: '.', udpPayloadSize } as OptAnswer],
   })
   return new Promise((done, fail) => {
     const socket = createSocket('udp4')

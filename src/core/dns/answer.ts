@@ -11,7 +11,7 @@ import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/catalo
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { isHealthy } from '../../model/catalog/selection.ts'
 import { type Resource, type SRVRecord, TYPE } from './message.ts'
-import { isPeer } from './name.ts'
+import { isEncodable, isPeer } from './name.ts'
 import type { Zone } from './zone.ts'
 
 /** Returns a new array of the instances without a critical check, or with `onlyPassing` those whose checks all pass. */
@@ -138,7 +138,7 @@ export type Endpoint = AddressEndpoint | NameEndpoint
 /**
  * @param own the service's own address, or ""
  * @param datacenter the queried datacenter, which appears in the target name
- * @returns undefined if neither the service nor the node has an address
+ * @returns undefined if neither the service nor the node has an address, or if it is an invalid host name
  */
 export function endpointOf(
   zone: Zone,
@@ -150,18 +150,23 @@ export function endpointOf(
   const at = (address: number | Uint8Array, label: 'node' | 'addr'): AddressEndpoint => {
     const key = typeof address === 'number' ? address : formatIp(address)
     if (type !== TYPE.SRV) return { kind: 'address', address, key, below: '' }
-    const below = label === 'node' ? nodeName('', node, datacenter) : addrName(address, datacenter)
+    const named = label === 'node' ? nodeName('', node, datacenter) : ''
+    const isUsable = named !== '' && isEncodable(named + zone.domain) && isEncodable(named + zone.altDomain)
+    const below = isUsable ? named : addrName(address, datacenter)
     return { kind: 'address', address, key, below }
   }
   const ownIp = parseIp(own)
   if (ownIp !== undefined) return at(ownIp, 'addr')
   const host = nodeAddress(zone, type, node)
   const hostIp = parseIp(host)
-  if (own !== '') {
-    return { kind: 'name', target: toFqdn(own), fallback: hostIp === undefined ? undefined : at(hostIp, 'node') }
-  }
+  if (own !== '') return nameEndpoint(own, hostIp === undefined ? undefined : at(hostIp, 'node'))
   if (hostIp !== undefined) return at(hostIp, host === node.Address ? 'node' : 'addr')
-  return host === '' ? undefined : { kind: 'name', target: toFqdn(host), fallback: undefined }
+  return host === '' ? undefined : nameEndpoint(host, undefined)
+}
+
+function nameEndpoint(host: string, fallback: AddressEndpoint | undefined): NameEndpoint | undefined {
+  const target = toFqdn(host)
+  return isEncodable(target) ? { kind: 'name', target, fallback } : undefined
 }
 
 export function nodeName(domain: string, node: Node, datacenter: string): string {
@@ -188,6 +193,7 @@ export function metaRecords(name: string, node: Node, ttl: number): Resource[] {
     ])
     metaTexts.set(meta, texts)
   }
+  if (texts.length === 0 || !isEncodable(name)) return []
   return texts.map((each) => ({ type: 'TXT', name, ttl, texts: each }))
 }
 

@@ -3,6 +3,7 @@ import { shuffle } from '../../base/random.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { healthy, nodeName } from './answer.ts'
 import { TYPE } from './message.ts'
+import { isEncodable } from './name.ts'
 import { nodeRecords } from './node.ts'
 import { healthArgs } from './service.ts'
 import { callWithMaxStale, type Resolution, rcodeOfError, soa, type Task } from './task.ts'
@@ -27,8 +28,8 @@ export function* apex(task: Task): Resolution<void> {
     return
   }
   for (const { Node: node } of shuffle(healthy(instances, zone.onlyPassing), task.env.random)) {
-    if (NOT_A_HOST_NAME.test(node.Node)) continue
     const target = nodeName(domain, node, node.Datacenter).toLowerCase()
+    if (NOT_A_HOST_NAME.test(node.Node) || !isEncodable(target)) continue
     servers.push({ type: 'NS', name: domain, ttl: zone.nodeTtlSeconds, target })
     for (const record of yield* nodeRecords(task, node, TYPE.ANY, target)) answer.additional.push(record)
     if (servers.length >= NAME_SERVERS_MAX) return

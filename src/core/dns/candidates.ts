@@ -25,7 +25,7 @@ export const LOOKUPS_MAX = 16
 
 export interface Candidate {
   instance: CheckServiceNode
-  /** Undefined if neither the service nor its node has an address. */
+  /** Undefined if neither the service nor its node has a usable address. */
   endpoint: Endpoint | undefined
   port: number
   /** For SRV lookups: equal for instances that would give the same record. */

@@ -4,6 +4,7 @@
  */
 import { BoundedCache } from '../../base/bounded-cache.ts'
 import { ipFromHex, mappedIpv4, parseIpv4, parseIpv6 } from '../../base/ip.ts'
+import { byteKey } from '../../base/text.ts'
 import { TYPE } from './message.ts'
 
 /** A parsed name. `datacenter` is "" if the name has none; for services and nodes it may be a peer (`isPeer`). */
@@ -31,6 +32,9 @@ export const LOOKUP_LABELS = new Set(['service', 'node', 'query', 'connect', 'in
 const REVERSE: NameScope = { kind: 'reverse' }
 const ELSEWHERE: NameScope = { kind: 'elsewhere' }
 
+/** With the trailing dot. */
+const NAME_CHARS_MAX = 254
+
 /** Room for about 10,000 names, for SRV queries and again for all others. */
 const FORMS_BYTES_MAX = 2 << 20
 /** The heap cost of a form, besides the labels that it has of its name. */
@@ -50,6 +54,18 @@ export function scopeOf(name: string, domain: string, altDomain: string): NameSc
   }
   if (inDomain) return { kind: 'domain', below: name.slice(0, -domain.length) }
   return isWithin(name, 'arpa.') ? REVERSE : ELSEWHERE
+}
+
+/**
+ * Whether a message can hold the name. The catalog accepts any text as a name or address, and a single record that cannot
+ * be encoded would fail the whole response.
+ * @param name with trailing dot
+ */
+export function isEncodable(name: string): boolean {
+  // An escape has at most four characters.
+  if (name.length > 4 * NAME_CHARS_MAX) return false
+  const bytes = byteKey(name).replace(/\\(?:\d{3}|.)/gs, 'x')
+  return bytes.length <= NAME_CHARS_MAX && /^(?:\.|(?:[^.]{1,63}\.)+)$/.test(bytes)
 }
 
 /** True for the domain itself and its subdomains. */

@@ -6,7 +6,7 @@ import type { Args } from '../../model/rpc.ts'
 import { resolveAlias } from './alias.ts'
 import { addressRecord, metaRecords, nodeAddress, toFqdn } from './answer.ts'
 import { type Resource, TYPE } from './message.ts'
-import { withLocality } from './name.ts'
+import { isEncodable, withLocality } from './name.ts'
 import { callWithMaxStale, nameError, type Resolution, setErrorCode, type Task } from './task.ts'
 
 export function* nodeLookup(task: Task, name: string, datacenter: string): Resolution<void> {
@@ -40,6 +40,7 @@ export function* nodeRecords(task: Task, node: Node, type: number, name: string)
   const address = parseIp(nodeAddress(task.zone, type, node))
   if (address === undefined) {
     const target = toFqdn(node.Address)
+    if (!isEncodable(target)) return []
     return [{ type: 'CNAME', name, ttl, target }, ...(yield* resolveAlias(task, target))]
   }
   const record = addressRecord(type, name, address, ttl)

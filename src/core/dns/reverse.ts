@@ -5,7 +5,7 @@
 import { formatIp, parseIp, sameIp } from '../../base/ip.ts'
 import { nodeName } from './answer.ts'
 import { FLAG, RCODE, TYPE } from './message.ts'
-import { addressOfReverse } from './name.ts'
+import { addressOfReverse, isEncodable } from './name.ts'
 import { callRpc, type Resolution, rcodeOfError, soa, type Task } from './task.ts'
 
 export function* reverse(task: Task, name: string): Resolution<void> {
@@ -28,7 +28,9 @@ function* ownerOf(task: Task, address: number | Uint8Array): Resolution<string |
     const nodes = yield* callRpc('Catalog.ListNodes', options)
     for (const node of nodes.Nodes ?? []) {
       const own = parseIp(node.Address)
-      if (own !== undefined && sameIp(own, address)) return nodeName(zone.domain, node, zone.datacenter)
+      if (own === undefined || !sameIp(own, address)) continue
+      const name = nodeName(zone.domain, node, zone.datacenter)
+      if (isEncodable(name)) return name
     }
   } catch (error) {
     rcodeOfError(error)
@@ -39,7 +41,8 @@ function* ownerOf(task: Task, address: number | Uint8Array): Resolution<string |
     const services = yield* callRpc('Catalog.ServiceNodes', args)
     for (const service of services.ServiceNodes ?? []) {
       if (service.ServiceAddress !== text) continue
-      return `${service.ServiceName}.service.${service.Datacenter}.${zone.domain}`
+      const name = `${service.ServiceName}.service.${service.Datacenter}.${zone.domain}`
+      if (isEncodable(name)) return name
     }
   } catch (error) {
     rcodeOfError(error)

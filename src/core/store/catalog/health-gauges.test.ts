@@ -89,8 +89,10 @@ suite('health gauges', () => {
     const longest = 'x'.repeat(256)
     for (const [i, name] of ['web', 'Web', 'web\0x', 'a\udc80', `${longest}x`, longest].entries())
       register(`n${i}`, name)
-    register('a', 'tagged', undefined, { Tags: ['\udc80'] })
-    assert.deepEqual(counts(), { web: '2 0 0 0', [longest]: '1 0 0 0', tagged: '1 0 0 0' })
+    register('a', 'tagged', undefined, { Tags: ['\udc80', `${longest}x`, 'v1'] })
+    register('b', 'tagged', undefined, { ID: `${longest}x` })
+    assert.deepEqual(lines('service.tag'), ['a,tagged,v1 1'])
+    assert.deepEqual(counts(), { web: '2 0 0 0', [longest]: '1 0 0 0', tagged: '2 0 0 0' })
     assert.deepEqual(lines('health.omitted'), ['services 3', 'instances 1', 'node_checks 0'])
   })
 

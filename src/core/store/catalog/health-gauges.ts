@@ -66,9 +66,10 @@ export function* healthReport(
     const { counts, absentSince } = service
     add(['health.service.instances', service.gauges])
     if (absentSince !== undefined) expiresAt = Math.min(expiresAt, absentSince + ABSENT_MS)
-    // All instances of a service or none: a part would falsify sums and minimums.
+    // The limit keeps all instances of a service or none: a part would falsify sums and minimums.
     if (settings.perInstance && counts.series <= room) {
       room -= counts.series
+      omittedInstances += counts.unexportable
       service.details ??= yield* instanceGauges(txn, counts, slice)
       for (const batch of service.details) add(batch)
     } else {

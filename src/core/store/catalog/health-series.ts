@@ -36,14 +36,16 @@ const GAUGE_BYTES = 512
 export interface ServiceCounts extends Record<(typeof STATUSES)[number], number> {
   name: string
   instances: number
-  /** How many gauges `instanceGauges` makes; infinite if one of them cannot be exported. */
+  /** How many gauges `instanceGauges` makes. */
   series: number
+  /** The instances that have none, since their node name or ID cannot be exported. */
+  unexportable: number
   /** Set if the name has several spellings: the counts of each, from the one in `name`. */
   spellings?: readonly ServiceCounts[]
 }
 
 export function absentService(name: string): ServiceCounts {
-  return { name, instances: 0, series: 0, passing: 0, warning: 0, critical: 0, maintenance: 0 }
+  return { name, instances: 0, series: 0, unexportable: 0, passing: 0, warning: 0, critical: 0, maintenance: 0 }
 }
 
 const STATUS_OF_STATE = {
@@ -59,15 +61,15 @@ export const countsOfServices = new PerService(function* (txn, name, slice) {
   const spellings = new Map<string, ServiceCounts>()
   for (const row of txn.by('services-by-name', serviceNamePrefix(name))) {
     const instance = instanceOf(txn, row)
-    const { Node, Service, Checks } = instance
+    const { Service, Checks } = instance
     const counts = spellings.get(Service.Service) ?? absentService(Service.Service)
     spellings.set(Service.Service, counts)
     counts.instances += 1
     counts[STATUS_OF_STATE[stateOf(instance)]] += 1
     const [checks, tags] = [ownChecks(instance), tagsOf(instance)]
-    const texts = [Node.Node, Service.ID, ...tags, ...checks.flatMap(({ CheckID, Name }) => [CheckID, Name])]
-    const series = 1 + tags.length + checks.length * (STATUSES.length + 1)
-    counts.series += texts.every(isExportable) ? series : Number.POSITIVE_INFINITY
+    const named = checks.filter(({ Name }) => isExportable(Name))
+    if (!hasSeries(instance)) counts.unexportable += 1
+    else counts.series += 1 + tags.length + checks.length * STATUSES.length + named.length
     if (slice.full((4 + Checks.length + tags.length) * GAUGE_BYTES)) yield
   }
   const all = [...spellings.values()]
@@ -85,7 +87,7 @@ function* merged(spellings: ServiceCounts[], slice: SliceCounter): Slices<Servic
   const first = spellings.reduce((last, each) => (each.name > last.name ? each : last))
   const sum = { ...absentService(first.name), spellings: [first, ...spellings.filter((each) => each !== first)] }
   for (const counts of spellings) {
-    for (const key of ['instances', 'series', ...STATUSES] as const) sum[key] += counts[key]
+    for (const key of ['instances', 'series', 'unexportable', ...STATUSES] as const) sum[key] += counts[key]
     if (slice.full()) yield
   }
   return sum
@@ -143,7 +145,13 @@ export function* instanceGauges(
   return batches
 }
 
+function hasSeries({ Node, Service }: CheckServiceNode): boolean {
+  return isExportable(Node.Node) && isExportable(Service.ID)
+}
+
+/** Omits only the series with a label that cannot be exported. */
 function* seriesOf(instance: CheckServiceNode): Generator<[HealthGaugeName, Labels, number]> {
+  if (!hasSeries(instance)) return
   const { Node, Service, Checks } = instance
   const own = { node: Node.Node, service_id: Service.ID }
   const named = { ...own, service_name: Service.Service }
@@ -154,7 +162,7 @@ function* seriesOf(instance: CheckServiceNode): Generator<[HealthGaugeName, Labe
     for (const status of STATUSES) {
       yield ['health.service.status', { check: CheckID, ...named, status }, Number(Status === status)]
     }
-    yield ['service.checks', { check_id: CheckID, check_name: Name, ...named }, 1]
+    if (isExportable(Name)) yield ['service.checks', { check_id: CheckID, check_name: Name, ...named }, 1]
   }
 }
 
@@ -172,11 +180,11 @@ export function nodeCheckGauges(row: HealthCheck, room: number): GaugeValue[] | 
 }
 
 function ownChecks({ Checks }: CheckServiceNode): HealthCheck[] {
-  return Checks.filter(({ ServiceID }) => ServiceID !== '')
+  return Checks.filter(({ ServiceID, CheckID }) => ServiceID !== '' && isExportable(CheckID))
 }
 
 function tagsOf({ Service }: CheckServiceNode): string[] {
-  return [...new Set(Service.Tags)]
+  return [...new Set(Service.Tags)].filter(isExportable)
 }
 
 /** One label that is not UTF-8, or has a NUL, would make Prometheus reject the whole scrape. */

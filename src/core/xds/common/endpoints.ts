@@ -2,13 +2,17 @@
 
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import type { Address, ClusterLoadAssignment, LbEndpoint } from '../../../model/envoy/types.ts'
+import { toFqdn } from '../../dns/answer.ts'
+import { isEncodable } from '../../dns/name.ts'
 import { bestAddress } from '../../mesh/best-address.ts'
 import type { CatalogReader } from '../reader.ts'
-import { isIp, socketAddress } from './values.ts'
+import { isHostname, isIp, socketAddress } from './values.ts'
 
 type Instances = readonly CheckServiceNode[]
 
 const WEIGHT_MAX = 128
+
+const isPort = (port: number) => port >= 0 && port <= 65_535
 
 function weightOf({ Service, Checks }: CheckServiceNode): number {
   if (!Service.Weights) return 1
@@ -53,7 +57,7 @@ export function loadAssignment(
 ): ClusterLoadAssignment {
   const usable = instances.filter((instance) => {
     const { address, port } = addressOf(instance, options)
-    if (isIp(address) && port >= 0 && port <= 65_535) return true
+    if (isIp(address) && isPort(port)) return true
     const where = `instance "${instance.Service.ID}" on node "${instance.Node.Node}"`
     reader.warn(`skipping ${where}: Envoy needs an IP address and port, not "${address}:${port}"`)
     return false
@@ -68,10 +72,13 @@ export function staticAssignment(name: string, addresses: readonly Address[]): C
 
 /**
  * If instances have hostnames, the endpoint for a DNS cluster, which takes only one: the first healthy one of them,
- * otherwise the last. Null if all instances have IP addresses.
+ * otherwise the last. Null if none has a valid one: a malformed address must not displace the instances with IP addresses.
  */
 export function hostnameEndpoint(instances: Instances, options: EndpointOptions): LbEndpoint | null {
-  const named = instances.filter((instance) => !isIp(addressOf(instance, options).address))
+  const named = instances.filter((instance) => {
+    const { address, port } = addressOf(instance, options)
+    return !isIp(address) && isHostname(address) && isEncodable(toFqdn(address)) && isPort(port)
+  })
   const chosen = named.find((instance) => isHealthy(instance, options.onlyPassing)) ?? named.at(-1)
   return chosen === undefined ? null : lbEndpoint(chosen, options)
 }

@@ -79,24 +79,44 @@ function metricName(name: string): string {
   return name.replaceAll(/[^a-zA-Z0-9_:]/g, '_')
 }
 
-function* formatSeries(list: readonly Series[], nameOf: (series: Series) => string): Generator<string> {
-  let text = ''
-  let last = ''
-  let work = 0
+/** The series of one metric by the text of their labels. */
+type Family = Map<string, { series: Series; value: number }>
+
+/**
+ * Clients choose some names and labels, and different ones can have the same text here: `a-b` and `a.b`, or two invalid
+ * bytes. Prometheus rejects a scrape that repeats a metric or series, so their counts are added.
+ */
+function* familiesOf(
+  list: readonly Series[],
+  nameOf: (series: Series) => string,
+): Generator<string, Map<string, Family>> {
+  const families = new Map<string, Family>()
   for (const [i, series] of list.entries()) {
+    if ((i + 1) % SERIES_PER_TICK === 0) yield ''
     const value = currentValue(series)
     if (value === undefined && !(series.isDescribed && isAlone(list, i))) continue
     const name = metricName(nameOf(series))
-    if (name !== last) {
-      text += `# HELP ${name} ${series.help === '' ? name : series.help}\n# TYPE ${name} ${TYPES[series.kind]}\n`
+    const family: Family = families.get(name) ?? new Map()
+    const labels = labelText(series.labels)
+    families.set(name, family.set(labels, { series, value: (family.get(labels)?.value ?? 0) + (value ?? 0) }))
+  }
+  return families
+}
+
+function* formatSeries(list: readonly Series[], nameOf: (series: Series) => string): Generator<string> {
+  let text = ''
+  let work = 0
+  for (const [name, family] of yield* familiesOf(list, nameOf)) {
+    const { help, kind } = family.values().next().value!.series
+    text += `# HELP ${name} ${help === '' ? name : help}\n# TYPE ${name} ${TYPES[kind]}\n`
+    for (const [labels, { series, value }] of family) {
+      text += series.kind === 'sample' ? summary(name, series) : `${name}${labels} ${value}\n`
+      work += series.kind === 'sample' ? SAMPLE_COST : 1
+      if (work < SERIES_PER_TICK) continue
+      work = 0
+      yield text
+      text = ''
     }
-    last = name
-    text += series.kind === 'sample' ? summary(name, series) : `${name}${labelText(series.labels)} ${value ?? 0}\n`
-    work += series.kind === 'sample' ? SAMPLE_COST : 1
-    if (work < SERIES_PER_TICK) continue
-    work = 0
-    yield text
-    text = ''
   }
   yield text
 }
@@ -137,5 +157,6 @@ function labelText(labels: Labels): string {
 }
 
 function escapeLabel(value: string): string {
-  return `"${value.replaceAll('\\', '\\\\').replaceAll('"', '\\"').replaceAll('\n', '\\n')}"`
+  const valid = value.toWellFormed().replaceAll('\0', '\ufffd')
+  return `"${valid.replaceAll('\\', '\\\\').replaceAll('"', '\\"').replaceAll('\n', '\\n')}"`
 }
