@@ -14,10 +14,11 @@ const AGENT_ONLY = new Set([
 /**
  * It creates a missing node, with the service's address and as an external node. An existing one stays as it is, so
  * that the token needs no permission for it.
- * @throws RangeError if the definition needs an agent
+ * @throws RangeError if the definition has no name, or needs an agent
  */
 export function nodeRegistration(node: string, definition: ServiceDefinition): CatalogRegistrationInput {
   const { Name, Kind, Check, Checks = [], Connect, ...settings } = definition
+  if (!Name) throw new RangeError('the service needs a name')
   if (Connect?.SidecarService) throw new RangeError('a sidecar service needs an agent: register the proxy separately')
   const ID = definition.ID || Name
   const checks = Check === undefined ? Checks : [Check, ...Checks]

@@ -186,20 +186,23 @@ function gatherSingle(settings: Settings, single: string, list: string): void {
   delete settings[single]
 }
 
-/** Converts a free-form object, recursively unwrapping the single-element lists that HCL blocks produce. */
-function plainObject(raw: Record<string, unknown>): Settings {
+/**
+ * Converts a free-form object. As in Consul, a list of one element directly in it counts as a block, and is unwrapped with
+ * all such lists inside. In JSON, a nested object is no block, so its lists stay.
+ */
+function plainObject(raw: Record<string, unknown>, unwraps = true, isInBlock = false): Settings {
   return Object.fromEntries(
-    Object.entries(raw).map(([key, item]) => [
-      key,
-      plainValue(Array.isArray(item) && item.length === 1 ? (item[0] as unknown) : item),
-    ]),
+    Object.entries(raw).map(([key, item]) => {
+      const isBlock = unwraps && Array.isArray(item) && item.length === 1
+      return [key, isBlock ? plainValue(item[0], true) : plainValue(item, isInBlock || item instanceof HclBlocks)]
+    }),
   )
 }
 
-function plainValue(raw: unknown): Setting {
+function plainValue(raw: unknown, isInBlock: boolean): Setting {
   if (typeof raw === 'bigint') return Number(raw)
-  if (Array.isArray(raw)) return [...raw].map(plainValue)
-  return isMap(raw) ? plainObject(raw) : (raw as Setting)
+  if (Array.isArray(raw)) return Array.from(raw, (item) => plainValue(item, isInBlock))
+  return isMap(raw) ? plainObject(raw, isInBlock, isInBlock) : (raw as Setting)
 }
 
 function goType(raw: unknown): string {

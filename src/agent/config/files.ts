@@ -47,7 +47,7 @@ export function readSources(
   const sources: SourceText[] = []
   const warnings: string[] = []
   const add = (path: string, named: boolean) => {
-    const kind = format === '' ? formatOf(path) : format
+    const kind = format === '' ? formatOf(named ? path.toLowerCase() : path) : format
     if (kind === '') {
       if (named) {
         throw new ConfigError(
@@ -89,7 +89,8 @@ export function parseSource({ name, format, text }: SourceText): unknown {
   }
 }
 
-function parseConfigJson(text: string): unknown {
+/** @throws JsonError with the position */
+export function parseConfigJson(text: string): unknown {
   try {
     return JSON.parse(text.toWellFormed())
   } catch (error) {

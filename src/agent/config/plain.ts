@@ -1,12 +1,13 @@
 /** Parses HCL or JSON into plain JSON values, for commands that only forward the content. */
 import { HclBlocks, type HclValue, parseHcl } from '../../base/hcl/hcl.ts'
+import { parseConfigJson } from './files.ts'
 
 /**
  * Input that starts with a brace must be strict JSON, unlike in the agent's own files.
- * @throws HclError with line and column, SyntaxError
+ * @throws HclError or JsonError, with line and column
  */
 export function plainConfig(text: string): Record<string, unknown> {
-  if (/^\s*\{/.test(text)) return JSON.parse(text) as Record<string, unknown>
+  if (/^\s*\{/.test(text)) return parseConfigJson(text) as Record<string, unknown>
   return Object.fromEntries(Object.entries(parseHcl(text)).map(([name, value]) => [name, plain(value)]))
 }
 

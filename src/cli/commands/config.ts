@@ -88,6 +88,7 @@ async function decodeEntry(source: string): Promise<ConfigEntry> {
   if (!isConfigKind(kind)) throw failure(`invalid config entry kind: ${kind}`)
   const { kind: _kind, name: _name, ...others } = raw
   const name = raw.Name ?? raw.name ?? ''
+  if (typeof name === 'object') throw failure('Name value in payload is not a string')
   return { ...others, Kind: kind, Name: name as string }
 }
 

@@ -188,3 +188,28 @@ test('sends an H2PING check without TLS as such, although the agent defaults to 
   await services(['register', file('h2ping.json', { service: { name: 'web', check } })])
   assert.equal(JSON.parse(agent.requests.at(-1)!.body).Checks[0].H2PingUseTLS, false)
 })
+
+test('files without a service are reported, and fail with -node', async () => {
+  const empty = file('empty.hcl', '')
+  for (const verb of ['register', 'deregister']) {
+    assert.deepEqual(await services([verb, empty]), {
+      code: 0,
+      out: '',
+      err: `Warning: no service is defined in ${empty}\n`,
+    })
+    const { code, err } = await services([verb, '-node=n', empty])
+    assert.deepEqual([code, err], [1, `Error: no service is defined in ${empty}\n`])
+  }
+})
+
+test('a named file may have its extension in capitals, and a JSON file keeps its nested lists', async () => {
+  assert.equal((await services(['register', file('web.HCL', 'service { name = "web" }')])).code, 0)
+  const config = { m: { x: [{ y: 1 }], z: ['a'] } }
+  const proxy = { destination_service_name: 'web', config }
+  const { code, err } = await services([
+    'register',
+    file('proxy.JSON', { service: { name: 'p', kind: 'connect-proxy', port: 1, proxy } }),
+  ])
+  assert.deepEqual([code, err], [0, ''])
+  assert.deepEqual(JSON.parse(agent.requests.at(-1)!.body).Proxy.Config, config)
+})

@@ -57,7 +57,7 @@ With -node, they are registered in the catalog instead, on a node without an age
     try {
       definitions =
         args.length > 0
-          ? await servicesOf(io, args)
+          ? await servicesOf(io, args, flags.node)
           : [
               {
                 Name: name,
@@ -111,7 +111,8 @@ const deregister = command({
     }
     let ids: string[]
     try {
-      ids = args.length > 0 ? (await servicesOf(io, args)).map((service) => service.ID || service.Name || '') : [id]
+      ids =
+        args.length > 0 ? (await servicesOf(io, args, node)).map((service) => service.ID || service.Name || '') : [id]
     } catch (error) {
       return fail(io, messageOf(error))
     }
@@ -143,11 +144,17 @@ class DefinitionError extends Error {
  * Loads all services from the files and prints any warnings.
  * @throws DefinitionError
  */
-async function servicesOf(io: Io, paths: string[]): Promise<ServiceDefinition[]> {
+async function servicesOf(io: Io, paths: string[], node: string | undefined): Promise<ServiceDefinition[]> {
   const { servicesOfFiles } = await import('../services-files.ts')
   try {
     const { services, warnings } = servicesOfFiles(paths)
     for (const warning of warnings) io.err(warning)
+    if (services.length === 0) {
+      const problem = `no service is defined in ${paths.join(', ')}`
+      if (node) throw new Error(problem)
+      // Consul succeeds, and scripts may rely on that.
+      io.err(`Warning: ${problem}`)
+    }
     return services
   } catch (error) {
     throw new DefinitionError(`Error: ${messageOf(error)}`, { cause: error })
