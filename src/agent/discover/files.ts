@@ -1,13 +1,13 @@
 /** Finds and reads credential files. They are read for each lookup, so that rotated credentials take effect. */
 import { createReadStream } from 'node:fs'
-import { homedir } from 'node:os'
 import { codeOf, openError } from '../../base/errno.ts'
+import { homeDirectory } from '../../host/process/home.ts'
 import type { ProviderDeps } from './provider.ts'
 
 const FILE_BYTES_MAX = 1 << 20
 
 export function homeOf({ env }: ProviderDeps): string {
-  return env.HOME || env.USERPROFILE || homedir()
+  return homeDirectory(env)
 }
 
 /** @returns undefined if there is no such file */

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { syncBuiltinESMExports } from 'node:module'
+import os, { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import {
@@ -205,4 +206,15 @@ test('a regional service falls back to the region of the instance', async (t) =>
   assert.equal(await scope('sts'), 'us-east-1')
   assert.equal(await scope('ec2', { AWS_DEFAULT_REGION: 'ca-west-1' }), 'ca-west-1')
   await assert.rejects(scope('ec2', { AWS_EC2_METADATA_DISABLED: 'true' }), /no AWS region is configured/)
+})
+
+test("a user without a home directory gets the instance's role", async (t) => {
+  const { keyId } = await setUp(t)
+  const homedir = t.mock.method(os, 'homedir', () => assert.fail('uv_os_homedir returned ENOENT'))
+  syncBuiltinESMExports()
+  t.after(() => {
+    homedir.mock.restore()
+    syncBuiltinESMExports()
+  })
+  assert.equal(await keyId({ HOME: '', AWS_SHARED_CREDENTIALS_FILE: '', AWS_CONFIG_FILE: '' }), 'INSTANCE')
 })

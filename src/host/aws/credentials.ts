@@ -4,13 +4,13 @@
  * ones are not tried, since they would act as another identity.
  */
 
-import { readFile } from 'node:fs/promises'
-import { homedir } from 'node:os'
+import { access, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseKnownFiles } from '@smithy/core/config'
 import { quoteGo } from '../../base/go-quote.ts'
 import { iniSection } from '../../base/ini.ts'
 import { messageOf } from '../../base/message-of.ts'
+import { homeDirectory } from '../process/home.ts'
 import { AwsError } from './error.ts'
 import { instanceCredentials } from './metadata.ts'
 import { withRetries } from './transport.ts'
@@ -41,7 +41,7 @@ const SILENT = { debug() {}, info() {}, warn() {}, error() {} }
 
 /** Locates the shared files. They are reread each time, since other programs rotate them. */
 function sharedFiles({ env }: AwsDeps, options: AwsOptions) {
-  const inHome = (name: string) => join(env.HOME || env.USERPROFILE || homedir(), '.aws', name)
+  const inHome = (name: string) => join(homeDirectory(env), '.aws', name)
   return {
     profile: options.profile || env.AWS_PROFILE || env.AWS_DEFAULT_PROFILE || 'default',
     filepath: env.AWS_SHARED_CREDENTIALS_FILE || inHome('credentials'),
@@ -56,6 +56,14 @@ export async function readProfile(
   options: AwsOptions,
 ): Promise<Record<string, string | undefined> | undefined> {
   const files = sharedFiles(deps, options)
+  // The SDK would fail if the user has no home directory.
+  const isMissing = (path: string) =>
+    !path.startsWith('~') &&
+    access(path).then(
+      () => false,
+      () => true,
+    )
+  if ((await isMissing(files.filepath)) && (await isMissing(files.configFilepath))) return undefined
   const profiles = await parseKnownFiles(files)
   return Object.hasOwn(profiles, files.profile) ? profiles[files.profile] : undefined
 }

@@ -36,7 +36,8 @@ export function connectTls(plain: Duplex, options: ConnectOptions): Promise<Conn
       socket: plain,
       secureContext: context,
       ...(protocol && { ALPNProtocols: [protocol] }),
-      ...(name !== undefined && isIP(name) === 0 && { servername: name }),
+      // RFC 6066 forbids a trailing dot, which Node would send.
+      ...(name !== undefined && isIP(name) === 0 && { servername: name.replace(/\.$/, '') }),
       // Verified below, instead of by OpenSSL and Node.
       rejectUnauthorized: false,
       checkServerIdentity: () => undefined,
