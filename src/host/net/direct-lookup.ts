@@ -37,7 +37,9 @@ export async function lookUpDirectly(
   let isSearching = true
   for (const { fqdn, isSearched } of candidatesOf(name, settings)) {
     if (isSearched && !isSearching) continue
-    const outcomes = await Promise.all([ask(fqdn, TYPES.A, asking), ask(fqdn, TYPES.AAAA, asking)])
+    // One after the other, as with glibc's `single-request`, so that a lookup holds only one descriptor.
+    const outcomes = [await ask(fqdn, TYPES.A, asking)]
+    if (outcomes[0] !== 'failed') outcomes.push(await ask(fqdn, TYPES.AAAA, asking))
     const addresses = outcomes.filter(Array.isArray).flat()
     if (addresses.length > 0) return addresses
     if (!outcomes.every(Array.isArray)) code = 'EAI_AGAIN'

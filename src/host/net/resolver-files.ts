@@ -5,8 +5,10 @@ import { hostname } from 'node:os'
 import { isLinux, isWindows } from '../process/platform/os.ts'
 
 export interface ResolverSettings {
-  /** Addresses by lower-case name. */
+  /** Addresses by lower-case name, without a final dot. */
   hosts: ReadonlyMap<string, string[]>
+  /** When the system reads the hosts file. */
+  hostsOrder: 'before-dns' | 'after-dns' | 'never'
   /** The addresses of the name servers. */
   servers: readonly string[]
   /** Without final dots, so the root is "". */
@@ -33,19 +35,26 @@ const SERVERS_MAX = 3
 
 const hosts = cachedFile(HOSTS, parseHosts)
 const resolvConf = cachedFile('/etc/resolv.conf', (text) => parseResolvConf(text, hostname(), process.env))
-const nsswitch = cachedFile('/etc/nsswitch.conf', (text) => (isLinux ? parseNsswitch(text, hostname()) : () => false))
+const nsswitch = cachedFile('/etc/nsswitch.conf', (text) => ({
+  isComplete: isLinux ? parseNsswitch(text, hostname()) : () => false,
+  hostsOrder: parseHostsOrder(text),
+}))
 
 export function readResolverSettings(): ResolverSettings {
-  return { ...resolvConf(), hosts: hosts(), isComplete: nsswitch() }
+  return { ...resolvConf(), hosts: hosts(), ...nsswitch() }
+}
+
+export function hostsKey(name: string): string {
+  return name.toLowerCase().replace(/\.$/, '')
 }
 
 export function parseHosts(text: string): Map<string, string[]> {
   const found = new Map<string, string[]>()
   for (const [address = '', ...names] of wordsByLine(text)) {
     if (isIP(address) === 0) continue
-    for (const name of names) {
-      const addresses = found.get(name.toLowerCase()) ?? []
-      if (!addresses.includes(address)) found.set(name.toLowerCase(), [...addresses, address])
+    for (const name of names.map(hostsKey)) {
+      const addresses = found.get(name) ?? []
+      if (!addresses.includes(address)) found.set(name, [...addresses, address])
     }
   }
   // Windows does not list it.
@@ -79,14 +88,26 @@ export function parseResolvConf(text: string, ownName: string, { LOCALDOMAIN, RE
 
 /** @returns whether the system looks a name up only in the hosts file and in DNS */
 export function parseNsswitch(text: string, ownName: string): (name: string) => boolean {
-  const line = wordsByLine(text.replaceAll(':', ': ')).find(([key]) => key === 'hosts:')
-  const sources = line?.slice(1).join(' ') ?? 'files dns'
+  const sources = sourcesOf(text).join(' ')
   if (sources === 'files dns') return () => true
   if (`${sources} `.replace(LOCAL_SOURCES, '') !== 'files dns ') return () => false
   return (given) => {
-    const name = given.toLowerCase().replace(/\.$/, '')
+    const name = hostsKey(given)
     return name.includes('.') && name !== ownName.toLowerCase() && !LOCAL_DOMAINS.test(name)
   }
+}
+
+/** systemd-resolved reads the hosts file too. */
+export function parseHostsOrder(text: string): ResolverSettings['hostsOrder'] {
+  const sources = sourcesOf(text)
+  const at = sources.findIndex((source) => source === 'files' || source === 'resolve')
+  if (at < 0) return 'never'
+  return sources.slice(0, at).includes('dns') ? 'after-dns' : 'before-dns'
+}
+
+function sourcesOf(nsswitchText: string): string[] {
+  const line = wordsByLine(nsswitchText.replaceAll(':', ': ')).find(([key]) => key === 'hosts:')
+  return line?.slice(1) ?? ['files', 'dns']
 }
 
 function wordsByLine(text: string): string[][] {

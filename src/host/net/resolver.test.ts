@@ -7,19 +7,20 @@ import { setImmediate } from 'node:timers/promises'
 import { decode, encode, RECURSION_AVAILABLE } from 'dns-packet'
 import { lookUpDirectly } from './direct-lookup.ts'
 import { makeResolver } from './resolver.ts'
-import { parseHosts, parseNsswitch, parseResolvConf } from './resolver-files.ts'
+import { parseHosts, parseHostsOrder, parseNsswitch, parseResolvConf, readResolverSettings } from './resolver-files.ts'
 
 const ZONE: Record<string, string> = {
   'db.corp.test': '10.0.0.1',
   'api.eu.corp.test': '10.0.0.2',
   'api.eu': '10.0.0.3',
+  'both.test': '10.0.0.4',
   'six.corp.test': 'fd00::6',
 }
 const NXDOMAIN = 3
 const SERVFAIL = 2
 
 /** A resolver whose system lookups end only when the test ends them, with a name server that ignores `silent*`. */
-async function stalledResolver(t: TestContext, isComplete = true) {
+async function stalledResolver(t: TestContext, isComplete = true, nsswitch = '') {
   const server = createSocket('udp4').on('message', (bytes, from) => {
     const { id, questions = [] } = decode(bytes)
     const { name, type } = questions[0]!
@@ -38,7 +39,8 @@ async function stalledResolver(t: TestContext, isComplete = true) {
   const system = new Map<string, (addresses: string[]) => void>()
   const settings = {
     ...parseResolvConf('search broken.test corp.test', 'vm', {}),
-    hosts: parseHosts('127.0.0.1 localhost\n10.9.9.9 Pinned alias # comment'),
+    hosts: parseHosts('127.0.0.1 localhost\n10.9.9.9 Pinned alias # comment\n10.8.8.8 both.test'),
+    hostsOrder: parseHostsOrder(nsswitch),
     isComplete: () => isComplete,
   }
   let isOver = false
@@ -94,6 +96,40 @@ test('a name that DNS lacks waits for a system that has other sources', async (t
   await setImmediate()
   system.get('printer.local.')!(['10.3.3.3'])
   assert.deepEqual(await printer, ['10.3.3.3'])
+})
+
+test('the hosts file keeps its place in nsswitch.conf', async (t) => {
+  const EXPECTED = {
+    'files dns': ['10.8.8.8', '10.9.9.9'],
+    'dns files': ['10.0.0.4', '10.9.9.9'],
+    dns: ['10.0.0.4', 'EAI_AGAIN'],
+  }
+  for (const [sources, expected] of Object.entries(EXPECTED)) {
+    const { resolve } = await stalledResolver(t, false, `hosts: ${sources}`)
+    for (const name of ['silent0.', 'silent1.']) void resolve(name)
+    const found = await Promise.all(['both.test', 'pinned'].map((name) => resolve(name).catch(({ code }) => code)))
+    assert.deepEqual(found.flat(), expected, sources)
+  }
+})
+
+test('a final dot does not hide an entry of the hosts file', async () => {
+  const resolve = makeResolver({
+    system: () => Promise.reject(new Error('not found')),
+    direct: () => Promise.reject(new Error('not found')),
+    settings: () => ({ ...readResolverSettings(), hosts: parseHosts('10.0.0.1 a b.'), hostsOrder: 'before-dns' }),
+  })
+  assert.deepEqual([await resolve('a.'), await resolve('b')], [['10.0.0.1'], ['10.0.0.1']])
+})
+
+test('a lookup holds one socket at a time', async (t) => {
+  const server = createSocket('udp4')
+  t.after(() => server.close())
+  await once(server.bind(0, '127.0.0.1'), 'listening')
+  const sockets = () => process.getActiveResourcesInfo().filter((kind) => kind === 'UDPWrap').length
+  const before = sockets()
+  const servers = [{ host: '127.0.0.1', port: server.address().port }]
+  lookUpDirectly('silent.', { ...readResolverSettings(), usesTcp: false }, t.signal, servers).catch(() => {})
+  assert.equal(sockets(), before + 1)
 })
 
 test("reads the system resolver's configuration", () => {

@@ -10,7 +10,7 @@ import { lookup } from 'node:dns/promises'
 import { codeOf } from '../../base/errno.ts'
 import type { Millis } from '../../base/units.ts'
 import { lazyModule } from '../process/descriptors.ts'
-import { type ResolverSettings, readResolverSettings } from './resolver-files.ts'
+import { hostsKey, type ResolverSettings, readResolverSettings } from './resolver-files.ts'
 
 /** libuv gives lookups half of its four threads. Further ones wait here, where they can be withdrawn. */
 const THREADS = 2
@@ -49,13 +49,22 @@ export function makeResolver(sources: ResolverSources): (name: string, signal?: 
     }
   }
 
-  function listed(name: string): string[] | undefined {
-    return sources.settings().hosts.get(name.toLowerCase().replace(/\.$/, ''))
+  function listed(name: string, hasDnsFailed = false): string[] | undefined {
+    const { hosts, hostsOrder } = sources.settings()
+    const applies = hostsOrder === 'before-dns' || (hostsOrder === 'after-dns' && hasDnsFailed)
+    return applies ? hosts.get(hostsKey(name))?.slice() : undefined
   }
 
   function begin(name: string): Lookup {
-    const { promise, resolve: succeed, reject: fail } = Promise.withResolvers<string[]>()
+    const { promise, resolve: succeed, reject } = Promise.withResolvers<string[]>()
     let direct: AbortController | undefined
+
+    /** Unlike Go, glibc misses an entry of the hosts file that differs from the name by a final dot. */
+    function fail(error: unknown): void {
+      const addresses = listed(name, true)
+      if (addresses === undefined) reject(error)
+      else succeed(addresses)
+    }
 
     function askSystem(): void {
       running += 1
@@ -70,14 +79,14 @@ export function makeResolver(sources: ResolverSources): (name: string, signal?: 
 
     function bypassSystem(): void {
       const addresses = listed(name)
-      if (addresses !== undefined) return succeed([...addresses])
+      if (addresses !== undefined) return succeed(addresses)
       const settings = sources.settings()
       // The system may just be slow for this name, and know better: a VPN, for example, has its own name servers.
       if (!waiting.has(askSystem) && !settings.isComplete(name)) return
       direct = new AbortController()
       sources.direct(name, settings, direct.signal).then(succeed, (error: unknown) => {
         // A name that DNS lacks may be in a source that only the system has.
-        const isFinal = settings.isComplete(name) || codeOf(error) !== 'ENOTFOUND'
+        const isFinal = settings.isComplete(name) || codeOf(error) !== 'ENOTFOUND' || listed(name, true) !== undefined
         if (isFinal && waiting.has(askSystem)) fail(error)
       })
     }
@@ -99,7 +108,7 @@ export function makeResolver(sources: ResolverSources): (name: string, signal?: 
 
   return async (name, signal) => {
     const known = running >= THREADS && !pending.has(name) ? listed(name) : undefined
-    if (known !== undefined) return [...known]
+    if (known !== undefined) return known
     const shared = pending.get(name) ?? begin(name)
     pending.set(name, shared)
     shared.callers += 1
