@@ -11,7 +11,7 @@ import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/catalo
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { isHealthy } from '../../model/catalog/selection.ts'
 import { type Resource, type SRVRecord, TYPE } from './message.ts'
-import { isEncodable, isPeer } from './name.ts'
+import { isEncodable, isHostName, isPeer } from './name.ts'
 import type { Zone } from './zone.ts'
 
 /** Returns a new array of the instances without a critical check, or with `onlyPassing` those whose checks all pass. */
@@ -151,7 +151,7 @@ export function endpointOf(
     const key = typeof address === 'number' ? address : formatIp(address)
     if (type !== TYPE.SRV) return { kind: 'address', address, key, below: '' }
     const named = label === 'node' ? nodeName('', node, datacenter) : ''
-    const isUsable = named !== '' && isEncodable(named + zone.domain) && isEncodable(named + zone.altDomain)
+    const isUsable = isHostName(named) && isEncodable(named + zone.domain) && isEncodable(named + zone.altDomain)
     const below = isUsable ? named : addrName(address, datacenter)
     return { kind: 'address', address, key, below }
   }
@@ -166,7 +166,7 @@ export function endpointOf(
 
 function nameEndpoint(host: string, fallback: AddressEndpoint | undefined): NameEndpoint | undefined {
   const target = toFqdn(host)
-  return isEncodable(target) ? { kind: 'name', target, fallback } : undefined
+  return isHostName(target) ? { kind: 'name', target, fallback } : undefined
 }
 
 export function nodeName(domain: string, node: Node, datacenter: string): string {

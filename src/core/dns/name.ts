@@ -68,6 +68,15 @@ export function isEncodable(name: string): boolean {
   return bytes.length <= NAME_CHARS_MAX && /^(?:\.|(?:[^.]{1,63}\.)+)$/.test(bytes)
 }
 
+/**
+ * Whether resolvers accept the name as that of a host. Go's fails an SRV lookup that has any other as a target. Digits and
+ * dots alone are a mistyped IP address.
+ * @param name with trailing dot
+ */
+export function isHostName(name: string): boolean {
+  return name.length <= NAME_CHARS_MAX && /^(?!-)(?:[\w-]{1,63}\.)+$/.test(name) && /[^\d.]/.test(name)
+}
+
 /** True for the domain itself and its subdomains. */
 export function isWithin(name: string, domain: string): boolean {
   if (!name.endsWith(domain)) return false

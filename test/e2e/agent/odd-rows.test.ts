@@ -14,7 +14,7 @@ import { clusters, type Node, until } from '../peering/clusters.ts'
 
 const TEXTS = [
   ...['x'.repeat(64), 'é'.repeat(40), 'abcdefg.'.repeat(30), 'y'.repeat(300), 'z'.repeat(70_000)],
-  ...['', '.a..b', 'a\\', 'a"b\n#', 'a\0b', '\ud800', '__proto__'],
+  ...['', '.a..b', 'a\\', 'a"b\n#', 'a\0b', '\ud800', '__proto__', '10.0.0.256', '10.0.0.9:80'],
 ]
 const NUMBERS = [-1, 0, 70_000, 2 ** 31, 2 ** 53 - 1]
 const ORDINARY = {
@@ -113,6 +113,7 @@ async function scrape(): Promise<string> {
   return text
 }
 
+const HOST_NAME = /^(?![\d.]+$)[\w.-]+$/
 let generation = 0
 const OUTPUTS: Record<string, () => Promise<void>> = {
   async dns() {
@@ -124,6 +125,7 @@ const OUTPUTS: Record<string, () => Promise<void>> = {
     for (const [name, type] of QUESTIONS) {
       const { answers, additionals } = await queryDns(east.ports.dns, `${name}.consul`, type, undefined, 65_000)
       assertHasGood(`${name} ${type}`, JSON.stringify([answers, additionals]), (row) => `"${row.nodeAddress}"`)
+      for (const answer of answers ?? []) if (answer.type === 'SRV') assert.match(answer.data.target, HOST_NAME)
     }
   },
   async listings() {
@@ -140,6 +142,7 @@ const OUTPUTS: Record<string, () => Promise<void>> = {
     const assignment = loadAssignment({ warn() {} }, 'web', instances, { wan: false })
     const text = JSON.stringify(named ?? assignment)
     if (named === null) assertHasGood('the load assignment', text, (row) => `"${row.nodeAddress}"`)
+    else assert.match(named.endpoint!.address!.socket_address!.address!, HOST_NAME)
     for (const [, address, port] of text.matchAll(/"address":"(.*?)","port_value":(-?\d+)/g))
       assert.ok(
         /^(?:[\w-]{1,63}\.)+$/.test(`${address}.`.replace(/\.\.$/, '.')) && Number(port) >= 0 && Number(port) < 2 ** 16,

@@ -2,8 +2,6 @@
 
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import type { Address, ClusterLoadAssignment, LbEndpoint } from '../../../model/envoy/types.ts'
-import { toFqdn } from '../../dns/answer.ts'
-import { isEncodable } from '../../dns/name.ts'
 import { bestAddress } from '../../mesh/best-address.ts'
 import type { CatalogReader } from '../reader.ts'
 import { isHostname, isIp, socketAddress } from './values.ts'
@@ -77,7 +75,7 @@ export function staticAssignment(name: string, addresses: readonly Address[]): C
 export function hostnameEndpoint(instances: Instances, options: EndpointOptions): LbEndpoint | null {
   const named = instances.filter((instance) => {
     const { address, port } = addressOf(instance, options)
-    return !isIp(address) && isHostname(address) && isEncodable(toFqdn(address)) && isPort(port)
+    return isHostname(address) && isPort(port)
   })
   const chosen = named.find((instance) => isHealthy(instance, options.onlyPassing)) ?? named.at(-1)
   return chosen === undefined ? null : lbEndpoint(chosen, options)

@@ -4,6 +4,8 @@ import { formatIp, parseIp } from '../../../base/ip.ts'
 import { trimTrailing } from '../../../base/trim.ts'
 import { type Millis, NANOS_PER_MS, NANOS_PER_SECOND, type Nanos } from '../../../base/units.ts'
 import type { Address, CidrRange, ConfigSource } from '../../../model/envoy/types.ts'
+import { toFqdn } from '../../dns/answer.ts'
+import { isHostName } from '../../dns/name.ts'
 
 export const UINT32_MAX = 0xffff_ffff
 /** The longest duration that Envoy accepts. */
@@ -24,7 +26,7 @@ export function isIp(address: string): boolean {
 }
 
 export function isHostname(address: string): boolean {
-  return /^\w[\w.-]{0,252}$/.test(address)
+  return isHostName(toFqdn(address))
 }
 
 /** One spelling per address, so that addresses can be compared; undefined if the text is not an IP address. */
