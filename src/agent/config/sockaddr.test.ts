@@ -86,6 +86,22 @@ const BAD: Record<string, RegExp> = {
   '{{ GetAllInterfaces | sort "port" | attr "address" }}': /cannot be sorted by "port"/,
 }
 
+test('an idle bridge comes after running interfaces, and a labelled address belongs to its interface', () => {
+  const list: Interface[] = [
+    { name: 'docker0', address: '172.17.0.1', family: 4, internal: false, prefixLength: 16, link: 'no-carrier' },
+    { name: 'eth0:1', address: '10.0.0.5', family: 4, internal: false, prefixLength: 24 },
+    { name: 'off0', address: '10.1.0.1', family: 4, internal: false, link: 'down' },
+  ]
+  const EXPECTED = {
+    GetPrivateIPs: '10.0.0.5 172.17.0.1',
+    'GetInterfaceIP "^eth0$"': '10.0.0.5',
+    'GetAllInterfaces | include "name" "^eth0$" | attr "address"': '10.0.0.5',
+    'GetAllInterfaces | include "flags" "down" | attr "address"': '10.1.0.1',
+  }
+  for (const [template, text] of Object.entries(EXPECTED))
+    assert.deepEqual(expandTemplate(`{{ ${template} }}`, list), { text, missing: undefined })
+})
+
 suite('address templates', () => {
   for (const [text, address] of Object.entries(GOOD)) {
     test(text, () => assert.equal(expand(text), address))

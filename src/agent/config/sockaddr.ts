@@ -158,9 +158,10 @@ function selector(what: string, value: string): (one: Interface) => boolean {
   const field = what.toLowerCase()
   switch (field) {
     case 'name':
+      return nameMatcher(value)
     case 'address': {
       const pattern = expression(value)
-      return (one) => pattern.test(one[field])
+      return ({ address }) => pattern.test(address)
     }
     case 'network':
       return withinAny(value.split('|').map(networks))
@@ -217,6 +218,7 @@ function withoutRepeats(list: readonly Interface[], by: string): Interface[] {
 /** Tests for interface flags. */
 const FLAGS: Record<string, (one: Interface) => boolean> = {
   up: isUp,
+  down: (one) => !isUp(one),
   loopback: ({ internal }) => internal,
   forwardable: isForwardable,
   'global unicast': isForwardable,
@@ -270,9 +272,14 @@ function first(list: readonly Interface[], notFoundMessage: string): string {
 
 /** `name` is a regular expression. Exact matches sort before partial ones. */
 function named(list: readonly Interface[], name: string): Interface[] {
-  const pattern = expression(name)
-  const found = sorted(list, 'type,size').filter((one) => pattern.test(one.name))
+  const found = sorted(list, 'type,size').filter(nameMatcher(name))
   return found.sort((a, b) => Number(b.name === name) - Number(a.name === name))
+}
+
+/** An address with a label, such as `eth0:1`, also goes by the name of its interface. */
+function nameMatcher(text: string): (one: Interface) => boolean {
+  const pattern = expression(text)
+  return ({ name }) => pattern.test(name) || pattern.test(name.split(':')[0]!)
 }
 
 function expression(text: string): RegExp {
@@ -303,8 +310,9 @@ function familyOf({ family }: Interface): 'ipv4' | 'ipv6' {
   return family === 4 ? 'ipv4' : 'ipv6'
 }
 
+/** Running interfaces come first: Consul would advertise an idle bridge. */
 function outwardFirst(list: readonly Interface[]): Interface[] {
-  return sorted(list, 'default,type,size')
+  return sorted(list, 'default,type,size').sort((a, b) => Number(a.link !== undefined) - Number(b.link !== undefined))
 }
 
 export function isUp({ link }: Interface): boolean {
