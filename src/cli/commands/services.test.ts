@@ -202,6 +202,12 @@ test('files without a service are reported, and fail with -node', async () => {
   }
 })
 
+test('with -node, a service without a name is reported before any is registered', async () => {
+  const path = file('nameless.json', { services: [{ name: 'web' }, { port: 80 }] })
+  const err = `Error: service 2 of ${path} has no name\n`
+  assert.deepEqual(await services(['register', '-node=n', path]), { code: 1, out: '', err })
+})
+
 test('a named file may have its extension in capitals, and a JSON file keeps its nested lists', async () => {
   assert.equal((await services(['register', file('web.HCL', 'service { name = "web" }')])).code, 0)
   const config = { m: { x: [{ y: 1 }], z: ['a'] } }

@@ -74,6 +74,8 @@ With -node, they are registered in the catalog instead, on a node without an age
     } catch (error) {
       return fail(io, messageOf(error))
     }
+    const nameless = flags.node ? definitions.findIndex(({ Name }) => !Name) : -1
+    if (nameless >= 0) return fail(io, `Error: service ${nameless + 1} of ${args.join(', ')} has no name`)
     return withAgent(io, flags, 'Error registering services', async (consul) => {
       for (const service of definitions) {
         try {
