@@ -22,6 +22,7 @@ const { fstatSync, readSync, realpathSync, writeFileSync, writeSync } = process.
 const HELP = new Set(['-h', '-help', '--help'])
 const VERSION = new Set(['-v', '-version', '--version'])
 const NOT_FOUND = 127
+const TIGHT_MEMORY_BYTES = 2 ** 30
 
 export interface Invocation {
   /** Full command name, which may be unknown; "" if none was given. */
@@ -244,7 +245,9 @@ export async function start(argv: string[]): Promise<number> {
   // Before anything is loaded. By default, SIGHUP and SIGUSR2 end the process, and SIGUSR1 starts Node's inspector.
   if (argv[0] === 'agent') onSignals(['SIGHUP', 'SIGUSR1', 'SIGUSR2'], () => {})
   if (argv[0] === 'agent') enlargeThreadPool(process.env)
-  if (argv[0] === 'agent' && isLinux) (await import('../host/process/heap-limit.ts')).correctHeapLimit()
+  // Other commands need the correction only under a small limit, which may be just a reservation.
+  const isTight = (process.constrainedMemory() || TIGHT_MEMORY_BYTES) < TIGHT_MEMORY_BYTES
+  if (isLinux && (argv[0] === 'agent' || isTight)) (await import('../host/process/heap-limit.ts')).correctHeapLimit()
   restoreEnvironment(process.env)
   if (process.env.PROCONSUL_ENVIRON !== undefined)
     (await import('../host/process/child-bytes.ts')).restoreNames(process.env)

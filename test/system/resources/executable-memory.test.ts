@@ -32,7 +32,7 @@ const DENYING = [
 ]
 
 test('the launcher', { skip: run([...DENYING, 'true']).status !== 0 && 'needs Perl and Linux 6.3' }, () => {
-  assertRefused([...DENYING, CONSUL, 'agent', '-help'])
+  for (const command of ['agent', 'validate']) assertRefused([...DENYING, CONSUL, command, '-help'])
   assert.equal(run([CONSUL, 'lock', '-help']).status, 0)
 })
 
