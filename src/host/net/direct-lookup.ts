@@ -38,11 +38,11 @@ export async function lookUpDirectly(
   for (const { fqdn, isSearched } of candidatesOf(name, settings)) {
     if (isSearched && !isSearching) continue
     // One after the other, as with glibc's `single-request`, so that a lookup holds only one descriptor.
-    const outcomes = [await ask(fqdn, TYPES.A, asking)]
+    const outcomes: Outcome[] = [await ask(fqdn, TYPES.A, asking)]
     if (outcomes[0] !== 'failed') outcomes.push(await ask(fqdn, TYPES.AAAA, asking))
     const addresses = outcomes.filter(Array.isArray).flat()
     if (addresses.length > 0) return addresses
-    if (!outcomes.every(Array.isArray)) code = 'EAI_AGAIN'
+    if (outcomes.some((outcome) => !Array.isArray(outcome))) code = 'EAI_AGAIN'
     // The name may exist in this domain, and mean another host in the next.
     if (isSearched && outcomes.includes('failed')) isSearching = false
   }

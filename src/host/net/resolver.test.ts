@@ -192,6 +192,7 @@ test("one server's SERVFAIL neither fails a name nor selects the next search dom
   const settings = {
     ...parseResolvConf('search prod.test other.test', 'vm', {}),
     hosts: new Map(),
+    hostsOrder: 'never' as const,
     isComplete: () => true,
   }
   assert.deepEqual(await lookUpDirectly('db', settings, t.signal, await Promise.all(servers)), ['10.0.0.1'])
