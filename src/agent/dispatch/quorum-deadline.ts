@@ -17,6 +17,8 @@ const OVERDUE_MS: Millis = IDLE_PROBE_MS + 1_000
 /** Servers are asked again this long before a read would fail. */
 const LAST_CHECK_MS: Millis = 700
 const CHECK_INTERVAL_MS: Millis = 400
+/** A consistent read may guard a lock. Older evidence would shorten the loss of contact that the lock survives. */
+const CONSISTENT_CHECK_INTERVAL_MS: Millis = 1_000
 /** In a long outage, reads arrive and fail all the time. */
 const OUTAGE_CHECK_INTERVAL_MS: Millis = 2_000
 
@@ -35,6 +37,7 @@ export class QuorumDeadline {
   readonly #deps: QuorumDeadlineDeps
   /** The reads with their times of arrival, in that order. */
   readonly #reads = new Map<Cancellation, Instant>()
+  #consistentReads = 0
   #checkedAt: Instant = Number.NEGATIVE_INFINITY
   #cancel: Cancel | undefined
 
@@ -42,18 +45,20 @@ export class QuorumDeadline {
     this.#deps = deps
   }
 
-  async run<R>(context: CallContext, read: (context: CallContext) => Promise<R>): Promise<R> {
+  async run<R>(isConsistent: boolean, context: CallContext, read: (context: CallContext) => Promise<R>): Promise<R> {
     const signal = new Cancellation()
     const unfollow = signal.follow(context.signal)
     const arrivedAt = this.#deps.host.now()
     this.#reads.set(signal, arrivedAt)
-    if (this.#cancel === undefined) this.#tick()
+    const isFirstConsistent = isConsistent && this.#consistentReads++ === 0
+    if (this.#cancel === undefined || isFirstConsistent) this.#tick()
     try {
       return await read({ ...context, signal })
     } catch (error) {
       throw this.#reads.has(signal) ? error : quorumLost(arrivedAt, this.#evidenceAt(), error)
     } finally {
       unfollow()
+      if (isConsistent) this.#consistentReads--
       this.#reads.delete(signal)
     }
   }
@@ -85,6 +90,7 @@ export class QuorumDeadline {
     const evidenceAt = this.#evidenceAt()
     const lostAt = evidenceAt + QUORUM_LOSS_MS
     const dueAt = this.#expire(now, lostAt)
+    this.#cancel?.()
     this.#cancel = undefined
     if (dueAt === undefined) return
     // A server that has reported an election is not asked again until the end, or thousands of agents would slow it down.
@@ -92,6 +98,7 @@ export class QuorumDeadline {
     const isExplained = respondedAt >= Math.max(this.#checkedAt, evidenceAt + OVERDUE_MS, now - OVERDUE_MS)
     const intervalMs = isExplained && now >= lostAt ? OUTAGE_CHECK_INTERVAL_MS : CHECK_INTERVAL_MS
     let checkAt = Math.max(isExplained ? dueAt - LAST_CHECK_MS : evidenceAt + OVERDUE_MS, this.#checkedAt + intervalMs)
+    if (this.#consistentReads > 0) checkAt = Math.min(checkAt, this.#checkedAt + CONSISTENT_CHECK_INTERVAL_MS)
     if (now >= checkAt) {
       const [server] = servers()
       this.#checkedAt = now

@@ -141,7 +141,7 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
         deadlines.get(key) ??
         new QuorumDeadline({ host, holdMs, monitor, servers: () => responsive(via), datacenter: via, needsLeader })
       deadlines.set(key, deadline)
-      return deadline.run(context, run)
+      return deadline.run((args as QueryOptions).RequireConsistent === true, context, run)
     },
     stop() {
       driven.stop()
