@@ -22,5 +22,5 @@ test('names the cause rather than its effects', () => {
 test('a delay that most servers have is no problem, unless a disk hangs', () => {
   const shared = { disk: true, cpu: true }
   assert.equal(kindOf({ DiskMs: 1_000, CpuMs: 500 }, { shared }), undefined)
-  assert.equal(kindOf({ DiskMs: 12_000 }, { shared }), 'disk')
+  assert.equal(kindOf({ DiskMs: 6_000 }, { shared }), 'disk')
 })

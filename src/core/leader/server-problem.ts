@@ -5,7 +5,7 @@ import type { ServerProblem } from '../../model/cluster/operator.ts'
 import type { ServerStats } from '../../model/cluster/status.ts'
 
 /** A write of this length is a problem even if all servers share it. */
-const HUNG_MS: Millis = 10_000
+const HUNG_MS: Millis = 5_000
 
 export interface ProblemInputs {
   isAlive: boolean

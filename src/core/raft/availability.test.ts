@@ -57,6 +57,12 @@ suite('handover', () => {
     assert.equal(run(withHungDisk(), 20_000, { s2: { report: HEALTHY }, s3: slow }), undefined)
   })
 
+  test("stays if the followers' disks hang just after its own", () => {
+    const script = withHungDisk()
+    assert.equal(run(script, 200, both({ report: HEALTHY })), undefined)
+    assert.equal(run(script, 6_000, both({ report: HEALTHY, storesEntries: false })), undefined)
+  })
+
   test('passes over a server that cannot lead', () => {
     const followers = { s2: { report: { ...HEALTHY, mayLead: false } }, s3: { report: HEALTHY } }
     assert.equal(run(withHungDisk(), 3_500, followers), 's3')
@@ -159,6 +165,18 @@ suite('a silent leader', () => {
     assert.equal(grantsVote(script.wait(2_990)), false)
     assert.equal(script.status.term, 1)
   })
+})
+
+test('a follower does not campaign while its disk hangs, nor right afterwards', () => {
+  const script = new Script()
+  script.durable = false
+  script.receive(heartbeatOf(2))
+  const [write] = script.takeEffects('persist')
+  assert.equal(script.wait(10_000).status.role, 'follower')
+  script.durable = true
+  script.step({ kind: 'persisted', write: write!.write })
+  assert.equal(script.wait(900).status.role, 'follower')
+  assert.equal(script.wait(200).status.role, 'candidate')
 })
 
 test('a split vote is retried within a tenth of the election timeout', () => {

@@ -91,12 +91,22 @@ function heartbeatTimedOut(raft: RaftState): void {
     warnOnce(raft, `${raft.abstains ? 'cannot apply the log' : 'not part of stable configuration'}, aborting election`)
     return
   }
-  if (raft.writes.failing) {
+  if (raft.writes.failing || isDiskHung(raft)) {
     postponeElection(raft)
     return
   }
   raft.emitLog('warn', 'heartbeat timeout reached, starting election', { 'last-leader': lastLeader })
   startCampaign(raft)
+}
+
+function isDiskHung({ vitals, now, timing }: RaftState): boolean {
+  return vitals.writingMs(now) >= timing.leaderLeaseTimeoutMs
+}
+
+/** Consul's leader sends nothing while our response waits for the disk, so its silence during a hang shows nothing. */
+export function onWriteEnding(raft: RaftState): void {
+  if (raft.role === 'follower' && isDiskHung(raft) && !raft.isSoleVoter())
+    raft.electionDeadline = Math.max(raft.electionDeadline, raft.now + raft.timing.heartbeatTimeoutMs)
 }
 
 function postponeElection(raft: RaftState): void {

@@ -8,11 +8,13 @@ import { startTransfer } from './leader-requests.ts'
 import type { LeaderState } from './leader-state.ts'
 import type { Progress } from './progress.ts'
 import { majority } from './quorum.ts'
-import type { RaftState } from './state.ts'
+import { NO_DATA, type RaftState } from './state.ts'
 import { SLOW_MS } from './vitals.ts'
 
 /** How many times shorter the delays of a better server are. */
 const BETTER_FACTOR = 4
+/** After a write has lasted this long, the followers' disks are tested: shared storage stalls for all at about the same time. */
+const PROBE_MS: Millis = 2_000
 /** Entries that reach no quorum for this long are stuck. It leaves time to replace a silent connection. */
 const STUCK_MS: Millis = 7_000
 /** A follower with longer writes may itself be why entries are stuck. */
@@ -31,11 +33,13 @@ export function checkHandover(raft: RaftState, leaderState: LeaderState): void {
   if (now < leaderState.handoverAt) return
   const { diskMs, cpuMs } = vitals.sustained(now)
   const writingMs = vitals.writingMs(now)
+  if (writingMs >= PROBE_MS && raft.writes.writingIndex > leaderState.probeIndex)
+    leaderState.probeIndex = raft.append('noop', NO_DATA, null)
 
   // A server of another version reports no delays, but its responses bound them.
   const hasBetterDisk = ({ match, report, appendMs }: Progress) =>
     match > raft.writes.durableIndex &&
-    match >= raft.writes.writingIndex &&
+    match >= Math.max(raft.writes.writingIndex, leaderState.probeIndex) &&
     (report?.diskMs ?? appendMs) * BETTER_FACTOR <= writingMs
   // Load follows the leader. If that is the cause, the hold-off keeps leadership from going round.
   const hasBetterCpu = ({ report }: Progress) =>

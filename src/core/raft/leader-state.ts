@@ -41,6 +41,8 @@ export class LeaderState {
   transfer: { ticket: number | null; to: ServerId; deadline: Instant; sent: boolean; isForced: boolean } | null = null
   /** No handover starts before this time. */
   handoverAt: Instant = Number.NEGATIVE_INFINITY
+  /** The last no-op that was appended to test the followers' disks. */
+  probeIndex: Index = 0
   /** The highest index that has reached a quorum, and since when it has been stuck (handover.ts). */
   progress: { index: Index; at: Instant } = { index: -1, at: 0 }
   /** The restore of a user-supplied snapshot in progress. */

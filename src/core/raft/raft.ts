@@ -27,6 +27,7 @@ import {
   onVote,
   onVoteGranted,
   onVoteRefused,
+  onWriteEnding,
   requestVotes,
   startElection,
   tickNonLeader,
@@ -348,6 +349,7 @@ function applied(raft: RaftState, index: Index): void {
 }
 
 function persisted(raft: RaftState, write: number): void {
+  onWriteEnding(raft)
   raft.vitals.writeEnded(raft.now)
   raft.release(raft.writes.persisted(write))
   if (raft.role === 'shutdown') return
