@@ -9,13 +9,14 @@ import { type Http2Peer, openHttp2 } from '../../host/http2/client.ts'
 import { PacedConn } from '../../host/net/paced-conn.ts'
 import { PathTiming, Watchdog, type Watched } from '../../host/net/watchdog.ts'
 import { type EventLoop, schedulerOf } from '../../host/scheduler.ts'
-import { GRPC_HEADERS } from '../../wire/grpc/frames.ts'
+import { frame, GRPC_HEADERS } from '../../wire/grpc/frames.ts'
+import { SUBSCRIBE_PATH } from '../../wire/grpc/subscribe.ts'
 import { parseHostPort, type ServerConnections } from '../rpc/pool.ts'
 import { dialServer, type ServerDialer } from '../rpc/protocols.ts'
 
 const RECEIVING = { method: 'events of subscriptions' }
-/** No server has this method, so each rejects it at once. */
-const PROBE_PATH = '/proconsul.Probe/Ping'
+/** Consul rejects a subscription without a topic at once. For an unknown method it would log a warning. */
+const PROBE_REQUEST = frame(new Uint8Array())
 /** The timing of this many paths is remembered. Addresses can change without limit. */
 const PATHS_MAX = 1_024
 
@@ -108,7 +109,7 @@ class Connection implements Watched {
   probe(): void {
     if (this.isClosed || this.#peer === undefined) return
     if (this.#server.proconsul) this.#peer.ping()
-    else this.#peer.call(PROBE_PATH, { ...GRPC_HEADERS, te: 'trailers' }, new Uint8Array(), { data() {}, close() {} })
+    else this.#peer.call(SUBSCRIBE_PATH, { ...GRPC_HEADERS, te: 'trailers' }, PROBE_REQUEST, { data() {}, close() {} })
   }
 
   onSilent(error: Error): void {
