@@ -66,6 +66,7 @@ suite('the overview', { skip, timeout: 600_000 }, () => {
       .getByRole('alert')
       .getByText(/No failure tolerance left.*service/)
       .waitFor()
+    await page.getByRole('alert').getByText(`${first.name}: It is down`).waitFor()
 
     await ui.servers.find((server) => server !== first && server !== next)!.agent.kill('SIGKILL')
     await page

@@ -103,7 +103,8 @@ function Headline({ parts }: { parts: Parts }) {
   if (tone === undefined && !isConnected) return <Notice title={texts.disconnected} />
   if (verdict === 'loading') return <Loading />
   const unchecked = names.filter((name) => parts[name].coverage === 'unchecked')
-  const { state, tolerance = 0 } = parts.quorum
+  const { state, tolerance = 0, autopilot } = parts.quorum
+  const servers = Object.values(autopilot.value?.Servers ?? {})
   const asksLogin = isAnonymous && unchecked.length > 0
   const title = tone ? problemsOf(parts).join(' · ') : unchecked.length === 0 ? texts.fine : texts.partly
   return (
@@ -113,6 +114,10 @@ function Headline({ parts }: { parts: Parts }) {
       actions={asksLogin && <Button onClick={openLogin}>{common.logIn}</Button>}
     >
       {state === 'dev' && !tone && `${texts.quorum.dev}${texts.stop}${texts.quorumHelp.dev} `}
+      {servers.map(
+        ({ Name, Address, Problem }) =>
+          Problem && `${texts.problemOf(Name || Address, texts.problems[Problem.Kind] ?? Problem.Detail)}${texts.stop}`,
+      )}
       {state === 'degraded' && `${texts.tolerates(tolerance)} `}
       {(state === 'leaderless' || state === 'exhausted' || state === 'single') && `${texts.quorumHelp[state]} `}
       {unchecked.length > 0 && texts.unchecked(unchecked.map((name) => texts.sections[name]).join(texts.separator))}
