@@ -216,7 +216,7 @@ export class Autopilot implements Duty {
       now: this.#deps.host.now(),
       date: this.#deps.host.date(),
     })
-    this.#problems.update(this.#lastHealth.reply.Servers ?? [])
+    this.#problems.update(this.#deps.host.now(), this.#lastHealth.reply.Servers ?? [])
     void handOverIfUnreachable({ replica: this.#deps.replica, log: this.#log }, samples)
   }
 
