@@ -28,6 +28,8 @@ const LAG_MS: Millis = 3_000
 const UNREACHABLE_MS: Millis = 6_000
 /** For this long, a connection to the leader that has gone silent counts against it. */
 const BROKEN_CONNECTION_MS: Millis = 20_000
+/** A server that has just started is expected to lack a leader, and to lag. */
+const STARTUP_MS: Millis = 10_000
 const NEVER = Number.NEGATIVE_INFINITY
 
 const WARNINGS = {
@@ -62,6 +64,7 @@ export class Condition {
   isCutOff = false
   readonly stop: Cancel
   readonly #deps: ConditionDeps
+  readonly #startedAt: Instant
   /** By address. */
   readonly #replies = new Map<string, PeerReply>()
   readonly #asking = new Set<string>()
@@ -77,7 +80,7 @@ export class Condition {
   constructor(deps: ConditionDeps) {
     const { host, replica } = deps
     this.#deps = deps
-    this.#followsSince = host.now()
+    this.#startedAt = this.#followsSince = host.now()
     this.stop = every(host, POLL_MS, () => this.#poll())
     let led = false
     replica.onRole(({ leading, leader }) => {
@@ -202,7 +205,8 @@ export class Condition {
   }
 
   #logChanges(): void {
-    const { replica, log } = this.#deps
+    const { host, replica, log } = this.#deps
+    if (host.now() < this.#startedAt + STARTUP_MS) return
     const { Degraded, DiskMs, CpuMs, AgeMs } = this.#condition()
     const problems: (keyof typeof WARNINGS)[] = Degraded === '' || replica.stalled() !== undefined ? [] : [Degraded]
     if (DiskMs > 0) problems.push('disk')
