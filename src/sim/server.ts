@@ -381,6 +381,8 @@ export class SimServer {
     }
     const pool = {
       call: (address: string, method: never, args: never) => this.callPeer(incarnation, address, method, args),
+      // Its calls end by their own timeouts.
+      evict(_address: string) {},
     }
     // A single datacenter, with no server-local RPC handlers.
     const dispatch = new Dispatch({
@@ -393,7 +395,7 @@ export class SimServer {
       store,
       replica,
       resolveToken,
-      pool: pool as Pick<Pool, 'call'>,
+      pool: pool as Pick<Pool, 'call' | 'evict'>,
       env,
       log: silentLog,
     })

@@ -51,7 +51,7 @@ export interface DispatchDeps extends LocalWritesDeps {
   > & { acl: Pick<RuntimeConfig['acl'], 'enabled'> }
   methods: MethodTable
   /** Connections to the other servers of this datacenter. */
-  pool: Pick<Pool, 'call'>
+  pool: Pick<Pool, 'call' | 'evict'>
   /** Absent where servers do not call each other. */
   condition?: Pick<Condition, 'isCutOff' | 'quorumAt' | 'onCutOff'>
   callRemote: Forwarding['callRemote']

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLog } from '../../base/log.ts'
 import { seededRandom } from '../../base/random.ts'
-import { ConnectionLost } from '../rpc/pool.ts'
+import { nodeHost } from '../../host/node.ts'
+import { ConnectionLost, makePool } from '../rpc/pool.ts'
 import { type ClientDispatchDeps, clientDispatch } from './client.ts'
 import { type LeaderCallsDeps, makeLeaderCalls } from './leader-calls.ts'
 import { PLAIN_ROUTING } from './router.testing.ts'
@@ -71,6 +72,26 @@ test('a follower gives up when a firewall drops its connections to the leader', 
 
 test('a client agent reaches the last server, although the other dials outlast the hold timeout', async () => {
   assert.equal(await setUp((address) => (address === 'c' ? undefined : dialTimeout())).onClient(), 'reply')
+})
+
+test('a call that waits for the dial to a former leader goes to the new one at once', async () => {
+  const host = { ...nodeHost(silentLog), dial: () => new Promise(() => {}) }
+  const real = makePool(host as never)
+  const pool: typeof real = {
+    ...real,
+    call: (to, ...rest) => (to === 'b:1' ? ('reply' as never) : real.call(to, ...rest)),
+  }
+  let role = { leading: false, leader: { address: 'a:1' } }
+  let announce = (_: typeof role) => {}
+  const replica = { role: () => role, onRole: (listener: typeof announce) => (announce = listener) }
+  const leader = makeLeaderCalls({ host, config, replica, pool } as unknown as LeaderCallsDeps)
+  const reply = leader.call('KVS.Apply', {} as never, {}, () => assert.fail('not the leader'))
+  role = { leading: false, leader: { address: 'b:1' } }
+  announce(role)
+  const first = await Promise.race([reply, new Promise((resolve) => setImmediate(resolve, 'still waiting'))])
+  leader.stop()
+  real.stop()
+  assert.equal(first, 'reply')
 })
 
 const lostUntil = (last: number) => (_: string, attempt: number) =>

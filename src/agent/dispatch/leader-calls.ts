@@ -1,6 +1,6 @@
 /**
  * Routes RPCs that need the leader: runs them locally on the leader, forwards them otherwise, and retries across an
- * election when that is safe. A change of leader sends the blocking queries to the new one. Without a leader, a call
+ * election when that is safe. A change of leader sends reads and unsent writes to the new one. Without a leader, a call
  * waits for as long as hold.ts allows.
  */
 import type { Instant, Millis } from '../../base/units.ts'
@@ -23,7 +23,7 @@ export interface LeaderCallsDeps {
   host: Pick<Host, 'now' | 'wake' | 'soon' | 'random'>
   config: Pick<RuntimeConfig, 'datacenter' | 'rpcHoldTimeout'> & QueryTimes
   replica: Pick<Replica, 'role' | 'onRole' | 'quorumAt'>
-  pool: Pick<Pool, 'call'>
+  pool: Pick<Pool, 'call' | 'evict'>
   condition?: Pick<Condition, 'isCutOff' | 'quorumAt' | 'onCutOff'> | undefined
 }
 
@@ -57,8 +57,11 @@ export function makeLeaderCalls({ host, config, replica, pool, condition }: Lead
   const waiting = new Set<() => void>()
   const blocked = new MovableCalls()
   const quorumAt = () => (condition ?? replica).quorumAt() ?? Number.NEGATIVE_INFINITY
-  replica.onRole(() => {
+  let leaderAddress = replica.role().leader?.address
+  replica.onRole(({ leader }) => {
     blocked.abortAll()
+    if (leaderAddress !== undefined && leaderAddress !== leader?.address) pool.evict(leaderAddress)
+    leaderAddress = leader?.address
     wakeAll()
   })
   condition?.onCutOff(wakeAll)

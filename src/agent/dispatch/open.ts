@@ -87,7 +87,7 @@ export function openDispatch(agent: OpenDispatchDeps, components: Components): O
     kvRestores,
     serialize,
     resolveToken: acls.resolveToken,
-    pool: forwarding.calls,
+    pool: { call: forwarding.calls.call, evict: forwarding.pool.evict },
     condition,
     callRemote: forwarding.callRemote,
     features,

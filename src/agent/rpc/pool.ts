@@ -264,7 +264,8 @@ class Connection implements StreamOwner, Watched {
   }
 
   evict(): void {
-    for (const call of this.#calls) if (isIdempotent(call.method)) this.#fail(call, 'the server is unhealthy', Evicted)
+    for (const call of this.#calls)
+      if (call.stream === undefined || isIdempotent(call.method)) this.#fail(call, 'the server is unhealthy', Evicted)
   }
 
   /** @param reason what the calls that wait for the dial report */
