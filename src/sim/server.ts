@@ -381,7 +381,6 @@ export class SimServer {
     }
     const pool = {
       call: (address: string, method: never, args: never) => this.callPeer(incarnation, address, method, args),
-      // Its calls end by their own timeouts.
       evict(_address: string) {},
     }
     // A single datacenter, with no server-local RPC handlers.

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLog } from '../../base/log.ts'
 import { seededRandom } from '../../base/random.ts'
+import type { ConnHandler } from '../../host/host.ts'
 import { nodeHost } from '../../host/node.ts'
 import { ConnectionLost, makePool } from '../rpc/pool.ts'
 import { type ClientDispatchDeps, clientDispatch } from './client.ts'
@@ -92,6 +93,27 @@ test('a call that waits for the dial to a former leader goes to the new one at o
   leader.stop()
   real.stop()
   assert.equal(first, 'reply')
+})
+
+test('a write in flight stays with a server that is left, where a read does not', async (t) => {
+  let handler: ConnHandler
+  const conn = {
+    open: (given: ConnHandler) => (handler = given),
+    destroy: () => handler.close(undefined),
+    write: () => true,
+    cork() {},
+    uncork() {},
+    resume() {},
+  }
+  const pool = makePool({ ...nodeHost(silentLog), dial: async () => conn } as never)
+  t.after(() => pool.stop())
+  const failed: string[] = []
+  for (const method of ['KVS.Get', 'KVS.Apply', 'Agentless.Deregister'] as const)
+    pool.call('a:1', method, {} as never).catch(() => failed.push(method))
+  await new Promise(setImmediate)
+  pool.evict('a:1')
+  await new Promise(setImmediate)
+  assert.deepEqual(failed, ['KVS.Get'])
 })
 
 const lostUntil = (last: number) => (_: string, attempt: number) =>

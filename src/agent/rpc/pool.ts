@@ -4,7 +4,7 @@
  * reused. The pool never retries, because only the caller knows whether that is safe.
  */
 import type { Instant, Millis } from '../../base/units.ts'
-import { isIdempotent } from '../../core/methods/idempotent.ts'
+import { mayAbandon } from '../../core/methods/idempotent.ts'
 import type { Address, Cancel, Conn, Host } from '../../host/host.ts'
 import { dialErrorMessage } from '../../host/net/dial-error.ts'
 import { PacedConn } from '../../host/net/paced-conn.ts'
@@ -265,7 +265,7 @@ class Connection implements StreamOwner, Watched {
 
   evict(): void {
     for (const call of this.#calls)
-      if (call.stream === undefined || isIdempotent(call.method)) this.#fail(call, 'the server is unhealthy', Evicted)
+      if (call.stream === undefined || mayAbandon(call.method)) this.#fail(call, 'the server is unhealthy', Evicted)
   }
 
   /** @param reason what the calls that wait for the dial report */

@@ -54,6 +54,11 @@ export function mayDuplicate(method: Method): boolean {
   return kind === 'read' || kind === 'once' || DUPLICABLE_HANDLERS.has(method)
 }
 
+/** Whether the call may be repeated while its server is still at work. A write could then overtake a later one. */
+export function mayAbandon(method: Method): boolean {
+  return isIdempotent(method) && !IDEMPOTENT_WRITES.has(method)
+}
+
 export function isIdempotent(method: Method): boolean {
   const { kind } = methods[method]
   return kind === 'read' || kind === 'once' || IDEMPOTENT_HANDLERS.has(method) || IDEMPOTENT_WRITES.has(method)
