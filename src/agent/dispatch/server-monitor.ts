@@ -169,7 +169,8 @@ export class ServerMonitor {
     const monitored = this.#monitored(server)
     if (host.now() < monitored.reviewAt) return
     monitored.reviewAt = Number.POSITIVE_INFINITY
-    const reason = (await this.check(server))?.degraded
+    // A stream's connection may outlive the means to learn whether it is still current.
+    const reason = (await this.check(server))?.degraded ?? 'no response'
     if (reason) await this.#leave(server, reason)
     monitored.reviewAt = host.now() + REVIEW_INTERVAL_MS
   }
