@@ -1,4 +1,4 @@
-/** `npm run bench:cost`: searches for requests that crash, freeze or fill an agent (docs/internals/testing.md). */
+/** `npm run bench:cost`: searches for requests that crash, freeze or fill an agent (bench/cost/README.md). */
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { ROOT } from '../../test/support/process.ts'

@@ -1,4 +1,4 @@
-/** Checks that every link in the README, the changelog, docs/ and examples/ points to an existing file and heading. */
+/** Checks that every link in the README, the changelog, docs/, examples/ and bench/ points to an existing file and heading. */
 import assert from 'node:assert/strict'
 import { existsSync, globSync, readFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
@@ -25,7 +25,7 @@ function anchors(path: string): Set<string> {
   return new Set(names)
 }
 
-const pages = [...globSync('*.md', { cwd: ROOT }), ...globSync('{docs,examples}/**/*.md', { cwd: ROOT })]
+const pages = [...globSync('*.md', { cwd: ROOT }), ...globSync('{docs,examples,bench}/**/*.md', { cwd: ROOT })]
 
 for (const page of pages) {
   test(`links of ${page}`, () => {

@@ -1,4 +1,7 @@
-/** Leases and external checks under elections, partitions, pauses and restores (support/agentless-model.ts). */
+/**
+ * Leases and external checks under elections, partitions, pauses and restores (support/agentless-model.ts).
+ * PROCONSUL_AGENTLESS_SEEDS=1000 makes a long run.
+ */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { NOT_RUN_YET } from '../../src/model/catalog/agentless.ts'

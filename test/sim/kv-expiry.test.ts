@@ -1,4 +1,7 @@
-/** Expiring keys under elections, restarts, restores and wrong clocks, in virtual time (support/expiry-model.ts). */
+/**
+ * Expiring keys under elections, restarts, restores and wrong clocks, in virtual time (support/expiry-model.ts).
+ * PROCONSUL_EXPIRY_SEEDS=1000 makes a long run.
+ */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { expiryClock } from '../../src/core/store/kv/expiry-clock.ts'
