@@ -8,7 +8,7 @@ import { SimulatedProxy } from './simulated-proxy.ts'
 export const BACKENDS = 100
 export const UPSTREAMS = 20
 const INSTANCES = 3
-/** Agentless sidecars per node, about as many as Kubernetes runs. */
+/** Catalog proxies per node, about as many as Kubernetes runs. */
 const SIDECARS_PER_NODE = 100
 const TIMEOUT_MS = 300_000
 
@@ -19,18 +19,18 @@ export class Mesh {
   readonly server: Agent
   readonly client: Agent
   readonly proxies: SimulatedProxy[] = []
-  readonly #agentless: boolean
+  readonly #inCatalog: boolean
   readonly #tokens: string[] = []
   #onEvent: (error?: Error) => void = () => {}
 
-  static async start(disposables: Disposables, product: Product, agentless: boolean): Promise<Mesh> {
+  static async start(disposables: Disposables, product: Product, inCatalog: boolean): Promise<Mesh> {
     // With the default limit of 50 a second, the time to configure all sidecars would be that of their certificates.
     const connect = { enabled: true, ca_config: { csr_max_per_second: 0 } }
     // The default of 250 updates a second would set the pace of the health changes.
     const xds = { update_max_per_second: 100_000 }
     const settings = { connect, xds }
     const { agents } = await TOPOLOGIES.secured(disposables, product, settings)
-    const mesh = new Mesh(agents as [Agent, Agent], agentless)
+    const mesh = new Mesh(agents as [Agent, Agent], inCatalog)
     disposables.defer(() => {
       for (const proxy of mesh.proxies) proxy.stop()
     })
@@ -38,10 +38,10 @@ export class Mesh {
     return mesh
   }
 
-  private constructor([server, client]: [Agent, Agent], agentless: boolean) {
+  private constructor([server, client]: [Agent, Agent], inCatalog: boolean) {
     this.server = server
     this.client = client
-    this.#agentless = agentless
+    this.#inCatalog = inCatalog
   }
 
   /** Each backend has instances on other nodes, and one on the client agent, with a TTL check. */
@@ -78,7 +78,7 @@ export class Mesh {
       const Upstreams = upstreamsOf(i).map((DestinationName, n) => ({ DestinationName, LocalBindPort: 9000 + n }))
       const proxy = { DestinationServiceName: name, LocalServicePort: 8080, Upstreams }
       const [Name, sidecar] = [`${name}-sidecar-proxy`, { Kind: 'connect-proxy', Port: 21_000 + i, Proxy: proxy }]
-      if (!this.#agentless) await this.client.api('PUT', '/v1/agent/service/register', { ...sidecar, Name }, SecretID)
+      if (!this.#inCatalog) await this.client.api('PUT', '/v1/agent/service/register', { ...sidecar, Name }, SecretID)
       else {
         const Service = { ...sidecar, Service: Name }
         await this.server.api('PUT', '/v1/catalog/register', { Node: this.#nodeOf(i), Address: '10.1.0.1', Service })
@@ -92,7 +92,7 @@ export class Mesh {
 
   /** Connects all sidecars at once, and resolves when each has its configuration. */
   async connect(): Promise<void> {
-    const port = (this.#agentless ? this.server : this.client).ports.grpc_tls
+    const port = (this.#inCatalog ? this.server : this.client).ports.grpc_tls
     for (const [i, token] of this.#tokens.entries()) {
       const options = { port, serviceId: `app-${i}-sidecar-proxy`, nodeName: this.#nodeOf(i), token }
       this.proxies.push(new SimulatedProxy({ ...options, onEvent: (error) => this.#onEvent(error) }))
@@ -118,7 +118,7 @@ export class Mesh {
   }
 
   #nodeOf(sidecar: number): string | undefined {
-    return this.#agentless ? `pods-${Math.floor(sidecar / SIDECARS_PER_NODE)}` : undefined
+    return this.#inCatalog ? `pods-${Math.floor(sidecar / SIDECARS_PER_NODE)}` : undefined
   }
 
   #untilAll(proxies: SimulatedProxy[], holds: (proxy: SimulatedProxy) => boolean): Promise<void> {

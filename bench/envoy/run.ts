@@ -48,9 +48,9 @@ function measureOne(product: Product): Promise<Figure[]> {
   })
 }
 
-function measureMany(product: Product, agentless: boolean): Promise<Figure[]> {
+function measureMany(product: Product, inCatalog: boolean): Promise<Figure[]> {
   return scoped(async (disposables) => {
-    const mesh = await Mesh.start(disposables, product, agentless)
+    const mesh = await Mesh.start(disposables, product, inCatalog)
     const sum = (measure: (pid: number) => number) => measure(mesh.server.pid) + measure(mesh.client.pid)
     await mesh.prepareSidecars(SIDECARS)
     await sleep(SETTLE_MS)
@@ -74,7 +74,7 @@ function measureMany(product: Product, agentless: boolean): Promise<Figure[]> {
       { name: 'critical check to the last endpoints', unit: 'ms', value: latencyMs, goal: 1 },
       { name: 'memory', unit: 'MB', value: sum(treeResidentMb), goal: 0.5 },
     ]
-    const prefix = `${SIDECARS} ${agentless ? 'agentless' : 'on a client'}`
+    const prefix = `${SIDECARS} ${inCatalog ? 'on the server' : 'on a client'}`
     return figures.map((each) => ({ ...each, name: `${prefix}: ${each.name}` }))
   })
 }

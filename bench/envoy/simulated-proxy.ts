@@ -55,7 +55,7 @@ export interface ProxyOptions {
   host?: string
   port: number
   serviceId: string
-  /** Only for an agentless proxy. */
+  /** Only for a catalog proxy. */
   nodeName: string | undefined
   token: string
   /** Called after each response, and with the error if the stream ends. */

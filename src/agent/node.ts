@@ -105,7 +105,7 @@ export interface Role {
   watchFreshness(): WatchFreshness
   /** Information specific to the agent's role. */
   roleInfo(): RoleInfo
-  /** Only on servers, which share the streams of agentless proxies. */
+  /** Only on servers, which share the streams of catalog proxies. */
   clusterSize?: ClusterSize
   /** Only on servers, which have more to leave than gossip. */
   leaveCluster?(leaveGossip: () => Promise<void>): Promise<void>

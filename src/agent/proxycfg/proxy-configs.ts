@@ -218,7 +218,7 @@ function mergedService({ service, awaitingDefaults }: LocalService): NodeService
   return service
 }
 
-/** A service of this agent may have the same ID as an agentless proxy's, on another node. */
+/** A service of this agent may have the same ID as a catalog proxy's, on another node. */
 function withoutLocalChecks(reader: ProxyReader): ProxyReader {
   return { ...reader, read: (query, args) => (query === 'exposedChecks' ? ([] as never) : reader.read(query, args)) }
 }

@@ -4,7 +4,7 @@ import type { ResourceSet } from '../../model/envoy/resources.ts'
 
 export interface ProxyRequest {
   serviceId: string
-  /** The node of an agentless proxy; "" for a proxy registered with this agent. */
+  /** The node of a catalog proxy; "" for a proxy registered with this agent. */
   nodeName: string
   /** The token of the stream. */
   token: string
@@ -16,12 +16,12 @@ export interface ProxyRequest {
 export interface ProxyListener {
   /**
    * The proxy's registration: first before any resources, then on every change. Undefined while there is no such proxy,
-   * or an agentless proxy's token may not read it. The listener checks the stream's permission against it.
+   * or a catalog proxy's token may not read it. The listener checks the stream's permission against it.
    */
   registration(service: NodeService | undefined): void
   /** A complete and consistent configuration, once everything that it depends on has a result. */
   resources(resources: ResourceSet): void
-  /** The watch has ended because the token of an agentless proxy was deleted. */
+  /** The watch has ended because the token of a catalog proxy was deleted. */
   failed(error: Error): void
 }
 

@@ -183,7 +183,7 @@ export const DESCRIPTIONS = {
     ...withLegacyNames(STATE),
     'state.billable_service_instances': 'Instances of services other than proxies, gateways and Consul’s own.',
     version: 'Always 1; the version is in the labels.',
-    'xds.server.idealStreamsMax': 'This server’s share of the xDS streams of agentless proxies, while it has any.',
+    'xds.server.idealStreamsMax': 'This server’s share of the xDS streams of catalog proxies, while it has any.',
     'xds.server.streams': 'Open xDS streams.',
     'xds.server.streamsUnauthenticated': 'Open xDS streams without a token.',
   },

@@ -1,5 +1,5 @@
 /**
- * Spreads the streams of agentless proxies over the servers, with Consul's formulas. A server takes its share of the
+ * Spreads the streams of catalog proxies over the servers, with Consul's formulas. A server takes its share of the
  * catalog's proxies plus a margin, refuses further streams, and gradually ends those in excess.
  */
 import type { Log } from '../../base/logging/log.ts'

@@ -20,7 +20,7 @@ export interface XdsDeps {
   defaultAllow: boolean
   /** The current `xds.update_max_per_second`. */
   updatesPerSecond(): number
-  /** Only on servers, which also serve agentless proxies. */
+  /** Only on servers, which also serve catalog proxies. */
   clusterSize: ClusterSize | undefined
 }
 

@@ -21,7 +21,7 @@ import { makeXdsServer } from './server.ts'
 import { ONE_STEP_CLUSTERS_MAX, UNREGISTERED_MS_MAX } from './stream.ts'
 
 const EMPTY = Object.fromEntries(RESOURCE_TYPES.map((type) => [type, new Map()])) as unknown as ResourceSet
-const AGENTLESS: Node = { metadata: { node_name: 'pod' } }
+const IN_CATALOG: Node = { metadata: { node_name: 'pod' } }
 
 const sidecarOf = (DestinationServiceName: string, CreateIndex = 1) =>
   ({ Kind: 'connect-proxy', CreateIndex, Proxy: { DestinationServiceName } }) as NodeService
@@ -231,18 +231,18 @@ describe('proxies', () => {
   test('node_name selects the catalog, on servers only', async () => {
     const [server, client] = [setUp(), setUp({ isServer: false })]
     const ownNode = { metadata: { node_name: 'agent' } }
-    for (const node of [{}, { ...ownNode, id: 'local' }, ownNode, AGENTLESS]) await server.connect(node)
+    for (const node of [{}, { ...ownNode, id: 'local' }, ownNode, IN_CATALOG]) await server.connect(node)
     assert.deepEqual(
       [...server.watches.values()].map(({ nodeName }) => nodeName),
       ['', '', 'agent', 'pod'],
     )
     assert.equal((await client.connect(ownNode)).status, undefined)
-    assert.equal((await client.connect(AGENTLESS)).status?.status, GRPC.failedPrecondition)
+    assert.equal((await client.connect(IN_CATALOG)).status?.status, GRPC.failedPrecondition)
   })
 
-  test('a local proxy waits for its registration indefinitely, an agentless one for a while', async () => {
+  test('a local proxy waits for its registration indefinitely, a catalog proxy for a while', async () => {
     const { configured, advance } = setUp()
-    const proxies = [await configured(), await configured(AGENTLESS), await configured(AGENTLESS)]
+    const proxies = [await configured(), await configured(IN_CATALOG), await configured(IN_CATALOG)]
     for (const { watch } of proxies) watch.registration(undefined)
     proxies[1]!.watch.registration(sidecarOf('web'))
     await advance(UNREGISTERED_MS_MAX)
@@ -307,19 +307,19 @@ describe('balancing', () => {
     const { configured, cluster, advance, gauge, timers } = setUp()
     Object.assign(cluster, { proxies: 6, servers: 1 })
     const proxies = [await configured()]
-    for (let i = 0; i < 6; i++) proxies.push(await configured(AGENTLESS))
+    for (let i = 0; i < 6; i++) proxies.push(await configured(IN_CATALOG))
     const drained = () => proxies.filter(({ status }) => status?.status === GRPC.resourceExhausted).length
     cluster.servers = 3
     const counts: number[] = []
     for (let second = 0; second < 4; second++) counts.push(await advance(1_000).then(drained))
     assert.deepEqual([counts, proxies[0]!.status, gauge('idealStreamsMax')], [[1, 2, 3, 3], undefined, 3])
 
-    const refused = await configured(AGENTLESS)
+    const refused = await configured(IN_CATALOG)
     assert.deepEqual([refused.status?.status, refused.received], [GRPC.resourceExhausted, []])
-    const registeredLater = await configured(AGENTLESS, 'clusters', sidecarOf('web', 2))
+    const registeredLater = await configured(IN_CATALOG, 'clusters', sidecarOf('web', 2))
     cluster.servers = 2
     await advance(1_000)
-    proxies.push(registeredLater, await configured(AGENTLESS))
+    proxies.push(registeredLater, await configured(IN_CATALOG))
     assert.equal(drained(), 3)
 
     for (const { status, stream } of proxies) if (status === undefined) stream.close()

@@ -28,7 +28,7 @@ import { identityOf, type ProxyConfigs, type ProxyRequest } from '../proxycfg/pr
 import type { LimitedStream, StreamLimiter } from './capacity.ts'
 import type { UpdateThrottle } from './throttle.ts'
 
-/** How long an agentless proxy may be missing from the catalog. This server may lag behind the leader. */
+/** How long a catalog proxy may be missing from the catalog. This server may lag behind the leader. */
 export const UNREGISTERED_MS_MAX = 10_000
 /** Limits the text from a proxy that is logged. Envoy's reasons have up to 4,096 characters, and end with the cause. */
 const LOGGED_CHARS_MAX = 4_200
@@ -50,7 +50,7 @@ export interface StreamDeps {
   nodeName: string
   /** Whether a service is registered with this agent. */
   isLocal(serviceId: string): boolean
-  /** Undefined on client agents, which do not serve agentless proxies. */
+  /** Undefined on client agents, which do not serve catalog proxies. */
   limiter: Pick<StreamLimiter, 'admit' | 'release'> | undefined
   throttle: UpdateThrottle
   startTime: Instrument

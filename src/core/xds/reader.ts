@@ -114,7 +114,7 @@ export interface ProxyQueries extends CatalogQueries {
   intentions: Query<{ destination: string }, readonly Intention[]>
   /** The names of the services, or of the destinations outside the mesh, that intentions let a service reach. */
   intentionUpstreams: Query<{ source: string; destinations: boolean }, readonly string[]>
-  /** The HTTP and gRPC checks of a service on this agent, with their exposed ports; none for an agentless proxy. */
+  /** The HTTP and gRPC checks of a service on this agent, with their exposed ports; none for a catalog proxy. */
   exposedChecks: Query<{ serviceId: string }, readonly ExposedCheck[]>
   /** The bundles of the peers to which exports lead the proxy's own service, or with `all` of every peer. */
   peerBundles: Query<{ service: string; all?: true }, readonly PeerBundle[]>

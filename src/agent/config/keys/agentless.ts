@@ -21,7 +21,7 @@ export const AGENTLESS_KEYS = [
   }),
   integer(
     `${SERVERS}.pause_percent`,
-    'On servers: the share of failures that [pauses deregistration](../guides/agentless.md#mass-failures); 0 never pauses.',
+    'On servers: the share of failures that [pauses deregistration](agentless.md#mass-failures); 0 never pauses.',
     { fallback: 25 },
   ),
   duration(`${SERVERS}.pause_max`, 'The longest time by which a pause delays a deregistration.', { fallback: '15m' }),
@@ -50,7 +50,7 @@ export const AGENTLESS_KEYS = [
   }),
   duration(
     `${CHECKS}.node_probe_interval`,
-    'The time between two [pings of a node](../guides/agentless.md#node-probes); at least 1 s.',
+    'The time between two [pings of a node](agentless.md#node-probes); at least 1 s.',
     { fallback: '10s', ...RELOAD },
   ),
   duration(`${CHECKS}.node_reconnect_timeout`, 'A node whose pings have failed for this long is deregistered.', {

@@ -26,7 +26,7 @@ export const SERVER_KEYS = [
   ),
   boolean(
     'performance.enable_xds_load_balancing',
-    'Spreads agentless proxies over the servers. Disable it behind a load balancer.',
+    'Spreads [catalog proxies](envoy.md#catalog-proxies) over the servers. Disable it behind a load balancer.',
     { fallback: true },
   ),
   duration('raft_snapshot_interval', 'Interval between checks for a due snapshot; values above 5s act as 5s.', {
