@@ -52,7 +52,7 @@ const firstLineOf = (command: string, flag: string) =>
 function consulProduct(): Product {
   const command = values.consul ?? process.env.REAL_CONSUL_1_16
   if (!command) throw new Error('Consul 1.16.4 is needed: set REAL_CONSUL_1_16, or pass --consul PATH or --alone')
-  return { name: firstLineOf(command, 'version'), command, config: [], serverConfig: [] }
+  return { name: firstLineOf(command, 'version'), command, config: [], serverConfig: [], isParallel: true }
 }
 
 async function checkoutProduct(): Promise<Product> {

@@ -17,6 +17,8 @@ export interface Product {
   /** Extra HCL for all its agents, and for its servers. */
   config: string[]
   serverConfig: string[]
+  /** It serves requests on all its threads, as Consul does. */
+  isParallel?: boolean
   /** The command loads the profiler hook (profile.ts). */
   profiled?: boolean
 }

@@ -63,15 +63,16 @@ export function dnsP99Ms(workload: DnsWorkload, seconds: number): Promise<number
 }
 
 function wrk(folder: string, workload: HttpWorkload, seconds: number): Promise<string> {
-  const { origin, method, paths, random, headers, body } = workload
+  const { origin, method, paths, random, headers, body, bodies } = workload
   const script = [`wrk.method = "${method}"`]
   if (body !== undefined) script.push(`wrk.body = io.open([[${write(folder, 'body', body)}]], "rb"):read("*a")`)
-  if (paths.length > 1) {
-    const file = write(folder, 'paths', paths.join('\n'))
+  if (bodies !== undefined || paths.length > 1) {
+    const file = write(folder, 'lines', (bodies ?? paths).join('\n'))
+    const request = bodies === undefined ? 'wrk.format(nil, line)' : 'wrk.format(nil, nil, nil, line)'
     script.push(
       `math.randomseed(${randomInt(2 ** 31)})`,
       'local requests, n = {}, 0',
-      `init = function() for path in io.lines([[${file}]]) do requests[#requests + 1] = wrk.format(nil, path) end end`,
+      `init = function() for line in io.lines([[${file}]]) do requests[#requests + 1] = ${request} end end`,
       `request = function() n = ${random ? 'math.random(#requests)' : 'n % #requests + 1'}; return requests[n] end`,
     )
   }

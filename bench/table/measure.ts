@@ -5,6 +5,7 @@
 import { mkdirSync } from 'node:fs'
 import { CACHE, requireTool } from '../load.ts'
 import { type EtcdCluster, etcdSubjectOf, hasEtcdEquivalent, startEtcd } from './etcd.ts'
+import { measureEveryday } from './everyday/measure.ts'
 import { dnsP99Ms, GENERATORS, generateLoad, loadableOf } from './generators.ts'
 import { measureMemory } from './memory.ts'
 import { measureMixed } from './mixed/measure.ts'
@@ -45,9 +46,9 @@ export async function measureRows(plan: Plan): Promise<Result[]> {
   }
   for (const row of plan.rows.filter((row) => row.kind === 'memory')) {
     console.error(`measuring ${row.id}`)
-    results.push({ row, megabytes: await measureMemory(row, plan.products, plan.pairs) })
+    results.push({ row, figures: await measureMemory(row, plan.products, plan.pairs) })
   }
-  return [...results, ...(await measureMixed(plan))]
+  return [...results, ...(await measureEveryday(plan)), ...(await measureMixed(plan))]
 }
 
 async function measureLoad(plan: Plan, row: LoadRow, clusters: Cluster[], etcd?: EtcdCluster): Promise<LoadResult> {

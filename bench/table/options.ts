@@ -25,7 +25,7 @@ export const COMMON_HELP = `\
   --markdown           print Markdown
   --json FILE          where to write all samples (default: in .cache/results)`
 
-export const ROWS_HELP = `Rows:\n${ROWS.map(({ id, title }) => `  ${id.padEnd(21)}${title}`).join('\n')}`
+export const ROWS_HELP = `Rows:\n${ROWS.map(({ id, title }) => `  ${id.padEnd(22)}${title}`).join('\n')}`
 
 interface CommonValues {
   rows?: string

@@ -3,6 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { availableParallelism, cpus } from 'node:os'
 import { dirname, join } from 'node:path'
 import { CACHE } from '../load.ts'
+import { EVERYDAY_METHOD } from './everyday/measure.ts'
 import { SETTLE_SECONDS } from './memory.ts'
 import { MIXED_METHOD } from './mixed/measure.ts'
 import type { Plan, Result } from './plan.ts'
@@ -30,6 +31,7 @@ export function printRun({ plan, results, tables, notes }: Run, options: { markd
       `Memory is the sum of VmRSS of the agent and its child processes, ${SETTLE_SECONDS} s after the last request.`,
     )
   }
+  if (rows.some(({ kind }) => kind === 'everyday')) method.push(...EVERYDAY_METHOD)
   if (rows.some(({ id }) => id.startsWith('mixed-'))) method.push(...MIXED_METHOD)
   const mixed = mixedTable(
     results,

@@ -1,6 +1,7 @@
 /** What a run measures, and its results. */
 import type { Product } from './agents.ts'
-import type { MixedLoadRow, MixedMemoryRow } from './mixed/rows.ts'
+import type { EverydayRow } from './everyday/rows.ts'
+import type { MixedIdleRow, MixedLoadRow, MixedMemoryRow } from './mixed/rows.ts'
 import type { LoadRow, MemoryRow, Row } from './rows.ts'
 import type { Sample } from './sample.ts'
 
@@ -24,10 +25,10 @@ export interface LoadResult {
   etcd?: Sample[]
 }
 
-export interface MemoryResult {
-  row: MemoryRow | MixedMemoryRow
-  /** For each product, one figure per pair; a single one for peak memory. */
-  megabytes: number[][]
+export interface FigureResult {
+  row: MemoryRow | MixedMemoryRow | MixedIdleRow | EverydayRow
+  /** For each product, one figure per pair; a single one for peak memory and idle CPU time. */
+  figures: number[][]
 }
 
-export type Result = LoadResult | MemoryResult
+export type Result = LoadResult | FigureResult

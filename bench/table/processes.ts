@@ -50,6 +50,15 @@ export function treeCpuMs(pid: number): number {
   })
 }
 
+/** The same with the scheduler's resolution, for light loads. Threads and children that have exited are left out. */
+export function preciseCpuMs(pid: number): number {
+  const threadNs = (member: number, thread: string) =>
+    unlessExited(() => Number.parseInt(readFileSync(`/proc/${member}/task/${thread}/schedstat`, 'utf8'), 10)) ?? 0
+  const processNs = (member: number) =>
+    readdirSync(`/proc/${member}/task`).reduce((sum, thread) => sum + threadNs(member, thread), 0)
+  return sumOverTree(pid, processNs) / 1e6
+}
+
 export function mainThreadCpuMs(pid: number): number {
   return parseStat(readFileSync(`/proc/${pid}/task/${pid}/stat`, 'utf8')).ownMs
 }

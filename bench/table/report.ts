@@ -1,5 +1,6 @@
 /** Formats results as tables, in plain text or Markdown. */
-import type { Result } from './plan.ts'
+import type { Figure } from './mixed/rows.ts'
+import type { LoadResult, Result } from './plan.ts'
 import type { Sample } from './sample.ts'
 import { median } from './statistics.ts'
 
@@ -9,7 +10,7 @@ export type Table = string[][]
 /** Proconsul alone, with the CPU time of each process. */
 export function aloneTable(results: Result[]): Table {
   const lines = results.map((result) => {
-    if ('megabytes' in result) return [result.row.id, ...formatFigures(result)]
+    if ('figures' in result) return [result.row.id, ...formatFigures(result)]
     const samples = result.samples[0]!
     const roles = Object.keys(samples[0]!.cpuUs)
     const byRole = roles.map((role) => `${role} ${round(median(samples.map(({ cpuUs }) => cpuUs[role]!)))}`)
@@ -22,7 +23,7 @@ export function aloneTable(results: Result[]): Table {
 export interface Summary {
   id: string
   title: string
-  unit: '/s' | 'µs' | 'MB'
+  unit: '/s' | 'µs' | 'ms/s' | 'ms' | 'MB'
   /** The median of each product. */
   values: number[]
   /** The second product divided by the first. */
@@ -59,7 +60,7 @@ export function targetTable(results: Result[]): Table {
 /** For the mixed load: where the CPU time goes, and the requests that failed or got a wrong response. */
 export function mixedTable(results: Result[], products: string[]): Table {
   const lines = results.flatMap((result) => {
-    if (result.row.kind !== 'mixed-load' || !('samples' in result)) return []
+    if (result.row.kind !== 'mixed-load' || !('samples' in result) || isRepeated(result, results)) return []
     return result.samples.map((samples, i) => {
       const total = (count: (sample: Sample) => number | undefined) =>
         samples.reduce((sum, sample) => sum + (count(sample) ?? 0), 0).toLocaleString('en-US')
@@ -81,6 +82,7 @@ export function mixedTable(results: Result[], products: string[]): Table {
 export function costTable(results: Result[]): Table {
   const lines = results
     .filter((result) => 'samples' in result)
+    .filter((result) => !isRepeated(result, results))
     .map(({ row, samples, etcd }) => [
       row.title,
       ...samples.map(cpu),
@@ -96,7 +98,7 @@ export function costTable(results: Result[]): Table {
 export function comparisonTable(results: Result[], first: string, second: string): Table {
   const lines = results.map((result) => {
     const ratio = withSpread(pairRatios(figuresOf(result)))
-    if ('megabytes' in result) return [result.row.title, ...formatFigures(result), ratio]
+    if ('figures' in result) return [result.row.title, ...formatFigures(result), ratio]
     const { row, samples } = result
     const both = (format: (samples: Sample[]) => string) => samples.map(format).join(' → ')
     const cpuRatio = withSpread(pairRatios(samples.map((ofBuild) => ofBuild.map(totalCpuUs))))
@@ -120,16 +122,30 @@ export function formatTable(sparse: Table, markdown: boolean): string {
   return table.map((cells) => cells.map(pad).join('  ').trimEnd()).join('\n')
 }
 
-/** The rate of changes is fixed, so the figure of their row is CPU time. */
+/** Whether an earlier row has the same samples. */
+function isRepeated(result: LoadResult, results: Result[]): boolean {
+  return results.find((each) => 'samples' in each && each.samples === result.samples) !== result
+}
+
+const FIGURES: Record<Figure, { unit: Summary['unit']; of(sample: Sample): number }> = {
+  rate: { unit: '/s', of: ({ rate }) => rate },
+  cpu: { unit: 'µs', of: (sample) => totalCpuUs(sample) },
+  leader: { unit: 'µs', of: ({ leaderUs }) => leaderUs! },
+  p99: { unit: 'ms', of: ({ p99Ms }) => p99Ms! },
+  p999: { unit: 'ms', of: ({ p999Ms }) => p999Ms! },
+}
+
+const figureOf = ({ row }: LoadResult) => FIGURES[('figure' in row && row.figure) || 'rate']
+
 function unitOf(result: Result): Summary['unit'] {
-  if ('megabytes' in result) return 'MB'
-  return result.row.operation === 'watch' ? 'µs' : '/s'
+  if ('samples' in result) return figureOf(result).unit
+  return 'unit' in result.row ? result.row.unit : 'MB'
 }
 
 /** For each product, the row's figure in each pair. */
 function figuresOf(result: Result): number[][] {
-  if ('megabytes' in result) return result.megabytes
-  return result.samples.map((samples) => samples.map(unitOf(result) === 'µs' ? totalCpuUs : ({ rate }) => rate))
+  if ('figures' in result) return result.figures
+  return result.samples.map((samples) => samples.map(figureOf(result).of))
 }
 
 function formatFigures(result: Result): string[] {

@@ -1,6 +1,7 @@
 /** The rows of the benchmark table: what each requests from whom, how its response is verified, and its target. */
 import assert from 'node:assert/strict'
 import { INSTANCES, KEY, nodeAddress, nodeName, PUT_KEYS, SERVICE, VALUE } from './data.ts'
+import { EVERYDAY_ROWS, type EverydayRow } from './everyday/rows.ts'
 import { MIXED_ROWS, type MixedRow } from './mixed/rows.ts'
 import { addressesOf, jsonOf, probe } from './probe.ts'
 import type { Cluster, Topology } from './topologies.ts'
@@ -28,7 +29,7 @@ export interface MemoryRow extends RowBase {
   of: 'catalog' | 'idle-client'
 }
 
-export type Row = LoadRow | MemoryRow | MixedRow
+export type Row = LoadRow | MemoryRow | EverydayRow | MixedRow
 
 const CLIENT = { kind: 'load', topology: 'secured', at: 'client' } as const
 const SERVER = { kind: 'load', topology: 'secured', at: 'server' } as const
@@ -50,6 +51,7 @@ export const ROWS: Row[] = [
   { ...THREE, id: 'three-get', title: 'three servers: KV get at a follower', at: 'follower-1', operation: 'get', target: 4 },
   { kind: 'memory', id: 'memory-catalog', title: 'memory of a server with 10,000 instances', of: 'catalog', target: 0.45 },
   { kind: 'memory', id: 'memory-client', title: 'memory of an idle client agent', of: 'idle-client', target: 1 },
+  ...EVERYDAY_ROWS,
   ...MIXED_ROWS,
 ]
 

@@ -8,6 +8,8 @@ export interface Sample extends LoadOutcome {
   cpuUs: Record<string, number>
   /** CPU time per request of the main thread of the process under load. */
   mainThreadUs: number
+  /** CPU time per request of the leader's threads that serve RPCs. */
+  leaderUs?: number
 }
 
 const IDLE_WINDOW_MS = 100
@@ -15,9 +17,10 @@ const IDLE_CPU_MS_MAX = 20
 const IDLE_WINDOWS_MAX = 20
 
 export async function takeSample(subject: Loadable, seconds: number): Promise<Sample> {
-  const { generate, processes, loaded } = subject
+  const { generate, processes, loaded, leaderCpuMs } = subject
   const before = processes.map(({ pid }) => treeCpuMs(pid))
   const mainBefore = mainThreadCpuMs(loaded.pid)
+  const leaderBefore = leaderCpuMs?.() ?? 0
   const result = await generate(seconds)
   await untilIdle(subject)
   const perRequestUs = (ms: number) => (ms * 1000) / result.requests
@@ -25,6 +28,7 @@ export async function takeSample(subject: Loadable, seconds: number): Promise<Sa
     ...result,
     cpuUs: Object.fromEntries(processes.map(({ role, pid }, i) => [role, perRequestUs(treeCpuMs(pid) - before[i]!)])),
     mainThreadUs: perRequestUs(mainThreadCpuMs(loaded.pid) - mainBefore),
+    leaderUs: leaderCpuMs && perRequestUs(leaderCpuMs() - leaderBefore),
   }
 }
 

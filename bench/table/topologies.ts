@@ -117,6 +117,18 @@ export async function startServers(
   return [{ ...leader, role: 'leader' }, ...followers.map((agent, i) => ({ ...agent, role: `follower-${i + 1}` }))]
 }
 
+/** Starts three secured voters with default timing and Consul's fastest log store. @returns the leader first */
+export async function startProductionServers(
+  disposables: Disposables,
+  product: Product,
+): Promise<{ agents: Agent[]; security: Security }> {
+  const security = await makeSecurity(disposables)
+  const settings = { ...security.server, performance: {}, raft_logstore: { backend: 'wal' } }
+  const agents = await startServers(disposables, product, settings, security.managementToken)
+  await security.createTokens(agents[0]!)
+  return { agents, security }
+}
+
 /** Starts a single server, and resolves once it leads. */
 export async function startServer(
   disposables: Disposables,

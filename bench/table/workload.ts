@@ -15,6 +15,8 @@ export interface HttpWorkload {
   random?: boolean
   headers: Record<string, string>
   body?: Buffer
+  /** Only with HTTP/1.1, in place of `body`: sent in turn to the first path. Each is one line. */
+  bodies?: string[]
 }
 
 export interface DnsWorkload {
@@ -36,6 +38,7 @@ export interface Response {
 export interface LoadOutcome extends Throughput {
   /** Absent for DNS: see `dnsP99Ms`. */
   p99Ms?: number
+  p999Ms?: number
   /** Only where responses are verified during the load: how many were, and what was wrong with them. */
   verified?: number
   wrong?: string[]
@@ -47,6 +50,8 @@ export interface Loadable {
   processes: Process[]
   /** The process that receives the load. */
   loaded: Process
+  /** The CPU time so far of the leader's threads that serve RPCs. */
+  leaderCpuMs?: () => number
 }
 
 /** A load that repeats one request, which must never fail. */

@@ -45,42 +45,45 @@ export function versionOf(entries: HealthEntry[]): number {
   return Math.max(...entries.flatMap(({ Checks }) => Checks.map(({ Output }) => Number(Output.split(' ').at(-1)))))
 }
 
-export async function storeMixedData(leader: Agent): Promise<void> {
-  const instances = range(SERVICES).flatMap((service) => nodesOf(service).map((node) => ({ service, node })))
-  const nodes = range(NODES).map((node) => ({ Node: nodeName(node), Address: nodeAddress(node) }))
+export async function storeMixedData(agent: Agent, size = { services: SERVICES, keys: KEYS }): Promise<void> {
+  const instances = range(size.services).flatMap((service) => nodesOf(service).map((node) => ({ service, node })))
+  const nodes = [...new Set(instances.map(({ node }) => node))].map((node) => ({
+    Node: nodeName(node),
+    Address: nodeAddress(node),
+  }))
   const services = instances.map(({ service, node }) => {
     const name = serviceName(service)
     const Service = { ID: name, Service: name, Tags: ['v1', 'eu'], Port: 8000, Meta: { version: '1.2.3' } }
     return { Service: { Verb: 'set', Node: nodeName(node), Service } }
   })
   await transact(
-    leader,
+    agent,
     nodes.map((Node) => ({ Node: { Verb: 'set', Node } })),
   )
-  await transact(leader, services)
+  await transact(agent, services)
   await transact(
-    leader,
+    agent,
     instances.map(({ service, node }) => ({ Check: { Verb: 'set', Check: checkOf(service, node, 0) } })),
   )
   await transact(
-    leader,
-    range(KEYS).map((key) => ({ KV: { Verb: 'set', Key: keyName(key), Value: btoa(keyValue(key)) } })),
+    agent,
+    range(size.keys).map((key) => ({ KV: { Verb: 'set', Key: keyName(key), Value: btoa(keyValue(key)) } })),
   )
 }
 
-async function transact(leader: Agent, operations: object[]): Promise<void> {
+async function transact(agent: Agent, operations: object[]): Promise<void> {
   const write = async () => {
-    while (operations.length > 0) await leader.api('PUT', '/v1/txn', operations.splice(0, OPERATIONS_PER_TXN))
+    while (operations.length > 0) await agent.api('PUT', '/v1/txn', operations.splice(0, OPERATIONS_PER_TXN))
   }
   await Promise.all(range(WRITERS).map(write))
 }
 
 /** Calls `action` at a fixed rate, without waiting for earlier calls. Resolves when all have ended. */
-export async function atRate(perSecond: number, seconds: number, action: () => Promise<void>): Promise<void> {
+export async function atRate(perSecond: number, seconds: number, action: (i: number) => Promise<void>): Promise<void> {
   const start = performance.now()
   const calls = range(perSecond * seconds).map(async (i) => {
     await sleep(Math.max(0, start + (i * 1000) / perSecond - performance.now()))
-    await action()
+    await action(i)
   })
   await Promise.all(calls)
 }
@@ -91,6 +94,8 @@ export class HealthChanges {
   readonly versions = range(SERVICES).map(() => 0)
   /** For each service, when its last change was acknowledged; infinite while one is in flight. */
   readonly changedAt = range(SERVICES).map(() => Number.NEGATIVE_INFINITY)
+  /** For each service, when its last change was sent. */
+  readonly sentAt = range(SERVICES).map(() => Number.NEGATIVE_INFINITY)
   readonly #leader: Agent
 
   constructor(leader: Agent) {
@@ -108,6 +113,7 @@ export class HealthChanges {
     const version = this.versions[service]! + 1
     this.changedAt[service] = Number.POSITIVE_INFINITY
     const Check = checkOf(service, node, version)
+    this.sentAt[service] = performance.now()
     await this.#leader.api('PUT', '/v1/catalog/register', { Node: nodeName(node), Address: nodeAddress(node), Check })
     this.versions[service] = version
     this.changedAt[service] = performance.now()

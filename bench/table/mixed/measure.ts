@@ -1,30 +1,35 @@
 /** Measures the mixed rows: three secured servers per product, and in front of them one client agent after another. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Disposables } from '../../../src/base/disposables.ts'
 import { requireTool } from '../../load.ts'
 import type { Agent, Product } from '../agents.ts'
 import type { Plan, Result } from '../plan.ts'
-import { treePeakMb } from '../processes.ts'
+import { mainThreadCpuMs, preciseCpuMs, treeCpuMs, treePeakMb } from '../processes.ts'
 import { profile } from '../profile.ts'
-import { inPairs, takeSample } from '../sample.ts'
+import { inPairs, type Sample, takeSample } from '../sample.ts'
 import { scoped } from '../scoped.ts'
-import { makeSecurity, type Security, startClient, startServers } from '../topologies.ts'
+import { type Security, startClient, startProductionServers } from '../topologies.ts'
 import type { Loadable } from '../workload.ts'
+import { generateBurst, PACED_FACTOR, PACED_PER_SECOND } from './burst.ts'
 import { CHANGES_PER_SECOND, HealthChanges, INSTANCES, KEYS, SERVICES, storeMixedData } from './data.ts'
 import { generateRequests, type Target } from './requests.ts'
-import { CLIENTS, type ClientName, MEMORY_LOADS, type MixedLoadRow, type MixedRow } from './rows.ts'
+import { CLIENTS, type ClientName, MEMORY_LOADS, type MixedIdleRow, type MixedLoadRow, type MixedRow } from './rows.ts'
 import { Watchers } from './watchers.ts'
 
 /** Multiplies the warm-up of DNS, in which views and cache entries are created for all names. */
 const DNS_WARM_UP_FACTOR = 3
+/** After the bulk load. */
+const IDLE_SECONDS = { from: 10, to: 30 }
 
 export const MIXED_METHOD = [
   `Mixed: three secured servers and a client agent; ${SERVICES} services of ${INSTANCES} instances, ${KEYS} keys, and ${CHANGES_PER_SECOND} health changes a second, whose CPU time is included.`,
   `Every mixed read is for a random name, and puts take their keys in turn, over UDP or HTTPS (wrk), with default consistency. DNS warms up ${DNS_WARM_UP_FACTOR} times as long.`,
   'Peak memory is VmHWM of one client agent after DNS lookups, health reads and KV gets.',
+  `A burst is a second of each of those. ${PACED_PER_SECOND} gets a second follow it, ${PACED_FACTOR} times as long as other runs.`,
+  `Idle CPU time is that from ${IDLE_SECONDS.from} to ${IDLE_SECONDS.to} s after storing the data through a client agent.`,
+  "The leader's ceiling is the CPU time of Proconsul's main thread, and of all of Consul's threads.",
 ]
 
-/** Consul's fastest log store. Proconsul gets the same configuration. */
-const SERVER_SETTINGS = { raft_logstore: { backend: 'wal' } }
 const CLIENT_SETTINGS = { limits: { http_max_conns_per_client: 2 * SERVICES } }
 
 interface Servers {
@@ -35,70 +40,98 @@ interface Servers {
   changes: HealthChanges
 }
 
-type Front = Target & { servers: Agent[] }
+type Front = Target & { product: Product; servers: Agent[] }
 
 export async function measureMixed(plan: Plan): Promise<Result[]> {
-  const rows = plan.rows.filter((row) => row.kind === 'mixed-load' || row.kind === 'mixed-memory')
+  const rows = plan.rows.filter((row) => 'client' in row)
   if (rows.length === 0) return []
   for (const tool of ['wrk', 'dnsperf']) requireTool(tool)
   const results: Result[] = []
   await scoped(async (disposables) => {
-    const clusters: Servers[] = []
-    for (const product of plan.products) clusters.push(await startFilled(disposables, product))
+    const clusters: Servers[] = await Promise.all(
+      plan.products.map(async (product) => {
+        const { agents, security } = await startProductionServers(disposables, product)
+        return { product, agents, security, changes: new HealthChanges(agents[0]!) }
+      }),
+    )
+    const idleRows = rows.filter((row) => row.kind === 'mixed-idle')
+    results.push(...(await storeAndIdle(plan, idleRows, clusters)))
     // Writes come last, since they leave the servers with snapshots to take.
     for (const name of Object.keys(CLIENTS) as ClientName[]) {
-      const ofClient = rows.filter(({ client }) => client === name)
+      const ofClient = rows.filter(({ client, kind }) => client === name && kind !== 'mixed-idle')
       if (ofClient.length > 0) results.push(...(await measureClient(plan, name, ofClient, clusters)))
     }
   })
   return rows.map((row) => results.find((result) => result.row === row)!)
 }
 
-async function startFilled(disposables: Disposables, product: Product): Promise<Servers> {
-  console.error(`storing the mixed data in ${product.name}`)
-  const security = await makeSecurity(disposables)
-  const agents = await startServers(
-    disposables,
-    product,
-    { ...security.server, ...SERVER_SETTINGS },
-    security.managementToken,
-  )
-  const leader = agents[0]!
-  await security.createTokens(leader)
-  await storeMixedData(leader)
-  return { product, agents, security, changes: new HealthChanges(leader) }
+async function startFront(disposables: Disposables, name: ClientName, servers: Servers): Promise<Front> {
+  const { product, agents, security, changes } = servers
+  const settings = { ...security.client, ...CLIENT_SETTINGS, ...CLIENTS[name] }
+  const role = `client-${name}`
+  const agent = await startClient(disposables, product, agents[0]!, role, settings, security.managementToken)
+  return { product, client: { ...agent, role: 'client' }, servers: agents, token: security.token, changes }
+}
+
+/** Stores the data through a client agent. That is the bulk load of the idle rows. */
+function storeAndIdle(plan: Plan, rows: MixedIdleRow[], clusters: Servers[]): Promise<Result[]> {
+  console.error('storing the mixed data')
+  return scoped(async (disposables) => {
+    const ofProducts = clusters.map(async (servers) => {
+      const front = await startFront(disposables, 'idle', servers)
+      await storeMixedData(front.client)
+      return rows.length === 0 ? undefined : measureIdle(plan, front)
+    })
+    const idle = await Promise.all(ofProducts)
+    return rows.map((row) => ({ row, figures: idle.map((each) => [each![row.of]]) }))
+  })
+}
+
+/** @returns CPU time in ms per second. A profile is of this same run, and adds to it. */
+async function measureIdle(plan: Plan, front: Front): Promise<Record<MixedIdleRow['of'], number>> {
+  const { client, servers, product } = front
+  const read = () => [[client], servers].map((agents) => agents.reduce((sum, { pid }) => sum + preciseCpuMs(pid), 0))
+  const seconds = IDLE_SECONDS.to - IDLE_SECONDS.from
+  const generate = () => sleep(seconds * 1000, { requests: seconds, rate: 1 })
+  await sleep(IDLE_SECONDS.from * 1000)
+  const before = read()
+  if (product.profiled && plan.profileFolder)
+    await profile(
+      { processes: [client, ...servers], loaded: client, generate },
+      seconds,
+      plan.profileFolder,
+      'mixed-idle',
+    )
+  else await generate()
+  const [ofClient, ofServers] = read().map((ms, i) => (ms - before[i]!) / seconds)
+  return { client: ofClient!, servers: ofServers! }
 }
 
 function measureClient(plan: Plan, name: ClientName, rows: MixedRow[], clusters: Servers[]): Promise<Result[]> {
   return scoped(async (disposables) => {
-    const fronts: Front[] = []
-    for (const { product, agents, security, changes } of clusters) {
-      const settings = { ...security.client, ...CLIENT_SETTINGS, ...CLIENTS[name] }
-      const agent = await startClient(
-        disposables,
-        product,
-        agents[0]!,
-        `client-${name}`,
-        settings,
-        security.managementToken,
-      )
-      fronts.push({ client: { ...agent, role: 'client' }, servers: agents, token: security.token, changes })
-    }
+    const fronts = await Promise.all(clusters.map((servers) => startFront(disposables, name, servers)))
     const loadRows = rows.filter((row) => row.kind === 'mixed-load')
     const memoryRow = rows.find((row) => row.kind === 'mixed-memory')
     const results: Result[] = []
-    for (const operation of memoryRow ? MEMORY_LOADS : loadRows.map((row) => row.operation)) {
-      const row = loadRows.find((each) => each.operation === operation)
-      console.error(`measuring ${(row ?? memoryRow)?.id}${row ? '' : `: ${operation}`}`)
+    for (const operation of memoryRow ? MEMORY_LOADS : new Set(loadRows.map((row) => row.operation))) {
+      const sharing = loadRows.filter((row) => row.operation === operation)
+      const [first] = sharing
+      console.error(`measuring ${first?.id ?? `${memoryRow?.id}: ${operation}`}`)
       const subjects: Loadable[] = []
       for (const front of fronts) subjects.push(await loadableOf(disposables, operation, front))
-      for (const { generate } of subjects)
-        await generate(plan.warmUpSeconds * (operation === 'dns' ? DNS_WARM_UP_FACTOR : 1))
-      if (row !== undefined) results.push(await measureLoad(plan, row, subjects))
+      for (const { generate } of subjects) await generate(warmUpSecondsOf(plan, operation))
+      if (first === undefined) continue
+      const samples = await measureLoad(plan, first, subjects)
+      results.push(...sharing.map((row) => ({ row, samples })))
     }
-    if (memoryRow) results.push({ row: memoryRow, megabytes: fronts.map(({ client }) => [treePeakMb(client.pid)]) })
+    if (memoryRow) results.push({ row: memoryRow, figures: fronts.map(({ client }) => [treePeakMb(client.pid)]) })
     return results
   })
+}
+
+function warmUpSecondsOf({ warmUpSeconds }: Plan, operation: MixedLoadRow['operation']): number {
+  if (operation === 'burst') return Math.ceil(warmUpSeconds / PACED_FACTOR)
+  return warmUpSeconds * (operation === 'dns' ? DNS_WARM_UP_FACTOR : 1)
 }
 
 async function loadableOf(
@@ -106,7 +139,10 @@ async function loadableOf(
   operation: MixedLoadRow['operation'],
   front: Front,
 ): Promise<Loadable> {
-  const agents = { processes: [front.client, ...front.servers], loaded: front.client }
+  const { product, client, servers } = front
+  const leaderCpuMs = () => (product.isParallel ? treeCpuMs : mainThreadCpuMs)(servers[0]!.pid)
+  const agents = { processes: [client, ...servers], loaded: client, leaderCpuMs }
+  if (operation === 'burst') return { ...agents, generate: (seconds) => generateBurst(front, seconds) }
   if (operation !== 'watch') return { ...agents, generate: (seconds) => generateRequests(operation, front, seconds) }
   const watchers = new Watchers(front)
   disposables.defer(() => watchers.stop())
@@ -114,10 +150,10 @@ async function loadableOf(
   return { ...agents, generate: (seconds) => watchers.generate(seconds) }
 }
 
-async function measureLoad(plan: Plan, row: MixedLoadRow, subjects: Loadable[]): Promise<Result> {
+async function measureLoad(plan: Plan, row: MixedLoadRow, subjects: Loadable[]): Promise<Sample[][]> {
   const samples = await inPairs(subjects, plan.pairs, (subject) => takeSample(subject, plan.seconds))
   for (const [i, { profiled }] of plan.products.entries()) {
     if (profiled && plan.profileFolder) await profile(subjects[i]!, plan.seconds, plan.profileFolder, row.id)
   }
-  return { row, samples }
+  return samples
 }

@@ -31,12 +31,14 @@ export interface Target {
 
 const LARGE_KEYS = 200
 const LARGE_BYTES = 100_000
+const TXN_KEYS = 50
+const TXN_GROUPS = 200
 /** The default of `dns_config.udp_answer_limit`. */
 const UDP_ANSWERS = 3
 /** DNS reads are stale. An answer is wrong if it ignores a change of this age. */
 const DNS_LAG_MS_MAX = 2000
 
-const dnsName = (service: number) => `${serviceName(service)}.service.consul`
+export const dnsName = (service: number) => `${serviceName(service)}.service.consul`
 export const healthPath = (service: number) => `/v1/health/service/${serviceName(service)}`
 
 const VERIFIERS: Record<Request, { perSecond: number; verify(target: Target): Promise<void> }> = {
@@ -44,6 +46,7 @@ const VERIFIERS: Record<Request, { perSecond: number; verify(target: Target): Pr
   health: { perSecond: 20, verify: verifyHealth },
   get: { perSecond: 20, verify: verifyGet },
   put: { perSecond: 1, verify: verifyPut },
+  txn: { perSecond: 1, verify: verifyTxn },
 }
 
 export async function generateRequests(request: Request, target: Target, seconds: number): Promise<LoadOutcome> {
@@ -70,8 +73,17 @@ function workloadOf(request: Request, { client: { ports }, token }: Target): Wor
   if (request === 'health') return { ...http, method: 'GET', paths: range(SERVICES).map(healthPath) }
   if (request === 'get') return { ...http, method: 'GET', paths: range(KEYS).map((key) => `/v1/kv/${keyName(key)}`) }
   // The flags alternate, since both products skip a write that changes nothing.
+  if (request === 'txn') {
+    const bodies = [0, 1].flatMap((flags) => range(TXN_GROUPS).map((group) => txnOf(`bench/txn/${group}`, flags)))
+    return { ...http, random: false, method: 'PUT', paths: ['/v1/txn'], bodies }
+  }
   const paths = [0, 1].flatMap((flags) => range(LARGE_KEYS).map((key) => `/v1/kv/bench/large/${key}?flags=${flags}`))
   return { ...http, random: false, method: 'PUT', paths, body: randomBytes(LARGE_BYTES) }
+}
+
+function txnOf(prefix: string, Flags: number): string {
+  const set = (key: number) => ({ KV: { Verb: 'set', Key: `${prefix}/${key}`, Value: btoa(keyValue(key)), Flags } })
+  return JSON.stringify(range(TXN_KEYS).map(set))
 }
 
 async function verifyDns({ client, changes }: Target): Promise<void> {
@@ -110,6 +122,12 @@ async function verifyPut(target: Target): Promise<void> {
   const key = `bench/verified/${value.slice(0, 8)}`
   await target.client.api('PUT', `/v1/kv/${key}`, value, target.token)
   await expectValue(target, key, value)
+}
+
+async function verifyTxn(target: Target): Promise<void> {
+  const [prefix, key] = [`bench/verified/${randomBytes(4).toString('hex')}`, randomInt(TXN_KEYS)]
+  await target.client.api('PUT', '/v1/txn', txnOf(prefix, 0), target.token)
+  await expectValue(target, `${prefix}/${key}`, keyValue(key))
 }
 
 async function expectValue({ client, token }: Target, key: string, value: string): Promise<void> {

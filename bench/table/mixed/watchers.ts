@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { Agent, get, type IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { percentile } from '../statistics.ts'
 import type { LoadOutcome } from '../workload.ts'
 import { CHANGES_PER_SECOND, type HealthEntry, range, SERVICES, serviceName, versionOf } from './data.ts'
 import { hasInstancesOf, healthPath, type Target } from './requests.ts'
@@ -19,6 +20,8 @@ export class Watchers {
   readonly #connections = new Agent({ keepAlive: true, maxFreeSockets: SERVICES })
   readonly #versions = range(SERVICES).map(() => -1)
   #counts = { failed: 0, verified: 0, wrong: [] as string[] }
+  /** From sending a change to the response that shows it. */
+  #latenciesMs: number[] = []
   #stopped = false
 
   constructor(target: Target) {
@@ -45,6 +48,7 @@ export class Watchers {
   async generate(seconds: number): Promise<LoadOutcome> {
     const { changes } = this.#target
     this.#counts = { failed: 0, verified: 0, wrong: [] }
+    this.#latenciesMs = []
     await changes.run(seconds)
     const behind = () => range(SERVICES).filter((service) => this.#versions[service] !== changes.versions[service])
     const end = performance.now() + DELIVERY_MS_MAX
@@ -54,6 +58,7 @@ export class Watchers {
     return {
       requests: CHANGES_PER_SECOND * seconds,
       rate: CHANGES_PER_SECOND,
+      p99Ms: percentile(this.#latenciesMs, 0.99),
       failed,
       verified,
       wrong: [...wrong, ...missed],
@@ -73,7 +78,7 @@ export class Watchers {
 
   /** @returns the response's index */
   async #read(service: number, index: string): Promise<string> {
-    const { client, token } = this.#target
+    const { client, token, changes } = this.#target
     const url = `http://127.0.0.1:${client.ports.http}${healthPath(service)}?index=${index}&wait=10m`
     const request = get(url, { agent: this.#connections, headers: { 'x-consul-token': token } })
     const [response] = (await once(request, 'response')) as [IncomingMessage]
@@ -84,6 +89,7 @@ export class Watchers {
     this.#counts.verified += 1
     if (!hasInstancesOf(service, entries) || version < this.#versions[service]!)
       this.#counts.wrong.push(`${serviceName(service)}: wrong instances, or an older state`)
+    if (version > this.#versions[service]!) this.#latenciesMs.push(performance.now() - changes.sentAt[service]!)
     this.#versions[service] = version
     return String(response.headers['x-consul-index'])
   }
