@@ -153,7 +153,7 @@ export class CallStream implements DuplexHandler {
   }
 
   #release(): void {
-    if (this.#server.idle.length < this.#server.idleMax) this.#server.idle.push(this)
+    if (this.#server.idle.length < this.#server.idleMax && !this.#duplex?.hasGrown?.()) this.#server.idle.push(this)
     else this.#duplex?.end()
   }
 }

@@ -15,6 +15,8 @@ export interface Duplex {
   readonly unsent: number
   /** The connection has so much to send that a large response should wait for `whenSent`. */
   readonly isCongested?: boolean
+  /** Its window has grown at the expense of the connection's other streams, so it should not be kept idle. */
+  hasGrown?(): boolean
   /** Calls back once when the buffer has drained. */
   whenSent(run: () => void): void
   /** Closes the sending side. */

@@ -76,7 +76,7 @@ export class Mux {
 
   /** Opens a stream; undefined if the session accepts no new ones. */
   open(owner: (duplex: Duplex) => DuplexHandler): Duplex | undefined {
-    const id = this.#ended ? undefined : this.#session.open()
+    const id = this.#ended ? undefined : this.#session.open(this.#deps.host.now())
     if (id === undefined) return undefined
     const duplex = this.#duplexOf(id)
     this.#owners.set(id, owner(duplex))
@@ -226,6 +226,7 @@ export class Mux {
       get isCongested() {
         return isCongested()
       },
+      hasGrown: () => this.#session.hasGrown(id),
       whenSent: (run) => void this.#unsent.set(id, run),
       end: () => {
         this.#session.end(id)

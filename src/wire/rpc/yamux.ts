@@ -10,8 +10,9 @@
 import { RPC_STREAMS_MAX } from '../../base/limits/table.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import { type Frame, FrameWriter, HEADER_BYTES, parseHeader } from './yamux-frame.ts'
+import { WindowGrowth } from './yamux-growth.ts'
 
-/** Initial window of each stream and direction. Consul never changes it. */
+/** Initial window of each stream and direction. Only that for the responses on our own streams grows. */
 export const WINDOW_BYTES = 256 * 1024
 /**
  * Maximum number of our streams awaiting the peer's ACK. Beyond this accept backlog, hashicorp/yamux resets new
@@ -56,6 +57,10 @@ interface Stream {
   receiveWindow: number
   /** Bytes consumed and not yet returned in a window update. */
   freed: number
+  /** When the first of those arrived. Until the peer's ACK: when our SYN was sent. */
+  since: Instant
+  /** What was added to the initial receive window. */
+  grownBytes: number
   /** Data waiting for window space. */
   queue: Uint8Array[]
   /** `end` was called. The FIN is sent once the queue is empty. */
@@ -81,6 +86,9 @@ export class Yamux {
   readonly #streamsMax: number
   readonly #streams = new Map<number, Stream>()
   readonly #out = new FrameWriter()
+  readonly #growth = new WindowGrowth()
+  /** The latest time that the owner has given. */
+  #now: Instant
   #nextId: number
   #peerStreams = 0
   #unaccepted = 0
@@ -101,6 +109,7 @@ export class Yamux {
 
   constructor({ role, now, streamsMax = RPC_STREAMS_MAX }: YamuxOptions) {
     this.#role = role
+    this.#now = now
     this.#streamsMax = streamsMax
     this.#nextId = role === 'client' ? 1 : 2
     this.#pingAt = now + PING_INTERVAL_MS
@@ -118,6 +127,11 @@ export class Yamux {
 
   has(id: number): boolean {
     return this.#streams.has(id)
+  }
+
+  /** Whether the stream holds a part of the session's allowance for larger windows. */
+  hasGrown(id: number): boolean {
+    return (this.#streams.get(id)?.grownBytes ?? 0) > 0
   }
 
   /** False after a GoAway from the peer, or when stream IDs are exhausted. */
@@ -164,8 +178,9 @@ export class Yamux {
   }
 
   /** @returns the new stream, or undefined when `mayOpen` is false */
-  open(): number | undefined {
+  open(now = this.#now): number | undefined {
     if (!this.mayOpen) return undefined
+    this.#now = now
     const id = this.#nextId
     this.#nextId += 2
     const stream = this.#add(id, false)
@@ -210,10 +225,16 @@ export class Yamux {
   consumed(id: number, bytes: number): void {
     const stream = this.#streams.get(id)
     if (stream === undefined) return
+    if (stream.freed === 0) stream.since = this.#now
     stream.freed += bytes
-    if (stream.freed < WINDOW_BYTES / 2 || stream.peerEnded) return
-    this.#out.frame({ type: 'window', flags: {}, stream: id, length: stream.freed })
-    stream.receiveWindow += stream.freed
+    const size = WINDOW_BYTES + stream.grownBytes
+    if (stream.freed < size / 2 || stream.peerEnded) return
+    // The windows of requests are part of a server's budget, and the data of an ended stream is unwanted.
+    const mayGrow = this.#role === 'client' && !stream.ended
+    const added = mayGrow ? this.#growth.take(size, stream.freed, this.#now - stream.since) : 0
+    this.#out.frame({ type: 'window', flags: {}, stream: id, length: stream.freed + added })
+    stream.receiveWindow += stream.freed + added
+    stream.grownBytes += added
     stream.freed = 0
   }
 
@@ -223,6 +244,7 @@ export class Yamux {
 
   /** Call it when bytes arrive. A server does not ping a client that it hears from, which halves the pings it handles. */
   onHeard(now: Instant): void {
+    this.#now = now
     if (this.#role === 'server') this.#pingAt = now + SILENCE_MS
   }
 
@@ -347,6 +369,7 @@ export class Yamux {
   #acceptedByPeer(stream: Stream): void {
     if (stream.accepted) return
     stream.accepted = true
+    this.#growth.onRoundTrip(stream.since, this.#now)
     this.#settleAcceptance()
   }
 
@@ -362,6 +385,8 @@ export class Yamux {
       sendWindow: theirs ? WINDOW_BYTES : 0,
       receiveWindow: WINDOW_BYTES,
       freed: 0,
+      since: this.#now,
+      grownBytes: 0,
       queue: [],
       ended: false,
       finSent: false,
@@ -375,6 +400,7 @@ export class Yamux {
 
   #announce(stream: Stream): void {
     stream.announced = true
+    stream.since = this.#now
     stream.sendWindow = WINDOW_BYTES
     this.#unaccepted += 1
     this.#out.frame({ type: 'window', flags: { syn: true }, stream: stream.id, length: 0 })
@@ -383,6 +409,7 @@ export class Yamux {
 
   #remove(stream: Stream): void {
     if (!this.#streams.delete(stream.id)) return
+    this.#growth.release(stream.grownBytes)
     const ours = stream.id % 2 === (this.#role === 'client' ? 1 : 0)
     if (!ours) this.#peerStreams -= 1
     else if (!stream.announced) this.#unannounced = this.#unannounced.filter((each) => each !== stream)
