@@ -193,7 +193,7 @@ async function loadPoolOptions(pool: PoolName, { config, host, disk }: PoolsDeps
     advertise: pool === 'lan' ? config.advertiseAddr : config.advertiseAddrWan,
     verifyIncoming,
     verifyOutgoing,
-    memberlist,
+    memberlist: { ...memberlist, confirmsFailures: config.server && pool === 'lan' },
     reconnectTimeoutMs,
     allowed: allowedCidrs.length === 0 ? undefined : withinCidrs(allowedCidrs),
     keyring: await loadKeyring(pool, config, disk, host.log),

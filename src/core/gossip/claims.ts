@@ -159,6 +159,10 @@ export class Claims {
     this.#list.meters.suspect.add(1)
     this.#list.broadcast(claim)
     node.incarnation = claim.Incarnation
+    this.#startSuspicion(node, claim.From)
+  }
+
+  #startSuspicion(node: Node, from: string): void {
     node.state = 'suspect'
     node.since = this.#list.timers.now
     const { config } = this.#list.options
@@ -168,19 +172,47 @@ export class Claims {
     const expected = size - 2 < wanted ? 0 : wanted
     const minMs = suspicionMinMs(config.suspicionMult, size, config.probeIntervalMs)
     const maxMs = minMs * config.suspicionMaxTimeoutMult
-    this.#scheduleSuspectTimeout(node, new Suspicion(this.#list.timers.now, claim.From, expected, minMs, maxMs))
+    this.#scheduleSuspectTimeout(node, new Suspicion(this.#list.timers.now, from, expected, minMs, maxMs))
   }
 
   #scheduleSuspectTimeout(node: Node, timer: Suspicion): void {
-    this.#list.timers.cancel(node.suspicion?.timeout)
-    const timeout = this.#list.timers.after(Math.max(0, timer.end - this.#list.timers.now), () => {
-      node.suspicion = undefined
-      if (node.state !== 'suspect') return
-      if (timer.lacksConfirmations) this.#list.meters.degradedTimeouts.add(1)
-      this.#list.log('info', `memberlist: Marking ${node.name} as failed, suspect timeout reached`)
-      this.dead({ type: 'dead', Incarnation: node.incarnation, Node: node.name, From: this.#list.options.name })
-    })
+    const { timers, options } = this.#list
+    if (node.suspicion?.isConfirming) return
+    timers.cancel(node.suspicion?.timeout)
+    // The last probe is part of the timeout.
+    const endsAt = timer.end - (options.config.confirmsFailures ? options.config.probeTimeoutMs : 0)
+    const timeout = timers.after(Math.max(0, endsAt - timers.now), () =>
+      this.#fail(node, { Incarnation: node.incarnation, From: options.name }, () => {
+        if (timer.lacksConfirmations) this.#list.meters.degradedTimeouts.add(1)
+        this.#list.log('info', `memberlist: Marking ${node.name} as failed, suspect timeout reached`)
+      }),
+    )
     node.suspicion = { timer, timeout }
+  }
+
+  /**
+   * A member with a bad link takes healthy nodes for dead, and says so when the link is back. The catalog, and so
+   * sessions and DNS, follow what the servers believe, so a server first makes sure. A node that answers stays suspect.
+   */
+  #fail(node: Node, { Incarnation, From }: Pick<Dead, 'Incarnation' | 'From'>, onFailed?: () => void): void {
+    const markFailed = () => {
+      onFailed?.()
+      this.markDead(node, { Incarnation: Math.max(Incarnation, node.incarnation), From })
+    }
+    if (!this.#list.options.config.confirmsFailures) return markFailed()
+    if (node.suspicion === undefined) this.#startSuspicion(node, From)
+    node.incarnation = Incarnation
+    const suspicion = node.suspicion!
+    if (suspicion.isConfirming) return
+    suspicion.isConfirming = true
+    this.#list.timers.cancel(suspicion.timeout)
+    this.#list.confirmFailure(node, (hasFailed) => {
+      if (node.suspicion !== suspicion) return
+      if (hasFailed) return markFailed()
+      this.#clearSuspicion(node)
+      this.#list.broadcast({ type: 'suspect', Incarnation: node.incarnation, Node: node.name, From })
+      this.#startSuspicion(node, From)
+    })
   }
 
   #clearSuspicion(node: Node): void {
@@ -191,18 +223,19 @@ export class Claims {
   dead(claim: Dead): void {
     const node = this.#list.nodes.get(claim.Node)
     if (node === undefined || claim.Incarnation < node.incarnation) return
-    this.#clearSuspicion(node)
     if (node.state === 'dead' || node.state === 'left') return
     if (node.name === this.#list.options.name && !this.#list.leaving) {
       this.#refute(node, claim.Incarnation)
       this.#list.log('warn', `memberlist: Refuting a dead message (from: ${claim.From})`)
       return
     }
+    if (claim.From !== node.name && node.name !== this.#list.options.name) return this.#fail(node, claim)
     this.markDead(node, claim)
   }
 
   markDead(node: Node, claim: { Incarnation: number; From: string }, onSent?: () => void): void {
     const { Incarnation, From } = claim
+    this.#clearSuspicion(node)
     this.#list.meters.dead.add(1)
     this.#list.broadcast({ type: 'dead', Incarnation, Node: node.name, From }, onSent)
     node.incarnation = Incarnation

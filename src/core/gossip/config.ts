@@ -22,6 +22,8 @@ export interface MemberlistConfig {
   /** Time after which another address may reclaim a dead node's name; 0 means never. */
   deadNodeReclaimMs: Millis
   tcpPings: boolean
+  /** Whether a node must also fail a last probe of this member before it counts as failed here. */
+  confirmsFailures: boolean
 }
 
 export const LAN: MemberlistConfig = {
@@ -40,6 +42,7 @@ export const LAN: MemberlistConfig = {
   udpBytesMax: 1400,
   deadNodeReclaimMs: 30_000,
   tcpPings: true,
+  confirmsFailures: false,
 }
 
 export const WAN: MemberlistConfig = {

@@ -71,6 +71,8 @@ export interface MemberlistContext {
    */
   broadcast(message: Alive | Suspect | Dead, done?: () => void): void
   suspectNode(node: Node): void
+  /** See `Prober.confirm`. */
+  confirmFailure(node: Node, done: (hasFailed: boolean) => void): void
   /** Starts probing and push/pull once another node is known. */
   startPeriodicTasks(): void
   /** Removes nodes that died or left long ago. */

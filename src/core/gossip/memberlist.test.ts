@@ -457,6 +457,71 @@ suite('gossip', () => {
   })
 })
 
+suite('a member that confirms failures', () => {
+  /** No periodic probe within a test, and a suspicion timeout of 10 s. */
+  const PLAIN = { ...QUIET, probeIntervalMs: 1e7, suspicionMult: 0.001 }
+  const CONFIRMING = { ...PLAIN, confirmsFailures: true }
+  const pingOf = (sent: PacketMessage[]) => sent.find((message) => message.type === 'ping')!
+
+  function accused() {
+    const node = new Node(CONFIRMING)
+    node.receive(alive('a'), alive('b'))
+    return { node, sent: node.receive(dead('a', 'b')) }
+  }
+
+  test('asks a node that another has declared dead, directly and indirectly, and only once', () => {
+    const { node, sent } = accused()
+    assert.deepEqual(
+      sent.slice(0, 3).map(({ type }) => type),
+      ['suspect', 'ping', 'indirectPing'],
+    )
+    assert.deepEqual(node.receive(dead('a', 'c'), suspect('a', 'c')), [])
+    node.advance(LAN.probeTimeoutMs - 1)
+    assert.equal(node.status('a'), 'alive')
+    node.advance(1)
+    assert.deepEqual(node.events.slice(-2), ['join b', 'failed a'])
+  })
+
+  test('keeps a node that refutes', () => {
+    const { node } = accused()
+    node.receive(alive('a', 2))
+    node.advance(60_000)
+    assert.ok(!node.events.includes('failed a'))
+  })
+
+  test('keeps a node for as long as it answers, although it never hears of the suspicion', () => {
+    const { node, sent } = accused()
+    node.receive({ type: 'ackResp', SeqNo: pingOf(sent).SeqNo, Payload: null })
+    node.autoAck = true
+    node.advance(60_000)
+    assert.ok(!node.events.includes('failed a'))
+    node.autoAck = false
+    node.advance(60_000)
+    assert.equal(node.status('a'), 'failed')
+  })
+
+  test('ends its own suspicion no later than other members, and believes a leave at once', () => {
+    const failedAt = (config: Partial<MemberlistConfig>) => {
+      const node = new Node(config)
+      node.receive(alive('a'), alive('b'), suspect('a', 'b'), dead('b', 'b'))
+      assert.notEqual(node.status('b'), 'alive')
+      while (node.status('a') === 'alive') node.advance(50)
+      return node.now
+    }
+    assert.equal(failedAt(CONFIRMING), failedAt(PLAIN))
+  })
+
+  test('probes a bounded number of nodes when thousands fail at once', () => {
+    const node = new Node(CONFIRMING)
+    const names = Array.from({ length: 2000 }, (_, i) => `n${i}`)
+    node.receive(...names.map((name) => alive(name)))
+    const sent = node.receive(...names.map((name) => dead(name, 'b')))
+    assert.equal(sent.filter(({ type }) => type === 'ping').length, 256)
+    node.advance(LAN.probeTimeoutMs)
+    assert.ok(names.every((name) => node.status(name) === 'failed'))
+  })
+})
+
 test('records metrics under memberlist’s and Serf’s names', () => {
   const node = new Node({ pushPullIntervalMs: 0 })
   const counted = (name: string) =>

@@ -243,6 +243,10 @@ export class Memberlist implements MemberlistContext {
     this.claims.suspect({ type: 'suspect', Incarnation: node.incarnation, Node: node.name, From: this.options.name })
   }
 
+  confirmFailure(node: Node, done: (hasFailed: boolean) => void): void {
+    this.#prober.confirm(node, done)
+  }
+
   /** Removes nodes that died or left long ago. */
   reapOld(): void {
     const { now } = this.timers

@@ -31,7 +31,7 @@ export interface Node {
   incarnation: number
   state: Liveness
   since: Instant
-  suspicion: { timer: Suspicion; timeout: TimerCallback } | undefined
+  suspicion: { timer: Suspicion; timeout: TimerCallback; isConfirming?: boolean } | undefined
   /** A pending address change: the same agent is alive at another address, but the old one has not failed yet. */
   pendingMove?: { claim: Alive; at: Instant } | undefined
 }

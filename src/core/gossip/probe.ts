@@ -5,7 +5,7 @@
  */
 
 import type { Delegate, MemberlistContext } from './memberlist-context.ts'
-import type { Ack, IndirectPing, Nack, PacketMessage, Ping } from './messages.ts'
+import type { Ack, IndirectPing, Nack, Ping, Suspect } from './messages.ts'
 import { type GossipAddress, type GossipTarget, type Node, protocolMax, targetOf } from './nodes.ts'
 import type { TimerCallback } from './timers.ts'
 
@@ -19,6 +19,8 @@ interface AckHandler {
  * flood a third party.
  */
 const INDIRECT_PINGS_MAX = 4096
+/** When more nodes than this fail at once, the others count as failed without a last probe. */
+const CONFIRMATIONS_MAX = 256
 
 export class Prober {
   readonly #list: MemberlistContext
@@ -26,6 +28,7 @@ export class Prober {
   readonly #ackHandlers = new Map<number, AckHandler>()
   #seqNo = 0
   #indirectPings = 0
+  #confirmations = 0
   #probing = false
   #started = false
 
@@ -60,6 +63,25 @@ export class Prober {
         this.#ackHandlers.get(message.SeqNo)?.nack()
         return
     }
+  }
+
+  /** A last probe of a suspect node, direct and indirect at once. It ends within the probe timeout. */
+  confirm(node: Node, done: (hasFailed: boolean) => void): void {
+    const { timers, options } = this.#list
+    if (this.#confirmations >= CONFIRMATIONS_MAX) return done(true)
+    const seqNo = this.#nextSeqNo()
+    const finish = (hasFailed: boolean) => {
+      this.#confirmations -= 1
+      this.#ackHandlers.delete(seqNo)
+      timers.cancel(timeout)
+      done(hasFailed)
+    }
+    const timeout = timers.after(options.config.probeTimeoutMs, () => finish(true))
+    this.#confirmations += 1
+    this.#ackHandlers.set(seqNo, { ack: () => finish(false), nack: () => {} })
+    // In this order, the refutation comes back with the ack.
+    this.#list.sendTo(node, [this.#suspect(node), this.#ping(node.name, seqNo)])
+    this.#sendIndirectPings(node, seqNo)
   }
 
   #handlePing(ping: Ping, from: GossipAddress): void {
@@ -173,9 +195,11 @@ export class Prober {
       return
     }
     // Send the suspicion along with the ping, so that the node can refute it immediately.
-    const { incarnation: Incarnation, name: Node } = node
-    const suspect: PacketMessage = { type: 'suspect', Incarnation, Node, From: options.name }
-    this.#list.sendTo(node, [ping, suspect])
+    this.#list.sendTo(node, [ping, this.#suspect(node)])
+  }
+
+  #suspect({ incarnation: Incarnation, name: Node }: Node): Suspect {
+    return { type: 'suspect', Incarnation, Node, From: this.#list.options.name }
   }
 
   /** Sends indirect ping requests. @returns the number of nacks to expect */
