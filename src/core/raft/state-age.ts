@@ -40,7 +40,9 @@ export class StateAge {
     if (status.quorumAt === null) return
     this.advance(null, status.quorumAt + offsetMs)
     const leadingAt = Math.min(status.sentAt, status.quorumAt + status.leaseMs)
-    this.#mark(status.commit, term, leadingAt + offsetMs - this.#roundTripMs)
+    // Until the leader has measured a round trip that has grown, the offset drifts towards the delay.
+    const driftedMs = 2 * DRIFT * (now - status.sentAt - offsetMs)
+    this.#mark(status.commit, term, leadingAt + offsetMs - this.#roundTripMs - driftedMs)
   }
 
   /** A leader's commit index counts only with an entry of its term (paper, section 5.4.2). */
