@@ -7,13 +7,13 @@ import { ConnectionLost } from '../rpc/pool.ts'
 import { ServerMonitor } from './server-monitor.ts'
 
 /** Polls once, with a stream open on server a. @returns the servers whose streams were ended */
-async function evictedIfSilent(...silent: string[]): Promise<string[]> {
+async function evictedIf({ silent = [], lagging = [], suspect = [] }: Record<string, string[]>): Promise<string[]> {
   const servers = ['a', 'b'].map((address) => ({ address, datacenter: 'dc1' }) as ServerInfo)
   const timers: (() => void)[] = []
   const evicted: string[] = []
   const call = async (address: string) => {
     if (silent.includes(address)) throw new ConnectionLost('i/o timeout', false)
-    return { LastContact: '0' }
+    return { LastContact: '0', Condition: { Degraded: lagging.includes(address) ? 'lag' : '' } }
   }
   const monitor = new ServerMonitor({
     host: {
@@ -30,13 +30,20 @@ async function evictedIfSilent(...silent: string[]): Promise<string[]> {
     log: silentLog,
   })
   monitor.watch({ watchedAt: (address) => (address === 'a' ? 0 : undefined), evict: (to) => void evicted.push(to) })
+  for (const server of servers) if (suspect.includes(server.address)) monitor.onSuspect(server)
   timers[0]!()
   await setImmediate()
   return evicted
 }
 
 test('streams leave a server that reports no status, although their own connection is alive', async () => {
-  assert.deepEqual(await evictedIfSilent('a'), ['a'])
-  assert.deepEqual(await evictedIfSilent(), [])
-  assert.deepEqual(await evictedIfSilent('a', 'b'), [])
+  assert.deepEqual(await evictedIf({ silent: ['a'] }), ['a'])
+  assert.deepEqual(await evictedIf({}), [])
+  assert.deepEqual(await evictedIf({ silent: ['a', 'b'] }), [])
+})
+
+test('a server that lags is not left for one that has just been silent', async () => {
+  assert.deepEqual(await evictedIf({ lagging: ['a'] }), ['a'])
+  assert.deepEqual(await evictedIf({ lagging: ['a'], suspect: ['b'] }), [])
+  assert.deepEqual(await evictedIf({ silent: ['a'], suspect: ['b'] }), ['a'])
 })

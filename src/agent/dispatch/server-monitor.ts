@@ -133,14 +133,16 @@ export class ServerMonitor {
   }
 
   onSuspect(server: ServerInfo): void {
-    const { host, failed } = this.#deps
-    const monitored = this.#monitored(server)
-    if (host.now() - monitored.suspectAt < SUSPECT_AGAIN_MS) failed(server)
-    monitored.suspectAt = host.now()
+    if (this.#wasSuspect(server)) this.#deps.failed(server)
+    this.#monitored(server).suspectAt = this.#deps.host.now()
   }
 
   onReply(server: ServerInfo, reply: Partial<QueryMeta> | null): void {
     if ((reply?.LastContact ?? 0) > OLD_REPLY_MS * NANOS_PER_MS) void this.#review(server)
+  }
+
+  #wasSuspect(server: ServerInfo): boolean {
+    return this.#deps.host.now() - this.#monitored(server).suspectAt < SUSPECT_AGAIN_MS
   }
 
   #isInterrupted(datacenter: string): boolean {
@@ -199,7 +201,10 @@ export class ServerMonitor {
 
   async #leave(server: ServerInfo, reason: string): Promise<void> {
     const { host, of, failed, log } = this.#deps
-    const others = of(server.datacenter).filter((each) => each.address !== server.address && !each.failed)
+    // A leader that keeps falling silent makes its followers lag, and is no better than they are.
+    const others = of(server.datacenter).filter(
+      (each) => each.address !== server.address && !each.failed && !(reason === 'lag' && this.#wasSuspect(each)),
+    )
     const call = async (target: number) => (await this.check(others[target]!))?.degraded === ''
     const better = others[(await callTargets(host, { count: others.length, call, isFinal: Boolean })).indexOf(true)]
     if (better === undefined) return
