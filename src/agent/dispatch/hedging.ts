@@ -1,9 +1,9 @@
 /**
  * Sends the reads that wait on a silent server to a second one as well, and takes the first reply. Only a silent
- * connection causes that, and no server gets a read twice, so a slow query is never multiplied.
+ * connection causes that, and no connection carries a read twice, so a slow query is never multiplied.
  */
 import type { ServerInfo } from '../../core/gossip/servers.ts'
-import { ConnectionLost } from '../rpc/pool.ts'
+import { ConnectionLost, Replaced } from '../rpc/pool.ts'
 
 interface HedgedCall {
   /** The server of the latest attempt. */
@@ -34,6 +34,15 @@ export class Hedging {
         this.#calls.delete(call)
         reject(firstError)
       }
+      const follow = (to: ServerInfo, reply: Promise<R>) =>
+        reply.then(onReply, (error: unknown) => {
+          const isLost = error instanceof ConnectionLost
+          if (isLost && error.cause instanceof Replaced && this.#calls.has(call)) return sendTo(to)
+          if (to === first) firstError = error
+          else if (this.#calls.has(call) && call.address === to.address) call.resend()
+          onFailure(to === first && !isLost)
+        })
+      const sendTo = (to: ServerInfo): void => void follow(to, (async () => attempt(to))())
       const call: HedgedCall = {
         address: first.address,
         resend: () => {
@@ -42,16 +51,10 @@ export class Hedging {
           tried.push(next.address)
           call.address = next.address
           inFlight++
-          void (async () => attempt(next))().then(onReply, () => {
-            if (this.#calls.has(call) && call.address === next.address) call.resend()
-            onFailure(false)
-          })
+          sendTo(next)
         },
       }
-      attempt(first).then(onReply, (error: unknown) => {
-        firstError = error
-        onFailure(!(error instanceof ConnectionLost))
-      })
+      void follow(first, attempt(first))
       this.#calls.add(call)
     })
   }

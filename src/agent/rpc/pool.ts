@@ -8,7 +8,7 @@ import { mayAbandon } from '../../core/methods/idempotent.ts'
 import type { Address, Cancel, Conn, Host } from '../../host/host.ts'
 import { dialErrorMessage } from '../../host/net/dial-error.ts'
 import { PacedConn } from '../../host/net/paced-conn.ts'
-import { PathTiming, Watchdog, type Watched } from '../../host/net/watchdog.ts'
+import { PathTiming, SilentConnection, Watchdog, type Watched } from '../../host/net/watchdog.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CancelSignal, Method, Reply } from '../../model/rpc.ts'
 import { type Call, CallStream, type Condition, ConnectionLost, type StreamOwner } from './call-stream.ts'
@@ -29,6 +29,9 @@ export const CLIENT_POOL: PoolLimits = { idleMs: 127_000, idleStreamsMax: 32 }
 
 /** The call was ended so that it can be repeated on a better server. */
 export class Evicted extends ConnectionLost {}
+
+/** The cause of a `ConnectionLost` when the server has answered on a new connection instead. */
+export class Replaced extends SilentConnection {}
 
 export interface CallOptions {
   /** Aborts the call, which then rejects. */
@@ -62,6 +65,8 @@ export interface Pool extends ServerConnections {
   call<M extends Method>(address: string, method: M, args: Args<M>, options?: CallOptions): Promise<Reply<M>>
   /** Closes the connection to a failed server. Its calls in flight reject with `ConnectionLost`. */
   drop(address: string): void
+  /** Dials a suspect server again, once per silence. The new connection is used only if it opens while the old one is silent. */
+  redial(address: string): void
   /** The state of the connection to a server; undefined if there is none. */
   link(address: string): Link | undefined
   /** Reports a server that has owed a response for so long that another should be tried. */
@@ -126,6 +131,18 @@ export function makePool(host: PoolHost, { idleMs, idleStreamsMax }: PoolLimits 
     }
   }
 
+  async function redial(silent: Connection): Promise<void> {
+    const { address } = silent
+    const { heardAt } = silent.link()
+    if (silent.mux === undefined || silent.redialedAfter === heardAt) return
+    silent.redialedAfter = heardAt
+    const conn = await dialServer(host, parseHostPort(address), 'consul/rpc-multi').catch(() => undefined)
+    if (conn === undefined) return
+    if (stopped || connections.get(address) !== silent || silent.link().heardAt !== heardAt) return conn.destroy()
+    silent.close(new Replaced('i/o timeout: the server responds only on a new connection'))
+    add(address).open(conn)
+  }
+
   function reap(): void {
     cancelReap = undefined
     const before = host.now() - idleMs
@@ -146,6 +163,10 @@ export function makePool(host: PoolHost, { idleMs, idleStreamsMax }: PoolLimits 
       return reply as Promise<Reply<M>>
     },
     drop: (address) => connections.get(address)?.close(new Error('the server has failed')),
+    redial(address) {
+      const connection = connections.get(address)
+      if (connection?.link().isSuspect) void redial(connection)
+    },
     watchedAt: (address) => connections.get(address)?.watchedAt(),
     evict: (address) => connections.get(address)?.evict(),
     link: (address) => connections.get(address)?.link(),
@@ -172,6 +193,8 @@ class Connection implements StreamOwner, Watched {
   mux: Mux | undefined
   idle: CallStream[] = []
   usedAt: Instant
+  /** The start of the last silence in which the server was dialed again. */
+  redialedAfter: Instant | undefined
   readonly onSuspect: () => void
   readonly #host: PoolHost
   readonly #path: PathTiming

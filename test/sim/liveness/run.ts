@@ -28,6 +28,8 @@ export interface Scenario extends Shape {
   holder?(cluster: Cluster): Machine
   /** The server that the client agents use when the fault strikes. By default they choose. */
   via?(cluster: Cluster): Machine
+  /** Runs before the applications start. */
+  prepare?(cluster: Cluster): Promise<void>
   inject(faults: Faults, cluster: Cluster): void | Promise<void>
 }
 
@@ -54,6 +56,7 @@ export async function simulate(scenario: Scenario, seed: number, tracing: Tracin
 
   async function script(): Promise<void> {
     await setUp(cluster)
+    await scenario.prepare?.(cluster)
     await cluster.sleep(cluster.random.int(PHASE_MS))
     const release = scenario.via && (await steer(cluster, scenario.via(cluster)))
     await run.versions.start()

@@ -1,7 +1,7 @@
 /** Scripted scenarios: faults that once were outages, and harmless ones that must raise no alarm. */
 import assert from 'node:assert/strict'
 import type { Machine } from '../agents/machine.ts'
-import type { Cluster } from './cluster.ts'
+import { type Cluster, SERVER_PORT } from './cluster.ts'
 import type { Faults } from './faults.ts'
 import type { Scenario } from './run.ts'
 
@@ -32,6 +32,18 @@ const silence =
     assert.ok(Math.max(...growth) > 0, 'no such connection is in use')
     faults.silence(conns[growth.indexOf(Math.max(...growth))]!, 0)
   }
+
+/** Leaves the client agent with a connection to every server, as short silences do. */
+async function connectToAll(cluster: Cluster): Promise<void> {
+  const { client, servers, network } = cluster
+  for (const server of servers) {
+    const fault = { from: [client], to: servers.filter((other) => other !== server), port: SERVER_PORT, loss: 1 }
+    network.faults.add(fault)
+    await cluster.call(client, 'GET /v1/kv/ready?stale')
+    network.faults.delete(fault)
+    await cluster.sleep(20_000)
+  }
+}
 
 export const OUTAGES: Record<string, Scenario> = {
   'leader-and-holder-cut-off': scenario((faults, { lastLeader, quiet }) => faults.partition([lastLeader, quiet]), {
@@ -65,6 +77,13 @@ export const OUTAGES: Record<string, Scenario> = {
   ),
   'follower-power-off': onFollower((faults, _, follower) => faults.powerOff(follower)),
   'client-connection-silent': scenario(silence(({ kind, from }, { client }) => kind === 'rpc' && from === client)),
+  'client-connections-forgotten': scenario(
+    (faults, { client, servers }) => {
+      assert.equal(faults.connections().filter(({ kind, from }) => kind === 'rpc' && from === client).length, 3)
+      for (const server of servers) faults.forget(client, server)
+    },
+    { prepare: connectToAll },
+  ),
   'idle-connection-silent': scenario(silence(({ kind, from }, { quiet }) => kind === 'rpc' && from === quiet)),
   'client-stream-silent': scenario(silence(({ kind, from }, { quiet }) => kind === 'grpc' && from === quiet)),
   'wan-connection-silent': scenario(silence(({ kind, from }, { secondary }) => kind === 'wan' && from === secondary)),
