@@ -10,6 +10,8 @@ import { documentedMetrics } from '../../scripts/reference/metrics.ts'
 import { referencePages, staleFiles } from '../../scripts/reference/pages.ts'
 import { load } from '../../src/agent/config/build.testing.ts'
 import { type Plain, parseWatch } from '../../src/api/index.ts'
+import { openApi } from '../../src/serve/http/openapi/openapi.ts'
+import { ROUTES } from '../../src/serve/http/routes.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 const read = (path: string) => readFileSync(join(ROOT, path), 'utf8')
@@ -32,6 +34,15 @@ test('a page that differs, is missing or is no longer generated is stale', () =>
   assert.equal(stale.get(changed!.path), 'other')
   assert.equal(stale.get('new.md'), 'new')
   assert.ok(stale.has(dropped!.path) && stale.get(dropped!.path) === undefined)
+})
+
+test('the OpenAPI document describes a shared parameter by endpoint, as the pages do', () => {
+  type Parameter = { $ref?: string; description?: string }
+  const paths = openApi(ROUTES).paths as Record<string, Record<string, { parameters: Parameter[] }>>
+  const node = (path: string, method: string) =>
+    paths[path]![method]!.parameters.find(({ $ref }) => $ref?.endsWith('/node'))?.description
+  assert.equal(node('/v1/operator/top', 'get'), 'Report only on the server of this name')
+  assert.match(node('/v1/event/fire/{name}', 'put') ?? '', /^Regular expression/)
 })
 
 test('every description belongs to a declared field', () => {

@@ -5,6 +5,7 @@
 import { trimTrailing } from '../../../base/text/trim.ts'
 import { type Content, type Operation, operationsOf, type Route, type RouteOperation } from '../framework/endpoint.ts'
 import { HEADERS, type HeaderName } from './components/headers.ts'
+import { PARAMETER_NOTES } from './components/parameter-notes.ts'
 import { PARAMETERS, type ParameterName } from './components/parameters.ts'
 import { SCHEMAS } from './components/schemas.ts'
 import { describePermission } from './permissions.ts'
@@ -69,7 +70,7 @@ function describe({ method, pattern, subpath, path, operation }: RouteOperation)
     tags: [pattern.split('/')[2]!],
     summary,
     ...(description === undefined ? {} : { description }),
-    parameters: [...inPath, ...parameters.map(parameterRef)],
+    parameters: [...inPath, ...parameters.map((name) => parameterRef(`${method} ${path}`, name))],
     ...(body === undefined ? {} : { requestBody: { content: Object.fromEntries(media([body])) } }),
     responses: {
       200: {
@@ -87,8 +88,10 @@ type Media = [type: string, content: { schema: Schema }]
 
 const EVENTS: Media = ['text/event-stream', { schema: string }]
 
-function parameterRef(name: ParameterName): Schema {
-  return { $ref: `#/components/parameters/${name}` }
+/** A description beside `$ref` overrides that of the component. */
+function parameterRef(endpoint: string, name: ParameterName): Schema {
+  const description = PARAMETER_NOTES[`${endpoint}?${name}`]
+  return { $ref: `#/components/parameters/${name}`, ...(description === undefined ? {} : { description }) }
 }
 
 function headerRefs(names: readonly HeaderName[] = []): { headers: Record<string, Schema> } {

@@ -1,4 +1,4 @@
-/** The query parameters that endpoint declarations refer to by name. */
+/** The query parameters that endpoint declarations refer to by name. `parameter-notes.ts` refines some. */
 import { boolean, goDuration, integer, listOrNull, type Schema, string } from '../schemas/schema.ts'
 
 interface Parameter {
@@ -23,25 +23,20 @@ export const PARAMETERS = {
   hash: parameter(
     'Block until the content hash differs from this value (X-Consul-ContentHash of the previous response)',
   ),
-  after: parameter(
-    'Resume after the event with this ID, like Last-Event-ID, or in the change feed after this index; for a list of keys, start after this key or X-Consul-Next-After',
-  ),
+  after: parameter('Position after which the response starts'),
   url: parameter('Path and query of a read under /v1/; repeat for each read'),
   wait: parameter('Maximum duration of a blocking query', goDuration),
   filter: parameter('Filter expression that results must match'),
   near: parameter('Sort by estimated round-trip time from this node; _agent means the local node'),
   'node-meta': parameter('Node metadata to match, as key:value; may be repeated', listOrNull(string)),
   cached: present("Allow a response from the agent's cache"),
-  tag: parameter(
-    'Tag that instances must have, may be repeated; for events, a regular expression on tags',
-    listOrNull(string),
-  ),
+  tag: parameter('Tag that instances must have; may be repeated', listOrNull(string)),
   passing: present('Return only instances whose checks are all passing'),
   enable: parameter('true enables maintenance mode, false disables it', boolean),
   reason: parameter('Reason for the maintenance, stored in the notes of the maintenance check'),
   loglevel: parameter('Minimum log level', { enum: ['trace', 'debug', 'info', 'warn', 'error'] }),
   logjson: present('Format log lines as JSON'),
-  format: parameter('Response format instead of JSON: text for health, prometheus for metrics'),
+  format: parameter('Response format instead of JSON'),
   wan: parameter('Use the WAN gossip pool instead of the LAN pool; give a non-empty value'),
   segment: parameter('Network segment; only _all is supported'),
   prune: present('Also remove the member from the member list'),
@@ -61,7 +56,7 @@ export const PARAMETERS = {
   ),
   'instance-health': present('Add InstanceHealth, the number of instances by health. A Proconsul extension'),
   by: parameter('Side of the intention to match: source or destination'),
-  name: parameter('Name of the service to match, the event to list, or the ACL resource to check'),
+  name: parameter('Name of the object to look up'),
   source: parameter('Name of the source service'),
   destination: parameter('Name of the destination service'),
   'source-type': parameter('Type of the source; only consul is supported'),
@@ -76,12 +71,8 @@ export const PARAMETERS = {
   authmethod: parameter('Return only items that belong to the auth method with this name'),
   debug: parameter('Any value other than 0 returns text instead of the binary format', integer),
   seconds: parameter('Duration of the profile in seconds', integer),
-  node: parameter(
-    'Regular expression that selects the nodes that receive an event; in the health history and the catalog, a node name; for callers, the name of one server',
-  ),
-  service: parameter(
-    'Regular expression on service names that selects the nodes that receive an event; in the health history and the catalog, a service name',
-  ),
+  node: parameter('Name of a node'),
+  service: parameter('Name of a service'),
   recurse: present('Treat the key as a prefix'),
   keys: present('Return only the key names with this prefix'),
   separator: parameter('With keys: list names only up to this separator'),
