@@ -151,7 +151,7 @@ function definitionsPage(): Page {
   tables.link(fromShape(CHECK, DURATIONS), CHECK_DEFINITION)
   return page('configuration/definitions.md', 'Configuration keys: services, checks and watches', [
     'The keys inside `service`, `check` and `watches`. All are reloadable. ' +
-      '[Configuration](../configuration.md#services-and-checks) has examples. `[]` marks the elements of a list.',
+      'The [guide](../../guides/services.md) has examples. `[]` marks the elements of a list.',
     ...tables.sections('##'),
     '## Watch',
     table(

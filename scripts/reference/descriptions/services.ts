@@ -37,7 +37,8 @@ const CHECK_SETTINGS: Descriptions = {
   ScriptArgs: PROGRAM,
   DockerContainerID: 'Runs the program in this Docker container.',
   Shell: 'Accepted for old definitions; has no effect.',
-  OSService: 'System service check: the systemd unit or Windows service that must be running.',
+  OSService:
+    'System service check: the systemd unit or Windows service that must be running. While it starts or stops, the check warns.',
   TTL: 'TTL check: the application reports its status, which becomes critical after this long without a report.',
   AliasService: 'Alias check: the ID of the service whose health it mirrors.',
   AliasNode: "Alias check: the node of that service, or the node to mirror. The agent's own by default.",
