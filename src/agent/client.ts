@@ -8,6 +8,7 @@
  * 2. dispatch/client.ts chooses a server, and fails over to the next;
  * 3. the connection pool sends it (rpc/pool.ts; rpc/grpc-calls.ts for the methods that Consul has only over gRPC).
  *
+ * The listeners send discovery reads through last-known/last-known.ts, which answers them while no server does.
  * Writes cross nothing else. Between 1 and 2, a blocking or cached read passes subscribe/streamed-health.ts and
  * acl/revocable-reads.ts. Between 2 and 3, identical reads are merged (rpc/shared-*.ts).
  */
@@ -29,6 +30,7 @@ import { admittingCaller } from './dispatch/overload.ts'
 import { reloadableLimit } from './dispatch/rate-limit.ts'
 import { type Router, runRouter } from './dispatch/router.ts'
 import { openPools, type Pools } from './gossip/pools.ts'
+import { openLastKnown } from './last-known/open.ts'
 import { type NodeDeps, type RunningNode, runCommon, withPorts } from './node.ts'
 import { withGrpcMethods } from './rpc/grpc-calls.ts'
 import { CLIENT_POOL, makePool } from './rpc/pool.ts'
@@ -113,6 +115,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     watchFreshness: () => router.monitor.freshness(datacenter),
     roleInfo: () => ({ kind: 'client', servers: router.of(datacenter).length }),
   })
+  backend.lastKnown = await openLastKnown(agent, { pools, views, direct, resolveToken, local: local.self })
   openChecker(agent, { caller: direct, token: tokens.forAgent })
   // Servers reset the feed of ACL changes when they restore a snapshot.
   watchChanges(({ Reset }) => Reset && cache.expire())

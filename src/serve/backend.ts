@@ -22,6 +22,7 @@ import type { TopQuery, TopReport } from '../model/cluster/top.ts'
 import type { IssuedCert } from '../model/mesh/connect-ca.ts'
 import type { PortRange } from '../model/mesh/sidecar.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../model/rpc.ts'
+import type { LastKnownAnswers } from './last-known.ts'
 
 export type { Member }
 
@@ -203,6 +204,8 @@ export interface RpcBackend extends Caller {
   cached<M extends CachedMethod>(method: M, args: Args<M>, context?: CallContext): Promise<CachedReply<M>>
   /** The synchronous part of `cached`. @returns undefined unless the cache has a result that may be served */
   peekCached?<M extends CachedMethod>(method: M, args: Args<M>): CachedReply<M> | undefined
+  /** Only on client agents: a server answers stale reads from its own state. */
+  lastKnown?: LastKnownAnswers
   /** Returns the token's authorizer. Rejects with a `ConsulError` for an unknown token. */
   authorize(token: string): Authorizer | Promise<Authorizer>
   /**

@@ -1,18 +1,27 @@
-/** Performs the reads that the DNS resolver yields: from the backend, its cache or the recursors. */
+/** Performs the reads that the DNS resolver yields: from the backend, its cache, its last known answers or the recursors. */
 
 import type { Limit, ReportLimit } from '../base/limits/limits.ts'
 import { DNS_WAITING_MAX } from '../base/limits/table.ts'
 import { currentActivity, startActivity } from '../base/metrics/activity.ts'
 import type { Instrument } from '../base/metrics/metrics.ts'
 import { NANOS_PER_MS, type Nanos } from '../base/text/units.ts'
-import { FLAG, type Question, RCODE, type Resource, rcodeOf, typeNumber } from '../core/dns/message.ts'
-import type { Answer, DnsReply, DnsRequest, Zone } from '../core/dns/resolve.ts'
-import type { Resolution } from '../core/dns/task.ts'
+import {
+  EXTENDED_ERROR_BYTES,
+  FLAG,
+  type Question,
+  RCODE,
+  type Resource,
+  rcodeOf,
+  typeNumber,
+} from '../core/dns/message.ts'
+import { type Answer, type DnsReply, type DnsRequest, type Query, resolve, type Zone } from '../core/dns/resolve.ts'
+import type { Resolution, ResolverEnv } from '../core/dns/task.ts'
 import type { Scheduler } from '../host/scheduler.ts'
 import { ConsulError } from '../model/errors.ts'
-import type { CallContext } from '../model/rpc.ts'
+import type { CallContext, CancelSignal } from '../model/rpc.ts'
 import { decodeMessage, encodeMessage } from '../wire/dns/dns.ts'
 import type { CachedMethod, RpcBackend } from './backend.ts'
+import type { Answered, AnswerOptions, Fetched } from './last-known.ts'
 
 export type Network = 'udp' | 'tcp'
 
@@ -36,6 +45,20 @@ const WAITING: Limit = {
 /** A reply counts as stale after five seconds without leader contact. */
 const STALE_NANOS_MIN = 5_000 * NANOS_PER_MS
 
+/** RFC 8767 wants a TTL above 0. A longer one would hide failures, and the servers' return. */
+const STALE_TTL_SECONDS = { min: 1, max: 5 }
+
+/** One resolution of a query. */
+interface Lookup {
+  query: Query
+  zone: Zone
+  env: ResolverEnv
+  /** See `AnswerOptions`. */
+  waits: boolean
+  /** Whether it has used a last known answer. */
+  isStale: boolean
+}
+
 export class DnsReads {
   readonly #backend: RpcBackend
   readonly #options: DnsOptions
@@ -51,19 +74,22 @@ export class DnsReads {
   }
 
   /** Runs the resolver and performs the RPCs it yields. Stays synchronous until it has to wait for a reply or a time slice. */
-  run(resolution: Resolution<Answer>): Answer | Promise<Answer> {
+  resolve(query: Query, zone: Zone, env: ResolverEnv, waits = false): Answer | Promise<Answer> {
+    const lookup = { query, zone, env, waits, isStale: false }
+    const resolution = resolve(query, zone, env)
     let step = resolution.next()
     while (step.done !== true) {
       const rpc = step.value
       if (!rpc) {
         // Beyond the limit, finishing the work is what frees the waiting queries.
-        if (!this.#scheduler.hasTime() && this.#waiting < DNS_WAITING_MAX) return this.#runLater(resolution, undefined)
+        if (!this.#scheduler.hasTime() && this.#waiting < DNS_WAITING_MAX)
+          return this.#runLater(lookup, resolution, undefined)
         step = resolution.next()
         continue
       }
       let reply: DnsReply | undefined
       try {
-        reply = rpc.method === 'Recurse' ? undefined : this.#peek(rpc)
+        reply = rpc.method === 'Recurse' ? undefined : this.#peek(lookup, rpc)
       } catch (error) {
         step = resolution.throw(error)
         continue
@@ -71,19 +97,44 @@ export class DnsReads {
       if (reply !== undefined) {
         this.#countStale(rpc, reply)
         step = resolution.next(reply)
-      } else if (this.#waiting < DNS_WAITING_MAX) return this.#runLater(resolution, rpc)
+      } else if (this.#waiting < DNS_WAITING_MAX) return this.#runLater(lookup, resolution, rpc)
       else {
         this.#options.reportLimit?.(WAITING, { max: DNS_WAITING_MAX })
         step = resolution.throw(new ConsulError('rate-limited'))
       }
     }
-    return step.value
+    return this.#finish(lookup, step.value)
   }
 
-  #peek(rpc: RpcRequest): DnsReply | undefined {
-    const reply = this.#backend.peek(rpc.method, rpc.args)
-    if (reply !== undefined || !this.#usesCache(rpc)) return reply
-    return this.#backend.peekCached?.(rpc.method, this.#cacheArgs(rpc))?.reply
+  #finish({ query, zone, env, waits, isStale }: Lookup, answer: Answer): Answer | Promise<Answer> {
+    if (!isStale) return answer
+    const rcode = rcodeOf(answer.flags)
+    // Resolvers cache NXDOMAIN, so only a server may give it.
+    if (rcode === RCODE.nameError && !waits) return this.resolve(query, zone, env, true)
+    if (rcode !== RCODE.success) return answer
+    const { min, max } = STALE_TTL_SECONDS
+    const limited = (records: Resource[]) =>
+      records.map((record) => ({ ...record, ttl: Math.min(Math.max(record.ttl, min), max) }))
+    const { answers, authority, additional } = answer
+    return {
+      ...answer,
+      answers: limited(answers),
+      authority: limited(authority),
+      additional: limited(additional),
+      stale: true,
+    }
+  }
+
+  #peek(lookup: Lookup, rpc: RpcRequest): DnsReply | undefined {
+    const { method, args } = rpc
+    const reply = this.#backend.peek(method, args)
+    if (reply !== undefined) return reply
+    const cached = this.#usesCache(rpc) ? this.#backend.peekCached?.(rpc.method, this.#cacheArgs(rpc)) : undefined
+    const { lastKnown } = this.#backend
+    if (!lastKnown?.covers('dns', method, args)) return cached?.reply
+    const options = optionsOf(lookup)
+    const answered = cached ? lastKnown.accept(method, args, options, cached) : lastKnown.peek(method, args, options)
+    return answered && replyOf(lookup, answered)
   }
 
   #usesCache(rpc: RpcRequest): rpc is CachedRequest {
@@ -105,7 +156,7 @@ export class DnsReads {
       this.#staleReplies.add(1)
   }
 
-  async #runLater(resolution: Resolution<Answer>, first: DnsRequest | undefined): Promise<Answer> {
+  async #runLater(lookup: Lookup, resolution: Resolution<Answer>, first: DnsRequest | undefined): Promise<Answer> {
     const activity = currentActivity()
     this.#waiting += 1
     try {
@@ -115,7 +166,7 @@ export class DnsReads {
         try {
           if (rpc === undefined) await this.#scheduler.turn('requests')
           else {
-            reply = await this.#fetchReply(rpc, { activity })
+            reply = await this.#fetchReply(lookup, rpc, { activity })
             this.#countStale(rpc, reply)
           }
         } catch (error) {
@@ -123,7 +174,7 @@ export class DnsReads {
         }
         startActivity(activity)
         const step = rpc !== undefined && reply === undefined ? resolution.throw(failure) : resolution.next(reply)
-        if (step.done === true) return step.value
+        if (step.done === true) return this.#finish(lookup, step.value)
         rpc = step.value || undefined
       }
     } finally {
@@ -131,10 +182,19 @@ export class DnsReads {
     }
   }
 
-  async #fetchReply(rpc: DnsRequest, context: CallContext): Promise<DnsReply> {
+  async #fetchReply(lookup: Lookup, rpc: DnsRequest, { activity }: CallContext): Promise<DnsReply> {
     if (rpc.method === 'Recurse') return this.#recurse(rpc.question, rpc.otherwise)
-    if (this.#usesCache(rpc)) return (await this.#backend.cached(rpc.method, this.#cacheArgs(rpc))).reply
-    return this.#backend.call(rpc.method, rpc.args, context)
+    const { method, args } = rpc
+    const backend = this.#backend
+    if (!backend.lastKnown?.covers('dns', method, args)) {
+      if (this.#usesCache(rpc)) return (await backend.cached(rpc.method, this.#cacheArgs(rpc))).reply
+      return backend.call(method, args, { activity })
+    }
+    const fetch = (signal: CancelSignal): Promise<Fetched<RpcRequest['method']>> =>
+      this.#usesCache(rpc)
+        ? backend.cached(rpc.method, this.#cacheArgs(rpc), { signal })
+        : backend.call(method, args, { activity, signal }).then((reply) => ({ reply }))
+    return replyOf(lookup, await backend.lastKnown.read(method, args, optionsOf(lookup), fetch))
   }
 
   async #recurse(question: Question, otherwise: number | undefined): Promise<Resource[]> {
@@ -166,6 +226,18 @@ export class DnsReads {
 
 type RpcRequest = Exclude<DnsRequest, { method: 'Recurse' }>
 type CachedRequest = Extract<DnsRequest, { method: CachedMethod }>
+
+function optionsOf({ zone, waits }: Lookup): AnswerOptions {
+  return { maxAgeMs: zone.maxStaleMs, onlyPassing: zone.onlyPassing, waits }
+}
+
+function replyOf(lookup: Lookup, { reply, isStale }: Answered<RpcRequest['method']>): DnsReply {
+  const { query } = lookup
+  // Trimming must leave room for the extended error.
+  if (isStale && !lookup.isStale && !lookup.waits && query.ednsBytes > 0) query.ednsBytes += EXTENDED_ERROR_BYTES
+  lookup.isStale ||= isStale
+  return reply
+}
 
 /** Reverse lookups do not use the cache. */
 function isCached(rpc: DnsRequest): rpc is CachedRequest {

@@ -17,9 +17,10 @@ import {
   type Question,
   RCODE,
   rcodeOf,
+  STALE_ANSWER,
   UDP_SIZE_DEFAULT,
 } from '../core/dns/message.ts'
-import { type Answer, type Query, resolve } from '../core/dns/resolve.ts'
+import type { Answer, Query } from '../core/dns/resolve.ts'
 import type { Zone } from '../core/dns/zone.ts'
 import { ConsulError } from '../model/errors.ts'
 import { type Counts, DnsError, decodeHeader, decodeMessage, encodeMessage, measureMessage } from '../wire/dns/dns.ts'
@@ -91,9 +92,8 @@ export function makeDns(backend: RpcBackend, options: DnsOptions): Dns {
     env.unixTime = Math.floor(backend.date() / 1000)
     const startedAt = backend.now()
     const meter = query.question.type === TYPE_PTR ? addresses : names
-    const resolution = resolve(query, zone, env)
     try {
-      const found = reads.run(resolution)
+      const found = reads.resolve(query, zone, env)
       if (found instanceof Promise) {
         const activity = currentActivity()
         return found.then(
@@ -190,6 +190,7 @@ function responseTo(request: Message, found: Omit<Answer, 'forward'>): Message {
   }
   const local = found.local && rcodeOf(found.flags) === RCODE.success
   if (found.edns && request.edns !== undefined) message.edns = replyEdns(request.edns, local)
+  if (found.stale && message.edns !== undefined) message.edns.extendedError = STALE_ANSWER
   return message
 }
 

@@ -190,6 +190,12 @@ function buildNode(read: Reader, dev: boolean) {
     },
     memoryLimitMb: read.integer('proconsul.memory_limit_mb'),
     keepsZeroWeights: read.isEnabled('proconsul.keep_zero_route_weights'),
+    lastKnown: {
+      enabled: read.isEnabled('proconsul.last_known_answers.enabled'),
+      maxAgeMs: read.duration('proconsul.last_known_answers.max_age') / NANOS_PER_MS,
+      http: read.isEnabled('proconsul.last_known_answers.http'),
+      persist: read.isEnabled('proconsul.last_known_answers.persist'),
+    },
     repetitionLimits: {
       repeatedChecks: read.integer('proconsul.limits.repeated_node_checks'),
       chainMb: read.integer('proconsul.limits.discovery_chain_mb'),

@@ -44,6 +44,15 @@ export interface Ports {
   server: number
 }
 
+/** The block `proconsul.last_known_answers`. */
+export interface LastKnownConfig {
+  enabled: boolean
+  maxAgeMs: Millis
+  /** Also for stale health and catalog reads. */
+  http: boolean
+  persist: boolean
+}
+
 export interface DnsConfig {
   /** Lower case, with trailing dot. */
   domain: string
@@ -222,6 +231,7 @@ export interface RuntimeConfig extends Definitions {
   memoryLimitMb: number
   repetitionLimits: RepetitionLimits
   keepsZeroWeights: boolean
+  lastKnown: LastKnownConfig
   /** If `max` is undefined, it follows the number of cores. */
   readWorkers: { min: number; max: number | undefined }
   /** Scheduled backups; undefined on client agents and without the block. */

@@ -129,6 +129,8 @@ function checkNumbers({ config, problems }: Validation): void {
   ] as const) {
     if (value < 0) throw new ConfigError(`${key} cannot be ${value}. Must be greater than or equal to zero`)
   }
+  if (config.lastKnown.maxAgeMs <= 0)
+    throw new ConfigError('proconsul.last_known_answers.max_age must be positive; set enabled = false to turn them off')
   const { min, max = min } = config.readWorkers
   if (min > max) throw new ConfigError(`proconsul.read_workers.min cannot be ${min}. Must be at most max (${max})`)
   for (const [key, nanos] of [

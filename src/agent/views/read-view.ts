@@ -48,6 +48,8 @@ export interface ReadViewDeps {
   resize(view: ReadView, bytes: number): boolean
   drop(view: ReadView): void
   onClose(view: ReadView): void
+  /** The view's source is about to close, so `latest` has its final result. */
+  onLastResult(view: ReadView): void
 }
 
 /** The state of a view when an RPC was sent. */
@@ -98,7 +100,10 @@ export class ReadView implements Retained, Watcher<Result> {
     this.#deps = deps
     this.#token = token
     this.#countedFrom = deps.host.now()
-    this.#unwatchToken = token.onRevoke(() => deps.drop(this))
+    this.#unwatchToken = token.onRevoke(() => {
+      this.#verified = -1
+      deps.drop(this)
+    })
   }
 
   /**
@@ -166,8 +171,14 @@ export class ReadView implements Retained, Watcher<Result> {
     if (result === undefined || !this.#isVerified()) return reply
     // Followers that have lost their leader can still be ahead of the view.
     if (reply.Index > result.Index && reply.LastContact < UNKNOWN_AGE) return reply
-    const LastContact = Math.ceil((this.#deps.host.now() - this.#currentAt) * NANOS_PER_MS)
-    return { ...result, LastContact, KnownLeader: false }
+    return this.#aged(result)
+  }
+
+  /** The newest result that the agent knows, with its age; undefined if that is not the view's. */
+  latest(): Result | undefined {
+    const result = this.#current()
+    const isNewest = this.#source !== undefined && result !== undefined && result.Index >= this.#indexMin
+    return isNewest && this.#isVerified() ? this.#aged(result) : undefined
   }
 
   isIdle(now: Instant): boolean {
@@ -208,7 +219,6 @@ export class ReadView implements Retained, Watcher<Result> {
   }
 
   onEnd(): void {
-    this.#current()
     this.#closeSource()
   }
 
@@ -227,6 +237,11 @@ export class ReadView implements Retained, Watcher<Result> {
     this.#awaitsSnapshot = false
     this.#result = next
     return next
+  }
+
+  #aged(result: Result): Result {
+    const LastContact = Math.ceil((this.#deps.host.now() - this.#currentAt) * NANOS_PER_MS)
+    return { ...result, LastContact, KnownLeader: false }
   }
 
   #isVerified(): boolean {
@@ -278,6 +293,7 @@ export class ReadView implements Retained, Watcher<Result> {
   /** Gives up a result that exceeds the memory budget, or whose filter exceeds the match budget. */
   #discard(): undefined {
     this.#mayStream = false
+    this.#unfiltered = undefined
     this.#closeSource()
     this.#release()
   }
@@ -288,7 +304,9 @@ export class ReadView implements Retained, Watcher<Result> {
   }
 
   #closeSource(): void {
+    this.#current()
     if (this.#source === undefined) return
+    this.#deps.onLastResult(this)
     this.#watch?.stop()
     this.#source.streamed?.stream.close()
     if (!this.#sourceUsed) this.#openAt = this.#deps.host.now() + REOPEN_MS

@@ -53,6 +53,14 @@ export interface ViewsDeps extends SourcesDeps {
   log: Log
 }
 
+/** Learns what the views know and their callers may not. */
+export interface ViewsListener {
+  /** @param result the view's newest, with its age */
+  onViewResult(method: Method, args: ViewArgs, result: Result): void
+  /** A write through this agent has succeeded. */
+  onWritten(method: Method, args: unknown): void
+}
+
 export class Views implements Caller {
   readonly #deps: ViewsDeps
   readonly #store: LiveStore<ReadView>
@@ -64,6 +72,7 @@ export class Views implements Caller {
   readonly #reportLimit: ReportLimit
   readonly #hits: Instrument
   readonly #misses: Instrument
+  #listener: ViewsListener | undefined
 
   constructor(deps: ViewsDeps) {
     const { host, log } = deps
@@ -77,6 +86,7 @@ export class Views implements Caller {
       resize: (view, bytes) => this.#resize(view, bytes),
       drop: (view) => this.#store.drop(view),
       onClose: (view) => this.#onClose(view),
+      onLastResult: (view) => this.#report(view),
     }
     this.#reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
     this.#hits = host.metrics.counter('client.views.hit')
@@ -98,8 +108,10 @@ export class Views implements Caller {
       // Also before the write, since a service registration is acknowledged while its sync is in flight; and also
       // after a failure, since the write may still have been applied.
       this.#onWrite(scope, args)
-      return direct.call(method, args, context).finally(() => this.#onWrite(scope, args))
+      const written = direct.call(method, args, context).finally(() => this.#onWrite(scope, args))
+      return method === 'Catalog.Deregister' ? this.#reported(method, args, written) : written
     }
+    if (method === 'PreparedQuery.Apply') return this.#reported(method, args, direct.call(method, args, context))
     const options = args as ViewArgs
     if (isViewMethod(method) && isStaleRead(options))
       return this.#staleRead({ method, args: options }, context) as Promise<Reply<M>>
@@ -117,8 +129,35 @@ export class Views implements Caller {
       if (request.Op === 'restore') this.#store.clear()
     })
 
+  /** The listener gets the last result of each source. */
+  listen(listener: ViewsListener): void {
+    this.#listener = listener
+  }
+
+  /** Gives the listener the current result of each view. */
+  readonly reportAll = (): void => {
+    for (const view of this.#store.all()) this.#report(view)
+  }
+
+  /** The newest result of a read's view, with its age, whether or not the view may be served. */
+  readonly latest = (method: Method, args: ViewArgs): Result | undefined => {
+    const key = isViewMethod(method) ? keyOf(method, args, this.#deps.datacenter) : undefined
+    return key === undefined ? undefined : this.#store.get(key)?.latest()
+  }
+
   stop(): void {
     this.#store.stop()
+  }
+
+  #report(view: ReadView): void {
+    const result = this.#listener && view.latest()
+    if (result !== undefined) this.#listener!.onViewResult(view.query.method, view.query.args, result)
+  }
+
+  async #reported<R>(method: Method, args: unknown, written: Promise<R>): Promise<R> {
+    const reply = await written
+    this.#listener?.onWritten(method, args)
+    return reply
   }
 
   #serve(view: ReadView | undefined, args: ViewArgs): Result | undefined {

@@ -210,6 +210,20 @@ export const VIEW_BYTES_MAX = limit(
   'bytes of views in a client agent',
   'reads go to the servers (`max_view_bytes`)',
 )
+/** About 20,000 instances. Most of these bytes are shared with views. */
+export const ANSWER_BYTES_MAX = limit(
+  40 << 20,
+  'bytes of last known answers in a client agent',
+  'one is evicted (`max_last_known_bytes`)',
+)
+/** It is encrypted in one step, and rewritten as a whole. */
+export const ANSWER_FILE_BYTES_MAX = limit(
+  8 << 20,
+  'bytes of last known answers in `data_dir`',
+  'the rest is not saved',
+)
+/** Each is resolved again after `acl.token_ttl`. */
+export const ANSWER_TOKENS_MAX = limit(256, 'tokens with last known answers', 'the least recently used loses them')
 /** Each may hold a blocking query on a server. */
 export const CACHE_ENTRIES_MAX = limit(10_000, 'entries of the agent cache', 'one is evicted (`cache_max_entries`)')
 /** A slow disk must neither block the agent nor fill its memory. Includes the batch that is being written. */

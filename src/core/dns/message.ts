@@ -99,12 +99,19 @@ export interface ClientSubnet {
 export interface Edns {
   udpSize: number
   subnet?: ClientSubnet
+  /** The info code of an extended DNS error (RFC 8914). It is only written. */
+  extendedError?: number
 }
 
-/** Encoded size of the OPT record, including the client subnet option. */
+export const STALE_ANSWER = 3
+/** Encoded size of the extended error option, without a text. */
+export const EXTENDED_ERROR_BYTES = 6
+
+/** Encoded size of the OPT record, including its options. */
 export function ednsBytes(edns: Edns | undefined): number {
   if (edns === undefined) return 0
-  return 11 + (edns.subnet === undefined ? 0 : 8 + Math.ceil(edns.subnet.sourceNetmask / 8))
+  const subnetBytes = edns.subnet === undefined ? 0 : 8 + Math.ceil(edns.subnet.sourceNetmask / 8)
+  return 11 + subnetBytes + (edns.extendedError === undefined ? 0 : EXTENDED_ERROR_BYTES)
 }
 
 /** A complete message. The OPT record is held in `edns`, and encoded as the last additional record. */

@@ -65,6 +65,8 @@ export interface Answer {
   /** The answer may depend on the client's location, so it is valid only for the client's subnet. */
   local: boolean
   forward: boolean
+  /** It is built from a last known answer. */
+  stale?: true
 }
 
 /** The state of one resolution. */

@@ -5,6 +5,7 @@
  *   proconsul.json                  the layout version and the data keys (layout.ts)
  *   node-id, services/, checks/     small files, named as in Consul
  *   serf/local.*, serf/remote.*     keyring and snapshot of each gossip pool, in Serf's formats
+ *   discovery/                      a client agent's last known answers, if it is set to keep them
  *   raft/log/                       the Raft log (log/log.ts)
  *   raft/snapshots/NAME/            state snapshots (snapshots.ts)
  *

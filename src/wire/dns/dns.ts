@@ -8,6 +8,7 @@ import {
   CLASS_IN,
   type ClientSubnet,
   type Edns,
+  ednsBytes,
   MESSAGE_BYTES_MAX,
   type Message,
   type Question,
@@ -31,6 +32,7 @@ export { DnsError } from './name.ts'
 
 const HEADER_BYTES = 12
 const OPTION_CLIENT_SUBNET = 8
+const OPTION_EXTENDED_ERROR = 15
 const CHARACTER_STRING_MAX = 255
 
 /** The four section counts declared in a header. */
@@ -348,19 +350,21 @@ function writeTexts(texts: string[]): void {
 }
 
 function writeEdns(edns: Edns): void {
-  const { subnet } = edns
-  ensureSpace(writer, 11)
+  const { subnet, extendedError } = edns
+  const bytes = ednsBytes(edns)
+  ensureSpace(writer, bytes)
   writer.bytes[writer.at++] = 0
   put16(TYPE.OPT)
   put16(edns.udpSize)
   put32(0)
-  if (subnet === undefined) {
-    put16(0)
-    return
+  put16(bytes - 11)
+  if (extendedError !== undefined) {
+    put16(OPTION_EXTENDED_ERROR)
+    put16(2)
+    put16(extendedError)
   }
+  if (subnet === undefined) return
   const addressLength = Math.ceil(subnet.sourceNetmask / 8)
-  ensureSpace(writer, 2 + 8 + addressLength)
-  put16(8 + addressLength)
   put16(OPTION_CLIENT_SUBNET)
   put16(4 + addressLength)
   put16(subnet.family)

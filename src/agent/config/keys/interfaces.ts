@@ -19,6 +19,21 @@ export const INTERFACE_KEYS = [
     'How DNS and prepared queries [select instances](dns.md#instance-selection), by service name; `*` and `prefix*` are wildcards.',
     { reload: 'dns' },
   ),
+  boolean(
+    'proconsul.last_known_answers.enabled',
+    'On client agents: DNS gives the [last known answer](dns.md#last-known-answers) while no server answers.',
+    { fallback: true, reload: 'lastKnown' },
+  ),
+  duration('proconsul.last_known_answers.max_age', 'Age beyond which an answer is no longer given.', {
+    fallback: '24h',
+    reload: 'lastKnown',
+  }),
+  boolean('proconsul.last_known_answers.http', 'Does the same for stale reads of `/v1/health` and `/v1/catalog`.', {
+    reload: 'lastKnown',
+  }),
+  boolean('proconsul.last_known_answers.persist', 'Keeps the answers in `data_dir`, so that they survive a restart.', {
+    reload: 'lastKnown',
+  }),
   uint32('dns_config.soa.refresh', 'Refresh field of the SOA record, in seconds.', { fallback: 3600, reload: 'dns' }),
   uint32('dns_config.soa.retry', 'Retry field of the SOA record, in seconds.', { fallback: 600, reload: 'dns' }),
   uint32('dns_config.soa.expire', 'Expire field of the SOA record, in seconds.', { fallback: 86400, reload: 'dns' }),

@@ -4,6 +4,7 @@
  */
 
 import { parseGoDuration } from '../../../base/go/duration.ts'
+import { parseGoBool } from '../../../base/go/flags.ts'
 import { quoteGo } from '../../../base/go/quote.ts'
 import { saturatedBigInt } from '../../../base/text/big-int.ts'
 import { NANOS_PER_SECOND, type Nanos } from '../../../base/text/units.ts'
@@ -11,7 +12,7 @@ import type { HttpRequest } from '../../../host/host.ts'
 import type { QueryOptions, QuerySource, ToDatacenter } from '../../../model/query.ts'
 import { HttpError } from './errors.ts'
 import type { RpcExchange } from './exchange.ts'
-import { NO_PARAMS } from './params.ts'
+import { NO_PARAMS, type Params } from './params.ts'
 
 const BEARER = /^bearer \s*(\S[^ ]*)/i
 
@@ -191,4 +192,10 @@ export function requireUint64(text: string): bigint {
   if (value !== undefined) return value
   const reason = /^\d+$/.test(text) ? 'value out of range' : 'invalid syntax'
   throw new HttpError(500, `strconv.ParseUint: parsing ${quoteGo(text)}: ${reason}`)
+}
+
+/** Parses `?passing` like Go's ParseBool. An empty value means true, and an invalid one gives undefined. */
+export function wantsPassing(params: Params): boolean | undefined {
+  if (params === NO_PARAMS || !params.has('passing')) return false
+  return parseGoBool(params.get('passing') || 'true')
 }

@@ -3,12 +3,14 @@
  * canceled when the client disconnects.
  */
 import { startActivity } from '../../../base/metrics/activity.ts'
+import { NANOS_PER_MS } from '../../../base/text/units.ts'
 import type { HttpResponse } from '../../../host/host.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { QueryMeta, QueryOptions } from '../../../model/query.ts'
-import type { Args, Method, Reply } from '../../../model/rpc.ts'
+import type { Args, CallContext, CancelSignal, Method, Reply } from '../../../model/rpc.ts'
 import type { CachedMethod } from '../../backend.ts'
 import { contextOf, type RpcExchange } from './exchange.ts'
+import { wantsPassing } from './options.ts'
 
 /** Methods whose replies carry an index. */
 export type IndexedMethod = { [M in Method]: Reply<M> extends QueryMeta ? M : never }[Method]
@@ -30,7 +32,7 @@ export function callRpc<M extends Method>(
 
 /**
  * Like `callRpc`, for catalog reads, which honor `?max_stale`: a reply that is too stale is retried on the leader.
- * Error responses also carry index headers.
+ * A stale read may get its last known answer. Error responses also carry index headers.
  */
 export function callCatalog<M extends IndexedMethod>(
   exchange: RpcExchange,
@@ -39,20 +41,36 @@ export function callCatalog<M extends IndexedMethod>(
   finish: (exchange: RpcExchange, reply: Reply<M>, options: QueryOptions) => HttpResponse,
 ): HttpResponse | Promise<HttpResponse> {
   exchange.metaOnFailure = true
-  if (!args.AllowStale || !(args.MaxStaleDuration! > 0)) {
+  const { backend } = exchange
+  const isBounded = args.AllowStale === true && args.MaxStaleDuration! > 0
+  const isCovered = backend.lastKnown?.covers('http', method, args) === true
+  if (!isBounded && !isCovered) {
     return callRpc(exchange, method, args, (_, reply) => finish(exchange, reply, args))
   }
-  const { backend } = exchange
-  const isFresh = (reply: Reply<M>) => (reply as QueryMeta).LastContact <= args.MaxStaleDuration!
+  const isFresh = (reply: Reply<M>) => !isBounded || (reply as QueryMeta).LastContact <= args.MaxStaleDuration!
   const local = backend.peek(method, args)
   if (local !== undefined && isFresh(local)) return finish(exchange, local, args)
   const context = contextOf(exchange)
-  return Promise.resolve(local ?? backend.call(method, args, context)).then(async (reply) => {
+  const read = () =>
+    isCovered ? callOrLastKnown(exchange, method, args, context) : backend.call(method, args, context)
+  return Promise.resolve(local ?? read()).then(async (reply) => {
     startActivity(exchange.activity)
     if (isFresh(reply)) return finish(exchange, reply, args)
     const leaderArgs = { ...args, AllowStale: false, MaxStaleDuration: 0 }
     return finish(exchange, await backend.call(method, leaderArgs, context), leaderArgs)
   })
+}
+
+async function callOrLastKnown<M extends IndexedMethod>(
+  { backend, params }: RpcExchange,
+  method: M,
+  args: Args<M> & QueryOptions,
+  context: CallContext,
+): Promise<Reply<M>> {
+  const maxAgeMs = args.MaxStaleDuration! > 0 ? args.MaxStaleDuration! / NANOS_PER_MS : Number.POSITIVE_INFINITY
+  const options = { maxAgeMs, onlyPassing: wantsPassing(params) === true, signal: context.signal }
+  const fetch = async (signal: CancelSignal) => ({ reply: await backend.call(method, args, { ...context, signal }) })
+  return (await backend.lastKnown!.read(method, args, options, fetch)).reply
 }
 
 /** Methods whose error responses do not report a cache miss. */

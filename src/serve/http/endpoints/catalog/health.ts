@@ -1,6 +1,5 @@
 /** `/v1/health/…`: checks, and service instances with their checks (agent/health_endpoint.go). */
 
-import { parseGoBool } from '../../../../base/go/flags.ts'
 import type { BodyChunks, HttpResponse } from '../../../../host/host.ts'
 import type {
   CheckServiceNode,
@@ -22,8 +21,9 @@ import {
   readMetaFilter,
   readOptions,
   readSource,
+  wantsPassing,
 } from '../../framework/options.ts'
-import { NO_PARAMS, type Params } from '../../framework/params.ts'
+import { NO_PARAMS } from '../../framework/params.ts'
 import { callCached, callCatalog } from '../../framework/read.ts'
 import { translateInstances } from '../../framework/translate.ts'
 
@@ -156,12 +156,6 @@ function requireRest({ rest }: RpcExchange, message: string): void {
 function checkList(exchange: RpcExchange, reply: IndexedHealthChecks, options: QueryOptions): HttpResponse {
   const checks = reply.HealthChecks ?? []
   return listWithMeta(exchange, reply, checks, checkListEncoder(checks.length), consistencyOf(options))
-}
-
-/** Parses `?passing` like Go's ParseBool. An empty value means true, and an invalid one gives undefined. */
-function wantsPassing(params: Params): boolean | undefined {
-  if (params === NO_PARAMS || !params.has('passing')) return false
-  return parseGoBool(params.get('passing') || 'true')
 }
 
 /**

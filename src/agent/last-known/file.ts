@@ -1,0 +1,223 @@
+/**
+ * Keeps the last known answers in the data directory. The file is encoded in time slices and written in the background,
+ * after a change and at a bounded rate. No failure of it reaches a lookup, and none delays the start or the shutdown for
+ * long.
+ */
+import { ANSWER_FILE_BYTES_MAX } from '../../base/limits/table.ts'
+import type { Log } from '../../base/logging/log.ts'
+import { messageOf } from '../../base/message-of.ts'
+import { SliceCounter, type Slices } from '../../base/slices.ts'
+import type { Instant, Millis } from '../../base/text/units.ts'
+import type { Cancel, Disk, Host } from '../../host/host.ts'
+import { every, settledWithin } from '../../host/sleep.ts'
+import type { Answer } from './answers.ts'
+import { decodeFile, decodeResult, encodeFile, encodeResult, type Saved, type SavedAnswer } from './file-format.ts'
+import type { LastKnown } from './last-known.ts'
+import type { Observer } from './observer.ts'
+import { isKnownMethod, isLocal, nodesOf, type Result } from './queries.ts'
+
+const FOLDER = 'discovery'
+export const FILE = `${FOLDER}/last-known-answers`
+/** How long the start and the shutdown wait for the disk. */
+const DEADLINE_MS: Millis = 2_000
+/** A change is written after at most this long, if the last write was long enough ago. */
+const TICK_MS: Millis = 1_000
+/** The pause after a write, and the interval at which views are asked for their changes. */
+export const WRITE_GAP_MS: Millis = 10_000
+/** A large file gets a longer pause. */
+const BYTES_PER_MS = 100
+/** Without a change, the file is rewritten when it overstates an age by this part of `max_age`. */
+const AGE_STEP = 1 / 24
+/** The size of a saved answer, besides its key and reply. */
+const ENTRY_BYTES = 160
+
+export interface AnswerFileDeps {
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'scheduler'>
+  disk: Pick<Disk, 'readFile' | 'writeFile' | 'removeFile' | 'listFiles'>
+  datacenter: string
+  lastKnown: Pick<LastKnown, 'answers' | 'grants' | 'config'>
+  observer: Pick<Observer, 'since' | 'remember' | 'revision'>
+  /** Has the views report their results. */
+  collectViews(): void
+  log: Log
+}
+
+export class AnswerFile {
+  readonly #deps: AnswerFileDeps
+  #cancelTicks: Cancel | undefined
+  #saving: Promise<void> | undefined
+  #isOn: boolean | undefined
+  #hasFailed = false
+  #writeAt: Instant = 0
+  #checked = { at: 0, revisions: -1 }
+  #written = { revision: 0, departures: '{}' }
+
+  constructor(deps: AnswerFileDeps) {
+    this.#deps = deps
+  }
+
+  /** Call before the listeners open. A file that is read too late is ignored: lookups may have outdated it. */
+  async load(): Promise<void> {
+    const { host, disk, log } = this.#deps
+    if (!this.#isWanted()) return
+    try {
+      const reading = disk.readFile(FILE)
+      if (!(await settledWithin(host, DEADLINE_MS, reading))) throw new Error('the disk does not respond')
+      const file = await reading
+      if (file !== undefined) await host.scheduler.run(this.#restore(file), undefined, 'background')
+    } catch (error) {
+      log.warn('ignoring the file of last known answers', { file: FILE, error: messageOf(error) })
+    }
+  }
+
+  /** Applies the settings. A file that is no longer maintained is removed, since it would miss revocations. */
+  configure(): void {
+    const { host, disk } = this.#deps
+    const isOn = this.#isWanted()
+    if (isOn === this.#isOn) return
+    this.#isOn = isOn
+    this.#cancelTicks?.()
+    this.#cancelTicks = isOn ? every(host, TICK_MS, () => this.#tick()) : undefined
+    if (isOn) return
+    this.#written.revision = -1
+    this.#enqueue(async () => {
+      if ((await disk.listFiles(FOLDER)).length > 0) await disk.removeFile(FILE)
+    })
+  }
+
+  async stop(): Promise<void> {
+    this.#cancelTicks?.()
+    if (this.#isOn) this.#enqueue(() => this.#save(0))
+    if (this.#saving !== undefined) await settledWithin(this.#deps.host, DEADLINE_MS, this.#saving)
+    this.#isOn = false
+  }
+
+  #isWanted(): boolean {
+    const { enabled, persist } = this.#deps.lastKnown.config
+    return enabled && persist
+  }
+
+  #tick(): void {
+    const { host, lastKnown, observer } = this.#deps
+    const [at, revisions] = [host.now(), lastKnown.answers.revision + observer.revision]
+    if (this.#saving !== undefined || at < this.#writeAt) return
+    if (revisions === this.#checked.revisions && at - this.#checked.at < WRITE_GAP_MS) return
+    this.#checked = { at, revisions }
+    this.#enqueue(() => this.#save(lastKnown.config.maxAgeMs * AGE_STEP))
+  }
+
+  #enqueue(task: () => Promise<void>): void {
+    const saving: Promise<void> = (this.#saving ?? Promise.resolve())
+      .then(task)
+      .catch((error: unknown) => {
+        if (!this.#hasFailed)
+          this.#deps.log.warn('failed to save the last known answers, will retry', { error: messageOf(error) })
+        this.#hasFailed = true
+      })
+      .finally(() => {
+        if (this.#saving === saving) this.#saving = undefined
+      })
+    this.#saving = saving
+  }
+
+  /** @param ageStepMs by how much the file may overstate an age */
+  async #save(ageStepMs: Millis): Promise<void> {
+    const { host, disk, lastKnown, collectViews } = this.#deps
+    if (!this.#isOn) return
+    collectViews()
+    const { revision } = lastKnown.answers
+    // A token that no server has resolved yet has an unknown expiry.
+    const all = lastKnown.answers.all()
+    const answers = all.filter(({ grant }) => grant.expires !== undefined)
+    const Departures = await host.scheduler.run(this.#departures(answers), undefined, 'background')
+    const departures = JSON.stringify(Departures)
+    const isChanged = revision !== this.#written.revision || departures !== this.#written.departures
+    if (!isChanged && !answers.some(({ freshAt, savedFreshAt }) => freshAt - savedFreshAt > ageStepMs)) return
+    const file = await host.scheduler.run(this.#encode(answers, Departures), undefined, 'background')
+    if (!this.#isOn) return
+    this.#writeAt = host.now() + Math.max(WRITE_GAP_MS, file.length / BYTES_PER_MS)
+    this.#written.revision = -1
+    await disk.writeFile(FILE, file)
+    this.#written = { revision, departures }
+    this.#hasFailed = false
+  }
+
+  *#departures(answers: readonly Answer[]): Slices<Record<string, string>> {
+    const found = new Map<string, string>()
+    const slice = new SliceCounter()
+    for (const { query, result, freshAt } of answers) {
+      const seen = this.#deps.observer.since(freshAt)
+      for (const node of isLocal(query, result) ? nodesOf(query.method, result) : []) {
+        const departure = seen.departureOf(node, false)
+        if (departure !== undefined) found.set(node, departure)
+        if (slice.full(0.25)) yield
+      }
+    }
+    return Object.fromEntries(found)
+  }
+
+  *#encode(answers: readonly Answer[], Departures: Saved['Departures']): Slices<Uint8Array> {
+    const { host, datacenter: Datacenter } = this.#deps
+    // Ages are taken later than this, so they stay upper bounds.
+    const SavedAt = Math.floor(host.date())
+    const Answers: SavedAnswer[] = []
+    const slice = new SliceCounter()
+    let bytes = 0
+    for (const answer of answers) {
+      const { key, grant, query, result, ageMs, isContradicted: IsContradicted } = answer
+      answer.savedFreshAt = answer.freshAt
+      const Reply = yield* encodeResult(query.method, result)
+      if (slice.full(4 + Reply.length / 128)) yield
+      const size = ENTRY_BYTES + key.length + Reply.length
+      if (bytes + size > ANSWER_FILE_BYTES_MAX) continue
+      bytes += size
+      Answers.push({
+        Token: grant.digest,
+        Expires: Number.isFinite(grant.expires) ? Math.floor(grant.expires!) : 0,
+        Method: query.method,
+        Datacenter: query.datacenter,
+        IsRemote: query.isRemote,
+        Subject: query.subject,
+        Variant: query.variant,
+        AgeMs: Math.ceil(ageMs),
+        IsContradicted,
+        IsShuffled: answer.shuffles > 0,
+        Reply,
+      })
+    }
+    return yield* encodeFile({ SavedAt, Datacenter, Departures, Answers })
+  }
+
+  *#restore(file: Uint8Array): Slices<void> {
+    const { host, datacenter, lastKnown, observer } = this.#deps
+    const { SavedAt, Datacenter, Departures, Answers } = yield* decodeFile(file)
+    if (Datacenter !== datacenter) throw new Error('it belongs to another datacenter')
+    if (host.date() < SavedAt) throw new Error('the clock has been set back, so their age is unknown')
+    const slice = new SliceCounter()
+    for (const saved of Answers ?? []) {
+      const { Method: method, Reply } = saved
+      if (!isKnownMethod(method) || Reply === null) continue
+      const result: Result = yield* decodeResult(method, Reply)
+      if (slice.full(4 + Reply.length / 128)) yield
+      const [freshDate, expires] = [SavedAt - saved.AgeMs, saved.Expires || Number.POSITIVE_INFINITY]
+      const ageMs = host.date() - freshDate
+      if (ageMs > lastKnown.config.maxAgeMs || host.date() >= expires) continue
+      const { Datacenter: datacenter, IsRemote: isRemote, Subject: subject, Variant: variant } = saved
+      const grant = lastKnown.grants.restore(saved.Token, expires)
+      const answer = lastKnown.answers.put(
+        grant,
+        { method, datacenter, isRemote, subject, variant },
+        result,
+        host.now() - ageMs,
+      )
+      if (answer === undefined) continue
+      answer.freshDate = freshDate
+      answer.savedFreshAt = answer.freshAt
+      answer.isContradicted = saved.IsContradicted
+      answer.shuffles = Number(saved.IsShuffled)
+    }
+    for (const [node, departure] of Object.entries(Departures ?? {}))
+      observer.remember(node, departure === 'left' ? 'left' : 'failed')
+    this.#written = { revision: lastKnown.answers.revision, departures: JSON.stringify(Departures ?? {}) }
+  }
+}

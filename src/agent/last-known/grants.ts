@@ -1,0 +1,148 @@
+/**
+ * The tokens that have answers. Each is followed as a live query, so that the agent learns of its deletion, its expiry
+ * and changes of its rules while servers can still report them. A token is identified by a hash, which may be stored.
+ */
+import { createHash } from 'node:crypto'
+import { detached } from '../../base/cache/heap-size.ts'
+import { ANSWER_TOKENS_MAX } from '../../base/limits/table.ts'
+import type { Instant, WallMs } from '../../base/text/units.ts'
+import type { Authorizer } from '../../core/acl/authorizer.ts'
+import type { Cancel, Host } from '../../host/host.ts'
+import { expiryOf, isDownPolicy, type ResolveToken, tokenOfAuthorizer } from '../acl/resolved-token.ts'
+import type { DownPolicy } from '../config/blocks/acl.ts'
+import { watchToken } from '../live/token.ts'
+
+/** An answer, as its token sees it. */
+export interface Granted {
+  isReadableBy(authorizer: Authorizer): boolean
+  drop(): void
+}
+
+export interface Grant {
+  readonly digest: string
+  readonly answers: Set<Granted>
+  /** Undefined for a token from the file, until a request presents it. */
+  secret?: string
+  /** Undefined until a server has resolved the token, in this process or an earlier one. */
+  expires?: WallMs
+  /** The rules that the answers are known to satisfy; `unknown` for those from the file. */
+  rules?: object | 'unknown'
+  /** A read that was sent earlier may have been authorized with other rules. */
+  changedAt: Instant
+  usedAt: Instant
+  unwatch?: Cancel
+}
+
+export interface GrantsDeps {
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'random'>
+  resolveToken: ResolveToken
+  downPolicy: DownPolicy
+  /** The agent's token for DNS, which is never evicted. */
+  dnsToken(): string
+}
+
+const NEVER = Number.NEGATIVE_INFINITY
+
+export class Grants {
+  readonly #deps: GrantsDeps
+  readonly #byDigest = new Map<string, Grant>()
+  readonly #bySecret = new Map<string, Grant>()
+
+  constructor(deps: GrantsDeps) {
+    this.#deps = deps
+  }
+
+  /** @returns undefined if the token has no answers */
+  find(secret: string): Grant | undefined {
+    let grant = this.#bySecret.get(secret)
+    if (grant === undefined && this.#byDigest.size > this.#bySecret.size) {
+      grant = this.#byDigest.get(digestOf(secret))
+      if (grant !== undefined) this.#watch(grant, secret)
+    }
+    if (grant !== undefined) grant.usedAt = this.#deps.host.now()
+    return grant
+  }
+
+  /** The caller must add an answer, or call `release`. */
+  open(secret: string): Grant {
+    const found = this.find(secret)
+    if (found !== undefined) return found
+    const grant = this.#add(digestOf(secret))
+    this.#watch(grant, secret)
+    return grant
+  }
+
+  /** The same for a token from the file. */
+  restore(digest: string, expires: WallMs): Grant {
+    return this.#byDigest.get(digest) ?? Object.assign(this.#add(digest), { expires, rules: 'unknown' })
+  }
+
+  /** Forgets a token that has no answers. */
+  release(grant: Grant): void {
+    if (grant.answers.size > 0 || this.#byDigest.get(grant.digest) !== grant) return
+    grant.unwatch?.()
+    this.#byDigest.delete(grant.digest)
+    if (grant.secret !== undefined) this.#bySecret.delete(grant.secret)
+  }
+
+  revoke(grant: Grant): void {
+    for (const answer of [...grant.answers]) answer.drop()
+  }
+
+  /** Whether the token's answers may be served while no server responds. */
+  permits(grant: Grant): boolean {
+    const { host, downPolicy, resolveToken } = this.#deps
+    if (grant.expires === undefined) return downPolicy === 'allow'
+    if (host.date() >= grant.expires) {
+      this.revoke(grant)
+      return false
+    }
+    if (downPolicy !== 'deny') return true
+    const resolved = resolveToken(grant.secret!)
+    // Its TTL has passed. The watch reports the outcome.
+    if (resolved instanceof Promise) resolved.catch(() => {})
+    return !(resolved instanceof Promise) && !isDownPolicy(resolved)
+  }
+
+  #add(digest: string): Grant {
+    if (this.#byDigest.size >= ANSWER_TOKENS_MAX) {
+      const spared = digestOf(this.#deps.dnsToken())
+      const others = [...this.#byDigest.values()].filter((each) => each.digest !== spared)
+      this.revoke(others.reduce((oldest, each) => (each.usedAt < oldest.usedAt ? each : oldest)))
+    }
+    const grant = { digest, answers: new Set<Granted>(), changedAt: NEVER, usedAt: this.#deps.host.now() }
+    this.#byDigest.set(digest, grant)
+    return grant
+  }
+
+  #watch(grant: Grant, secret: string): void {
+    const { host, resolveToken } = this.#deps
+    grant.secret = detached(secret)
+    this.#bySecret.set(grant.secret, grant)
+    grant.unwatch = watchToken(host, resolveToken, grant.secret, {
+      resolved: (authorizer, provisional) => provisional || this.#onResolved(grant, authorizer),
+      refused: () => this.revoke(grant),
+      suspended() {},
+      unavailable() {},
+    })
+  }
+
+  #onResolved(grant: Grant, authorizer: Authorizer): void {
+    const token = tokenOfAuthorizer(authorizer)
+    // ACLs are disabled, or the down policy allows everything. What was known of the token still holds.
+    if (token === undefined) {
+      grant.expires ??= Number.POSITIVE_INFINITY
+      return
+    }
+    const [before, rules] = [grant.rules, authorizer.rules ?? authorizer]
+    grant.expires = expiryOf(token)
+    grant.rules = rules
+    if (before === undefined || before === rules) return
+    if (before !== 'unknown') grant.changedAt = this.#deps.host.now()
+    for (const answer of [...grant.answers]) if (!answer.isReadableBy(authorizer)) answer.drop()
+  }
+}
+
+function digestOf(secret: string): string {
+  return createHash('sha256').update(`last known answers ${secret}`).digest('base64url').slice(0, 22)
+}

@@ -1,0 +1,80 @@
+/** What a client agent knows without the servers: the members of its gossip pool, and its own services and checks. */
+import type { Instant } from '../../base/text/units.ts'
+import type { MemberEventKind, Roster, SerfMember } from '../../core/gossip/roster.ts'
+import type { Departure, Observations } from '../../core/live/survivors.ts'
+import type { Host } from '../../host/host.ts'
+import type { Self } from '../../serve/backend.ts'
+
+/** Maximum number of remembered nodes that are no longer members. The oldest goes first. */
+const FORMER_MEMBERS_MAX = 10_000
+
+export interface ObserverDeps {
+  host: Pick<Host, 'now'>
+  nodeName: string
+  roster: Pick<Roster, 'named' | 'size'>
+  local: Pick<Self, 'services' | 'checks'>
+}
+
+type Status = ReturnType<Observations['localStatus']>
+
+export class Observer {
+  /** Counts the changes of membership. */
+  revision = 0
+  readonly #deps: ObserverDeps
+  /** Those that gossip has reaped, or that an earlier process knew: a new member is not told who has failed. */
+  readonly #former = new Map<string, { departure: Departure; at: Instant }>()
+
+  constructor(deps: ObserverDeps) {
+    this.#deps = deps
+  }
+
+  onMember(event: MemberEventKind, member: SerfMember): void {
+    if (event !== 'update') this.revision += 1
+    if (event === 'join') this.#former.delete(member.name)
+    if (event === 'reap') this.remember(member.name, departureOf(member) ?? 'left')
+  }
+
+  remember(node: string, departure: Departure): void {
+    this.#former.delete(node)
+    this.#former.set(node, { departure, at: this.#deps.host.now() })
+    if (this.#former.size > FORMER_MEMBERS_MAX) this.#former.delete(this.#former.keys().next().value!)
+  }
+
+  /** For one use. @param freshAt that of the result: a name may since have been given to a node without an agent */
+  since(freshAt: Instant): Observations {
+    const { nodeName, roster } = this.#deps
+    let statuses: Map<string, Status> | undefined
+    return {
+      nodeName,
+      departureOf: (node, hadAgent) => {
+        const [member] = roster.named(node)
+        if (member !== undefined) return departureOf(member)
+        const former = this.#former.get(node)
+        if (former !== undefined && former.at >= freshAt) return former.departure
+        // A join brings the whole list of live members. Before one, the agent knows nothing.
+        return hadAgent && roster.size > 1 ? 'failed' : undefined
+      },
+      localStatus: (serviceId) => {
+        statuses ??= this.#localStatuses()
+        return statuses.get(serviceId)
+      },
+    }
+  }
+
+  #localStatuses(): Map<string, Status> {
+    const { local } = this.#deps
+    const worst = new Map<string, Status>()
+    for (const { check } of local.checks()) worst.set(check.ServiceID, worse(worst.get(check.ServiceID), check.Status))
+    return new Map(local.services().map(({ service: { ID } }) => [ID, worse(worst.get(ID), worst.get(''))]))
+  }
+}
+
+function worse(one = 'passing', other = 'passing'): Status {
+  if (one === 'critical' || other === 'critical') return 'critical'
+  return one === 'passing' && other === 'passing' ? 'passing' : 'warning'
+}
+
+function departureOf({ status }: SerfMember): Departure | undefined {
+  if (status === 'alive') return undefined
+  return status === 'failed' ? 'failed' : 'left'
+}

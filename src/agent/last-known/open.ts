@@ -1,0 +1,66 @@
+/** Assembles the last known answers of a client agent, between its views, its gossip pool and its data directory. */
+import type { Disposables } from '../../base/disposables.ts'
+import type { Disk, Host } from '../../host/host.ts'
+import type { Caller } from '../../model/rpc.ts'
+import type { Self } from '../../serve/backend.ts'
+import type { ResolveToken } from '../acl/resolved-token.ts'
+import type { AgentTokens } from '../acl/tokens.ts'
+import type { Reloads } from '../config/reload.ts'
+import type { RuntimeConfig } from '../config/runtime.ts'
+import type { Pools } from '../gossip/pools.ts'
+import type { Views } from '../views/views.ts'
+import { AnswerFile } from './file.ts'
+import { LastKnown } from './last-known.ts'
+import { Observer } from './observer.ts'
+
+interface AgentDeps {
+  config: RuntimeConfig
+  host: Host
+  disk: Disk
+  tokens: AgentTokens
+  reloads: Reloads
+  disposables: Disposables
+}
+
+interface ClientDeps {
+  pools: Pools
+  views: Views
+  /** Sends a call to a server. */
+  direct: Pick<Caller, 'call'>
+  resolveToken: ResolveToken
+  local: Pick<Self, 'services' | 'checks'>
+}
+
+export async function openLastKnown(agent: AgentDeps, client: ClientDeps): Promise<LastKnown> {
+  const { config, host, disk, tokens, reloads, disposables } = agent
+  const { pools, views, direct, resolveToken, local } = client
+  const { datacenter, nodeName } = config
+  const log = host.log.named('client').named('last_known')
+  const observer = new Observer({ host, nodeName, roster: pools.lan.serf.roster, local })
+  pools.onMember('lan', (event, member) => observer.onMember(event, member))
+  const lastKnown = new LastKnown(
+    {
+      host,
+      datacenter,
+      direct,
+      resolveToken,
+      downPolicy: config.acl.downPolicy,
+      dnsToken: () => tokens.get('dns') || tokens.get('default'),
+      observer,
+      viewed: views.latest,
+      log,
+    },
+    config.lastKnown,
+  )
+  disposables.defer(() => lastKnown.stop())
+  views.listen(lastKnown)
+  const file = new AnswerFile({ host, disk, datacenter, lastKnown, observer, collectViews: views.reportAll, log })
+  await file.load()
+  file.configure()
+  disposables.defer(() => file.stop())
+  reloads.onReload((fresh) => {
+    lastKnown.configure(fresh.lastKnown)
+    file.configure()
+  })
+  return lastKnown
+}

@@ -1,0 +1,125 @@
+/**
+ * Whether the servers of one datacenter answer reads. A read that fails or is late raises a suspicion, which a cheap
+ * probe settles, so that one slow query or one silent server does not make all answers stale. While the outage is known,
+ * that probe is the only read that the agent sends for the names that it knows, however many lookups it serves.
+ */
+import type { Log } from '../../base/logging/log.ts'
+import type { Instant, Millis } from '../../base/text/units.ts'
+import { POLICIES } from '../../core/live/policies.ts'
+import type { Cancel, Host } from '../../host/host.ts'
+import { Cancellation } from '../../model/cancellation.ts'
+import { ConsulError, isAclError } from '../../model/errors.ts'
+import type { Caller, CancelSignal } from '../../model/rpc.ts'
+import { type Watch, type Watcher, watchQuery } from '../live/watch.ts'
+
+/** How long a read waits for a server before the last known answer is given (RFC 8767's client response timer). */
+export const WAIT_MS: Millis = 500
+/** With the pause of `POLICIES.outage`, the end of an outage is noticed within 5 s. */
+const PROBE_TIMEOUT_MS: Millis = 2_500
+/** Probing ends after this long without a lookup. */
+const IDLE_MS: Millis = 600_000
+/** An outage that follows another within this time is not logged. */
+const LOG_GAP_MS: Millis = 60_000
+
+export interface OutageDeps {
+  host: Pick<Host, 'now' | 'wake' | 'random'>
+  /** Sends a call to a server. */
+  direct: Pick<Caller, 'call'>
+  log: Log
+}
+
+/** Whether an error is a server's verdict on the read. Any other, such as "No cluster leader" or overload, is no answer. */
+export function isVerdict(error: unknown): error is ConsulError {
+  if (!(error instanceof ConsulError)) return false
+  return isAclError(error.code) || error.code === 'query-not-found' || error.code === 'no-path-to-datacenter'
+}
+
+export class Outage implements Watcher<object> {
+  isKnown = false
+  readonly #deps: OutageDeps
+  readonly #datacenter: string
+  /** Reads that go on without a caller, to refresh their answers. */
+  readonly #abandoned = new Set<Cancellation>()
+  /** Set from the suspicion until a server answers. */
+  #probe: Watch | undefined
+  #cancelOverdue: Cancel | undefined
+  #token = ''
+  #usedAt: Instant = 0
+  #isLogged = false
+  #endedAt: Instant = Number.NEGATIVE_INFINITY
+
+  constructor(deps: OutageDeps, datacenter: string) {
+    this.#deps = deps
+    this.#datacenter = datacenter
+  }
+
+  /** A read has got no answer, or was not sent because the outage is known. @param token that of the read */
+  onUnanswered(token: string): void {
+    const { host } = this.#deps
+    this.#token = token
+    this.#usedAt = host.now()
+    if (this.#probe !== undefined) return
+    this.#cancelOverdue = host.wake(host.now() + WAIT_MS, () => this.#onKnown())
+    this.#probe = watchQuery(host, POLICIES.outage, this)
+  }
+
+  /** Lets a read go on until the outage is known. @returns the function to call when it has ended */
+  abandon(read: Cancellation): () => void {
+    if (this.isKnown) read.abort()
+    else this.#abandoned.add(read)
+    return () => this.#abandoned.delete(read)
+  }
+
+  /** A server has answered, the probe or any other read. */
+  onReply(): void {
+    if (this.#probe === undefined) return
+    const { host, log } = this.#deps
+    if (this.#isLogged) log.info('servers answer again', { datacenter: this.#datacenter })
+    if (this.isKnown) this.#endedAt = host.now()
+    this.#isLogged = false
+    this.stop()
+  }
+
+  onError(): void {
+    this.#onKnown()
+    if (this.#deps.host.now() - this.#usedAt > IDLE_MS) this.stop()
+  }
+
+  async read(_: unknown, stopped: CancelSignal): Promise<object> {
+    const { host, direct } = this.#deps
+    const signal = new Cancellation()
+    signal.follow(stopped)
+    const args = { Datacenter: this.#datacenter, Node: 'outage-probe', Token: this.#token, AllowStale: true }
+    const timeout = Promise.withResolvers<never>()
+    // The dispatcher may be between two attempts, where it does not look at the signal.
+    signal.addEventListener('abort', () => timeout.reject(new Error('no server has answered')))
+    const cancel = host.wake(host.now() + PROBE_TIMEOUT_MS, () => signal.abort())
+    try {
+      return await Promise.race([direct.call('Health.NodeChecks', args, { signal }), timeout.promise])
+    } catch (error) {
+      if (isVerdict(error)) return {}
+      throw error
+    } finally {
+      cancel()
+    }
+  }
+
+  stop(): void {
+    this.#cancelOverdue?.()
+    this.#probe?.stop()
+    this.#probe = undefined
+    this.isKnown = false
+  }
+
+  #onKnown(): void {
+    const { host, log } = this.#deps
+    this.isKnown = true
+    for (const read of this.#abandoned) read.abort()
+    this.#abandoned.clear()
+    if (this.#isLogged || host.now() - this.#endedAt < LOG_GAP_MS) return
+    this.#isLogged = true
+    log.warn('no server answers: giving the last known answers; check the servers and the network', {
+      datacenter: this.#datacenter,
+    })
+  }
+}
