@@ -93,6 +93,8 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   const views = new Views({
     host,
     datacenter,
+    nodeName: config.nodeName,
+    agentsPerServer: () => pools.lan.serf.roster.size / Math.max(1, router.of(datacenter).length),
     pool,
     router,
     limit,

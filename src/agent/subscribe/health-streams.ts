@@ -103,15 +103,17 @@ export class HealthStreams {
   }
 
   /**
-   * Makes a round trip on the connection of the server's streams. It subscribes without a service name, which every
-   * server rejects at once.
+   * Makes a round trip on the connection of the server's streams. Consul limits pings, so it gets a subscription
+   * without a service name, which it rejects at once.
    */
   async ping(server: ServerInfo): Promise<void> {
     const peer = await this.#deps.peers.at(server)
     await new Promise<void>((resolve, reject) => {
+      const done = (isAnswered: boolean) => (isAnswered ? resolve() : reject(new Error('gRPC connection lost')))
+      if (server.proconsul) return peer.ping(done)
       peer.call(SUBSCRIBE_PATH, HEADERS, this.#request({ ServiceName: '' }, 0), {
         data() {},
-        close: (trailers) => (trailers === undefined ? reject(new Error('gRPC connection lost')) : resolve()),
+        close: (trailers) => done(trailers !== undefined),
       })
     })
   }

@@ -47,6 +47,7 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true } = {}
   const peerOf = (server: string) => ({
     closed: false,
     handshakeDone: greets,
+    ping() {},
     destroy() {},
     call(_path: string, _headers: object, body: Uint8Array, { data, close }: ResponseHandler) {
       const each: Subscription = {

@@ -18,32 +18,25 @@ import type { CancelSignal } from '../../model/rpc.ts'
 import type { ResolvedToken } from '../acl/resolved-token.ts'
 import { type Watch, type Watcher, watchQuery } from '../live/watch.ts'
 import type { StreamedInstances } from '../subscribe/health-streams.ts'
-import { READS_MIN } from './candidates.ts'
+import { Account } from './account.ts'
+import { type Candidates, READS_MIN, REPEAT_MS } from './candidates.ts'
 import { STALENESS_MS_MAX } from './heartbeat.ts'
 import { largeInstances, matchInstances, type Query, type Result, readWeight, sameResult } from './queries.ts'
 import type { Source, Sources } from './sources.ts'
+import type { Writes } from './writes.ts'
 
 /** Pause before a new source is opened, if the last one ended without serving a read. */
 export const REOPEN_MS: Millis = 5_000
 /** If the server can miss changes, one read in this time is sent as an RPC, to compare the results. */
 export const COMPARE_MS: Millis = 1_000
-/** A view is evicted if it has fewer than `READS_MIN` reads in this time. */
+/** A query is no longer frequent if it has fewer than `READS_MIN` reads in this time. */
 export const EVICTION_MS: Millis = 30_000
-/** Maximum number of consecutive changes that blocking queries fetch without a read in between. */
-const UNREAD_CHANGES_MAX = 4
-
-/** Numbers the writes through this agent, so that one write holds back all views without visiting them. */
-export interface Writes {
-  count: number
-  /** The number of the last write that may have changed any result, and of the last one that may have changed ACLs. */
-  data: number
-  acl: number
-}
 
 export interface ReadViewDeps {
-  host: Pick<Host, 'now' | 'wake' | 'scheduler'>
+  host: Pick<Host, 'now' | 'wake' | 'scheduler' | 'random'>
   sources: Sources
   writes: Readonly<Writes>
+  candidates: Pick<Candidates, 'keepOccasional' | 'onFrequent'>
   /** Records the size of a view's result. @returns false if it does not fit */
   resize(view: ReadView, bytes: number): boolean
   drop(view: ReadView): void
@@ -78,8 +71,7 @@ export class ReadView implements Retained, Watcher<Result> {
   #unfiltered: (Result & StreamedInstances) | undefined
   #awaitsSnapshot = false
   #sourceUsed = false
-  /** Each change costs a credit and each read earns one, so that a view never costs more RPCs than it saves. */
-  #credit = 0
+  readonly #account = new Account()
   #mayStream = true
   #openAt: Instant = 0
   /** The number of writes before the last RPC that confirmed the result, and before the last that equaled it. */
@@ -92,6 +84,8 @@ export class ReadView implements Retained, Watcher<Result> {
   #indexMin: Index = 0
   #reads = 0
   #countedFrom: Instant
+  /** When it last served a read, or had one that paid off its debt. */
+  #usefulAt: Instant
   #closed = false
 
   constructor(key: string, query: Query, token: ResolvedToken, deps: ReadViewDeps) {
@@ -99,7 +93,7 @@ export class ReadView implements Retained, Watcher<Result> {
     this.query = query
     this.#deps = deps
     this.#token = token
-    this.#countedFrom = deps.host.now()
+    this.#countedFrom = this.#usefulAt = deps.host.now()
     this.#unwatchToken = token.onRevoke(() => {
       this.#verified = -1
       deps.drop(this)
@@ -115,15 +109,19 @@ export class ReadView implements Retained, Watcher<Result> {
     const source = this.#source
     if (source === undefined || result === undefined || this.#awaitsSnapshot) return undefined
     const { host, writes } = this.#deps
-    const stalenessMs = source.heartbeat.stalenessMs()
+    const weight = readWeight(result)
+    const stalenessMs = source.heartbeat.stalenessMs(weight)
     if (stalenessMs === undefined || result.Index < this.#indexMin) return undefined
-    if (this.#confirmed < writes.data || this.#confirmed < this.written || !this.#isVerified()) return undefined
+    if (this.#confirmed < this.written || !this.#isVerified()) return undefined
+    if (writes.mayHaveChanged(this.query, result, this.#confirmed)) return undefined
+    this.#confirmed = writes.count
     const now = host.now()
     const isDue = now - this.#sentAt >= COMPARE_MS || now - this.#equalAt > STALENESS_MS_MAX
     const LastContact = Math.ceil(stalenessMs * NANOS_PER_MS)
     if ((isDue && !source.server.exactWatches) || (maxStale > 0 && LastContact > maxStale)) return undefined
-    if (this.#credit < UNREAD_CHANGES_MAX) this.#credit += 1
-    this.#reads += readWeight(result)
+    this.#account.onServed()
+    this.#reads += weight
+    this.#usefulAt = now
     this.#sourceUsed = true
     this.#indexMin = result.Index
     this.#currentAt = now - stalenessMs
@@ -183,10 +181,12 @@ export class ReadView implements Retained, Watcher<Result> {
 
   isIdle(now: Instant): boolean {
     if (now - this.#countedFrom < EVICTION_MS) return false
-    const isIdle = this.#reads < READS_MIN
+    const { candidates } = this.#deps
+    const isFrequent = this.#reads >= READS_MIN
     this.#reads = 0
     this.#countedFrom = now
-    return isIdle
+    if (isFrequent) candidates.onFrequent(this.key)
+    return !isFrequent && (now - this.#usefulAt >= REPEAT_MS || !candidates.keepOccasional(this.key))
   }
 
   close(): void {
@@ -212,10 +212,12 @@ export class ReadView implements Retained, Watcher<Result> {
     const stream = this.#source!.streamed?.stream
     if (!this.#resize(stream?.view?.bytes ?? sizeOf(reply))) return
     if (stream !== undefined) this.#unfiltered = reply as Result & StreamedInstances
-    else {
-      if (reply.Index >= this.#result!.Index) this.#result = reply
-      if (--this.#credit === 0) this.#closeSource()
-    }
+    else if (reply.Index >= this.#result!.Index) this.#result = reply
+    if (!this.#account.onChange(readWeight(reply))) this.#closeSource()
+  }
+
+  onError(): void {
+    this.#account.onLost(this.#deps.host.random.float())
   }
 
   onEnd(): void {
@@ -272,15 +274,17 @@ export class ReadView implements Retained, Watcher<Result> {
     // A later read has overtaken this one.
     if (reply.Index < this.#indexMin) return
     this.#closeSource()
-    const source = host.now() < this.#openAt ? undefined : sources.open(this.query, this.#token, this.#mayStream)
+    if (this.#account.isInDebt) this.#usefulAt = host.now()
+    const mayOpen = this.#account.mayOpen(readWeight(reply)) && host.now() >= this.#openAt
+    const source = mayOpen ? sources.open(this.query, this.#token, this.#mayStream) : undefined
     this.#source = source
     this.#sourceUsed = false
     if (source === undefined) return void this.#release()
     if (!this.#adopt(ticket, reply)) return
     this.#confirmed = this.#verified = ticket.writes
     this.#equalAt = ticket.sentAt
-    this.#credit = UNREAD_CHANGES_MAX
     this.#awaitsSnapshot = source.streamed !== undefined
+    this.#account.onOpened(this.#awaitsSnapshot)
     this.#watch = watchQuery(host, POLICIES.view, this, this.#awaitsSnapshot ? 0 : Math.max(1, reply.Index))
   }
 

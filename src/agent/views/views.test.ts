@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { anEntry } from '../../../test/support/cluster.ts'
+import { anEntry, aService } from '../../../test/support/cluster.ts'
 import { CACHES } from '../../base/cache/cache-budget.ts'
 import { seededRandom } from '../../base/random.ts'
 import { NANOS_PER_MS } from '../../base/text/units.ts'
@@ -126,8 +126,8 @@ for (const [streaming, exactWatches] of [
       const world = await warmed()
       world.state = { index: 12, value: 'c' }
       await world.read('k', { AllowStale: false })
-      for (let ms = 0; ms <= 2 * REOPEN_MS; ms += 1_000) {
-        world.advance(1_000)
+      for (let ms = 0; ms <= 2 * REOPEN_MS; ms += PROBE_INTERVAL_MS) {
+        world.advance(PROBE_INTERVAL_MS)
         await world.read()
         await settled()
       }
@@ -260,6 +260,23 @@ suite('views', () => {
     assert.deepEqual(served(), ['b'])
   })
 
+  test("a write to this agent's node holds back only the services that it may change", async () => {
+    const world = setup({ streaming: true })
+    const reads: [string, ViewArgs?][] = [['web'], ['db'], ['filtered', { Filter: 'Node.Node == n' }]]
+    const heldBackBy = async (write: object) => {
+      for (const read of reads) await world.warm(...read)
+      await world.views.call('Catalog.Register', { ...REGISTRATION, ...write })
+      return reads.filter((read) => world.peek(...read) === undefined).map(([name]) => name)
+    }
+    assert.deepEqual(await heldBackBy({ Node: 'own', Service: aService({ Service: 'Web' }) }), ['web', 'filtered'])
+    assert.deepEqual(await heldBackBy({ Node: 'own' }), ['filtered'])
+    assert.deepEqual(await heldBackBy({}), ['web', 'db', 'filtered'])
+    const onOwnNode = setup({ streaming: true, nodeName: 'N' })
+    await onOwnNode.warm()
+    await onOwnNode.views.call('Catalog.Deregister', { Node: 'n', CheckID: 'c' })
+    assert.equal(onOwnNode.peek(), undefined)
+  })
+
   test('a KV restore holds back the keys', async () => {
     const world = setup()
     await world.warm('a/1')
@@ -310,7 +327,7 @@ suite('views', () => {
   })
 
   test('admission is bounded, and admits a frequent query among rare ones', () => {
-    const admission = new Candidates(0)
+    const admission = new Candidates(0, () => 1)
     let admitted = false
     for (let name = 0; name < 100_000; name++) {
       assert.ok(!admission.admit(String(name), true, 0) && admission.candidates <= CANDIDATES_MAX)

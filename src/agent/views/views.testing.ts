@@ -4,6 +4,7 @@ import { aService } from '../../../test/support/cluster.ts'
 import { sizeOf } from '../../base/cache/heap-size.ts'
 import { makeLog } from '../../base/logging/log.ts'
 import { NO_METRICS } from '../../base/metrics/metrics.ts'
+import { seededRandom } from '../../base/random.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import { withScheduler } from '../../host/scheduler.ts'
 import type { AclToken } from '../../model/acl/acl.ts'
@@ -69,7 +70,7 @@ class FakeStream {
 }
 
 /** @param exactWatches false for servers that can miss changes */
-export function setup({ streaming = false, exactWatches = true } = {}) {
+export function setup({ streaming = false, exactWatches = true, nodeName = 'own' } = {}) {
   let now = 0
   const timers = new Set<{ at: number; run(): void }>()
   const gauges = new Map<string, () => number>()
@@ -124,6 +125,7 @@ export function setup({ streaming = false, exactWatches = true } = {}) {
   const views = new Views({
     host: withScheduler({
       now: () => now,
+      random: seededRandom(1),
       soon: (run) => void setImmediate(run),
       wake(at: number, run: () => void) {
         const timer = { at, run }
@@ -133,6 +135,8 @@ export function setup({ streaming = false, exactWatches = true } = {}) {
       metrics: { ...NO_METRICS, gauge: (name: string, read: () => number) => void gauges.set(name, read) },
     }),
     datacenter: 'dc1',
+    nodeName,
+    agentsPerServer: () => 1,
     direct: { call } as Caller,
     watched: { call } as Caller,
     snapshot: async () => ({ meta: { Index: 0, LastContact: 0, KnownLeader: true }, archive: noArchive() }),

@@ -30,8 +30,9 @@ import {
   WRITE_SCOPES,
   type WriteScope,
 } from './queries.ts'
-import { ReadView, type ReadViewDeps, type Writes } from './read-view.ts'
+import { ReadView, type ReadViewDeps } from './read-view.ts'
 import { Sources, type SourcesDeps } from './sources.ts'
+import { Writes } from './writes.ts'
 
 /** Maximum estimated size of a view's query, which has arguments that are not part of its key. */
 const QUERY_BYTES_MAX = 8 << 10
@@ -43,7 +44,9 @@ const BYTES: Limit = {
 }
 
 export interface ViewsDeps extends SourcesDeps {
-  host: Pick<Host, 'now' | 'wake' | 'scheduler' | 'metrics'>
+  host: Pick<Host, 'now' | 'wake' | 'scheduler' | 'random' | 'metrics'>
+  nodeName: string
+  agentsPerServer(): number
   /** Sends a call to a server. */
   direct: Pick<Caller, 'call'>
   /** Serves the reads that block, and those of the agent cache. */
@@ -66,7 +69,7 @@ export class Views implements Caller {
   readonly #store: LiveStore<ReadView>
   readonly #candidates: Candidates
   readonly #viewDeps: ReadViewDeps
-  readonly #writes: Writes = { count: 0, data: 0, acl: 0 }
+  readonly #writes: Writes
   /** The views of each KV key. */
   readonly #byKey = new Map<string, Set<ReadView>>()
   readonly #reportLimit: ReportLimit
@@ -78,11 +81,13 @@ export class Views implements Caller {
     const { host, log } = deps
     this.#deps = deps
     this.#store = new LiveStore(host, RETENTIONS.views)
-    this.#candidates = new Candidates(host.now())
+    this.#candidates = new Candidates(host.now(), deps.agentsPerServer)
+    this.#writes = new Writes(deps.nodeName)
     this.#viewDeps = {
       host,
       sources: new Sources(deps),
       writes: this.#writes,
+      candidates: this.#candidates,
       resize: (view, bytes) => this.#resize(view, bytes),
       drop: (view) => this.#store.drop(view),
       onClose: (view) => this.#onClose(view),
@@ -107,8 +112,8 @@ export class Views implements Caller {
     if (scope !== undefined) {
       // Also before the write, since a service registration is acknowledged while its sync is in flight; and also
       // after a failure, since the write may still have been applied.
-      this.#onWrite(scope, args)
-      const written = direct.call(method, args, context).finally(() => this.#onWrite(scope, args))
+      this.#onWrite(method, scope, args)
+      const written = direct.call(method, args, context).finally(() => this.#onWrite(method, scope, args))
       return method === 'Catalog.Deregister' ? this.#reported(method, args, written) : written
     }
     if (method === 'PreparedQuery.Apply') return this.#reported(method, args, direct.call(method, args, context))
@@ -162,7 +167,9 @@ export class Views implements Caller {
 
   #serve(view: ReadView | undefined, args: ViewArgs): Result | undefined {
     const result = view?.serve(args.MaxStaleDuration ?? 0)
-    if (result !== undefined) this.#hits.add(1)
+    if (result === undefined) return undefined
+    this.#hits.add(1)
+    this.#candidates.onViewRead(this.#deps.host.now())
     return result
   }
 
@@ -175,6 +182,7 @@ export class Views implements Caller {
     const result = this.#serve(view, query.args)
     if (result !== undefined) return result
     this.#misses.add(1)
+    if (view !== undefined) this.#candidates.onViewRead(host.now())
     const ticket = view?.begin()
     let reply = await send(query.args)
     if (view === undefined || ticket === undefined) {
@@ -232,9 +240,8 @@ export class Views implements Caller {
     if (this.#store.size === 0) this.#viewDeps.sources.clear()
   }
 
-  #onWrite(scope: WriteScope, args: unknown): void {
-    const write = ++this.#writes.count
-    if (scope !== 'kv') this.#writes[scope] = write
+  #onWrite(method: Method, scope: WriteScope, args: unknown): void {
+    const write = this.#writes.add(method, scope, args)
     if (scope !== 'kv' || this.#byKey.size === 0) return
     const { Op, DirEnt } = args as KVSRequest
     const keys =
