@@ -70,6 +70,12 @@ groups:
         labels: { severity: warning }
         annotations: { summary: 'The main thread of {{ $labels.instance }} is nearly saturated' }
 
+      - alert: ConsulLastKnownAnswers
+        expr: increase(consul_client_last_known_served[2m]) > 0
+        for: 3m
+        labels: { severity: warning }
+        annotations: { summary: '{{ $labels.instance }} gets no current answers from its servers' }
+
       - alert: ConsulLimitReached
         # A limit's series appears with its first occurrence, which increase() does not see.
         expr: >-

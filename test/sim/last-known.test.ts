@@ -209,7 +209,7 @@ test('a stale response fits its size, and an unsorted query stays in random orde
   return runIn(dc, async () => {
     for (let n = 0; n < 60; n++) await dc.external('web', `10.0.0.${n}`)
     const Template = { Type: 'name_prefix_match' }
-    await dc.send('POST /v1/query', { Name: 'any-', Template, Service: { Service: '${name.suffix}' } })
+    await dc.send('POST /v1/query', { Name: 'any-', Template, Service: { Service: `\${name.suffix}` } })
     await dc.until('the client', async () => (await dc.dig(client, 'web.service')).data.length === 60)
     for (let i = 0; i < 3; i++) await dc.dig(client, 'any-web.query')
     await dc.sleep(100)

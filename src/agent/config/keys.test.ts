@@ -49,6 +49,7 @@ const SAMPLES: Record<string, Setting> = {
   'limits.request_limits.mode': 'enforcing',
   'proconsul.external_checks.allowed_networks': ['10.0.0.0/8'],
   'proconsul.instance_selection': { a: { weighted: true } },
+  'proconsul.last_known_answers.enabled': false,
   'telemetry.prefix_filter': ['+a'],
   'ui_config.dashboard_url_templates': { service: 'http://a' },
   'ui_config.metrics_provider_options_json': '{}',

@@ -129,8 +129,6 @@ function checkNumbers({ config, problems }: Validation): void {
   ] as const) {
     if (value < 0) throw new ConfigError(`${key} cannot be ${value}. Must be greater than or equal to zero`)
   }
-  if (config.lastKnown.maxAgeMs <= 0)
-    throw new ConfigError('proconsul.last_known_answers.max_age must be positive; set enabled = false to turn them off')
   const { min, max = min } = config.readWorkers
   if (min > max) throw new ConfigError(`proconsul.read_workers.min cannot be ${min}. Must be at most max (${max})`)
   for (const [key, nanos] of [
@@ -144,6 +142,8 @@ function checkNumbers({ config, problems }: Validation): void {
   ] as const) {
     if (nanos < 0) problems.push(`${key} cannot be ${formatGoDuration(nanos)}. Must not be negative`)
   }
+  if (config.lastKnown.maxAgeMs <= 0)
+    problems.push('proconsul.last_known_answers.max_age must be positive; set enabled = false to turn them off')
   for (const [name, seconds] of Object.entries(config.dns.serviceTtlSeconds)) {
     if (seconds < 0) problems.push(`dns_config.service_ttl[${quoteGo(name)}] cannot be negative`)
   }

@@ -1,5 +1,4 @@
 /** The file of last known answers: a magic string, a SHA-256 of the rest, and one msgpack value. */
-import { Buffer } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import type { Slices } from '../../base/slices.ts'
 import type { Millis, WallMs } from '../../base/text/units.ts'

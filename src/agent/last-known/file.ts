@@ -147,8 +147,8 @@ export class AnswerFile {
     const slice = new SliceCounter()
     for (const { query, result, freshAt } of answers) {
       const seen = this.#deps.observer.since(freshAt)
-      for (const node of isLocal(query, result) ? nodesOf(query.method, result) : []) {
-        const departure = seen.departureOf(node, false)
+      for (const [node, hadAgent] of isLocal(query, result) ? nodesOf(query.method, result) : []) {
+        const departure = seen.departureOf(node, hadAgent)
         if (departure !== undefined) found.set(node, departure)
         if (slice.full(0.25)) yield
       }

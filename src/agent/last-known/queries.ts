@@ -138,9 +138,11 @@ export function isLocal({ isRemote, datacenter }: Query, result: Result): boolea
   return !isRemote && !result.PeerName && (result.Datacenter ?? datacenter) === datacenter
 }
 
-export function nodesOf(method: KnownMethod, result: Result): string[] {
-  const node = result.NodeServices?.Node?.Node
-  return node === undefined ? rowsOf(method, result).map((row) => listingOf(method)!.rows.node(row)) : [node]
+/** The node of each row, and whether the row shows that it had an agent. */
+export function* nodesOf(method: KnownMethod, result: Result): Generator<[node: string, hadAgent: boolean]> {
+  const kind = listingOf(method)?.rows
+  if (result.NodeServices?.Node) yield [result.NodeServices.Node.Node, false]
+  for (const row of rowsOf(method, result)) yield [kind!.node(row), 'hadAgent' in kind! && kind.hadAgent(row)]
 }
 
 /**

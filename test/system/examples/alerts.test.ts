@@ -35,6 +35,8 @@ const HEALTHY: Record<string, string> = {
   consul_runtime_event_loop_utilization: steady(0.5),
   consul_host_disk_used_percent: steady(50),
   consul_limit_reached: steady(0),
+  // While one server was silent.
+  consul_client_last_known_served: '0+0x27 5+0x2',
   // Denied only until the agent got its token.
   consul_acl_blocked_node_registration: '0 1 2+0x28',
   consul_acl_blocked_service_registration: steady(0),
@@ -65,6 +67,7 @@ const FAULTS: [alerts: string[], series: Record<string, string>][] = [
   [[], { 'consul_limit_reached limit="csr_rate"': steady(1) }],
   [['ConsulRegistrationsDenied'], { consul_acl_blocked_service_registration: rising(1) }],
   [['ConsulRegistrationsDenied'], { consul_acl_blocked_node_registration: rising(1) }],
+  [['ConsulLastKnownAnswers'], { consul_client_last_known_served: rising(1) }],
   [['ConsulCertificateExpiring'], { consul_agent_tls_cert_expiry: steady(20 * DAY_SECONDS) }],
   [['ConsulMeshRootExpiring'], { consul_mesh_active_root_ca_expiry: steady(60 * DAY_SECONDS) }],
   [['ConsulNoRecentBackup'], { 'consul_backup_age source="servers"': steady(DAY_SECONDS) }],

@@ -1,0 +1,141 @@
+/** What counts as an outage, and the bounds. test/sim/last-known.test.ts uses whole agents. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { CACHES } from '../../base/cache/cache-budget.ts'
+import { ANSWER_BYTES_MAX, ANSWER_TOKENS_MAX } from '../../base/limits/table.ts'
+import { silentLog } from '../../base/logging/log.ts'
+import { memoryDisk } from '../../host/disk/memory.ts'
+import { errorFromText } from '../../model/errors.ts'
+import { AnswerFile, FILE, WRITE_GAP_MS } from './file.ts'
+import { Fleet } from './last-known.testing.ts'
+import { WAIT_MS } from './outage.ts'
+
+CACHES.resize(4 * ANSWER_BYTES_MAX)
+
+function withAgent(script: (fleet: Fleet, agent: ReturnType<Fleet['addAgent']>) => Promise<void>): Promise<void> {
+  const fleet = new Fleet()
+  return fleet.play(() => script(fleet, fleet.addAgent()))
+}
+
+for (const [text, isAnswer] of [
+  ['Permission denied', true],
+  ['ACL not found', true],
+  ['No path to datacenter', true],
+  ['No cluster leader', false],
+  ['No known Consul servers', false],
+  ['Remote DC has no server currently reachable: No path to datacenter', false],
+  ['rate limit exceeded, try again later or against a different server: overloaded', false],
+] as const) {
+  test(`"${text}" is ${isAnswer ? 'an answer, which replaces the last one' : 'no answer'}`, () =>
+    withAgent(async (fleet, { lookUp }) => {
+      await lookUp('web')
+      fleet.fault = () => errorFromText(text)
+      assert.equal(await lookUp('web').catch(() => 'error'), isAnswer ? 'error' : 'a stale')
+      fleet.setDown(true)
+      assert.equal(await lookUp('web').catch(() => 'error'), isAnswer ? 'error' : 'a stale')
+    }))
+}
+
+test('a slow query is refreshed in the background, and makes no other stale', () =>
+  withAgent(async (fleet, { lookUp }) => {
+    for (const name of ['slow', 'web']) await lookUp(name)
+    fleet.fault = (_, { ServiceName }) => (ServiceName === 'slow' ? 4 * WAIT_MS : undefined)
+    fleet.change('b')
+    const texts = []
+    for (let i = 0; i < 5; i++) texts.push(`${await lookUp('slow')}, ${await lookUp('web')}`)
+    assert.deepEqual([...new Set(texts)], ['a stale, b', 'b stale, b'])
+  }))
+
+test('the outage of another datacenter is its own, and local gossip does not judge its nodes', () =>
+  withAgent(async (fleet, { lookUp, observer }) => {
+    const reads = [{ Datacenter: 'dc2' }, { PeerName: 'east' }, {}]
+    for (const more of reads) await lookUp('web', more)
+    observer.remember('n', 'left')
+    fleet.fault = (_, { Datacenter }) => (Datacenter === 'dc2' ? Number.POSITIVE_INFINITY : undefined)
+    const texts = () => Promise.all(reads.map((more) => lookUp('web', more)))
+    await texts()
+    await fleet.sleep(2 * WAIT_MS)
+    assert.deepEqual(await texts(), ['a stale', 'a', 'a'])
+    observer.remember('n', 'left')
+    fleet.setDown(true)
+    assert.deepEqual(await texts(), ['a stale', 'a stale', 'stale'])
+  }))
+
+test('floods of names and of tokens stay within the limits, and spare the names in use', () =>
+  withAgent(async (fleet, { lookUp, lastKnown }) => {
+    const flood = (count: number, read: (n: number) => Promise<unknown>) =>
+      Promise.all(Array.from({ length: count }, (_, n) => read(n)))
+    await flood(1_000, (n) => lookUp(`unknown-${n}`))
+    assert.equal(lastKnown.answers.size, 0)
+    await lookUp('early')
+    fleet.change('x'.repeat(20_000))
+    await flood(3_000, (n) => lookUp(`first-${n}`))
+    fleet.change('b')
+    await lookUp('late')
+    await fleet.sleep(1_000)
+    await lookUp('late')
+    fleet.change('x'.repeat(20_000))
+    for (let i = 0; i < 2; i++) await flood(3_000, (n) => lookUp(`second-${n}`))
+    assert.ok(lastKnown.answers.bytes <= ANSWER_BYTES_MAX)
+    lastKnown.configure({ ...lastKnown.config, http: true })
+    fleet.change('c')
+    const { size } = lastKnown.answers
+    await flood(4 * ANSWER_TOKENS_MAX, (n) => lookUp('web', { Token: `token-${n}` }))
+    assert.ok(lastKnown.answers.size < size + ANSWER_TOKENS_MAX)
+    fleet.setDown(true)
+    assert.deepEqual([await lookUp('early'), await lookUp('late')], ['a stale', 'b stale'])
+  }))
+
+test('an answer lasts for max_age, and probing ends when nothing is looked up', () =>
+  withAgent(async (fleet, { lookUp, lastKnown }) => {
+    await lookUp('web')
+    fleet.setDown(true)
+    await lookUp('web')
+    await fleet.sleep(lastKnown.config.maxAgeMs - 10_000)
+    assert.equal(fleet.costSince(3_600_000), 0)
+    assert.equal(await lookUp('web'), 'a stale')
+    await fleet.sleep(10_000)
+    await assert.rejects(lookUp('web'))
+    await fleet.sleep(600_000)
+    assert.deepEqual([lastKnown.answers.size, lastKnown.answers.bytes], [0, 0])
+  }))
+
+test('the file is written at a bounded rate, a hung disk delays nothing for long, and the setting removes it', () =>
+  withAgent(async (fleet, { lookUp, lastKnown, observer, views }) => {
+    const files = memoryDisk()
+    let [writes, hangs] = [0, true]
+    const unlessHung = <T>(run: () => Promise<T>) => (hangs ? new Promise<T>(() => {}) : run())
+    const disk = {
+      ...files,
+      readFile: (name: string) => unlessHung(() => files.readFile(name)),
+      writeFile: (name: string, bytes: Uint8Array) =>
+        unlessHung(() => files.writeFile(name, bytes).then(() => void writes++)),
+    }
+    const { host, world } = fleet
+    const open = async () => {
+      const collectViews = views.reportAll
+      const file = new AnswerFile({ host, disk, datacenter: 'dc1', lastKnown, observer, collectViews, log: silentLog })
+      await file.load()
+      file.configure()
+      return file
+    }
+    lastKnown.configure({ ...lastKnown.config, persist: true })
+    const hung = await open()
+    await lookUp('web')
+    await fleet.sleep(2_000)
+    assert.equal(await lookUp('web'), 'a')
+    await hung.stop()
+    assert.ok(world.now < 6_100, `${world.now} ms`)
+
+    hangs = false
+    const file = await open()
+    for (let ms = 0; ms < 3 * WRITE_GAP_MS; ms += 100) {
+      fleet.change(`v${ms}`)
+      await Promise.all([lookUp('web'), fleet.sleep(100)])
+    }
+    assert.equal(writes, 3)
+    lastKnown.configure({ ...lastKnown.config, persist: false })
+    file.configure()
+    await file.stop()
+    assert.equal(await files.readFile(FILE), undefined)
+  }))
