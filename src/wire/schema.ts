@@ -9,6 +9,7 @@
 import { declareShape } from '../base/data/fast-shape.ts'
 import type { WithOthers } from '../model/fields.ts'
 import { Encoded, type Reader, setEntry, Writer } from './msgpack/msgpack.ts'
+import { compileStruct, type Row, type StructCode } from './struct-compiler.ts'
 
 export interface Codec<T> {
   write(w: Writer, value: T | undefined): void
@@ -304,6 +305,9 @@ export function openStruct<T extends object>(fields: Fields<Omit<T, keyof WithOt
   return makeStruct(fields as Fields<T>, true)
 }
 
+/** A struct gets generated code after so many values. Most of the hundreds of structs never have that many. */
+export const COMPILE_AFTER_USES = 500
+
 function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T> {
   const all: Slot[] = Object.entries<Codec<unknown>>(fields as Record<string, Codec<unknown>>)
     .map(([name, codec]) => ({ name, key: keyOf(name), codec }))
@@ -316,12 +320,40 @@ function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T
   const positions = new Map(slots.map((slot, position) => [slot.name, position]))
   const weight = slots.reduce((sum, slot) => sum + 1 + slot.codec.fields, 0)
 
+  let uses = 0
+  let code: StructCode = {
+    writeFields(w, from, extraCount) {
+      countUse()
+      writeFields(w, from, extraCount)
+    },
+    readFields(r, pairs) {
+      countUse()
+      declareShape(names)
+      return readRest(r, pairs, {}, 0)
+    },
+  }
+
+  function countUse(): void {
+    if (++uses !== COMPILE_AFTER_USES) return
+    declareShape(names)
+    code = compileStruct(slots, sparseSlots, readRest) ?? code
+  }
+
   function write(w: Writer, value: T | undefined): void {
-    const from = (value ?? {}) as Record<string, unknown>
-    const others = open ? (from.others as Record<string, unknown> | undefined) : undefined
+    const from = (value ?? {}) as Row
+    const others = open ? (from.others as Row | undefined) : undefined
+    if (others === undefined) return code.writeFields(w, from, 0)
+    code.writeFields(w, from, Object.keys(others).length)
+    for (const [name, other] of Object.entries(others)) {
+      w.text(name)
+      writeUntyped(w, other)
+    }
+  }
+
+  function writeFields(w: Writer, from: Row, extraCount: number): void {
     let sparseCount = 0
     for (const { name } of sparseSlots) if (from[name] !== undefined) sparseCount += 1
-    w.mapHeader(count + sparseCount + (others === undefined ? 0 : Object.keys(others).length))
+    w.mapHeader(count + sparseCount + extraCount)
     for (let i = 0; i < count; i++) {
       const slot = slots[i]!
       w.append(slot.key)
@@ -334,24 +366,21 @@ function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T
       w.append(slot.key)
       slot.codec.write(w, from[slot.name])
     }
-    if (others === undefined) return
-    for (const [name, other] of Object.entries(others)) {
-      w.text(name)
-      writeUntyped(w, other)
-    }
   }
 
   function read(r: Reader): T {
     const pairs = r.mapHeader()
     r.charge(weight)
-    declareShape(names)
-    const out: Record<string, unknown> = {}
-    let others: Record<string, unknown> | undefined
-    if (pairs < 0) return fill(out)
+    return code.readFields(r, pairs) as T
+  }
+
+  /** @param pairs -1 for nil */
+  function readRest(r: Reader, pairs: number, out: Row, done: number): Row {
+    let others: Row | undefined
     // Peers write the fields in the same order, so the next key is almost always the next slot's.
-    let next = 0
-    let inOrder = 0
-    for (let i = 0; i < pairs; i++) {
+    let next = done
+    let inOrder = done
+    for (let i = done; i < pairs; i++) {
       let position = next
       if (position >= count || !r.key(slots[position]!.key)) {
         const name = r.text()
@@ -378,12 +407,12 @@ function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T
       next = position + 1
     }
     if (others !== undefined) out.others = others
-    return inOrder === count ? (out as T) : fill(out)
+    return inOrder === count ? out : fill(out)
   }
 
-  function fill(out: Record<string, unknown>): T {
+  function fill(out: Row): Row {
     for (const slot of slots) if (out[slot.name] === undefined) out[slot.name] = slot.codec.zero()
-    return out as T
+    return out
   }
 
   const shape: Shape = {
@@ -392,7 +421,7 @@ function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T
       all.map(({ name, codec: { shape, sparse } }) => [name, sparse ? { ...shape, sparse } : shape]),
     ),
   }
-  return { write, read, zero: () => fill({}), fields: weight, shape }
+  return { write, read, zero: () => fill({}) as T, fields: weight, shape }
 }
 
 /** The fields of structs that Consul embeds in many others. */

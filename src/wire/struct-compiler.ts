@@ -1,0 +1,69 @@
+/**
+ * Generates the code of a frequently used MessagePack struct (schema.ts), with one statement per field. In a loop over
+ * the fields, each property access and each call of a codec is megamorphic. The source contains only field names, never
+ * data.
+ */
+import type { Reader, Writer } from './msgpack/msgpack.ts'
+
+export type Row = Record<string, unknown>
+
+export interface Slot {
+  name: string
+  /** The encoded field name, including its header. */
+  key: Uint8Array
+  codec: { write(w: Writer, value: unknown): void; read(r: Reader): unknown }
+}
+
+export interface StructCode {
+  /** Writes the map's header and the declared fields. @param extraCount the number of pairs that the caller adds */
+  writeFields(w: Writer, from: Row, extraCount: number): void
+  /** Reads the pairs of a map whose header has been read. */
+  readFields(r: Reader, pairs: number): Row
+}
+
+/** Reads the remaining pairs in any order, given that `out` has the first `done` fields. */
+export type ReadRest = (r: Reader, pairs: number, out: Row, done: number) => Row
+
+/** @returns undefined in a program that runs with --disallow-code-generation-from-strings */
+export function compileStruct(slots: Slot[], sparseSlots: Slot[], readRest: ReadRest): StructCode | undefined {
+  const all = [...slots, ...sparseSlots]
+  const source = `
+    ${all.map((_, i) => `const { key: key${i}, codec: codec${i} } = all[${i}]`).join('\n')}
+    return { writeFields(w, from, pairs) { ${writerSource(all, slots.length)} }, readFields(r, pairs) { ${readerSource(slots)} } }`
+  const resume = (r: Reader, pairs: number, values: unknown[], done: number) => {
+    const out: Row = {}
+    for (let i = 0; i < done; i++) out[slots[i]!.name] = values[i]
+    return readRest(r, pairs, out, done)
+  }
+  try {
+    return new Function('all', 'readRest', 'resume', source)(all, readRest, resume)
+  } catch (error) {
+    if (error instanceof EvalError) return undefined
+    throw error
+  }
+}
+
+/** @param count the slots after so many are sparse */
+function writerSource(all: Slot[], count: number): string {
+  const value = (i: number) => `from[${JSON.stringify(all[i]!.name)}]`
+  const ifSet = (i: number, statement: string) =>
+    i < count ? statement : `if (${value(i)} !== undefined) { ${statement} }`
+  return `
+    pairs += ${count}
+    ${all.map((_, i) => (i < count ? '' : ifSet(i, 'pairs++'))).join('\n')}
+    w.mapHeader(pairs)
+    ${all.map((_, i) => ifSet(i, `w.append(key${i}); codec${i}.write(w, ${value(i)})`)).join('\n')}`
+}
+
+/** Handles the fields for as long as they come in their sorted order, as peers write them. */
+function readerSource(slots: Slot[]): string {
+  const values = slots.map((_, i) => `value${i}`)
+  return `
+    let ${['done = 0', ...values].join(', ')}
+    inOrder: if (pairs >= ${slots.length}) {
+      ${slots.map((_, i) => `if (!r.key(key${i})) break inOrder; value${i} = codec${i}.read(r); done++`).join('\n')}
+      const out = { ${slots.map(({ name }, i) => `${JSON.stringify(name)}: value${i}`).join(', ')} }
+      return pairs === done ? out : readRest(r, pairs, out, done)
+    }
+    return resume(r, pairs, [${values.join(', ')}], done)`
+}
