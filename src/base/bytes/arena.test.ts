@@ -58,6 +58,17 @@ suite('arena', () => {
     assert.equal(arena.allocate(3 * MIB), large)
   })
 
+  test('a record is replaced in place by one of its size class, or by one that nearly fills its dedicated page', () => {
+    const arena = new Arena()
+    const fitting = (bytes: number, sizes: number[]) => {
+      const handle = arena.allocate(bytes)
+      return sizes.filter((size) => arena.fits(handle, bytes, size))
+    }
+    assert.deepEqual(fitting(100, [96, 97, 112, 113, MIB]), [97, 112])
+    assert.deepEqual(fitting(100_000, [100, 79_999, 80_000, 100_000, 100_001]), [80_000, 100_000])
+    assert.deepEqual(fitting(70_000, [65_536, 65_537]), [65_537])
+  })
+
   test('holds more large records than it has shared pages', () => {
     const arena = new Arena()
     // The pages are never written, so they take address space but no memory.

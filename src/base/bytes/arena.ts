@@ -21,6 +21,7 @@ const FIRST_DEDICATED = 2 ** 31 - 1 - DEDICATED_PAGES_MAX
 const PAGES_MAX = Math.floor(FIRST_DEDICATED / UNITS_PER_PAGE)
 /** Size classes are exact up to this many units and grow by 25% above it, so at most a fifth of a slot is wasted. */
 const EXACT_UNITS_MAX = 32
+const CLASS_GROWTH = 1.25
 
 /** Byte, 32-bit and 64-bit views of one page. */
 export class Page {
@@ -39,7 +40,7 @@ export class Page {
 const CLASS_UNITS: number[] = []
 for (let units = 1; units * UNIT_BYTES <= SHARED_BYTES_MAX; ) {
   CLASS_UNITS.push(units)
-  units = units < EXACT_UNITS_MAX ? units + 1 : Math.ceil(units * 1.25)
+  units = units < EXACT_UNITS_MAX ? units + 1 : Math.ceil(units * CLASS_GROWTH)
 }
 if (CLASS_UNITS.at(-1)! * UNIT_BYTES < SHARED_BYTES_MAX) CLASS_UNITS.push(SHARED_BYTES_MAX / UNIT_BYTES)
 
@@ -113,6 +114,15 @@ export class Arena {
     const fresh = this.current * UNITS_PER_PAGE + this.filled
     this.filled += units
     return fresh
+  }
+
+  /** Whether a record of `newBytes` may take the place of this one, and be released with its own size. */
+  fits(handle: number, bytes: number, newBytes: number): boolean {
+    const kind = sizeClass(newBytes)
+    if (kind !== sizeClass(bytes)) return false
+    if (kind >= 0) return true
+    const capacity = this.page(handle).u8.length
+    return newBytes <= capacity && newBytes * CLASS_GROWTH >= capacity
   }
 
   /** @param bytes the size that was passed to `allocate` */

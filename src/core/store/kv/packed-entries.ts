@@ -13,7 +13,7 @@
  */
 
 import { assert } from '../../../base/assert.ts'
-import { Arena, Page, sizeClass } from '../../../base/bytes/arena.ts'
+import { Arena, Page } from '../../../base/bytes/arena.ts'
 import { type Cursor, OrderedMap, type OrderedSnapshot, type OrderedView } from '../../../base/data/ordered-map.ts'
 import { SliceCounter, type Slices } from '../../../base/slices.ts'
 import { byteKey, isAscii, textFromByteKey } from '../../../base/text/text.ts'
@@ -168,8 +168,7 @@ export class PackedEntries implements RowMap<DirEntry>, EntriesView, Keyed {
       return undefined
     }
     const before = this.last ?? this.reader.entry(key, address)
-    const kind = sizeClass(size)
-    if (kind >= 0 && kind === sizeClass(this.reader.size(address)) && !this.retired.isShared(address)) {
+    if (this.arena.fits(address, this.reader.size(address), size) && !this.retired.isShared(address)) {
       this.write(address, key, row, session)
     } else {
       const fresh = this.allocate(key, size)
