@@ -51,6 +51,24 @@ test('only a busy agent looks the leader up, and its route expires', async () =>
   assert.equal(target(), undefined)
 })
 
+test('ten calls a second keep the route with a lookup every five seconds, and one a second loses it', async () => {
+  const { world, target } = setUp()
+  async function targets(calls: number, intervalMs: number): Promise<Set<string | undefined>> {
+    const found = new Set<string | undefined>()
+    for (let i = 0; i < calls; i++, world.now += intervalMs) {
+      found.add(target())
+      await setImmediate()
+    }
+    return found
+  }
+  await targets(BUSY_CALLS, 100)
+  world.lookups = 0
+  assert.deepEqual(await targets(300, 100), new Set(['b']))
+  assert.equal(world.lookups, 2 * 6)
+  await targets((WINDOW_MS + ROUTE_MS) / 1000, 1000)
+  assert.deepEqual(await targets(100, 1000), new Set([undefined]))
+})
+
 test('stale, blocking and remote calls keep their server', async () => {
   const { window, target } = setUp()
   await window(2 * BUSY_CALLS)

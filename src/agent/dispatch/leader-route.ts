@@ -12,11 +12,15 @@ import type { Method } from '../../model/rpc.ts'
 import { isRevalidated } from '../../wire/rpc/revalidation.ts'
 import type { Pool } from '../rpc/pool.ts'
 
-/** An agent is busy if it makes this many calls for the leader within one window. It then looks the leader up. */
+/**
+ * An agent is busy if it makes this many calls for the leader within one window. It then looks the leader up. At five
+ * calls a second, forwarding them costs the servers more than a connection does.
+ */
 export const BUSY_CALLS = 50
-export const WINDOW_MS: Millis = 1_000
-/** A route expires unless it is looked up again. */
-export const ROUTE_MS: Millis = 3 * WINDOW_MS
+export const WINDOW_MS: Millis = 10_000
+const LOOKUP_INTERVAL_MS: Millis = 1_000
+/** A route expires unless it is looked up again, or a busy agent uses it. */
+export const ROUTE_MS: Millis = 3_000
 const LOOKUP_TIMEOUT_MS: Millis = 1_000
 
 const CATALOG_DUMPS: ReadonlySet<Method> = new Set([
@@ -37,6 +41,8 @@ export class LeaderRoute {
   #expiresAt: Instant = 0
   #windowEnd: Instant = 0
   #calls = 0
+  /** When the agent last became or stayed busy. */
+  #busyAt: Instant = Number.NEGATIVE_INFINITY
   #lookup: Promise<void> | undefined
 
   constructor(deps: LeaderRouteDeps) {
@@ -61,18 +67,26 @@ export class LeaderRoute {
   serverFor(method: Method, args: QueryOptions & ToDatacenter, servers: readonly ServerInfo[]): ServerInfo | undefined {
     if (!this.#mayRoute(method, args, servers)) return undefined
     const now = this.#deps.host.now()
-    if (now >= this.#windowEnd) {
-      this.#windowEnd = now + WINDOW_MS
-      this.#calls = 0
+    if (now >= this.#windowEnd) this.#beginWindow(now)
+    if (++this.#calls >= BUSY_CALLS && now >= this.#busyAt + LOOKUP_INTERVAL_MS) {
+      this.#busyAt = now
+      this.#beginWindow(now)
+      void this.#sharedLookup(servers)
     }
-    if (++this.#calls === BUSY_CALLS) void this.#sharedLookup(servers)
-    const leader = now < this.#expiresAt ? aliveAt(this.#address, servers) : undefined
+    if (now >= this.#expiresAt) return undefined
+    if (now < this.#busyAt + WINDOW_MS) this.#expiresAt = now + ROUTE_MS
+    const leader = aliveAt(this.#address, servers)
     return leader !== undefined && this.#deps.pool.link(leader.address)?.isSuspect ? undefined : leader
   }
 
   /** Reports a failed call. */
   failed({ address }: ServerInfo): void {
     if (address === this.#address) this.#address = undefined
+  }
+
+  #beginWindow(now: Instant): void {
+    this.#windowEnd = now + WINDOW_MS
+    this.#calls = 0
   }
 
   #mayRoute(method: Method, args: QueryOptions & ToDatacenter, servers: readonly ServerInfo[]): boolean {
