@@ -27,7 +27,7 @@ export const MIXED_METHOD = [
   'Peak memory is VmHWM of one client agent after DNS lookups, health reads and KV gets.',
   `A burst is a second of each of those. ${PACED_PER_SECOND} gets a second follow it, ${PACED_FACTOR} times as long as other runs.`,
   `Idle CPU time is that from ${IDLE_SECONDS.from} to ${IDLE_SECONDS.to} s after storing the data through a client agent.`,
-  "The leader's ceiling is the CPU time of Proconsul's main thread, and of all of Consul's threads.",
+  "The leader's ceiling is the CPU time of Proconsul's main thread, and of all of Consul's threads, without the health changes.",
 ]
 
 const CLIENT_SETTINGS = { limits: { http_max_conns_per_client: 2 * SERVICES } }
@@ -143,6 +143,8 @@ async function loadableOf(
   const leaderCpuMs = () => (product.isParallel ? treeCpuMs : mainThreadCpuMs)(servers[0]!.pid)
   const agents = { processes: [client, ...servers], loaded: client, leaderCpuMs }
   if (operation === 'burst') return { ...agents, generate: (seconds) => generateBurst(front, seconds) }
+  if (operation === 'get-alone')
+    return { ...agents, generate: (seconds) => generateRequests('get', front, seconds, false) }
   if (operation !== 'watch') return { ...agents, generate: (seconds) => generateRequests(operation, front, seconds) }
   const watchers = new Watchers(front)
   disposables.defer(() => watchers.stop())

@@ -49,7 +49,13 @@ const VERIFIERS: Record<Request, { perSecond: number; verify(target: Target): Pr
   txn: { perSecond: 1, verify: verifyTxn },
 }
 
-export async function generateRequests(request: Request, target: Target, seconds: number): Promise<LoadOutcome> {
+/** @param hasChanges whether the health changes run beside the load */
+export async function generateRequests(
+  request: Request,
+  target: Target,
+  seconds: number,
+  hasChanges = true,
+): Promise<LoadOutcome> {
   const { perSecond, verify } = VERIFIERS[request]
   const wrong: string[] = []
   let [verified, failed] = [0, 0]
@@ -60,7 +66,7 @@ export async function generateRequests(request: Request, target: Target, seconds
   }
   const [result] = await Promise.all([
     generateCountedLoad(workloadOf(request, target), seconds),
-    target.changes.run(seconds),
+    hasChanges && target.changes.run(seconds),
     atRate(perSecond, seconds, () => verify(target).then(() => count(), count)),
   ])
   return { ...result, failed: (result.failed ?? 0) + failed, verified, wrong }

@@ -5,6 +5,7 @@ export const CLIENTS = {
   idle: {},
   reads: {},
   cache: { dns_config: { use_cache: true } },
+  ceiling: {},
   burst: {},
   watches: {},
   writes: {},
@@ -27,7 +28,7 @@ interface MixedRowBase {
 export interface MixedLoadRow extends MixedRowBase {
   kind: 'mixed-load'
   /** The rows of one client agent and operation share their samples. */
-  operation: Request | 'watch' | 'burst'
+  operation: Request | 'watch' | 'burst' | 'get-alone'
   /** By default the rate. */
   figure?: Figure
 }
@@ -58,7 +59,7 @@ export const MIXED_ROWS: MixedRow[] = [
   { kind: 'mixed-load', id: 'mixed-watch', title: 'mixed: CPU time per change, each service watched', client: 'watches', operation: 'watch', figure: 'cpu', target: 0.5 },
   { kind: 'mixed-load', id: 'mixed-watch-p99', title: 'mixed: p99 from a write to its blocking query', client: 'watches', operation: 'watch', figure: 'p99', target: 0.7 },
   { kind: 'mixed-load', id: 'mixed-burst', title: 'mixed: p99.9 of paced gets after a burst of reads', client: 'burst', operation: 'burst', figure: 'p999', target: 1 },
-  { kind: 'mixed-load', id: 'mixed-leader', title: "mixed: the leader's ceiling, CPU time per KV get", client: 'reads', operation: 'get', figure: 'leader', target: 0.125 },
+  { kind: 'mixed-load', id: 'mixed-leader', title: "mixed: the leader's ceiling, CPU time per KV get", client: 'ceiling', operation: 'get-alone', figure: 'leader', target: 0.125 },
   { kind: 'mixed-idle', id: 'mixed-idle-client', title: 'mixed: idle CPU time after a bulk load, client agent', client: 'idle', of: 'client', unit: 'ms/s', target: 1 },
   { kind: 'mixed-idle', id: 'mixed-idle-servers', title: 'mixed: idle CPU time after a bulk load, servers', client: 'idle', of: 'servers', unit: 'ms/s', target: 1 },
   { kind: 'mixed-memory', id: 'mixed-memory', title: 'mixed: peak memory of the client agent', client: 'reads', target: 0.8 },
