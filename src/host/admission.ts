@@ -3,6 +3,7 @@
  * (base/limits/fair-queue.ts), each as a task of the scheduler. Waiting work is dropped when its caller leaves, and refused
  * when it has waited too long. Admitted work is never interrupted (docs/internals/overload.md).
  */
+import { InFlightMap, InFlightSet } from '../base/data/in-flight.ts'
 import { FairQueue, type Flow } from '../base/limits/fair-queue.ts'
 import { WAIT_SECONDS_MAX, WAITING_MAX } from '../base/limits/table.ts'
 import type { Instant, Millis } from '../base/text/units.ts'
@@ -62,9 +63,9 @@ export class Admission {
   readonly #limits: AdmissionLimits
   readonly #waiting = new FairQueue<Ticket>()
   /** The waiting work that may be refused, with the long deadline and with the short one, each oldest first. */
-  readonly #refusable = [new Set<Ticket>(), new Set<Ticket>()] as const
+  readonly #refusable = [new InFlightSet<Ticket>(), new InFlightSet<Ticket>()] as const
   /** The admitted work with the ends of its leases, earliest first. */
-  readonly #admitted = new Map<{ claim: Pick<Claim, 'weight'> }, Instant>()
+  readonly #admitted = new InFlightMap<{ claim: Pick<Claim, 'weight'> }, Instant>()
   #used = 0
   #isScheduled = false
   #timer: { at: Instant; cancel(): void } | undefined

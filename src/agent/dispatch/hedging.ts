@@ -2,6 +2,7 @@
  * Sends the reads that wait on a silent server to a second one as well, and takes the first reply. Only a silent
  * connection causes that, and no connection carries a read twice, so a slow query is never multiplied.
  */
+import { InFlightSet } from '../../base/data/in-flight.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import { ConnectionLost, Replaced } from '../rpc/pool.ts'
 
@@ -13,7 +14,7 @@ interface HedgedCall {
 
 export class Hedging {
   readonly #serversOf: (datacenter: string) => readonly ServerInfo[]
-  readonly #calls = new Set<HedgedCall>()
+  readonly #calls = new InFlightSet<HedgedCall>()
 
   constructor(serversOf: (datacenter: string) => readonly ServerInfo[]) {
     this.#serversOf = serversOf

@@ -1,4 +1,5 @@
 /** Blocking queries that wait on the present leader, and must be sent to the next one when that changes. */
+import { InFlightSet } from '../../base/data/in-flight.ts'
 import { Cancellation } from '../../model/cancellation.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { CallContext } from '../../model/rpc.ts'
@@ -11,7 +12,7 @@ export class LeaderChanged extends ConsulError {
 }
 
 export class MovableCalls {
-  readonly #attempts = new Set<Cancellation>()
+  readonly #attempts = new InFlightSet<Cancellation>()
 
   get size(): number {
     return this.#attempts.size

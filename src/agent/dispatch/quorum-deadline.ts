@@ -3,6 +3,7 @@
  * for `QUORUM_LOSS_MS`. A server does the same (hold.ts), but the agent may not hear from it. Both count from the same
  * evidence, so the times of several hops do not add up.
  */
+import { InFlightMap } from '../../base/data/in-flight.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import type { Cancel, Host } from '../../host/host.ts'
@@ -36,7 +37,7 @@ export interface QuorumDeadlineDeps {
 export class QuorumDeadline {
   readonly #deps: QuorumDeadlineDeps
   /** The reads with their times of arrival, in that order. */
-  readonly #reads = new Map<Cancellation, Instant>()
+  readonly #reads = new InFlightMap<Cancellation, Instant>()
   #consistentReads = 0
   #checkedAt: Instant = Number.NEGATIVE_INFINITY
   #cancel: Cancel | undefined

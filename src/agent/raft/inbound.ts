@@ -3,6 +3,7 @@
  * data is streamed to a sink (install.ts). Applies backpressure to a peer with too many pending requests.
  */
 
+import { InFlightMap } from '../../base/data/in-flight.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { joinHostPort } from '../../base/net/host-port.ts'
@@ -69,14 +70,21 @@ interface Shared extends InboundDeps {
   core(): RaftHandle
   conns: Set<Conn>
   /** The requests that the core has not answered yet, by ID. */
-  pending: Map<number, ResponseSlot>
+  pending: InFlightMap<number, ResponseSlot>
   lastRequestId: number
   stopped: boolean
 }
 
 /** @param core returns the core, which exists before the first connection */
 export function makeInbound(deps: InboundDeps, core: () => RaftHandle): Inbound {
-  const shared: Shared = { ...deps, core, conns: new Set(), pending: new Map(), lastRequestId: 0, stopped: false }
+  const shared: Shared = {
+    ...deps,
+    core,
+    conns: new Set(),
+    pending: new InFlightMap(),
+    lastRequestId: 0,
+    stopped: false,
+  }
   const { host, conns, pending } = shared
   const recordResponse = rpcHandlerMeters(host.metrics)
   return {

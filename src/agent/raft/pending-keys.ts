@@ -1,7 +1,9 @@
 /** The commands that are proposed but not yet applied, by opaque keys. */
+import { InFlightMap } from '../../base/data/in-flight.ts'
+
 export class PendingKeys {
   /** No set is empty. */
-  readonly #pending = new Map<string, Set<Promise<void>>>()
+  readonly #pending = new InFlightMap<string, Set<Promise<void>>>()
 
   get isEmpty(): boolean {
     return this.#pending.size === 0

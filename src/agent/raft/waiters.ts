@@ -3,6 +3,7 @@
  * for an accepted proposal also by log index until it is applied.
  */
 
+import { InFlightMap } from '../../base/data/in-flight.ts'
 import type { Index, Term } from '../../base/text/units.ts'
 import type { Entry, RefusalReason } from '../../core/raft/messages.ts'
 import type { Result } from '../../model/command.ts'
@@ -51,8 +52,8 @@ export function awaitedDecoder({ decode, knows }: CommandDecoder = DEFAULT_DECOD
 }
 
 export class Waiters {
-  #tickets = new Map<number, Waiter>()
-  #byIndex = new Map<Index, { term: Term; ticket: number }>()
+  readonly #tickets = new InFlightMap<number, Waiter>()
+  readonly #byIndex = new InFlightMap<Index, { term: Term; ticket: number }>()
   #nextTicket = 1
 
   /** @returns its ticket */

@@ -3,6 +3,7 @@
  * when it is idle or goes silent (host/net/watchdog.ts). Each call in flight has its own stream, and idle streams are
  * reused. The pool never retries, because only the caller knows whether that is safe.
  */
+import { InFlightSet } from '../../base/data/in-flight.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import { mayAbandon } from '../../core/methods/idempotent.ts'
 import type { Address, Cancel, Conn, Host } from '../../host/host.ts'
@@ -200,7 +201,7 @@ class Connection implements StreamOwner, Watched {
   readonly #path: PathTiming
   readonly #watchdog: Watchdog
   readonly #onClose: () => void
-  readonly #calls = new Set<PendingCall>()
+  readonly #calls = new InFlightSet<PendingCall>()
   #blockingCalls = 0
 
   constructor(

@@ -4,6 +4,7 @@
  */
 
 import type { MessagePort } from 'node:worker_threads'
+import { InFlightMap } from '../../base/data/in-flight.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { Cancellation } from '../../model/cancellation.ts'
 import { ConsulError, type ErrorCode, type ErrorKind, kindOf } from '../../model/errors.ts'
@@ -42,8 +43,8 @@ const CLOSED = 'the other thread has stopped'
 export class Channel<Local extends Api<Local>, Remote extends Api<Remote>> {
   readonly #port: MessagePort
   readonly #handlers: Record<string, (input: unknown, signal: CancelSignal) => unknown>
-  readonly #pending = new Map<number, { resolve(value: unknown): void; reject(error: Error): void }>()
-  readonly #running = new Map<number, Cancellation>()
+  readonly #pending = new InFlightMap<number, { resolve(value: unknown): void; reject(error: Error): void }>()
+  readonly #running = new InFlightMap<number, Cancellation>()
   readonly #streams = new Map<StreamId, Iterator<Chunk> | AsyncIterator<Chunk>>()
   readonly #inbox: Iterator<Message>[] = []
   #outbox: Message[] = []

@@ -2,6 +2,7 @@
  * Relays an HTTP request from the worker thread that owns its connection to the main thread's handler, and the response
  * back. Streamed bodies keep their backpressure in both directions, and a disconnect reaches the handler.
  */
+import { InFlightMap } from '../../base/data/in-flight.ts'
 import type { Address, HttpHandler, HttpRequest, HttpResponse } from '../host.ts'
 import { asBuffer, type Channel, cloneable, type Handlers, type StreamId } from './channel.ts'
 
@@ -75,7 +76,7 @@ async function* followedBy(chunks: AsyncIterable<Uint8Array>, end: () => void): 
 
 /** The main thread's side. `close` aborts the open requests, for a worker that has exited. */
 export function serveRelayed(handle: HttpHandler, channel: () => Streams): Handlers<HttpRelayApi> & { close(): void } {
-  const open = new Map<number, Request>()
+  const open = new InFlightMap<number, Request>()
 
   function httpClosed(id: number): void {
     open.get(id)?.abort()
