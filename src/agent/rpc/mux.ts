@@ -209,35 +209,60 @@ export class Mux {
   }
 
   #duplexOf(id: number): Duplex {
-    // A full connection holds back the calls of all its streams.
-    const unsent = () => (this.#backlog?.isFull ? Number.POSITIVE_INFINITY : this.#session.queued(id))
-    const isCongested = () => this.#isCongested()
-    return {
-      from: this.#deps.from,
-      write: (bytes) => {
-        this.#session.write(id, bytes)
-        this.#unflushedBytes += bytes.length
-        this.#backlog?.onWritten(id, bytes.length)
-        this.#schedule()
-      },
-      get unsent() {
-        return unsent()
-      },
-      get isCongested() {
-        return isCongested()
-      },
-      hasGrown: () => this.#session.hasGrown(id),
-      whenSent: (run) => void this.#unsent.set(id, run),
-      end: () => {
-        this.#session.end(id)
-        this.#schedule()
-        if (!this.#session.has(id)) this.#closeStream(id, undefined)
-      },
-      destroy: () => this.#reset(id),
-      consumed: (bytes) => {
-        this.#session.consumed(id, bytes)
-        this.#schedule()
-      },
+    return new Mux.#Stream(this, id)
+  }
+
+  /** A class, since V8 gives each object literal with getters a shape of its own. Nested, to reach the private members. */
+  static readonly #Stream = class implements Duplex {
+    readonly from: string
+    readonly #mux: Mux
+    readonly #id: number
+
+    constructor(mux: Mux, id: number) {
+      this.from = mux.#deps.from
+      this.#mux = mux
+      this.#id = id
+    }
+
+    write(bytes: Uint8Array): void {
+      const mux = this.#mux
+      mux.#session.write(this.#id, bytes)
+      mux.#unflushedBytes += bytes.length
+      mux.#backlog?.onWritten(this.#id, bytes.length)
+      mux.#schedule()
+    }
+
+    /** A full connection holds back the calls of all its streams. */
+    get unsent(): number {
+      return this.#mux.#backlog?.isFull ? Number.POSITIVE_INFINITY : this.#mux.#session.queued(this.#id)
+    }
+
+    get isCongested(): boolean {
+      return this.#mux.#isCongested()
+    }
+
+    hasGrown(): boolean {
+      return this.#mux.#session.hasGrown(this.#id)
+    }
+
+    whenSent(run: () => void): void {
+      this.#mux.#unsent.set(this.#id, run)
+    }
+
+    end(): void {
+      const mux = this.#mux
+      mux.#session.end(this.#id)
+      mux.#schedule()
+      if (!mux.#session.has(this.#id)) mux.#closeStream(this.#id, undefined)
+    }
+
+    destroy(): void {
+      this.#mux.#reset(this.#id)
+    }
+
+    consumed(bytes: number): void {
+      this.#mux.#session.consumed(this.#id, bytes)
+      if (this.#mux.#session.hasOutput) this.#mux.#schedule()
     }
   }
 

@@ -6,10 +6,15 @@ export function majority(voters: number): number {
 
 /**
  * Returns the largest value that a majority of `values` reach or exceed, such as the commit index for match indexes.
- * Sorts `values` in place, and returns `none` if it is empty.
+ * Returns `none` if there is none. Each read on a leader calls this, and for so few values counting is cheaper than sorting.
  */
-export function reachedByMajority(values: number[], none: number): number {
+export function reachedByMajority(values: readonly number[], none: number): number {
   if (values.length === 0) return none
-  values.sort((a, b) => b - a)
-  return values[majority(values.length) - 1]!
+  let largest = Number.NEGATIVE_INFINITY
+  for (const value of values) {
+    let reached = 0
+    for (const other of values) if (other >= value) reached++
+    if (value > largest && reached >= majority(values.length)) largest = value
+  }
+  return largest
 }

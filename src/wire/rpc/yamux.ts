@@ -193,6 +193,10 @@ export class Yamux {
   write(id: number, bytes: Uint8Array): void {
     const stream = this.#streams.get(id)
     if (stream === undefined || stream.ended || bytes.length === 0) return
+    if (stream.queue.length === 0 && bytes.length <= Math.min(stream.sendWindow, PAYLOAD_BYTES_MAX)) {
+      stream.sendWindow -= bytes.length
+      return this.#out.data(id, bytes)
+    }
     stream.queue.push(bytes)
     this.#queuedBytes += bytes.length
     this.#push(stream)
@@ -200,6 +204,7 @@ export class Yamux {
 
   /** Bytes written to this stream that wait for the peer's window. */
   queued(id: number): number {
+    if (this.#queuedBytes === 0) return 0
     let bytes = 0
     for (const { length } of this.#streams.get(id)?.queue ?? []) bytes += length
     return bytes
