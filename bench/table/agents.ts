@@ -26,7 +26,7 @@ export interface Product {
 export interface Agent extends Process {
   ports: Record<'http' | 'https' | 'dns' | 'server' | 'serf_lan' | 'serf_wan' | 'grpc_tls', number>
   /** Calls the API over plain HTTP, by default with the management token. Throws unless the status is 200. */
-  api<T = unknown>(method: 'GET' | 'PUT', path: string, body?: object | string, token?: string): Promise<T>
+  api<T = unknown>(method: 'GET' | 'PUT' | 'POST', path: string, body?: object | string, token?: string): Promise<T>
 }
 
 export interface AgentOptions {

@@ -6,6 +6,7 @@ const TIMEOUT_MS = 10_000
 
 export interface TimedResponse {
   ms: number
+  head: string
   body: string
 }
 
@@ -45,7 +46,7 @@ export class TimedHttp {
       if (content?.length !== Number(/^content-length: (\d+)/im.exec(head)?.[1])) continue
       this.#idle.push(socket.off('data', stamp))
       if (!head.startsWith('HTTP/1.1 200')) throw new Error(`${method} ${path}: ${text}`)
-      return { ms: arrivedAt - sentAt, body: content! }
+      return { ms: arrivedAt - sentAt, head, body: content! }
     }
   }
 

@@ -5,6 +5,7 @@ import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
 import dnsPacket from 'dns-packet'
 import type { Disposables } from '../../../src/base/disposables.ts'
 import type { Agent, Product } from '../agents.ts'
@@ -21,12 +22,16 @@ export const KEYS = 100
 export const LOCAL_CHECKS = 20
 export const CHECK_INTERVAL = '10s'
 const TIMEOUT_MS = 10_000
+const LEADER_READS = 3
+const LEADER_READ_INTERVAL_MS = 20
 
 export interface EverydayNode {
   client: Agent
   servers: Agent[]
   /** Each sends one request for a random name, and throws unless the response is right. @returns its time in ms */
   send: Record<Request, () => Promise<number>>
+  /** Moves the leadership if the client agent's own server has it. Otherwise chance would decide on a hop more or less. */
+  useFollower(): Promise<void>
 }
 
 export async function startNode(disposables: Disposables, product: Product): Promise<EverydayNode> {
@@ -43,7 +48,19 @@ export async function startNode(disposables: Disposables, product: Product): Pro
   await registerLocalChecks(disposables, client)
   const http = new TimedHttp(client.ports.https, security.token)
   disposables.defer(() => http.close())
-  return { client, servers, send: { dns: () => lookUp(client), get: () => get(http), put: () => put(http) } }
+  const send = { dns: () => lookUp(client), get: () => get(http), put: () => put(http) }
+  return { client, servers, send, useFollower: () => useFollower(client, http) }
+}
+
+async function useFollower(client: Agent, http: TimedHttp): Promise<void> {
+  // A follower can report the same age, but not several times in a row.
+  for (const key of range(LEADER_READS)) {
+    const { head } = await http.send('GET', `/v1/kv/${keyName(key)}?stale`)
+    if (!/^x-consul-lastcontact: 0\r$/im.test(head)) return
+    await sleep(LEADER_READ_INTERVAL_MS)
+  }
+  await client.api('POST', '/v1/operator/raft/transfer-leader')
+  await client.until('a new leader', () => put(http).then(() => true))
 }
 
 async function registerLocalChecks(disposables: Disposables, client: Agent): Promise<void> {
