@@ -10,6 +10,9 @@ import type { Millis } from '../../base/text/units.ts'
 export const STALL_MS: Millis = 500
 /** A pause is overestimated by up to this much on a thread that is never idle. */
 const TICK_MS: Millis = 100
+/** After a period that was idle for this share. At the shorter interval, half of an idle agent's wake-ups were this timer's. */
+const IDLE_TICK_MS: Millis = 250
+const IDLE_SHARE_MIN = 0.9
 
 export interface Stall {
   pauseMs: Millis
@@ -31,6 +34,7 @@ class Period {
 
 const listeners = new Set<(stall: Stall) => void>()
 let timer: NodeJS.Timeout | undefined
+let tickMs = TICK_MS
 let period = new Period()
 let switchedAt = 0
 let isEndScheduled = false
@@ -39,7 +43,7 @@ let isEndScheduled = false
 export function watchStalls(listener: (stall: Stall) => void): () => void {
   if (listeners.size === 0) {
     period = new Period()
-    timer = setInterval(tick, TICK_MS).unref()
+    tickEvery(TICK_MS)
     observeActivities(onSwitch)
   }
   listeners.add(listener)
@@ -55,12 +59,21 @@ export function timeActivities(): void {
   observeActivities(onSwitch)
 }
 
+function tickEvery(ms: Millis): void {
+  clearInterval(timer)
+  tickMs = ms
+  timer = setInterval(tick, ms).unref()
+}
+
 function tick(): void {
   const ended = period
   period = new Period()
   const elapsedMs = period.startedAt - ended.startedAt
+  const idleMs = period.idleMs - ended.idleMs
   // A suspended process may have been waiting for input, which counts as idle time.
-  const pauseMs = Math.max(elapsedMs - TICK_MS, elapsedMs - (period.idleMs - ended.idleMs))
+  const pauseMs = Math.max(elapsedMs - tickMs, elapsedMs - idleMs)
+  const nextMs = idleMs >= elapsedMs * IDLE_SHARE_MIN ? IDLE_TICK_MS : TICK_MS
+  if (nextMs !== tickMs) tickEvery(nextMs)
   if (pauseMs <= STALL_MS) return
   const stall = { pauseMs, cpuMs: period.cpuMs - ended.cpuMs, activities: ended.activities, longest: ended.longest }
   for (const listener of listeners) listener(stall)
