@@ -15,10 +15,15 @@ const REQUESTS: Request[] = ['dns', 'get', 'dns', 'put']
 /** The runs and the warm-up last this many times as long as those under full load. */
 const RUN_FACTOR = 4
 const WARM_UP_FACTOR = 10
+/**
+ * Sent one after another before that, per second of `--warm-up`. An agent runs for months, but at the everyday rate V8
+ * needs ten minutes to optimize the code of these requests.
+ */
+const EARLIER_REQUESTS = 4000
 
 export const EVERYDAY_METHOD = [
   `Everyday: three secured servers and a client agent with ${LOCAL_CHECKS} HTTP checks, each every ${CHECK_INTERVAL}. Of its ${PER_SECOND} requests a second, half are DNS lookups of ${SERVICES} services; the others get and put ${KEYS} keys over HTTPS.`,
-  `Everyday runs last ${RUN_FACTOR} times as long, and their warm-up, at the same rate, ${WARM_UP_FACTOR} times.`,
+  `Everyday runs last ${RUN_FACTOR} times as long, and their warm-up, at the same rate, ${WARM_UP_FACTOR} times. It follows ${EARLIER_REQUESTS} unpaced requests per second of --warm-up.`,
 ]
 
 export async function measureEveryday(plan: Plan): Promise<Result[]> {
@@ -27,8 +32,12 @@ export async function measureEveryday(plan: Plan): Promise<Result[]> {
   console.error('measuring everyday')
   return scoped(async (disposables) => {
     const nodes = await Promise.all(plan.products.map((product) => startNode(disposables, product)))
-    const runAll = (seconds: number) =>
-      Promise.all(nodes.map((node, i) => sleep((1000 * i) / PER_SECOND / nodes.length).then(() => run(node, seconds))))
+    async function runAll(seconds: number): Promise<Record<Figure, number>[]> {
+      for (const node of nodes) await node.useFollower()
+      const offsetMs = 1000 / PER_SECOND / nodes.length
+      return Promise.all(nodes.map((node, i) => sleep(i * offsetMs).then(() => run(node, seconds))))
+    }
+    await Promise.all(nodes.map((node) => sendUnpaced(node, plan.warmUpSeconds * EARLIER_REQUESTS)))
     await runAll(plan.warmUpSeconds * WARM_UP_FACTOR)
     const pairs: Record<Figure, number>[][] = []
     while (pairs.length < plan.pairs) pairs.push(await runAll(plan.seconds * RUN_FACTOR))
@@ -37,6 +46,10 @@ export async function measureEveryday(plan: Plan): Promise<Result[]> {
     }
     return rows.map((row) => ({ row, figures: nodes.map((_, i) => pairs.map((pair) => pair[i]![row.figure])) }))
   })
+}
+
+async function sendUnpaced({ send }: EverydayNode, requests: number): Promise<void> {
+  for (let i = 0; i < requests; i++) await send[REQUESTS[i % REQUESTS.length]!]()
 }
 
 async function run({ client, send }: EverydayNode, seconds: number): Promise<Record<Figure, number>> {
