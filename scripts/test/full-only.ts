@@ -29,6 +29,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/interop/acl/revocation.test.ts',
   'test/interop/agent/cache-without-servers.test.ts',
   'test/interop/agent/kv-expiry.test.ts',
+  'test/interop/agent/last-known.test.ts',
   'test/interop/agent/repeated-reads.test.ts',
   'test/interop/agent/views.test.ts',
   'test/interop/federation/migration.test.ts',

@@ -246,6 +246,43 @@ test('a server without a leader is believed, except about what has failed since'
   })
 })
 
+test('a server that has restarted from an older snapshot cannot deny a service or a query', () => {
+  const dc = new Scene(3, { acl: { enabled: false }, raft_snapshot_threshold: 50, raft_snapshot_interval: '1s' })
+  const names = ['web.service', 'any-web.query']
+  return runIn(dc, async () => {
+    for (let i = 0; i < 50; i++) await dc.put('kv/a')
+    await dc.sleep(3_000)
+    await dc.external('web', '10.0.0.1')
+    await dc.send('POST /v1/query', { Name: 'any-web', Service: { Service: 'web' } })
+    for (const name of names) await dc.gets(dc.client, name, '10.0.0.1')
+    for (const server of dc.servers) server.crash()
+    await dc.servers[0]!.start()
+    await dc.gets(dc.client, 'unknown.service', 'NXDOMAIN')
+    for (let i = 0; i < 5; i++) {
+      for (const name of names) assert.equal(await dc.text(dc.client, name), '10.0.0.1 stale', name)
+      await dc.sleep(1_000)
+    }
+  })
+})
+
+test('answers are current within 5 s of the end of a silent outage, however long it was', () => {
+  const dc = new Scene(1)
+  const { ip } = dc.servers[0]!
+  return runIn(dc, async () => {
+    await dc.external('web', '10.0.0.1')
+    for (let outageMs = 2_000; outageMs < 70_000; outageMs *= 1.25) {
+      await dc.gets(dc.client, 'web.service', '10.0.0.1')
+      await dc.sleep(10_000)
+      dc.network.poweredOff.add(ip)
+      assert.equal(await dc.text(dc.client, 'web.service'), '10.0.0.1 stale')
+      await dc.sleep(outageMs)
+      dc.network.poweredOff.delete(ip)
+      await dc.sleep(5_000)
+      assert.equal(await dc.text(dc.client, 'web.service'), '10.0.0.1', `after ${outageMs} ms`)
+    }
+  })
+})
+
 test('answers in the data directory survive a restart, with their age', () => {
   const dc = new Scene(1)
   const keeper = dc.add('keeper', answers({ persist: true, http: true, max_age: '1h' }))

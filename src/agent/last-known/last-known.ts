@@ -13,7 +13,7 @@ import type { Host } from '../../host/host.ts'
 import { Cancellation } from '../../model/cancellation.ts'
 import type { DeregisterRequest } from '../../model/catalog/catalog.ts'
 import type { PreparedQueryRequest } from '../../model/catalog/prepared-query.ts'
-import { isShuttingDown } from '../../model/errors.ts'
+import { ConsulError, isAclError, isShuttingDown } from '../../model/errors.ts'
 import { UNKNOWN_AGE } from '../../model/query.ts'
 import type { Args, CancelSignal, Method } from '../../model/rpc.ts'
 import type { Answered, AnswerOptions, Fetched, LastKnownAnswers } from '../../serve/last-known.ts'
@@ -154,7 +154,7 @@ export class LastKnown implements LastKnownAnswers {
           reject(error)
         }
       }
-      fetch(signal).then(
+      this.#fetch(read, fetch(signal), signal).then(
         (fetched) => settle(() => this.#onFetched(read, options, fetched, sentAt)),
         (error: unknown) =>
           settle(() => {
@@ -211,6 +211,23 @@ export class LastKnown implements LastKnownAnswers {
   #held({ query, token }: Read, variant = query.variant): Answer | undefined {
     const grant = this.grants.find(token)
     return grant && this.answers.get(grant, query.subject, variant)
+  }
+
+  /**
+   * Neither an error nor a virtual IP has an age. If they deny an answer, a probe tells whether they come from a server
+   * that has restarted with an old state.
+   */
+  async #fetch<M extends Method>(read: Read, fetching: Promise<Fetched<M>>, signal: CancelSignal): Promise<Fetched<M>> {
+    const denies = await fetching.then(
+      ({ reply }) => reply === '' && isEmpty(read.query, resultOf(reply)),
+      (error: unknown) => isVerdict(error) && !isAclError(error.code),
+    )
+    if (!denies || this.#held(read) === undefined) return fetching
+    const { LastContact = 0 } = await this.#outageOf(read)
+      .probe(read.token, signal)
+      .catch(() => ({ LastContact: 0 }))
+    if (LastContact >= UNKNOWN_AGE) throw new ConsulError('no-leader')
+    return fetching
   }
 
   #onFetched<M extends Method>(read: Read, options: AnswerOptions, fetched: Fetched<M>, sentAt: Instant): Answered<M> {

@@ -9,6 +9,7 @@ import { POLICIES } from '../../core/live/policies.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { Cancellation } from '../../model/cancellation.ts'
 import { ConsulError, isAclError } from '../../model/errors.ts'
+import type { QueryMeta } from '../../model/query.ts'
 import type { Caller, CancelSignal } from '../../model/rpc.ts'
 import { type Watch, type Watcher, watchQuery } from '../live/watch.ts'
 
@@ -41,7 +42,7 @@ export class Outage implements Watcher<object> {
   /** Reads that go on without a caller, to refresh their answers. */
   readonly #abandoned = new Set<Cancellation>()
   /** Set from the suspicion until a server answers. */
-  #probe: Watch | undefined
+  #watch: Watch | undefined
   #cancelOverdue: Cancel | undefined
   #token = ''
   #usedAt: Instant = 0
@@ -58,9 +59,9 @@ export class Outage implements Watcher<object> {
     const { host } = this.#deps
     this.#token = token
     this.#usedAt = host.now()
-    if (this.#probe !== undefined) return
+    if (this.#watch !== undefined) return
     this.#cancelOverdue = host.wake(host.now() + WAIT_MS, () => this.#onKnown())
-    this.#probe = watchQuery(host, POLICIES.outage, this)
+    this.#watch = watchQuery(host, POLICIES.outage, this)
   }
 
   /** Lets a read go on until the outage is known. @returns the function to call when it has ended */
@@ -72,7 +73,7 @@ export class Outage implements Watcher<object> {
 
   /** A server has answered, the probe or any other read. */
   onReply(): void {
-    if (this.#probe === undefined) return
+    if (this.#watch === undefined) return
     const { host, log } = this.#deps
     if (this.#isLogged) log.info('servers answer again', { datacenter: this.#datacenter })
     if (this.isKnown) this.#endedAt = host.now()
@@ -85,11 +86,16 @@ export class Outage implements Watcher<object> {
     if (this.#deps.host.now() - this.#usedAt > IDLE_MS) this.stop()
   }
 
-  async read(_: unknown, stopped: CancelSignal): Promise<object> {
+  read(_: unknown, signal: CancelSignal): Promise<object> {
+    return this.probe(this.#token, signal)
+  }
+
+  /** A cheap stale read. @returns its metadata; none if a server has refused it */
+  async probe(Token: string, stopped: CancelSignal): Promise<Partial<QueryMeta>> {
     const { host, direct } = this.#deps
     const signal = new Cancellation()
     signal.follow(stopped)
-    const args = { Datacenter: this.#datacenter, Node: 'outage-probe', Token: this.#token, AllowStale: true }
+    const args = { Datacenter: this.#datacenter, Node: 'outage-probe', Token, AllowStale: true }
     const timeout = Promise.withResolvers<never>()
     // The dispatcher may be between two attempts, where it does not look at the signal.
     signal.addEventListener('abort', () => timeout.reject(new Error('no server has answered')))
@@ -106,8 +112,8 @@ export class Outage implements Watcher<object> {
 
   stop(): void {
     this.#cancelOverdue?.()
-    this.#probe?.stop()
-    this.#probe = undefined
+    this.#watch?.stop()
+    this.#watch = undefined
     this.isKnown = false
   }
 

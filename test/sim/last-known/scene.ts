@@ -31,8 +31,8 @@ export class Scene extends Datacenter {
   /** Warnings and information from the last known answers, each after its agent's name. */
   readonly logged: string[] = []
 
-  constructor(servers: number) {
-    super(servers, { ofServers: { autopilot: { cleanup_dead_servers: false } } })
+  constructor(servers: number, shared = {}) {
+    super(servers, { shared, ofServers: { autopilot: { cleanup_dead_servers: false } } })
     this.onLog = ({ name }, record) => {
       if (record.name.endsWith('last_known')) this.logged.push(`${name}: ${record.message}`)
     }
