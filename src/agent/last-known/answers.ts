@@ -128,9 +128,11 @@ export class Answers {
     if (!isSame) this.revision += 1
     answer.result = result
     answer.version = version
-    answer.freshAt = freshAt
-    answer.freshDate = undefined
-    answer.isContradicted = false
+    if (freshAt !== answer.freshAt) {
+      answer.freshAt = freshAt
+      answer.freshDate = undefined
+      answer.isContradicted = false
+    }
     return (isSame && now - answer.measuredAt < REPEAT_MS) || this.#store(answer, now) ? answer : undefined
   }
 

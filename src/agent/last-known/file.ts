@@ -12,9 +12,9 @@ import type { Cancel, Disk, Host } from '../../host/host.ts'
 import { every, settledWithin } from '../../host/sleep.ts'
 import type { Answer } from './answers.ts'
 import { decodeFile, decodeResult, encodeFile, encodeResult, type Saved, type SavedAnswer } from './file-format.ts'
-import type { LastKnown } from './last-known.ts'
 import type { Observer } from './observer.ts'
 import { isKnownMethod, isLocal, nodesOf, type Result } from './queries.ts'
+import type { Recorder } from './recorder.ts'
 
 const FOLDER = 'discovery'
 export const FILE = `${FOLDER}/last-known-answers`
@@ -35,7 +35,7 @@ export interface AnswerFileDeps {
   host: Pick<Host, 'now' | 'date' | 'wake' | 'scheduler'>
   disk: Pick<Disk, 'readFile' | 'writeFile' | 'removeFile' | 'listFiles'>
   datacenter: string
-  lastKnown: Pick<LastKnown, 'answers' | 'grants' | 'config'>
+  recorder: Pick<Recorder, 'answers' | 'grants' | 'config'>
   observer: Pick<Observer, 'since' | 'remember' | 'revision'>
   /** Has the views report their results. */
   collectViews(): void
@@ -93,17 +93,17 @@ export class AnswerFile {
   }
 
   #isWanted(): boolean {
-    const { enabled, persist } = this.#deps.lastKnown.config
+    const { enabled, persist } = this.#deps.recorder.config
     return enabled && persist
   }
 
   #tick(): void {
-    const { host, lastKnown, observer } = this.#deps
-    const [at, revisions] = [host.now(), lastKnown.answers.revision + observer.revision]
+    const { host, recorder, observer } = this.#deps
+    const [at, revisions] = [host.now(), recorder.answers.revision + observer.revision]
     if (this.#saving !== undefined || at < this.#writeAt) return
     if (revisions === this.#checked.revisions && at - this.#checked.at < WRITE_GAP_MS) return
     this.#checked = { at, revisions }
-    this.#enqueue(() => this.#save(lastKnown.config.maxAgeMs * AGE_STEP))
+    this.#enqueue(() => this.#save(recorder.config.maxAgeMs * AGE_STEP))
   }
 
   #enqueue(task: () => Promise<void>): void {
@@ -122,12 +122,12 @@ export class AnswerFile {
 
   /** @param ageStepMs by how much the file may overstate an age */
   async #save(ageStepMs: Millis): Promise<void> {
-    const { host, disk, lastKnown, collectViews } = this.#deps
+    const { host, disk, recorder, collectViews } = this.#deps
     if (!this.#isOn) return
     collectViews()
-    const { revision } = lastKnown.answers
+    const { revision } = recorder.answers
     // A token that no server has resolved yet has an unknown expiry.
-    const all = lastKnown.answers.all()
+    const all = recorder.answers.all()
     const answers = all.filter(({ grant }) => grant.expires !== undefined)
     const Departures = await host.scheduler.run(this.#departures(answers), undefined, 'background')
     const departures = JSON.stringify(Departures)
@@ -189,7 +189,7 @@ export class AnswerFile {
   }
 
   *#restore(file: Uint8Array): Slices<void> {
-    const { host, datacenter, lastKnown, observer } = this.#deps
+    const { host, datacenter, recorder, observer } = this.#deps
     const { SavedAt, Datacenter, Departures, Answers } = yield* decodeFile(file)
     if (Datacenter !== datacenter) throw new Error('it belongs to another datacenter')
     if (host.date() < SavedAt) throw new Error('the clock has been set back, so their age is unknown')
@@ -201,10 +201,10 @@ export class AnswerFile {
       if (slice.full(4 + Reply.length / 128)) yield
       const [freshDate, expires] = [SavedAt - saved.AgeMs, saved.Expires || Number.POSITIVE_INFINITY]
       const ageMs = host.date() - freshDate
-      if (ageMs > lastKnown.config.maxAgeMs || host.date() >= expires) continue
+      if (ageMs > recorder.config.maxAgeMs || host.date() >= expires) continue
       const { Datacenter: datacenter, IsRemote: isRemote, Subject: subject, Variant: variant } = saved
-      const grant = lastKnown.grants.restore(saved.Token, expires)
-      const answer = lastKnown.answers.put(
+      const grant = recorder.grants.restore(saved.Token, expires)
+      const answer = recorder.answers.put(
         grant,
         { method, datacenter, isRemote, subject, variant },
         result,
@@ -218,6 +218,6 @@ export class AnswerFile {
     }
     for (const [node, departure] of Object.entries(Departures ?? {}))
       observer.remember(node, departure === 'left' ? 'left' : 'failed')
-    this.#written = { revision: lastKnown.answers.revision, departures: JSON.stringify(Departures ?? {}) }
+    this.#written = { revision: recorder.answers.revision, departures: JSON.stringify(Departures ?? {}) }
   }
 }

@@ -61,12 +61,32 @@ test('the outage of another datacenter is its own, and local gossip does not jud
     assert.deepEqual(await texts(), ['a stale', 'a stale', 'stale'])
   }))
 
+test('a large answer follows a departure within a moment', () =>
+  withAgent(async (fleet, { lookUp, observer }) => {
+    fleet.state = { index: 11, value: 'a', count: 300 }
+    await lookUp('web')
+    fleet.setDown(true)
+    await Promise.all([lookUp('web'), fleet.sleep(3 * WAIT_MS)])
+    assert.match(await lookUp('web'), /^(a ){300}stale$/)
+    observer.remember('n', 'left')
+    await fleet.sleep(WAIT_MS)
+    assert.equal(await lookUp('web'), 'stale')
+  }))
+
+test('turning the setting off forgets the answers', () =>
+  withAgent(async (fleet, { lookUp, recorder }) => {
+    await lookUp('web')
+    for (const enabled of [false, true]) recorder.configure({ ...recorder.config, enabled })
+    fleet.setDown(true)
+    await assert.rejects(lookUp('web'))
+  }))
+
 test('floods of names and of tokens stay within the limits, and spare the names in use', () =>
-  withAgent(async (fleet, { lookUp, lastKnown }) => {
+  withAgent(async (fleet, { lookUp, recorder }) => {
     const flood = (count: number, read: (n: number) => Promise<unknown>) =>
       Promise.all(Array.from({ length: count }, (_, n) => read(n)))
     await flood(1_000, (n) => lookUp(`unknown-${n}`))
-    assert.equal(lastKnown.answers.size, 0)
+    assert.equal(recorder.answers.size, 0)
     await lookUp('early')
     fleet.change('x'.repeat(20_000))
     await flood(3_000, (n) => lookUp(`first-${n}`))
@@ -76,32 +96,31 @@ test('floods of names and of tokens stay within the limits, and spare the names 
     await lookUp('late')
     fleet.change('x'.repeat(20_000))
     for (let i = 0; i < 2; i++) await flood(3_000, (n) => lookUp(`second-${n}`))
-    assert.ok(lastKnown.answers.bytes <= ANSWER_BYTES_MAX)
-    lastKnown.configure({ ...lastKnown.config, http: true })
+    assert.ok(recorder.answers.bytes <= ANSWER_BYTES_MAX)
     fleet.change('c')
-    const { size } = lastKnown.answers
+    const { size } = recorder.answers
     await flood(4 * ANSWER_TOKENS_MAX, (n) => lookUp('web', { Token: `token-${n}` }))
-    assert.ok(lastKnown.answers.size < size + ANSWER_TOKENS_MAX)
+    assert.ok(recorder.answers.size < size + ANSWER_TOKENS_MAX)
     fleet.setDown(true)
     assert.deepEqual([await lookUp('early'), await lookUp('late')], ['a stale', 'b stale'])
   }))
 
 test('an answer lasts for max_age, and probing ends when nothing is looked up', () =>
-  withAgent(async (fleet, { lookUp, lastKnown }) => {
+  withAgent(async (fleet, { lookUp, recorder }) => {
     await lookUp('web')
     fleet.setDown(true)
     await lookUp('web')
-    await fleet.sleep(lastKnown.config.maxAgeMs - 10_000)
+    await fleet.sleep(recorder.config.maxAgeMs - 10_000)
     assert.equal(fleet.costSince(3_600_000), 0)
     assert.equal(await lookUp('web'), 'a stale')
     await fleet.sleep(10_000)
     await assert.rejects(lookUp('web'))
     await fleet.sleep(600_000)
-    assert.deepEqual([lastKnown.answers.size, lastKnown.answers.bytes], [0, 0])
+    assert.deepEqual([recorder.answers.size, recorder.answers.bytes], [0, 0])
   }))
 
 test('the file is written at a bounded rate, a hung disk delays nothing for long, and the setting removes it', () =>
-  withAgent(async (fleet, { lookUp, lastKnown, observer, views }) => {
+  withAgent(async (fleet, { lookUp, recorder, observer, views }) => {
     const files = memoryDisk()
     let [writes, hangs] = [0, true]
     const unlessHung = <T>(run: () => Promise<T>) => (hangs ? new Promise<T>(() => {}) : run())
@@ -114,12 +133,12 @@ test('the file is written at a bounded rate, a hung disk delays nothing for long
     const { host, world } = fleet
     const open = async () => {
       const collectViews = views.reportAll
-      const file = new AnswerFile({ host, disk, datacenter: 'dc1', lastKnown, observer, collectViews, log: silentLog })
+      const file = new AnswerFile({ host, disk, datacenter: 'dc1', recorder, observer, collectViews, log: silentLog })
       await file.load()
       file.configure()
       return file
     }
-    lastKnown.configure({ ...lastKnown.config, persist: true })
+    recorder.configure({ ...recorder.config, persist: true })
     const hung = await open()
     await lookUp('web')
     await fleet.sleep(2_000)
@@ -134,7 +153,7 @@ test('the file is written at a bounded rate, a hung disk delays nothing for long
       await Promise.all([lookUp('web'), fleet.sleep(100)])
     }
     assert.equal(writes, 3)
-    lastKnown.configure({ ...lastKnown.config, persist: false })
+    recorder.configure({ ...recorder.config, persist: false })
     file.configure()
     await file.stop()
     assert.equal(await files.readFile(FILE), undefined)

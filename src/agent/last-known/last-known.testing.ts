@@ -11,11 +11,12 @@ import { World } from '../../sim/world.ts'
 import { UNRESTRICTED } from '../acl/resolved-token.ts'
 import type { Pool } from '../rpc/pool.ts'
 import type { HealthStream, StreamedInstances } from '../subscribe/health-streams.ts'
-import { instances } from '../views/views.testing.ts'
+import { instances, type State } from '../views/views.testing.ts'
 import { Views } from '../views/views.ts'
 import { LastKnown } from './last-known.ts'
 import { Observer } from './observer.ts'
 import type { ReadArgs } from './queries.ts'
+import { Recorder } from './recorder.ts'
 
 /** Also the step of the clock, which keeps the number of instants low. */
 export const ROUND_TRIP_MS = 10
@@ -35,7 +36,7 @@ export class Fleet {
   })
   size = 0
   /** Each service has one instance with this address, unless its name starts with "unknown". */
-  state = { index: 10, value: 'a' }
+  state: State = { index: 10, value: 'a' }
   /** What happens to a call instead of a prompt reply: an error, or a delay. */
   fault: (method: Method, args: ReadArgs) => Error | number | undefined = () => undefined
   /** When the servers got what. A subscription counts as two reads. */
@@ -104,11 +105,12 @@ export class Fleet {
     })
     const local = { services: () => [], checks: () => [] }
     const observer = new Observer({ ...shared, roster: { size: 1, named: () => [] }, local })
-    const lastKnown = new LastKnown(
-      { ...shared, observer, downPolicy: 'extend-cache', dnsToken: () => '', viewed: views.latest },
+    const recorder = new Recorder(
+      { ...shared, downPolicy: 'extend-cache', dnsToken: () => '', viewed: views.latest },
       { enabled: true, maxAgeMs: 24 * 3_600_000, http: false, persist: false },
     )
-    views.listen(lastKnown)
+    const lastKnown = new LastKnown({ ...shared, recorder, observer })
+    views.listen(recorder)
     this.size += 1
 
     /** Reads as DNS does. @returns the addresses, then "stale" if it is the last known answer */
@@ -122,7 +124,7 @@ export class Fleet {
         : await lastKnown.read(method, args, options, fetch)
       return [...(reply.Nodes ?? []).map(({ Node }) => Node.Address), ...(isStale ? ['stale'] : [])].join(' ')
     }
-    return { views, lastKnown, observer, lookUp }
+    return { views, recorder, observer, lookUp }
   }
 
   #instances(): StreamedInstances {

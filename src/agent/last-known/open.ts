@@ -1,5 +1,5 @@
 /** Assembles the last known answers of a client agent, between its views, its gossip pool and its data directory. */
-import type { Disposables } from '../../base/disposables.ts'
+import { type Disposables, stop } from '../../base/disposables.ts'
 import type { Disk, Host } from '../../host/host.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { Self } from '../../serve/backend.ts'
@@ -12,6 +12,7 @@ import type { Views } from '../views/views.ts'
 import { AnswerFile } from './file.ts'
 import { LastKnown } from './last-known.ts'
 import { Observer } from './observer.ts'
+import { Recorder } from './recorder.ts'
 
 interface AgentDeps {
   config: RuntimeConfig
@@ -38,28 +39,22 @@ export async function openLastKnown(agent: AgentDeps, client: ClientDeps): Promi
   const log = host.log.named('client').named('last_known')
   const observer = new Observer({ host, nodeName, roster: pools.lan.serf.roster, local })
   pools.onMember('lan', (event, member) => observer.onMember(event, member))
-  const lastKnown = new LastKnown(
-    {
-      host,
-      datacenter,
-      direct,
-      resolveToken,
-      downPolicy: config.acl.downPolicy,
-      dnsToken: () => tokens.get('dns') || tokens.get('default'),
-      observer,
-      viewed: views.latest,
-      log,
-    },
+  const { downPolicy } = config.acl
+  const dnsToken = () => tokens.get('dns') || tokens.get('default')
+  const recorder = new Recorder(
+    { host, datacenter, resolveToken, downPolicy, dnsToken, viewed: views.latest, log },
     config.lastKnown,
   )
-  disposables.defer(() => lastKnown.stop())
-  views.listen(lastKnown)
-  const file = new AnswerFile({ host, disk, datacenter, lastKnown, observer, collectViews: views.reportAll, log })
+  disposables.adopt(recorder, stop)
+  views.listen(recorder)
+  const lastKnown = disposables.adopt(new LastKnown({ host, datacenter, direct, recorder, observer, log }), stop)
+  const file = new AnswerFile({ host, disk, datacenter, recorder, observer, collectViews: views.reportAll, log })
   await file.load()
   file.configure()
   disposables.defer(() => file.stop())
   reloads.onReload((fresh) => {
-    lastKnown.configure(fresh.lastKnown)
+    recorder.configure(fresh.lastKnown)
+    if (!fresh.lastKnown.enabled) lastKnown.stop()
     file.configure()
   })
   return lastKnown
