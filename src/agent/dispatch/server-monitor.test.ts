@@ -7,7 +7,8 @@ import { ConnectionLost } from '../rpc/pool.ts'
 import { ServerMonitor } from './server-monitor.ts'
 
 /** Polls once, with a stream open on server a. @returns the servers whose streams were ended */
-async function evictedIf({ silent = [], lagging = [], suspect = [] }: Record<string, string[]>): Promise<string[]> {
+async function evictedIf(setting: Record<string, string[]>): Promise<string[]> {
+  const { silent = [], lagging = [], suspect = [], subscribed } = setting
   const servers = ['a', 'b'].map((address) => ({ address, datacenter: 'dc1' }) as ServerInfo)
   const timers: (() => void)[] = []
   const evicted: string[] = []
@@ -31,7 +32,8 @@ async function evictedIf({ silent = [], lagging = [], suspect = [] }: Record<str
   })
   monitor.watch({ watchedAt: (address) => (address === 'a' ? 0 : undefined), evict: (to) => void evicted.push(to) })
   for (const server of servers) if (suspect.includes(server.address)) monitor.onSuspect(server)
-  timers[0]!()
+  if (subscribed === undefined) timers[0]!()
+  else await monitor.onSubscribe(servers[0]!)
   await setImmediate()
   return evicted
 }
@@ -40,6 +42,11 @@ test('streams leave a server that reports no status, although their own connecti
   assert.deepEqual(await evictedIf({ silent: ['a'] }), ['a'])
   assert.deepEqual(await evictedIf({}), [])
   assert.deepEqual(await evictedIf({ silent: ['a', 'b'] }), [])
+})
+
+test('a new stream leaves a server that lags before the next poll', async () => {
+  assert.deepEqual(await evictedIf({ lagging: ['a'], subscribed: ['a'] }), ['a'])
+  assert.deepEqual(await evictedIf({ subscribed: ['a'] }), [])
 })
 
 test('a server that lags is not left for one that has just been silent', async () => {

@@ -122,6 +122,13 @@ export class ServerMonitor {
     return monitored.check
   }
 
+  /** A stream is being opened. Resolves once the server's status is recent, and leaves it if that is bad. */
+  async onSubscribe(server: ServerInfo): Promise<void> {
+    const known = this.statusOf(server)
+    const isRecent = known !== undefined && this.#deps.host.now() - known.sentAt <= IDLE_PROBE_MS
+    if ((isRecent ? known : await this.check(server))?.degraded) void this.#review(server)
+  }
+
   /** A subscription has lost its stream. Until it recovers, no connection vouches for it. */
   onInterrupted(watch: InterruptedWatch): void {
     this.#interrupted.add(watch)
@@ -201,12 +208,12 @@ export class ServerMonitor {
 
   async #leave(server: ServerInfo, reason: string): Promise<void> {
     const { host, of, failed, log } = this.#deps
+    const others = of(server.datacenter).filter((each) => each.address !== server.address && !each.failed)
+    const steady = others.filter((each) => !this.#wasSuspect(each))
     // A leader that keeps falling silent makes its followers lag, and is no better than they are.
-    const others = of(server.datacenter).filter(
-      (each) => each.address !== server.address && !each.failed && !(reason === 'lag' && this.#wasSuspect(each)),
-    )
-    const call = async (target: number) => (await this.check(others[target]!))?.degraded === ''
-    const better = others[(await callTargets(host, { count: others.length, call, isFinal: Boolean })).indexOf(true)]
+    const targets = reason === 'lag' ? steady : [...steady, ...others.filter((each) => !steady.includes(each))]
+    const call = async (target: number) => (await this.check(targets[target]!))?.degraded === ''
+    const better = targets[(await callTargets(host, { count: targets.length, call, isFinal: Boolean })).indexOf(true)]
     if (better === undefined) return
     log.warn('switching to another server', { from: server.name, to: better.name, reason })
     for (const each of [...others.slice(0, others.indexOf(better)), server]) failed(each)

@@ -9,7 +9,6 @@ import type { Index, Instant, Millis } from '../../base/text/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { Http2ClientCall, Http2Peer } from '../../host/http2/client.ts'
-import { IDLE_PROBE_MS } from '../../host/net/watchdog.ts'
 import type { ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { SERVICE_HEALTH, SERVICE_HEALTH_CONNECT, type SubscribeEvent } from '../../model/catalog/subscribe.ts'
@@ -63,7 +62,7 @@ export interface HealthStreamsDeps {
   datacenter: string
   peers: Peers
   router: Pick<Router, 'of' | 'failed'> & {
-    monitor: Pick<ServerMonitor, 'statusOf' | 'check' | 'polledFreshAt' | 'onWatchLost' | 'onInterrupted'>
+    monitor: Pick<ServerMonitor, 'statusOf' | 'onSubscribe' | 'polledFreshAt' | 'onWatchLost' | 'onInterrupted'>
   }
   log: Log
 }
@@ -145,10 +144,8 @@ export class HealthStreams {
   }
 
   /** Asks for the server's status, unless the monitor has been polling it. */
-  async learnStatus(server: ServerInfo): Promise<void> {
-    const { host, router } = this.#deps
-    const sentAt = router.monitor.statusOf(server)?.sentAt
-    if (sentAt === undefined || host.now() - sentAt > IDLE_PROBE_MS) await router.monitor.check(server)
+  learnStatus(server: ServerInfo): Promise<void> {
+    return this.#deps.router.monitor.onSubscribe(server)
   }
 
   /** Reports a gossip event about a server. @param gone whether the server has failed or left */

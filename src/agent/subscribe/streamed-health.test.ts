@@ -80,7 +80,7 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true } = {}
     failed: ({ name }: ServerInfo) => void order.push(...order.splice(order.indexOf(name), 1)),
     monitor: {
       statusOf: () => undefined,
-      check: async () => undefined,
+      onSubscribe: async () => {},
       polledFreshAt: () => 0,
       onWatchLost() {},
       onInterrupted() {},
