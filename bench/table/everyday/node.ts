@@ -5,13 +5,13 @@ import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { setTimeout as sleep } from 'node:timers/promises'
 import dnsPacket from 'dns-packet'
 import type { Disposables } from '../../../src/base/disposables.ts'
 import type { Agent, Product } from '../agents.ts'
 import { nodeAddress } from '../data.ts'
 import { keyName, keyValue, nodesOf, range, storeMixedData } from '../mixed/data.ts'
 import { dnsName } from '../mixed/requests.ts'
+import { usesLeader } from '../own-server.ts'
 import { addressesOf } from '../probe.ts'
 import { TimedHttp } from '../timed-http.ts'
 import { startClient, startProductionServers } from '../topologies.ts'
@@ -22,15 +22,13 @@ export const KEYS = 100
 export const LOCAL_CHECKS = 20
 export const CHECK_INTERVAL = '10s'
 const TIMEOUT_MS = 10_000
-const LEADER_READS = 3
-const LEADER_READ_INTERVAL_MS = 20
 
 export interface EverydayNode {
   client: Agent
   servers: Agent[]
   /** Each sends one request for a random name, and throws unless the response is right. @returns its time in ms */
   send: Record<Request, () => Promise<number>>
-  /** Moves the leadership if the client agent's own server has it. Otherwise chance would decide on a hop more or less. */
+  /** Moves the leadership if the client agent's own server has it. */
   useFollower(): Promise<void>
 }
 
@@ -49,18 +47,12 @@ export async function startNode(disposables: Disposables, product: Product): Pro
   const http = new TimedHttp(client.ports.https, security.token)
   disposables.defer(() => http.close())
   const send = { dns: () => lookUp(client), get: () => get(http), put: () => put(http) }
-  return { client, servers, send, useFollower: () => useFollower(client, http) }
-}
-
-async function useFollower(client: Agent, http: TimedHttp): Promise<void> {
-  // A follower can report the same age, but not several times in a row.
-  for (const key of range(LEADER_READS)) {
-    const { head } = await http.send('GET', `/v1/kv/${keyName(key)}?stale`)
-    if (!/^x-consul-lastcontact: 0\r$/im.test(head)) return
-    await sleep(LEADER_READ_INTERVAL_MS)
+  async function useFollower(): Promise<void> {
+    if (!(await usesLeader(client, security.token))) return
+    await client.api('POST', '/v1/operator/raft/transfer-leader')
+    await client.until('a new leader', () => put(http).then(() => true))
   }
-  await client.api('POST', '/v1/operator/raft/transfer-leader')
-  await client.until('a new leader', () => put(http).then(() => true))
+  return { client, servers, send, useFollower }
 }
 
 async function registerLocalChecks(disposables: Disposables, client: Agent): Promise<void> {

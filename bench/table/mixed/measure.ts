@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Disposables } from '../../../src/base/disposables.ts'
 import { requireTool } from '../../load.ts'
 import type { Agent, Product } from '../agents.ts'
+import { usesLeader } from '../own-server.ts'
 import type { Plan, Result } from '../plan.ts'
 import { mainThreadCpuMs, preciseCpuMs, treeCpuMs, treePeakMb } from '../processes.ts'
 import { profile } from '../profile.ts'
@@ -30,6 +31,8 @@ export const MIXED_METHOD = [
   "The leader's ceiling is the CPU time of Proconsul's main thread, and of all of Consul's threads, without the health changes.",
 ]
 
+/** A client agent is replaced until its server is a follower. */
+const START_ATTEMPTS_MAX = 12
 const CLIENT_SETTINGS = { limits: { http_max_conns_per_client: 2 * SERVICES } }
 
 interface Servers {
@@ -68,9 +71,14 @@ export async function measureMixed(plan: Plan): Promise<Result[]> {
 async function startFront(disposables: Disposables, name: ClientName, servers: Servers): Promise<Front> {
   const { product, agents, security, changes } = servers
   const settings = { ...security.client, ...CLIENT_SETTINGS, ...CLIENTS[name] }
-  const role = `client-${name}`
-  const agent = await startClient(disposables, product, agents[0]!, role, settings, security.managementToken)
-  return { product, client: { ...agent, role: 'client' }, servers: agents, token: security.token, changes }
+  for (let attempt = 1; attempt <= START_ATTEMPTS_MAX; attempt++) {
+    const role = `client-${name}-${attempt}`
+    const agent = await startClient(disposables, product, agents[1]!, role, settings, security.managementToken)
+    if (!(await usesLeader(agent, security.token)))
+      return { product, client: { ...agent, role: 'client' }, servers: agents, token: security.token, changes }
+    agent.child.kill('SIGKILL')
+  }
+  throw new Error(`${product.name}: every client agent chose the leader as its server`)
 }
 
 /** Stores the data through a client agent. That is the bulk load of the idle rows. */
