@@ -257,9 +257,11 @@ class Connection implements StreamOwner, Watched {
         },
       }
       signal?.addEventListener('abort', abort)
+      // While an earlier call waits, the silence counts from the last bytes and not from this call.
+      const isOwed = this.awaits() === 'response'
       this.#calls.add(call)
       if (blocks) this.#blockingCalls++
-      this.#watchdog.onRequest()
+      if (!isOwed) this.#watchdog.onRequest()
       if (this.mux !== undefined) this.#send(call)
     })
   }
