@@ -11,14 +11,19 @@ export const GROWTH_BYTES_MAX = 4 << 20
 const FACTOR_MAX = 4
 /** On shorter paths the initial window allows over 100 MB/s, and an arrival rate only shows how reads were batched. */
 const ROUND_TRIP_MS_MIN: Millis = 2
+/** A path can become longer. Below the interval of pings, so that each can replace an old minimum. */
+const ROUND_TRIP_LIFETIME_MS: Millis = 20_000
 
 export class WindowGrowth {
   #roundTripMs: Millis = Number.POSITIVE_INFINITY
+  #measuredAt: Instant = Number.NEGATIVE_INFINITY
   #grownBytes = 0
 
-  /** The peer has acknowledged a stream. The shortest such time is the one without queueing. */
+  /** The peer has acknowledged a stream or a ping. The shortest recent time is the one without queueing. */
   onRoundTrip(sentAt: Instant, now: Instant): void {
-    this.#roundTripMs = Math.min(this.#roundTripMs, now - sentAt)
+    if (now - sentAt > this.#roundTripMs && now < this.#measuredAt + ROUND_TRIP_LIFETIME_MS) return
+    this.#roundTripMs = now - sentAt
+    this.#measuredAt = now
   }
 
   /** @returns the bytes to add to a window of `size`, given that `bytes` of its stream have arrived within `ms` */

@@ -291,6 +291,7 @@ export class Yamux {
       case 'ping':
         if (frame.flags.syn) this.#out.frame({ type: 'ping', flags: { ack: true }, stream: 0, length: frame.length })
         else if (this.#pingSentAt !== null && frame.length === this.#pingId) {
+          this.#growth.onRoundTrip(this.#pingSentAt, this.#now)
           this.#pingSentAt = null
           this.#pingId = (this.#pingId + 1) >>> 0
         }
