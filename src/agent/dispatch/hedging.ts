@@ -9,6 +9,7 @@ import { ConnectionLost, Replaced } from '../rpc/pool.ts'
 interface HedgedCall {
   /** The server of the latest attempt. */
   address: string
+  isUrgent: boolean
   resend(): void
 }
 
@@ -21,7 +22,7 @@ export class Hedging {
   }
 
   /** Rejects with the first server's error, unless that is a lost connection and another server replies. */
-  call<R>(first: ServerInfo, attempt: (to: ServerInfo) => Promise<R>): Promise<R> {
+  call<R>(first: ServerInfo, attempt: (to: ServerInfo) => Promise<R>, isUrgent = false): Promise<R> {
     return new Promise((resolve, reject) => {
       const tried = [first.address]
       let inFlight = 1
@@ -46,6 +47,7 @@ export class Hedging {
       const sendTo = (to: ServerInfo): void => void follow(to, (async () => attempt(to))())
       const call: HedgedCall = {
         address: first.address,
+        isUrgent,
         resend: () => {
           const next = this.#serversOf(first.datacenter).find((each) => !each.failed && !tried.includes(each.address))
           if (next === undefined) return
@@ -58,6 +60,10 @@ export class Hedging {
       void follow(first, attempt(first))
       this.#calls.add(call)
     })
+  }
+
+  onStall(address: string): void {
+    for (const call of this.#calls) if (call.address === address && call.isUrgent) call.resend()
   }
 
   onSuspect(address: string): void {

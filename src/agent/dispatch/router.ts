@@ -112,7 +112,9 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
   }
 
   const hedging = new Hedging(responsive)
-  pool.onSuspect((address) => {
+  pool.onSuspect((address, stage) => {
+    // Before DNS turns to its last known answer.
+    if (stage === 'stalled') return void (area === 'lan' && hedging.onStall(address))
     const server = chosen().find((each) => each.address === address)
     if (server === undefined) return
     monitor.onSuspect(server)
@@ -132,7 +134,9 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     monitor,
     async send(server, method, args, attempt) {
       const isHedged = !(args as QueryOptions).MinQueryIndex && mayDuplicate(method)
-      const reply = await (isHedged ? hedging.call(server, attempt) : attempt(server))
+      const reply = await (isHedged
+        ? hedging.call(server, attempt, (args as QueryOptions).AllowStale)
+        : attempt(server))
       monitor.onReply(server, reply as Partial<QueryMeta>)
       return reply
     },

@@ -58,6 +58,8 @@ export interface Link {
   slowness: number
 }
 
+type SuspectListener = (address: string, stage: 'stalled' | 'suspect') => void
+
 export interface Pool extends ServerConnections {
   /**
    * Rejects with `ConsulError` for an error response, and with `ConnectionLost` if there was no response.
@@ -70,8 +72,8 @@ export interface Pool extends ServerConnections {
   redial(address: string): void
   /** The state of the connection to a server; undefined if there is none. */
   link(address: string): Link | undefined
-  /** Reports a server that has owed a response for so long that another should be tried. */
-  onSuspect(listener: (address: string) => void): void
+  /** Reports a server that has owed a response for so long that another should be tried: for urgent calls, and then for all. */
+  onSuspect(listener: SuspectListener): void
   stop(): void
 }
 
@@ -92,7 +94,7 @@ export function parseHostPort(address: string): Address {
 export function makePool(host: PoolHost, { idleMs, idleStreamsMax }: PoolLimits = SERVER_POOL): Pool {
   const connections = new Map<string, Connection>()
   const paths = new Map<string, PathTiming>()
-  const suspectListeners: ((address: string) => void)[] = []
+  const suspectListeners: SuspectListener[] = []
   let stopped = false
   let seq = 0
   let cancelReap: Cancel | undefined
@@ -102,8 +104,8 @@ export function makePool(host: PoolHost, { idleMs, idleStreamsMax }: PoolLimits 
     const path = paths.get(address) ?? new PathTiming()
     paths.set(address, path)
     const added: Connection = new Connection(host, address, path, idleStreamsMax, {
-      onSuspect() {
-        for (const listener of suspectListeners) listener(address)
+      onSilence(stage) {
+        for (const listener of suspectListeners) listener(address, stage)
       },
       onClose() {
         if (connections.get(address) === added) connections.delete(address)
@@ -196,6 +198,7 @@ class Connection implements StreamOwner, Watched {
   usedAt: Instant
   /** The start of the last silence in which the server was dialed again. */
   redialedAfter: Instant | undefined
+  readonly onStall: () => void
   readonly onSuspect: () => void
   readonly #host: PoolHost
   readonly #path: PathTiming
@@ -209,12 +212,13 @@ class Connection implements StreamOwner, Watched {
     address: string,
     path: PathTiming,
     idleMax: number,
-    events: { onSuspect(): void; onClose(): void },
+    events: { onSilence(stage: 'stalled' | 'suspect'): void; onClose(): void },
   ) {
     this.address = address
     this.idleMax = idleMax
     this.usedAt = host.now()
-    this.onSuspect = events.onSuspect
+    this.onStall = () => events.onSilence('stalled')
+    this.onSuspect = () => events.onSilence('suspect')
     this.#host = host
     this.#path = path
     this.#watchdog = new Watchdog(host, path, this)

@@ -2,7 +2,7 @@
  * Detects a connection to another agent that has gone silent. TCP reports nothing for minutes if the peer is frozen,
  * powered off or forgotten by a firewall, so every wait on a peer has a deadline for progress: any bytes from it.
  *
- *     silence    0.3 s: probe    0.75 s: suspect    3.5 s: replace
+ *     silence    0.3 s: probe    0.35 s: stalled    0.75 s: suspect    3.5 s: replace
  *
  * A connection that only waits for events starts there after 4.5 s. On a slow or lossy path the times grow.
  */
@@ -45,6 +45,11 @@ export class PathTiming {
     return Math.max(SUSPECT_MS, PROBE_MS + 1.25 * this.#roundTripMs)
   }
 
+  /** After this long, the probe's response is overdue. */
+  get stallMs(): Millis {
+    return PROBE_MS + this.#roundTripMs + STALL_MS
+  }
+
   /** The factor by which deadlines on this path are longer than on a good one. */
   slowness(now: Instant): number {
     return Math.min(Math.max(SILENCE_MS, SILENCE_MARGIN * this.#silence.at(now)), SILENCE_MS_MAX) / SILENCE_MS
@@ -56,7 +61,7 @@ export class PathTiming {
 
   onResponse(now: Instant, silenceMs: Millis): void {
     this.#timeouts = 0
-    if (silenceMs > PROBE_MS + this.#roundTripMs + STALL_MS)
+    if (silenceMs > this.stallMs)
       this.#silence.set(now, Math.min(this.#silence.at(now) + Math.max(silenceMs, STALL_WEIGHT_MS), SILENCE_MS_MAX / 2))
     this.#roundTripMs = Math.min(silenceMs, 2 * this.#roundTripMs + ROUND_TRIP_STEP_MS)
   }
@@ -71,7 +76,9 @@ export interface Watched {
   awaits(): 'response' | 'event' | undefined
   /** Makes the peer send something. */
   probe?(): void
-  /** Called once per silence, for work that another peer can do. */
+  /** Called once per silence, for urgent work that another peer can do. */
+  onStall?(): void
+  /** Called once per silence, for other work that another peer can do. */
   onSuspect?(): void
   /** The connection must be closed. */
   onSilent(error: Error): void
@@ -87,6 +94,7 @@ export class Watchdog {
   /** Since when the peer owes bytes. */
   #since: Instant | undefined
   #hasProbed = false
+  #hasStalled = false
   #wasLate = false
   #wakeAt: Instant = Number.POSITIVE_INFINITY
   #cancel: Cancel | undefined
@@ -113,7 +121,7 @@ export class Watchdog {
     // A silence that this process has slept through says nothing about the path.
     if (now - this.#wakeAt <= LATE_MS) this.#path.onResponse(now, now - this.#since)
     this.#since = undefined
-    this.#hasProbed = this.isSuspect = false
+    this.#hasProbed = this.#hasStalled = this.isSuspect = false
     this.#arm(now + PROBE_MS)
   }
 
@@ -159,10 +167,15 @@ export class Watchdog {
     }
     const suspectAt = since + Math.min(this.#path.suspectMs, timeoutMs)
     if (now < since + PROBE_MS) return this.#arm(since + PROBE_MS)
-    this.#arm(now < suspectAt ? suspectAt : since + timeoutMs)
+    const stallAt = this.#watched.onStall ? Math.min(since + this.#path.stallMs, suspectAt) : suspectAt
+    this.#arm(now < stallAt ? stallAt : now < suspectAt ? suspectAt : since + timeoutMs)
     if (!this.#hasProbed) {
       this.#hasProbed = true
       this.#watched.probe?.()
+    }
+    if (now >= stallAt && !this.#hasStalled) {
+      this.#hasStalled = true
+      this.#watched.onStall?.()
     }
     if (now < suspectAt || this.isSuspect) return
     this.isSuspect = true
