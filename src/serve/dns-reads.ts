@@ -228,7 +228,7 @@ type RpcRequest = Exclude<DnsRequest, { method: 'Recurse' }>
 type CachedRequest = Extract<DnsRequest, { method: CachedMethod }>
 
 function optionsOf({ zone, waits }: Lookup): AnswerOptions {
-  return { maxAgeMs: zone.maxStaleMs, onlyPassing: zone.onlyPassing, waits }
+  return { isDns: true, maxAgeMs: zone.maxStaleMs, onlyPassing: zone.onlyPassing, waits }
 }
 
 function replyOf(lookup: Lookup, { reply, isStale }: Answered<RpcRequest['method']>): DnsReply {

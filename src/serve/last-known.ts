@@ -3,6 +3,8 @@ import type { Millis } from '../base/text/units.ts'
 import type { Args, CancelSignal, Method, Reply } from '../model/rpc.ts'
 
 export interface AnswerOptions {
+  /** A resolver gives up within seconds, and needs only a node's own record. */
+  isDns?: boolean
   /** The caller's bound for an answer's age; infinite for none. */
   maxAgeMs: Millis
   /** Whether the caller takes a warning for a failure. */

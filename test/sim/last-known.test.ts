@@ -203,6 +203,61 @@ test('what the agent knows to be gone does not come back', () => {
   })
 })
 
+test('a transaction and a changed query count as deletions, unless they have failed', () => {
+  const dc = new Scene(1)
+  const { client } = dc
+  const deletion = (ID: string) => ({ Service: { Verb: 'delete', Node: `node-${ID}`, Service: { ID, Service: ID } } })
+  return runIn(dc, async () => {
+    const names = ['instance', 'node', 'kept']
+    for (const name of names) await dc.external(name, '10.0.0.1', `node-${name}`)
+    const { ID } = await dc.json<{ ID: string }>('POST /v1/query', { Name: 'q', Service: { Service: 'kept' } })
+    const all = [...names.map((name) => `${name}.service`), 'q.query']
+    for (const name of all) await dc.gets(client, name, '10.0.0.1')
+    await dc.put('txn', [deletion('instance'), { Node: { Verb: 'delete', Node: { Node: 'NODE-node' } } }], client)
+    assert.match(await dc.send('PUT /v1/txn', [deletion('kept'), { KV: { Verb: 'get', Key: 'absent' } }]), /^409/)
+    await dc.put(`query/${ID}`, { Name: 'q', Service: { Service: 'other' } }, client)
+    dc.servers[0]!.crash()
+    const texts = await Promise.all(all.map((name) => dc.text(client, name)))
+    assert.deepEqual(texts, ['SERVFAIL', 'SERVFAIL', '10.0.0.1 stale', 'SERVFAIL'])
+  })
+})
+
+test("in an outage the targets of SRV records resolve, and an unknown name does not use up a resolver's time", () => {
+  const dc = new Scene(1)
+  const { client } = dc
+  return runIn(dc, async () => {
+    await dc.external('db', '10.0.0.1', 'Target')
+    await dc.external('other', '10.0.0.2', 'unseen')
+    await dc.gets(client, 'db.service', '10.0.0.1')
+    await dc.sleep(100)
+    dc.servers[0]!.powerOff()
+    assert.match(await dc.text(client, 'db.service', { type: 'SRV' }), /^target.node.dc1.consul stale$/i)
+    assert.equal(await dc.text(client, 'target.node.dc1'), '10.0.0.1 stale')
+    for (const name of ['unseen.node', 'target.node.dc2', 'unknown.service']) {
+      const { text, tookMs } = await dc.dig(client, name)
+      assert.equal(text, 'SERVFAIL', name)
+      assert.ok(name.endsWith('dc2') || tookMs < 2_000, `${name}: ${tookMs} ms`)
+    }
+  })
+})
+
+test('the pause of one server gives no old answer', () => {
+  const dc = new Scene(3)
+  const { client } = dc
+  return runIn(dc, async () => {
+    for (const [n, server] of dc.servers.entries()) {
+      await dc.external(`db${n}`, '10.0.0.1', `n${n}`)
+      await dc.gets(client, `db${n}.service`, '10.0.0.1')
+      await dc.external(`db${n}`, '10.0.0.2', `n${n}`)
+      await dc.sleep(1_000)
+      server.process.pause()
+      assert.equal(await dc.text(client, `db${n}.service`), '10.0.0.2')
+      server.process.resume()
+      await dc.sleep(1_000)
+    }
+  })
+})
+
 test('a stale response fits its size, and an unsorted query stays in random order', () => {
   const dc = new Scene(1)
   const client = dc.add('truncating', { dns_config: { enable_truncate: true } })
@@ -227,17 +282,22 @@ test('a stale response fits its size, and an unsorted query stays in random orde
 test('a server without a leader is believed, except about what has failed since', () => {
   const dc = new Scene(3)
   const { client } = dc
-  const [a, b] = ['a', 'b'].map((name) => dc.add(name, {})) as [Machine, Machine]
+  const [a, b] = [dc.add('a', {}), dc.add('b', { dns_config: { use_cache: true } })]
   return runIn(dc, async () => {
     for (const at of [a, b]) await dc.run(at, 'web')
-    await dc.gets(client, 'web.service', ips(a, b))
+    for (const at of [client, b]) await dc.gets(at, 'web.service', ips(a, b))
     for (const server of dc.servers.slice(1)) server.crash()
     await dc.sleep(20_000)
     assert.equal(await dc.text(client, 'web.service'), ips(a, b))
     assert.equal(await dc.text(client, 'unknown.service'), 'NXDOMAIN')
     a.crash()
     await dc.gets(client, 'web.service', `${b.ip} stale`)
+    await dc.gets(b, 'web.service', `${b.ip} stale`)
     dc.servers[0]!.crash()
+    for (let i = 0; i < 20; i++) {
+      await dc.sleep(500)
+      assert.equal(await dc.text(b, 'web.service'), `${b.ip} stale`, 'the cache has lost its last server')
+    }
     await dc.servers[0]!.start()
     for (let i = 0; i < 20; i++) {
       assert.equal(await dc.text(client, 'web.service'), `${b.ip} stale`, 'a restarted server has an older state')

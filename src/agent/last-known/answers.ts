@@ -88,6 +88,8 @@ export class Answers {
   readonly deps: AnswersDeps
   /** Counts the changes of content. */
   revision = 0
+  /** Counts those of them that are deletions. */
+  deletions = 0
   readonly #established: LiveStore<Answer>
   readonly #probation: LiveStore<Answer>
   /** The answers with a variant, by the key of the plain query. */
@@ -139,12 +141,14 @@ export class Answers {
   /** Records that the query has found nothing. If it has no filter, no filter of it would. */
   remove(grant: Grant, { subject, variant }: Query): void {
     const plain = this.get(grant, subject)
+    const { revision } = this
     if (variant === '') for (const each of [...(this.#variants.get(keyOf(grant, subject)) ?? [])]) each.drop()
     else if (plain?.isContradicted === false) {
       plain.isContradicted = true
       this.revision += 1
     }
     this.get(grant, subject, variant)?.drop()
+    this.deletions += this.revision - revision
   }
 
   clear(): void {

@@ -7,7 +7,7 @@ import { ANSWER_FILE_BYTES_MAX } from '../../base/limits/table.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { SliceCounter, type Slices } from '../../base/slices.ts'
-import type { Instant, Millis } from '../../base/text/units.ts'
+import type { Millis } from '../../base/text/units.ts'
 import type { Cancel, Disk, Host } from '../../host/host.ts'
 import { every, settledWithin } from '../../host/sleep.ts'
 import type { Answer } from './answers.ts'
@@ -24,7 +24,7 @@ const DEADLINE_MS: Millis = 2_000
 const TICK_MS: Millis = 1_000
 /** The pause after a write, and the interval at which views are asked for their changes. */
 export const WRITE_GAP_MS: Millis = 10_000
-/** A large file gets a longer pause. */
+/** A large file gets a longer pause, unless something was deleted. A revocation is written without one. */
 const BYTES_PER_MS = 100
 /** Without a change, the file is rewritten when it overstates an age by this part of `max_age`. */
 const AGE_STEP = 1 / 24
@@ -35,7 +35,7 @@ export interface AnswerFileDeps {
   host: Pick<Host, 'now' | 'date' | 'wake' | 'scheduler'>
   disk: Pick<Disk, 'readFile' | 'writeFile' | 'removeFile' | 'listFiles'>
   datacenter: string
-  recorder: Pick<Recorder, 'answers' | 'grants' | 'config'>
+  recorder: Pick<Recorder, 'answers' | 'grants' | 'config' | 'applyDeletions'>
   observer: Pick<Observer, 'since' | 'remember' | 'revision'>
   /** Has the views report their results. */
   collectViews(): void
@@ -48,7 +48,8 @@ export class AnswerFile {
   #saving: Promise<void> | undefined
   #isOn: boolean | undefined
   #hasFailed = false
-  #writeAt: Instant = 0
+  #last = { at: Number.NEGATIVE_INFINITY, bytes: 0, deletions: 0, revocations: 0 }
+  #isCut = false
   #checked = { at: 0, revisions: -1 }
   #written = { revision: 0, departures: '{}' }
 
@@ -99,8 +100,12 @@ export class AnswerFile {
 
   #tick(): void {
     const { host, recorder, observer } = this.#deps
-    const [at, revisions] = [host.now(), recorder.answers.revision + observer.revision]
-    if (this.#saving !== undefined || at < this.#writeAt) return
+    const [at, last] = [host.now(), this.#last]
+    const isUrgent = recorder.grants.revocations !== last.revocations
+    if (this.#saving !== undefined || (!isUrgent && at < last.at + WRITE_GAP_MS)) return
+    recorder.applyDeletions()
+    if (!isUrgent && recorder.answers.deletions === last.deletions && at < last.at + last.bytes / BYTES_PER_MS) return
+    const revisions = recorder.answers.revision + observer.revision
     if (revisions === this.#checked.revisions && at - this.#checked.at < WRITE_GAP_MS) return
     this.#checked = { at, revisions }
     this.#enqueue(() => this.#save(recorder.config.maxAgeMs * AGE_STEP))
@@ -125,7 +130,9 @@ export class AnswerFile {
     const { host, disk, recorder, collectViews } = this.#deps
     if (!this.#isOn) return
     collectViews()
-    const { revision } = recorder.answers
+    recorder.applyDeletions()
+    const { revision, deletions } = recorder.answers
+    const { revocations } = recorder.grants
     // A token that no server has resolved yet has an unknown expiry.
     const all = recorder.answers.all()
     const answers = all.filter(({ grant }) => grant.expires !== undefined)
@@ -135,7 +142,7 @@ export class AnswerFile {
     if (!isChanged && !answers.some(({ freshAt, savedFreshAt }) => freshAt - savedFreshAt > ageStepMs)) return
     const file = await host.scheduler.run(this.#encode(answers, Departures), undefined, 'background')
     if (!this.#isOn) return
-    this.#writeAt = host.now() + Math.max(WRITE_GAP_MS, file.length / BYTES_PER_MS)
+    this.#last = { at: host.now(), bytes: file.length, deletions, revocations }
     this.#written.revision = -1
     await disk.writeFile(FILE, file)
     this.#written = { revision, departures }
@@ -157,7 +164,7 @@ export class AnswerFile {
   }
 
   *#encode(answers: readonly Answer[], Departures: Saved['Departures']): Slices<Uint8Array> {
-    const { host, datacenter: Datacenter } = this.#deps
+    const { host, datacenter: Datacenter, log } = this.#deps
     // Ages are taken later than this, so they stay upper bounds.
     const SavedAt = Math.floor(host.date())
     const Answers: SavedAnswer[] = []
@@ -169,7 +176,11 @@ export class AnswerFile {
       const Reply = yield* encodeResult(query.method, result)
       if (slice.full(4 + Reply.length / 128)) yield
       const size = ENTRY_BYTES + key.length + Reply.length
-      if (bytes + size > ANSWER_FILE_BYTES_MAX) continue
+      if (bytes + size > ANSWER_FILE_BYTES_MAX) {
+        if (!this.#isCut) log.warn('not all last known answers fit in their file', { max: ANSWER_FILE_BYTES_MAX })
+        this.#isCut = true
+        continue
+      }
       bytes += size
       Answers.push({
         Token: grant.digest,

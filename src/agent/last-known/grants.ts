@@ -44,6 +44,8 @@ export interface GrantsDeps {
 const NEVER = Number.NEGATIVE_INFINITY
 
 export class Grants {
+  /** Counts the answers that their tokens have lost. */
+  revocations = 0
   readonly #deps: GrantsDeps
   readonly #byDigest = new Map<string, Grant>()
   readonly #bySecret = new Map<string, Grant>()
@@ -86,6 +88,7 @@ export class Grants {
   }
 
   revoke(grant: Grant): void {
+    this.revocations += grant.answers.size
     for (const answer of [...grant.answers]) answer.drop()
   }
 
@@ -108,7 +111,8 @@ export class Grants {
     if (this.#byDigest.size >= ANSWER_TOKENS_MAX) {
       const spared = digestOf(this.#deps.dnsToken())
       const others = [...this.#byDigest.values()].filter((each) => each.digest !== spared)
-      this.revoke(others.reduce((oldest, each) => (each.usedAt < oldest.usedAt ? each : oldest)))
+      const { answers } = others.reduce((oldest, each) => (each.usedAt < oldest.usedAt ? each : oldest))
+      for (const answer of [...answers]) answer.drop()
     }
     const grant = { digest, answers: new Set<Granted>(), changedAt: NEVER, usedAt: this.#deps.host.now() }
     this.#byDigest.set(digest, grant)
@@ -139,7 +143,9 @@ export class Grants {
     grant.rules = rules
     if (before === undefined || before === rules) return
     if (before !== 'unknown') grant.changedAt = this.#deps.host.now()
-    for (const answer of [...grant.answers]) if (!answer.isReadableBy(authorizer)) answer.drop()
+    const lost = [...grant.answers].filter((answer) => !answer.isReadableBy(authorizer))
+    this.revocations += lost.length
+    for (const answer of lost) answer.drop()
   }
 }
 

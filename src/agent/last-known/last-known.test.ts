@@ -36,6 +36,53 @@ for (const [text, isAnswer] of [
     }))
 }
 
+test("the agent's own rate limit is no outage", () =>
+  withAgent(async (fleet, { lookUp }) => {
+    await lookUp('web')
+    fleet.fault = () => errorFromText('RPC rate limit exceeded')
+    assert.equal(await lookUp('web'), 'a stale')
+    await fleet.sleep(100)
+    fleet.fault = () => undefined
+    assert.equal(await lookUp('web'), 'a')
+  }))
+
+test('deletions share one pass over the answers, and spare what was read after them', (t) =>
+  withAgent(async (fleet, { lookUp, recorder }) => {
+    for (const name of ['before', 'after']) await lookUp(name)
+    const passes = t.mock.method(recorder.answers, 'all')
+    await fleet.sleep(100)
+    for (let i = 0; i < 500; i++) recorder.onWritten('Catalog.Deregister', { Node: i === 0 ? 'n' : `n${i}` })
+    await lookUp('after')
+    fleet.setDown(true)
+    assert.equal(await lookUp('after'), 'a stale')
+    await assert.rejects(lookUp('before'))
+    assert.equal(passes.mock.callCount(), 1)
+  }))
+
+test('a large file does not hold back a revocation, nor a deletion for long', () =>
+  withAgent(async (fleet, { lookUp, recorder, observer, views }) => {
+    const [disk, { host }, collectViews] = [memoryDisk(), fleet, views.reportAll]
+    const file = new AnswerFile({ host, disk, datacenter: 'dc1', recorder, observer, collectViews, log: silentLog })
+    const has = async (text: string) => Buffer.from((await disk.readFile(FILE))!).includes(text)
+    for (const Token of ['', 'revoked']) await lookUp(`${Token}-name`, { Token })
+    await lookUp('deleted')
+    fleet.change('x'.repeat(5_000_000))
+    await lookUp('large')
+    recorder.configure({ ...recorder.config, persist: true })
+    file.configure()
+    await fleet.sleep(2_000)
+    assert.deepEqual([await has('revoked-name'), await has('deleted')], [true, true])
+    fleet.fault = () => errorFromText('ACL not found')
+    await assert.rejects(lookUp('revoked-name', { Token: 'revoked' }))
+    await fleet.sleep(1_500)
+    assert.equal(await has('revoked-name'), false)
+    fleet.fault = () => errorFromText('Permission denied')
+    await assert.rejects(lookUp('deleted'))
+    await fleet.sleep(WRITE_GAP_MS + 1_000)
+    assert.equal(await has('deleted'), false)
+    await file.stop()
+  }))
+
 test('a slow query is refreshed in the background, and makes no other stale', () =>
   withAgent(async (fleet, { lookUp }) => {
     for (const name of ['slow', 'web']) await lookUp(name)

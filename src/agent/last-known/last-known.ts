@@ -28,12 +28,15 @@ import {
   withSurvivors,
 } from './queries.ts'
 import type { Read, Recorder } from './recorder.ts'
+import { Targets } from './targets.ts'
 
 /** A reply without a leader that is older than this no longer follows failures by itself. DNS counts it as stale. */
 const LEADERLESS_MS: Millis = 5_000
 /** The filtering of a result with this many rows takes long enough to be reused for a moment. */
 const LARGE_ROWS_MIN = 256
 const REUSE_MS: Millis = 250
+/** In a known outage, a lookup without an answer fails after this long, so that a resolver goes on to its next name. */
+const GIVE_UP_MS: Millis = 1_500
 
 export interface LastKnownDeps extends OutageDeps {
   host: Pick<Host, 'now' | 'wake' | 'random' | 'metrics'>
@@ -48,6 +51,7 @@ export class LastKnown implements LastKnownAnswers {
   /** By datacenter. Only one that has had an answer gets an entry. */
   readonly #outages = new Map<string, Outage>()
   readonly #filtered = new WeakMap<Result, { survivors: Result; onlyPassing: boolean; until: Instant }>()
+  readonly #targets = new Targets()
   readonly #served: Instrument
 
   constructor(deps: LastKnownDeps) {
@@ -94,15 +98,23 @@ export class LastKnown implements LastKnownAnswers {
       /** Set once the caller has got the last known answer. */
       let onEnded: (() => void) | undefined
       const onLate = () => {
-        const answered = this.#fallBack<M>(read, options)
-        if (answered === undefined) return
+        const answered = options.waits ? undefined : this.#fallBack<M>(read, options)
+        if (answered === undefined) {
+          if (options.isDns) cancel = host.wake(sentAt + GIVE_UP_MS, giveUp)
+          return
+        }
         unfollow()
         onEnded = this.#abandon(read, signal)
         resolve(answered)
       }
-      const cancel = options.waits ? undefined : host.wake(sentAt + WAIT_MS, onLate)
+      const giveUp = () => {
+        if (this.#outages.get(read.query.datacenter)?.isKnown !== true) return
+        signal.abort()
+        reject(new ConsulError('no-servers'))
+      }
+      let cancel = host.wake(sentAt + WAIT_MS, onLate)
       const settle = (outcome: () => Answered<M> | undefined) => {
-        cancel?.()
+        cancel()
         unfollow()
         onEnded?.()
         try {
@@ -120,7 +132,10 @@ export class LastKnown implements LastKnownAnswers {
               this.#recorder.onVerdict(read, error.code)
             }
             const isUnanswered = !isVerdict(error) && !signal.aborted && !isShuttingDown(error)
-            const answered = isUnanswered && !options.waits && !onEnded ? this.#fallBack<M>(read, options) : undefined
+            // The agent's own `limits.rpc_rate` says nothing about the servers.
+            const isOwnLimit = error instanceof ConsulError && error.code === 'rate-limited'
+            const answered =
+              isUnanswered && !options.waits && !onEnded ? this.#fallBack<M>(read, options, !isOwnLimit) : undefined
             if (answered === undefined) throw error
             return answered
           }),
@@ -160,8 +175,11 @@ export class LastKnown implements LastKnownAnswers {
     if (ageMs > LEADERLESS_MS) this.#recorder.pull(read)
     const isNewest = this.#recorder.remember(read, result, sentAt - ageMs, sentAt)
     const unchanged = { reply, isStale: false }
-    const hasLeader = result.KnownLeader && !(cachedMs !== undefined && outage?.isKnown)
+    // A cached result that is refreshed reports how long ago its server was last current.
+    const isOutOfTouch = outage?.isKnown === true || result.LastContact > LEADERLESS_MS * NANOS_PER_MS
+    const hasLeader = result.KnownLeader && !(cachedMs !== undefined && isOutOfTouch)
     if (ageMs <= LEADERLESS_MS || (isNewest && hasLeader) || (!isNewest && options.waits)) return unchanged
+    this.#recorder.applyDeletions()
     const answer = this.#usable(this.#recorder.held(read), options)
     if (answer === undefined) return unchanged
     const survivors = this.#survivors(answer, answer.result, options)
@@ -170,21 +188,36 @@ export class LastKnown implements LastKnownAnswers {
     return this.#serve(answer, survivors)
   }
 
-  #fallBack<M extends Method>(read: Read, options: AnswerOptions): Answered<M> | undefined {
+  #fallBack<M extends Method>(read: Read, options: AnswerOptions, suspectsServers = true): Answered<M> | undefined {
+    this.#recorder.applyDeletions()
     this.#recorder.pull(read)
     const exact = this.#recorder.held(read)
     const whole = this.#wholeService(read)
     const answer = this.#usable(whole && whole.freshAt > (exact?.freshAt ?? -Infinity) ? whole : exact, options)
-    if (answer === undefined) return undefined
+    if (answer === undefined) return options.isDns ? this.#target(read, options) : undefined
     let { result } = answer
+    this.#targets.add(answer)
     if (answer !== exact) {
       const tags = foldTags(tagsOf(read.args)!)
       const Nodes = instancesOf(read.query.method, result)!.filter(({ Service }) => hasTags(Service, tags))
       if (Nodes.length === 0) return undefined
       result = { ...result, Nodes }
     }
-    this.#outageOf(read).onUnanswered(read.token)
+    if (suspectsServers) this.#outageOf(read).onUnanswered(read.token)
     return this.#serve(answer, this.#survivors(answer, result, options))
+  }
+
+  /** The record of a node that an answer names, as the target of an SRV record does. */
+  #target<M extends Method>({ query, args, token }: Read, options: AnswerOptions): Answered<M> | undefined {
+    if (query.method !== 'Catalog.NodeServices' || args.PeerName) return undefined
+    const grant = this.#recorder.grants.find(token)
+    const found = grant && this.#targets.find(this.#recorder.answers, grant, query.datacenter, args.Node!)
+    const answer = this.#usable(found?.answer, options)
+    if (found === undefined || answer === undefined) return undefined
+    const { Index, KnownLeader, LastContact } = answer.result
+    const NodeServices = { Node: found.node, Services: null }
+    const result = { Index, KnownLeader, LastContact, NodeServices }
+    return this.#serve(answer, this.#survivors({ query, freshAt: answer.freshAt }, result, options))
   }
 
   /** The answer about all instances, if the read selects some of them by tags alone. */
@@ -203,7 +236,7 @@ export class LastKnown implements LastKnownAnswers {
     return isRecent && this.#recorder.grants.permits(answer.grant) ? answer : undefined
   }
 
-  #survivors({ query, freshAt }: Answer, result: Result, rule: AnswerOptions): Result {
+  #survivors({ query, freshAt }: Pick<Answer, 'query' | 'freshAt'>, result: Result, rule: AnswerOptions): Result {
     if (!isLocal(query, result)) return result
     const { host, observer } = this.#deps
     const { onlyPassing } = rule
@@ -217,7 +250,7 @@ export class LastKnown implements LastKnownAnswers {
 
   #serve<M extends Method>(answer: Answer, survivors: Result): Answered<M> {
     const result = { ...survivors, KnownLeader: false, LastContact: Math.ceil(answer.ageMs * NANOS_PER_MS) }
-    if (answer.shuffles > 0) result.Nodes = shuffle(result.Nodes!.slice(), this.#deps.host.random)
+    if (answer.shuffles > 0 && result.Nodes) result.Nodes = shuffle(result.Nodes.slice(), this.#deps.host.random)
     this.#served.add(1)
     return { reply: replyOf<M>(result), isStale: true }
   }

@@ -5,19 +5,19 @@
 import { type Limit, limitReporter } from '../../base/limits/limits.ts'
 import { ANSWER_BYTES_MAX } from '../../base/limits/table.ts'
 import type { Log } from '../../base/logging/log.ts'
-import { fold } from '../../base/text/text.ts'
 import { type Instant, NANOS_PER_MS } from '../../base/text/units.ts'
 import type { Host } from '../../host/host.ts'
-import type { DeregisterRequest } from '../../model/catalog/catalog.ts'
-import type { PreparedQueryRequest } from '../../model/catalog/prepared-query.ts'
 import { UNKNOWN_AGE } from '../../model/query.ts'
 import type { Method } from '../../model/rpc.ts'
 import type { LastKnownConfig } from '../config/runtime.ts'
 import type { ViewsListener } from '../views/views.ts'
 import { type Answer, Answers } from './answers.ts'
+import { Deletions } from './deletions.ts'
 import { Grants, type GrantsDeps } from './grants.ts'
-import { isEmpty, isKnownMethod, isLocal, type Query, queryOf, type ReadArgs, type Result, without } from './queries.ts'
+import { isEmpty, isKnownMethod, type Query, queryOf, type ReadArgs, type Result } from './queries.ts'
 
+/** So many deletions share one pass over the answers. */
+const DELETIONS_MAX = 4_096
 const BYTES: Limit = {
   name: 'max_last_known_bytes',
   message: 'last known answers are too large: forgetting some; spread the lookups over more agents, or add memory',
@@ -42,6 +42,7 @@ export class Recorder implements ViewsListener {
   readonly grants: Grants
   config: LastKnownConfig
   readonly #deps: RecorderDeps
+  readonly #deletions = new Deletions()
 
   constructor(deps: RecorderDeps, config: LastKnownConfig) {
     const { host, log } = deps
@@ -78,25 +79,25 @@ export class Recorder implements ViewsListener {
     if (read !== undefined) this.#rememberViewed(read, result)
   }
 
-  /** Forgets what a successful write through this agent has deleted. */
   onWritten(method: Method, args: unknown): void {
-    const { Datacenter, Node, ServiceID, CheckID, PeerName, Op } = args as DeregisterRequest & PreparedQueryRequest
-    const datacenter = Datacenter || this.#deps.datacenter
-    const isDeregistration = method === 'Catalog.Deregister' && !PeerName && (Boolean(ServiceID) || !CheckID)
-    if (!isDeregistration && !(method === 'PreparedQuery.Apply' && Op === 'delete')) return
-    const name = isDeregistration ? fold(Node) : ''
-    const isGone = (node: string, id?: string) => (!ServiceID || id === ServiceID) && fold(node) === name
+    const { host, datacenter } = this.#deps
+    if (this.answers.size === 0) return
+    this.#deletions.add(method, args, (args as ReadArgs).Datacenter || datacenter, host.now())
+    if (this.#deletions.size >= DELETIONS_MAX) this.applyDeletions()
+  }
+
+  /** Forgets what has been deleted through this agent. Call before answers are served or saved. */
+  applyDeletions(): void {
+    if (this.#deletions.size === 0) return
     for (const answer of this.answers.all()) {
-      const { grant, query, result, freshAt } = answer
-      if (query.datacenter !== datacenter || answer.store === undefined) continue
-      // A reply does not tell which query has given it.
-      if (!isDeregistration && query.method === 'PreparedQuery.Execute') answer.drop()
-      if (!isDeregistration || !isLocal(query, result)) continue
-      const rest = without(query.method, result, isGone)
+      const { grant, query, result, freshAt, isContradicted } = answer
+      const rest = answer.store === undefined ? result : this.#deletions.remainderOf(answer)
       if (rest === result) continue
-      if (isEmpty(query, rest)) this.answers.remove(grant, query)
-      else this.answers.put(grant, query, rest, freshAt)
+      if (rest === undefined || isEmpty(query, rest)) answer.drop()
+      else if (this.answers.put(grant, query, rest, freshAt)) answer.isContradicted = isContradicted
+      this.answers.deletions += 1
     }
+    this.#deletions.clear()
   }
 
   readOf(method: Method, given: unknown): Read | undefined {

@@ -15,6 +15,7 @@ import { Cancellation } from '../../model/cancellation.ts'
 import type { SnapshotCaller } from '../../model/cluster/snapshot.ts'
 import type { KVSRequest } from '../../model/kv/kv.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
+import type { TxnResponse } from '../../model/txn.ts'
 import type { ResolveToken } from '../acl/resolved-token.ts'
 import { LiveStore } from '../live/store.ts'
 import { Candidates } from './candidates.ts'
@@ -114,7 +115,8 @@ export class Views implements Caller {
       // after a failure, since the write may still have been applied.
       this.#onWrite(method, scope, args)
       const written = direct.call(method, args, context).finally(() => this.#onWrite(method, scope, args))
-      return method === 'Catalog.Deregister' ? this.#reported(method, args, written) : written
+      const mayDelete = method === 'Catalog.Deregister' || method === 'Txn.Apply'
+      return mayDelete ? this.#reported(method, args, written) : written
     }
     if (method === 'PreparedQuery.Apply') return this.#reported(method, args, direct.call(method, args, context))
     const options = args as ViewArgs
@@ -161,7 +163,7 @@ export class Views implements Caller {
 
   async #reported<R>(method: Method, args: unknown, written: Promise<R>): Promise<R> {
     const reply = await written
-    this.#listener?.onWritten(method, args)
+    if (!(reply as Partial<TxnResponse> | null)?.Errors?.length) this.#listener?.onWritten(method, args)
     return reply
   }
 

@@ -1,0 +1,42 @@
+/**
+ * Finds a node among the instances of the answers that have been served. A client resolves the target of an SRV record
+ * itself, and in an outage it may fail over to one that it has never looked up.
+ */
+import { fold } from '../../base/text/text.ts'
+import type { Node } from '../../model/catalog/catalog.ts'
+import type { Answer, Answers } from './answers.ts'
+import type { Grant } from './grants.ts'
+import { instancesOf, type Query, type Result } from './queries.ts'
+
+/** Beyond this many, the index starts over. An answer is indexed again when it is next served. */
+const TARGETS_MAX = 20_000
+
+export class Targets {
+  /** The query that names a node, and where. It holds no result, so a dropped answer gives nothing. */
+  readonly #byNode = new Map<string, { query: Query; position: number }>()
+  #indexed = new WeakSet<Result>()
+
+  add({ grant, query, result }: Answer): void {
+    if (this.#indexed.has(result) || result.PeerName) return
+    if (this.#byNode.size >= TARGETS_MAX) {
+      this.#byNode.clear()
+      this.#indexed = new WeakSet()
+    }
+    this.#indexed.add(result)
+    for (const [position, { Node }] of (instancesOf(query.method, result) ?? []).entries())
+      if (!Node.PeerName)
+        this.#byNode.set(keyOf(grant, result.Datacenter ?? query.datacenter, Node.Node), { query, position })
+  }
+
+  find(answers: Answers, grant: Grant, datacenter: string, name: string): { answer: Answer; node: Node } | undefined {
+    const entry = this.#byNode.get(keyOf(grant, datacenter, name))
+    const answer = entry && answers.get(grant, entry.query.subject, entry.query.variant)
+    if (entry === undefined || answer === undefined) return undefined
+    const { query, result } = answer
+    const node = instancesOf(query.method, result)![entry.position]?.Node
+    const isSame = node !== undefined && fold(node.Node) === fold(name) && !node.PeerName && !result.PeerName
+    return isSame && (result.Datacenter ?? query.datacenter) === datacenter ? { answer, node } : undefined
+  }
+}
+
+const keyOf = ({ digest }: Grant, datacenter: string, node: string) => `${digest} ${datacenter} ${fold(node)}`
