@@ -8,7 +8,7 @@ import { test } from 'node:test'
 import { RESUME_MS } from './liveness/allowance.ts'
 import { randomScenario } from './liveness/random-faults.ts'
 import { detailOf, summaryOf } from './liveness/report.ts'
-import { type Outcome, simulate } from './liveness/run.ts'
+import { type Outcome, type Scenario, simulate } from './liveness/run.ts'
 import { FALSE_ALARMS, OUTAGES } from './liveness/scenarios.ts'
 
 /** All but two once failed: by the ages of a cached result and of a moved stream, a missing handover, and a starved follower. */
@@ -29,6 +29,14 @@ test('a starved leader hands over although one of its Raft connections is silent
   const { measured, faults } = await simulate(randomScenario(2155), 2155)
   assert.match(faults.join(), /20 ms of CPU.*raft connection .* silent/)
   assert.ok(measured.get('write')! <= RESUME_MS.leader + RESUME_MS.other)
+})
+
+test('a leader whose link flaps does not keep winning the elections', async () => {
+  const inject: Scenario['inject'] = (faults, { lastLeader, servers, world }) =>
+    faults.impair(lastLeader, servers, { loss: 1, flapping: { since: world.now, onMs: 3000, offMs: 3000 } })
+  const outcome = await simulate({ servers: 3, clients: 2, inject }, 1)
+  assert.ok(outcome.elections <= 3, summaryOf(outcome))
+  assertHolds(outcome)
 })
 
 for (const [name, scenario] of Object.entries(FALSE_ALARMS)) {

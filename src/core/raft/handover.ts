@@ -1,6 +1,6 @@
 /**
  * A leader that is in contact with its followers but holds the cluster back transfers leadership: its disk hangs or is
- * far slower than theirs, it gets too little CPU time, or its entries do not arrive. It does so only if a majority of the
+ * far slower than theirs, it gets too little CPU time, its entries do not arrive, or its link flaps. It does so only if a majority of the
  * voters would do better without it, so a cluster that is slow everywhere keeps its leader.
  */
 import type { Millis } from '../../base/text/units.ts'
@@ -19,6 +19,8 @@ const PROBE_MS: Millis = 2_000
 const STUCK_MS: Millis = 7_000
 /** A follower with longer writes may itself be why entries are stuck. */
 const HEALTHY_DISK_MS_MAX: Millis = 1_000
+/** A link flaps if it has cost the leader its quorum twice in this time. */
+const FLAPPING_MS: Millis = 60_000
 /** The pause after a transfer that has failed. */
 const RETRY_MS: Millis = 2_000
 /** For this long, a server that has handed over does not ask for leadership back. */
@@ -49,6 +51,11 @@ export function checkHandover(raft: RaftState, leaderState: LeaderState): void {
   // A starved leader may be unable to replace a connection, so the last report of a silent follower counts too.
   if (cpuMs > 0)
     handOver(raft, leaderState, successor(raft, leaderState, hasBetterCpu), 'this server gets too little CPU time')
+  // It has the longest log, so it wins each election that its link allows.
+  if (now - raft.quorumLostAt[1] < FLAPPING_MS) {
+    const isSteady = (peer: Progress) => isResponsive(raft, peer) && peer.report?.holdsOff === false
+    handOver(raft, leaderState, successor(raft, leaderState, isSteady), 'this server keeps losing its quorum')
+  }
 }
 
 /** No follower will get the whole log if entries are stuck, so that transfer does not wait, and replaces one that does. */

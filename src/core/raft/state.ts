@@ -121,6 +121,8 @@ export class RaftState {
 
   readonly vitals = new Vitals()
   readonly age = new StateAge()
+  /** When it last lost its quorum as the leader, and the time before (handover.ts). */
+  quorumLostAt: [last: Instant, before: Instant] = [Number.NEGATIVE_INFINITY, Number.NEGATIVE_INFINITY]
   /** The end of the hold-off after a handover (handover.ts). */
   holdOffUntil: Instant = Number.NEGATIVE_INFINITY
 
