@@ -129,7 +129,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
           router.failed(server)
         if (error instanceof ConnectionLost || mayRepeat) {
           router.failed(server)
-          leaderRoute.failed(server)
+          leaderRoute.failed(server, error as Error)
           if ((args as QueryOptions).MinQueryIndex) router.monitor.onWatchLost()
         }
         // Gossip has marked all servers as failed. Each was tried once in case gossip is behind; do not wait for them.

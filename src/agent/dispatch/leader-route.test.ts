@@ -3,9 +3,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
+import { SilentConnection } from '../../host/net/watchdog.ts'
 import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
 import type { Method } from '../../model/rpc.ts'
-import { BUSY_CALLS, LeaderRoute, ROUTE_MS, WINDOW_MS } from './leader-route.ts'
+import { AVOID_MS, BUSY_CALLS, LeaderRoute, ROUTE_MS, WINDOW_MS } from './leader-route.ts'
 
 const serverAt = (name: string): ServerInfo => ({
   name,
@@ -97,6 +98,15 @@ test('the route follows an election, and avoids a leader that is unconfirmed, un
   assert.equal(await after({ a: 'c', c: 'c' }), 'c')
   servers[2]!.failed = true
   assert.equal(target(), undefined)
+})
+
+test('a leader whose connection has gone silent is not called directly for a while, although it answers lookups', async () => {
+  const { servers, world, route, window } = setUp()
+  assert.equal(await window(2 * BUSY_CALLS), 'b')
+  route.failed(servers[1]!, new Error('lost', { cause: new SilentConnection() }))
+  assert.equal(await window(2 * BUSY_CALLS), undefined)
+  world.now += AVOID_MS
+  assert.equal(await window(2 * BUSY_CALLS), 'b')
 })
 
 test('a list of the whole catalog waits for one lookup, and then goes to the leader', async () => {

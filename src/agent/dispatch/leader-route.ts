@@ -7,6 +7,7 @@
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import type { Host } from '../../host/host.ts'
+import { SilentConnection } from '../../host/net/watchdog.ts'
 import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
 import type { Method } from '../../model/rpc.ts'
 import { isRevalidated } from '../../wire/rpc/revalidation.ts'
@@ -22,6 +23,8 @@ const LOOKUP_INTERVAL_MS: Millis = 1_000
 /** A route expires unless it is looked up again, or a busy agent uses it. */
 export const ROUTE_MS: Millis = 3_000
 const LOOKUP_TIMEOUT_MS: Millis = 1_000
+/** If only large packets vanish on the way to the leader, each lookup succeeds and the next large write fails. */
+export const AVOID_MS: Millis = 600_000
 
 const CATALOG_DUMPS: ReadonlySet<Method> = new Set([
   'Health.ChecksInState',
@@ -43,6 +46,8 @@ export class LeaderRoute {
   #calls = 0
   /** When the agent last became or stayed busy. */
   #busyAt: Instant = Number.NEGATIVE_INFINITY
+  /** The leader whose connection last went silent. */
+  #avoided: { address: string; until: Instant } | undefined
   #lookup: Promise<void> | undefined
 
   constructor(deps: LeaderRouteDeps) {
@@ -80,8 +85,10 @@ export class LeaderRoute {
   }
 
   /** Reports a failed call. */
-  failed({ address }: ServerInfo): void {
-    if (address === this.#address) this.#address = undefined
+  failed({ address }: ServerInfo, error?: Error): void {
+    if (address !== this.#address) return
+    this.#address = undefined
+    if (error?.cause instanceof SilentConnection) this.#avoided = { address, until: this.#deps.host.now() + AVOID_MS }
   }
 
   #beginWindow(now: Instant): void {
@@ -106,7 +113,8 @@ export class LeaderRoute {
     const leaderOf = (address: string) => pool.call(address, 'Status.Leader', {}, { timeoutMs: LOOKUP_TIMEOUT_MS })
     try {
       const address = aliveAt(await leaderOf(servers[0]!.address), servers)?.address
-      this.#address = address !== undefined && (await leaderOf(address)) === address ? address : undefined
+      const isAvoided = address === this.#avoided?.address && host.now() < (this.#avoided?.until ?? 0)
+      this.#address = address !== undefined && !isAvoided && (await leaderOf(address)) === address ? address : undefined
       this.#expiresAt = host.now() + ROUTE_MS
     } catch {
       this.#address = undefined
