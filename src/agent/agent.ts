@@ -11,6 +11,7 @@ import { joinHostPort, socketPath } from '../base/net/host-port.ts'
 import { type Index, type Instant, NANOS_PER_MS } from '../base/text/units.ts'
 import { watchDisk } from '../host/disk/watched-disk.ts'
 import type { Address, Host, Listener } from '../host/host.ts'
+import { Paths } from '../host/net/paths.ts'
 import { settledWithin, sleep } from '../host/sleep.ts'
 import { makeCertSigner } from '../host/x509/signer.ts'
 import { ConsulError } from '../model/errors.ts'
@@ -111,7 +112,7 @@ export async function startAgentOn(
     options.measuring?.(() => registry.latest())
     const callers = recordCallers(baseHost, disposables)
     const { log } = disposables.adopt(limitRepeatedErrors(baseHost, baseHost.log), stopPart)
-    const host = { ...baseHost, log, metrics: registry, callers }
+    const host = { ...baseHost, log, metrics: registry, callers, paths: new Paths() }
     options.identified?.(nodeId)
     const stopAgent = (failure?: Error) => void stop(failure).catch(() => {})
     const tls = await openTls(config, makeHandshakeLog(host))

@@ -14,6 +14,7 @@ import type { Random } from '../base/random.ts'
 import type { Instant, Millis, WallMs } from '../base/text/units.ts'
 import type { Probe, ProbeCredentials, ProbeResult } from '../model/catalog/check-settings.ts'
 import type { GzipStreams } from '../wire/archive/gzip.ts'
+import type { Paths } from './net/paths.ts'
 import type { Memory } from './process/memory.ts'
 import type { Stall } from './process/stalls.ts'
 import type { Scheduler } from './scheduler.ts'
@@ -337,6 +338,8 @@ export interface Host {
   soon(run: () => void): void
   /** Runs long work in time slices. All hosts on one event loop share it. */
   scheduler: Scheduler
+  /** Set for an agent, so that its connections to a peer share what they learn. */
+  paths?: Paths
   http(
     bind: Address,
     bodyBytesMax: (method: string, url: string) => number,

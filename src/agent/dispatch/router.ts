@@ -119,8 +119,8 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     if (server === undefined) return
     monitor.onSuspect(server)
     hedging.onSuspect(address)
-    // Two servers rarely fail at once, but a firewall forgets all connections. Loss also stalls several.
-    const silent = of(server.datacenter).filter(isSuspect)
+    // Two servers rarely fail at once, but a firewall forgets all connections. Loss also stalls several, and dials above all.
+    const silent = of(server.datacenter).filter((each) => isSuspect(each) && pool.link(each.address)!.isOpen)
     if (silent.length > 1 && silent.every((each) => pool.link(each.address)?.slowness === 1))
       for (const each of silent) pool.redial(each.address)
   })

@@ -7,6 +7,7 @@ import { messageOf } from '../../base/message-of.ts'
 import type { ServerId } from '../../base/text/units.ts'
 import type { InstallRequest, RaftEffect, RaftReply, RaftRequest } from '../../core/raft/messages.ts'
 import type { Conn, ConnHandler, Host } from '../../host/host.ts'
+import { Paths } from '../../host/net/paths.ts'
 import { PathTiming } from '../../host/net/watchdog.ts'
 import { encodeRequest } from '../../wire/raft/raft.ts'
 import { parseHostPort } from '../rpc/pool.ts'
@@ -29,7 +30,7 @@ export interface Transport {
 }
 
 export interface TransportDeps extends InboundDeps {
-  host: Pick<Host, 'now' | 'wake' | 'dial' | 'metrics'>
+  host: Pick<Host, 'now' | 'wake' | 'dial' | 'metrics' | 'paths'>
   source: SnapshotSource
   /** A server's current address from gossip. The Raft configuration may have an outdated one. */
   addressOf(id: ServerId): string | undefined
@@ -49,7 +50,8 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportD
   const meters = new Map<ServerId, PeerMeters>()
 
   /** By peer and kind of connection, since only appends wait for the peer's disk. */
-  const paths = new Map<string, PathTiming>()
+  const paths = host.paths ?? new Paths()
+  const appendPaths = new Map<ServerId, PathTiming>()
   /** By peer: the snapshots in a row whose installation has timed out. */
   const installTimeouts = new Map<ServerId, number>()
 
@@ -71,8 +73,8 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportD
     let found = channels.get(key)
     if (found === undefined) {
       const meter = meterOf(peer)
-      const path = paths.get(`${kind} ${peer}`) ?? new PathTiming()
-      paths.set(`${kind} ${peer}`, path)
+      const path = kind === 'heartbeat' ? paths.to(address, kind) : (appendPaths.get(peer) ?? new PathTiming())
+      if (kind === 'append') appendPaths.set(peer, path)
       found = makeChannel(host, address, path, {
         onResponse(id, body, tookMs) {
           meter.responded(body, kind === 'heartbeat', tookMs)

@@ -9,7 +9,8 @@ import { mayAbandon } from '../../core/methods/idempotent.ts'
 import type { Address, Cancel, Conn, Host } from '../../host/host.ts'
 import { dialErrorMessage } from '../../host/net/dial-error.ts'
 import { PacedConn } from '../../host/net/paced-conn.ts'
-import { PathTiming, SilentConnection, Watchdog, type Watched } from '../../host/net/watchdog.ts'
+import { Paths } from '../../host/net/paths.ts'
+import { type PathTiming, SilentConnection, Watchdog, type Watched } from '../../host/net/watchdog.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CancelSignal, Method, Reply } from '../../model/rpc.ts'
 import { type Call, CallStream, type Condition, ConnectionLost, type StreamOwner } from './call-stream.ts'
@@ -53,6 +54,8 @@ export interface ServerConnections {
 
 export interface Link {
   heardAt: Instant
+  /** False during the dial. */
+  isOpen: boolean
   isSuspect: boolean
   /** See `PathTiming.slowness`. */
   slowness: number
@@ -77,10 +80,8 @@ export interface Pool extends ServerConnections {
   stop(): void
 }
 
-type PoolHost = Pick<Host, 'now' | 'wake' | 'soon' | 'scheduler'> & ServerDialer
+type PoolHost = Pick<Host, 'now' | 'wake' | 'soon' | 'scheduler' | 'paths'> & ServerDialer
 
-/** The timing of this many paths is remembered. Addresses can change without limit. */
-const PATHS_MAX = 1_024
 const RECEIVING = { method: 'replies of servers' }
 
 /** Parses `host:port`, with an IPv6 host in brackets. @throws ConnectionLost */
@@ -93,17 +94,14 @@ export function parseHostPort(address: string): Address {
 
 export function makePool(host: PoolHost, { idleMs, idleStreamsMax }: PoolLimits = SERVER_POOL): Pool {
   const connections = new Map<string, Connection>()
-  const paths = new Map<string, PathTiming>()
+  const paths = host.paths ?? new Paths()
   const suspectListeners: SuspectListener[] = []
   let stopped = false
   let seq = 0
   let cancelReap: Cancel | undefined
 
   function add(address: string): Connection {
-    if (paths.size >= PATHS_MAX) paths.clear()
-    const path = paths.get(address) ?? new PathTiming()
-    paths.set(address, path)
-    const added: Connection = new Connection(host, address, path, idleStreamsMax, {
+    const added: Connection = new Connection(host, address, paths.to(address, 'rpc'), idleStreamsMax, {
       onSilence(stage) {
         for (const listener of suspectListeners) listener(address, stage)
       },
@@ -289,7 +287,7 @@ class Connection implements StreamOwner, Watched {
 
   link(): Link {
     const { heardAt, isSuspect } = this.#watchdog
-    return { heardAt, isSuspect, slowness: this.#path.slowness(this.#host.now()) }
+    return { heardAt, isOpen: this.mux !== undefined, isSuspect, slowness: this.#path.slowness(this.#host.now()) }
   }
 
   evict(): void {

@@ -7,7 +7,8 @@ import type { ServerInfo } from '../../core/gossip/servers.ts'
 import type { Conn, Host } from '../../host/host.ts'
 import { type Http2Peer, openHttp2 } from '../../host/http2/client.ts'
 import { PacedConn } from '../../host/net/paced-conn.ts'
-import { PathTiming, Watchdog, type Watched } from '../../host/net/watchdog.ts'
+import { Paths } from '../../host/net/paths.ts'
+import { type PathTiming, Watchdog, type Watched } from '../../host/net/watchdog.ts'
 import { frame, GRPC_HEADERS } from '../../wire/grpc/frames.ts'
 import { SUBSCRIBE_PATH } from '../../wire/grpc/subscribe.ts'
 import { parseHostPort, type ServerConnections } from '../rpc/pool.ts'
@@ -16,10 +17,8 @@ import { dialServer, type ServerDialer } from '../rpc/protocols.ts'
 const RECEIVING = { method: 'events of subscriptions' }
 /** Consul rejects a subscription without a topic at once. For an unknown method it would log a warning. */
 const PROBE_REQUEST = frame(new Uint8Array())
-/** The timing of this many paths is remembered. Addresses can change without limit. */
-const PATHS_MAX = 1_024
 
-type PeersHost = ServerDialer & Pick<Host, 'now' | 'wake' | 'scheduler'>
+type PeersHost = ServerDialer & Pick<Host, 'now' | 'wake' | 'scheduler' | 'paths'>
 type Server = Pick<ServerInfo, 'address' | 'proconsul'>
 
 /** All calls can be repeated, so `evict` closes the connection. */
@@ -31,7 +30,7 @@ export interface Peers extends ServerConnections {
 
 export function makePeers(host: PeersHost): Peers {
   const connections = new Map<string, Connection>()
-  const paths = new Map<string, PathTiming>()
+  const paths = host.paths ?? new Paths()
   let stopped = false
 
   return {
@@ -40,10 +39,7 @@ export function makePeers(host: PeersHost): Peers {
       if (stopped) throw new Error('shutting down')
       let connection = connections.get(address)
       if (connection === undefined || connection.isClosed) {
-        if (paths.size >= PATHS_MAX) paths.clear()
-        const path = paths.get(address) ?? new PathTiming()
-        paths.set(address, path)
-        connection = new Connection(host, server, path)
+        connection = new Connection(host, server, paths.to(address, 'grpc'))
         connections.set(address, connection)
       }
       return connection.opened.promise

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TimerQueue } from '../../base/time/timer-queue.ts'
+import { Paths } from './paths.ts'
 import { PathTiming, Watchdog, type Watched } from './watchdog.ts'
 
 function setUp(path = new PathTiming()) {
@@ -83,6 +84,14 @@ test('timeouts double until the peer responds, up to 10 s', () => {
   assert.deepEqual(timeouts, ['silent 3500', 'silent 7000', 'silent 10000'])
   path.onResponse(0, 1)
   assert.equal(path.timeoutMs(0), 3_500)
+})
+
+test('the connections to one peer share their stalls, but not their timeouts', () => {
+  const paths = new Paths()
+  paths.to('a:1', 'rpc').onResponse(0, 2_000)
+  paths.to('b:1', 'rpc').onTimeout()
+  const timeouts = ['a:1', 'b:1'].map((address) => paths.to(address, 'grpc').timeoutMs(0))
+  assert.deepEqual(timeouts, [8_000, 3_500])
 })
 
 test('stalls extend the timeout for a while, and a long round trip does not', () => {

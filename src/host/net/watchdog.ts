@@ -36,10 +36,15 @@ export class SilentConnection extends Error {}
 /** What is known of the path to a peer. It outlives the connections. */
 export class PathTiming {
   /** The sum of the recent stalls that have ended. */
-  readonly #silence = new Decaying(SILENCE_HALF_LIFE_MS)
+  readonly #silence: Decaying
   #timeouts = 0
   /** Follows the fastest responses, and rises slowly, so that one pause of the peer does not count. */
   #roundTripMs: Millis = 0
+
+  /** @param sibling that of another kind of connection to the peer, whose stalls count for both */
+  constructor(sibling?: PathTiming) {
+    this.#silence = sibling === undefined ? new Decaying(SILENCE_HALF_LIFE_MS) : sibling.#silence
+  }
 
   get suspectMs(): Millis {
     return Math.max(SUSPECT_MS, PROBE_MS + 1.25 * this.#roundTripMs)
