@@ -73,7 +73,9 @@ async function startFront(disposables: Disposables, name: ClientName, servers: S
   const settings = { ...security.client, ...CLIENT_SETTINGS, ...CLIENTS[name] }
   for (let attempt = 1; attempt <= START_ATTEMPTS_MAX; attempt++) {
     const role = `client-${name}-${attempt}`
-    const agent = await startClient(disposables, product, agents[1]!, role, settings, security.managementToken)
+    // The server that it joins decides its first choice, and changes its mind only once per round of probes.
+    const joined = agents[attempt % agents.length]!
+    const agent = await startClient(disposables, product, joined, role, settings, security.managementToken)
     if (!(await usesLeader(agent, security.token)))
       return { product, client: { ...agent, role: 'client' }, servers: agents, token: security.token, changes }
     agent.child.kill('SIGKILL')
