@@ -4,7 +4,7 @@
  */
 import { isIdempotent } from '../../core/methods/idempotent.ts'
 import type { Host } from '../../host/host.ts'
-import { SILENCE_MS, SILENCE_MS_MAX } from '../../host/net/watchdog.ts'
+import { SILENCE_MS, SILENCE_MS_MAX } from '../../host/net/paths.ts'
 import { ConsulError, type ErrorCode } from '../../model/errors.ts'
 import type { ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'

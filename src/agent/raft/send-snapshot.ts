@@ -5,7 +5,7 @@
 import type { Millis } from '../../base/text/units.ts'
 import type { InstallRequest, RaftReply } from '../../core/raft/messages.ts'
 import type { Conn, Host } from '../../host/host.ts'
-import { SILENCE_MS_MAX } from '../../host/net/watchdog.ts'
+import { SILENCE_MS_MAX } from '../../host/net/paths.ts'
 import { sleep } from '../../host/sleep.ts'
 import { encodeRequest, ReplyReader } from '../../wire/raft/raft.ts'
 import { RAFT_CONN_TYPE } from './channel.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TimerQueue } from '../../base/time/timer-queue.ts'
-import { Paths } from './paths.ts'
-import { PathTiming, Watchdog, type Watched } from './watchdog.ts'
+import { Paths, PathTiming } from './paths.ts'
+import { Watchdog, type Watched } from './watchdog.ts'
 
 function setUp(path = new PathTiming()) {
   const timers = new TimerQueue<{ run(): void }>()
