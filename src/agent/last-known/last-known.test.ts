@@ -83,6 +83,15 @@ test('a large file does not hold back a revocation, nor a deletion for long', ()
     await file.stop()
   }))
 
+test('servers that take three times the wait for every read still refresh the answers', () =>
+  withAgent(async (fleet, { lookUp }) => {
+    await lookUp('web')
+    fleet.fault = () => 3 * WAIT_MS
+    fleet.change('b')
+    for (let i = 0; i < 10; i++) await Promise.all([lookUp('web'), fleet.sleep(WAIT_MS)])
+    assert.equal(await lookUp('web'), 'b stale')
+  }))
+
 test('a slow query is refreshed in the background, and makes no other stale', () =>
   withAgent(async (fleet, { lookUp }) => {
     for (const name of ['slow', 'web']) await lookUp(name)

@@ -64,10 +64,9 @@ export class Outage implements Watcher<object> {
     this.#watch = watchQuery(host, POLICIES.outage, this)
   }
 
-  /** Lets a read go on until the outage is known. @returns the function to call when it has ended */
+  /** Lets a read go on until a probe fails. @returns the function to call when it has ended */
   abandon(read: Cancellation): () => void {
-    if (this.isKnown) read.abort()
-    else this.#abandoned.add(read)
+    this.#abandoned.add(read)
     return () => this.#abandoned.delete(read)
   }
 
@@ -83,6 +82,9 @@ export class Outage implements Watcher<object> {
 
   onError(): void {
     this.#onKnown()
+    // Not before a probe has failed: servers that are only slow must still refresh the answers.
+    for (const read of this.#abandoned) read.abort()
+    this.#abandoned.clear()
     if (this.#deps.host.now() - this.#usedAt > IDLE_MS) this.stop()
   }
 
@@ -120,8 +122,6 @@ export class Outage implements Watcher<object> {
   #onKnown(): void {
     const { host, log } = this.#deps
     this.isKnown = true
-    for (const read of this.#abandoned) read.abort()
-    this.#abandoned.clear()
     if (this.#isLogged || host.now() - this.#endedAt < LOG_GAP_MS) return
     this.#isLogged = true
     log.warn('no server answers: giving the last known answers; check the servers and the network', {
