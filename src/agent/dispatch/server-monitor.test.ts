@@ -8,17 +8,19 @@ import { ServerMonitor } from './server-monitor.ts'
 
 /** Polls once, with a stream open on server a. @returns the servers whose streams were ended */
 async function evictedIf(setting: Record<string, string[]>): Promise<string[]> {
-  const { silent = [], lagging = [], suspect = [], subscribed } = setting
+  const { silent = [], lagging = [], suspect = [], slow = [], subscribed } = setting
+  let now = 0
   const servers = ['a', 'b'].map((address) => ({ address, datacenter: 'dc1' }) as ServerInfo)
   const timers: (() => void)[] = []
   const evicted: string[] = []
   const call = async (address: string) => {
+    if (slow.includes(address)) now += 1_500
     if (silent.includes(address)) throw new ConnectionLost('i/o timeout', false)
     return { LastContact: '0', Condition: { Degraded: lagging.includes(address) ? 'lag' : '' } }
   }
   const monitor = new ServerMonitor({
     host: {
-      now: () => 0,
+      now: () => now,
       wake(_, run) {
         timers.push(run)
         return () => {}
@@ -32,6 +34,7 @@ async function evictedIf(setting: Record<string, string[]>): Promise<string[]> {
   })
   monitor.watch({ watchedAt: (address) => (address === 'a' ? 0 : undefined), evict: (to) => void evicted.push(to) })
   for (const server of servers) if (suspect.includes(server.address)) monitor.onSuspect(server)
+  if (setting.slowBefore !== undefined) await monitor.check(servers[0]!)
   if (subscribed === undefined) timers[0]!()
   else await monitor.onSubscribe(servers[0]!)
   await setImmediate()
@@ -47,6 +50,12 @@ test('streams leave a server that reports no status, although their own connecti
 test('a new stream leaves a server that lags before the next poll', async () => {
   assert.deepEqual(await evictedIf({ lagging: ['a'], subscribed: ['a'] }), ['a'])
   assert.deepEqual(await evictedIf({ subscribed: ['a'] }), [])
+})
+
+test('a server that is slow twice in a row is left for a fast one', async () => {
+  assert.deepEqual(await evictedIf({ slow: ['a'] }), [])
+  assert.deepEqual(await evictedIf({ slow: ['a'], slowBefore: ['a'] }), ['a'])
+  assert.deepEqual(await evictedIf({ slow: ['a', 'b'], slowBefore: ['a'] }), [])
 })
 
 test('a server that lags is not left for one that has just been silent', async () => {

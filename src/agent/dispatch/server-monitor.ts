@@ -21,6 +21,8 @@ const OLD_REPLY_MS: Millis = 2_000
 const REVIEW_INTERVAL_MS: Millis = 1_000
 /** A server that falls silent twice within this time is left. One pause moves no agent. */
 const SUSPECT_AGAIN_MS: Millis = 15_000
+/** A connection with many calls in flight is never silent, however slow its path. The polls show that. */
+const SLOW_POLL_MS: Millis = 1_000
 /** Outlasts the backoff after which a watch that has lost its connection is on another one. */
 const RETRY_GAP_MS: Millis = 3_500
 const NEVER = Number.NEGATIVE_INFINITY
@@ -53,6 +55,8 @@ interface Monitored {
   /** Infinite during a review. */
   reviewAt: Instant
   suspectAt: Instant
+  /** How many of the last checks in a row were slow. */
+  slowChecks: number
 }
 
 export class ServerMonitor {
@@ -118,6 +122,8 @@ export class ServerMonitor {
     monitored.check ??= this.#ask(server).then((status) => {
       monitored.check = undefined
       monitored.status = status ?? monitored.status
+      const isSlow = status !== undefined && this.#deps.host.now() - status.sentAt >= SLOW_POLL_MS
+      monitored.slowChecks = isSlow ? monitored.slowChecks + 1 : 0
       return status
     })
     return monitored.check
@@ -162,7 +168,7 @@ export class ServerMonitor {
   }
 
   #monitored({ address }: ServerInfo): Monitored {
-    const monitored = this.#servers.get(address) ?? { reviewAt: NEVER, suspectAt: NEVER }
+    const monitored = this.#servers.get(address) ?? { reviewAt: NEVER, suspectAt: NEVER, slowChecks: 0 }
     this.#servers.set(address, monitored)
     return monitored
   }
@@ -203,7 +209,7 @@ export class ServerMonitor {
     monitored.reviewAt = Number.POSITIVE_INFINITY
     // A stream's connection may outlive the means to learn whether it is still current.
     const reason = (await this.check(server))?.degraded ?? 'no response'
-    if (reason) await this.#leave(server, reason)
+    if (reason || monitored.slowChecks > 1) await this.#leave(server, reason || 'slow')
     monitored.reviewAt = host.now() + REVIEW_INTERVAL_MS
   }
 
@@ -213,7 +219,9 @@ export class ServerMonitor {
     const steady = others.filter((each) => !this.#wasSuspect(each))
     // A leader that keeps falling silent makes its followers lag, and is no better than they are.
     const targets = reason === 'lag' ? steady : [...steady, ...others.filter((each) => !steady.includes(each))]
-    const call = async (target: number) => (await this.check(targets[target]!))?.degraded === ''
+    const isBetter = async (each: ServerInfo) =>
+      (await this.check(each))?.degraded === '' && !(reason === 'slow' && this.#monitored(each).slowChecks > 0)
+    const call = (target: number) => isBetter(targets[target]!)
     const better = targets[(await callTargets(host, { count: targets.length, call, isFinal: Boolean })).indexOf(true)]
     if (better === undefined) return
     log.warn('switching to another server', { from: server.name, to: better.name, reason })
