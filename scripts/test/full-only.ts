@@ -65,7 +65,6 @@ export const FULL_ONLY: readonly string[] = [
   'test/interop/envoy/xds.test.ts',
   'test/interop/peering/stream.test.ts',
   'test/interop/vault/ca-provider.test.ts',
-  'test/sim/fleet.test.ts',
   'test/system/cluster/client-failover.test.ts',
   'test/system/cluster/kv-change-feed.test.ts',
   'test/system/cluster/many-clients.test.ts',
