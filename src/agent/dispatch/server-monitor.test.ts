@@ -18,6 +18,7 @@ async function evictedIf(setting: Record<string, string[]>): Promise<string[]> {
     if (silent.includes(address)) throw new ConnectionLost('i/o timeout', false)
     return { LastContact: '0', Condition: { Degraded: lagging.includes(address) ? 'lag' : '' } }
   }
+  const link = (address: string) => ({ slowness: setting.lossy?.includes(address) ? 2 : 1 })
   const monitor = new ServerMonitor({
     host: {
       now: () => now,
@@ -26,7 +27,7 @@ async function evictedIf(setting: Record<string, string[]>): Promise<string[]> {
         return () => {}
       },
     },
-    pool: { call: call as never, watchedAt: () => undefined, evict() {} },
+    pool: { call: call as never, link: link as never, watchedAt: () => undefined, evict() {} },
     all: () => servers,
     of: () => servers,
     failed() {},
@@ -55,6 +56,7 @@ test('a new stream leaves a server that lags before the next poll', async () => 
 test('a server that is slow twice in a row is left for a fast one', async () => {
   assert.deepEqual(await evictedIf({ slow: ['a'] }), [])
   assert.deepEqual(await evictedIf({ slow: ['a'], slowBefore: ['a'] }), ['a'])
+  assert.deepEqual(await evictedIf({ slow: ['a'], slowBefore: ['a'], lossy: ['a'] }), [])
   assert.deepEqual(await evictedIf({ slow: ['a', 'b'], slowBefore: ['a'] }), [])
 })
 

@@ -29,7 +29,7 @@ const NEVER = Number.NEGATIVE_INFINITY
 
 export interface ServerMonitorDeps {
   host: Pick<Host, 'now' | 'wake'>
-  pool: Pick<Pool, 'call' | 'watchedAt' | 'evict'>
+  pool: Pick<Pool, 'call' | 'link' | 'watchedAt' | 'evict'>
   all(): ServerInfo[]
   of(datacenter: string): readonly ServerInfo[]
   /** Moves a server to the back of its list. */
@@ -209,7 +209,9 @@ export class ServerMonitor {
     monitored.reviewAt = Number.POSITIVE_INFINITY
     // A stream's connection may outlive the means to learn whether it is still current.
     const reason = (await this.check(server))?.degraded ?? 'no response'
-    if (reason || monitored.slowChecks > 1) await this.#leave(server, reason || 'slow')
+    // A path that stalls loses packets, as all paths may. One that is only long does not.
+    const isFar = monitored.slowChecks > 1 && this.#deps.pool.link(server.address)?.slowness === 1
+    if (reason || isFar) await this.#leave(server, reason || 'slow')
     monitored.reviewAt = host.now() + REVIEW_INTERVAL_MS
   }
 
