@@ -4,11 +4,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { previousReleaseMissing, unpackPreviousRelease } from '../../support/previous-release.ts'
+import { previousReleaseMissing, RELEASE_0_2_0, unpackPreviousRelease } from '../../support/previous-release.ts'
 import { type AgentProcessOptions, freePorts, runCommand, startAgentProcess } from '../../support/process.ts'
 import { makeUntil } from '../../support/until.ts'
 
-const RELEASE_0_2_0 = '7003782ea5cefb1b778de78854ddac82b8e304db'
 const NODE_ID = '11111111-1111-1111-1111-111111111111'
 
 /** Makes recording a change of the key `poison` throw, in the bundle as in the source. */
