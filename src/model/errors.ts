@@ -65,7 +65,7 @@ const KINDS = {
   'unknown-method': /rpc: can't find (method|service) |runs a version without \w+\.\w+: /,
   'unknown-config-kind': /invalid config entry kind/,
   /** A refusal of admission control. Unlike other rate limit errors, agents do not retry it. */
-  overloaded: /try again later.*: overloaded/,
+  overloaded: /try again later(?: or against a different server)?: overloaded/,
   'peering-disabled': /peering must be enabled/,
   'mesh-disabled': /Connect must be enabled/,
   'invalid-identity': /SPIFFE ID|CSR SAN/,

@@ -24,7 +24,7 @@ export async function checkConfigEntries(consul: Consul): Promise<Found[]> {
 export function entryFindings(entries: readonly ConfigEntry[]): Found[] {
   const later = entries.flatMap((entry) =>
     laterParts(entry).uses.map(
-      ({ path, since }) => `${entry.Kind} ${path.replace(/\[.*?\]/g, '[]')} (${since.join('.')})`,
+      ({ path, since }) => `${entry.Kind} ${path.replace(/\[[^[\]]*\]/g, '[]')} (${since.join('.')})`,
     ),
   )
   const routers = new Set(entries.filter(({ Kind }) => Kind === 'service-router').map(({ Name }) => Name))

@@ -55,9 +55,9 @@ export const NOT_COVERED: Record<string, string> = {
   'GET /debug/pprof/trace': 'too slow',
   'POST /debug/pprof/symbol': 'specific to Go',
 }
-/** Endpoints that are Proconsul-only, need another cluster, or are part of the legacy ACL system. */
+/** Endpoints that Consul 1.16.4 lacks, need another cluster, or are part of the legacy ACL system. */
 export const NOT_COMPARABLE =
-  /^\w+ \/v1\/(openapi\.json|features|kv-|follow|catalog\/(renew|monitors)|operator\/(agentless|backups|raft\/skip-entry)|(agent|operator)\/top|exported-services|agent\/metrics\/certificates|acl\/(oidc|explain|templated-|create|update|destroy|info|clone|list|rules)|internal\/(ui\/oidc-|ui\/metrics-proxy|ui\/health-history|service-virtual-ip)|peering\/(token|establish))|^PUT \/v1\/connect\/ca/
+  /^\w+ \/v1\/(openapi\.json|features|kv-|follow|catalog\/(renew|monitors)|operator\/(agentless|backups|raft\/skip-entry)|(agent|operator)\/top|operator\/feature|(exported|imported)-services|internal\/rpc\/methods|agent\/metrics\/certificates|acl\/(oidc|explain|templated-|create|update|destroy|info|clone|list|rules)|internal\/(ui\/oidc-|ui\/metrics-proxy|ui\/health-history|service-virtual-ip)|peering\/(token|establish))|^PUT \/v1\/connect\/ca/
 
 /** The names under which generated IDs are saved. */
 const sessionOf = (node: string) => `s_${node.replace('-', '_')}`
