@@ -2,7 +2,7 @@
  * The deletions through this agent that the answers do not reflect yet. Finding their instances takes a pass over all
  * answers, so they are collected until an answer is needed.
  */
-import { detached } from '../../base/cache/heap-size.ts'
+import { detached, sizeOf } from '../../base/cache/heap-size.ts'
 import { fold } from '../../base/text/text.ts'
 import type { Instant } from '../../base/text/units.ts'
 import type { DeregisterRequest } from '../../model/catalog/catalog.ts'
@@ -16,10 +16,11 @@ const NEVER = Number.NEGATIVE_INFINITY
 const WHOLE_NODE = ''
 /** Stands for all prepared queries: a reply does not tell which has given it. No node has this name. */
 const QUERIES = ''
+/** Of a deletion, without its names. */
+const ENTRY_BYTES = 192
 
 export class Deletions {
-  /** The number of collected deletions. */
-  size = 0
+  bytes = 0
   /** When each was acknowledged, by datacenter and node, and by instance. */
   readonly #deletedAt = new Map<string, Map<string, Instant>>()
 
@@ -29,7 +30,7 @@ export class Deletions {
       const key = keyOf(datacenter, node)
       const ofNode = this.#deletedAt.get(key) ?? new Map<string, Instant>()
       this.#deletedAt.set(detached(key), ofNode.set(detached(id), now))
-      this.size += 1
+      this.bytes += ENTRY_BYTES + sizeOf(key) + sizeOf(id)
     }
     const { Node, ServiceID, CheckID, PeerName, Op, Ops } = args as DeregisterRequest & TxnRequest & { Op: string }
     if (method === 'PreparedQuery.Apply' && Op !== 'create') add(QUERIES, WHOLE_NODE)
@@ -53,7 +54,7 @@ export class Deletions {
 
   clear(): void {
     this.#deletedAt.clear()
-    this.size = 0
+    this.bytes = 0
   }
 }
 

@@ -46,6 +46,14 @@ test("the agent's own rate limit is no outage", () =>
     assert.equal(await lookUp('web'), 'a')
   }))
 
+test('deletions with long names are applied before they fill the memory', (t) =>
+  withAgent(async (_, { lookUp, recorder }) => {
+    await lookUp('web')
+    const passes = t.mock.method(recorder.answers, 'all')
+    for (let i = 0; i < 300; i++) recorder.onWritten('Catalog.Deregister', { Node: `${i}`.padEnd(4096, 'n') })
+    assert.equal(passes.mock.callCount(), 1)
+  }))
+
 test('deletions share one pass over the answers, and spare what was read after them', (t) =>
   withAgent(async (fleet, { lookUp, recorder }) => {
     for (const name of ['before', 'after']) await lookUp(name)

@@ -16,8 +16,8 @@ import { Deletions } from './deletions.ts'
 import { Grants, type GrantsDeps } from './grants.ts'
 import { isEmpty, isKnownMethod, type Query, queryOf, type ReadArgs, type Result } from './queries.ts'
 
-/** So many deletions share one pass over the answers. */
-const DELETIONS_MAX = 4_096
+/** Deletions of this size, about 4,000, share one pass over the answers. */
+const DELETION_BYTES_MAX = 1 << 20
 const BYTES: Limit = {
   name: 'max_last_known_bytes',
   message: 'last known answers are too large: forgetting some; spread the lookups over more agents, or add memory',
@@ -83,12 +83,12 @@ export class Recorder implements ViewsListener {
     const { host, datacenter } = this.#deps
     if (this.answers.size === 0) return
     this.#deletions.add(method, args, (args as ReadArgs).Datacenter || datacenter, host.now())
-    if (this.#deletions.size >= DELETIONS_MAX) this.applyDeletions()
+    if (this.#deletions.bytes >= DELETION_BYTES_MAX) this.applyDeletions()
   }
 
   /** Forgets what has been deleted through this agent. Call before answers are served or saved. */
   applyDeletions(): void {
-    if (this.#deletions.size === 0) return
+    if (this.#deletions.bytes === 0) return
     for (const answer of this.answers.all()) {
       const { grant, query, result, freshAt, isContradicted } = answer
       const rest = answer.store === undefined ? result : this.#deletions.remainderOf(answer)
