@@ -91,7 +91,8 @@ test('Prometheus scrapes it, and alerts on real faults', { skip: !PROMETHEUS && 
   await shell.must(`consul services register ${service}`)
   await shell.must(killServer!)
   const unhealthy = 'ConsulServiceNoHealthyInstance'
-  await untilFiring('ConsulAgentDown', 'ConsulLimitReached', 'ConsulNoFailureTolerance', 'ConsulPeeringDown', unhealthy)
+  const ofServer = ['ConsulAgentDown', 'ConsulNoFailureTolerance', 'ConsulServerProblem']
+  await untilFiring(...ofServer, 'ConsulLimitReached', 'ConsulPeeringDown', unhealthy)
   const alerts = await query(`ALERTS{alertname="${unhealthy}"}`)
   assert.deepEqual(
     alerts.map(({ metric }) => metric.service_name),
