@@ -47,6 +47,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/interop/raft/snapshot.test.ts',
   'test/interop/raft/state.test.ts',
   'test/interop/tls/tls.test.ts',
+  'test/system/cluster/downgrade-oldest.test.ts',
 
   // Further scenarios of features.
   'test/e2e/storage/reads-after-restore.test.ts',
