@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { Extractor, ExtractorConfig, ExtractorLogLevel } from '@microsoft/api-extractor'
+import { reachableDeclarations } from './declarations.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
 const MANIFEST = join(ROOT, 'package.json')
@@ -29,7 +30,10 @@ function emitDeclarations(folder: string): string {
   execFileSync(join(ROOT, 'node_modules/.bin/tsc'), args, { stdio: 'inherit' })
   copyFileSync(MANIFEST, join(folder, 'package.json'))
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction')
-  const { exports } = JSON.parse(readFileSync(MANIFEST, 'utf8')) as { exports: Record<string, { default: string }> }
+  const { exports } = JSON.parse(readFileSync(MANIFEST, 'utf8')) as {
+    exports: Record<string, { types: string; default: string }>
+  }
+  reachableDeclarations(Object.values(exports).map(({ types }) => join(folder, types)))
   const lines = Object.entries(exports).map(([path, target]) => {
     const name = `proconsul${path.slice(1).replaceAll('/', '_')}`
     return `import * as ${name} from '${target.default}'\nexport { ${name} }\n`

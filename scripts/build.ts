@@ -8,10 +8,11 @@
 import { execFileSync } from 'node:child_process'
 import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
-import { dirname, join, resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { build, type Plugin } from 'esbuild'
 import { buildUi } from './build-ui.ts'
 import { buildCommand, ES_MODULES, FOR_OLDEST_NODE, LOADS_REGEXP_ENGINE } from './command.ts'
+import { reachableDeclarations } from './declarations.ts'
 import { manualPages } from './man.ts'
 import { licences } from './package/licences.ts'
 import { MANIFEST } from './package/platforms.ts'
@@ -68,12 +69,7 @@ function buildTypes(): void {
   // `npm run types` checks them. Several threads would each resolve the same types, at twice the CPU time.
   const args = ['-p', join(ROOT, 'tsconfig.build.json'), '--noCheck', '--singleThreaded']
   execFileSync(join(ROOT, 'node_modules/.bin/tsc'), args, { stdio: 'inherit' })
-  const used = new Set(ENTRY_POINTS.map((name) => join(OUT, `${name}.d.ts`)))
-  for (const path of used) {
-    const text = readFileSync(path, 'utf8')
-    for (const [, name] of text.matchAll(/(?:from |import\(?\s?)["'](\.[^"']+)\.ts["']/g))
-      used.add(join(dirname(path), `${name}.d.ts`))
-  }
+  const used = reachableDeclarations(ENTRY_POINTS.map((name) => join(OUT, `${name}.d.ts`)))
   for (const name of globSync('**/*.d.ts', { cwd: OUT })) if (!used.has(join(OUT, name))) rmSync(join(OUT, name))
 }
 

@@ -3,17 +3,11 @@
  * subordinate certificates, API passthrough, asynchronous operations, state checks and injected errors.
  */
 import { createPublicKey, type KeyObject, randomUUID, webcrypto, X509Certificate } from 'node:crypto'
-import {
-  type AlternativeName,
-  type CertificateRole,
-  derOf,
-  makeCertificate,
-  newSerial,
-  signingKey,
-} from '../../src/host/x509/certificate.ts'
+import { type CertificateRole, derOf, makeCertificate, newSerial, signingKey } from '../../src/host/x509/certificate.ts'
 import { readCsr } from '../../src/host/x509/csr.ts'
 import { algorithmOf, hashOf, newKey } from '../../src/host/x509/keys.ts'
 import { Pkcs10CertificateRequestGenerator } from '../../src/host/x509/library.ts'
+import type { AlternativeName } from '../../src/host/x509/names.ts'
 import { type MockResponse, startMock } from './aws.ts'
 
 interface AuthorityConfiguration {

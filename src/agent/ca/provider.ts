@@ -1,6 +1,7 @@
 /** The interface of a CA provider, which holds the signing keys. Source: Consul's agent/connect/ca/provider.go. */
-import type { AlternativeName } from '../../host/x509/certificate.ts'
+
 import type { CertificateInfo } from '../../host/x509/mesh.ts'
+import type { AlternativeName } from '../../host/x509/names.ts'
 import type { CaConfiguration } from '../../model/mesh/connect-ca.ts'
 
 export interface Provider {

@@ -27,17 +27,13 @@ import {
   X509Certificate,
   X509CertificateGenerator,
 } from './library.ts'
+import type { AlternativeName } from './names.ts'
 
 /**
  * The role of a certificate, which determines its key usage. A `last-authority` is a CA that can sign only leaf
  * certificates.
  */
 export type CertificateRole = 'agent' | 'service' | 'authority' | 'last-authority'
-
-export interface AlternativeName {
-  type: 'dns' | 'ip' | 'url' | 'email'
-  value: string
-}
 
 export interface Signer {
   key: KeyObject

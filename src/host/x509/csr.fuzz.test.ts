@@ -6,10 +6,10 @@ import assert from 'node:assert/strict'
 import { createPrivateKey, sign, X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '../../base/random.ts'
-import type { AlternativeName } from './certificate.ts'
 import { BITS, der, fromPem, OCTETS, pem, valuesOf } from './der.ts'
 import * as quick from './fast-path.ts'
 import * as mesh from './mesh.ts'
+import type { AlternativeName } from './names.ts'
 
 const SEED = Number(process.env.FUZZ_SEED ?? 1)
 const ROUNDS = Number(process.env.FUZZ_ROUNDS ?? 1500)

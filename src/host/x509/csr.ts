@@ -1,6 +1,6 @@
 /** Creates and parses certificate signing requests (CSRs, PKCS #10). */
 import { createPublicKey, type KeyObject, webcrypto } from 'node:crypto'
-import { type AlternativeName, derOf, signingKey } from './certificate.ts'
+import { derOf, signingKey } from './certificate.ts'
 import { algorithmOf, hashOf } from './keys.ts'
 import {
   BasicConstraintsExtension,
@@ -9,6 +9,7 @@ import {
   Pkcs10CertificateRequestGenerator,
   SubjectAlternativeNameExtension,
 } from './library.ts'
+import type { AlternativeName } from './names.ts'
 import { CSR_CHARS_MAX } from './types.ts'
 
 const SUBJECT_ALTERNATIVE_NAME = '2.5.29.17'

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { suite, test } from 'node:test'
-import type { AlternativeName } from './certificate.ts'
 import { valuesOf } from './der.ts'
 import * as quick from './fast-path.ts'
 import * as mesh from './mesh.ts'
+import type { AlternativeName } from './names.ts'
 
 const NOW = Date.UTC(2026, 0, 1)
 const NAMES: AlternativeName[] = [

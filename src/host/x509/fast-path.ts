@@ -18,7 +18,6 @@ import { isIP } from 'node:net'
 import { promisify } from 'node:util'
 import { BoundedCache } from '../../base/cache/bounded-cache.ts'
 import type { Millis, WallMs } from '../../base/text/units.ts'
-import type { AlternativeName } from './certificate.ts'
 import {
   BITS,
   bitBytesOf,
@@ -40,6 +39,7 @@ import {
   valuesOf,
 } from './der.ts'
 import { bitsOf, newKey, pemOfKey } from './keys.ts'
+import type { AlternativeName } from './names.ts'
 import { parseDistinguishedName } from './names.ts'
 import { parseCertificate, parseExtensions } from './parse.ts'
 import { rootNames } from './root-names.ts'

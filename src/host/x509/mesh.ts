@@ -1,10 +1,11 @@
 /** Issues service mesh certificates like Consul's built-in CA provider. Source: agent/connect/ca/provider_consul.go. */
 import { createHash, createPrivateKey, createPublicKey, type KeyObject, X509Certificate as Parsed } from 'node:crypto'
 import type { Millis, WallMs } from '../../base/text/units.ts'
-import { type AlternativeName, makeCertificate, reissue, type Signer } from './certificate.ts'
+import { makeCertificate, reissue, type Signer } from './certificate.ts'
 import { makeCsr, readCsr } from './csr.ts'
 import { bitsOf, newKey, pemOfKey } from './keys.ts'
 import { AuthorityKeyIdentifierExtension, SubjectKeyIdentifierExtension, X509Certificate } from './library.ts'
+import type { AlternativeName } from './names.ts'
 import { rootNames } from './root-names.ts'
 import {
   type CaKeyPair,

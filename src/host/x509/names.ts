@@ -3,6 +3,12 @@ import { isUtf8 } from 'node:buffer'
 import { isIP, SocketAddress } from 'node:net'
 import { DerError, membersOf, oidOf, SET, type Value } from './der.ts'
 
+/** A subject alternative name, as a certificate is asked to have it. */
+export interface AlternativeName {
+  type: 'dns' | 'ip' | 'url' | 'email'
+  value: string
+}
+
 export interface DistinguishedName {
   /** The name's DER as a Latin-1 string, for matching issuers to subjects byte for byte. */
   id: string

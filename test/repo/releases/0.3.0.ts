@@ -11,7 +11,7 @@ export async function keepAnswers(dataDir: string): Promise<void> {
 
 export async function problems(consul: Consul): Promise<ServerProblem[]> {
   const { Servers } = await consul.operator.health()
-  return Servers.flatMap(({ Problem }) => Problem ?? [])
+  return (Servers ?? []).flatMap(({ Problem }) => Problem ?? [])
 }
 
 export async function enable(consul: Consul, name: string): Promise<FeatureGate[]> {
