@@ -34,7 +34,7 @@ const NEVER_STEPS_DOWN = { file: 'leader.ts', from: 'if (raft.now - contactAt > 
 export const MUTANTS = {
   'vote-not-saved': {
     about: 'a vote is granted without being persisted, and is lost in a crash',
-    seeds: { from: 142, step: 1 },
+    seeds: { from: 107, step: 1 },
     patches: [
       {
         file: 'election.ts',
@@ -134,8 +134,8 @@ export const MUTANTS = {
     patches: [
       {
         file: 'quorum.ts',
-        from: 'values[majority(values.length) - 1]!',
-        to: 'values[Math.ceil(values.length / 2) - 1]!',
+        from: 'reached >= majority(values.length)',
+        to: 'reached >= values.length / 2',
       },
     ],
   },
