@@ -134,4 +134,5 @@ test("migrate check tells supported, unknown and unset fields apart in another C
       ['differs', 'service-router b'],
     ],
   )
+  assert.match(findings[1]!.says, /They are in: http-route a$/)
 })

@@ -27,6 +27,7 @@ export function entryFindings(entries: readonly ConfigEntry[]): Found[] {
       ({ path, since }) => `${entry.Kind} ${path.replace(/\[[^[\]]*\]/g, '[]')} (${since.join('.')})`,
     ),
   )
+  const withLater = entries.filter((entry) => laterParts(entry).uses.length > 0).map(({ Kind, Name }) => `${Kind} ${Name}`)
   const routers = new Set(entries.filter(({ Kind }) => Kind === 'service-router').map(({ Name }) => Name))
   const routed = entries.flatMap((entry) => (entry.Kind === 'http-route' ? routeServices(entry) : []))
   return [
@@ -34,7 +35,7 @@ export function entryFindings(entries: readonly ConfigEntry[]): Found[] {
     ...about(
       'differs',
       later,
-      'supported, but never compared with those versions; proxies on Consul client agents do not get them from Proconsul servers',
+      `supported, but never compared with those versions; proxies on Consul client agents do not get them from Proconsul servers. They are in: ${withLater.join(', ')}`,
     ),
     ...about(
       'differs',
@@ -44,7 +45,7 @@ export function entryFindings(entries: readonly ConfigEntry[]): Found[] {
     ...about(
       'differs',
       routed.filter((service) => routers.has(service)).map((service) => `service-router ${service}`),
-      'Consul 2.0 and later may apply it behind API gateways; Proconsul does after "consul operator feature set api-gateway-upstream-routing enabled"',
+      'Consul 2.0 and later may apply it behind API gateways; Proconsul does only with "consul operator feature set api-gateway-upstream-routing enabled"',
     ),
   ]
 }
