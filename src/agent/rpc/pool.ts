@@ -7,6 +7,7 @@ import { InFlightSet } from '../../base/data/in-flight.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import { mayAbandon } from '../../core/methods/idempotent.ts'
 import type { Address, Cancel, Conn, Host } from '../../host/host.ts'
+import { Abandoned } from '../../host/net/abandoned.ts'
 import { dialErrorMessage } from '../../host/net/dial-error.ts'
 import { PacedConn } from '../../host/net/paced-conn.ts'
 import { Paths, type PathTiming } from '../../host/net/paths.ts'
@@ -163,7 +164,7 @@ export function makePool(host: PoolHost, { idleMs, idleStreamsMax }: PoolLimits 
       if (isNew) void dial(connection)
       return reply as Promise<Reply<M>>
     },
-    drop: (address) => connections.get(address)?.close(new Error('the server has failed')),
+    drop: (address) => connections.get(address)?.close(new Abandoned('the server has failed')),
     redial(address) {
       const connection = connections.get(address)
       if (connection?.link().isSuspect) void redial(connection)

@@ -7,6 +7,7 @@ import { once } from 'node:events'
 import { connect, createServer, isIP, type Server, type Socket } from 'node:net'
 import type { Address, Conn, ConnHandler, Listener, StreamLimits } from '../host.ts'
 import { lazyModule, shedConnection } from '../process/descriptors.ts'
+import { Abandoned } from './abandoned.ts'
 import { acceptInBatches } from './accept-batches.ts'
 import { bindServer } from './bind.ts'
 import { plainIp } from './wildcard.ts'
@@ -115,7 +116,8 @@ export function takeSocket(conn: Conn, unread?: Uint8Array): Socket {
   return socket
 }
 
-export function makeConn(socket: Socket): Conn {
+/** @param tcp the socket under a TLS socket */
+export function makeConn(socket: Socket, tcp = socket): Conn {
   const remote: Address = { host: plainIp(socket.remoteAddress ?? ''), port: socket.remotePort ?? 0 }
   const local: Address = { host: plainIp(socket.localAddress ?? ''), port: socket.localPort ?? 0 }
   let handler: ConnHandler | undefined
@@ -165,7 +167,9 @@ export function makeConn(socket: Socket): Conn {
     end: () => void socket.end(),
     destroy(error) {
       failure ??= error
-      socket.destroy()
+      // libuv cannot reset a socket that is being shut down.
+      if (error instanceof Abandoned && !tcp.destroyed && !tcp.writableEnded) tcp.resetAndDestroy()
+      else socket.destroy()
     },
     deadline(at) {
       clearTimeout(timer)

@@ -9,6 +9,7 @@
 
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Cancel, Host } from '../host.ts'
+import { Abandoned } from './abandoned.ts'
 import { type PathTiming, PROBE_MS } from './paths.ts'
 
 /** A server may have 10,000 such connections. The age of what they deliver stays below the 5 s that DNS calls stale. */
@@ -16,7 +17,7 @@ export const IDLE_PROBE_MS: Millis = 4_500
 /** If a timer is later than this, this process has not run, and may have unread input. */
 const LATE_MS: Millis = 100
 
-export class SilentConnection extends Error {}
+export class SilentConnection extends Abandoned {}
 
 export interface Watched {
   /** `response`: the peer owes bytes soon. `event`: only blocking queries or streams are open. */

@@ -4,8 +4,10 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { Duplex, PassThrough } from 'node:stream'
 import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { connect as connectTls, createServer as createTlsServer, TLSSocket } from 'node:tls'
 import { makeTestCa, serverNames } from '../../../test/support/certificates.ts'
+import { Abandoned } from '../net/abandoned.ts'
 import { dialStream } from '../net/stream.ts'
 import { secureDialer } from './secure-conn.ts'
 import { makeTlsServer } from './server.ts'
@@ -36,6 +38,36 @@ test("a fatal alert closes the connection with Go's wording, even if TCP stays o
   assert.ok(performance.now() - started < 50_000, 'the connection stayed open until its deadline')
   assert.equal(error?.message, 'remote error: tls: certificate required')
 })
+
+for (const isSecured of [true, false]) {
+  test(`an abandoned connection delivers nothing that the kernel still had to send${isSecured ? ', with TLS' : ''}`, async (t) => {
+    const ca = await makeTestCa('Own')
+    const server = isSecured ? createTlsServer(await ca.issue(serverNames())) : createServer()
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    t.after(() => server.close())
+    const accepted = once(server, isSecured ? 'secureConnection' : 'connection')
+    const plain = await dialStream({ host: '127.0.0.1', port: (server.address() as AddressInfo).port })
+    const dialer = secureDialer({ ca: [ca.cert], cert: '', key: '', minVersion: 'TLSv1.3', ciphers: [] })
+    const conn = isSecured ? await dialer.connect(plain, undefined) : plain
+    const closed = new Promise((close) => conn.open({ data() {}, end() {}, close }))
+    const [peer] = await accepted
+    // The peer does not read, so the kernel takes more than it can deliver.
+    const chunk = Buffer.alloc(1 << 14)
+    let taken = 0
+    for (; ; taken += chunk.length) {
+      conn.write(chunk)
+      await setImmediate()
+      if (conn.unsent > 0) break
+    }
+    const error = new Abandoned('silent')
+    conn.destroy(error)
+    assert.equal(await closed, error)
+    let received = 0
+    peer.on('data', (data: Buffer) => (received += data.length)).on('error', () => {})
+    await new Promise((resolve) => peer.on('close', resolve))
+    assert.ok(received < taken, `${received} of ${taken} bytes arrived`)
+  })
+}
 
 test('a server that lacks the internal method of Node.js still serves, and closes on a TLS error', async (t) => {
   const ca = await makeTestCa('Own')

@@ -61,7 +61,7 @@ export function secureDialer(tlsOptions: TlsOptions, verify = true, onFailure?: 
         const { socket } = await connectTls(plain, { context, trust, name, ...alpn })
         endWithoutAlert(socket, plain)
         if (!alpn?.oneWay) watchForRejection(socket, report)
-        const secured = makeConn(socket)
+        const secured = makeConn(socket, plain)
         socket.prependListener('error', (error) => secured.destroy(alertOf(error) ?? error))
         return secured
       } catch (error) {
