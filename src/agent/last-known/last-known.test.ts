@@ -4,7 +4,9 @@ import { test } from 'node:test'
 import { CACHES } from '../../base/cache/cache-budget.ts'
 import { ANSWER_BYTES_MAX, ANSWER_TOKENS_MAX } from '../../base/limits/table.ts'
 import { silentLog } from '../../base/logging/log.ts'
+import { makeCompiler } from '../../core/acl/compile.ts'
 import { memoryDisk } from '../../host/disk/memory.ts'
+import type { AclPolicy } from '../../model/acl/acl.ts'
 import { errorFromText } from '../../model/errors.ts'
 import { AnswerFile, FILE, WRITE_GAP_MS } from './file.ts'
 import { Fleet } from './last-known.testing.ts'
@@ -123,6 +125,34 @@ test('the outage of another datacenter is its own, and local gossip does not jud
     observer.remember('n', 'left')
     fleet.setDown(true)
     assert.deepEqual(await texts(), ['a stale', 'a stale', 'stale'])
+  }))
+
+test('the outage of another datacenter goes on when restarted servers have forgotten it', () =>
+  withAgent(async (fleet, { lookUp }) => {
+    const remote = (name: string) => lookUp(name, { Datacenter: 'dc2' })
+    await remote('web')
+    fleet.setDown(true)
+    await remote('web')
+    await fleet.sleep(2 * WAIT_MS)
+    fleet.fault = () => errorFromText('No path to datacenter')
+    await fleet.sleep(30_000)
+    await assert.rejects(remote('unknown'), { code: 'datacenter-unreachable' })
+    assert.equal(await remote('web'), 'a stale')
+    fleet.fault = () => undefined
+    await fleet.sleep(5_000)
+    assert.equal(await remote('web'), 'a')
+  }))
+
+test('answers from elsewhere outlast a change of rules that still read everything', () =>
+  withAgent(async (_, { lookUp, recorder }) => {
+    for (const more of [{ Datacenter: 'dc2' }, { PeerName: 'east' }]) await lookUp('web', more)
+    const readable = (services: string) => {
+      const Rules = `node_prefix "" { policy = "read" } service_prefix "${services}" { policy = "read" }`
+      const authorizer = makeCompiler('deny')([{ ID: 'p', Rules } as AclPolicy], 'a')
+      return Array.from(recorder.answers.all(), (answer) => answer.isReadableBy(authorizer))
+    }
+    assert.deepEqual(readable(''), [true, true])
+    assert.deepEqual(readable('web'), [false, false])
   }))
 
 test('a large answer follows a departure within a moment', () =>

@@ -156,7 +156,10 @@ export class LastKnown implements LastKnownAnswers {
   async #fetch<M extends Method>(read: Read, fetching: Promise<Fetched<M>>, signal: CancelSignal): Promise<Fetched<M>> {
     const denies = await fetching.then(
       ({ reply }) => reply === '' && isEmpty(read.query, resultOf(reply)),
-      (error: unknown) => isVerdict(error) && !isAclError(error.code),
+      (error: unknown) => {
+        if (this.#outages.get(read.query.datacenter)?.explains(error)) throw new ConsulError('datacenter-unreachable')
+        return isVerdict(error) && !isAclError(error.code)
+      },
     )
     if (!denies || this.#recorder.held(read) === undefined) return fetching
     const { LastContact = 0 } = await this.#outageOf(read)

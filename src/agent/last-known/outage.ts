@@ -105,11 +105,16 @@ export class Outage implements Watcher<object> {
     try {
       return await Promise.race([direct.call('Health.NodeChecks', args, { signal }), timeout.promise])
     } catch (error) {
-      if (isVerdict(error)) return {}
+      if (isVerdict(error) && !this.explains(error)) return {}
       throw error
     } finally {
       cancel()
     }
+  }
+
+  /** Whether a seeming verdict is part of the outage: servers that restart forget a datacenter that is down. */
+  explains(error: unknown): boolean {
+    return this.isKnown && error instanceof ConsulError && error.code === 'no-path-to-datacenter'
   }
 
   stop(): void {

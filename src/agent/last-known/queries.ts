@@ -177,9 +177,9 @@ export function withSurvivors(method: KnownMethod, result: Result, seen: Observa
   return kept === rows ? result : { ...result, [listing.field]: kept }
 }
 
-/** Whether the rules certainly allow all of a result. Other datacenters may have other rules for the same token. */
+/** Whether the rules allow all of a result. Narrower ones than `readsAll` may differ in another datacenter, and do not cover peers. */
 export function mayRead(authorizer: Authorizer, query: Query, result: Result): boolean {
-  if (!isLocal(query, result)) return authorizer.all
   if (readsAll(authorizer, 'node') && readsAll(authorizer, 'service')) return true
+  if (!isLocal(query, result)) return false
   return instancesOf(query.method, result)?.every((instance) => mayReadInstance(authorizer, instance)) ?? false
 }
