@@ -3,7 +3,7 @@
  * in the kernel's queue for seconds, and with it any connection that should come first.
  *
  * Further listeners on duplicates of the descriptor each accept one more, and pass it to the first. Without `node:ffi`
- * there are none. They cost descriptors and system calls, so they start only once connections meet a busy thread.
+ * there are none. They cost descriptors and system calls, so they exist only while connections meet a busy thread.
  */
 
 import { close } from 'node:fs'
@@ -16,6 +16,8 @@ import { duplicateDescriptor } from './libc.ts'
 export const ACCEPTS_PER_TICK = 16
 /** How many connections in a row must find the thread busy. */
 const BUSY_ACCEPTS = 4
+/** The further listeners are closed once that has not happened for so long. */
+const LINGER_MS = 10_000
 
 /** Node's internal listener, which it has no public API for. */
 interface Handle {
@@ -26,19 +28,23 @@ interface Handle {
 const handleOf = (server: Server) => (server as unknown as { _handle: Handle | null })._handle
 
 /** @returns a function that closes the further listeners, which must precede `server.close` */
-export function acceptInBatches(server: Server): () => void {
+export function acceptInBatches(server: Server, lingerMs = LINGER_MS): () => void {
   let others: Server[] = []
+  let linger: NodeJS.Timeout | undefined
   let busyAccepts = 0
-  const count = () => {
+  const stop = () => {
+    clearTimeout(linger)
+    linger = undefined
+    busyAccepts = 0
+    for (const other of others.splice(0)) other.close()
+  }
+  server.prependListener('connection', () => {
     busyAccepts = threadScheduler.hasTasks ? busyAccepts + 1 : 0
     if (busyAccepts < BUSY_ACCEPTS) return
-    server.off('connection', count)
-    others = duplicateListeners(server)
-  }
-  server.prependListener('connection', count)
-  return () => {
-    for (const other of others) other.close()
-  }
+    if (linger === undefined) others = duplicateListeners(server)
+    linger = linger?.refresh() ?? setTimeout(stop, lingerMs).unref()
+  })
+  return stop
 }
 
 function duplicateListeners(server: Server): Server[] {

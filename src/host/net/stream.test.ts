@@ -1,10 +1,13 @@
 /** TCP streams on loopback: ordering, backpressure, half-close, deadlines, limits and shutdown. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { type AddressInfo, connect, createServer } from 'node:net'
 import { performance } from 'node:perf_hooks'
 import { suite, test } from 'node:test'
 import { keepBusy } from '../../../test/support/busy-thread.ts'
+import { makeUntil } from '../../../test/support/until.ts'
 import type { Address, Conn } from '../host.ts'
-import { ACCEPTS_PER_TICK } from './accept-batches.ts'
+import { ACCEPTS_PER_TICK, acceptInBatches } from './accept-batches.ts'
 import { hasLibc } from './libc.ts'
 import { dialStream, listenStream } from './stream.ts'
 
@@ -180,4 +183,26 @@ test('a busy thread accepts a crowd in batches, and closing the listener frees i
   await listener.close()
   if (hasLibc()) assert.equal(Math.max(...batches), ACCEPTS_PER_TICK)
   await assert.rejects(dialStream(listener.address), { code: 'ECONNREFUSED' })
+})
+
+test('the further listeners are closed after each crowd', async (t) => {
+  const listeners = () => process.getActiveResourcesInfo().filter((name) => name === 'TCPServerWrap').length
+  const until = makeUntil(30_000)
+  const server = createServer((socket) => socket.end())
+  const stop = acceptInBatches(server, 200)
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => {
+    stop()
+    server.close()
+  })
+  const { port } = server.address() as AddressInfo
+  for (const crowd of ['first', 'second']) {
+    let most = 0
+    server.on('connection', () => (most = Math.max(most, listeners())))
+    const stopWork = keepBusy()
+    await Promise.all(Array.from({ length: 8 }, () => once(connect(port, '127.0.0.1').resume(), 'close')))
+    stopWork()
+    if (hasLibc()) assert.ok(most >= ACCEPTS_PER_TICK, crowd)
+    await until(`one listener after the ${crowd} crowd`, async () => listeners() === 1)
+  }
 })
