@@ -39,6 +39,24 @@ test("a fatal alert closes the connection with Go's wording, even if TCP stays o
   assert.equal(error?.message, 'remote error: tls: certificate required')
 })
 
+test('a connection that ends right after its handshake completes it for the server too', async (t) => {
+  const ca = await makeTestCa('Own')
+  const options = { ...(await ca.issue(serverNames())), ca: [ca.cert], minVersion: 'TLSv1.3' as const, ciphers: [] }
+  const server = createServer({ allowHalfOpen: true })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => server.close())
+  const tlsServer = makeTlsServer(options, { verify: false, protocols: [] })
+  const accepted = once(server, 'connection').then(([plain]) => tlsServer.accept(plain))
+  const plain = await dialStream({ host: '127.0.0.1', port: (server.address() as AddressInfo).port })
+  const conn = await secureDialer(options).connect(plain, undefined)
+  t.after(() => conn.destroy())
+  conn.open({ data() {}, end() {}, close() {} })
+  conn.end()
+  const socket = await accepted
+  await once(socket.resume(), 'end')
+  socket.destroy()
+})
+
 for (const isSecured of [true, false]) {
   test(`an abandoned connection delivers nothing that the kernel still had to send${isSecured ? ', with TLS' : ''}`, async (t) => {
     const ca = await makeTestCa('Own')

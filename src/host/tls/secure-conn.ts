@@ -78,7 +78,8 @@ export function secureDialer(tlsOptions: TlsOptions, verify = true, onFailure?: 
  * protocols on these connections detect truncation themselves.
  */
 function endWithoutAlert(socket: TLSSocket, plain: Socket): void {
-  socket._final = (done) => void plain.end(done)
+  // In the tick in which the handshake completes, its last message has not been written yet.
+  socket._final = (done) => void setImmediate(() => plain.end(done))
 }
 
 const SERVER_CLOSED =
