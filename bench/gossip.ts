@@ -4,8 +4,6 @@
  *     node bench/gossip.ts packets          pings per second, with and without sockets and encryption
  *     node bench/gossip.ts pools [500]      that many pools on loopback in this process, and whether they stay stable
  *     node bench/gossip.ts http [seconds]   gossip health of an agent under full HTTP load
- *
- * The results are in docs/internals/measurements.md.
  */
 import { fork } from 'node:child_process'
 import { createSocket } from 'node:dgram'

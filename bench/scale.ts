@@ -4,7 +4,7 @@
  *
  *   node bench/scale.ts [--keys 1000000] [--instances 100000] [--writes 8] [--data DIR]
  *
- * The results are explained in docs/reference/performance.md. A directory given with --data is kept, and a later run on it starts
+ * The results are in docs/internals/measurements.md. A directory given with --data is kept, and a later run on it starts
  * at the restart step.
  */
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'

@@ -1,10 +1,11 @@
-/** `npm run docs`: regenerates the reference in `docs/reference` from the declarations in the code, and the README's chart. */
-import { readFileSync, writeFileSync } from 'node:fs'
+/** `npm run docs`: regenerates `docs/reference` from the declarations in the code, and the figures from the benchmarks' recording. */
+import { writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { CHART_FILE, chartOf, comparisonsOf } from './performance-chart.ts'
+import { readRecording } from '../bench/figures/recording.ts'
+import { figureFiles } from './figures/pages.ts'
 import { writeReference } from './reference/pages.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
 
 await writeReference()
-writeFileSync(resolve(ROOT, CHART_FILE), chartOf(comparisonsOf(readFileSync(resolve(ROOT, 'README.md'), 'utf8'))))
+for (const [path, text] of figureFiles(readRecording()!)) writeFileSync(resolve(ROOT, path), text)

@@ -36,7 +36,7 @@ export async function stageCheckout(): Promise<string> {
   return join(folder, 'bin/consul')
 }
 
-function hashOfSources(): string {
+export function hashOfSources(): string {
   const hash = createHash('sha256').update(process.version)
   const files = globSync(SOURCES, { cwd: ROOT }).filter((file) => !file.endsWith('.test.ts'))
   for (const file of files.sort()) hash.update(`${file}\0`).update(readFileSync(join(ROOT, file)))

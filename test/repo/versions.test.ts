@@ -33,7 +33,9 @@ test('the tests go back to the previous version', () => {
 
 test('each release has a sample program', () => {
   const samples = globSync('*.ts', { cwd: `${ROOT}/test/repo/releases` })
-  const lacking = RELEASES.filter(({ version, commit }) => ![version, commit].some((name) => samples.includes(`${name}.ts`)))
+  const lacking = RELEASES.filter(
+    ({ version, commit }) => ![version, commit].some((name) => samples.includes(`${name}.ts`)),
+  )
   assert.deepEqual(lacking, [])
 })
 

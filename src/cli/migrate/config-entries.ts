@@ -27,7 +27,9 @@ export function entryFindings(entries: readonly ConfigEntry[]): Found[] {
       ({ path, since }) => `${entry.Kind} ${path.replace(/\[[^[\]]*\]/g, '[]')} (${since.join('.')})`,
     ),
   )
-  const withLater = entries.filter((entry) => laterParts(entry).uses.length > 0).map(({ Kind, Name }) => `${Kind} ${Name}`)
+  const withLater = entries
+    .filter((entry) => laterParts(entry).uses.length > 0)
+    .map(({ Kind, Name }) => `${Kind} ${Name}`)
   const routers = new Set(entries.filter(({ Kind }) => Kind === 'service-router').map(({ Name }) => Name))
   const routed = entries.flatMap((entry) => (entry.Kind === 'http-route' ? routeServices(entry) : []))
   return [

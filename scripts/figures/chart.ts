@@ -24,7 +24,11 @@ export function comparisonsOf(page: string): Comparison[] {
     heading: heading!,
     rows: Array.from(
       lines!.matchAll(/^\| (.*) \|$/gm),
-      ([, row]) => row!.split(' | ').slice(0, 4) as Comparison['rows'][number],
+      ([, row]) =>
+        row!
+          .replace(/<!--.*-->/, '')
+          .split(' | ')
+          .slice(0, 4) as Comparison['rows'][number],
     ),
   }))
 }

@@ -1,0 +1,99 @@
+/** The benchmarks whose results the manual shows, and how their output becomes a recording. */
+import type { Run as DatacenterRun } from '../datacenter/report.ts'
+import type { Row as FailoverRow } from '../failover/report.ts'
+import type { Result as OverloadResult } from '../overload/measure.ts'
+import type { Summary } from '../table/report.ts'
+import type { Pairs } from './recording.ts'
+
+export interface Benchmark {
+  /** The manual states it beside the figures. */
+  command: string
+  /** How often it is run, each time with new processes. */
+  times?: number
+  /** Reads the runs from its `--json` file. Without this, the text that it prints is recorded. */
+  read?(json: never): Pairs[]
+}
+
+const FAULTS = [
+  ...['sigterm', 'sigkill', 'power', 'starved', 'disk', 'slow-disk', 'large-packets'].map((id) => `leader-${id}`),
+  ...['follower-power', 'follower-disk', 'follower-cut', 'client-silent'],
+]
+
+export const BENCHMARKS: Record<string, Benchmark> = {
+  everyday: { command: 'npm run bench -- --rows everyday --pairs 3', times: 3, read: readTable },
+  mixed: { command: 'npm run bench -- --rows mixed --pairs 2 --warm-up 6', times: 3, read: readTable },
+  failover: { command: `npm run bench:failover -- --runs 3 --parallel 6 --only ${FAULTS.join()}`, read: readFailover },
+  datacenter: {
+    command: 'npm run bench:datacenter -- --agents 2000 --steady 20 --only steady,removal,deployment,leader',
+    read: readDatacenter,
+  },
+  overload: { command: 'npm run bench:overload -- --loads 10 --only get,list,txn,register,renew', read: readOverload },
+  envoy: { command: 'npm run bench -- --only envoy --pairs 1' },
+  connect: { command: 'npm run bench -- --only connect --pairs 3 --seconds 1' },
+  start: { command: 'npm run bench -- --only start --pairs 5' },
+  scale: { command: 'npm run bench:scale -- --instances 0' },
+  agentless: { command: 'npm run bench -- --only agentless --rows load' },
+  workers: { command: 'npm run bench -- --only workers' },
+  'kv-history': { command: 'npm run bench -- --only kv-history' },
+  'kv-paging': { command: 'npm run bench -- --only kv-paging' },
+  'kv-expiry': { command: 'npm run bench -- --only kv-expiry' },
+}
+
+type Entry = [name: string, value: number | undefined]
+
+/** Four digits are more than any figure has of precision. */
+const rounded = (value: number | undefined) => (value === undefined ? null : Number(value.toPrecision(4)))
+
+function pairsOf(consul: Entry[], proconsul: Entry[]): Pairs {
+  const theirs = new Map(consul)
+  return Object.fromEntries(proconsul.map(([name, value]) => [name, [rounded(theirs.get(name)), rounded(value)]]))
+}
+
+/** @returns Consul's item, then Proconsul's */
+function byProduct<T extends { product: string }>(items: T[]): [T[], T[]] {
+  const named = (name: string) => items.filter(({ product }) => product === name)
+  return [named('Consul'), named('Proconsul')]
+}
+
+function readTable({ summary }: { summary: Summary[] }): Pairs[] {
+  const entries = (product: number) => summary.map(({ id, values }): Entry => [id, values[product]])
+  return [pairsOf(entries(0), entries(1))]
+}
+
+/** For each fault and measure: the longest outage, all outages together, and 1 if they lasted as long as the fault. */
+function readFailover({ rows }: { rows: FailoverRow[] }): Pairs[] {
+  const entries = (ofProduct: FailoverRow[], run: number) =>
+    ofProduct.flatMap(({ fault, results }) =>
+      Object.entries(results[run]?.figures ?? {}).flatMap(([measure, figure]): Entry[] => [
+        [`${fault} ${measure}`, figure.seconds],
+        [`${fault} ${measure} total`, figure.totalSeconds],
+        [`${fault} ${measure} unresolved`, Number(figure.unresolved)],
+      ]),
+    )
+  const [consul, proconsul] = byProduct(rows)
+  const runs = Math.max(...rows.map(({ results }) => results.length))
+  return Array.from({ length: runs }, (_, run) => pairsOf(entries(consul, run), entries(proconsul, run)))
+}
+
+function readDatacenter({ runs }: { runs: DatacenterRun[] }): Pairs[] {
+  const entries = ([run]: DatacenterRun[]): Entry[] => [
+    ...run!.rows.map(({ id, figures }): Entry => [id, figures?.cpuSeconds]),
+    ['memory', Math.max(...run!.rows.map(({ figures }) => figures?.peakMb ?? 0))],
+  ]
+  const [consul, proconsul] = byProduct(runs)
+  return [pairsOf(entries(consul), entries(proconsul))]
+}
+
+type OverloadRow = OverloadResult & { kind: string; product: string }
+
+function readOverload({ rows }: { rows: OverloadRow[] }): Pairs[] {
+  const entries = (ofProduct: OverloadRow[]) =>
+    ofProduct.flatMap(({ kind, capacity, loads: [load] }): Entry[] => [
+      [`${kind} capacity`, capacity],
+      [`${kind} served`, load!.perSecond],
+      [`${kind} p99`, load!.modest.p99Ms],
+      [`${kind} failures`, load!.modest.failures],
+    ])
+  const [consul, proconsul] = byProduct(rows)
+  return [pairsOf(entries(consul), entries(proconsul))]
+}

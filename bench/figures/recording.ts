@@ -1,0 +1,31 @@
+/** The measurements behind the manual's figures, all of one build on one machine. `npm run docs` puts them in the pages. */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+
+const FILE = join(import.meta.dirname, 'recording.json')
+
+export interface Setup {
+  version: string
+  /** The hash of the sources. */
+  build: string
+  node: string
+  machine: string
+}
+
+/** One run: for each figure's name, Consul's value and Proconsul's. Null is for one that has none. */
+export type Pairs = Record<string, [consul: number | null, proconsul: number | null]>
+
+export interface Recording {
+  setup: Setup
+  /** By benchmark: its runs, or the text that it printed. */
+  results: Record<string, Pairs[] | string>
+}
+
+export const readRecording = (): Recording | undefined =>
+  existsSync(FILE) ? JSON.parse(readFileSync(FILE, 'utf8')) : undefined
+
+/** Writes each pair on one line. */
+export function writeRecording(recording: Recording): void {
+  const text = JSON.stringify(recording, undefined, 2).replace(/\[\n +([\w.+-]+),\n +([\w.+-]+)\n +\]/g, '[$1, $2]')
+  writeFileSync(FILE, `${text}\n`)
+}

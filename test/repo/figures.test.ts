@@ -1,0 +1,45 @@
+/** Checks that the manual's figures are those that the benchmarks recorded. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { BENCHMARKS } from '../../bench/figures/benchmarks.ts'
+import { type Pairs, type Recording, readRecording } from '../../bench/figures/recording.ts'
+import { figureFiles, PAGES, withFigures } from '../../scripts/figures/pages.ts'
+import { readPage } from '../support/pages.ts'
+
+test('the pages and the chart show the recording (regenerate them with `npm run docs`)', () => {
+  for (const [path, text] of figureFiles(readRecording()!)) assert.equal(readPage(path), text, path)
+})
+
+test('the manual states the command of each benchmark', () => {
+  const pages = PAGES.map(readPage).join()
+  for (const { command } of Object.values(BENCHMARKS)) {
+    // The table has the faults and the kinds of load.
+    assert.ok(pages.includes(`\`${command.replace(/(?<=bench:.*) --only \S+$/, '')}\``), command)
+  }
+})
+
+const filled = (tag: string, results: Recording['results']) =>
+  withFigures(`| label<!--${tag}--> | old |`, { ...readRecording()!, results }).replace(/.*--> /, '')
+
+test('a ratio is the median of the runs, beside their range', () => {
+  const mixed = [100, 200, 400].map((theirs): Pairs => ({ 'mixed-get': [theirs, 1234] }))
+  assert.equal(filled('mixed:get', { mixed }), '| 200 | 1,230 | 6.2 | 3.1–12 |')
+  assert.throws(() => filled('mixed:put', { mixed }), /lacks the figure "mixed-put"/)
+  assert.throws(() => filled('mixed:get', {}), /npm run bench:figures -- mixed/)
+})
+
+test('an outage that lasts as long as the fault has no length', () => {
+  const failover = [3, 4, 8].map((seconds): Pairs => {
+    const figures = ['writes', 'dns', 'staleDns', 'staleWatch'].flatMap((measure) => {
+      const pair = measure === 'writes' ? [40, seconds] : [0, 1]
+      const unresolved = [measure === 'writes' ? 1 : 0, 0]
+      return Object.entries({ '': pair, ' total': pair, ' unresolved': unresolved }).map(([suffix, values]) => [
+        `disk ${measure}${suffix}`,
+        values,
+      ])
+    })
+    return Object.fromEntries(figures)
+  })
+  assert.equal(filled('outage:disk', { failover }), '| † | 4 (3–8) |')
+  assert.equal(filled('failover:disk', { failover }), '| 4 / † | 1 / 0 | 1 / 0 | 1 / 0 |')
+})
