@@ -1,7 +1,7 @@
 /** The benchmarks whose results the manual shows, and how their output becomes a recording. */
 import type { Run as DatacenterRun } from '../datacenter/report.ts'
 import type { Row as FailoverRow } from '../failover/report.ts'
-import type { Result as OverloadResult } from '../overload/measure.ts'
+import type { Options as OverloadOptions, Result as OverloadResult } from '../overload/measure.ts'
 import type { Summary } from '../table/report.ts'
 import type { Pairs } from './recording.ts'
 
@@ -56,8 +56,9 @@ function byProduct<T extends { product: string }>(items: T[]): [T[], T[]] {
 }
 
 function readTable({ summary }: { summary: Summary[] }): Pairs[] {
-  const entries = (product: number) => summary.map(({ id, values }): Entry => [id, values[product]])
-  return [pairsOf(entries(0), entries(1))]
+  const run: Pairs = {}
+  for (const { id, values, ratio } of summary) run[id] = [rounded(values[0]), rounded(values[1]), rounded(ratio)]
+  return [run]
 }
 
 /** For each fault and measure: the longest outage, all outages together, and 1 if they lasted as long as the fault. */
@@ -86,10 +87,11 @@ function readDatacenter({ runs }: { runs: DatacenterRun[] }): Pairs[] {
 
 type OverloadRow = OverloadResult & { kind: string; product: string }
 
-function readOverload({ rows }: { rows: OverloadRow[] }): Pairs[] {
+function readOverload({ rows, options }: { rows: OverloadRow[]; options: OverloadOptions }): Pairs[] {
   const entries = (ofProduct: OverloadRow[]) =>
     ofProduct.flatMap(({ kind, capacity, loads: [load] }): Entry[] => [
       [`${kind} capacity`, capacity],
+      [`${kind} sent`, (1000 * load!.sent) / options.ms],
       [`${kind} served`, load!.perSecond],
       [`${kind} p99`, load!.modest.p99Ms],
       [`${kind} failures`, load!.modest.failures],

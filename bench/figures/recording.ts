@@ -12,8 +12,8 @@ export interface Setup {
   machine: string
 }
 
-/** One run: for each figure's name, Consul's value and Proconsul's. Null is for one that has none. */
-export type Pairs = Record<string, [consul: number | null, proconsul: number | null]>
+/** One run, by figure. Null is for a product that has none. A run of alternating pairs has the median of their ratios. */
+export type Pairs = Record<string, [consul: number | null, proconsul: number | null, ratio?: number | null]>
 
 export interface Recording {
   setup: Setup
@@ -26,6 +26,7 @@ export const readRecording = (): Recording | undefined =>
 
 /** Writes each pair on one line. */
 export function writeRecording(recording: Recording): void {
-  const text = JSON.stringify(recording, undefined, 2).replace(/\[\n +([\w.+-]+),\n +([\w.+-]+)\n +\]/g, '[$1, $2]')
+  const oneLine = (_: string, numbers: string) => `[${numbers.trim().replace(/\s+/g, ' ')}]`
+  const text = JSON.stringify(recording, undefined, 2).replace(/\[(\n[\w\s.,+-]+)\]/g, oneLine)
   writeFileSync(FILE, `${text}\n`)
 }

@@ -25,7 +25,7 @@ export const CELLS: Record<string, (recording: Recording, name: string) => strin
   outage: (recording, fault) =>
     ([CONSUL, PROCONSUL] as const).map((product) => worstOutage(runsOf(recording, 'failover'), fault, product)),
   overload: (recording, kind) =>
-    ['capacity', 'served', 'p99', 'failures'].map((figure) =>
+    ['capacity', 'sent', 'served', 'p99', 'failures'].map((figure) =>
       both((product) => count(valuesOf(runsOf(recording, 'overload'), `${kind} ${figure}`, product)[0]!)),
     ),
   envoy: (recording, label) => printedRow(outputOf(recording, 'envoy'), label),
@@ -56,7 +56,7 @@ function valuesOf(runs: Pairs[], name: string, product: Product): number[] {
 /** The medians of Consul, of Proconsul and of the runs' ratios; of several runs, also the range of the ratios. */
 function comparison(runs: Pairs[], name: string): string[] {
   const [theirs, ours] = [valuesOf(runs, name, CONSUL), valuesOf(runs, name, PROCONSUL)]
-  const ratios = ours.map((value, run) => value / theirs[run]!)
+  const ratios = runs.map((run, n) => run[name]![2] ?? ours[n]! / theirs[n]!)
   const cells = [digits(median(theirs), 3), digits(median(ours), 3), ratio(median(ratios))]
   return runs.length === 1 ? cells : [...cells, rangeOf(ratios, ratio)]
 }
@@ -67,13 +67,14 @@ function outage(runs: Pairs[], name: string, product: Product): string {
   const [longest, total, unresolved] = ['', ' total', ' unresolved'].map((suffix) =>
     median(valuesOf(runs, name + suffix, product)),
   ) as [number, number, number]
-  if (total > longest + RECURRING_SECONDS) return `${seconds(longest)}, recurring`
+  if (total > longest + RECURRING_SECONDS) return `${seconds(longest)} (${seconds(total)} in all)`
   return unresolved === 1 ? UNRESOLVED : seconds(longest)
 }
 
 /** The median and range of each run's longest outage of any kind. */
 function worstOutage(runs: Pairs[], fault: string, product: Product): string {
-  if (MEASURES.some((measure) => outage(runs, `${fault} ${measure}`, product) === UNRESOLVED)) return UNRESOLVED
+  const lasts = (measure: string) => median(valuesOf(runs, `${fault} ${measure} unresolved`, product)) === 1
+  if (MEASURES.some(lasts)) return UNRESOLVED
   const worst = runs.map((run) => Math.max(...MEASURES.flatMap((each) => valuesOf([run], `${fault} ${each}`, product))))
   return `${seconds(median(worst))} (${rangeOf(worst, seconds)})`
 }

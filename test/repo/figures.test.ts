@@ -4,17 +4,22 @@ import { test } from 'node:test'
 import { BENCHMARKS } from '../../bench/figures/benchmarks.ts'
 import { type Pairs, type Recording, readRecording } from '../../bench/figures/recording.ts'
 import { figureFiles, PAGES, withFigures } from '../../scripts/figures/pages.ts'
+import { PROCONSUL_VERSION } from '../../src/agent/version.ts'
 import { readPage } from '../support/pages.ts'
 
 test('the pages and the chart show the recording (regenerate them with `npm run docs`)', () => {
   for (const [path, text] of figureFiles(readRecording()!)) assert.equal(readPage(path), text, path)
 })
 
+test('the recording is of this version', () => {
+  assert.equal(readRecording()!.setup.version, PROCONSUL_VERSION)
+})
+
 test('the manual states the command of each benchmark', () => {
   const pages = PAGES.map(readPage).join()
   for (const { command } of Object.values(BENCHMARKS)) {
-    // The table has the faults and the kinds of load.
-    assert.ok(pages.includes(`\`${command.replace(/(?<=bench:.*) --only \S+$/, '')}\``), command)
+    // Faults and kinds of load are independent, and the tables list them.
+    assert.ok(pages.includes(`\`${command.replace(/(?<=bench:(?:failover|overload).*) --only \S+$/, '')}\``), command)
   }
 })
 
@@ -24,6 +29,7 @@ const filled = (tag: string, results: Recording['results']) =>
 test('a ratio is the median of the runs, beside their range', () => {
   const mixed = [100, 200, 400].map((theirs): Pairs => ({ 'mixed-get': [theirs, 1234] }))
   assert.equal(filled('mixed:get', { mixed }), '| 200 | 1,230 | 6.2 | 3.1–12 |')
+  assert.equal(filled('mixed:get', { mixed: [{ 'mixed-get': [10, 20, 3] }] }), '| 10 | 20 | 3.0 |')
   assert.throws(() => filled('mixed:put', { mixed }), /lacks the figure "mixed-put"/)
   assert.throws(() => filled('mixed:get', {}), /npm run bench:figures -- mixed/)
 })
