@@ -12,6 +12,8 @@ export interface Benchmark {
   times?: number
   /** Reads the runs from its `--json` file. Without this, the text that it prints is recorded. */
   read?(json: never): Pairs[]
+  /** Lines of that text that the manual leaves out. */
+  details?: RegExp
 }
 
 const FAULTS = [
@@ -31,10 +33,16 @@ export const BENCHMARKS: Record<string, Benchmark> = {
   envoy: { command: 'npm run bench -- --only envoy --pairs 1' },
   connect: { command: 'npm run bench -- --only connect --pairs 3 --seconds 1' },
   start: { command: 'npm run bench -- --only start --pairs 5' },
-  scale: { command: 'npm run bench:scale -- --instances 0' },
-  agentless: { command: 'npm run bench -- --only agentless --rows load' },
+  scale: {
+    command: 'npm run bench:scale -- --instances 0',
+    details: /^(register|snapshots|change|GET \/v1\/(health|catalog|kv\/\?keys))/,
+  },
+  agentless: {
+    command: 'npm run bench -- --only agentless --rows load',
+    details: /×|^ +(follower-\d|client|load average|probes per second): /,
+  },
   workers: { command: 'npm run bench -- --only workers' },
-  'kv-history': { command: 'npm run bench -- --only kv-history' },
+  'kv-history': { command: 'npm run bench -- --only kv-history', details: /^kv-history$/ },
   'kv-paging': { command: 'npm run bench -- --only kv-paging' },
   'kv-expiry': { command: 'npm run bench -- --only kv-expiry' },
 }

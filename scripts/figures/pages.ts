@@ -6,6 +6,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { BENCHMARKS } from '../../bench/figures/benchmarks.ts'
 import type { Recording } from '../../bench/figures/recording.ts'
 import { CELLS, outputOf } from './cells.ts'
 import { CHART_FILE, chartOf, comparisonsOf } from './chart.ts'
@@ -28,8 +29,13 @@ export function withFigures(page: string, recording: Recording): string {
     })
     .replace(
       /^(<!--output:([\w-]+)-->\n```text\n)[^`]*```$/gm,
-      (_, start: string, name: string) => `${start}${outputOf(recording, name)}\n\`\`\``,
+      (_, start: string, name: string) => `${start}${withoutDetails(recording, name)}\n\`\`\``,
     )
+}
+
+function withoutDetails(recording: Recording, benchmark: string): string {
+  const lines = outputOf(recording, benchmark).split('\n')
+  return lines.filter((line) => !BENCHMARKS[benchmark]!.details?.test(line)).join('\n')
 }
 
 /** @returns the due text of each file, by its path from the root */
