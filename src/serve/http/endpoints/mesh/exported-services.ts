@@ -19,7 +19,13 @@ import { runSlices } from '../../framework/slicer.ts'
 /** A plain list, which the Go client expects of the community edition. */
 export async function importedServices(exchange: Exchange): Promise<HttpResponse> {
   refusePartition(exchange)
-  const reply = await exchange.backend.call('Internal.ListImports', readOptions(exchange), contextOf(exchange))
+  const reply = await exchange.backend
+    .call('Internal.ListImports', readOptions(exchange), contextOf(exchange))
+    .catch(async (error: unknown) => {
+      // The error names a server and tells its version, and that server has not checked the token.
+      if (kindOf(error) === 'unknown-method') await permit(exchange, 'mesh', 'read')
+      throw error
+    })
   return listWithMeta(exchange, reply, reply.Services ?? [], (row, depth) => atDepth(JSON.stringify(row), depth))
 }
 
