@@ -87,8 +87,8 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
   },
   {
     request: /^GET \/v1\/health\/\w+\/.*(cached|index)/,
-    reason: 'Consul’s streaming backend reports no known leader although there is one',
-    exceptHeaders: /^X-Consul-Knownleader: /,
+    reason: 'Consul’s streaming backend reports no known leader although there is one, and no age',
+    exceptHeaders: /^X-Consul-(Knownleader|Lastcontact): /,
   },
   {
     request: /./,
@@ -175,11 +175,6 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
     request: /^PUT \/v1\/config/,
     reason: 'service-defaults named "*" are accepted with a warning',
     applies: (ours, theirs) => ours.status === 200 && theirs.body.includes('service-defaults name must be the name of'),
-  },
-  {
-    request: /^PUT \/v1\/config/,
-    reason: "a resolver's negative RequestTimeout disables the timeout, as from Consul 1.18",
-    applies: (ours, theirs) => ours.status === 200 && theirs.body.includes('Bad RequestTimeout'),
   },
   {
     request: /^DELETE \/v1\/config\/.*cas=/,

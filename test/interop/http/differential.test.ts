@@ -50,6 +50,13 @@ const NEVER_SUCCESSFUL = [
   'POST /v1/peering/establish',
 ]
 
+/** It depends on the interval of metrics, so it does not occur in every run. */
+const NAN_GAUGE: KnownDifference = {
+  request: /^GET .*metrics/,
+  reason: 'Consul cannot encode its metrics while a gauge is NaN',
+  applies: (ours, theirs) => ours.status === 200 && theirs.body.includes('json: unsupported value: NaN'),
+}
+
 suite('HTTP API compared with Consul', () => {
   const described = new OpenApiChecker()
   const used = new Set<KnownDifference | IgnoredField>()
@@ -73,7 +80,7 @@ suite('HTTP API compared with Consul', () => {
       const [ours, live] = await Promise.all(starts)
       const theirs = live ?? Recording.of(table)
       assert.ok(theirs, `${table} was never recorded`)
-      const both = new SideBySide(ours!, theirs, KNOWN_DIFFERENCES)
+      const both = new SideBySide(ours!, theirs, [...KNOWN_DIFFERENCES, NAN_GAUGE])
       both.onResponse = (side, request, response) => {
         if (side === 'ours') described.check(request, response)
       }
