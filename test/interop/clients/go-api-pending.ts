@@ -1,22 +1,18 @@
 /** The Go client's tests that are known to fail, by reason. A name with a slash is a subtest. */
 export type Pending = Readonly<Record<string, readonly string[]>>
 
-const IN_BOTH: Pending = {
+export const PENDING: Pending = {
+  'without a client certificate, OpenSSL sends the alert "certificate required" instead of "bad certificate"': [
+    'TestAPI_ClientTLSOptions/client_without_cert,_validation',
+  ],
   'an intention without metadata has `"Meta": {}`, which Go decodes as an empty map instead of nil': [
     'TestAPI_ConnectIntentionCreateListGetUpdateDelete',
   ],
   'Go execution traces, which do not exist in Node.js': ['TestAPI_DebugTrace'],
 }
 
-export const PENDING: Pending = {
-  ...IN_BOTH,
-  'without a client certificate, OpenSSL sends the alert "certificate required" instead of "bad certificate"': [
-    'TestAPI_ClientTLSOptions/client_without_cert,_validation',
-  ],
-}
-
 export const PENDING_IN_NEWEST: Pending = {
-  ...IN_BOTH,
+  ...PENDING,
   'the resource API under /api, of the abandoned catalog v2': ['TestAPI_RawV2ExportedServices'],
   "usage has no count for Enterprise's inference gateways; the older suite requires its absence": [
     'TestAPI_OperatorUsage',
