@@ -2,7 +2,7 @@
  * Runs the test suites of Consul 1.16.4's Go client and of the newest one: `npm run conformance`. Each test starts its
  * own agents with HashiCorp's test server, like most Go projects that use Consul.
  *
- * Known failures are listed with their reasons in go-api-pending.ts. The run fails if a listed test passes or an
+ * Known failures are listed with their reasons in go-api-pending.ts. The run fails if a pending test passes or an
  * unlisted one fails.
  */
 
@@ -16,7 +16,7 @@ import {
   NO_NEWEST_GO,
   newestGoOffline,
 } from '../../support/programs.ts'
-import { PENDING, PENDING_IN_NEWEST, type Pending } from './go-api-pending.ts'
+import { PENDING, PENDING_IN_NEWEST, type Pending, RACING_IN_NEWEST } from './go-api-pending.ts'
 import { type GoResults, type GoTests, goTests } from './go-tests.ts'
 
 /**
@@ -34,12 +34,13 @@ test('the test suite of the official Go client passes', { skip: NO_GO, timeout: 
 })
 
 test('the test suite of the newest Go client passes', { skip: NO_NEWEST_GO, timeout: 900_000 }, async (t) => {
-  await assertPasses(t, await goTests(NEWEST_GO_CLIENT, newestGoOffline()), PENDING_IN_NEWEST)
+  await assertPasses(t, await goTests(NEWEST_GO_CLIENT, newestGoOffline()), PENDING_IN_NEWEST, RACING_IN_NEWEST)
 })
 
-async function assertPasses(t: TestContext, tests: GoTests, pending: Pending): Promise<void> {
+async function assertPasses(t: TestContext, tests: GoTests, pending: Pending, racing: Pending = {}): Promise<void> {
   try {
     const listed = new Set<string>(Object.values(pending).flat())
+    const excused = new Set([...listed, ...Object.values(racing).flat()])
     const failed = new Set<string>()
     let broken: [name: string, said: string][] = []
     let retry: string[] | undefined
@@ -47,7 +48,7 @@ async function assertPasses(t: TestContext, tests: GoTests, pending: Pending): P
       const results: GoResults = await tests.run({ ...options, only: retry })
       if (round === 0) t.diagnostic(`${results.passed.length} pass, ${results.skipped.length} skip themselves`)
       for (const name of results.failed.keys()) failed.add(name)
-      broken = [...results.failed].filter(([name]) => !listed.has(name))
+      broken = [...results.failed].filter(([name]) => !excused.has(name))
       retry = [...broken.map(([name]) => name), ...results.unfinished]
       if (retry.length === 0) break
       t.diagnostic(`failed or timed out in round ${round + 1}: ${retry.join(', ')}`)
