@@ -22,14 +22,11 @@ export async function checkConfigEntries(consul: Consul): Promise<Found[]> {
 
 /** @param entries as the HTTP API returns them, without their unset fields */
 export function entryFindings(entries: readonly ConfigEntry[]): Found[] {
-  const later = entries.flatMap((entry) =>
-    laterParts(entry).uses.map(
-      ({ path, since }) => `${entry.Kind} ${path.replace(/\[[^[\]]*\]/g, '[]')} (${since.join('.')})`,
-    ),
+  const uses = entries.flatMap((entry) => laterParts(entry).uses.map((use) => ({ ...use, entry })))
+  const later = uses.map(
+    ({ entry, path, since }) => `${entry.Kind} ${path.replace(/\[[^[\]]*\]/g, '[]')} (${since.join('.')})`,
   )
-  const withLater = entries
-    .filter((entry) => laterParts(entry).uses.length > 0)
-    .map(({ Kind, Name }) => `${Kind} ${Name}`)
+  const withLater = [...new Set(uses.map(({ entry }) => `${entry.Kind} ${entry.Name}`))]
   const routers = new Set(entries.filter(({ Kind }) => Kind === 'service-router').map(({ Name }) => Name))
   const routed = entries.flatMap((entry) => (entry.Kind === 'http-route' ? routeServices(entry) : []))
   return [
