@@ -5,7 +5,7 @@
 import * as runner from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Resources } from '../../src/host/resource-tracker.ts'
-import type { SocketInfo } from './sockets.ts'
+import { SOCKETS_ARE_LISTED, type SocketInfo } from './sockets.ts'
 
 export type Kind = 'sockets' | 'timers' | 'watches' | 'subscriptions' | 'exceptions'
 
@@ -62,7 +62,7 @@ export function heldWhileRunning(resources: Resources, sockets: SocketInfo[]): F
   // Port 0 stands for a Unix socket, whose clients cannot be distinguished from the process's pipes.
   const hasClients =
     ports.includes(0) || sockets.some((each) => each.state === 'connected' && ports.includes(each.localPort))
-  if (hasClients) return findings
+  if (hasClients || !SOCKETS_ARE_LISTED) return findings
   const limit = (kind: Kind, count: number, max: number, detail: string) => {
     if (count > max) findings.push({ kind, key: kind, detail: `${count} ${detail}` })
   }

@@ -1,7 +1,7 @@
 /**
  * Lists a process's sockets from Linux's /proc. The list is empty on other systems and for a process that has exited.
  */
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
 
 export interface SocketInfo {
   fd: number
@@ -28,6 +28,9 @@ const CLOSE_WAIT = '08'
 const NO_INODE = '0'
 /** The tables of sockets other than TCP, with the column of the inode. */
 const OTHER_TABLES = { udp: 9, udp6: 9, netlink: 9, unix: 6 }
+
+/** Where this is false, an empty list does not show that a process has no clients. */
+export const SOCKETS_ARE_LISTED = existsSync('/proc/self/net/tcp')
 
 export function socketsOf(pid: number): SocketInfo[] {
   const held = orElse(() => readdirSync(`/proc/${pid}/fd`), []).flatMap((fd) => {
