@@ -153,14 +153,15 @@ export class Autopilot implements Duty {
     })
   }
 
-  async #applyChanges(changes: readonly PeerChange[], message: string, name: string): Promise<void> {
+  async #applyChanges(changes: readonly PeerChange[], message: string, name?: string): Promise<void> {
     for (const change of changes) {
       if (change.kind === 're-address') {
         for (const moved of change.servers) this.#log.info('server has a new address', moved)
       } else {
         const address = 'address' in change ? { address: change.address } : {}
         const text = change.kind === 'remove' ? 'removing server by ID' : message
-        this.#log.info(text, { id: change.id, server: name, ...address })
+        const server = name ?? this.#servers().find(({ id }) => id === change.id)?.name
+        this.#log.info(text, { id: change.id, ...(server !== undefined && { server }), ...address })
       }
       await this.#deps.replica.change(change)
     }
@@ -232,7 +233,7 @@ export class Autopilot implements Duty {
     this.#enqueue(async () => {
       const health = this.#lastHealth?.health ?? new Map()
       const changes = promotions(this.#peers(), health, this.#deps.host.now(), autopilotConfig)
-      await this.#applyChanges(changes, 'promoting server to voter', '')
+      await this.#applyChanges(changes, 'promoting server to voter')
       await this.#prune()
     })
   }
@@ -249,7 +250,7 @@ export class Autopilot implements Duty {
       this.#log.info('attempting removal of failed server node', { name })
       await this.#deps.forceLeave(name)
     }
-    await this.#applyChanges(changes, '', '')
+    await this.#applyChanges(changes, '')
   }
 
   #servers(): ServerIdentity[] {

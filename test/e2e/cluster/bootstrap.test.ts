@@ -131,4 +131,12 @@ suite('servers with bootstrap-expect', { timeout: 400_000 }, () => {
       await until('it still accepts writes', () => put(stays, 'still'))
     }
   })
+
+  test('name the server that they promote when it returns', async () => {
+    const returning = agents.findIndex(({ child }) => child.exitCode !== null)
+    await restart(returning, 'still')
+    const promotion = () => agents.flatMap((agent) => agent.output().match(/promoting server to voter.*/g) ?? [])
+    await until('it is promoted', async () => promotion().some((line) => line.includes(`:${ports[returning]!.server}`)))
+    for (const line of promotion()) assert.match(line, / server=s\d /)
+  })
 })
