@@ -1,6 +1,8 @@
 /** Spring Cloud Consul uses three secured servers through HAProxy, configured as in the guide, while they fail in turn. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { copyFileSync, mkdtempSync, writeFileSync } from 'node:fs'
+import { get } from 'node:https'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { freePort, type Mesh, startMesh } from '../../support/envoy.ts'
@@ -77,6 +79,7 @@ suite('Spring behind a round-robin load balancer', {
   skip: spring(OLDER).skip || (!HAPROXY && needs('haproxy')),
 }, () => {
   let registered: Instance[]
+  let address: string
 
   before(async () => {
     const ports = [await freePort(), await freePort(), await freePort()]
@@ -87,7 +90,7 @@ suite('Spring behind a round-robin load balancer', {
       settingsOfServer: (index) => ({ ports: { https: ports[index] } }),
     })
     await mesh.client.must('PUT', '/v1/kv/config/shop/greeting', 'hello')
-    const address = `127.0.0.1:${await startHaproxy(ports)}`
+    address = `127.0.0.1:${await startHaproxy(ports)}`
     const datacenter = { mesh, address, caFile: mesh.client.env.CONSUL_GRPC_CACERT! }
     const settings = [
       ...block('properties').trim().split('\n'),
@@ -123,6 +126,24 @@ suite('Spring behind a round-robin load balancer', {
     }
     await heartbeatsReach([leader])
     assert.deepEqual(await instances(), registered, 'no row has changed, not even briefly')
+  })
+
+  test('a request that waits on a server that hangs is ended', { timeout: 60_000 }, async (t) => {
+    const leader = await mesh.leader()
+    const { child } = mesh.servers.find((each) => each !== leader)!.agent
+    const headers = { 'X-Consul-Token': await mesh.token({ rules: 'agent_prefix "" { policy = "read" }' }) }
+    const closed = []
+    // Enough for each server to get one.
+    for (let n = 0; n < 12; n++) {
+      const request = get(`https://${address}/v1/agent/monitor`, { headers, ca: mesh.ca.cert, agent: false })
+      t.after(() => request.destroy())
+      const [response] = await once(request, 'response')
+      assert.equal(response.statusCode, 200)
+      closed.push(new Promise((resolve) => response.resume().on('error', resolve).on('close', resolve)))
+    }
+    t.after(() => child.kill('SIGCONT'))
+    child.kill('SIGSTOP')
+    await Promise.any(closed)
   })
 
   test('is gone after its shutdown', async () => {
