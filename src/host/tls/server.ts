@@ -102,7 +102,7 @@ function reasonOf(error: Error & { reason?: string; code?: string }): Error {
 
 /**
  * Node.js destroys a socket as soon as its handshake fails. The alert may still be queued behind the previous write, whose
- * completion Node.js handles only before the next immediates. Without the alert, the client cannot tell why it was refused.
+ * completion Node.js handles just before the next immediates. Without the alert, the client cannot tell why it was refused.
  */
 class ServerSocket extends TLSSocket {
   override _destroy(error: Error | null, done: (error?: Error | null) => void): void {
