@@ -329,6 +329,7 @@ export interface Threads {
 }
 
 export interface Host {
+  /** Monotonic, and counts the time for which the machine was suspended (clock.ts). */
   now(): Instant
   date(): WallMs
   random: Random

@@ -22,9 +22,6 @@ import { watchStalls } from './process/stalls.ts'
 import { NODE_LOOP, threadScheduler } from './scheduler.ts'
 import { busyMeter } from './workers/thread.ts'
 
-/** Read once, because the global is an accessor. */
-const { performance } = globalThis
-
 const systemRandom: Random = {
   float: () => Math.random(),
   int: (bound) => Math.floor(Math.random() * bound),
@@ -52,7 +49,7 @@ export function nodeHost(log: Log): Host {
     date: () => Date.now(),
     random: systemRandom,
     wake(at, run) {
-      const timer = setTimeout(run, Math.min(TIMER_MS_MAX, Math.max(0, Math.ceil(at - performance.now()))))
+      const timer = setTimeout(run, Math.min(TIMER_MS_MAX, Math.max(0, Math.ceil(at - NODE_LOOP.now()))))
       return () => clearTimeout(timer)
     },
     soon: NODE_LOOP.soon,

@@ -10,6 +10,7 @@ import type { Slices } from '../base/slices.ts'
 import type { Instant, Millis } from '../base/text/units.ts'
 import { ConsulError } from '../model/errors.ts'
 import type { CancelSignal } from '../model/rpc.ts'
+import { threadClock } from './clock.ts'
 import { LongWork } from './long-work.ts'
 
 export const SLICE_MS: Millis = 4
@@ -206,7 +207,7 @@ export class Scheduler {
 
 /** The event loop of this thread. */
 export const NODE_LOOP = {
-  now: () => performance.now(),
+  now: threadClock.now,
   soon: (run) => void setImmediate(run),
   // Node.js runs a callback that a promise job passes to `nextTick` once no job is left.
   afterJobs: (run) => void RESOLVED.then(() => process.nextTick(run)),

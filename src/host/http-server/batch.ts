@@ -4,6 +4,7 @@
  */
 
 import type { Socket } from 'node:net'
+import { threadClock } from '../clock.ts'
 import { threadScheduler } from '../scheduler.ts'
 
 /** Maximum connections served before their responses are written, which bounds the delay of the first. */
@@ -18,7 +19,7 @@ export interface Batched {
 const pending: { connection: Batched; since: number }[] = []
 
 export function advanceInBatch(connection: Batched): void {
-  if (pending.push({ connection, since: performance.now() }) === 1) schedule()
+  if (pending.push({ connection, since: threadClock.now() }) === 1) schedule()
 }
 
 const schedule = () => threadScheduler.defer('http', advanceGroup, pending[0]!.since)

@@ -14,6 +14,7 @@ import { type ConnectionError, ERROR } from '../../wire/http2/errors.ts'
 import type { RequestHead } from '../../wire/http2/messages.ts'
 import { ServerSession, type SessionHandler } from '../../wire/http2/session.ts'
 import type { Stream } from '../../wire/http2/stream.ts'
+import { threadClock } from '../clock.ts'
 import type { Address } from '../host.ts'
 import { closeWithPeer } from '../http2/session.ts'
 import { readShared } from '../net/shared-read.ts'
@@ -183,7 +184,7 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
   scheduleFlush(): void {
     if (this.#scheduled) return
     this.#scheduled = true
-    this.scheduledAt = performance.now()
+    this.scheduledAt = threadClock.now()
     const { listener } = this
     const due = unflushed.get(listener)
     if (due !== undefined) return void due.push(this)

@@ -5,6 +5,7 @@
 
 import { once } from 'node:events'
 import { connect, createServer, isIP, type Server, type Socket } from 'node:net'
+import { threadClock } from '../clock.ts'
 import type { Address, Conn, ConnHandler, Listener, StreamLimits } from '../host.ts'
 import { lazyModule, shedConnection } from '../process/descriptors.ts'
 import { Abandoned } from './abandoned.ts'
@@ -175,7 +176,7 @@ export function makeConn(socket: Socket, tcp = socket): Conn {
       clearTimeout(timer)
       timer = undefined
       if (at === null || closed) return
-      const ms = Math.min(TIMER_MS_MAX, Math.max(0, Math.ceil(at - performance.now())))
+      const ms = Math.min(TIMER_MS_MAX, Math.max(0, Math.ceil(at - threadClock.now())))
       timer = setTimeout(() => {
         const error: NodeJS.ErrnoException = new Error('i/o timeout')
         error.code = 'ETIMEDOUT'

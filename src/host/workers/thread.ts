@@ -3,6 +3,7 @@ import { statSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import type { MessageChannel, Transferable } from 'node:worker_threads'
 import type { Millis } from '../../base/text/units.ts'
+import { threadClock } from '../clock.ts'
 import { WORKER_MARKER } from './marker.ts'
 
 /** Loaded on demand: most agents never start a thread. */
@@ -28,7 +29,12 @@ export function newMessageChannel(): MessageChannel {
 export function startThread(script: string, data: unknown, transferList: Transferable[]): Thread {
   const { isSea, getAsset } = process.getBuiltinModule('node:sea')
   const { Worker } = threads()
-  const options = { workerData: data, transferList, argv: [WORKER_MARKER], name: 'reads' }
+  const options = {
+    workerData: { data, clock: threadClock.memory },
+    transferList,
+    argv: [WORKER_MARKER],
+    name: 'reads',
+  }
   const worker = isSea()
     ? new Worker(getAsset(ENTRY_ASSET, 'utf8'), { ...options, eval: true })
     : new Worker(unchanged(fileURLToPath(script)), { ...options, execArgv: inheritedFlags() })
@@ -53,9 +59,12 @@ function inheritedFlags(): string[] {
   return process.execArgv.filter((flag) => /^--(?:disable-warning=|no-warnings$|cpu-prof)/.test(flag))
 }
 
-/** The data that `startThread` was given; undefined unless it started this thread. */
-export function threadData(): unknown {
-  return process.argv[2] === WORKER_MARKER ? (threads().workerData ?? undefined) : undefined
+/** Adopts the parent's clock. @returns the data that `startThread` was given; undefined unless it started this thread */
+export function joinParent(): unknown {
+  const start = process.argv[2] === WORKER_MARKER ? threads().workerData : null
+  if (start === null) return undefined
+  threadClock.join(start.clock)
+  return start.data
 }
 
 /** @returns a function that gives the time for which this thread's event loop was busy since its previous call */

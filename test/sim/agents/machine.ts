@@ -10,6 +10,7 @@ import { NO_METRICS } from '../../../src/base/metrics/metrics.ts'
 import { type Random, seededRandom } from '../../../src/base/random.ts'
 import type { Millis } from '../../../src/base/text/units.ts'
 import { runLifecycle } from '../../../src/cli/agent/lifecycle.ts'
+import { Clock } from '../../../src/host/clock.ts'
 import type { Address, Host, HttpHandler, HttpResponse, Listener, UdpPort } from '../../../src/host/host.ts'
 import { withScheduler } from '../../../src/host/scheduler.ts'
 import { each } from '../../../src/sim/disk.ts'
@@ -120,6 +121,22 @@ export class Machine {
     this.crash()
   }
 
+  /**
+   * Suspends the machine until `wake`. The process stops, its monotonic clock and its timers stand still, and no packet is
+   * answered. The wall and boot clocks move on.
+   */
+  suspend(): void {
+    this.#network.poweredOff.add(this.ip)
+    this.process.suspend()
+  }
+
+  /** The process first handles the requests that were made meanwhile. */
+  wake(): void {
+    if (!this.process.isAlive) return
+    this.#network.poweredOff.delete(this.ip)
+    this.process.wake()
+  }
+
   async request(url: string, { method = 'GET', headers = {}, body = '', timeoutMs }: Request = {}): Promise<Response> {
     await new Promise<void>((done) => this.#network.world.after(1, done))
     const { isAlive, onExit, run } = this.process
@@ -181,12 +198,14 @@ export class Machine {
       process.onExit.add(unbind)
       return { address, close: async () => void unbind() }
     }
+    const date = () => EPOCH + world.now + this.clockOffsetMs
+    const { now } = new Clock({ monotonic: () => process.monotonic(), wall: date, boot: () => world.now })
     return withScheduler<Omit<Host, 'scheduler'>>({
-      now: () => world.now,
-      date: () => EPOCH + world.now + this.clockOffsetMs,
+      now,
+      date,
       random: this.#random,
       // As in Node, a timer takes at least 1 ms. Otherwise one that is always due would stop the clock.
-      wake: (at, run) => process.timer(Math.max(Math.ceil(at), world.now + 1), run),
+      wake: (at, run) => process.timer(process.monotonic() + Math.max(Math.ceil(at - now()), 1), run),
       soon: (run) => void world.after(0, () => process.run(run)),
       http: async (address, _bodyBytesMax, handle) => {
         this.#http = handle

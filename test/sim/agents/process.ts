@@ -1,4 +1,4 @@
-/** The event loop of a simulated process, which can be paused or starved of CPU. Every event of an agent passes it. */
+/** The event loop of a simulated process, which can be paused, suspended or starved of CPU. Every event of an agent passes it. */
 import type { Millis } from '../../../src/base/text/units.ts'
 import type { World } from '../../../src/sim/world.ts'
 
@@ -16,6 +16,10 @@ export class SimProcess {
   #budget = Number.POSITIVE_INFINITY
   readonly #dueTimers: (() => void)[] = []
   readonly #input: (() => void)[] = []
+  /** For how long the monotonic clock has stood still, without the present suspend. */
+  #stoppedMs: Millis = 0
+  /** The timers have their times on the monotonic clock, and are set again on waking. */
+  #suspend: { since: number; timers: (() => void)[] } | undefined
 
   constructor(world: World) {
     this.#world = world
@@ -29,10 +33,19 @@ export class SimProcess {
     return outcome.finally(() => new Promise<void>(this.run))
   }
 
-  /** @returns a function that cancels the timer, also if it is overdue */
+  monotonic(): number {
+    return Math.min(this.#world.now, this.#suspend?.since ?? Number.POSITIVE_INFINITY) - this.#stoppedMs
+  }
+
+  /** @param at on the monotonic clock. @returns a function that cancels the timer, also if it is overdue */
   timer(at: number, event: () => void): () => void {
     let isCancelled = false
-    const cancel = this.#world.at(at, () => this.#runOrQueue(() => isCancelled || event(), this.#dueTimers))
+    const fire = () => {
+      if (this.#suspend !== undefined) this.#suspend.timers.push(fire)
+      else if (this.monotonic() < at) cancel = this.#world.at(at + this.#stoppedMs, fire)
+      else this.#runOrQueue(() => isCancelled || event(), this.#dueTimers)
+    }
+    let cancel = this.#world.at(at + this.#stoppedMs, fire)
     return () => {
       isCancelled = true
       cancel()
@@ -48,6 +61,21 @@ export class SimProcess {
     this.#budget = events
     for (const queue of [this.#dueTimers, this.#input])
       for (const event of queue.splice(0)) this.#runOrQueue(event, queue)
+  }
+
+  /** As in a kernel, the monotonic clock stops a moment after the process. */
+  suspend(): void {
+    this.pause()
+    this.#suspend ??= { since: this.#world.now + 1, timers: [] }
+  }
+
+  wake(): void {
+    if (this.#suspend === undefined) return
+    const { since, timers } = this.#suspend
+    this.#suspend = undefined
+    this.#stoppedMs += Math.max(0, this.#world.now - since)
+    for (const fire of timers) fire()
+    this.resume()
   }
 
   /** From now on, the process runs only at the end of each second. */
@@ -66,7 +94,7 @@ export class SimProcess {
 
   #runOrQueue(event: () => void, queue: (() => void)[]): void {
     if (!this.isAlive) return
-    if (this.#budget === 0) queue.push(event)
+    if (this.#budget === 0 || this.#suspend !== undefined) queue.push(event)
     else {
       this.#budget--
       event()
