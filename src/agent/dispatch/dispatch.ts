@@ -17,6 +17,7 @@ import type { Pool } from '../rpc/pool.ts'
 import type { DispatchMeters } from '../telemetry/meters.ts'
 import { dispatchMeters } from '../telemetry/meters.ts'
 import type { Condition } from './condition.ts'
+import { confirmLeadership } from './confirm-leadership.ts'
 import { failOver } from './failover.ts'
 import type { FeatureGate } from './feature-gate.ts'
 import type { Forwarding } from './forwarding.ts'
@@ -145,7 +146,7 @@ export class Dispatch implements Caller {
         return this.#routeRead(method, args, context, (...attempt) => this.#reads.call(method, definition, ...attempt))
       case 'write':
         // Awaiting takes two microtasks fewer than returning the promise.
-        return await this.#leader.call(method, args, context, () =>
+        return await this.#atConfirmedLeader(method, args, context, () =>
           this.#belongsToPrimary(method, args)
             ? this.#forwardToPrimary(method, args, context)
             : timed(host, this.#meters.writeTimer(method), () => this.#writes.call(method, definition, args, context)),
@@ -237,7 +238,20 @@ export class Dispatch implements Caller {
     const needsLeader =
       LEADER_HANDLERS.has(method) ||
       (LEADER_READS.has(method) && !this.#freshness.canServeStale(method, args as QueryOptions))
-    return needsLeader ? this.#leader.call(method, args, context, runLocal) : runLocal()
+    return needsLeader ? this.#atConfirmedLeader(method, args, context, runLocal) : runLocal()
+  }
+
+  /** Any write or handler may decide its result from the state without a log entry, so all of them pass here. */
+  #atConfirmedLeader<M extends Method>(
+    method: M,
+    args: Args<M>,
+    context: CallContext,
+    run: () => Reply<M> | Promise<Reply<M>>,
+  ): Promise<Reply<M>> {
+    const { replica } = this.#deps
+    return this.#leader.call(method, args, context, () =>
+      replica.leaseHolds() ? run() : confirmLeadership(replica, context.signal).then(run),
+    )
   }
 
   #peekHandler<M extends Method>(method: M, args: Args<M>): Reply<M> | undefined {

@@ -27,6 +27,7 @@ import type { RetainedSnapshots } from '../raft/open-state.ts'
 import type { UserSnapshot } from '../raft/restores.ts'
 import { resumeFrom } from '../raft/resume.ts'
 import { requestSnapshot } from '../rpc/snapshot-stream.ts'
+import { confirmLeadership } from './confirm-leadership.ts'
 import type { Forwarding } from './forwarding.ts'
 import { stateAge, statusOf } from './freshness.ts'
 import { releasing } from './releasing.ts'
@@ -71,6 +72,7 @@ export class Snapshots {
       if (leader === null) throw new ConsulError('no-leader')
       return requestSnapshot(forwarding.dialer, leader.address, request, archive)
     }
+    if (!AllowStale && !raft.replica.leaseHolds()) await confirmLeadership(raft.replica)
     // A snapshot contains all token secrets, so saving one requires `acl:write` just like restoring.
     requirePermission(await acls.authorize(request.Token), 'acl', 'write', '')
     if (Op === 'save') return this.#save(AllowStale)
