@@ -13,10 +13,11 @@ import { GOOS } from '../host/process/platform/os.ts'
 import type { CertSigner } from '../host/x509/signer.ts'
 import type { SnapshotCaller } from '../model/cluster/snapshot.ts'
 import type { WatchFreshness } from '../model/query.ts'
-import type { Caller } from '../model/rpc.ts'
+import type { Args, CallContext, Caller, Method, Reply } from '../model/rpc.ts'
 import type { Backend, Self } from '../serve/backend.ts'
 import { accessorOf, authorizeWith, type ResolveToken } from './acl/resolved-token.ts'
 import type { AgentTokens } from './acl/tokens.ts'
+import { renewLease } from './agentless/renewal.ts'
 import type { Bootstrap } from './auto-config/bootstrap.ts'
 import { AgentCache } from './cache.ts'
 import { rpcCertFile } from './config/blocks/tls.ts'
@@ -201,7 +202,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
 /** What the HTTP, DNS and xDS handlers see of the agent. */
 function makeBackend(
   { host, registry, tokens }: NodeDeps,
-  { caller, snapshot, resolveToken }: Role,
+  { caller, snapshot, resolveToken, features }: Role,
   { self, cache, leafCerts, stopping }: Pick<Common, 'cache' | 'leafCerts'> & Pick<Backend, 'self' | 'stopping'>,
 ): Backend {
   const calls = host.metrics.counter('client.rpc')
@@ -209,9 +210,10 @@ function makeBackend(
     cached: (method, args, context) => cache.get(method, args, context),
     peekCached: (method, args) => cache.peek(method, args),
     leaf: (request, context) => leafCerts.get(request, context?.signal),
-    call(method, args, context) {
+    call<M extends Method>(method: M, args: Args<M>, context?: CallContext): Promise<Reply<M>> {
       calls.add(1)
-      return caller.call(method, args, context)
+      if (method !== 'Agentless.Renew') return caller.call(method, args, context)
+      return renewLease(caller, features, args as Args<'Agentless.Renew'>, context) as Promise<Reply<M>>
     },
     peek(method, args) {
       const found = caller.peek(method, args)

@@ -1,4 +1,4 @@
-/** The RPC handlers of leases and external checks. They run on the leader. */
+/** The RPC handlers of leases and external checks. They run on the leader, once its leadership is confirmed. */
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { CHECKERS_MAX } from '../../core/agentless/checkers.ts'
 import { listMonitors, statusOf } from '../../core/agentless/reports.ts'
@@ -7,7 +7,7 @@ import { authorizeRenewal, vetPoll } from '../../core/methods/catalog/agentless.
 import { refused, requirePermission } from '../../core/methods/errors.ts'
 import { checkKey } from '../../core/store/engine/tables.ts'
 import type { Host } from '../../host/host.ts'
-import type { RenewReply, RenewRequest } from '../../model/catalog/agentless.ts'
+import type { ExtendReply, RenewReply, RenewRequest } from '../../model/catalog/agentless.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { ResolveToken } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -37,27 +37,33 @@ interface Components {
 
 export function agentlessHandlers({ config, host }: AgentlessHandlersDeps, components: Components): AgentlessHandlers {
   const { raft, monitor, resolveToken, leader } = components
-  const { store, replica } = raft
+  const { store } = raft
 
-  function renewOnce(args: RenewRequest, authorizer: Authorizer) {
+  async function authorizerOf({ Token = '' }: RenewRequest): Promise<Authorizer> {
+    if (!config.agentless.leases) throw refused('leases are off: set proconsul.agentless.leases = true on all servers')
+    return (await resolveToken(Token)).authorizer
+  }
+
+  function renewOnce<T>(
+    args: RenewRequest,
+    authorizer: Authorizer,
+    renew: (key: string, status: string, output: string) => T,
+  ): T | 'unknown' {
     const key = checkKey(args.Node, args.CheckID)
     const check = store.read((txn) => authorizeRenewal(txn, key, args, authorizer))
-    return check === undefined ? 'unknown' : monitor.renew(key, args.Status, storedOutput(config, check, args))
+    return check === undefined ? 'unknown' : renew(key, args.Status, storedOutput(config, check, args))
   }
 
   return {
+    async 'Agentless.Extend'(args): Promise<ExtendReply> {
+      return { Outcome: renewOnce(args, await authorizerOf(args), monitor.extend) }
+    },
+
     async 'Agentless.Renew'(args): Promise<RenewReply> {
-      if (!config.agentless.leases)
-        throw refused('leases are off: set proconsul.agentless.leases = true on all servers')
-      const token = resolveToken(args.Token ?? '')
-      const { authorizer } = token instanceof Promise ? await token : token
+      const authorizer = await authorizerOf(args)
       for (let tries = 0; tries < RENEWAL_TRIES; tries++) {
-        const started = renewOnce(args, authorizer)
-        const Outcome = started instanceof Promise ? await started : started
-        if (Outcome === 'retry') continue
-        // A successor's timers start after this moment only if this server still leads.
-        if (!replica.leaseHolds()) await replica.verify()
-        return { Outcome }
+        const Outcome = await renewOnce(args, authorizer, monitor.renew)
+        if (Outcome !== 'retry') return { Outcome }
       }
       throw refused('the check keeps being rewritten by another client: renew it again')
     },
@@ -90,19 +96,18 @@ export function agentlessHandlers({ config, host }: AgentlessHandlersDeps, compo
   }
 }
 
-/** Serves the usual renewal, which is permitted and repeats the stored status. `Agentless.Renew` serves all others. */
+/** Serves the usual renewal, which is permitted and repeats the stored status. The handlers serve all others. */
 export function immediateRenewals({
   raft: { replica },
   monitor,
   resolveToken,
 }: Omit<Components, 'leader'>): ImmediateHandlers {
-  return {
-    'Agentless.Renew'(args) {
-      const token = resolveToken(args.Token ?? '')
-      if (token instanceof Promise || !replica.leaseHolds()) return undefined
-      return monitor.renewSteady(checkKey(args.Node, args.CheckID), args.Status, token.authorizer) ? RENEWED : undefined
-    },
+  function renewSteady(args: RenewRequest): RenewReply | undefined {
+    const token = resolveToken(args.Token ?? '')
+    if (token instanceof Promise || !replica.leaseHolds()) return undefined
+    return monitor.renewSteady(checkKey(args.Node, args.CheckID), args.Status, token.authorizer) ? RENEWED : undefined
   }
+  return { 'Agentless.Renew': renewSteady, 'Agentless.Extend': renewSteady }
 }
 
 function storedOutput(config: AgentlessHandlersDeps['config'], check: HealthCheck, { Output }: RenewRequest): string {

@@ -33,11 +33,12 @@ interface Components {
   features: Pick<FeatureGate, 'refusal'>
 }
 
-/** `renew`, `poll` and `reportContext` throw `not-leader` unless the monitor runs. */
+/** `renew`, `extend`, `poll` and `reportContext` throw `not-leader` unless the monitor runs. */
 export interface RunningMonitor extends Duty {
   registering: NonNullable<Env['registering']>
   /** @returns `retry` if the check changed while the renewal waited for a write */
   renew(key: string, status: string, output: string): 'renewed' | 'no-ttl' | Promise<'renewed' | 'retry'>
+  extend(key: string, status: string, output: string): 'renewed' | 'needs-write' | 'no-ttl'
   /** @returns false, without effect, unless the renewal is permitted and needs no write */
   renewSteady(key: string, status: string, authorizer: Authorizer): boolean
   poll(request: PollRequest): PollReply
@@ -127,6 +128,12 @@ export function openMonitor({ config, host, disposables }: MonitorDeps, componen
       const outcome = core.renew(host.now(), key, status, output, ticket)
       if (writes.isPending(key)) host.soon(driven.flush)
       return outcome === 'later' ? new Promise((resolve, reject) => waiting.set(ticket, { resolve, reject })) : outcome
+    },
+    extend(key, status, output) {
+      tenure()
+      const outcome = core.extend(host.now(), key, status, output)
+      if (outcome !== 'needs-write') renewals.add(1)
+      return outcome
     },
     renewSteady(key, status, authorizer) {
       const isRenewed = core.renewSteady(host.now(), key, status, authorizer)

@@ -34,12 +34,12 @@ import type { ServerAcls } from './server-acls.ts'
 import type { Snapshots } from './snapshots.ts'
 
 export type PeeringHandlers = Pick<Handlers, 'Peering.GenerateToken' | 'Peering.Establish'>
-export type AgentlessHandlers = Pick<Handlers, `Agentless.${'Renew' | 'Poll' | 'Monitors' | 'Status'}`>
+export type AgentlessHandlers = Pick<Handlers, `Agentless.${'Renew' | 'Extend' | 'Poll' | 'Monitors' | 'Status'}`>
 
 /** Services of the leader, called only while this server leads. */
 export interface Leader {
-  /** Resets the session's TTL timer. */
-  renewSession(session: Session): void
+  /** See `LeaderTimers.renew`. */
+  renewSession(session: Session): Promise<unknown> | undefined
   /** Queues a coordinate for the next batch update. */
   queueCoordinate(coordinate: NodeCoordinate): void
   health(): Promise<OperatorHealthReply>

@@ -124,7 +124,7 @@ export class LeaderRoute {
 
 /** Blocking queries stay with the agent's server, since they would keep a connection to the leader open. */
 function isForLeader(method: Method, { AllowStale, MinQueryIndex }: QueryOptions): boolean {
-  if (method === 'KVS.Apply' || method === 'Agentless.Renew') return true
+  if (method === 'KVS.Apply' || method === 'Agentless.Renew' || method === 'Agentless.Extend') return true
   return (isRevalidated(method) || CATALOG_DUMPS.has(method)) && !AllowStale && !MinQueryIndex
 }
 

@@ -25,6 +25,7 @@ const REQUEST_RATE: Limit = {
 const WRITE_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'Session.Renew',
   'Agentless.Renew',
+  'Agentless.Extend',
   'Coordinate.Update',
   'Internal.EventFire',
   'KVS.Restore',

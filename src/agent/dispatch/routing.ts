@@ -27,6 +27,7 @@ export type HandlerMethod =
   | 'ACL.ReplicationStatus'
   | 'ACL.WatchChanges'
   | 'Agentless.Renew'
+  | 'Agentless.Extend'
   | 'Agentless.Poll'
   | 'Agentless.Monitors'
   | 'Agentless.Status'
@@ -195,6 +196,7 @@ export const LEADER_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'ACL.OIDCCallback',
   'ACL.ReplicationStatus',
   'Agentless.Renew',
+  'Agentless.Extend',
   'Agentless.Poll',
   'Agentless.Monitors',
   'Agentless.Status',

@@ -5,7 +5,7 @@
  */
 import { InFlightSet } from '../../base/data/in-flight.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
-import { mayAbandon } from '../../core/methods/idempotent.ts'
+import { isIdempotent } from '../../core/methods/idempotent.ts'
 import type { Address, Cancel, Conn, Host } from '../../host/host.ts'
 import { Abandoned } from '../../host/net/abandoned.ts'
 import { dialErrorMessage } from '../../host/net/dial-error.ts'
@@ -293,7 +293,7 @@ class Connection implements StreamOwner, Watched {
 
   evict(): void {
     for (const call of this.#calls)
-      if (call.stream === undefined || mayAbandon(call.method)) this.#fail(call, 'the server is unhealthy', Evicted)
+      if (call.stream === undefined || isIdempotent(call.method)) this.#fail(call, 'the server is unhealthy', Evicted)
   }
 
   /** @param reason what the calls that wait for the dial report */

@@ -100,6 +100,7 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Catalog.GatewayServices': { ...requires('service:read'), ...filters('service:read') },
 
   'Agentless.Renew': requires('node:write', 'service:write'),
+  'Agentless.Extend': requires('node:write', 'service:write'),
   'Agentless.Poll': requires('node:write', 'service:write'),
   'Agentless.Monitors': INSTANCES,
   'Agentless.Status': OPERATOR_READ,

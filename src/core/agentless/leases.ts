@@ -123,6 +123,16 @@ export class Leases {
     return true
   }
 
+  /** Serves a renewal that writes nothing. @returns false, without effect, for any other */
+  extend(now: MonitorTime, lease: Lease, status: string, output: string): boolean {
+    const isOutputDue = now >= lease.outputAt
+    if (this.#mustWait(lease, status) || (isOutputDue && lease.check.Output !== output)) return false
+    if (isOutputDue) lease.outputAt = nextOutputAt(now, lease.key, this.#context.settings)
+    lease.startedAt = now
+    lease.lastAt = now
+    return true
+  }
+
   /** @returns false if the renewal is answered later, by its ticket */
   renew(now: MonitorTime, lease: Lease, status: string, output: string, ticket: number): boolean {
     const { check, key } = lease

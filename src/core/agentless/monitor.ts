@@ -92,6 +92,14 @@ export class AgentlessMonitor implements Core<MonitorInput, MonitorEffect> {
     return this.#tenure!.leases!.renew(time, lease, status, output, ticket) ? 'renewed' : 'later'
   }
 
+  /** See `Leases.extend`. */
+  extend(now: Instant, key: string, status: string, output: string): 'renewed' | 'needs-write' | 'no-ttl' {
+    const time = this.time(now)
+    const lease = this.#tenure?.lease(time, key)
+    if (lease === undefined) return 'no-ttl'
+    return this.#tenure!.leases!.extend(time, lease, status, output) ? 'renewed' : 'needs-write'
+  }
+
   /** See `Leases.renewSteady`. */
   renewSteady(now: Instant, key: string, status: string, authorizer: Authorizer): boolean {
     return this.#tenure?.leases?.renewSteady(this.time(now), key, status, authorizer) ?? false

@@ -93,6 +93,7 @@ const REQUEST_USES: { readonly [M in Method]?: (args: Args<M>) => FeatureUse | u
   },
   'ACL.AuthMethodSet': ({ AuthMethod }) => authMethodUse(AuthMethod),
   'Agentless.Renew': agentlessUse,
+  'Agentless.Extend': agentlessUse,
   'Agentless.Poll': agentlessUse,
   'Agentless.Monitors': agentlessUse,
   'Agentless.Status': agentlessUse,
@@ -152,5 +153,6 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
     'system-metadata': ({ Key, Value }) =>
       Key === RANGES_KEY && Value !== JSON.stringify(DEFAULT_RANGES) ? { feature: 'virtual-ip-ranges' } : undefined,
   },
+  'lease-extension': {},
   'acl-cas': {},
 }

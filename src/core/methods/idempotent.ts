@@ -1,23 +1,28 @@
 /**
- * Decides which methods may be retried on another server when the outcome of the first call is unknown. Like Consul, it
- * goes by the type of request (agent/structs, RPCInfo.IsRead).
+ * Decides which methods may be sent again when the outcome of the first call is unknown. The first copy may still wait in
+ * a paused server, and run after the caller's next write. So it is not enough that two copies in a row have the effect of
+ * one: a method is repeated only if a late copy changes no stored state.
  */
 import type { Method } from '../../model/rpc.ts'
 import { methods } from './index.ts'
 
-/** Handlers that are idempotent. */
-const IDEMPOTENT_HANDLERS: ReadonlySet<Method> = new Set<Method>([
-  'Status.Ping',
+/** A late renewal only makes its session or lease last longer. */
+const DUPLICABLE_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'Status.Leader',
   'Status.Peers',
-  'Status.RaftStats',
   'ACL.PolicyResolve',
   'ACL.RoleResolve',
   'Catalog.ListDatacenters',
-  'Coordinate.ListDatacenters',
-  'Coordinate.Update',
   'Session.Renew',
-  'Agentless.Renew',
+  'Agentless.Extend',
+])
+
+const IDEMPOTENT_HANDLERS: ReadonlySet<Method> = new Set<Method>([
+  ...DUPLICABLE_HANDLERS,
+  'Status.Ping',
+  'Status.RaftStats',
+  'Coordinate.ListDatacenters',
+  // The leader accepts the result of a job once.
   'Agentless.Poll',
   'Agentless.Monitors',
   'Agentless.Status',
@@ -26,40 +31,18 @@ const IDEMPOTENT_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'Operator.ServerHealth',
   'Operator.AutopilotState',
   'Operator.Top',
+  // They name one log entry, which is skipped once.
   'Operator.RaftEntryStep',
   'Operator.RaftSkipEntry',
 ])
 
-const DUPLICABLE_HANDLERS: ReadonlySet<Method> = new Set<Method>([
-  'Status.Leader',
-  'Status.Peers',
-  'ACL.PolicyResolve',
-  'ACL.RoleResolve',
-  'Catalog.ListDatacenters',
-  'Session.Renew',
-  'Agentless.Renew',
-])
-
-/** Repeating them changes nothing. Their clients expect an agent, on which they do not fail in an election. */
-const IDEMPOTENT_WRITES: ReadonlySet<Method> = new Set<Method>([
-  'Agentless.RegisterService',
-  'Agentless.RegisterCheck',
-  'Agentless.Deregister',
-  'Agentless.Maintenance',
-])
-
-/** Whether two servers may handle the call at the same time: a read, or a renewal. */
+/** Whether the call is also sent to a second server while the first is silent: a read, or a renewal. */
 export function mayDuplicate(method: Method): boolean {
   const { kind } = methods[method]
   return kind === 'read' || kind === 'once' || DUPLICABLE_HANDLERS.has(method)
 }
 
-/** Whether the call may be repeated while its server is still at work. A write could then overtake a later one. */
-export function mayAbandon(method: Method): boolean {
-  return isIdempotent(method) && !IDEMPOTENT_WRITES.has(method)
-}
-
 export function isIdempotent(method: Method): boolean {
   const { kind } = methods[method]
-  return kind === 'read' || kind === 'once' || IDEMPOTENT_HANDLERS.has(method) || IDEMPOTENT_WRITES.has(method)
+  return kind === 'read' || kind === 'once' || IDEMPOTENT_HANDLERS.has(method)
 }

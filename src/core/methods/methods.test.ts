@@ -544,6 +544,7 @@ test('only these methods are implemented by handlers', () => {
     'ACL.ReplicationStatus',
     'ACL.RoleResolve',
     'ACL.WatchChanges',
+    'Agentless.Extend',
     'Agentless.Monitors',
     'Agentless.Poll',
     'Agentless.Renew',

@@ -13,6 +13,7 @@ const URGENT: ByMethod<boolean> = {
   // Renewals, and the reads with which clients monitor a lock or a semaphore.
   'Session.Renew': always,
   'Agentless.Renew': always,
+  'Agentless.Extend': always,
   'KVS.Get': ({ RequireConsistent }) => RequireConsistent === true,
   'KVS.List': ({ RequireConsistent }) => RequireConsistent === true,
   // Health changes.

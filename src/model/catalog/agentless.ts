@@ -39,6 +39,11 @@ export interface RenewReply {
   Outcome: 'renewed' | 'unknown' | 'no-ttl'
 }
 
+export interface ExtendReply {
+  /** `needs-write`: the stored check differs or is being written, so the caller must send `Agentless.Renew`. */
+  Outcome: RenewReply['Outcome'] | 'needs-write'
+}
+
 /** One execution of a check. */
 export interface ProbeJob {
   ID: number
@@ -184,6 +189,8 @@ export interface AgentlessStatus {
 
 export interface AgentlessMethods {
   'Agentless.Renew': { args: RenewRequest; reply: RenewReply }
+  /** A renewal that writes nothing, and so may be repeated. */
+  'Agentless.Extend': { args: RenewRequest; reply: ExtendReply }
   'Agentless.Poll': { args: PollRequest; reply: PollReply }
   'Agentless.Monitors': { args: MonitorsRequest; reply: MonitorsReply }
   'Agentless.Status': { args: WriteRequest & ToDatacenter; reply: AgentlessStatus }

@@ -3,6 +3,7 @@ import type {
   AgentlessStatus,
   CheckerSettings,
   CheckerStatus,
+  ExtendReply,
   Monitor,
   MonitorKind,
   MonitorsReply,
@@ -23,6 +24,8 @@ import { codecOf } from '../structs/fields.ts'
 
 const listOf = <T>(element: Codec<T>) => filled(list(element), (): T[] => [])
 const status = textOf<CheckStatus>()
+
+const renewRequest = struct<RenewRequest>({ ...WRITE_REQUEST, Node: text, CheckID: text, Status: status, Output: text })
 
 const pollRequest = struct<PollRequest>({
   ...WRITE_REQUEST,
@@ -86,8 +89,12 @@ const totals = struct<MonitorTotals>({ Enabled: bool, Total: int, RecentlyFailed
 
 export const AGENTLESS_CODECS = {
   'Agentless.Renew': {
-    args: struct<RenewRequest>({ ...WRITE_REQUEST, Node: text, CheckID: text, Status: status, Output: text }),
+    args: renewRequest,
     reply: struct<RenewReply>({ Outcome: textOf<RenewReply['Outcome']>() }),
+  },
+  'Agentless.Extend': {
+    args: renewRequest,
+    reply: struct<ExtendReply>({ Outcome: textOf<ExtendReply['Outcome']>() }),
   },
   'Agentless.Poll': {
     args: pollRequest,

@@ -124,6 +124,7 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'Catalog.Register': (i) => i.registration(),
   'Catalog.Deregister': (i) => i.deregistration(),
   'Agentless.Renew': (i) => ({ Node: i.node(), CheckID: i.pick(CHECK_IDS), Status: 'warning', Output: '' }),
+  'Agentless.Extend': (i) => ({ Node: i.node(), CheckID: i.pick(CHECK_IDS), Status: 'warning', Output: '' }),
   'Agentless.Poll': (i) => ({
     Node: i.node(),
     Server: i.chance(0.5),
