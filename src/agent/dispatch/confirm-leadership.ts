@@ -10,7 +10,7 @@ import type { CancelSignal } from '../../model/rpc.ts'
 import type { Replica } from '../raft/replica.ts'
 
 /**
- * For a leader without a lease.
+ * Asks a quorum.
  * @throws ConsulError no-leader if this server is deposed: the call has had no effect, so it may go to the next leader
  */
 export async function confirmLeadership(replica: Pick<Replica, 'verify'>, signal?: CancelSignal): Promise<void> {

@@ -24,6 +24,7 @@ import type { AgentTls } from '../tls/tls.ts'
 import { clusterTop } from '../top/cluster-top.ts'
 import { bootstrapHandlers } from './bootstrap-handlers.ts'
 import { caHandlers, type LeaderCa } from './ca-handlers.ts'
+import { confirmLeadership } from './confirm-leadership.ts'
 import { skipEntryHandlers } from './entry-steps.ts'
 import type { Forwarding } from './forwarding.ts'
 import { keyringOperation } from './keyring-handlers.ts'
@@ -119,10 +120,16 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
     'Coordinate.ListDatacenters': () => datacenterMaps({ wan: pools.wan?.serf }, `${config.nodeName}.${datacenter}`),
     async 'Session.Renew'(args) {
       const authorizer = await authorize(args.Token)
-      const found = store.read((txn) => renewal(txn, args, authorizer))
-      for (const session of found.Sessions ?? []) leader.renewSession(session)
-      // Consul leaves the leader metadata empty in this response.
-      return { ...found, LastContact: 0, KnownLeader: false }
+      for (;;) {
+        const found = store.read((txn) => renewal(txn, args, authorizer))
+        const session = found.Sessions?.[0]
+        const expiry = session && leader.renewSession(session)
+        // Consul leaves the leader metadata empty in this response.
+        if (expiry === undefined) return { ...found, LastContact: 0, KnownLeader: false }
+        await expiry
+        // If the leadership was lost meanwhile, the next leader may still commit the expiry.
+        await confirmLeadership(replica)
+      }
     },
   }
 }

@@ -16,8 +16,8 @@ import { dutyMeters } from '../telemetry/meters.ts'
 import type { Duty } from './leadership.ts'
 
 export interface LeaderTimers extends Duty {
-  /** Restarts a session's TTL. */
-  renew(session: Session): void
+  /** Restarts a session's TTL. @returns instead, if its expiry is being committed, a promise of the end of that */
+  renew(session: Session): Promise<unknown> | undefined
   /** Queues a coordinate for the next batch, while this server leads. */
   queueCoordinate(coordinate: NodeCoordinate): void
 }
@@ -25,12 +25,17 @@ export interface LeaderTimers extends Duty {
 export function leaderDuties(config: RuntimeConfig, host: Host, store: Store, replica: Replica): LeaderTimers {
   const meters = dutyMeters(host.metrics, () => timers.active())
   const timers = makeSessionTimers(config.datacenter)
+  const expiring = new Map<string, Promise<unknown>>()
   const sessions = drive(timers, host, ({ id, command }) => {
     const startedAt = host.now()
-    replica
+    const ended = replica
       .propose(command)
       .catch(() => sessions.send({ kind: 'failed', id }))
-      .finally(() => meters.sessionEnded.add(host.now() - startedAt))
+      .finally(() => {
+        expiring.delete(id)
+        meters.sessionEnded.add(host.now() - startedAt)
+      })
+    expiring.set(id, ended)
   })
   const tombstones = drive(makeTombstoneClock(config.datacenter), host, ({ command }) => {
     // A failed tombstone reap is not retried: the next leader reaps all tombstones up to its own last index.
@@ -63,7 +68,12 @@ export function leaderDuties(config: RuntimeConfig, host: Host, store: Store, re
       tombstones.send({ kind: 'follow' })
       coordinates.send({ kind: 'follow' })
     },
-    renew: (session) => sessions.send({ kind: 'renew', session }),
+    renew(session) {
+      // An expiry that the timers have decided must be proposed first, or it would follow the acknowledgement.
+      sessions.flush()
+      if (!expiring.has(session.ID)) sessions.send({ kind: 'renew', session })
+      return expiring.get(session.ID)
+    },
     queueCoordinate: (coordinate) => coordinates.send({ kind: 'update', coordinate }),
   }
 }
