@@ -29,7 +29,7 @@ export interface KvRestoresDeps {
 
 export interface KvRestores {
   restore(args: KeyRestoreRequest): Promise<KeyRestoreReply>
-  /** @returns a promise that resolves after the running restore, if the command writes to its keys */
+  /** @returns a promise that resolves after the running restore, if the command writes to its keys or the history */
   conflict(command: Command): Promise<void> | undefined
 }
 
@@ -92,6 +92,8 @@ export function makeKvRestores({ host, store, replica, authorize }: KvRestoresDe
       const { prefix, ended } = running
       const touches = (verb: string, key: string) =>
         key.startsWith(prefix) || (verb === 'delete-tree' && prefix.startsWith(key))
+      // The restore would bring back a version that a purge has just removed.
+      if (type === 'KVHistory') return ended
       if (type === 'KVS') return touches(body.Op, body.DirEnt.Key) ? ended : undefined
       return type === 'Txn' && body.Ops?.some(({ KV }) => KV && touches(KV.Verb, KV.DirEnt.Key)) ? ended : undefined
     },

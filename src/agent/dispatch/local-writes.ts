@@ -1,5 +1,5 @@
 /**
- * Runs write methods on the leader. A write takes these steps, and returns to the second after any wait in the fifth,
+ * Runs write methods on the leader, once the dispatch has confirmed its leadership. A write takes these steps, and returns to the second after any wait in the fifth,
  * since the state, its token or the leader may have changed:
  *
  * 1. the method's `before`, and the turn of a serialized write;
@@ -23,10 +23,10 @@ import type { Host } from '../../host/host.ts'
 import { ConsulError, kindFromText, refused } from '../../model/errors.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
-import { type ResolveToken, sameAccess } from '../acl/resolved-token.ts'
+import { type ResolveToken, sameAccess, tokenOfAuthorizer } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { LogRoom } from '../raft/log-room.ts'
-import type { PendingWrites } from '../raft/pending-writes.ts'
+import type { PendingTokenChanges, PendingWrites } from '../raft/pending-writes.ts'
 import type { Replica } from '../raft/replica.ts'
 import { finishWork } from './finish-work.ts'
 import type { KvRestores } from './kv-restore.ts'
@@ -43,7 +43,7 @@ export interface LocalWritesDeps {
   config: Pick<RuntimeConfig, 'rpcHoldTimeout'>
   store: Store
   replica: Replica
-  pendingWrites?: Pick<PendingWrites, 'conflict'>
+  pendingWrites?: Pick<PendingWrites, 'conflict'> & PendingTokenChanges
   /** Absent if the log's memory is not limited. */
   logRoom?: Pick<LogRoom, 'delay'>
   kvRestores: Pick<KvRestores, 'conflict'>
@@ -128,7 +128,7 @@ export class LocalWrites {
             : store.read((txn) => definition.propose(txn, args, authorizer, env, write.checked))
           if ('response' in proposal) return proposal.response
           const isRevoked = steps !== undefined && !sameAccess(authorizer, (await this.#resolveToken(write)).authorizer)
-          obstacle = isRevoked ? this.#contend(write, Promise.resolve()) : this.#obstacle(write, proposal)
+          obstacle = isRevoked ? this.#contend(write, Promise.resolve()) : this.#obstacle(write, proposal, authorizer)
           if (obstacle === undefined) return await this.#commit(write, proposal, authorizer, weight)
         } finally {
           leave()
@@ -145,11 +145,18 @@ export class LocalWrites {
   }
 
   /** @returns undefined if the command may be proposed now; otherwise, when to try again */
-  #obstacle<M extends Method>(write: WriteCall<M>, { command, check }: Proposal): Promise<unknown> | undefined {
+  #obstacle<M extends Method>(
+    write: WriteCall<M>,
+    { command, check, copiedToken }: Proposal,
+    authorizer: Authorizer,
+  ): Promise<unknown> | undefined {
     const { host, store, pendingWrites, kvRestores, logRoom } = this.#deps
     if (check !== undefined && write.checked === undefined)
       return finishWork(host, store.read(check)).then((checked) => Object.assign(write, { checked }))
-    const conflict = pendingWrites?.conflict(command)
+    const conflict =
+      pendingWrites?.conflict(command) ??
+      pendingWrites?.tokenConflict(tokenOfAuthorizer(authorizer)) ??
+      pendingWrites?.tokenConflict(copiedToken)
     if (conflict !== undefined) return write.endTurn ? this.#contend(write, conflict) : this.#takeTurn(write)
     write.endTurn?.()
     write.endTurn = undefined

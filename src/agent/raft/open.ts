@@ -31,7 +31,7 @@ import { checkRejoinAge, startRecordingLastSeen } from './last-seen.ts'
 import { LogRoom } from './log-room.ts'
 import { type OpenedState, openState } from './open-state.ts'
 import { trackPendingLocks } from './pending-locks.ts'
-import type { PendingWrites } from './pending-writes.ts'
+import type { PendingTokenChanges, PendingWrites } from './pending-writes.ts'
 import { trackPendingWrites } from './pending-writes.ts'
 import { isRecovery, recover } from './recovery.ts'
 import { makeReplica, type Replica } from './replica.ts'
@@ -78,7 +78,7 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
   id: string
   replica: Replica
   marks: EntryMarks
-  pendingWrites: Pick<PendingWrites, 'conflict'>
+  pendingWrites: Pick<PendingWrites, 'conflict'> & PendingTokenChanges
   logRoom: LogRoom
   /** Whether all servers load exact snapshots (`encodeState`). */
   isExact(): boolean
@@ -182,7 +182,9 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
     }),
   )
   const limited = limitGrowth(withStamps(replica, { host, store, dev: config.dev }), store, memory, limitReporter(host))
-  const pendingWrites = trackPendingLocks(store, config.acl.enabled ? trackPendingWrites(store, limited) : limited)
+  const sharedNode = config.agentless.agentApi ? config.agentless.nodeName : undefined
+  const { tokenConflict, ...pendingRows } = trackPendingWrites(store, limited, sharedNode)
+  const pendingWrites = { ...trackPendingLocks(store, pendingRows), tokenConflict }
   return {
     id: self.id,
     store,

@@ -1,11 +1,12 @@
 /**
- * Tracks commands that are proposed but not yet applied. Writes are authorized against the applied state. If a pending
- * command is about to change the owner of rows that a write touches, the write must wait for that command and be
- * authorized again. All other writes stay pipelined. Only the leader's decision to propose is affected: every server
+ * Tracks commands that are proposed but not yet applied. Writes are validated and authorized against the applied state.
+ * If a pending command is about to create, delete or give a new owner to rows that a write touches, the write must wait
+ * for that command and run again. All other writes stay pipelined. Only the leader's decision to propose is affected: every server
  * applies the log as Consul does.
  */
-import { writeScope } from '../../core/methods/write-scope.ts'
+import { tokenDependencies, writeScope } from '../../core/methods/write-scope.ts'
 import type { Store } from '../../core/store/store.ts'
+import type { AclToken } from '../../model/acl/acl.ts'
 import type { Command } from '../../model/command.ts'
 import { PendingKeys } from './pending-keys.ts'
 import type { Replica } from './replica.ts'
@@ -17,10 +18,25 @@ export interface PendingWrites {
   conflict(command: Command): Promise<unknown> | undefined
 }
 
-export function trackPendingWrites(store: Pick<Store, 'read'>, replica: Pick<Replica, 'propose'>): PendingWrites {
+export interface PendingTokenChanges {
+  /**
+   * Like `conflict`, for the commands that change what a token may do. A write with that token would otherwise take
+   * effect after its revocation has been acknowledged.
+   */
+  tokenConflict(token: AclToken | undefined): Promise<unknown> | undefined
+}
+
+/** @param sharedNode see `writeScope` */
+export function trackPendingWrites(
+  store: Pick<Store, 'read'>,
+  replica: Pick<Replica, 'propose'>,
+  sharedNode?: string,
+): PendingWrites & PendingTokenChanges {
   /** By the keys that the commands change (`WriteScope.changes`). */
   const pending = new PendingKeys()
-  const scopeOf = (command: Command) => store.read((txn) => writeScope(txn, command))
+  /** Only the commands of ACL objects, so that it is empty for most writes. */
+  const pendingAcls = new PendingKeys()
+  const scopeOf = (command: Command) => store.read((txn) => writeScope(txn, command, sharedNode))
 
   return {
     propose(command, accessor) {
@@ -30,9 +46,19 @@ export function trackPendingWrites(store: Pick<Store, 'read'>, replica: Pick<Rep
       // While a conflicting command is pending, the applied state cannot predict what this one will change, so hold
       // every key that it depends on.
       pending.hold(pending.find(scope.depends) === undefined ? scope.changes : scope.depends, outcome)
+      pending.hold(scope.instances, outcome)
+      if (command.type.startsWith('ACL')) pendingAcls.hold(scope.changes, outcome)
       return outcome
     },
 
-    conflict: (command) => (pending.isEmpty ? undefined : pending.find(scopeOf(command)?.depends ?? [])),
+    conflict(command) {
+      const scope = pending.isEmpty ? undefined : scopeOf(command)
+      return scope && (pending.find(scope.depends) ?? pending.find(scope.instances))
+    },
+
+    tokenConflict(token) {
+      if (token === undefined || pendingAcls.isEmpty) return undefined
+      return pendingAcls.find(store.read((txn) => tokenDependencies(txn, token)))
+    },
   }
 }

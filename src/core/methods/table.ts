@@ -7,7 +7,7 @@
 import type { Random } from '../../base/random.ts'
 import { drain, type Slices } from '../../base/slices.ts'
 import type { Index, Nanos, WallMs } from '../../base/text/units.ts'
-import type { AclAuthMethod } from '../../model/acl/acl.ts'
+import type { AclAuthMethod, AclToken } from '../../model/acl/acl.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { Command, Result } from '../../model/command.ts'
 import type { EnvoyExtension } from '../../model/config-entries/common.ts'
@@ -98,6 +98,8 @@ export function sliced<M extends Method>(
 
 export interface Proposal {
   command: Command
+  /** A stored token of which the command is a copy. The write waits for pending changes of it. */
+  copiedToken?: AclToken
   /** Called as soon as the command is proposed. `outcome` settles once it is applied or has failed. */
   onProposed?(outcome: Promise<unknown>): void
   /**

@@ -6,8 +6,10 @@
  *
  * Writes of one ACL object wait for each other too. An update would otherwise recreate an object whose deletion is
  * pending, and the condition of a check-and-set (acl/cas.ts) could be outdated when its command is applied. So do
- * those that take the same name or secret.
+ * those that take the same name or secret, and a token or role waits for the objects that it links. So do writes of one instance on the shared node (catalog/shared-node.ts), whose
+ * commands copy parts of its stored rows, such as the status of a check.
  */
+import type { AclToken } from '../../model/acl/acl.ts'
 import type { Node, NodeService } from '../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { Command } from '../../model/command.ts'
@@ -22,16 +24,21 @@ export interface WriteScope {
   /** The rows that the authorization depends on, and those that get a new owner. */
   depends: string[]
   changes: string[]
+  /** The instances on the shared node that the command writes in any way. */
+  instances: string[]
 }
 
 /** Intentions move between rows and config entries. Rows are rarely written, so one key covers all of each form. */
 const INTENTION_ROWS = 'intention-rows'
 const INTENTION_ENTRIES = 'intention-entries'
 
-/** @returns undefined if the command's authorization depends on no row whose owner can change */
-export function writeScope(txn: ReadTxn, command: Command): WriteScope | undefined {
+/**
+ * @param sharedNode the name of the shared node, if the servers have one
+ * @returns undefined if the command's authorization depends on no row whose owner can change
+ */
+export function writeScope(txn: ReadTxn, command: Command, sharedNode?: string): WriteScope | undefined {
   if (command.type === 'KVS') return undefined
-  const scope = new Scope(txn)
+  const scope = new Scope(txn, sharedNode)
   switch (command.type) {
     case 'Register': {
       const { body } = command
@@ -72,6 +79,7 @@ export function writeScope(txn: ReadTxn, command: Command): WriteScope | undefin
         'token',
         command.body.Tokens?.flatMap((token) => [token?.AccessorID, token?.SecretID]),
       )
+      for (const token of command.body.Tokens ?? []) scope.links(token)
       break
     case 'ACLTokenDelete':
       scope.acl('token', command.body.TokenIDs)
@@ -98,6 +106,7 @@ export function writeScope(txn: ReadTxn, command: Command): WriteScope | undefin
         'role-name',
         command.body.Roles?.map((role) => role?.Name),
       )
+      for (const role of command.body.Roles ?? []) scope.links(role)
       break
     case 'ACLRoleDelete':
       scope.acl('role', command.body.RoleIDs)
@@ -124,15 +133,28 @@ export function writeScope(txn: ReadTxn, command: Command): WriteScope | undefin
   return scope.depends.length === 0 ? undefined : scope
 }
 
+/** The keys of the ACL objects that give a token its permissions, or whose deletion deletes it. */
+export function tokenDependencies(txn: ReadTxn, token: AclToken): string[] {
+  const scope = new Scope(txn)
+  scope.acl('token', [token.AccessorID])
+  scope.acl('auth-method', [token.AuthMethod])
+  scope.links(token)
+  for (const { ID } of token.Roles ?? []) scope.links(txn.get('acl-roles', fold(ID)))
+  return scope.depends
+}
+
 export class Scope implements WriteScope {
   readonly depends: string[] = []
   readonly changes: string[] = []
+  readonly instances: string[] = []
   readonly #txn: ReadTxn
+  readonly #sharedNodeKey: string | undefined
   /** The service that was added last. The checks of a registration all depend on the same. */
   #last: { node: string; id: string } | undefined
 
-  constructor(txn: ReadTxn) {
+  constructor(txn: ReadTxn, sharedNode?: string) {
     this.#txn = txn
+    this.#sharedNodeKey = sharedNode === undefined ? undefined : nodeKey(sharedNode)
   }
 
   add(key: string, changed: boolean): void {
@@ -142,6 +164,11 @@ export class Scope implements WriteScope {
 
   acl(kind: string, ids: readonly (string | undefined)[] | null | undefined): void {
     for (const id of ids ?? []) if (id) this.add(`acl-${kind}\0${fold(id)}`, true)
+  }
+
+  links(holder: Partial<Pick<AclToken, 'Policies' | 'Roles'>> | null | undefined): void {
+    for (const { ID } of holder?.Policies ?? []) this.add(`acl-policy\0${fold(ID)}`, false)
+    for (const { ID } of holder?.Roles ?? []) this.add(`acl-role\0${fold(ID)}`, false)
   }
 
   intentionRows(): void {
@@ -172,6 +199,8 @@ export class Scope implements WriteScope {
     this.#last = { node, id }
     this.node(node, false)
     this.add(`service\0${serviceKey(node, id)}`, changed)
+    const isShared = this.#sharedNodeKey !== undefined && id !== '' && nodeKey(node) === this.#sharedNodeKey
+    if (isShared) this.instances.push(`instance\0${fold(id)}`)
   }
 
   /** A stored check belongs to its service, and is deleted with it. */

@@ -70,7 +70,7 @@ export const aclTokenMethods = {
       requireFeature(env, tokenUse(token), authorizer)
       const Description = requested.Description === '' ? token.Description : requested.Description
       const clone = { ...token, AccessorID: '', SecretID: '', Description, Hash: null, Type: '', Rules: '' }
-      return tokenWrite(completedToken(txn, clone, env))
+      return { ...tokenWrite(completedToken(txn, clone, env)), copiedToken: token }
     },
     reply: (_result, command, _index, _authorizer, state) => writtenToken(state, command),
   },
