@@ -6,6 +6,7 @@ export const LONG_FILES: readonly string[] = [
   // Files start in this order, so those that take longest come first.
   'test/e2e/storage/snapshot.test.ts',
   'test/sim/liveness.test.ts',
+  'test/sim/writes.test.ts',
   'test/sim/histories.test.ts',
   'test/e2e/cluster/address-change.test.ts',
   'test/e2e/http/bad-input.test.ts',
@@ -17,6 +18,7 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/last-known.test.ts',
   'test/sim/fleet.test.ts',
   'test/sim/peering.test.ts',
+  'test/sim/acknowledgements.test.ts',
 
   'test/e2e/acl/advisories.test.ts',
   'test/e2e/acl/login.test.ts',

@@ -13,6 +13,8 @@ import { runLifecycle } from '../../../src/cli/agent/lifecycle.ts'
 import { Clock } from '../../../src/host/clock.ts'
 import type { Address, Host, HttpHandler, HttpResponse, Listener, UdpPort } from '../../../src/host/host.ts'
 import { withScheduler } from '../../../src/host/scheduler.ts'
+import { ConsulError } from '../../../src/model/errors.ts'
+import type { Args, Method, Reply } from '../../../src/model/rpc.ts'
 import { each } from '../../../src/sim/disk.ts'
 import type { SimConn } from './conn.ts'
 import { DataDirectory } from './disk.ts'
@@ -135,6 +137,19 @@ export class Machine {
     if (!this.process.isAlive) return
     this.#network.poweredOff.delete(this.ip)
     this.process.wake()
+  }
+
+  /** Calls a method as the agent's HTTP handlers do. Rejects with `shutting-down` if the process exits. */
+  async call<M extends Method>(method: M, args: Args<M>): Promise<Reply<M>> {
+    await new Promise<void>((done) => this.#network.world.after(1, done))
+    const { isAlive, onExit, run } = this.process
+    const agent = this.#running?.agent
+    if (!isAlive || agent === undefined) throw new ConsulError('no-servers')
+    const { promise, resolve, reject } = Promise.withResolvers<Reply<M>>()
+    const exited = () => reject(new ConsulError('shutting-down'))
+    onExit.add(exited)
+    run(() => void (async () => agent.peek(method, args) ?? agent.call(method, args))().then(resolve, reject))
+    return promise.finally(() => onExit.delete(exited))
   }
 
   async request(url: string, { method = 'GET', headers = {}, body = '', timeoutMs }: Request = {}): Promise<Response> {
