@@ -7,7 +7,7 @@ import { type Call, describe, NO_EFFECT, type Operation, REFUSED, UNKNOWN } from
 import { Model } from './model.ts'
 
 /** A history that is linearizable needs a few steps per operation. */
-const STEPS_MAX = 30_000
+const STEPS_MAX = 10_000
 
 /**
  * @param reads show all of the subject's state

@@ -126,20 +126,27 @@ const catalog: Subject = {
 
 const renew = (Node: string, CheckID: string) => (c: Choices) =>
   call('Agentless.Renew', { Node, CheckID, Status: c.pick(STATUSES), Output: '' })
-const registerLease = () => {
-  const Check = aCheck({ Node: 'task', CheckID: 'task', Name: 'task', Status: 'passing', Definition: LEASE })
-  return call('Catalog.Register', aRegistration({ Node: 'task', Check }))
+const registerLease = (Node: string) => () => {
+  const Check = aCheck({ Node, CheckID: 'lease', Name: 'lease', Status: 'passing', Definition: LEASE })
+  return call('Catalog.Register', aRegistration({ Node, Check }))
 }
 
 const leases: Subject = {
-  setUp: [registerLease],
+  setUp: [registerLease('task')],
   reads: [call('Health.NodeChecks', { Node: 'task' })],
   writes: [
-    ...Array(6).fill(renew('task', 'task')),
-    registerLease,
-    registerLease,
-    () => call('Catalog.Deregister', { Node: 'task', CheckID: 'task' }),
+    renew('task', 'lease'),
+    renew('task', 'lease'),
+    registerLease('task'),
+    () => call('Catalog.Deregister', { Node: 'task', CheckID: 'lease' }),
   ],
+}
+
+const heartbeats: Subject = {
+  hasQuietAgent: true,
+  setUp: [registerLease('worker')],
+  reads: [call('Health.NodeChecks', { Node: 'worker' })],
+  writes: [renew('worker', 'lease')],
 }
 
 const Node = SHARED_NODE_DEFAULT
@@ -194,4 +201,4 @@ const queries: Subject = {
   ],
 }
 
-export const DATA_SUBJECTS = { keys, versions, retention, sessions, catalog, leases, agentApi, queries }
+export const DATA_SUBJECTS = { keys, versions, retention, sessions, catalog, leases, heartbeats, agentApi, queries }

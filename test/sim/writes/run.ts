@@ -16,6 +16,8 @@ const SUBJECTS: Record<string, Subject> = { ...DATA_SUBJECTS, ...ACL_SUBJECTS, .
 const CALM_MS: Millis = 3000
 const PAUSE_MS_MAX: Millis = 1000
 const SLOW_DISK_MS: Millis = 40
+/** After this time, the requests that waited in a paused server have run. */
+const LATE_COPIES_MS: Millis = 30
 /** Long enough for an election. */
 const LONG_MS: Millis = 13_000
 
@@ -23,7 +25,7 @@ interface Scene {
   dc: Datacenter
   random: Random
   leader: Machine
-  /** Stops the machine for that long. Just before it goes on, each subject sends it a write and a read. */
+  /** Stops the machine for that long. If it is deposed meanwhile, each subject repeats there its last write from before, and reads. */
   during(machine: Machine, ms: Millis, begin: () => unknown, end: () => unknown): Promise<void>
 }
 
@@ -110,7 +112,7 @@ export async function simulate(fault: Fault, seed: number): Promise<Outcome> {
   const acl = { enabled: hasAcls, default_policy: 'deny', tokens: { initial_management: ROOT, agent: ROOT } }
   const ofServers = { proconsul: { agentless: { leases: true, agent_api: true } } }
   const dc = new Datacenter(3, { seed, shared: { acl }, ofServers })
-  dc.add('second', {})
+  const quiet = dc.add('quiet', {})
   const random = seededRandom(seed ^ 0x2545f491)
   const subjects = Object.entries(SUBJECTS).filter(([, { needsAcls }]) => hasAcls || !needsAcls)
   const workloads = new Map(subjects.map(([name, subject]) => [name, new Workload(subject, dc, random)]))
@@ -120,11 +122,12 @@ export async function simulate(fault: Fault, seed: number): Promise<Outcome> {
 
   /** Bursts of writes meet in the leader's pipeline, and a read often follows right behind one. */
   async function keepCalling(workload: Workload): Promise<void> {
-    const anyAgent = () => workload.pick(dc.machines.filter((machine) => !stopped.has(machine)))
+    const anyAgent = () => workload.pick([...dc.servers, dc.client].filter((machine) => !stopped.has(machine)))
+    const writer = () => (workload.subject.hasQuietAgent ? workload.pick([quiet, quiet, anyAgent()]) : anyAgent())
     while (!isOver) {
       for (let count = workload.pick([1, 1, 2, 3]); count > 0; count--) {
         spawn(
-          workload.write(anyAgent()).then(() => (workload.pick([true, false]) ? workload.read(anyAgent()) : undefined)),
+          workload.write(writer()).then(() => (workload.pick([true, false]) ? workload.read(anyAgent()) : undefined)),
         )
         await dc.sleep(workload.pick([0, random.int(SLOW_DISK_MS)]))
       }
@@ -135,12 +138,18 @@ export async function simulate(fault: Fault, seed: number): Promise<Outcome> {
   const during: Scene['during'] = async (machine, ms, begin, end) => {
     stopped.add(machine)
     begin()
+    // A serialized write that hangs holds up those behind it, so the order varies.
+    const lastWrites = [...workloads.values()]
+      .map((workload) => ({ workload, call: workload.lastWrite, rank: random.float() }))
+      .sort((a, b) => a.rank - b.rank)
     await dc.sleep(ms)
-    for (const workload of machine.process.isAlive ? workloads.values() : []) {
-      spawn(workload.write(machine))
+    for (const { workload, call } of ms >= LONG_MS ? lastWrites : []) {
+      spawn(workload.write(machine, call))
       spawn(workload.read(machine))
     }
     await end()
+    await dc.sleep(LATE_COPIES_MS)
+    for (const workload of workloads.values()) spawn(workload.read(dc.client))
     stopped.delete(machine)
   }
 

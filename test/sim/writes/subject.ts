@@ -17,6 +17,8 @@ export class NotYet {}
 
 export interface Subject {
   needsAcls?: true
+  /** Most of its writes go to a client agent of its own. A busy one would send them past the followers. */
+  hasQuietAgent?: true
   /** They run one by one, before any fault. */
   setUp?: ((choices: Choices) => Call)[]
   /** Together they show all of its state. */

@@ -15,6 +15,8 @@ const RECENT = 2
 export class Workload implements Choices {
   readonly history: Operation[] = []
   readonly subject: Subject
+  /** The latest that has succeeded. */
+  lastWrite: Call | undefined
   readonly #dc: Datacenter
   readonly #random: Random
   readonly #waiting = new Set<Operation>()
@@ -53,11 +55,13 @@ export class Workload implements Choices {
     }
   }
 
-  async write(at: Machine): Promise<void> {
+  async write(at: Machine, given?: Call): Promise<void> {
     const unknown = this.history.filter(({ result }) => result === UNKNOWN).length - this.#waiting.size
     if (unknown >= UNKNOWN_MAX || !this.#hasRoom(at)) return
     try {
-      await this.#perform(this.pick(this.subject.writes)(this), at)
+      const call = given ?? this.pick(this.subject.writes)(this)
+      const { result } = await this.#perform(call, at)
+      if (result.startsWith('ok')) this.lastWrite = call
     } catch (error) {
       if (!(error instanceof NotYet)) throw error
     }
