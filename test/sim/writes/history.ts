@@ -72,7 +72,7 @@ export function refusalOf(error: unknown): string {
 }
 
 const LOST_CONNECTION =
-  /rpc error making call: (EOF|ECONNRESET|i\/o |.*connection reset|.*session shutdown|.*server has failed)/
+  /making call: (EOF|ECONNRESET|i\/o |.*(connection reset|session shutdown|server has failed|closed the stream))/
 
 /** Classifies an error of the cluster. Agents repeat a write after `no-leader`, so that must mean "not applied". */
 export function failureOf(error: unknown): string {
