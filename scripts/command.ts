@@ -12,6 +12,7 @@ import { MEMORY_SHARE } from '../src/agent/telemetry/memory.ts'
 import { messageOf } from '../src/base/message-of.ts'
 import type { BundleSources } from '../src/cli/built.ts'
 import { type BundleName, START } from '../src/cli/bundles.ts'
+import { NO_INSPECTOR_FLAG } from '../src/host/process/inspector.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
 
@@ -58,6 +59,7 @@ const COMPILING_MS_MAX = 120_000
 
 /** The flags that bin/consul passes to Node.js. V8 accepts a code cache only under the flags it was created with. */
 export const NODE_FLAGS = [
+  NO_INSPECTOR_FLAG,
   '--max-semi-space-size=8',
   '--heap-growing-percent=100',
   '--external-memory-accounted-in-global-limit',

@@ -10,6 +10,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  readFileSync,
   realpathSync,
   rmSync,
   symlinkSync,
@@ -224,6 +225,24 @@ suite('the process', () => {
   test('exits normally if standard output is closed', () => {
     const { err } = run('sh', ['-c', `{ '${BIN}' --help; echo $? >&2; } | :; { '${BIN}' --help; echo $? >&2; } >&-`])
     assert.equal(err, '0\n0\n')
+  })
+  test('opens no inspector on a SIGUSR1 that precedes its listener, nor do the probes of Node.js', () => {
+    const bin = published('inspector')
+    const signalsItself = join(work, 'signals-itself.cjs')
+    // The inspector would start within the loop, which Node.js interrupts for it.
+    writeFileSync(
+      signalsItself,
+      `process.kill(process.pid, 'SIGUSR1')
+       for (const end = Date.now() + 200; Date.now() < end; );
+       require('node:fs').appendFileSync('${work}/inspectors', require('node:inspector').url() + '\\n')`,
+    )
+    const folder = join(work, 'signalled')
+    mkdirSync(folder)
+    const script = `[ "$1" != --version ] || { echo v20.19.0; exit; }\nexec '${process.execPath}' -r '${signalsItself}' "$@"`
+    writeFileSync(join(folder, 'node'), `#!/bin/sh\nkill -USR1 $$\n${script}\n`, { mode: 0o755 })
+    const { code, err } = run(bin, ['agent'], { env: { PROCONSUL_NODE: join(folder, 'node'), INVOCATION_ID: '1' } })
+    assert.equal(code, 7, err)
+    assert.equal(readFileSync(join(work, 'inspectors'), 'utf8'), 'undefined\n'.repeat(3))
   })
   test("keeps the launcher's PID, so signals reach it", async () => {
     const bin = published('signals')

@@ -242,8 +242,8 @@ async function complete(io: Io, line: string, argv: readonly string[]): Promise<
  * @returns the exit code
  */
 export async function start(argv: string[]): Promise<number> {
-  // Before anything is loaded. By default, SIGHUP and SIGUSR2 end the process, and SIGUSR1 starts Node's inspector.
-  if (argv[0] === 'agent') onSignals(['SIGHUP', 'SIGUSR1', 'SIGUSR2'], () => {})
+  // Before anything is loaded, and never removed: a signal whose last listener is gone ends the process.
+  onSignals(argv[0] === 'agent' ? ['SIGHUP', 'SIGUSR1', 'SIGUSR2'] : ['SIGUSR1'], () => {})
   if (argv[0] === 'agent') enlargeThreadPool(process.env)
   // Other commands need the correction only under a small limit, which may be just a reservation.
   const isTight = (process.constrainedMemory() || TIGHT_MEMORY_BYTES) < TIGHT_MEMORY_BYTES

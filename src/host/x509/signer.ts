@@ -11,7 +11,9 @@ import { fileURLToPath } from 'node:url'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { ConsulError, refused } from '../../model/errors.ts'
+import { NO_INSPECTOR_FLAG } from '../process/inspector.ts'
 import { isLinux } from '../process/platform/os.ts'
+import { onSignals } from '../process/platform/signals.ts'
 import * as quick from './fast-path.ts'
 import type * as mesh from './mesh.ts'
 import { PROGRAM } from './program.ts'
@@ -54,7 +56,10 @@ export function makeCertSigner(): CertSigner {
 
   function start(): ChildProcess {
     idleMs = performance.now() - lastUsedAt < RECURRING_IDLE_MS ? RECURRING_IDLE_MS : IDLE_MS
-    const [program, ...script] = isSea() ? [ownFile()] : [process.execPath, fileURLToPath(import.meta.url)]
+    // The executable contains its flags.
+    const [program, ...script] = isSea()
+      ? [ownFile()]
+      : [process.execPath, NO_INSPECTOR_FLAG, fileURLToPath(import.meta.url)]
     const started = spawn(program!, [...script, PROGRAM], {
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
       // Do not pass on the user's NODE_* variables, which are meant for their own programs.
@@ -157,6 +162,7 @@ function respond(response: TaskResponse): void {
 }
 
 async function serve(): Promise<void> {
+  onSignals(['SIGUSR1'], () => {})
   const tasks = import('./mesh.ts')
   process.on('message', async (request) => {
     const { id, task, wish: input } = request as TaskRequest
