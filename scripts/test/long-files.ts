@@ -20,6 +20,9 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/peering.test.ts',
   'test/sim/acknowledgements.test.ts',
 
+  'src/agent/raft/pending-locks.test.ts',
+  'test/e2e/cli/metrics-signal.test.ts',
+  'test/sim/lock-delay.test.ts',
   'test/e2e/acl/advisories.test.ts',
   'test/e2e/acl/login.test.ts',
   'test/e2e/acl/revocation.test.ts',

@@ -24,7 +24,7 @@ import { NO_METRICS } from '../base/metrics/metrics.ts'
 import { type Random, uuid } from '../base/random.ts'
 import type { Index, Instant } from '../base/text/units.ts'
 import { allowAll } from '../core/acl/authorizer.ts'
-import { makeLockDelays } from '../core/leader/lock-delay.ts'
+import { type LockDelays, trackLockDelays } from '../core/leader/lock-delay.ts'
 import { methods } from '../core/methods/index.ts'
 import type { ConfigurationCodec, RaftTiming, Server, SnapshotMeta } from '../core/raft/messages.ts'
 import type { makeRaft, PersistedState, Raft } from '../core/raft/raft.ts'
@@ -254,7 +254,7 @@ export class SimServer {
     source.start(replica)
     const { kvHistory } = settings
     kvHistory?.started(this, store)
-    const lockDelays = makeLockDelays()
+    const lockDelays = trackLockDelays(store, () => host.now())
     const dispatch = this.dispatch(host, store, replica, lockDelays)
     const save = () => archiveOf(opened, replica)
     const restore = async (archive: Archive) => {
@@ -264,10 +264,7 @@ export class SimServer {
     }
     this.running = { raft, replica, dispatch, store, wire, calls: new Set(), save, restore }
     checkers.started(this, saved)
-    store.onCommit((commit) => {
-      checkers.applied(this, commit)
-      lockDelays.step(host.now(), { kind: 'commit', changes: commit.changes })
-    })
+    store.onCommit((commit) => checkers.applied(this, commit))
     const leadership = takeLeadership({
       host,
       config: { autopilot: AUTOPILOT_DEFAULTS, bootstrapEntries: [], datacenter: 'dc1', primaryDatacenter: '' },
@@ -360,12 +357,7 @@ export class SimServer {
     })
   }
 
-  private dispatch(
-    host: Host,
-    store: Store,
-    replica: Replica,
-    lockDelays: ReturnType<typeof makeLockDelays>,
-  ): Dispatch {
+  private dispatch(host: Host, store: Store, replica: Replica, lockDelays: LockDelays): Dispatch {
     const { server, random, settings } = this.deps
     const { kvHistory } = settings
     const { incarnation } = this
@@ -376,7 +368,8 @@ export class SimServer {
         return host.date()
       },
       uuid: () => uuid(random),
-      lockDelayed: (key: string) => lockDelays.delayed(host.now(), key),
+      lockDelayed: (key: string) => lockDelays.isDelayed(host.now(), key),
+      tryOut: store.tryOut.bind(store),
       datacenter: 'dc1',
       node: server.id,
     }

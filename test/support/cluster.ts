@@ -55,6 +55,7 @@ export function makeCluster(options: { applied?: number } = {}): TestCluster {
     now: 0,
     uuid: () => `00000000-0000-4000-8000-${String(++ids).padStart(12, '0')}`,
     lockDelayed: (key) => lockDelayed.has(key),
+    tryOut: (commands) => store.tryOut(commands),
     // Writes are applied at once, so none is pending. Nothing deletes the keys that are due.
     expiry: { clock: () => 1, isWriting: () => false, writing: () => {} },
     datacenter: 'dc1',

@@ -99,6 +99,7 @@ export class ExpiryModel {
       now: EPOCH + this.now + server.skew,
       uuid: () => '',
       lockDelayed: () => false,
+      tryOut: (commands) => server.store.tryOut(commands),
       datacenter: 'dc1',
       node: 's',
       expiry: {

@@ -3,7 +3,6 @@
 import { type Disposables, stop } from '../../base/disposables.ts'
 import { uuid } from '../../base/random.ts'
 import { olderServer } from '../../core/gossip/older-server.ts'
-import { makeLockDelays } from '../../core/leader/lock-delay.ts'
 import { healthHistoryMethods } from '../../core/methods/catalog/health-history.ts'
 import { peeringReads, type StreamLookup } from '../../core/methods/peering/peering.ts'
 import type { Env } from '../../core/methods/table.ts'
@@ -107,19 +106,17 @@ export function openDispatch(agent: OpenDispatchDeps, components: Components): O
 
 /** Builds the environment of write methods: everything that they need besides the state. */
 function environment(
-  { config, host, disposables }: OpenDispatchDeps,
+  { config, host }: OpenDispatchDeps,
   { raft, pools, forwarding, features, keyExpiry, registering, validateExtension }: Components,
   validators: Validators,
 ): Env {
-  const lockDelays = makeLockDelays()
-  raft.replica.onReplaced(() => lockDelays.step(host.now(), { kind: 'restored' }))
-  disposables.defer(raft.store.onCommit(({ changes }) => lockDelays.step(host.now(), { kind: 'commit', changes })))
   return {
     get now() {
       return host.date()
     },
     uuid: () => uuid(host.random),
-    lockDelayed: (key) => lockDelays.delayed(host.now(), key),
+    lockDelayed: (key) => raft.lockDelays.isDelayed(host.now(), key),
+    tryOut: (commands) => raft.store.tryOut(commands),
     expiry: keyExpiry.env,
     registering,
     datacenter: config.datacenter,

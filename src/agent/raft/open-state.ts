@@ -1,7 +1,7 @@
 /** Loads a server's state at startup from the newest snapshot and the log after it. */
 import type { Log } from '../../base/logging/log.ts'
 import type { Instrument } from '../../base/metrics/metrics.ts'
-import type { Index, Instant } from '../../base/text/units.ts'
+import type { Index, Instant, WallMs } from '../../base/text/units.ts'
 import type { SnapshotMeta } from '../../core/raft/messages.ts'
 import type { PersistedState } from '../../core/raft/raft.ts'
 import type { Store } from '../../core/store/store.ts'
@@ -9,13 +9,15 @@ import { REPLACE_DATA_DIR } from '../../host/disk/error.ts'
 import type { Disk, LogDisk, SnapshotDisk } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { readState } from '../../wire/archive/snapshot.ts'
-import { decodeMeta } from '../../wire/archive/snapshot-meta.ts'
+import { decodeMeta, timeOfSnapshotId } from '../../wire/archive/snapshot-meta.ts'
 import { ChunkAssembler } from '../../wire/raft/chunking.ts'
 import { type LocalServer, recoverLostEntries } from './lost-log.ts'
 
 export interface OpenedState {
   store: Store
   saved: PersistedState
+  /** When the loaded snapshot was taken, if its ID tells. */
+  snapshotTakenAt?: WallMs | undefined
   logDisk: LogDisk
   snapshots: SnapshotDisk
   retained: RetainedSnapshots
@@ -77,7 +79,8 @@ export async function openState(
     await restoreState(found, store, chunks, log)
     meter?.restored.add(meter.now() - startedAt)
   }
-  return { store, saved, logDisk, snapshots, retained, chunks }
+  const snapshotTakenAt = found === null ? undefined : timeOfSnapshotId(decodeMeta(found.meta).id)
+  return { store, saved, snapshotTakenAt, logDisk, snapshots, retained, chunks }
 }
 
 /**

@@ -11,6 +11,7 @@ import type { ServerId } from '../../base/text/units.ts'
 import { hasFeatureLevel } from '../../core/gossip/feature-support.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { serverOf } from '../../core/leader/autopilot.ts'
+import { type LockDelays, trackLockDelays } from '../../core/leader/lock-delay.ts'
 import type { ConfigurationCodec, RaftTiming, Server } from '../../core/raft/messages.ts'
 import { makeRaft } from '../../core/raft/raft.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
@@ -79,6 +80,7 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
   replica: Replica
   marks: EntryMarks
   pendingWrites: Pick<PendingWrites, 'conflict'> & PendingTokenChanges
+  lockDelays: Pick<LockDelays, 'isDelayed'>
   logRoom: LogRoom
   /** Whether all servers load exact snapshots (`encodeState`). */
   isExact(): boolean
@@ -117,6 +119,9 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   const marks = await loadEntryMarks(disk)
   opened.saved.entries = opened.saved.entries.map((entry) => marks.effective(entry))
   const saved = config.dev ? opened.saved : await recover({ disk, host, opened, marks, raftProtocol, log })
+  // Before the replica starts, since the entries that it replays start delays too.
+  const lockDelays = trackLockDelays(store, () => host.now())
+  lockDelays.onLoaded(host.now() - Math.max(0, host.date() - (opened.snapshotTakenAt ?? host.date())))
   const raft = makeRaft({
     id: self.id,
     address,
@@ -194,6 +199,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
     replica: { ...limited, propose: pendingWrites.propose },
     marks,
     pendingWrites,
+    lockDelays,
     logRoom: watchGrowth(host, memory, rows, replica),
     accept: transport.accept,
     isExact,

@@ -1,48 +1,101 @@
 /**
- * Keeps a lock from passing a lock delay that is about to start. While a pending command may end the session that holds
- * the key, the lock waits for that command and is then checked again. All other locks stay pipelined.
+ * Makes a lock wait for the pending commands that could turn it into a takeover within a lock delay; it is then checked
+ * again (core/methods/kv/contested-locks.ts). Which commands end a session is never predicted: the store tries them out.
+ * All other writes stay pipelined.
  */
-import { holderDependencies, invalidations, lockedKeys } from '../../core/methods/kv/lock-scope.ts'
+import type { Index } from '../../base/text/units.ts'
+import { contestedKeys, isRival, type Lock, locksOf } from '../../core/methods/kv/contested-locks.ts'
+import { takesDelayedKey } from '../../core/store/kv/lock-delays.ts'
+import { needsRollback } from '../../core/store/sliced-write.ts'
 import type { Store } from '../../core/store/store.ts'
-import { PendingKeys } from './pending-keys.ts'
+import type { Command } from '../../model/command.ts'
 import type { PendingWrites } from './pending-writes.ts'
+
+interface Pending {
+  command: Command
+  /** Resolves when the command is applied or has failed. */
+  settled: Promise<void>
+}
 
 /** @param inner proposes the commands, and may have conflicts of its own */
 export function trackPendingLocks(
-  store: Pick<Store, 'read' | 'count'>,
+  store: Pick<Store, 'read' | 'tryOut' | 'applied' | 'onCommit'>,
   inner: Pick<PendingWrites, 'propose'> & Partial<PendingWrites>,
 ): PendingWrites {
-  const ending = new PendingKeys()
-  /** Counts the proposed commands that may end a session. */
-  let epoch = 0
-  /** The last pending lock of each key. Until it is applied, the key's holder is unknown. */
-  const locking = new Map<string, { epoch: number; settled: Promise<unknown> }>()
+  /** In the order of the log. */
+  const pending = new Set<Pending>()
+  /** By key and session, the last pending lock. Until it is applied, the key's holder is unknown. */
+  const locking = new Map<string, Map<string, Pending>>()
+  /** A command leaves `pending` a few microtasks after its commit. Meanwhile these two differ. */
+  let committedIndex: Index = 0
+  let settledIndex: Index = 0
+  store.onCommit(({ index }) => {
+    committedIndex = index
+  })
 
-  function conflictOf(key: string): Promise<unknown> | undefined {
-    const last = locking.get(key)
-    if (last !== undefined && last.epoch !== epoch) return last.settled
-    return ending.isEmpty ? undefined : ending.find(store.read((txn) => holderDependencies(txn, key)))
+  function pendingRival(lock: Lock): Promise<void> | undefined {
+    for (const [session, { settled }] of locking.get(lock.Key) ?? [])
+      if (store.read((txn) => isRival(txn, session, lock))) return settled
+    return undefined
+  }
+
+  /** For a transaction that frees a contested key and takes it. */
+  function pendingInvalidation(command: Command): Promise<void> | undefined {
+    const keys = store.read((txn) => contestedKeys(txn, command))
+    if (keys.length === 0 || pending.size === 0) return undefined
+    const ahead = [...pending]
+    if (committedIndex > settledIndex) return ahead[0]!.settled
+    // Plain KV writes matter only as the condition of a later command.
+    const last = ahead.findLastIndex((each) => each.command.type !== 'KVS')
+    const trial = store.tryOut([...ahead.slice(0, last + 1).map((each) => each.command), command])
+    const isSafe =
+      typeof trial === 'object' &&
+      !needsRollback(trial.result) &&
+      !ahead.some((each) => awaitsUnknownIndex(each.command, store.applied)) &&
+      !store.read((txn) => keys.some((key) => takesDelayedKey(trial.changes, txn, key)))
+    return isSafe ? undefined : ahead.at(-1)!.settled
   }
 
   return {
     propose(command, accessor) {
-      if (store.count('sessions') === 0) return inner.propose(command, accessor)
-      const ended = store.read((txn) => invalidations(txn, command))
       const outcome = inner.propose(command, accessor)
-      for (const key of lockedKeys(command)) {
-        const release = (): boolean => locking.get(key) === lock && locking.delete(key)
-        const lock = { epoch, settled: outcome.then(release, release) }
-        locking.set(key, lock)
+      const locks = locksOf(command)
+      const settle = (index: Index) => {
+        settledIndex = Math.max(settledIndex, index)
+        pending.delete(entry)
+        for (const { Key, Session } of locks) {
+          const sessions = locking.get(Key)
+          if (sessions?.get(Session) === entry) sessions.delete(Session)
+          if (sessions?.size === 0) locking.delete(Key)
+        }
       }
-      if (ended.length > 0) epoch += 1
-      ending.hold(ended, outcome)
+      const settled = outcome.then(
+        ({ index }) => settle(index),
+        () => settle(0),
+      )
+      const entry: Pending = { command, settled }
+      if (pending.size === 0) settledIndex = committedIndex
+      pending.add(entry)
+      for (const { Key, Session } of locks) locking.set(Key, (locking.get(Key) ?? new Map()).set(Session, entry))
       return outcome
     },
 
     conflict(command) {
       let conflict = inner.conflict?.(command)
-      for (const key of lockedKeys(command)) conflict ??= conflictOf(key)
-      return conflict
+      const locks = locksOf(command)
+      if (locks.length === 0) return conflict
+      for (const lock of locks) conflict ??= pendingRival(lock)
+      return conflict ?? pendingInvalidation(command)
     },
   }
+}
+
+/** Whether a condition names the index of a pending command, which a trial does not know. */
+function awaitsUnknownIndex({ type, body }: Command, applied: Index): boolean {
+  if (type === 'KVS') return body.DirEnt.ModifyIndex > applied
+  if (type !== 'Txn') return false
+  return (body.Ops ?? []).some(
+    ({ KV, Node, Service, Check }) =>
+      ((KV?.DirEnt ?? Node?.Node ?? Service?.Service ?? Check?.Check)?.ModifyIndex ?? 0) > applied,
+  )
 }

@@ -1,46 +1,92 @@
 /**
- * Tracks the keys that cannot be locked yet because the session holding them was destroyed. Every server tracks them on
+ * Tracks the keys that cannot be locked yet because the session holding them has ended. Every server tracks them on
  * its own clock in case it becomes leader; only the leader checks them, before proposing a lock. Source: Consul's
  * agent/consul/state/delay.go, after Chubby's lock-delay.
+ *
+ * A snapshot holds no delays. So a key that may have lost its holder in the entries that a snapshot stands for gets the
+ * longest delay, counted from when the snapshot was taken.
  */
-import type { Core, Tick } from '../../base/core.ts'
-import { type Instant, NANOS_PER_MS } from '../../base/text/units.ts'
+import { type Index, type Instant, type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import { Deadlines } from '../../base/time/deadlines.ts'
-import { LOCK_DELAY_MAX, lockDelays } from '../store/kv/session.ts'
-import type { Change } from '../store/store.ts'
+import type { ReadTxn } from '../store/engine/rows.ts'
+import {
+  delaysOfReplacement,
+  LOCK_DELAY_MAX,
+  type LockDelay,
+  lockDelays,
+  releaseIndex,
+} from '../store/kv/lock-delays.ts'
+import type { Change, Store } from '../store/store.ts'
 
-export type LockDelayInput =
-  | { kind: 'commit'; changes: readonly Change[] }
-  /** The state was restored from a snapshot, which invalidates all delays. */
-  | { kind: 'restored' }
+const DELAY_MAX_MS: Millis = LOCK_DELAY_MAX / NANOS_PER_MS
 
-export interface LockDelays extends Core<LockDelayInput, never> {
-  delayed(now: Instant, key: string): boolean
+/** Log entries that this server has not applied, and in which sessions may have ended. */
+interface Gap {
+  after: Index
+  last: Index
+  until: Instant
 }
 
-export function makeLockDelays(): LockDelays {
-  const deadlines = new Deadlines<string>()
+export class LockDelays {
+  readonly #store: Pick<Store, 'read' | 'applied'>
+  readonly #deadlines = new Deadlines<string>()
+  #gaps: Gap[] = []
   /** If reading a commit has thrown, any key may have a delay. */
-  let allUntil = Number.NEGATIVE_INFINITY
+  #allUntil = Number.NEGATIVE_INFINITY
 
-  return {
-    step(now, input: LockDelayInput | Tick) {
-      if (input.kind === 'restored') deadlines.clear()
-      if (input.kind === 'commit') {
-        try {
-          for (const { Key, delay } of lockDelays(input.changes)) deadlines.set(Key, now + delay / NANOS_PER_MS)
-        } catch (error) {
-          allUntil = now + LOCK_DELAY_MAX / NANOS_PER_MS
-          throw error
-        }
-      }
-      while (deadlines.takeDue(now) !== undefined);
-    },
-
-    take: () => [],
-
-    wakeAt: () => deadlines.next(),
-
-    delayed: (now, key) => allUntil > now || (deadlines.at(key) ?? now) > now,
+  constructor(store: Pick<Store, 'read' | 'applied'>) {
+    this.#store = store
   }
+
+  onCommit(now: Instant, changes: readonly Change[]): void {
+    try {
+      this.#start(
+        now,
+        this.#store.read((txn) => lockDelays(changes, txn)),
+      )
+    } catch (error) {
+      this.#allUntil = now + DELAY_MAX_MS
+      throw error
+    }
+  }
+
+  /** The server has started from a snapshot, which is the store's state. */
+  onLoaded(takenAt: Instant): void {
+    this.#store.read((txn) => this.#addGap(takenAt, 0, txn))
+  }
+
+  /** A snapshot is about to replace the store's state. The delays that are running go on. */
+  onReplacing(now: Instant, next: ReadTxn): void {
+    this.#store.read((current) => this.#start(now, delaysOfReplacement(current, next)))
+    this.#addGap(now, this.#store.applied, next)
+  }
+
+  isDelayed(now: Instant, key: string): boolean {
+    if (this.#allUntil > now || (this.#deadlines.at(key) ?? now) > now) return true
+    return this.#gaps.some(({ after, last, until }) => {
+      const index = until > now ? this.#store.read((txn) => releaseIndex(txn, key)) : 0
+      return index > after && index <= last
+    })
+  }
+
+  #start(now: Instant, delays: Iterable<LockDelay>): void {
+    const deadlines = this.#deadlines
+    for (const { Key, delay } of delays)
+      deadlines.set(Key, Math.max(now + delay / NANOS_PER_MS, deadlines.at(Key) ?? now))
+    while (deadlines.takeDue(now) !== undefined);
+  }
+
+  #addGap(takenAt: Instant, after: Index, snapshot: ReadTxn): void {
+    // No session has ended after the last change of their table.
+    const gap = { after, last: snapshot.tableIndex('sessions'), until: takenAt + DELAY_MAX_MS }
+    this.#gaps = [...this.#gaps.filter(({ until }) => until > takenAt), gap]
+  }
+}
+
+/** Follows the store until it is closed. */
+export function trackLockDelays(store: Store, now: () => Instant): LockDelays {
+  const delays = new LockDelays(store)
+  store.onCommit(({ changes }) => delays.onCommit(now(), changes))
+  store.beforeReplace((next) => delays.onReplacing(now(), next))
+  return delays
 }

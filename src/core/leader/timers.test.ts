@@ -1,10 +1,8 @@
-/** Tests the leader's timers for sessions, tombstones and lock delays with a manual clock. */
+/** Tests the leader's timers for sessions and tombstones with a manual clock. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { anEntry, aRegistration, aSession, makeCluster, type TestCluster } from '../../../test/support/cluster.ts'
-import { NANOS_PER_SECOND } from '../../base/text/units.ts'
 import type { Session } from '../../model/kv/session.ts'
-import { makeLockDelays } from './lock-delay.ts'
 import { makeSessionTimers, type SessionTimers } from './sessions.ts'
 import { makeTombstoneClock, REAP_STEP, TOMBSTONE_BIN_MS, TOMBSTONE_TTL_MS } from './tombstones.ts'
 
@@ -174,57 +172,5 @@ suite('tombstone GC', () => {
     clock.step(2, { kind: 'commit', index: 51, changes: [tombstone] })
     clock.step(TOMBSTONE_TTL_MS * 2, TICK)
     assert.deepEqual([reaps(clock), clock.wakeAt()], [[], null])
-  })
-})
-
-suite('lock delays', () => {
-  const MAX_MS = 60_000
-
-  function endSession(lockDelaySeconds: number, behavior: string) {
-    const cluster = clusterWithNode()
-    const delays = makeLockDelays()
-    cluster.store.onCommit(({ changes }) => delays.step(500, { kind: 'commit', changes }))
-    const LockDelay = lockDelaySeconds * NANOS_PER_SECOND
-    const session = createSession(cluster, { LockDelay, Behavior: behavior })
-    cluster.call('KVS.Apply', { Op: 'lock', DirEnt: anEntry({ Key: 'k', Session: session.ID }) })
-    assert.equal(delays.delayed(500, 'k'), false)
-    cluster.call('Session.Apply', { Op: 'destroy', Session: aSession({ ID: session.ID }) })
-    return delays
-  }
-
-  for (const behavior of ['release', 'delete']) {
-    test(`a key is delayed after its session is destroyed (${behavior})`, () => {
-      const delays = endSession(15, behavior)
-      assert.equal(delays.delayed(15_499, 'k'), true)
-      assert.equal(delays.delayed(15_500, 'k'), false)
-      assert.equal(delays.delayed(500, 'other'), false)
-      assert.equal(delays.wakeAt(), 15_500)
-      delays.step(15_500, TICK)
-      assert.equal(delays.wakeAt(), null)
-    })
-  }
-
-  test('the delay is capped at a minute, and zero disables it', () => {
-    const long = endSession(3600, 'release')
-    assert.deepEqual([long.delayed(499 + MAX_MS, 'k'), long.delayed(500 + MAX_MS, 'k')], [true, false])
-    assert.equal(endSession(0, 'release').wakeAt(), null)
-  })
-
-  test('an explicit unlock causes no delay', () => {
-    const cluster = clusterWithNode()
-    const delays = makeLockDelays()
-    cluster.store.onCommit(({ changes }) => delays.step(0, { kind: 'commit', changes }))
-    const session = createSession(cluster, { LockDelay: 15 * NANOS_PER_SECOND })
-    const DirEnt = anEntry({ Key: 'k', Session: session.ID })
-    cluster.call('KVS.Apply', { Op: 'lock', DirEnt })
-    cluster.call('KVS.Apply', { Op: 'unlock', DirEnt })
-    cluster.call('Session.Apply', { Op: 'destroy', Session: aSession({ ID: session.ID }) })
-    assert.equal(delays.delayed(0, 'k'), false)
-  })
-
-  test('a restore clears all delays', () => {
-    const delays = endSession(15, 'release')
-    delays.step(600, { kind: 'restored' })
-    assert.equal(delays.delayed(600, 'k'), false)
   })
 })

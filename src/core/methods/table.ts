@@ -18,7 +18,7 @@ import type { RepetitionLimits } from '../../model/request-limits.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
-import type { Store } from '../store/store.ts'
+import type { Store, Trial } from '../store/store.ts'
 import type { PendingWork } from './pending-work.ts'
 
 /** The leader's inputs to a write that are not part of the replicated state. */
@@ -28,6 +28,8 @@ export interface Env {
   uuid(): string
   /** Whether a lock delay currently prevents locking this key. */
   lockDelayed(key: string): boolean
+  /** What commands would do to the applied state. */
+  tryOut(commands: readonly Command[]): Trial
   /** The leader's side of expiring keys (core/leader/kv-expiry.ts). Without it, an expiry is refused. */
   expiry?: {
     clock(): ClockMs

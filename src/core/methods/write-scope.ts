@@ -143,7 +143,7 @@ export function tokenDependencies(txn: ReadTxn, token: AclToken): string[] {
   return scope.depends
 }
 
-export class Scope implements WriteScope {
+class Scope implements WriteScope {
   readonly depends: string[] = []
   readonly changes: string[] = []
   readonly instances: string[] = []

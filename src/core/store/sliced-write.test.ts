@@ -14,7 +14,8 @@ import { memoryRows } from './engine/memory.ts'
 import type { Change, ReadTxn, Rows, TableName, WriteTxn } from './engine/rows.ts'
 import { serviceKey, TABLES } from './engine/tables.ts'
 import { ROW_WRITE } from './engine/write-costs.ts'
-import { lockDelays, putSession } from './kv/session.ts'
+import { lockDelays } from './kv/lock-delays.ts'
+import { putSession } from './kv/session.ts'
 import { putConfigEntry } from './mesh/config-entry.ts'
 import { raiseReadIndexes, readIndex } from './read-indexes.ts'
 import { type Commit, makeStore, UNITS_AT_ONCE_MAX } from './store.ts'
@@ -107,7 +108,7 @@ for (const [name, command] of Object.entries(INVALIDATIONS)) {
       const rows = lockedRows(behavior)
       const { changes } = applySliced(rows, lockedRows(behavior), command)
       assert.equal(rows.read(locked), 0)
-      assert.equal(lockDelays(changes).length, MANY)
+      assert.equal(rows.read((txn) => lockDelays(changes, txn)).length, MANY)
     })
   }
 }

@@ -15,6 +15,7 @@ import { copyState } from './engine/copy.ts'
 import type { Change, ReadTxn, Rows, RowsSnapshot, TableName, WriteTxn } from './engine/rows.ts'
 import { tableIndexKey } from './engine/tables.ts'
 import { TracingTxn, type WatchSet } from './engine/watch.ts'
+import { ROW_WRITE } from './engine/write-costs.ts'
 import {
   type Applied,
   applyHistoryCommand,
@@ -40,6 +41,9 @@ export interface Commit {
   result: Result
 }
 
+/** What commands would do: the changes of all, and the result of the last. */
+export type Trial = Omit<Commit, 'index'> | 'too-long' | 'busy'
+
 export interface Store {
   /** Index of the last command applied. */
   readonly applied: Index
@@ -56,6 +60,11 @@ export interface Store {
    * replaced.
    */
   start(index: Index, command: Command): Commit | Slices<Commit>
+  /**
+   * Runs commands and rolls them back, unseen by readers and listeners. All get the next index.
+   * @returns `too-long` if they need more than one tick, and `busy` while a command is applied in slices
+   */
+  tryOut(commands: readonly Command[]): Trial
   /** For the leader's decisions. Reads use their transaction's. */
   readonly history: Pick<History, 'applied' | 'loadedIndex' | 'retention' | 'isOn' | 'isCompactionDue'>
   /** Advances `applied` past log entries that have no command (no-op, configuration). */
@@ -82,6 +91,8 @@ export interface Store {
    * also called after another listener has thrown (listeners.ts).
    */
   onReplace(listener: () => void): () => void
+  /** Calls the listener with the rows that are about to replace the state, which reads still see. */
+  beforeReplace(listener: (next: ReadTxn) => void): () => void
   /** Contains the exceptions of listeners and watches, and reports them. */
   onListenerError(listener: (error: unknown) => void): () => void
   snapshot(): { applied: Index; rows: RowsSnapshot }
@@ -117,12 +128,16 @@ export interface Slicing {
 
 const SLICING: Slicing = { unitsAtOnceMax: UNITS_AT_ONCE_MAX, unitsPerSlice: UNITS_PER_SLICE }
 
+/** The work of a trial, which is done in one tick and then rolled back. A command costs at least a row's write. */
+const TRIAL_UNITS_MAX = 4 * UNITS_AT_ONCE_MAX
+
 const lastKvIndex = (txn: ReadTxn): Index => txn.tableIndex('kvs')
 
 class RowsStore implements Store {
   private readonly rows: Rows
   private readonly slicing: Slicing
   private readonly listeners = new Listeners<Commit>()
+  private readonly replacing = new Set<(next: ReadTxn) => void>()
   /** A rollback has failed. Readers keep the frozen state from before its command. */
   private isDamaged = false
   lastRestore: Store['lastRestore']
@@ -150,7 +165,7 @@ class RowsStore implements Store {
     const { stamp } = command
     const lastChange = stamp === undefined ? 0 : rows.read(lastKvIndex)
     const changes: Change[] = []
-    const result = this.write(index, command, changes)
+    const result = this.write(index, command, changes, new SliceCounter(this.slicing.unitsAtOnceMax))
     if (result === undefined) return this.slicesOf(index, command, true)
     if (stamp === undefined && !history.isOn) return this.publish(index, changes, result)
     const past = history.snapshot()
@@ -163,6 +178,27 @@ class RowsStore implements Store {
     }
     past.release()
     return this.publish(index, changes, result)
+  }
+
+  tryOut(commands: readonly Command[]): Trial {
+    if (this.rows.isFrozen) return 'busy'
+    const slice = new SliceCounter(TRIAL_UNITS_MAX)
+    const { undo, release } = this.rows.freeze()
+    const changes: Change[] = []
+    try {
+      let result: Result | undefined
+      for (const command of commands) {
+        if (command.type === 'KVHistory' || command.type === 'KVRestore' || slice.full(ROW_WRITE)) return 'too-long'
+        const own: Change[] = []
+        result = this.write(this.applied + 1, command, own, slice)
+        pushAll(changes, own)
+        if (result === undefined) return 'too-long'
+      }
+      return { changes: [...changes], result: result ?? { kind: 'done' } }
+    } finally {
+      drain(undo(changes))
+      release()
+    }
   }
 
   get history(): History {
@@ -237,10 +273,10 @@ class RowsStore implements Store {
   }
 
   /** @returns undefined if the command must restart in time slices */
-  private write(index: Index, command: Command, changes: Change[]): Result | undefined {
+  private write(index: Index, command: Command, changes: Change[], slice: SliceCounter): Result | undefined {
     try {
       return this.rows.write((txn) => {
-        txn.slice = new SliceCounter(this.slicing.unitsAtOnceMax)
+        txn.slice = slice
         const outcome = startCommand(txn, index, command)
         const result = 'kind' in outcome ? outcome : firstSlice(outcome)
         if (result === undefined || (needsRollback(result) && changes.length > 0)) throw new Rollback(result)
@@ -294,6 +330,10 @@ class RowsStore implements Store {
     return subscribe(this.listeners.ofReplacements, listener)
   }
 
+  beforeReplace(listener: (next: ReadTxn) => void): () => void {
+    return subscribe(this.replacing, listener)
+  }
+
   onListenerError(listener: (error: unknown) => void): () => void {
     return subscribe(this.listeners.ofErrors, listener)
   }
@@ -313,6 +353,7 @@ class RowsStore implements Store {
     return {
       txn: replacement.txn,
       commit: (applied) => {
+        for (const listener of this.replacing) listener(replacement.txn)
         replacement.commit()
         this.rows.history.finishLoading(applied)
         this.lastRestore = { at: applied }
@@ -325,6 +366,7 @@ class RowsStore implements Store {
   close(): void {
     this.listeners.ofCommits.clear()
     this.listeners.ofReplacements.clear()
+    this.replacing.clear()
     const { applied } = this
     this.rows.clear()
     this.rows.history.applied = applied

@@ -4,13 +4,15 @@
  */
 
 import type { Result } from '../../../model/command.ts'
+import { kindFromText } from '../../../model/errors.ts'
 import { isPut } from '../../../model/kv/expiry.ts'
 import type { KVOp } from '../../../model/kv/kv.ts'
 import { NO_TXN_OP, type TxnOutcome } from '../../../model/txn.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
-import { kvGet, kvKeysSlices, kvListSlices } from '../../store/kv/kv.ts'
+import { kvGet, kvKeysSlices, kvListSlices, lockSessionError } from '../../store/kv/kv.ts'
 import { refused, requirePermission } from '../errors.ts'
 import { type MethodTable, sliced } from '../table.ts'
+import { isContested } from './contested-locks.ts'
 import { mayExpire, txnProposal, validateExpireAfter, withoutExpiry } from './expiry.ts'
 
 const OPS: Record<KVOp, true> = {
@@ -37,6 +39,11 @@ export const kvMethods = {
       if (args.Op === 'lock' && env.lockDelayed(key)) return { response: false }
       const { Datacenter, Token, Op, DirEnt, ExpireAfter } = args
       validateExpireAfter(Op, ExpireAfter)
+      if (Op === 'lock' && isContested(txn, DirEnt)) {
+        const message = lockSessionError(txn, DirEnt.Session)
+        if (message !== undefined) throw refused(APPLY_FAILED + message, kindFromText(message))
+        return { response: false }
+      }
       if (ExpireAfter !== undefined || (isPut(Op) && mayExpire(txn, key, env))) {
         return txnProposal(txn, args, [{ ...NO_TXN_OP, KV: { Verb: Op, DirEnt, ExpireAfter } }], env)
       }

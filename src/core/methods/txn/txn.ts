@@ -43,6 +43,7 @@ import { authorizeService } from '../catalog/catalog.ts'
 import { importedAuthorizer } from '../catalog/imported.ts'
 import { limitCheck, limitName, NodeGrowth, TagCopies } from '../catalog/repetition-limits.ts'
 import { refused, requirePermission, requireUpgradedServers } from '../errors.ts'
+import { contestErrors, delayMessage } from '../kv/contested-locks.ts'
 import { txnProposal, validateExpireAfter } from '../kv/expiry.ts'
 import { limitSessionChecks } from '../kv/session.ts'
 import { authorizeIntentions } from '../mesh/stored-names.ts'
@@ -68,6 +69,8 @@ export const txnMethods = {
       if (ops.some(({ KV }) => KV?.Verb === 'get-or-empty'))
         requireUpgradedServers(env, 'writes combined with get-or-empty')
       const proposal = renewingLeases(txnProposal(txn, args, ops, env), ops, env)
+      const contested = contestErrors(txn, proposal.command, ops, env)
+      if (contested.length > 0) return { response: { Results: null, Errors: contested } }
       const reads = ops.filter(isRead)
       if (reads.length < 2) return proposal
       return { ...proposal, check: (current) => measureReads(current, reads, authorizer) }
@@ -221,7 +224,7 @@ function vetKey({ Verb, DirEnt: { Key }, ExpireAfter }: TxnKVOp, authorizer: Aut
     default:
       requirePermission(authorizer, 'key', 'write', Key)
   }
-  if (Verb === 'lock' && env.lockDelayed(Key)) throw refused(`failed to lock key ${quoteGo(Key)} due to lock delay`)
+  if (Verb === 'lock' && env.lockDelayed(Key)) throw refused(delayMessage(Key))
 }
 
 const isSet = (verb: string) => verb === 'set' || verb === 'cas'

@@ -316,6 +316,10 @@ class MemoryRows implements Rows {
     return new Snapshot({ tables, indexes, history: history.view, parts, snapshots: 0 })
   }
 
+  get isFrozen(): boolean {
+    return this.frozen !== undefined
+  }
+
   freeze(): Freeze {
     assert(this.frozen === undefined, 'freezes cannot be nested')
     const before = this.snapshot()

@@ -249,6 +249,7 @@ export interface Rows {
   /** Returns an immutable view that later writes do not affect. Must not be called inside a write. */
   snapshot(): RowsSnapshot
   freeze(): Freeze
+  readonly isFrozen: boolean
   /** The history that writes change, also during a freeze. */
   readonly history: History
   replace(): Replacement

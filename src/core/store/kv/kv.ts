@@ -94,10 +94,8 @@ export function kvDeleteTree(txn: WriteTxn, index: Index, prefix: string): void 
 }
 
 export function kvLock(txn: WriteTxn, index: Index, entry: DirEntry): Result {
-  if (entry.Session === '') return { kind: 'failed', message: 'missing session' }
-  if (txn.get('sessions', sessionKey(entry.Session)) === undefined) {
-    return { kind: 'failed', message: `invalid session ${JSON.stringify(entry.Session)}` }
-  }
+  const message = lockSessionError(txn, entry.Session)
+  if (message !== undefined) return { kind: 'failed', message }
   const existing = txn.get('kvs', kvKey(entry.Key))
   if (existing === undefined) {
     store(txn, index, existing, entry, 1, entry.Session)
@@ -110,6 +108,12 @@ export function kvLock(txn: WriteTxn, index: Index, entry: DirEntry): Result {
   if (existing.Session !== '') return FALSE
   store(txn, index, existing, entry, existing.LockIndex + 1, entry.Session)
   return TRUE
+}
+
+/** Why a session cannot lock any key. */
+export function lockSessionError(txn: ReadTxn, id: string): string | undefined {
+  if (id === '') return 'missing session'
+  return txn.get('sessions', sessionKey(id)) === undefined ? `invalid session ${JSON.stringify(id)}` : undefined
 }
 
 export function kvUnlock(txn: WriteTxn, index: Index, entry: DirEntry): Result {

@@ -9,7 +9,8 @@ import type { ReadTxn } from '../engine/rows.ts'
 import { checkPrefix } from '../engine/tables.ts'
 import { type Commit, makeStore, type Store } from '../store.ts'
 import { sampleCheck, sampleEntry, sampleNode, sampleSession } from '../testing/samples.ts'
-import { lockDelays, nodeSessions, sessionGet, sessionList } from './session.ts'
+import { lockDelays } from './lock-delays.ts'
+import { nodeSessions, sessionGet, sessionList } from './session.ts'
 
 const sessionsOfCheck = (txn: ReadTxn, node: string, check: string) =>
   Array.from(txn.prefix('session-checks', checkPrefix(node, check)), ({ Session }) => Session)
@@ -130,10 +131,16 @@ suite('sessions', () => {
       assert.equal(txn.get('kvs', 'c')!.Session, S2)
       assert.deepEqual(sessionsOfCheck(txn, 'node1', 'serfHealth'), [])
     })
-    assert.deepEqual(lockDelays(commit.changes), [
-      { Key: 'a', delay: 15e9 },
-      { Key: 'b', delay: 15e9 },
-    ])
+    assert.deepEqual(
+      lockDelays(
+        commit.changes,
+        store.read((txn) => txn),
+      ),
+      [
+        { Key: 'a', delay: 15e9 },
+        { Key: 'b', delay: 15e9 },
+      ],
+    )
   })
 
   test('destroy with the delete behavior deletes the keys and leaves tombstones', () => {
@@ -145,21 +152,40 @@ suite('sessions', () => {
       assert.equal(txn.get('kvs', 'a'), undefined)
       assert.deepEqual(txn.get('tombstones', 'a'), { Key: 'a', Index: 13 })
     })
-    assert.deepEqual(lockDelays(commit.changes), [{ Key: 'a', delay: 60e9 }], 'a minute at most')
+    assert.deepEqual(
+      lockDelays(
+        commit.changes,
+        store.read((txn) => txn),
+      ),
+      [{ Key: 'a', delay: 60e9 }],
+      'a minute at most',
+    )
   })
 
   test('there is no lock delay if it is zero or the lock is released explicitly', () => {
     const store = newStore()
     apply(store, 'create', S1)
     lock(store, 'a', S1)
-    assert.deepEqual(lockDelays(apply(store, 'destroy', S1).changes), [])
+    assert.deepEqual(
+      lockDelays(
+        apply(store, 'destroy', S1).changes,
+        store.read((txn) => txn),
+      ),
+      [],
+    )
     apply(store, 'create', S2, { LockDelay: 1e9 })
     lock(store, 'a', S2)
     const unlock = store.apply(store.applied + 1, {
       type: 'KVS',
       body: { Op: 'unlock', DirEnt: sampleEntry('a', { Session: S2 }) },
     })
-    assert.deepEqual(lockDelays(unlock.changes), [])
+    assert.deepEqual(
+      lockDelays(
+        unlock.changes,
+        store.read((txn) => txn),
+      ),
+      [],
+    )
   })
 
   test('destroying a missing session does nothing', () => {

@@ -1,20 +1,16 @@
 /**
  * Creates, destroys and reads sessions. See docs/internals/fsm-and-snapshots.md. Source: Consul's
  * agent/consul/state/session.go.
- *
- * Lock delays run on each server's own clock and are not part of the state: `lockDelays` derives them from a commit.
  */
 
 import type { Slices } from '../../../base/slices.ts'
-import type { Index, Nanos } from '../../../base/text/units.ts'
-import { NANOS_PER_SECOND } from '../../../base/text/units.ts'
+import type { Index } from '../../../base/text/units.ts'
 import type { Result } from '../../../model/command.ts'
-import type { DirEntry } from '../../../model/kv/kv.ts'
 import type { IndexedSessions, Session, SessionRequest } from '../../../model/kv/session.ts'
 import type { Found } from '../../../model/query.ts'
 import { deleteQueriesOf } from '../catalog/prepared-query.ts'
 import { follows, updateSessionChecks } from '../catalog/session-checks.ts'
-import type { Change, ReadTxn, WriteTxn } from '../engine/rows.ts'
+import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { collectRows } from '../engine/slices.ts'
 import { setTableIndex } from '../engine/table-indexes.ts'
 import {
@@ -28,9 +24,6 @@ import {
 } from '../engine/tables.ts'
 import { ROW_WRITE, valueWrite } from '../engine/write-costs.ts'
 import { kvDelete, kvRelease, sessionIdError } from './kv.ts'
-
-/** Maximum lock delay (Consul's structs.MaxLockDelay). */
-export const LOCK_DELAY_MAX: Nanos = 60 * NANOS_PER_SECOND
 
 export function* applySession(txn: WriteTxn, index: Index, body: SessionRequest): Slices<Result> {
   switch (body.Op) {
@@ -129,32 +122,4 @@ export function* sessionList(txn: ReadTxn): Slices<Found<IndexedSessions>> {
 export function nodeSessions(txn: ReadTxn, node: string): Found<IndexedSessions> {
   const sessions = [...txn.by('sessions-by-node', nodePrefix(node))]
   return { Index: txn.tableIndex('sessions'), Sessions: sessions.length === 0 ? null : sessions }
-}
-
-/** A key that cannot be locked again until the delay has passed. */
-export interface LockDelay {
-  Key: string
-  /** At most `LOCK_DELAY_MAX`, above 0. */
-  delay: Nanos
-}
-
-/** Returns the lock delays for keys released by sessions destroyed in this commit. */
-export function lockDelays(changes: readonly Change[]): LockDelay[] {
-  let ended: Map<string, Nanos> | undefined
-  for (const change of changes) {
-    if (change.table !== 'sessions' || change.before === undefined || change.after !== undefined) continue
-    const session = change.before as Session
-    if (session.LockDelay <= 0) continue
-    ended ??= new Map()
-    ended.set(change.key, Math.min(session.LockDelay, LOCK_DELAY_MAX))
-  }
-  if (ended === undefined) return []
-  const delays: LockDelay[] = []
-  for (const change of changes) {
-    if (change.table !== 'kvs' || change.before === undefined) continue
-    const before = change.before as DirEntry
-    const delay = before.Session === '' ? undefined : ended.get(sessionKey(before.Session))
-    if (delay !== undefined) delays.push({ Key: before.Key, delay })
-  }
-  return delays
 }
