@@ -8,9 +8,13 @@ import { makeCompiler } from '../../core/acl/compile.ts'
 import { memoryDisk } from '../../host/disk/memory.ts'
 import type { AclPolicy } from '../../model/acl/acl.ts'
 import { errorFromText } from '../../model/errors.ts'
+import { UNKNOWN_AGE } from '../../model/query.ts'
+import type { Args } from '../../model/rpc.ts'
+import { instances } from '../views/views.testing.ts'
 import { AnswerFile, FILE, WRITE_GAP_MS } from './file.ts'
 import { Fleet } from './last-known.testing.ts'
 import { WAIT_MS } from './outage.ts'
+import type { ReadArgs } from './queries.ts'
 
 CACHES.resize(4 * ANSWER_BYTES_MAX)
 
@@ -93,24 +97,87 @@ test('a large file does not hold back a revocation, nor a deletion for long', ()
     await file.stop()
   }))
 
-test('servers that take three times the wait for every read still refresh the answers', () =>
+test('servers that take three times the wait for every call get the time that they need', () =>
   withAgent(async (fleet, { lookUp }) => {
     await lookUp('web')
     fleet.fault = () => 3 * WAIT_MS
     fleet.change('b')
-    for (let i = 0; i < 10; i++) await Promise.all([lookUp('web'), fleet.sleep(WAIT_MS)])
-    assert.equal(await lookUp('web'), 'b stale')
+    assert.equal(await lookUp('web'), 'a stale', 'at first they look silent')
+    await fleet.sleep(3 * WAIT_MS)
+    for (let i = 0; i < 5; i++) assert.equal(await lookUp('web'), 'b')
   }))
 
-test('a slow query is refreshed in the background, and makes no other stale', () =>
+test('servers that are too slow for any lookup still refresh the answers', () =>
   withAgent(async (fleet, { lookUp }) => {
-    for (const name of ['slow', 'web']) await lookUp(name)
-    fleet.fault = (_, { ServiceName }) => (ServiceName === 'slow' ? 4 * WAIT_MS : undefined)
+    await lookUp('web')
+    fleet.fault = () => 2_300
     fleet.change('b')
     const texts = []
-    for (let i = 0; i < 5; i++) texts.push(`${await lookUp('slow')}, ${await lookUp('web')}`)
-    assert.deepEqual([...new Set(texts)], ['a stale, b', 'b stale, b'])
+    for (let i = 0; i < 10; i++) texts.push((await Promise.all([lookUp('web'), fleet.sleep(WAIT_MS)]))[0])
+    assert.ok(texts.includes('b stale') && !texts.at(-1)!.startsWith('a'), texts.join())
   }))
+
+const SLOW_READS: Record<string, [ReadArgs, Fleet['fault']]> = {
+  query: [{}, (_, { ServiceName }) => (ServiceName ? 10 * WAIT_MS : undefined)],
+  'query of a peer': [{ PeerName: 'east' }, (_, { PeerName }) => (PeerName ? 4 * WAIT_MS : undefined)],
+  'query in another datacenter': [{ Datacenter: 'dc2' }, (_, { ServiceName }) => (ServiceName ? 4 * WAIT_MS : 200)],
+  'queue of a busy server': [{}, (method) => (method.startsWith('Status.') ? undefined : 3 * WAIT_MS)],
+}
+
+for (const [name, [more, fault]] of Object.entries(SLOW_READS)) {
+  test(`a slow ${name} gets its result while the servers respond`, () =>
+    withAgent(async (fleet, { lookUp }) => {
+      await lookUp('web', more)
+      fleet.fault = fault
+      fleet.change('b')
+      const staggered = [0, 300, 900].map((ms) => fleet.sleep(ms).then(() => lookUp('web', more)))
+      assert.deepEqual(await Promise.all(staggered), ['b', 'b', 'b'])
+    }))
+}
+
+test('a distant datacenter gets more time than the wait', () =>
+  withAgent(async (fleet, { lookUp }) => {
+    fleet.fault = () => 700
+    await lookUp('web', { Datacenter: 'dc2' })
+    fleet.change('b')
+    assert.equal(await lookUp('web', { Datacenter: 'dc2' }), 'b')
+  }))
+
+test('a failover to a datacenter without a leader replaces the local answer', () =>
+  withAgent(async (_, { lastKnown }) => {
+    const args = { QueryIDOrName: 'q', AllowStale: true } as Args<'PreparedQuery.Execute'>
+    const execute = async (value: string, more: object) => {
+      const found = { Service: 'web', Nodes: instances({ index: 1, value }), DNS: { TTL: '' }, Failovers: 0 }
+      const reply = { ...found, Index: 0, LastContact: 0, KnownLeader: true, Datacenter: 'dc1', ...more }
+      const options = { maxAgeMs: Number.POSITIVE_INFINITY, onlyPassing: false }
+      const answered = await lastKnown.read('PreparedQuery.Execute', args, options, async () => ({ reply }))
+      return answered.reply.Nodes![0]!.Node.Address
+    }
+    await execute('local', {})
+    const leaderless = { Datacenter: 'dc2', Failovers: 1, LastContact: UNKNOWN_AGE, KnownLeader: false }
+    assert.equal(await execute('remote', leaderless), 'remote')
+  }))
+
+const STOPPING: Record<string, (fleet: Fleet) => void> = {
+  'go down': (fleet) => fleet.setDown(true),
+  'respond only to status calls': (fleet) => {
+    fleet.fault = (method) => (method.startsWith('Status.') ? undefined : Number.POSITIVE_INFINITY)
+  },
+}
+
+for (const [name, stop] of Object.entries(STOPPING)) {
+  test(`a slow read gets the last known answer when the servers ${name}`, () =>
+    withAgent(async (fleet, { lookUp }) => {
+      await lookUp('web')
+      fleet.fault = (_, { ServiceName }) => (ServiceName ? Number.POSITIVE_INFINITY : undefined)
+      const lookup = lookUp('web')
+      await fleet.sleep(2 * WAIT_MS)
+      stop(fleet)
+      const stoppedAt = fleet.world.now
+      assert.equal(await lookup, 'a stale')
+      assert.ok(fleet.world.now - stoppedAt <= 5 * WAIT_MS)
+    }))
+}
 
 test('the outage of another datacenter is its own, and local gossip does not judge its nodes', () =>
   withAgent(async (fleet, { lookUp, observer }) => {

@@ -124,7 +124,7 @@ export class Fleet {
         : await lastKnown.read(method, args, options, fetch)
       return [...(reply.Nodes ?? []).map(({ Node }) => Node.Address), ...(isStale ? ['stale'] : [])].join(' ')
     }
-    return { views, recorder, observer, lookUp }
+    return { views, recorder, observer, lastKnown, lookUp }
   }
 
   #instances(): StreamedInstances {

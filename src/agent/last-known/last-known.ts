@@ -14,7 +14,7 @@ import type { Args, CancelSignal, Method } from '../../model/rpc.ts'
 import type { Answered, AnswerOptions, Fetched, LastKnownAnswers } from '../../serve/last-known.ts'
 import type { Answer } from './answers.ts'
 import type { Observer } from './observer.ts'
-import { isVerdict, Outage, type OutageDeps, WAIT_MS } from './outage.ts'
+import { isVerdict, Outage, type OutageDeps, SLOW_MS } from './outage.ts'
 import {
   instancesOf,
   isEmpty,
@@ -45,10 +45,16 @@ export interface LastKnownDeps extends OutageDeps {
   observer: Pick<Observer, 'since'>
 }
 
+/** An answer, and the part of it that a read asks for. */
+interface Found {
+  answer: Answer
+  result: Result
+}
+
 export class LastKnown implements LastKnownAnswers {
   readonly #deps: LastKnownDeps
   readonly #recorder: Recorder
-  /** By datacenter. Only one that has had an answer gets an entry. */
+  /** By datacenter. Only one that has replied or had an answer gets an entry. */
   readonly #outages = new Map<string, Outage>()
   readonly #filtered = new WeakMap<Result, { survivors: Result; onlyPassing: boolean; until: Instant }>()
   readonly #targets = new Targets()
@@ -97,12 +103,17 @@ export class LastKnown implements LastKnownAnswers {
     return new Promise((resolve, reject) => {
       /** Set once the caller has got the last known answer. */
       let onEnded: (() => void) | undefined
-      const onLate = () => {
-        const answered = options.waits ? undefined : this.#fallBack<M>(read, options)
-        if (answered === undefined) {
-          if (options.isDns) cancel = host.wake(sentAt + GIVE_UP_MS, giveUp)
-          return
-        }
+      const onSlow = () => {
+        const hasAnswer = !options.waits && this.#find(read, options) !== undefined
+        if (hasAnswer) cancel = this.#outageOf(read).watchSlowRead(read.token, sentAt, onSilent)
+        else waitWithoutAnswer()
+      }
+      const waitWithoutAnswer = () => {
+        if (options.isDns) cancel = host.wake(sentAt + GIVE_UP_MS, giveUp)
+      }
+      const onSilent = () => {
+        const answered = this.#fallBack<M>(read, options)
+        if (answered === undefined) return waitWithoutAnswer()
         unfollow()
         onEnded = this.#abandon(read, signal)
         resolve(answered)
@@ -112,7 +123,7 @@ export class LastKnown implements LastKnownAnswers {
         signal.abort()
         reject(new ConsulError('no-servers'))
       }
-      let cancel = host.wake(sentAt + WAIT_MS, onLate)
+      let cancel = host.wake(sentAt + (this.#outages.get(read.query.datacenter)?.slowMs ?? SLOW_MS), onSlow)
       const settle = (outcome: () => Answered<M> | undefined) => {
         cancel()
         unfollow()
@@ -124,7 +135,12 @@ export class LastKnown implements LastKnownAnswers {
         }
       }
       this.#fetch(read, fetch(signal), signal).then(
-        (fetched) => settle(() => this.#onFetched(read, options, fetched, sentAt)),
+        (fetched) =>
+          settle(() => {
+            const isOwnReply = fetched.ageMs === undefined && !resultOf(fetched.reply).Failovers
+            if (isOwnReply) this.#outageOf(read).onLatency(host.now() - sentAt)
+            return this.#onFetched(read, options, fetched, sentAt)
+          }),
         (error: unknown) =>
           settle(() => {
             if (isVerdict(error)) {
@@ -174,6 +190,7 @@ export class LastKnown implements LastKnownAnswers {
     const result = resultOf(reply)
     const outage = this.#outages.get(read.query.datacenter)
     if (cachedMs === undefined) outage?.onReply()
+    if (cachedMs === undefined) this.#dropIfPassedOver(read, result)
     const ageMs = result.LastContact / NANOS_PER_MS + (cachedMs ?? 0)
     if (ageMs > LEADERLESS_MS) this.#recorder.pull(read)
     const isNewest = this.#recorder.remember(read, result, sentAt - ageMs, sentAt)
@@ -191,27 +208,39 @@ export class LastKnown implements LastKnownAnswers {
     return this.#serve(answer, survivors)
   }
 
+  /** A failover reports the age of its target's state, which says nothing about an answer from another place. */
+  #dropIfPassedOver(read: Read, { Failovers, Datacenter, PeerName = '' }: Result): void {
+    const held = Failovers ? this.#recorder.held(read) : undefined
+    if (held === undefined) return
+    if (held.result.Datacenter !== Datacenter || (held.result.PeerName ?? '') !== PeerName)
+      this.#recorder.answers.remove(held.grant, read.query)
+  }
+
   #fallBack<M extends Method>(read: Read, options: AnswerOptions, suspectsServers = true): Answered<M> | undefined {
+    const found = this.#find(read, options)
+    if (found === undefined) return undefined
+    const { answer, result } = found
+    this.#targets.add(answer)
+    if (suspectsServers) this.#outageOf(read).onUnanswered(read.token)
+    return this.#serve(answer, this.#survivors({ query: read.query, freshAt: answer.freshAt }, result, options))
+  }
+
+  #find(read: Read, options: AnswerOptions): Found | undefined {
     this.#recorder.applyDeletions()
     this.#recorder.pull(read)
     const exact = this.#recorder.held(read)
     const whole = this.#wholeService(read)
     const answer = this.#usable(whole && whole.freshAt > (exact?.freshAt ?? -Infinity) ? whole : exact, options)
     if (answer === undefined) return options.isDns ? this.#target(read, options) : undefined
-    let { result } = answer
-    this.#targets.add(answer)
-    if (answer !== exact) {
-      const tags = foldTags(tagsOf(read.args)!)
-      const Nodes = instancesOf(read.query.method, result)!.filter(({ Service }) => hasTags(Service, tags))
-      if (Nodes.length === 0) return undefined
-      result = { ...result, Nodes }
-    }
-    if (suspectsServers) this.#outageOf(read).onUnanswered(read.token)
-    return this.#serve(answer, this.#survivors(answer, result, options))
+    const { result } = answer
+    if (answer === exact) return { answer, result }
+    const tags = foldTags(tagsOf(read.args)!)
+    const Nodes = instancesOf(read.query.method, result)!.filter(({ Service }) => hasTags(Service, tags))
+    return Nodes.length === 0 ? undefined : { answer, result: { ...result, Nodes } }
   }
 
   /** The record of a node that an answer names, as the target of an SRV record does. */
-  #target<M extends Method>({ query, args, token }: Read, options: AnswerOptions): Answered<M> | undefined {
+  #target({ query, args, token }: Read, options: AnswerOptions): Found | undefined {
     if (query.method !== 'Catalog.NodeServices' || args.PeerName) return undefined
     const grant = this.#recorder.grants.find(token)
     const found = grant && this.#targets.find(this.#recorder.answers, grant, query.datacenter, args.Node!)
@@ -219,8 +248,7 @@ export class LastKnown implements LastKnownAnswers {
     if (found === undefined || answer === undefined) return undefined
     const { Index, KnownLeader, LastContact } = answer.result
     const NodeServices = { Node: found.node, Services: null }
-    const result = { Index, KnownLeader, LastContact, NodeServices }
-    return this.#serve(answer, this.#survivors({ query, freshAt: answer.freshAt }, result, options))
+    return { answer, result: { Index, KnownLeader, LastContact, NodeServices } }
   }
 
   /** The answer about all instances, if the read selects some of them by tags alone. */

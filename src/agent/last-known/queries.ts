@@ -27,6 +27,8 @@ export interface Result extends QueryMeta {
   /** Of a prepared query's instances. */
   Datacenter?: string
   PeerName?: string
+  /** The number of targets that a prepared query has called. */
+  Failovers?: number
 }
 
 /** The field of a reply that lists rows on nodes, and how to read them. Only instances have more than a node. */
