@@ -23,6 +23,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/interop/acl/agents.test.ts',
   'test/interop/acl/anti-entropy.test.ts',
   'test/interop/acl/blocking-queries.test.ts',
+  'test/interop/acl/former-secondary.test.ts',
   'test/interop/acl/permissions.test.ts',
   'test/interop/acl/quorum.test.ts',
   'test/interop/acl/replication.test.ts',

@@ -10,8 +10,9 @@ import { uuidError } from '../../base/uuid.ts'
 import { parseAccess } from '../../core/acl/authorizer.ts'
 import type { Grants } from '../../core/acl/grants.ts'
 import { isTemplateLink, linkedTemplatePolicies } from '../../core/acl/template-links.ts'
-import { BOOTSTRAP_INDEX_KEY, tokenByAccessor } from '../../core/store/acl/acl.ts'
+import { tokenByAccessor } from '../../core/store/acl/acl.ts'
 import { tokenBySecret, tokenWithCurrentLinks } from '../../core/store/acl/acl-reads.ts'
+import { bootstrapResetIndex } from '../../core/store/acl/bootstrap-reset.ts'
 import { fold } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Disk, Host } from '../../host/host.ts'
@@ -100,7 +101,7 @@ export function aclHandlers({
   return {
     async 'ACL.BootstrapTokens'({ BootstrapSecret: secret = '' }) {
       if (config.datacenter !== config.primaryDatacenter) throw new ConsulError('acl-disabled')
-      const ResetIndex = await checkBootstrapAllowed(store.read((txn) => txn.tableIndex(BOOTSTRAP_INDEX_KEY)))
+      const ResetIndex = await checkBootstrapAllowed(store.read(bootstrapResetIndex))
       const problem = secret === '' ? undefined : uuidError(secret)
       if (problem !== undefined) throw refused(problem)
       if (store.read((txn) => tokenBySecret(txn, secret) ?? tokenByAccessor(txn, secret)) !== undefined) {

@@ -31,6 +31,7 @@ function setup(datacenter = 'dc1') {
     } as never,
     olderServer: () => cluster.older,
     newerServer: () => cluster.newer,
+    knowsPrimary: () => false,
     log: silentLog,
   })
   const rules = () => store.read((txn) => txn.get('acl-policies', MANAGEMENT_POLICY_ID))?.Rules ?? ''

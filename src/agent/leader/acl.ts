@@ -1,6 +1,6 @@
 /**
  * Initializes ACLs on the primary datacenter's leader before it serves requests: the built-in policies, the anonymous
- * token and the configured initial management token. Source: Consul's agent/consul/leader.go.
+ * token and the configured initial management token. A secondary's leader records that it is one. Source: Consul's agent/consul/leader.go.
  */
 
 import type { Log } from '../../base/logging/log.ts'
@@ -12,12 +12,13 @@ import { BOOTSTRAP_INDEX_KEY } from '../../core/store/acl/acl.ts'
 import { tokenBySecret } from '../../core/store/acl/acl-reads.ts'
 import { exactKey, fold } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
+import { systemMetadata } from '../../core/store/system-metadata.ts'
 import type { Host } from '../../host/host.ts'
 import { type AclToken, ANONYMOUS_TOKEN_ID, MANAGEMENT_POLICY_ID } from '../../model/acl/acl.ts'
 import { EMPTY_TOKEN } from '../../model/acl/empty-token.ts'
 import { policyHash, tokenHash } from '../../model/acl/hash.ts'
 import { BUILTIN_POLICIES, OLDER_MANAGEMENT_RULES } from '../../model/acl/policies.ts'
-import { SERVER_TOKEN } from '../../model/cluster/system-metadata.ts'
+import { ACL_SECONDARY, SERVER_TOKEN } from '../../model/cluster/system-metadata.ts'
 import type { Command } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { timeOf } from '../../model/time.ts'
@@ -34,6 +35,8 @@ export interface AclInitDeps {
   olderServer(): string | undefined
   /** Whether there are Consul servers that need the leader to create a server management token. */
   newerServer(): boolean
+  /** Whether a server of the primary datacenter is a member of the WAN pool. */
+  knowsPrimary(): boolean
   log: Log
 }
 
@@ -64,10 +67,12 @@ export class AclInitDuty implements Duty {
       await this.#writeAnonymousToken()
       await upgradeLegacyTokens({ random: host.random, store, replica, log })
     }
-    if (config.acl.enabled) await this.#writeServerToken()
+    if (!config.acl.enabled) return
+    await this.#writeServerToken()
+    await this.#markSecondary()
   }
 
-  /** Call when a server joins or leaves: the rules to write depend on the oldest version. */
+  /** Call when a server joins or leaves either pool: the rules to write depend on the oldest version. */
   recheck(): void {
     if (!this.#leading || !this.#deps.config.acl.enabled) return
     this.#queue = this.#queue.then(() => this.#adapt())
@@ -87,6 +92,8 @@ export class AclInitDuty implements Duty {
     this.#unsubscribe = this.#deps.store.onCommit(({ changes }) => {
       if (changes.some(({ table, before }) => table === 'peerings' && before === undefined)) this.recheck()
     })
+    // The primary may have joined since `prepare`.
+    if (!this.#isAclPrimary) this.recheck()
   }
 
   stop(): void {
@@ -157,14 +164,27 @@ export class AclInitDuty implements Duty {
     await replica.propose({ type: 'SystemMetadata', body: { Datacenter: config.datacenter, Op: 'upsert', Entry } })
   }
 
+  /**
+   * Closes the ACL bootstrap in case this datacenter becomes the primary, even if it never replicates anything. It waits
+   * for the primary, so that a new cluster can still correct a mistyped `primary_datacenter`.
+   */
+  async #markSecondary(): Promise<void> {
+    const { config, store, replica, olderServer, knowsPrimary } = this.#deps
+    if (this.#isAclPrimary || store.read((txn) => systemMetadata(txn, ACL_SECONDARY)) !== undefined) return
+    if (olderServer() !== undefined || !knowsPrimary()) return
+    const Entry = { Key: ACL_SECONDARY, Value: config.primaryDatacenter, CreateIndex: 0, ModifyIndex: 0 }
+    await replica.propose({ type: 'SystemMetadata', body: { Datacenter: config.datacenter, Op: 'upsert', Entry } })
+  }
+
   async #adapt(): Promise<void> {
     const { store, log } = this.#deps
     try {
       if (this.#isAclPrimary) await this.#writePolicies()
       const serverToken = store.read((txn) => txn.get('system-metadata', exactKey(SERVER_TOKEN)))
       if (serverToken === undefined) await this.#writeServerToken()
+      await this.#markSecondary()
     } catch (error) {
-      log.error('failed to update the built-in ACL policies or the server token', { error: messageOf(error) })
+      log.error('failed to update the built-in ACL policies or the ACL metadata', { error: messageOf(error) })
     }
   }
 }

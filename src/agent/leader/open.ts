@@ -106,7 +106,9 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
     }),
   )
   const { replication, federation, aclReplication } = openReplication(agent, components)
-  const aclInit = new AclInitDuty({ config, host, store, replica, olderServer, newerServer, log: log.named('acl') })
+  const knowsPrimary = () => pools.members('wan').some(({ Tags }) => Tags.dc === config.primaryDatacenter)
+  const aclDeps = { config, host, store, replica, olderServer, newerServer, knowsPrimary }
+  const aclInit = new AclInitDuty({ ...aclDeps, log: log.named('acl') })
   const upgrade = adopt(openUpgrade(agent, components, replication))
   const expired = adopt(expiredTokensDuty({ host, store, replica, mayDelete, log: log.named('acl') }))
   const peerings = adopt(endedPeeringsDuty({ host, store, replica, log: log.named('peering') }))
@@ -121,6 +123,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
     new Autopilot({ config, nodeId, host, store, replica, pool, ownStats, members, forceLeave, log }),
   )
   const expectBootstrap = adopt(makeExpectBootstrap({ config, nodeId, host, replica, pool, members, log }))
+  pools.onMember('wan', () => aclInit.recheck())
   pools.onMember('lan', (event, member) => {
     catalog.onMember(event, member)
     autopilot.onMember(event, member)

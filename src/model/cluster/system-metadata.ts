@@ -27,3 +27,6 @@ export const GATEWAY_VIRTUAL_IPS = 'virtual-ips-term-gateway'
 
 /** While this key is set, a service that a gateway lists beside "*" keeps its own settings, unlike in Consul. */
 export const KEEP_LISTED_SERVICES = 'proconsul-keep-listed-services'
+
+/** Set for good once this datacenter has joined a primary as a secondary with ACLs. The value names that primary. */
+export const ACL_SECONDARY = 'proconsul-acl-secondary'
