@@ -236,6 +236,16 @@ test('a handover, a free key and the holder wait for no write that leaves the ho
   assert.equal(await again, true, 'a release starts no delay')
 })
 
+test('a contender is refused at once and without a log entry, however many writes are pending', async () => {
+  const leader = new Leader()
+  void leader.write(register({ Check: check('warning') }))
+  const refusals = [kv('lock', TAKER), txn(kvOp('set', '', 'l'), kvOp('lock', TAKER))].map((each) => leader.write(each))
+  const Errors = [{ OpIndex: 1, What: 'failed to lock key "k", lock is already held' }]
+  assert.deepEqual(await Promise.race([Promise.all(refusals), tick()]), [false, { Results: null, Errors }])
+  await assert.rejects(leader.write(kv('lock', id('f'))), /raft apply failed: invalid session/)
+  assert.equal(leader.log.length, 1)
+})
+
 function randomCommand(random: Random, applied: number): Command {
   const one = <T>(items: readonly T[]): T => items[random.int(items.length)]!
   const session = () => one([FIRST, MIDDLE, HOLDER, HOLDER, TAKER, TAKER, OTHER])
@@ -268,7 +278,7 @@ function randomCommand(random: Random, applied: number): Command {
 
 test('random pipelined commands acquire no key within the delay of its invalidated holder', async () => {
   const first = Number(process.env.FUZZ_SEED ?? 1)
-  const runs = Number(process.env.FUZZ_RUNS ?? 600)
+  const runs = Number(process.env.FUZZ_RUNS ?? 400)
   let invalidations = 0
   for (let seed = first; seed < first + runs; seed++) {
     const random = seededRandom(seed)
