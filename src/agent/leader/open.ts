@@ -107,8 +107,16 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   )
   const { replication, federation, aclReplication } = openReplication(agent, components)
   const knowsPrimary = () => pools.members('wan').some(({ Tags }) => Tags.dc === config.primaryDatacenter)
-  const aclDeps = { config, host, store, replica, olderServer, newerServer, knowsPrimary }
-  const aclInit = new AclInitDuty({ ...aclDeps, log: log.named('acl') })
+  const aclInit = new AclInitDuty({
+    config,
+    host,
+    store,
+    replica,
+    olderServer,
+    newerServer,
+    knowsPrimary,
+    log: log.named('acl'),
+  })
   const upgrade = adopt(openUpgrade(agent, components, replication))
   const expired = adopt(expiredTokensDuty({ host, store, replica, mayDelete, log: log.named('acl') }))
   const peerings = adopt(endedPeeringsDuty({ host, store, replica, log: log.named('peering') }))
