@@ -18,6 +18,7 @@ import { writtenToken } from '../../core/methods/acl/token.ts'
 import { connectCaMethods, throwConnectDisabled } from '../../core/methods/mesh/connect-ca.ts'
 import type { Env } from '../../core/methods/table.ts'
 import type { Store } from '../../core/store/store.ts'
+import { AUTO_CONFIG_TOKEN_PREFIX } from '../../model/acl/acl.ts'
 import type {
   AutoConfigAcl,
   AutoConfigGossip,
@@ -66,7 +67,7 @@ export function bootstrapHandlers(deps: BootstrapHandlersDeps): BootstrapHandler
   }
 
   async function tokenFor(node: string): Promise<string> {
-    const description = `Auto Config Token for Node ${quoteGo(node)}`
+    const description = AUTO_CONFIG_TOKEN_PREFIX + quoteGo(node)
     const command = store.read((txn) => nodeTokenCommand(txn, node, description, env))
     const { result } = await replica.propose(command)
     if (result.kind !== 'failed') return writtenToken(store, command).SecretID

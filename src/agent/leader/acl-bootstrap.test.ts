@@ -1,9 +1,11 @@
 /** Which histories of a datacenter leave the ACL bootstrap open, once its leader has initialized it as the primary. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { makeCluster } from '../../../test/support/cluster.ts'
 import { silentLog } from '../../base/logging/log.ts'
 import { seededRandom } from '../../base/random.ts'
 import { policyUpserts, tokenUpserts } from '../../core/leader/acl-upserts.ts'
+import { nodeTokenCommand } from '../../core/methods/acl/node-token.ts'
 import { bootstrapResetIndex } from '../../core/store/acl/bootstrap-reset.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
@@ -60,6 +62,12 @@ const OPEN: Record<string, History> = {
   'a new cluster with Consul servers': (dc) => dc.lead('own', { hasConsul: true }),
   'a cluster that has waited long for its bootstrap': (dc) => dc.lead('own').then(() => dc.pass(1000)),
   'a new cluster that has named a primary which does not exist': (dc) => dc.lead('typo'),
+  async 'a new cluster that an agent has joined by auto_config'(dc) {
+    await dc.lead('own')
+    const { env } = makeCluster()
+    const command = dc.store.read((txn) => nodeTokenCommand(txn, 'web', 'Auto Config Token for Node "web"', env))
+    assert.equal(dc.store.apply(dc.store.applied + 1, command).result.kind, 'done')
+  },
   async 'a new cluster whose first leader has crashed'(dc) {
     dc.writesLeft = 1
     await assert.rejects(dc.lead('own'))

@@ -28,6 +28,8 @@ import type { RaftIndex, ToDatacenter, WriteRequest } from '../query.ts'
 
 /** Accessor ID of the anonymous token, which is used for requests without a token and cannot be deleted. */
 export const ANONYMOUS_TOKEN_ID = '00000000-0000-0000-0000-000000000002'
+/** The description of a token that `auto_config` creates, up to the node's name. */
+export const AUTO_CONFIG_TOKEN_PREFIX = 'Auto Config Token for Node '
 export const ANONYMOUS_SECRET = 'anonymous'
 
 /** Whether the request has a token other than the anonymous one. */

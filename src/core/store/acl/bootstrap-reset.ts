@@ -4,7 +4,12 @@
  * protected by the former primary's tokens, and must stay so.
  */
 import type { Index } from '../../../base/text/units.ts'
-import { ANONYMOUS_TOKEN_ID, MANAGEMENT_POLICY_ID } from '../../../model/acl/acl.ts'
+import {
+  type AclToken,
+  ANONYMOUS_TOKEN_ID,
+  AUTO_CONFIG_TOKEN_PREFIX,
+  MANAGEMENT_POLICY_ID,
+} from '../../../model/acl/acl.ts'
 import { BUILTIN_POLICIES } from '../../../model/acl/policies.ts'
 import { ACL_SECONDARY, SERVER_TOKEN } from '../../../model/cluster/system-metadata.ts'
 import type { ReadTxn } from '../engine/rows.ts'
@@ -27,10 +32,15 @@ export function bootstrapResetIndex(txn: ReadTxn): Index {
 
 /** Whether there is an ACL object that only the holder of a token can have created. */
 function hasManagedAcls(txn: ReadTxn): boolean {
-  for (const { AccessorID } of txn.prefix('acl-tokens', '')) if (AccessorID !== ANONYMOUS_TOKEN_ID) return true
+  for (const token of txn.prefix('acl-tokens', '')) if (!isAutomatic(token)) return true
   for (const { ID } of txn.prefix('acl-policies', '')) if (!BUILTIN_POLICIES.some((each) => each.ID === ID)) return true
   for (const table of ['acl-roles', 'acl-auth-methods'] as const) for (const _ of txn.prefix(table, '')) return true
   return false
+}
+
+/** A new cluster has these before its bootstrap: the anonymous token, and those of agents that join by `auto_config`. */
+function isAutomatic({ AccessorID, Local, Description }: AclToken): boolean {
+  return AccessorID === ANONYMOUS_TOKEN_ID || (Local && Description.startsWith(AUTO_CONFIG_TOKEN_PREFIX))
 }
 
 /** Consul and earlier versions leave no mark, so the order in which the built-in rows were created must tell. */
