@@ -120,7 +120,11 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   opened.saved.entries = opened.saved.entries.map((entry) => marks.effective(entry))
   const saved = config.dev ? opened.saved : await recover({ disk, host, opened, marks, raftProtocol, log })
   // Before the replica starts, since the entries that it replays start delays too.
-  const lockDelays = trackLockDelays(store, () => host.now())
+  const lockDelays = trackLockDelays(
+    store,
+    () => host.now(),
+    () => replica.role().leading,
+  )
   lockDelays.onLoaded(host.now() - Math.max(0, host.date() - (opened.snapshotTakenAt ?? host.date())))
   const raft = makeRaft({
     id: self.id,

@@ -10,10 +10,14 @@ import { trackLockDelays } from './lock-delay.ts'
 
 const MAX_MS = 60_000
 
-function server() {
+function server({ leads = false } = {}) {
   const cluster = makeCluster()
   cluster.call('Catalog.Register', aRegistration({ Node: 'a' }))
-  const delays = trackLockDelays(cluster.store, () => 0)
+  const delays = trackLockDelays(
+    cluster.store,
+    () => 0,
+    () => leads,
+  )
   const kv = (Op: KVOp, Key: string, Session = '') =>
     cluster.call('KVS.Apply', { Op, DirEnt: anEntry({ Key, Session }) })
   return {
@@ -70,6 +74,15 @@ test('a restore keeps the running delays, and starts those of the holders that i
   lasts('ended', 15_000)
   lasts('dropped', 20_000)
   assert.equal(delays.isDelayed(0, 'kept'), false)
+})
+
+test('a backup that is restored into a new cluster delays no key that was released in it', () => {
+  const [lost, fresh] = [server(), server({ leads: true })]
+  const session = lost.hold('k')
+  lost.kv('unlock', 'k', session)
+  lost.destroy(session)
+  fresh.install(lost)
+  assert.equal(fresh.delays.isDelayed(0, 'k'), false)
 })
 
 test('a snapshot delays the keys that may have lost their holder in the entries that it stands for', () => {

@@ -55,10 +55,13 @@ export class LockDelays {
     this.#store.read((txn) => this.#addGap(takenAt, 0, txn))
   }
 
-  /** A snapshot is about to replace the store's state. The delays that are running go on. */
-  onReplacing(now: Instant, next: ReadTxn): void {
+  /**
+   * A snapshot is about to replace the store's state. The delays that are running go on.
+   * @param isRestore true for an operator's backup, in which case this server has missed no entry
+   */
+  onReplacing(now: Instant, next: ReadTxn, isRestore: boolean): void {
     this.#store.read((current) => this.#start(now, delaysOfReplacement(current, next)))
-    this.#addGap(now, this.#store.applied, next)
+    if (!isRestore) this.#addGap(now, this.#store.applied, next)
   }
 
   isDelayed(now: Instant, key: string): boolean {
@@ -83,10 +86,10 @@ export class LockDelays {
   }
 }
 
-/** Follows the store until it is closed. */
-export function trackLockDelays(store: Store, now: () => Instant): LockDelays {
+/** Follows the store until it is closed. @param leads a leader's state is replaced only by a restore */
+export function trackLockDelays(store: Store, now: () => Instant, leads = () => false): LockDelays {
   const delays = new LockDelays(store)
   store.onCommit(({ changes }) => delays.onCommit(now(), changes))
-  store.beforeReplace((next) => delays.onReplacing(now(), next))
+  store.beforeReplace((next) => delays.onReplacing(now(), next, leads()))
   return delays
 }
