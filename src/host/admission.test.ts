@@ -42,6 +42,25 @@ suite('admission', () => {
     assert.deepEqual(startedAt(101), [])
   })
 
+  test('work starts while other work is overdue', () => {
+    let now = 0
+    const tasks: (() => void)[] = []
+    const host = withScheduler({ now: () => now, soon: (run: () => void) => void tasks.push(run) })
+    const admission = new Admission(host, { slots: Number.POSITIVE_INFINITY, waitMsMax: 100 })
+    const flood = { refuse: () => new Error('refused') }
+    for (let n = 0; n < 1000; n++)
+      admission.enter(
+        () => now++,
+        flood,
+        () => now++,
+      )
+    now = 100
+    let startedAt = Number.POSITIVE_INFINITY
+    admission.enter(() => (startedAt = now), { source: 'modest' })
+    while (tasks.length > 0) tasks.shift()!()
+    assert.ok(startedAt < 110, `it started at ${startedAt}`)
+  })
+
   test('no timer remains when nobody waits', () => {
     const { leave, startedAt, timers } = setup(3)
     startedAt(0)

@@ -47,7 +47,7 @@ export interface AdmissionHost {
   now(): Instant
   /** Without it, leases and deadlines are checked only as work comes and goes. */
   wake?(at: Instant, run: () => void): () => void
-  scheduler: { defer(lane: 'admission' | 'requests', run: () => void): void }
+  scheduler: { defer(lane: 'admission' | 'requests' | 'refusals', run: () => void): void }
 }
 
 interface Ticket {
@@ -67,7 +67,8 @@ export class Admission {
   /** The admitted work with the ends of its leases, earliest first. */
   readonly #admitted = new InFlightMap<{ claim: Pick<Claim, 'weight'> }, Instant>()
   #used = 0
-  #isScheduled = false
+  #isStartScheduled = false
+  #isRefusalScheduled = false
   #timer: { at: Instant; cancel(): void } | undefined
   /** No deadline ends before this. */
   #refuseAt: Instant = Number.POSITIVE_INFINITY
@@ -107,6 +108,7 @@ export class Admission {
     if (claim.refuse !== undefined) {
       this.#refusable[isCongested ? 1 : 0].add(ticket)
       this.#refuseAt = Math.min(this.#refuseAt, ticket.refuseAt)
+      if (this.#refusable[0].size + this.#refusable[1].size > WAITING_MAX) this.#refuse(this.#firstDue()!)
     }
     this.#continue()
     return () => (this.#admitted.has(ticket) ? this.#release(ticket) : this.#dequeue(ticket))
@@ -152,10 +154,6 @@ export class Admission {
     return this.#waiting.isCongested(this.#host.now(), flow)
   }
 
-  get #isFull(): boolean {
-    return this.#refusable[0].size + this.#refusable[1].size > WAITING_MAX
-  }
-
   #admit(holder: { claim: Pick<Claim, 'weight'> }): void {
     const { leaseMs } = this.#limits
     this.#admitted.set(holder, leaseMs === undefined ? Number.POSITIVE_INFINITY : this.#host.now() + leaseMs)
@@ -176,18 +174,29 @@ export class Admission {
     if (this.#waiting.size === 0) this.#continue()
   }
 
-  /** Schedules the next step, or sets the timer for it. */
+  /**
+   * Schedules the next start and the next refusal, or sets the timer for them. Each has a lane of its own: a flood can keep
+   * work overdue for as long as it lasts, and refusing that must not keep other work from starting.
+   */
   #continue(): void {
     if (this.#waiting.size === 0) {
       this.#refuseAt = Number.POSITIVE_INFINITY
       return this.#setTimer(Number.POSITIVE_INFINITY)
     }
-    if (this.#isScheduled) return
-    const isStuck = this.#used >= this.#limits.slots && !this.#isFull
-    const at = isStuck ? Math.min(this.#refuseAt, this.#leaseEnd()) : Number.NEGATIVE_INFINITY
-    if (at > this.#host.now()) return this.#setTimer(at)
-    this.#isScheduled = true
-    this.#host.scheduler.defer(this.#limits.lane ?? 'admission', this.#step)
+    const { scheduler } = this.#host
+    const now = this.#host.now()
+    if (!this.#isRefusalScheduled && this.#refuseAt <= now) {
+      this.#isRefusalScheduled = true
+      scheduler.defer('refusals', this.#refuseNext)
+    }
+    if (this.#isStartScheduled) return
+    const isStuck = this.#used >= this.#limits.slots && this.#leaseEnd() > now
+    if (isStuck) {
+      const refuseAt = this.#isRefusalScheduled ? Number.POSITIVE_INFINITY : this.#refuseAt
+      return this.#setTimer(Math.min(refuseAt, this.#leaseEnd()))
+    }
+    this.#isStartScheduled = true
+    scheduler.defer(this.#limits.lane ?? 'admission', this.#startNext)
   }
 
   #leaseEnd(): Instant {
@@ -205,32 +214,36 @@ export class Admission {
     this.#timer = cancel && { at, cancel }
   }
 
-  /** Refuses or starts one piece of work. */
-  readonly #step = (): void => {
-    const now = this.#host.now()
-    const overdue = this.#overdue(now)
-    let next: Ticket | undefined
-    if (overdue !== undefined) this.#dequeue(overdue)
-    else {
-      if (this.#used >= this.#limits.slots && this.#leaseEnd() <= now)
-        this.#release(this.#admitted.keys().next().value!)
-      if (this.#used < this.#limits.slots && this.#limits.hasRoom?.() !== false) next = this.#waiting.take()
-    }
+  readonly #startNext = (): void => {
+    if (this.#used >= this.#limits.slots && this.#leaseEnd() <= this.#host.now())
+      this.#release(this.#admitted.keys().next().value!)
+    const hasSlot = this.#used < this.#limits.slots && this.#limits.hasRoom?.() !== false
+    const next = hasSlot ? this.#waiting.take() : undefined
     if (next !== undefined) {
       for (const tickets of this.#refusable) tickets.delete(next)
       this.#admit(next)
     }
-    this.#isScheduled = false
+    this.#isStartScheduled = false
     this.#continue()
-    overdue?.fail(overdue.claim.refuse!())
     next?.start()
   }
 
-  #overdue(now: Instant): Ticket | undefined {
-    if (now < this.#refuseAt && !this.#isFull) return undefined
-    const [[patient], [congested]] = this.#refusable
-    const first = patient === undefined || (congested && congested.refuseAt < patient.refuseAt) ? congested : patient
+  readonly #refuseNext = (): void => {
+    const first = this.#firstDue()
     this.#refuseAt = first?.refuseAt ?? Number.POSITIVE_INFINITY
-    return this.#isFull || now >= this.#refuseAt ? first : undefined
+    if (first !== undefined && first.refuseAt <= this.#host.now()) this.#refuse(first)
+    this.#isRefusalScheduled = false
+    this.#continue()
+  }
+
+  #refuse(ticket: Ticket): void {
+    this.#dequeue(ticket)
+    ticket.fail(ticket.claim.refuse!())
+  }
+
+  /** The waiting work whose deadline ends first. */
+  #firstDue(): Ticket | undefined {
+    const [[patient], [congested]] = this.#refusable
+    return patient === undefined || (congested && congested.refuseAt < patient.refuseAt) ? congested : patient
   }
 }

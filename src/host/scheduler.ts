@@ -29,6 +29,7 @@ export type Lane =
   | 'watches'
   | 'streams'
   | 'admission'
+  | 'refusals'
   | 'xds'
   | 'peering'
   | 'workers'
