@@ -110,7 +110,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
 
   const { backend, cache, leafCerts, local, leave, rejectRequests } = await runCommon(agent, {
     pools,
-    caller: admittingCaller(views, host),
+    caller: admittingCaller(views, { host, resolveToken }),
     snapshot: views.snapshot,
     resolveToken,
     features,

@@ -15,6 +15,7 @@ import type { SnapshotCaller } from '../model/cluster/snapshot.ts'
 import type { WatchFreshness } from '../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../model/rpc.ts'
 import type { Backend, Self } from '../serve/backend.ts'
+import { identityOf } from './acl/identity.ts'
 import { accessorOf, authorizeWith, type ResolveToken } from './acl/resolved-token.ts'
 import type { AgentTokens } from './acl/tokens.ts'
 import { renewLease } from './agentless/renewal.ts'
@@ -127,6 +128,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   const { onReload } = agent.reloads
   const { pools, caller, resolveToken, features, clusterSize } = role
   const { datacenter } = config
+  agent.callers.identityOf = (token) => identityOf(resolveToken, token)
   const members = () => pools.lan.serf.roster.size
   const stopping = new AbortController()
   const local = await runLocal({

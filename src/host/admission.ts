@@ -4,7 +4,7 @@
  * when it has waited too long. Admitted work is never interrupted (docs/internals/overload.md).
  */
 import { InFlightMap, InFlightSet } from '../base/data/in-flight.ts'
-import { FairQueue, type Flow } from '../base/limits/fair-queue.ts'
+import { FairQueue, type Flow, type Identity } from '../base/limits/fair-queue.ts'
 import { WAIT_SECONDS_MAX, WAITING_MAX } from '../base/limits/table.ts'
 import type { Instant, Millis } from '../base/text/units.ts'
 import { callerError } from '../model/errors.ts'
@@ -37,7 +37,6 @@ export interface AdmissionLimits {
 export const HANDSHAKES = { slots: 16, leaseMs: 50, waitMsMax: 5_000 } satisfies AdmissionLimits
 
 export interface Claim extends Flow {
-  readonly weight?: number
   readonly signal?: CancelSignal | undefined
   /** Reports a refusal, and returns its error. Without it, the work waits for as long as it takes. */
   readonly refuse?: (() => Error) | undefined
@@ -51,7 +50,8 @@ export interface AdmissionHost {
 }
 
 interface Ticket {
-  readonly claim: Claim
+  /** Replaced if its token turns out to be valid. */
+  claim: Claim
   readonly arrivedAt: Instant
   readonly refuseAt: Instant
   start(): void
@@ -100,18 +100,7 @@ export class Admission {
    * @param fail called instead if the work is refused
    */
   enter(start: () => void, claim: Omit<Claim, 'signal'> = {}, fail: (error: Error) => void = () => {}): Leave {
-    const now = this.#host.now()
-    const isCongested = this.#waiting.isCongested(now, claim)
-    const waitMs = isCongested ? CONGESTED_WAIT_MS : (this.#limits.waitMsMax ?? 1000 * WAIT_SECONDS_MAX)
-    const ticket = { claim, arrivedAt: now, refuseAt: now + waitMs, start, fail }
-    this.#waiting.push(now, ticket, claim)
-    if (claim.refuse !== undefined) {
-      this.#refusable[isCongested ? 1 : 0].add(ticket)
-      this.#refuseAt = Math.min(this.#refuseAt, ticket.refuseAt)
-      if (this.#refusable[0].size + this.#refusable[1].size > WAITING_MAX) this.#refuse(this.#firstDue()!)
-    }
-    this.#continue()
-    return () => (this.#admitted.has(ticket) ? this.#release(ticket) : this.#dequeue(ticket))
+    return this.#leaveOf(this.#enqueue(start, claim, fail))
   }
 
   /** Like `enter`. Rejects if the work is refused, or its signal is aborted first. */
@@ -133,9 +122,10 @@ export class Admission {
         }
         // Behind a long backlog, work tends to start just before its caller leaves.
         const now = this.#host.now()
-        if (now - startedAt < startedAt - arrivedAt) this.#waiting.onGivenUp(now, claim)
+        if (now - startedAt < startedAt - arrivedAt) this.#waiting.onGivenUp(now, ticket.claim)
       }
-      const leave = this.enter(start, claim, reject)
+      const ticket = this.#enqueue(start, claim, reject)
+      const leave = this.#leaveOf(ticket)
       signal?.addEventListener('abort', abort)
     })
   }
@@ -152,6 +142,34 @@ export class Admission {
 
   isCongested(flow: Flow): boolean {
     return this.#waiting.isCongested(this.#host.now(), flow)
+  }
+
+  #enqueue(start: () => void, claim: Claim, fail: (error: Error) => void): Ticket {
+    const now = this.#host.now()
+    // The short deadline could end before the lookup of a valid token.
+    const isCongested = claim.pending === undefined && this.#waiting.isCongested(now, claim)
+    const waitMs = isCongested ? CONGESTED_WAIT_MS : (this.#limits.waitMsMax ?? 1000 * WAIT_SECONDS_MAX)
+    const ticket = { claim, arrivedAt: now, refuseAt: now + waitMs, start, fail }
+    this.#waiting.push(now, ticket, claim)
+    if (claim.refuse !== undefined) {
+      this.#refusable[isCongested ? 1 : 0].add(ticket)
+      this.#refuseAt = Math.min(this.#refuseAt, ticket.refuseAt)
+      if (this.#refusable[0].size + this.#refusable[1].size > WAITING_MAX) this.#refuse(this.#firstDue()!)
+    }
+    void claim.pending?.then((identity) => this.#onIdentified(ticket, identity))
+    this.#continue()
+    return ticket
+  }
+
+  /** Moves waiting work from the turn of the unverified callers to that of its own tenant. */
+  #onIdentified(ticket: Ticket, identity: Identity): void {
+    if (identity.tenant === undefined || !this.#waiting.delete(ticket)) return
+    ticket.claim = { ...ticket.claim, ...identity }
+    this.#waiting.push(this.#host.now(), ticket, ticket.claim)
+  }
+
+  #leaveOf(ticket: Ticket): Leave {
+    return () => (this.#admitted.has(ticket) ? this.#release(ticket) : this.#dequeue(ticket))
   }
 
   #admit(holder: { claim: Pick<Claim, 'weight'> }): void {

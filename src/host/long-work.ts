@@ -12,7 +12,7 @@ const EXTRA_INTERVAL_MS: Millis = 1_000
 const WITH_EXTRAS_MAX = 16
 
 export interface LongClaim extends Pick<Claim, 'signal' | 'refuse'> {
-  /** The work finishes a request that is partly done, and so goes first. */
+  /** The work finishes a request that is partly done, and so goes before its tenant's other work. */
   readonly isContinued?: boolean
 }
 
@@ -38,8 +38,9 @@ export class LongWork {
   /** Whether this caller's requests of this kind are being refused. */
   isCongested(activity: Activity | undefined): boolean {
     if (this.waiting === 0 || activity === undefined) return false
-    const { token, source } = activity
-    return [false, true].some((isUrgent) => this.#admission.isCongested({ token, source, isUrgent }))
+    const { identity: { tenant, pending } = {}, source } = activity
+    if (pending !== undefined) return false
+    return [false, true].some((isUrgent) => this.#admission.isCongested({ tenant, source, isUrgent }))
   }
 
   /** @returns false if the work must `wait` */
@@ -52,8 +53,8 @@ export class LongWork {
   /** Resolves in a later task. Rejects as `Admission.wait` does. */
   async wait(activity: Activity | undefined, { signal, refuse, isContinued }: LongClaim): Promise<void> {
     const isUrgent = isContinued || (activity !== undefined && this.#begun.has(activity))
-    const { token, source } = activity ?? {}
-    this.#start(await this.#admission.wait({ token, source, isUrgent, signal, refuse }))
+    const { identity, source } = activity ?? {}
+    this.#start(await this.#admission.wait({ ...identity, source, isUrgent, signal, refuse }))
     if (activity !== undefined) this.#begun.add(activity)
     startActivity(activity)
   }

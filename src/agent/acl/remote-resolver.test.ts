@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { LOOKUPS_MAX } from '../../base/limits/table.ts'
 import { silentLog } from '../../base/logging/log.ts'
 import { Registry } from '../../base/metrics/metrics.ts'
 import { makeCompiler } from '../../core/acl/compile.ts'
@@ -117,6 +118,7 @@ function setup(acl: Partial<AclConfig> = {}, known?: Partial<LocalAcls>) {
     asked: () => requests.splice(0),
     alarms: timers,
     find: async (secret = SECRET): Promise<ResolvedToken> => find(secret),
+    resolve: find,
     settle,
     async advance(ms: number) {
       now += ms
@@ -377,5 +379,40 @@ suite('ACL change reports', () => {
     ;(await find()).onRevoke(() => ended++)
     await advance(499)
     assert.equal(ended, 1)
+  })
+})
+
+suite('remote token resolver, under a flood', () => {
+  test('a lookup that a limit refuses fails, and does not get the down policy', async () => {
+    const { servers, find } = setup({ downPolicy: 'allow' })
+    for (const code of ['retry-elsewhere', 'retry-later', 'rate-limited'] as const) {
+      servers.failure = new ConsulError(code)
+      await assert.rejects(find('invented'), { code })
+    }
+  })
+
+  test('bounds the lookups of unknown tokens, and still refreshes a known one', async () => {
+    const { find, report } = setup()
+    await find()
+    report()
+    const lookups = Array.from({ length: LOOKUPS_MAX }, (_, n) => find(`unknown-${n}`))
+    const [refused, known] = [find('one more'), find()]
+    await assert.rejects(refused, /overloaded \(queue token_lookups\)/)
+    assert.deepEqual(keyAccess(await known), [true, false])
+    await Promise.all(lookups)
+    assert.deepEqual(keyAccess(await find('one more')), [true, false])
+  })
+
+  test('a failed lookup whose promise was dropped is no unhandled rejection', async (t) => {
+    const { servers, resolve, settle } = setup()
+    const unhandled: unknown[] = []
+    const note = (error: unknown) => void unhandled.push(error)
+    process.on('unhandledRejection', note)
+    t.after(() => process.off('unhandledRejection', note))
+    servers.token = undefined
+    void resolve('invented')
+    await settle()
+    await settle()
+    assert.deepEqual(unhandled, [])
   })
 })

@@ -6,6 +6,8 @@
 
 import { BoundedCache } from '../../base/cache/bounded-cache.ts'
 import { sizeOf } from '../../base/cache/heap-size.ts'
+import { limitReporter, type ReportLimit } from '../../base/limits/limits.ts'
+import { LOOKUPS_MAX } from '../../base/limits/table.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Instrument } from '../../base/metrics/metrics.ts'
@@ -14,21 +16,15 @@ import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
 import type { Compile } from '../../core/acl/compile.ts'
 import { withoutTemplateLinks } from '../../core/acl/template-links.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import type { AclPolicy, AclRole, AclToken } from '../../model/acl/acl.ts'
+import { refusal } from '../../host/overloaded.ts'
+import { type AclPolicy, type AclRole, type AclToken, DOWN_ACCESSOR } from '../../model/acl/acl.ts'
 import type { AclChanges } from '../../model/acl/methods.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { AclConfig } from '../config/blocks/acl.ts'
 import { changeDigest } from './change-feed.ts'
 import { type CompileQueue, compileQueue } from './compile-queue.ts'
-import {
-  DOWN_ACCESSOR,
-  expiryOf,
-  onExpiry,
-  type ResolvedToken,
-  RevocableToken,
-  UNRESTRICTED,
-} from './resolved-token.ts'
+import { expiryOf, onExpiry, type ResolvedToken, RevocableToken, UNRESTRICTED } from './resolved-token.ts'
 import { type CacheEntry, TtlCache } from './ttl-cache.ts'
 
 /** Maximum number of entries in each cache (tokens, policies, roles). */
@@ -45,6 +41,9 @@ const REFRESH_MS_MIN: Millis = 1_000
 const REFRESH_WAIT_MS: Millis = 2_000
 /** For this long after a row has changed it is read from the leader: a follower may still have the old one. */
 const FOLLOWER_LAG_MS: Millis = 10_000
+
+/** The errors of a lookup that a limit has refused, although servers can be reached. */
+const REFUSALS: readonly ConsulError['code'][] = ['retry-elsewhere', 'retry-later', 'rate-limited']
 
 /** Subscribes to the ACL changes that servers report. */
 export type WatchChanges = (onChanges: (changes: AclChanges) => void) => void
@@ -131,6 +130,7 @@ export class RemoteResolver {
   readonly #hits: Instrument
   readonly #misses: Instrument
   readonly #resolveTime: Instrument
+  readonly #reportLimit: ReportLimit
   #disabledUntil: Instant = 0
 
   constructor(deps: RemoteResolverDeps) {
@@ -144,6 +144,7 @@ export class RemoteResolver {
     this.#hits = host.metrics.counter('acl.token.cache_hit')
     this.#misses = host.metrics.counter('acl.token.cache_miss')
     this.#resolveTime = host.metrics.sample('acl.ResolveToken')
+    this.#reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log: deps.log })
     local?.onChange(() => this.#expireAll())
     deps.watchChanges?.((changes) => this.#onChanges(changes))
   }
@@ -158,11 +159,14 @@ export class RemoteResolver {
       return before.resolved
     }
     this.#misses.add(1)
+    if (before === undefined && this.#inFlight.size >= LOOKUPS_MAX && !this.#inFlight.has(secret))
+      throw refusal(this.#reportLimit, 'token_lookups', undefined)
     const pending = this.#refreshShared(secret)
-    if (unexpired && acl.downPolicy === 'extend-cache') return this.#unlessOverdue(secret, before, pending)
-    if (!unexpired || before.outdated || acl.downPolicy !== 'async-cache') return pending
-    pending.catch(() => {})
-    return before.resolved
+    const mayExtend = unexpired && acl.downPolicy === 'extend-cache'
+    const result = mayExtend ? this.#unlessOverdue(secret, before, pending) : pending
+    // Callers that need a synchronous result drop the promise.
+    result.catch(() => {})
+    return unexpired && !before.outdated && acl.downPolicy === 'async-cache' ? before.resolved : result
   }
 
   /** Servers that hang count as down, unless they have reported a change that may concern the token. */
@@ -371,7 +375,9 @@ export class RemoteResolver {
         this.#evict(secret)
         throw error
       }
-      log.error('Error resolving token', { error: messageOf(error) })
+      // Any caller can cause a refusal, so it must not earn what the down policy grants.
+      const isRefused = REFUSALS.some((code) => isCode(error, code))
+      log[isRefused ? 'debug' : 'error']('Error resolving token', { error: messageOf(error) })
       const before = this.#resolvedTokens.get(secret)
       const extendsCache = acl.downPolicy === 'extend-cache' || acl.downPolicy === 'async-cache'
       if (before !== undefined && extendsCache && !(error instanceof ForeignTokenError)) {
@@ -384,6 +390,7 @@ export class RemoteResolver {
         return before.resolved
       }
       this.#evict(secret)
+      if (isRefused) throw error
       return this.#unresolved(error instanceof ForeignTokenError)
     }
   }

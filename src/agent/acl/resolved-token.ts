@@ -4,7 +4,7 @@ import { guarded } from '../../base/containment.ts'
 import type { Index, WallMs } from '../../base/text/units.ts'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import type { AclToken } from '../../model/acl/acl.ts'
+import { type AclToken, DOWN_ACCESSOR } from '../../model/acl/acl.ts'
 import { msOf } from '../../model/time.ts'
 
 export interface ResolvedToken {
@@ -48,9 +48,6 @@ export function staticToken(authorizer: Authorizer, token?: AclToken): ResolvedT
 
 /** The result for every secret when ACLs are disabled. */
 export const UNRESTRICTED = staticToken(allowAll)
-
-/** Accessor ID shown in permission errors when the token could not be resolved. */
-export const DOWN_ACCESSOR = 'primary-dc-down'
 
 /** Whether the permissions are those that `acl.down_policy` leaves to a token that no server could resolve. */
 export const isDownPolicy = ({ authorizer }: ResolvedToken): boolean => authorizer.accessor === DOWN_ACCESSOR

@@ -102,7 +102,7 @@ export class Dispatch implements Caller {
     })
     this.#writes = new LocalWrites(deps, this.#leader)
     this.#logins = watchQueue(host, 'logins', new Admission(host, LOGINS))
-    this.#loginClaim = claims(host, 'logins', () => true)
+    this.#loginClaim = claims(deps, 'logins', () => true)
     this.#watchSelection = selectionWatcher(host, deps.features ?? { lacking: () => undefined }, deps.log)
     this.#routing = {
       aclEnabled: config.acl.enabled,

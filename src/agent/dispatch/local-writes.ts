@@ -81,10 +81,10 @@ export class LocalWrites {
     this.#deps = deps
     this.#leader = leader
     this.#window = watchQueue(host, 'writes', new WriteWindow(host))
-    this.#windowClaim = claims(host, 'writes', () => true)
-    this.#serialClaim = claims(host, 'serialized_writes', () => true)
+    this.#windowClaim = claims(deps, 'writes', () => true)
+    this.#serialClaim = claims(deps, 'serialized_writes', () => true)
     this.#conflicting = watchQueue(host, 'conflicting_writes', new Admission(host, { slots: 1 }))
-    this.#conflictClaim = claims(host, 'conflicting_writes', () => true)
+    this.#conflictClaim = claims(deps, 'conflicting_writes', () => true)
   }
 
   call<M extends Method>(method: M, definition: Write<M>, args: Args<M>, context: CallContext): Promise<Reply<M>> {

@@ -63,6 +63,7 @@ export function openDispatch(agent: OpenDispatchDeps, components: Components): O
   const { config, host, reloads, disposables } = agent
   const { raft, forwarding, acls, features, serialize, streams } = components
   const { store, replica, pendingWrites, logRoom } = raft
+  const { resolveToken } = acls
   const log = host.log.named('server')
   const methods = {
     ...methodTable(config, host),
@@ -86,7 +87,7 @@ export function openDispatch(agent: OpenDispatchDeps, components: Components): O
     logRoom,
     kvRestores,
     serialize,
-    resolveToken: acls.resolveToken,
+    resolveToken,
     pool: { call: forwarding.calls.call, evict: forwarding.pool.evict },
     condition,
     callRemote: forwarding.callRemote,
@@ -99,8 +100,17 @@ export function openDispatch(agent: OpenDispatchDeps, components: Components): O
   const leads = () => replica.role().leading
   const measured = measuredCaller(dispatch, { host, config, methods, onReload, leads })
   const limits = config.requestLimits
-  const admitting = admittingCaller(measured, host, leads)
-  const limited = limitedServer(admitting, { host, methods, onReload, leads, limits, log: log.named('limits') })
+  const server = { datacenter: config.datacenter, leads }
+  const admitting = admittingCaller(measured, { host, resolveToken, server })
+  const limited = limitedServer(admitting, {
+    host,
+    resolveToken,
+    methods,
+    onReload,
+    leads,
+    limits,
+    log: log.named('limits'),
+  })
   return { dispatch, limited, admit: limited.admit, condition, env, validators, kvRestores }
 }
 

@@ -4,12 +4,15 @@ import { test } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
 import { WAIT_SECONDS_MAX } from '../../base/limits/table.ts'
 import { silentLog } from '../../base/logging/log.ts'
+import { RecentCallers } from '../../base/metrics/callers.ts'
 import { NO_METRICS } from '../../base/metrics/metrics.ts'
 import { NODE_LOOP, withScheduler } from '../../host/scheduler.ts'
-import { ERRORS } from '../../model/errors.ts'
-import type { Caller } from '../../model/rpc.ts'
+import { ConsulError, ERRORS } from '../../model/errors.ts'
+import type { Caller, Method } from '../../model/rpc.ts'
 import { METHOD_CODECS } from '../../wire/rpc/methods.ts'
 import { encodeCall, ResponseReader } from '../../wire/rpc/rpc.ts'
+import { identityOf } from '../acl/identity.ts'
+import { type ResolveToken, staticToken } from '../acl/resolved-token.ts'
 import { CallServer } from '../rpc/calls.ts'
 import { ReplyEncoder } from '../rpc/reply-encoder.ts'
 import { portMeters } from '../telemetry/meters.ts'
@@ -25,6 +28,14 @@ interface Call {
   tookMs?: number
   error?: string
   abandon(): void
+}
+
+/** Only `locks` may hold a lock. `uncached` takes a lookup. */
+const resolveToken: ResolveToken = (accessor) => {
+  if (accessor.startsWith('invented')) throw new ConsulError('acl-not-found')
+  const allowed = (resource: string) => resource !== 'session' || accessor === 'locks'
+  const resolved = staticToken({ allowed, all: false, accessor })
+  return accessor === 'uncached' ? tick(resolved) : resolved
 }
 
 function server() {
@@ -50,7 +61,13 @@ function server() {
       return scheduler.run(work(SLICES[Key]), signal)
     },
   }
-  const caller = admittingCaller(reads as unknown as Caller, host)
+  const caller = admittingCaller(reads as unknown as Caller, {
+    host,
+    resolveToken,
+    server: { datacenter: 'dc1', leads: () => false },
+  })
+  const callers = new RecentCallers(0)
+  callers.identityOf = (token) => identityOf(resolveToken, token)
   const common = { log: silentLog, meters: portMeters(NO_METRICS), contain() {}, encoder: new ReplyEncoder(host) }
   const calls: Call[] = []
   const open = new Set<Call>()
@@ -61,7 +78,7 @@ function server() {
       if (open.delete(call)) Object.assign(call, { tookMs: clock.now - call.sentAt, error: header.Error })
     }
     const duplex = { from: 'agent:1', unsent: 0, whenSent() {}, consumed() {}, destroy() {}, end() {}, write }
-    const stream = new CallServer(duplex, { ...common, caller, methods: 'all', host })
+    const stream = new CallServer(duplex, { ...common, caller, callers, methods: 'all', host })
     const call: Call = { token, sentAt: clock.now, abandon: () => open.delete(call) && stream.end() }
     calls.push(call)
     open.add(call)
@@ -85,7 +102,7 @@ function server() {
       if (clock.now === before) clock.now += 1
     }
   }
-  return { clock, calls, open, send, run }
+  return { caller, clock, calls, open, send, run }
 }
 
 const isServed = ({ error }: Call) => error === ''
@@ -127,6 +144,45 @@ test("a lock's monitor goes before the backlog of its own token", async () => {
   const monitor = send('heavy', 'short', true)
   await run(200, [])
   assert.ok(longest([monitor]) < 25)
+})
+
+for (const kind of Object.keys(SLICES)) {
+  test(`invented tokens share one turn for ${kind} reads, which a valid token leaves once it is resolved`, async () => {
+    const { send, run } = server()
+    for (let n = 0; n < 500; n++) send(`invented-${n}`, kind, true)
+    await run(100, [])
+    const valid = [send('modest', kind), send('uncached', kind)]
+    await run(600, [])
+    assert.ok(longest(valid) < (kind === 'short' ? 25 : 500), `${longest(valid)} ms`)
+  })
+}
+
+test('consistent reads go before those of other tokens only if their token may hold a lock', async () => {
+  async function share(token: string): Promise<number> {
+    const { calls, send, run } = server()
+    for (let n = 0; n < 500; n++) for (const each of [token, 'modest']) send(each, 'short', each === token)
+    await run(100, [])
+    const waiting = calls.filter(({ tookMs }) => tookMs === undefined)
+    await run(400, [])
+    const served = waiting.filter(isServed)
+    return Math.round((10 * served.filter((call) => call.token === token).length) / served.length)
+  }
+  assert.deepEqual([await share('invented'), await share('one-key'), await share('locks')], [5, 5, 8])
+})
+
+test('a busy server answers only probes and futile lookups at once', async () => {
+  const { caller, send, run } = server()
+  for (let n = 0; n < 500; n++) send('heavy', 'short')
+  await run(100, [])
+  const isImmediate = (method: Method, args = {}) =>
+    caller.peek(method, { Key: 'short', ...args } as never) !== undefined
+  for (const method of ['Status.Ping', 'Status.RaftStats', 'Status.Leader', 'ACL.WatchChanges'] as const)
+    assert.ok(isImmediate(method), method)
+  assert.ok(isImmediate('ACL.TokenRead', { Token: 'invented', AllowStale: true }))
+  assert.ok(!isImmediate('ACL.TokenRead', { Token: 'heavy', AllowStale: true }))
+  assert.ok(!isImmediate('Status.Leader', { Datacenter: 'dc2' }))
+  assert.ok(!isImmediate('Operator.Usage'))
+  await run(1000, [])
 })
 
 test('callers without a timeout are refused at the deadline, and after that at once', async () => {

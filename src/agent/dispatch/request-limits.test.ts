@@ -2,8 +2,10 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeLog } from '../../base/logging/log.ts'
 import { NO_METRICS } from '../../base/metrics/metrics.ts'
+import { allowAll } from '../../core/acl/authorizer.ts'
 import { methods } from '../../core/methods/index.ts'
 import type { Caller, Method } from '../../model/rpc.ts'
+import { staticToken, UNRESTRICTED } from '../acl/resolved-token.ts'
 import type { RequestLimits, RuntimeConfig } from '../config/runtime.ts'
 import { limitedServer } from './request-limits.ts'
 
@@ -29,12 +31,15 @@ suite('server request limits', () => {
         notifyReload = listener
       },
       leads: () => leads,
+      resolveToken: (accessor) => (accessor === 'modest' ? staticToken({ ...allowAll, accessor }) : UNRESTRICTED),
       log: quiet,
     })
     return {
       /** Makes `count` calls and returns how many were allowed. */
-      async countAllowed(method: Method, count: number) {
-        const results = await Promise.allSettled(Array.from({ length: count }, () => caller.call(method, DUMMY)))
+      async countAllowed(method: Method, count: number, Token = '') {
+        const results = await Promise.allSettled(
+          Array.from({ length: count }, () => caller.call(method, { Token } as never)),
+        )
         return results.filter(({ status }) => status === 'fulfilled').length
       },
       call: (method: Method) => caller.call(method, DUMMY),
@@ -45,6 +50,19 @@ suite('server request limits', () => {
       reload: (requestLimits: RequestLimits) => notifyReload({ requestLimits } as RuntimeConfig),
     }
   }
+
+  test('serve a token within its share while others exceed the rate, and keep the total', async () => {
+    const { countAllowed, advance } = server({ readRate: 10 })
+    assert.equal(await countAllowed('KVS.Get', 200), 100)
+    let [flood, modest] = [0, 0]
+    for (let tick = 0; tick < 100; tick++) {
+      advance(250)
+      for (let n = 0; n < 20; n++) flood += await countAllowed('KVS.Get', 1, `invented-${tick}-${n}`)
+      modest += await countAllowed('KVS.Get', 1, 'modest')
+    }
+    // The rate gives 250, and the last request is still owed.
+    assert.deepEqual([modest, flood + modest], [100, 251])
+  })
 
   test('allow a burst of ten seconds, then the configured rate', async () => {
     const { countAllowed, advance } = server({ readRate: 2 })

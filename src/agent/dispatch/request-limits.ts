@@ -1,16 +1,20 @@
 /**
  * A server's global rate limits: `limits.request_limits`, reloadable. They count RPCs from client agents and other
  * servers, and requests on the server's own listeners. Status and operator RPCs are exempt, so that operators can still
- * diagnose the cluster. Source: Consul's agent/consul/rate/handler.go.
+ * diagnose the cluster. A tenant that stays within its share is not refused for what others send.
+ * Source: Consul's agent/consul/rate/handler.go.
  */
 import { type Limit, limitReporter } from '../../base/limits/limits.ts'
-import { TokenBucket } from '../../base/limits/token-bucket.ts'
+import { SharedRate } from '../../base/limits/shared-rate.ts'
 import type { Log } from '../../base/logging/log.ts'
-import { isExempt } from '../../core/methods/priority.ts'
+import { isDiagnostic } from '../../core/methods/priority.ts'
 import type { MethodTable } from '../../core/methods/table.ts'
 import type { Host } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
+import type { QueryOptions } from '../../model/query.ts'
 import type { Caller, Method } from '../../model/rpc.ts'
+import { identityOf } from '../acl/identity.ts'
+import type { ResolveToken } from '../acl/resolved-token.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RequestLimits } from '../config/runtime.ts'
 
@@ -40,6 +44,7 @@ export interface RequestLimitsDeps {
   onReload: OnReload
   /** Whether this server is the leader, in which case a rejected write cannot succeed on another server. */
   leads(): boolean
+  resolveToken: ResolveToken
   log: Log
 }
 
@@ -53,11 +58,11 @@ export type Admit = (name: string, operation: 'read' | 'write') => void
 /** Wraps a caller to reject calls over the limits in enforcing mode, and to only report them in permissive mode. */
 export function limitedServer(
   caller: Caller,
-  { host, methods, onReload, leads, log, ...deps }: RequestLimitsDeps,
+  { host, methods, onReload, leads, resolveToken, log, ...deps }: RequestLimitsDeps,
 ): Caller & { admit: Admit } {
   let limits = deps.limits
   const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
-  const bucket = (perSecond: number) => new TokenBucket(perSecond, Math.trunc(perSecond) * BURST_SECONDS, host.now())
+  const bucket = (perSecond: number) => new SharedRate(perSecond, Math.trunc(perSecond) * BURST_SECONDS, host.now())
   let buckets = { read: bucket(limits.readRate), write: bucket(limits.writeRate) }
   onReload(({ requestLimits }) => {
     if (requestLimits.readRate !== limits.readRate || requestLimits.writeRate !== limits.writeRate) {
@@ -66,8 +71,9 @@ export function limitedServer(
     limits = requestLimits
   })
 
-  function checkLimit(method: string, operation: 'read' | 'write' | undefined): ConsulError | undefined {
-    if (operation === undefined || buckets[operation].take(host.now())) return undefined
+  function checkLimit(method: string, operation: 'read' | 'write' | undefined, token = ''): ConsulError | undefined {
+    if (operation === undefined || buckets[operation].unlimited) return undefined
+    if (buckets[operation].take(host.now(), identityOf(resolveToken, token).tenant ?? '')) return undefined
     const { mode } = limits
     host.metrics.counter('rpc.rate_limit.exceeded', { limit_type: `global/${operation}`, op: method, mode }).add(1)
     reportLimit(REQUEST_RATE, {
@@ -81,7 +87,10 @@ export function limitedServer(
 
   return {
     call(method, args, context) {
-      const error = limits.mode === 'disabled' ? undefined : checkLimit(method, operationOf(method, methods))
+      const error =
+        limits.mode === 'disabled'
+          ? undefined
+          : checkLimit(method, operationOf(method, methods), (args as QueryOptions).Token)
       return error === undefined ? caller.call(method, args, context) : Promise.reject(error)
     },
     admit(name, operation) {
@@ -95,7 +104,7 @@ export function limitedServer(
 
 /** @returns undefined for exempt methods */
 function operationOf(method: Method, methods: MethodTable): 'read' | 'write' | undefined {
-  if (isExempt(method)) return undefined
+  if (isDiagnostic(method)) return undefined
   // Otherwise a flood of reads would stop the external checks.
   if (method === 'Agentless.Poll') return undefined
   return methods[method].kind === 'write' || WRITE_HANDLERS.has(method) ? 'write' : 'read'

@@ -144,7 +144,7 @@ export async function bindGrpcPorts(deps: GrpcPortsDeps): Promise<GrpcPorts> {
         missingBytes = credentialsFor === undefined ? 0 : helloBytesNeeded(first) - first.length
         if (missingBytes > 0) return
         conn.deadline(null)
-        leave = handshakes.enter(() => void secure(), { token: conn.remote.host })
+        leave = handshakes.enter(() => void secure(), { source: conn.remote.host })
       },
       end: () => conn.destroy(),
       close(error) {

@@ -290,7 +290,7 @@ class ProtocolSwitch {
       return new Error(HANDSHAKE_BACKLOG.message)
     }
     const start = () => void secure().finally(leave)
-    const leave = this.#handshakes.enter(start, { token: client, refuse }, () => conn.destroy())
+    const leave = this.#handshakes.enter(start, { source: client, refuse }, () => conn.destroy())
     return { ...IGNORE, close: leave }
   }
 

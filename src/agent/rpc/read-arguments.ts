@@ -14,9 +14,9 @@ import {
   TEXT_BYTES_MAX,
 } from '../../base/limits/table.ts'
 import { drain, type Slices } from '../../base/slices.ts'
-import type { Authorizer, Resource } from '../../core/acl/authorizer.ts'
+import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { denied } from '../../core/acl/denied.ts'
-import { METHOD_PERMISSIONS } from '../../core/acl/required-permissions.ts'
+import { writtenResources } from '../../core/acl/required-permissions.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { FREE_KEYS, REQUEST_LIMITS, STORED_NESTING_MAX } from '../../model/request-limits.ts'
 import type { Args, Method } from '../../model/rpc.ts'
@@ -176,11 +176,6 @@ function authorizeLarge(method: Method, authorizer: Authorizer): void {
   const resources = writtenResources(method)
   if (!resources.some((resource) => authorizer.allowed(resource, 'write-any', '')))
     throw denied(authorizer, resources[0]!, 'write', '')
-}
-
-function writtenResources(method: Method): Resource[] {
-  const required = METHOD_PERMISSIONS[method].refused ?? []
-  return required.flatMap((each) => (each.endsWith(':write') ? [each.split(':')[0] as Resource] : []))
 }
 
 /** Skips all other fields, which is about ten times as fast as decoding them. */

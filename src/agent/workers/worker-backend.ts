@@ -10,6 +10,7 @@ import type { RpcBackend } from '../../serve/backend.ts'
 import { Reader } from '../../wire/msgpack/msgpack.ts'
 import { ChunkAssembler } from '../../wire/raft/chunking.ts'
 import { methodCodec } from '../../wire/rpc/methods.ts'
+import { identityOf } from '../acl/identity.ts'
 import { authorizeWith } from '../acl/resolved-token.ts'
 import { serverResolver } from '../acl/resolver.ts'
 import { methodTable } from '../dispatch/method-table.ts'
@@ -60,6 +61,7 @@ export function workerBackend({ data, host, status, channel }: WorkerBackendDeps
   const tokens = { get: (kind: keyof Settings['tokens']) => settings.tokens[kind] }
   const log = host.log.named('server').named('acl')
   const resolveToken = serverResolver({ config, host, tokens, store, log, caller: { call }, serverSecret: '' })
+  if (host.callers !== undefined) host.callers.identityOf = (token) => identityOf(resolveToken, token)
   const caller = workerCaller({
     host,
     config,

@@ -70,7 +70,8 @@ export function workerCaller(deps: WorkerCallerDeps): Caller & { stop(): void } 
     },
     { host, config, methods, onReload, leads: status.isLeader },
   )
-  const local = admittingCaller(measured, host, status.isLeader)
+  const server = { datacenter: config.datacenter, leads: status.isLeader }
+  const local = admittingCaller(measured, { host, resolveToken, server })
 
   const waiting = new MovableCalls()
   let cancelPoll: Cancel | undefined

@@ -1,6 +1,7 @@
 /**
- * The queue of all work that waits for a busy resource. Tokens take turns, and so do the sources that share a token, as
- * in Kubernetes' priority and fairness. Each operation takes constant time.
+ * The queue of all work that waits for a busy resource. Tenants take turns, and so do the sources of one tenant, as in
+ * Kubernetes' priority and fairness. A turn is one item, or light items up to the weight of a heavy one (deficit round
+ * robin). Each operation takes constant time.
  *
  * A source is served in order of arrival, so a burst only waits. But once a backlog outlasts its callers' patience, that
  * order serves only requests that are about to be abandoned. The newest then go first (adaptive LIFO: Maurer, "Fail at
@@ -10,19 +11,40 @@ import type { Instant, Millis } from '../text/units.ts'
 
 /** Urgent work is preferred but not absolute, so that a flood of it stops nobody else. */
 const URGENT_TURNS = 4
-/** A token is congested once this many of its items were given up, each within that time of the last, and for that time. */
+/** A heavier item counts as this, so that one huge item does not lengthen all turns. */
+const WEIGHT_MAX = 128
+/** A tenant is congested once this many of its items were given up, each within that time of the last, and for that time. */
 const GIVEN_UP_MIN = 4
 const CONGESTED_MS: Millis = 1_000
 
-/** Whose work an item is. */
-export interface Flow {
-  readonly token?: string | null | undefined
-  /** Tells apart the callers that share a token. */
-  readonly source?: string | undefined
-  readonly isUrgent?: boolean | undefined
+/** What an agent has verified about a caller. A request cannot choose it. */
+export interface Identity {
+  /** The accessor of a valid token. All other callers are one tenant. */
+  readonly tenant?: string | undefined
+  /** The work goes before that of other tenants. */
+  readonly hasPriority?: boolean | undefined
+  /** The identity once the token is resolved. It never rejects. */
+  readonly pending?: Promise<Identity> | undefined
 }
 
-/** A priority, a token, a source or an item. Siblings form a ring, and none but a priority is ever empty. */
+/** Whose work an item is. */
+export interface Flow extends Identity {
+  /** Tells apart the callers of one tenant. */
+  readonly source?: string | undefined
+  /** The work goes before the other work of its tenant, and so takes nothing from other tenants. */
+  readonly isUrgent?: boolean | undefined
+  /** Its cost in light items; by default 1. */
+  readonly weight?: number
+}
+
+const URGENT = 'urgent'
+const ORDINARY = 'ordinary'
+const classOf = (isUrgent: boolean | undefined) => (isUrgent ? URGENT : ORDINARY)
+
+/**
+ * The levels of the tree are the root, a class, a tenant, a class within the tenant, a source and an item. Siblings form
+ * a ring, and none but the root is ever empty.
+ */
 class Node<T> {
   readonly parent: Node<T> | undefined
   readonly key: string
@@ -32,6 +54,10 @@ class Node<T> {
   /** The child whose turn it is. */
   head: Node<T> | undefined
   children: Map<string, Node<T>> | undefined
+  /** The weight of an item; for a tenant or source, the weight that it has taken in its current turn. */
+  weight = 0
+  /** For a parent of classes: how much more than its share the urgent one has taken. */
+  urgentLead = 0
   givenUp = 0
   givenUpAt: Instant = Number.NEGATIVE_INFINITY
 
@@ -44,7 +70,7 @@ class Node<T> {
     return this.givenUp >= GIVEN_UP_MIN && now < this.givenUpAt + CONGESTED_MS
   }
 
-  child(key: string, isFirst: boolean): Node<T> {
+  child(key: string, isFirst = false): Node<T> {
     this.children ??= new Map()
     let child = this.children.get(key)
     if (child === undefined) {
@@ -76,45 +102,62 @@ class Node<T> {
     if (parent.head === this) parent.head = next === this ? undefined : next
     if (parent.head === undefined) parent.remove()
   }
+
+  /** The class whose turn it is. */
+  dueClass(): Node<T> {
+    return this.children!.get(classOf(this.urgentLead < URGENT_TURNS)) ?? this.head!
+  }
+
+  /** Charges an item to this tenant or source, and to its class. */
+  charge(weight: number, turnWeight: number): void {
+    const ofClass = this.parent!
+    const owner = ofClass.parent!
+    const isAlone = ofClass.next === ofClass
+    owner.urgentLead = isAlone ? 0 : owner.urgentLead + weight * (ofClass.key === URGENT ? 1 : -URGENT_TURNS)
+    this.weight += weight
+    if (this.weight < turnWeight) return
+    this.weight = 0
+    ofClass.head = this.next
+  }
 }
 
 export class FairQueue<T> {
-  readonly #urgent = new Node<T>()
-  readonly #ordinary = new Node<T>()
+  readonly #root = new Node<T>()
   readonly #nodes = new Map<T, Node<T>>()
-  #urgentTurns = 0
+  /** The weight of the heaviest item that was taken since the queue was empty. */
+  #turnWeight = 1
 
   get size(): number {
     return this.#nodes.size
   }
 
-  /** Whether the flow has items, and its token's newest go first. */
+  /** Whether the flow has items, and its tenant's newest go first. */
   isCongested(now: Instant, flow: Flow): boolean {
-    const ofToken = this.#tokenOf(flow)
-    return ofToken?.isCongested(now) === true && ofToken.children!.has(flow.source ?? '')
+    const ofClass = this.#classOf(flow)
+    return ofClass?.isCongested(now) === true && ofClass.children!.has(flow.source ?? '')
   }
 
   /** An item that is already queued keeps its place. */
-  push(now: Instant, item: T, { token, source = '', isUrgent }: Flow = {}): void {
+  push(now: Instant, item: T, { tenant = '', hasPriority, isUrgent, source = '', weight = 1 }: Flow = {}): void {
     if (this.#nodes.has(item)) return
-    const ofToken = (isUrgent ? this.#urgent : this.#ordinary).child(token ?? '', false)
-    const isCongested = ofToken.isCongested(now)
-    const node = ofToken.child(source, isCongested).add('', isCongested)
+    if (this.#nodes.size === 0) this.#turnWeight = 1
+    const ofClass = this.#root.child(classOf(hasPriority)).child(tenant).child(classOf(isUrgent))
+    const isCongested = ofClass.isCongested(now)
+    const node = ofClass.child(source, isCongested).add('', isCongested)
     node.item = item
+    node.weight = Math.min(weight, WEIGHT_MAX)
     this.#nodes.set(item, node)
   }
 
   take(): T | undefined {
-    const isUrgent = this.#urgent.head !== undefined && (this.#urgentTurns < URGENT_TURNS || !this.#ordinary.head)
-    this.#urgentTurns = isUrgent ? this.#urgentTurns + 1 : 0
-    const priority = isUrgent ? this.#urgent : this.#ordinary
-    const ofToken = priority.head
-    if (ofToken === undefined) return undefined
-    const ofSource = ofToken.head!
-    const item = ofSource.head!.item!
-    priority.head = ofToken.next
-    ofToken.head = ofSource.next
-    this.delete(item)
+    if (this.#nodes.size === 0) return undefined
+    const ofTenant = this.#root.dueClass().head!
+    const ofSource = ofTenant.dueClass().head!
+    const { item, weight } = ofSource.head!
+    this.#turnWeight = Math.max(this.#turnWeight, weight)
+    ofTenant.charge(weight, this.#turnWeight)
+    ofSource.charge(weight, this.#turnWeight)
+    this.delete(item!)
     return item
   }
 
@@ -124,15 +167,16 @@ export class FairQueue<T> {
     return this.#nodes.delete(item)
   }
 
-  /** Records that work of this flow has waited in vain, which shows that its token's backlog is too long. */
+  /** Records that work of this flow has waited in vain, which shows that its tenant's backlog is too long. */
   onGivenUp(now: Instant, flow: Flow): void {
-    const ofToken = this.#tokenOf(flow)
-    if (ofToken === undefined) return
-    ofToken.givenUp = now < ofToken.givenUpAt + CONGESTED_MS ? ofToken.givenUp + 1 : 1
-    ofToken.givenUpAt = now
+    const ofClass = this.#classOf(flow)
+    if (ofClass === undefined) return
+    ofClass.givenUp = now < ofClass.givenUpAt + CONGESTED_MS ? ofClass.givenUp + 1 : 1
+    ofClass.givenUpAt = now
   }
 
-  #tokenOf({ token, isUrgent }: Flow): Node<T> | undefined {
-    return (isUrgent ? this.#urgent : this.#ordinary).children?.get(token ?? '')
+  /** The flow's class within its tenant. */
+  #classOf({ tenant = '', hasPriority, isUrgent }: Flow): Node<T> | undefined {
+    return this.#root.children?.get(classOf(hasPriority))?.children?.get(tenant)?.children?.get(classOf(isUrgent))
   }
 }

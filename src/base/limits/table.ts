@@ -178,6 +178,8 @@ export const RPC_STREAMS_MAX = limit(131_072, 'streams of such a connection', 'r
 export const WAIT_SECONDS_MAX = limit(10, 'seconds of waiting for [admission](#overload)', '429 or 503 (`overload`)')
 /** Above what the limits on connections let one client send. */
 export const WAITING_MAX = limit(65_536, 'requests in one of its queues', 'the same, for the oldest')
+/** Each takes a stream to a server. Together with the blocking queries, they leave streams to other calls. */
+export const LOOKUPS_MAX = limit(16_384, 'unknown tokens that an agent is looking up', '429 (`overload`)')
 /**
  * Maximum number of inbound streams, equal to memberlist's limit on concurrent push/pulls. Further ones are closed at
  * once.

@@ -32,13 +32,14 @@ export class TokenBucket {
 
   /**
    * Takes a token.
+   * @param debtMax how many tokens may be owed afterwards
    * @returns false if none is available
    */
-  take(now: Instant): boolean {
+  take(now: Instant, debtMax = 0): boolean {
     if (this.#perMs === Number.POSITIVE_INFINITY) return true
     this.#tokens = Math.min(this.#burst, this.#tokens + (now - this.#at) * this.#perMs)
     this.#at = now
-    if (this.#tokens < 1) return false
+    if (this.#tokens + debtMax < 1) return false
     this.#tokens -= 1
     return true
   }

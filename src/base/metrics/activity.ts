@@ -3,6 +3,7 @@
  * (host/process/stalls.ts), and every request to its caller (callers.ts). The state belongs to the thread, like the event
  * loop, and not to an agent.
  */
+import type { Identity } from '../limits/fair-queue.ts'
 import type { Millis } from '../text/units.ts'
 
 export interface Activity {
@@ -10,6 +11,8 @@ export interface Activity {
   readonly method: string
   /** The secret of the caller's token. */
   readonly token?: string | null
+  /** Reading it may start a lookup of the token, so only work that has to wait does. */
+  readonly identity?: Identity
   /** The caller's address. */
   readonly from?: string
   /** Tells apart the callers that share a token, and their kinds of request. */

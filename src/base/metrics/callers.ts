@@ -1,5 +1,6 @@
 /** Charges requests to their callers, for `operator top`: the activity of a request, and the record of recent callers. */
 
+import type { Identity } from '../limits/fair-queue.ts'
 import { joinHostPort } from '../net/host-port.ts'
 import type { Millis, WallMs } from '../text/units.ts'
 import type { Activity } from './activity.ts'
@@ -18,6 +19,8 @@ export interface Callers {
   account(method: string, address: string, token: string | null): Account
   /** The open blocking queries and streams. They are not evicted, so their count is exact. */
   readonly watches: Set<CallerKey>
+  /** Verifies a caller's token. Absent until the thread can resolve tokens. */
+  identityOf?: ((token: string) => Identity) | undefined
 }
 
 /** A request or stream. What it uses before `identify` is charged then. */
@@ -28,6 +31,7 @@ export class CallerActivity implements Activity, CallerKey {
   readonly #port: number
   readonly #callers: Callers | undefined
   #account: Account | undefined
+  #identity: Identity | undefined
   #earlyMs: Millis = 0
   #earlyBytes = 0
 
@@ -45,6 +49,14 @@ export class CallerActivity implements Activity, CallerKey {
 
   get source(): string {
     return `${this.address} ${this.method}`
+  }
+
+  get identity(): Identity {
+    if (this.#identity === undefined && this.token !== null) {
+      this.#identity = this.#callers?.identityOf?.(this.token)
+      void this.#identity?.pending?.then((identity) => (this.#identity = identity))
+    }
+    return this.#identity ?? {}
   }
 
   /** Counts the request. Only the first call has an effect. */
@@ -116,6 +128,7 @@ function remainderTables(): [named: UsageTable, byMethod: UsageTable] {
 /** An agent's record of its callers. */
 export class RecentCallers implements Callers {
   readonly watches = new Set<CallerKey>()
+  identityOf: Callers['identityOf']
   /** The start of the record. */
   since: WallMs
   /** Set while other threads serve requests: has them `add` their usage, and returns their open watches. */

@@ -229,3 +229,9 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Internal.ExportedPeeredServices': filters('service:read'),
   'Internal.ExportedServicesForPeer': filters('service:read', 'mesh:write'),
 }
+
+/** The resources that the method may require permission to write. */
+export function writtenResources(method: Method): Resource[] {
+  const required = METHOD_PERMISSIONS[method].refused ?? []
+  return required.flatMap((each) => (each.endsWith(':write') ? [each.split(':')[0] as Resource] : []))
+}

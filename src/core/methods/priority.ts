@@ -1,6 +1,9 @@
 /** What admission control needs to know of a call: whether it goes first under overload, and how much a write weighs. */
+import { ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
 import { isRevocation } from '../../model/revocations.ts'
 import type { Args, Method } from '../../model/rpc.ts'
+import type { Authorizer } from '../acl/authorizer.ts'
+import { writtenResources } from '../acl/required-permissions.ts'
 
 /** A write of this many bytes takes the servers about as long as a further small one. */
 const BYTES_PER_WEIGHT = 4 << 10
@@ -25,10 +28,24 @@ const URGENT: ByMethod<boolean> = {
   'Catalog.NodeServices': always,
   'PreparedQuery.Execute': always,
   // The lookups on which every authorization at a client agent depends.
-  'ACL.WatchChanges': always,
   'ACL.TokenRead': ({ TokenIDType }) => TokenIDType !== 'accessor',
   'ACL.PolicyResolve': always,
   'ACL.RoleResolve': always,
+}
+
+const mayHoldLocks = (authorizer: Authorizer) => authorizer.allowed('session', 'write-any', '')
+export const mayRegister = (authorizer: Authorizer) =>
+  authorizer.allowed('node', 'write-any', '') || authorizer.allowed('service', 'write-any', '')
+
+/** The urgent calls whose priority takes another permission than one of the method's own to write. */
+const ENTITLED: { readonly [M in Method]?: (authorizer: Authorizer, args: Args<M>) => boolean } = {
+  'KVS.Apply': mayHoldLocks,
+  'KVS.Get': mayHoldLocks,
+  'KVS.List': mayHoldLocks,
+  'Txn.Apply': mayRegister,
+  'Health.ServiceNodes': (authorizer, { ServiceName = '' }) => authorizer.allowed('service', 'read', ServiceName),
+  'Catalog.NodeServices': (authorizer, { Node = '' }) => authorizer.allowed('node', 'read', Node),
+  'PreparedQuery.Execute': (authorizer) => authorizer.allowed('service', 'read', ''),
 }
 
 const FURTHER_WEIGHT: ByMethod<number> = {
@@ -40,13 +57,35 @@ const FURTHER_WEIGHT: ByMethod<number> = {
 
 const valueWeight = (value: { length: number } | null | undefined) => (value?.length ?? 0) / BYTES_PER_WEIGHT
 
-/** Status and operator calls never wait, so that servers can monitor each other, and operators diagnose the cluster. */
-export function isExempt(method: Method): boolean {
+/** Status and operator calls, with which agents monitor the servers, and operators diagnose the cluster. */
+export function isDiagnostic(method: Method): boolean {
   return method.startsWith('Status.') || method.startsWith('Operator.')
 }
 
+/** The calls by which agents watch a server. They have no token, and the server answers them from its memory. */
+export function isProbe(method: Method): boolean {
+  return method.startsWith('Status.') || method === 'ACL.WatchChanges'
+}
+
+/** Whether the call goes before the other calls of its tenant. Any caller can claim that. */
 export function isUrgent<M extends Method>(method: M, args: Args<M>): boolean {
-  return isExempt(method) || isRevocation(method, args) || URGENT[method]?.(args) === true
+  return isDiagnostic(method) || isRevocation(method, args) || URGENT[method]?.(args) === true
+}
+
+/** Whether the call also goes before those of other tenants: it is urgent, and its token was granted that kind of work. */
+export function earnsPriority<M extends Method>(method: M, args: Args<M>, authorizer: Authorizer): boolean {
+  if (!isUrgent(method, args)) return false
+  if (method.startsWith('Operator.')) return authorizer.allowed('operator', 'read', '')
+  return ENTITLED[method]?.(authorizer, args) ?? mayWrite(method, authorizer)
+}
+
+/** Whether some revocation by this method could succeed with these permissions. */
+export function mayRevoke(method: Method, authorizer: Authorizer): boolean {
+  return method === 'ACL.Logout' ? authorizer.accessor !== ANONYMOUS_TOKEN_ID : mayWrite(method, authorizer)
+}
+
+function mayWrite(method: Method, authorizer: Authorizer): boolean {
+  return writtenResources(method).some((resource) => authorizer.allowed(resource, 'write-any', ''))
 }
 
 /** @returns a whole number; 1 for a small write */

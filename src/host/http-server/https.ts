@@ -78,7 +78,7 @@ export function serveHttps(
       const accepted = secure.server().accept(socket)
       accepted.finally(leave).then(serve, () => socket.destroy())
     }
-    const leave = handshakes.enter(shakeHands, { token: socket.remoteAddress })
+    const leave = handshakes.enter(shakeHands, { source: socket.remoteAddress })
     socket.once('close', leave)
   })
   socket.once('end', () => socket.destroy())

@@ -37,6 +37,9 @@ export function isAuthenticated(secret = ''): boolean {
   return secret !== '' && secret !== ANONYMOUS_SECRET
 }
 
+/** Accessor ID shown in permission errors when the token could not be resolved. */
+export const DOWN_ACCESSOR = 'primary-dc-down'
+
 /** The global-management policy. It can be renamed, but not otherwise changed or deleted. */
 export const MANAGEMENT_POLICY_ID = '00000000-0000-0000-0000-000000000001'
 

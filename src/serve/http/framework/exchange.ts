@@ -4,11 +4,14 @@
  */
 import type { Activity } from '../../../base/metrics/activity.ts'
 import type { Nanos } from '../../../base/text/units.ts'
+import type { Authorizer } from '../../../core/acl/authorizer.ts'
+import { mayRevoke } from '../../../core/methods/priority.ts'
 import type { Host, HttpRequest, HttpResponse } from '../../../host/host.ts'
-import { isAuthenticated } from '../../../model/acl/acl.ts'
+import { DOWN_ACCESSOR, isAuthenticated } from '../../../model/acl/acl.ts'
 import { Cancellation } from '../../../model/cancellation.ts'
 import type { InstanceSelection } from '../../../model/catalog/selection.ts'
-import type { QueryMeta } from '../../../model/query.ts'
+import { ConsulError } from '../../../model/errors.ts'
+import type { QueryMeta, QueryOptions } from '../../../model/query.ts'
 import { isRevocation } from '../../../model/revocations.ts'
 import type { Args, CallContext, Method, Reply } from '../../../model/rpc.ts'
 import { COMPACT, type Depth, indentJson } from '../../../wire/json/json.ts'
@@ -114,7 +117,9 @@ export class Exchange<B extends RpcBackend = Backend> {
 
   /** Makes an RPC on behalf of this request. Except for a revocation, it is abandoned when the client disconnects. */
   call<M extends Method>(method: M, args: Args<M>): Promise<Reply<M>> {
-    return this.backend.call(method, args, isRevocation(method, args) ? { activity: this.activity } : contextOf(this))
+    if (!isRevocation(method, args)) return this.backend.call(method, args, contextOf(this))
+    const mayOutlast = (authorizer: Authorizer) => mayRevoke(method, authorizer)
+    return this.backend.call(method, args, lastingContextOf(this, (args as QueryOptions).Token ?? '', mayOutlast))
   }
 }
 
@@ -125,6 +130,33 @@ export function contextOf(exchange: RpcExchange): CallContext {
     signal.abort()
   })
   return { signal, activity: exchange.activity }
+}
+
+/**
+ * The context of work that continues when the client disconnects, unless its token turns out to have no right to it.
+ * Otherwise any caller could leave behind more work than its connections can hold.
+ */
+export function lastingContextOf(
+  exchange: RpcExchange,
+  secret: string,
+  mayOutlast: (authorizer: Authorizer) => boolean,
+): CallContext {
+  const { request, backend, activity } = exchange
+  const signal = new Cancellation()
+  async function isFutile(): Promise<boolean> {
+    try {
+      const authorizer = await backend.authorize(secret)
+      return authorizer.accessor !== DOWN_ACCESSOR && !mayOutlast(authorizer)
+    } catch (error) {
+      return error instanceof ConsulError && error.code === 'acl-not-found'
+    }
+  }
+  request.onAbort(async () => {
+    if (!(await isFutile())) return
+    exchange.disconnected = true
+    signal.abort()
+  })
+  return { signal, activity }
 }
 
 /** @param body JSON formatted for `exchange.depth` */

@@ -39,10 +39,13 @@ export class Slicer {
   }
 
   run<T>(client: Client, slices: Slices<T>): Promise<T> {
-    const { activity, backend } = client
+    const { activity, backend, request } = client
     const refuse = () => refusal(this.#report, 'large_bodies', activity)
     return whileConnected(client, async (signal) => {
-      const leave = await this.#turns.wait({ token: activity?.token, source: activity?.source, signal, refuse })
+      const weight = Math.max(1, Math.floor(request.body.byteLength / BUSY_SYNC_BYTES_MAX))
+      const leave =
+        this.#turns.tryEnter() ??
+        (await this.#turns.wait({ ...activity?.identity, source: activity?.source, weight, signal, refuse }))
       startActivity(activity)
       return backend.scheduler.run(slices, signal).finally(leave)
     })
