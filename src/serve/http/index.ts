@@ -42,6 +42,7 @@ import {
   pushMeta,
   type RpcExchange,
 } from './framework/exchange.ts'
+import { LocalRequests } from './framework/local-requests.ts'
 import { makeOperations, type Operation } from './framework/operations.ts'
 import { requestToken } from './framework/options.ts'
 import {
@@ -220,6 +221,7 @@ class HttpApi<B extends RpcBackend> {
   readonly #router = makeRouter(ROUTES)
   readonly #operation: (route: Route, method: string) => Operation
   readonly #context: HttpContext<B>
+  readonly #localRequests: LocalRequests
 
   constructor(backend: B, options: HttpOptions, invoke: Invoke<B>) {
     this.#backend = backend
@@ -229,6 +231,7 @@ class HttpApi<B extends RpcBackend> {
     this.#reportException = exceptionReporter(backend)
     this.#reportLimit = limitReporter({ now: () => backend.now(), metrics: backend.registry, log: this.#log })
     this.#operation = makeOperations(backend.registry)
+    this.#localRequests = new LocalRequests(backend, this.#reportLimit)
     this.#context = httpContext(backend, options, options.subRequests ?? this.handle, this.#reportLimit)
   }
 
@@ -379,7 +382,8 @@ class HttpApi<B extends RpcBackend> {
       throw new HttpError(403, 'Access is restricted')
     }
     if (exchange.request.tooLarge) this.#refuseOversizedBody(exchange.request, route)
-    return this.#invoke(exchange, route)
+    if (!this.#localRequests.mustWait(exchange, route)) return this.#invoke(exchange, route)
+    return this.#localRequests.wait(exchange).then(() => this.#invoke(exchange, route))
   }
 
   /** Rejects a request whose body the listener dropped as too large, so that no endpoint takes it for an empty one. */
