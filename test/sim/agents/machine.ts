@@ -49,6 +49,8 @@ export class Machine {
   /** The error of the wall clock. */
   clockOffsetMs: Millis = 0
   process: SimProcess
+  /** May change the host before an agent starts on it. */
+  onHost: ((host: Host) => void) | undefined
   readonly #settings: Record<string, unknown>
   readonly #network: IpNetwork
   readonly #random: Random
@@ -79,6 +81,7 @@ export class Machine {
     const settings = { ...this.#settings, bind_addr: this.ip, client_addr: this.ip }
     const { config } = loadConfig({ args: [], settings, hostname: this.name, interfaces: [] })
     const host = this.#hostOf(this.process)
+    this.onHost?.(host)
     const agent = await startAgentOn(config, host)
     const terminate = () => {
       let signal = () => {}
