@@ -1,8 +1,9 @@
 /** The heavy tenant, in a thread of its own so that it does not delay the modest one. Each message is one phase. */
-import { Agent, request as plainRequest } from 'node:http'
+import { Agent, type OutgoingHttpHeaders, request as plainRequest } from 'node:http'
+import { type ClientHttp2Session, connect, constants } from 'node:http2'
 import { request as secureRequest } from 'node:https'
 import { parentPort, workerData } from 'node:worker_threads'
-import { KINDS } from './kinds.ts'
+import { KINDS, type Request } from './kinds.ts'
 
 export interface Target {
   kind: string
@@ -24,7 +25,7 @@ export interface Counts {
   sent: number
   /** Within the phase. */
   succeeded: number
-  /** With 429 or 503. */
+  /** With 403, 429 or 503. */
   refused: number
   timedOut: number
   failed: number
@@ -36,16 +37,51 @@ const kind = KINDS[name]!
 const agent = new Agent({ keepAlive: true, maxFreeSockets: Number.POSITIVE_INFINITY })
 let serial = 0
 
-/** @returns the status, `timeout`, or the message of a network error */
-function send(timeoutMs: number): Promise<number | string> {
-  const { method, path, body, isAnonymous } = kind.request(serial++, prepared)
-  const options = { host: '127.0.0.1', port, method, path, headers: isAnonymous ? {} : { 'X-Consul-Token': token } }
+const sessions: ClientHttp2Session[] = []
+
+/** The status, `timeout`, or the message of a network error. */
+type Outcome = number | string
+
+function send(phaseTimeoutMs: number): Promise<Outcome> {
+  const n = serial++
+  const request = { token, timeoutMs: phaseTimeoutMs, ...kind.request(n, prepared) }
+  const headers = request.token === '' ? {} : { 'x-consul-token': request.token }
+  if (kind.multiplexed === undefined) return sendAlone(request, headers)
+  return sendInStream(request, headers, n % kind.multiplexed.connections)
+}
+
+/** A stream that is not answered in time is reset, and its connection stays. */
+function sendInStream({ method, path, body, timeoutMs }: Request, headers: OutgoingHttpHeaders, slot: number) {
+  if (sessions[slot] === undefined || sessions[slot].closed || sessions[slot].destroyed) {
+    const options = { rejectUnauthorized: false, maxSessionMemory: 1024 }
+    // Its streams report the error.
+    sessions[slot] = connect(`https://127.0.0.1:${port}`, options).on('error', () => {})
+  }
+  const stream = sessions[slot].request({ ':method': method, ':path': path, ...headers })
+  return new Promise<Outcome>((resolve) => {
+    let outcome: Outcome | undefined
+    const timer = setTimeout(() => {
+      resolve('timeout')
+      stream.close(constants.NGHTTP2_CANCEL)
+    }, timeoutMs)
+    stream.on('response', (response) => (outcome = response[':status']))
+    stream.on('error', ({ message }) => (outcome ??= message))
+    stream.on('close', () => {
+      clearTimeout(timer)
+      resolve(outcome ?? 'stream closed')
+    })
+    stream.resume().end(body)
+  })
+}
+
+function sendAlone({ method, path, body, timeoutMs }: Request, headers: OutgoingHttpHeaders): Promise<Outcome> {
+  const options = { host: '127.0.0.1', port, method, path, headers }
   return new Promise((resolve) => {
     // Like the other load generators, it does not verify the server's certificate.
     const sent = kind.connects
       ? secureRequest({ ...options, agent: false, rejectUnauthorized: false })
       : plainRequest({ ...options, agent })
-    const settle = (outcome: number | string) => {
+    const settle = (outcome: Outcome) => {
       clearTimeout(timer)
       resolve(outcome)
     }
@@ -71,7 +107,7 @@ function run({ ms, connections, perSecond, timeoutMs }: Phase): Promise<Counts> 
     const outcome = await send(timeoutMs)
     inFlight--
     if (outcome === 200) counts.succeeded++
-    else if (outcome === 429 || outcome === 503) counts.refused++
+    else if (outcome === 403 || outcome === 429 || outcome === 503) counts.refused++
     else if (outcome === 'timeout') counts.timedOut++
     else {
       counts.failed++
@@ -86,7 +122,10 @@ function run({ ms, connections, perSecond, timeoutMs }: Phase): Promise<Counts> 
       isOver = elapsedMs >= ms
       if (isOver) {
         clearInterval(timer)
-        return resolve({ ...counts })
+        resolve({ ...counts })
+        // Their streams would outlast the recovery.
+        for (const session of sessions) session.destroy()
+        return
       }
       const due = perSecond === undefined ? connections : (elapsedMs * perSecond) / 1000
       for (; arrivals < due; arrivals++) if (inFlight < connections) void start()

@@ -1,4 +1,5 @@
 /** The kinds of load: what each needs stored, and its requests. */
+import { randomUUID } from 'node:crypto'
 import { writeAll } from '../agentless/cluster.ts'
 import { AUTH_METHOD, BINDING_RULE, JWT_PARTS, signedJwt } from '../cost/jwt.ts'
 import type { Cluster } from './cluster.ts'
@@ -7,13 +8,18 @@ export interface Request {
   method: 'GET' | 'PUT' | 'POST'
   path: string
   body?: string | Uint8Array
-  isAnonymous?: true
+  /** Replaces the tenant's; "" sends none. */
+  token?: string
+  /** Replaces that of the phase. */
+  timeoutMs?: number
 }
 
 export interface Kind {
   title: string
   /** Each request has a new TLS connection to the leader. */
   connects?: true
+  /** The load is a closed loop on HTTP/2 connections to the leader, which the modest tenant uses too. */
+  multiplexed?: { connections: number; streams: number }
   /** For the capacity, if fewer than usual saturate the servers. */
   concurrency?: number
   /** @returns what `request` needs to know */
@@ -28,6 +34,22 @@ const sets = (prefix: string, count: number, value: string) =>
   Array.from({ length: count }, (_, i) => ({ KV: { Verb: 'set', Key: `${prefix}${i}`, Value: base64(value) } }))
 const TRANSACTION = Buffer.from(JSON.stringify(sets('heavy/txn/', 64, 'x'.repeat(1024))))
 const put = (path: string, body: object): Request => ({ method: 'PUT', path, body: JSON.stringify(body) })
+
+const INTENTIONS = Buffer.from(
+  JSON.stringify({
+    Kind: 'service-intentions',
+    Name: 'heavy',
+    Sources: Array.from({ length: 5000 }, (_, i) => ({ Name: `source-${i}`, Action: 'deny' })),
+  }),
+)
+
+/** Mostly reads without a token. The rest has invented tokens, and claims to be urgent. One request in 47 is cancelled. */
+function hostileRequest(n: number): Request {
+  const timeoutMs = n % 47 === 0 ? 400 : 15_000
+  if (n % 100 === 1) return { method: 'PUT', path: '/v1/config', body: INTENTIONS, token: randomUUID(), timeoutMs }
+  if (n % 5 === 0) return { method: 'GET', path: '/v1/kv/heavy/key?consistent', token: randomUUID(), timeoutMs }
+  return { method: 'GET', path: '/v1/catalog/nodes', token: '', timeoutMs }
+}
 
 const get: Kind = {
   title: 'KV get',
@@ -84,7 +106,7 @@ export const KINDS: Record<string, Kind> = {
       await servers[0]!.api('PUT', '/v1/acl/binding-rule', BINDING_RULE)
       return JSON.stringify({ AuthMethod: AUTH_METHOD.Name, BearerToken: signedJwt(JWT_PARTS) })
     },
-    request: (_, body) => ({ method: 'POST', path: '/v1/acl/login', body, isAnonymous: true }),
+    request: (_, body) => ({ method: 'POST', path: '/v1/acl/login', body, token: '' }),
   },
   renew: {
     title: 'session renewal',
@@ -93,4 +115,9 @@ export const KINDS: Record<string, Kind> = {
     request: (_, id) => ({ method: 'PUT', path: `/v1/session/renew/${id}` }),
   },
   connect: { ...get, title: 'KV get on a new TLS connection', connects: true },
+  hostile: {
+    title: 'no token and invented ones, over HTTP/2',
+    multiplexed: { connections: 60, streams: 240 },
+    request: hostileRequest,
+  },
 }

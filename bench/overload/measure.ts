@@ -53,13 +53,14 @@ export async function measure(product: Product, kind: string, options: Options):
 async function measureOn(cluster: Cluster, kind: string, options: Options, disposables: Disposables): Promise<Result> {
   const { servers, heavy } = cluster
   const leader = servers[0]!
-  const { prepare, connects, concurrency = CAPACITY.connections } = KINDS[kind]!
-  const port = connects ? leader.ports.https : (options.via === 'leader' ? leader : heavy.agent).ports.http
+  const { prepare, connects, multiplexed, concurrency = CAPACITY.connections } = KINDS[kind]!
+  const port =
+    connects || multiplexed ? leader.ports.https : (options.via === 'leader' ? leader : heavy.agent).ports.http
   const prepared = (await prepare?.(cluster)) ?? ''
   const workerData: Target = { kind, prepared, port, token: heavy.token }
   const generator = new Worker(new URL('./generator.ts', import.meta.url), { workerData })
   disposables.defer(() => generator.terminate())
-  const modest = await startModest(cluster)
+  const modest = await startModest(cluster, multiplexed && leader)
   disposables.defer(() => modest.stop())
 
   const cpuMs = () => servers.reduce((sum, { pid }) => sum + treeCpuMs(pid), 0)
@@ -74,15 +75,16 @@ async function measureOn(cluster: Cluster, kind: string, options: Options, dispo
   const capacity = await offer({ ...CAPACITY, connections: concurrency })
   if (capacity.perSecond === 0) throw new Error(`no request succeeds: ${JSON.stringify(capacity.counts)}`)
   const loads: Measured[] = []
-  for (const load of options.loads) {
+  for (const load of multiplexed ? [undefined] : options.loads) {
     const { term } = await raftOf(leader)
-    const { ms, connections, timeoutMs } = options
+    const { ms, timeoutMs } = options
+    const connections = multiplexed ? multiplexed.connections * multiplexed.streams : options.connections
     modest.take()
     const { counts, perSecond, perCpu } = await offer({
       ms,
       connections,
       timeoutMs,
-      perSecond: load * capacity.perSecond,
+      ...(load && { perSecond: load * capacity.perSecond }),
     })
     await sleep(RECOVERY_MS)
     const during = modest.take()
@@ -94,7 +96,7 @@ async function measureOn(cluster: Cluster, kind: string, options: Options, dispo
     })
     loads.push({
       ...counts,
-      load,
+      load: load ?? (1000 * counts.sent) / ms / capacity.perSecond,
       perSecond,
       efficiency: perCpu / capacity.perCpu,
       modest: during,

@@ -1,11 +1,13 @@
 /** The modest tenant: paced reads and writes, a lock that it holds as the Go client does, and a lease. */
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { Agent } from '../table/agents.ts'
 import type { Cluster } from './cluster.ts'
 
 const PERIOD_MS = 25
 const TTL_MS = 10_000
 const LOCK = '/v1/kv/modest/lock'
 const LEASE = { Node: 'modest-task', Address: '10.0.0.2' }
+const TRANSACTION = [{ KV: { Verb: 'set', Key: 'modest/txn', Value: 'eHh4'.repeat(2048) } }]
 
 export interface Experience {
   /** A request that is still waiting counts with its time so far. */
@@ -21,7 +23,10 @@ export interface Modest {
   stop(): void
 }
 
-export async function startModest({ modest: { agent, token }, hasLeases }: Cluster): Promise<Modest> {
+/** @param shared the agent of the load, if the tenant uses it too; it then also sends bodies that need a turn there */
+export async function startModest({ modest, hasLeases }: Cluster, shared?: Agent): Promise<Modest> {
+  const { token } = modest
+  const agent = shared ?? modest.agent
   const call = <T>(method: 'GET' | 'PUT', path: string, body?: object | string) =>
     agent.api<T>(method, path, body, token)
   let attempts: { sentAt: number; endedAt?: number }[] = []
@@ -71,6 +76,7 @@ export async function startModest({ modest: { agent, token }, hasLeases }: Clust
     () => call('GET', LOCK),
     () => call('GET', '/v1/health/service/consul?passing'),
   ]
+  if (shared !== undefined) requests.push(() => call('PUT', '/v1/txn', TRANSACTION))
   every(PERIOD_MS, (n) => requests[n % requests.length]!(n))
 
   return {
