@@ -100,6 +100,27 @@ export class Scheduler {
     this.#schedule()
   }
 
+  /** @returns a `defer` for the tasks of one connection. They hold one place in the lane, so that connections take turns */
+  deferInTurns(lane: Lane): (run: () => void, since: Instant) => void {
+    let first: Task | undefined
+    let last: Task | undefined
+    const runFirst = () => {
+      const { run, next } = first!
+      first = next
+      if (next === undefined) last = undefined
+      else this.defer(lane, runFirst, next.since)
+      run()
+    }
+    return (run, since) => {
+      const task = { run, since, next: undefined }
+      if (last === undefined) {
+        first = task
+        this.defer(lane, runFirst, since)
+      } else last.next = task
+      last = task
+    }
+  }
+
   /** `defer` for an async function. The work of a request continues as its activity. */
   turn(lane: Lane): Promise<void> {
     const activity = lane === 'requests' ? currentActivity() : undefined

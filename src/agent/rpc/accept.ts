@@ -337,6 +337,7 @@ class ProtocolSwitch {
       ...this.#calls,
       caller,
       methods: 'all',
+      defer: this.#scheduler.deferInTurns('rpc'),
       reportLimit,
       validators: this.#validators,
       requests,

@@ -11,6 +11,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { startActivity } from '../../base/metrics/activity.ts'
 import { CallerActivity, type Callers } from '../../base/metrics/callers.ts'
 import type { Slices } from '../../base/slices.ts'
+import type { Instant } from '../../base/text/units.ts'
 import { isIdempotent, mayDuplicate } from '../../core/methods/idempotent.ts'
 import type { Host } from '../../host/host.ts'
 import type { LongClaim } from '../../host/long-work.ts'
@@ -79,6 +80,8 @@ export interface CallsDeps {
   watches?: Set<CallServer>
   /** If absent, each call is served in the tick that reads it. */
   host?: Pick<Host, 'now' | 'scheduler'>
+  /** Defers a call in its connection's turn. If absent, the stream takes turns of its own. */
+  defer?(run: () => void, since: Instant): void
 }
 
 export class CallServer implements DuplexHandler {
@@ -173,15 +176,17 @@ export class CallServer implements DuplexHandler {
 
   /** @param hasTurn whether the scheduler has given this stream a turn, which is good for one call */
   #run(hasTurn = false): void {
-    const { host } = this.#deps
+    const { host, defer } = this.#deps
     for (let isDue = hasTurn; !this.#busy && !this.#closed && !this.#blocked; isDue = false) {
       this.#activity = undefined
       this.#requests?.onServed()
       if (this.#duplex.unsent > UNSENT_BYTES_MAX) return this.#duplex.whenSent(this.#block(false))
       if (this.#waiting.length === 0) return
       // The calls of thousands of agents can arrive in one tick, and Raft and gossip must not wait for them all.
-      if (!isDue && host?.scheduler.hasTime() === false)
-        return host.scheduler.defer('rpc', this.#block(true), host.now())
+      if (!isDue && host?.scheduler.hasTime() === false) {
+        const resume = this.#block(true)
+        return defer ? defer(resume, host.now()) : host.scheduler.defer('rpc', resume, host.now())
+      }
       const next = this.#waiting.shift()!
       this.#requests?.onServing(next)
       this.#credit()
