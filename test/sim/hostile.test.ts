@@ -22,9 +22,9 @@ async function check(mix: Mix): Promise<void> {
 }
 
 const flood = { connections: 30, streams: 40, hangUp: 'a few' } as const
-const KNOWN: Record<string, Omit<Mix, 'seed' | 'floodMs'>> = {
+const KNOWN: Record<string, Omit<Mix, 'seed' | 'floodMs' | 'acls'>> = {
   'reads without a token, of which a few are cancelled': {
-    attackers: [{ ...flood, at: 'leader', token: 'none', requests: 'small reads', streams: 120 }],
+    attackers: [{ ...flood, at: 'leader', token: 'none', requests: 'node lists', streams: 120 }],
     modestAt: 'leader',
     bottleneck: 'servers',
   },
@@ -32,6 +32,11 @@ const KNOWN: Record<string, Omit<Mix, 'seed' | 'floodMs'>> = {
     attackers: [{ ...flood, at: 'client', token: 'invented', requests: 'medium bodies' }],
     modestAt: 'client',
     bottleneck: 'clients',
+  },
+  'a flood that another client agent forwards': {
+    attackers: [{ ...flood, at: 'client', token: 'none', requests: 'small writes', streams: 120, hangUp: 'never' }],
+    modestAt: 'other client',
+    bottleneck: 'servers',
   },
   'large values of one key, on slow disks': {
     attackers: [{ ...flood, at: 'leader', token: 'one key', requests: 'large writes', streams: 1, hangUp: 'never' }],
@@ -41,7 +46,14 @@ const KNOWN: Record<string, Omit<Mix, 'seed' | 'floodMs'>> = {
 }
 
 for (const [name, mix] of Object.entries(KNOWN))
-  test(`a modest tenant is served next to ${name}`, () => check({ ...mix, seed: FIRST_SEED, floodMs: 8000 }))
+  test(`a modest tenant is served next to ${name}`, () =>
+    check({ ...mix, acls: 'default deny', seed: FIRST_SEED, floodMs: 6500 }))
+
+for (const acls of ['default allow', 'disabled'] as const) {
+  const attackers: Mix['attackers'] = [{ ...flood, at: 'client', token: 'none', requests: 'node lists' }]
+  test(`a tenant without a token is served next to a flood of other requests, with ACLs: ${acls}`, () =>
+    check({ seed: FIRST_SEED, acls, attackers, modestAt: 'client', bottleneck: 'servers', floodMs: 2500 }))
+}
 
 for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++)
   test(`a modest tenant is served next to the hostile mix of seed ${seed}`, () => check(drawMix(seed)))

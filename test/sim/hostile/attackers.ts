@@ -47,6 +47,7 @@ const EVERY_OPERATION = ROUTES.flatMap(({ endpoint: { path, methods, streaming }
 )
 
 export const REQUESTS = {
+  'node lists': [get('/v1/catalog/nodes')],
   'small reads': [get('/v1/catalog/nodes'), get('/v1/kv/hostile'), get('/v1/catalog/services?stale')],
   'large reads': [get('/v1/kv/modest/list/?recurse'), get('/v1/kv/?keys&stale')],
   'consistent reads': [get('/v1/kv/hostile?consistent'), get('/v1/kv/?recurse&consistent')],
@@ -56,6 +57,7 @@ export const REQUESTS = {
     get('/v1/kv/hostile?index=1'),
   ],
   lookups: [get('/v1/health/service/web?stale'), get('/v1/health/service/web?cached'), get('/v1/query/web/execute')],
+  'unknown names': times(4000, (n) => get(`/v1/health/service/s${n}?stale`)),
   renewals: [put(`/v1/session/renew/${SOME_ID}`), put('/v1/catalog/renew/c?node=tasks')],
   'health changes': [
     put(

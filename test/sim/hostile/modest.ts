@@ -17,6 +17,7 @@ const LOCK = '/v1/kv/modest/lock'
 const LISTED_KEYS = 1024
 const sets = (prefix: string, count: number, Value: string) =>
   Array.from({ length: count }, (_, n) => ({ KV: { Verb: 'set', Key: `modest/${prefix}${n}`, Value } }))
+const staleUrl = (n: number) => `/v1/health/service/web?${n % 2 === 0 ? 'stale' : 'max_stale=2s'}`
 
 export class Modest {
   readonly failures: string[] = []
@@ -40,18 +41,20 @@ export class Modest {
   }
 
   async prepare(random: Random, newcomers: number): Promise<void> {
-    const put = async (url: string, body?: object) => (await this.#send('setup', 'PUT', url, body))?.text
     while (this.#newcomers.length < newcomers) {
       this.#newcomers.push(uuid(random))
       await this.#dc.json('PUT /v1/acl/token', { SecretID: this.#newcomers.at(-1), Policies: [{ Name: 'modest' }] })
     }
-    for (let n = 0; n < LISTED_KEYS / 128; n++) await put('/v1/txn', sets(`list/${n}/`, 128, ''))
+    for (let n = 0; n < LISTED_KEYS / 128; n++) await this.#setUp('/v1/txn', sets(`list/${n}/`, 128, ''))
     await this.#writeVersion()
-    await put('/v1/agent/check/register', { Name: 'modest', TTL: '1m', Status: 'passing' })
-    const session = await put('/v1/session/create', { Node: 'tasks', NodeChecks: [], TTL: '2s' })
+    await this.#setUp('/v1/agent/check/register', { Name: 'modest', TTL: '1m', Status: 'passing' })
+  }
+
+  async takeLock(): Promise<void> {
+    const session = await this.#setUp('/v1/session/create', { Node: 'tasks', NodeChecks: [], TTL: '2s' })
     assert.deepEqual(this.failures, [])
     this.#session = JSON.parse(session!).ID
-    assert.equal((await put(`${LOCK}?acquire=${this.#session}`))?.trim(), 'true')
+    assert.equal((await this.#setUp(`${LOCK}?acquire=${this.#session}`))?.trim(), 'true')
   }
 
   /** Resolves once its last requests have ended. */
@@ -78,11 +81,15 @@ export class Modest {
       every(1000, () => this.#send('check update', 'PUT', '/v1/agent/check/pass/modest')),
       every(1000, () => this.#sendAsNewcomer()),
       inSequence(700, () => this.#writeVersion()),
-      every(300, (n) => this.#checkAge(n % 2 === 0 ? 'stale' : 'max_stale=2s')),
+      every(300, (n) => this.#readStale(n)),
     ])
     await this.#checkLock()
     isReleased = true
     await renewals
+  }
+
+  async #setUp(url: string, body?: object): Promise<string | undefined> {
+    return (await this.#send('setup', 'PUT', url, body))?.text
   }
 
   async #checkLock(): Promise<void> {
@@ -104,15 +111,28 @@ export class Modest {
       this.#writtenAt.push(this.#dc.world.now)
   }
 
+  async #readStale(n: number): Promise<void> {
+    const [sentAt, url] = [this.#dc.world.now, staleUrl(n)]
+    const response = await this.#send('stale read', 'GET', url)
+    if (response !== undefined) this.#checkAge(url, sentAt, response)
+  }
+
+  /** Reads without a token share the flood's turn and may fail. Those that succeed must still report their age. */
+  async checkAnonymousAges(agent: SlowMachine, isOver: () => boolean): Promise<void> {
+    for (let n = 0; !isOver(); await this.#dc.sleep(150)) {
+      const [sentAt, url] = [this.#dc.world.now, staleUrl(n++)]
+      const response = await agent.connect()({ method: 'GET', url, token: '', hangUpMs: TIMEOUT_MS })
+      if (response.status === 200) this.#checkAge(url, sentAt, response)
+    }
+  }
+
   /** A result is at least as old as the time between the acknowledgement of its successor and the request. */
-  async #checkAge(mode: string): Promise<void> {
-    const sentAt = this.#dc.world.now
-    const response = await this.#send('stale read', 'GET', `/v1/health/service/web?${mode}`)
-    if (response === undefined) return
-    const version: number = JSON.parse(response.text)[0].Service.Port
-    const ageMs = sentAt - (this.#writtenAt[version + 1] ?? sentAt)
-    const reportedMs = Number(response.header('x-consul-lastcontact'))
-    if (Math.floor(ageMs) > reportedMs) this.#fail(`?${mode} reports an age of ${reportedMs} ms, which is ${ageMs} ms`)
+  #checkAge(url: string, sentAt: number, { text, header }: Response): void {
+    const version: number | undefined = JSON.parse(text)[0]?.Service.Port
+    if (version === undefined) return this.#fail(`${url} has no instance`)
+    const ageMs = Math.floor(sentAt - (this.#writtenAt[version + 1] ?? sentAt))
+    const reportedMs = Number(header('x-consul-lastcontact'))
+    if (!(reportedMs >= ageMs)) this.#fail(`${url} reports an age of ${reportedMs} ms, which is ${ageMs} ms`)
   }
 
   /** @returns undefined if it has failed */

@@ -3,13 +3,14 @@
  * turns, in a lane of the scheduler. Work is charged where it passes the host: each request and response, each reading
  * of the clock, and each step of a large request. The machine is tens of times as slow as a real one, so that a flood needs few requests.
  */
+import { currentActivity } from '../../../src/base/metrics/activity.ts'
 import type { Millis } from '../../../src/base/text/units.ts'
 import type { Host, HttpHandler, HttpResponse } from '../../../src/host/host.ts'
 import { NODE_LOOP } from '../../../src/host/scheduler.ts'
 import type { World } from '../../../src/sim/world.ts'
 import type { Machine } from '../agents/machine.ts'
 
-const COST_MS = { clock: 0.03, request: 0.1, response: 0.4, step: 2 } satisfies Record<string, Millis>
+const COST_MS = { clock: 0.03, request: 0.1, rpc: 0.3, response: 0.4, step: 2 } satisfies Record<string, Millis>
 
 export interface Request {
   method: string
@@ -30,6 +31,15 @@ export interface Response {
 export type Connection = (request: Request) => Promise<Response>
 
 export class SlowMachine {
+  /** The one whose clock was read last. */
+  static #running: SlowMachine | undefined
+
+  /** Call at each change of the activity. That of an RPC starts when it is read, admitted and answered. */
+  static onActivity(): void {
+    const machine = SlowMachine.#running
+    if (machine !== undefined && currentActivity()?.method.startsWith('RPC ')) machine.#charge(COST_MS.rpc)
+  }
+
   /** Multiplies all costs. */
   slowness = 0
   readonly machine: Machine
@@ -106,6 +116,7 @@ export class SlowMachine {
     this.#host = host
     const { now, http, scheduler } = host
     host.now = () => {
+      SlowMachine.#running = this
       this.#charge(COST_MS.clock)
       return Math.max(now(), this.#busyUntil)
     }
