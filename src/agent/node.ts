@@ -128,7 +128,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   const { onReload } = agent.reloads
   const { pools, caller, resolveToken, features, clusterSize } = role
   const { datacenter } = config
-  agent.callers.identityOf = (token) => identityOf(resolveToken, token)
+  agent.callers.identityOf = (token, activity) => identityOf(resolveToken, token, activity)
   const members = () => pools.lan.serf.roster.size
   const stopping = new AbortController()
   const local = await runLocal({

@@ -54,6 +54,7 @@ interface Ticket {
   claim: Claim
   readonly arrivedAt: Instant
   readonly refuseAt: Instant
+  stopVerifying?: (() => void) | undefined
   start(): void
   fail(error: Error): void
 }
@@ -147,16 +148,16 @@ export class Admission {
   #enqueue(start: () => void, claim: Claim, fail: (error: Error) => void): Ticket {
     const now = this.#host.now()
     // The short deadline could end before the lookup of a valid token.
-    const isCongested = claim.pending === undefined && this.#waiting.isCongested(now, claim)
+    const isCongested = claim.verify === undefined && this.#waiting.isCongested(now, claim)
     const waitMs = isCongested ? CONGESTED_WAIT_MS : (this.#limits.waitMsMax ?? 1000 * WAIT_SECONDS_MAX)
-    const ticket = { claim, arrivedAt: now, refuseAt: now + waitMs, start, fail }
+    const ticket: Ticket = { claim, arrivedAt: now, refuseAt: now + waitMs, start, fail }
     this.#waiting.push(now, ticket, claim)
+    ticket.stopVerifying = claim.verify?.((identity) => this.#onIdentified(ticket, identity))
     if (claim.refuse !== undefined) {
       this.#refusable[isCongested ? 1 : 0].add(ticket)
       this.#refuseAt = Math.min(this.#refuseAt, ticket.refuseAt)
       if (this.#refusable[0].size + this.#refusable[1].size > WAITING_MAX) this.#refuse(this.#firstDue()!)
     }
-    void claim.pending?.then((identity) => this.#onIdentified(ticket, identity))
     this.#continue()
     return ticket
   }
@@ -188,6 +189,7 @@ export class Admission {
     const now = this.#host.now()
     for (const tickets of this.#refusable) tickets.delete(ticket)
     if (!this.#waiting.delete(ticket)) return
+    ticket.stopVerifying?.()
     if (now - ticket.arrivedAt >= PATIENCE_MS_MIN) this.#waiting.onGivenUp(now, ticket.claim)
     if (this.#waiting.size === 0) this.#continue()
   }
@@ -239,6 +241,7 @@ export class Admission {
     const next = hasSlot ? this.#waiting.take() : undefined
     if (next !== undefined) {
       for (const tickets of this.#refusable) tickets.delete(next)
+      next.stopVerifying?.()
       this.#admit(next)
     }
     this.#isStartScheduled = false

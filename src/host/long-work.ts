@@ -38,8 +38,8 @@ export class LongWork {
   /** Whether this caller's requests of this kind are being refused. */
   isCongested(activity: Activity | undefined): boolean {
     if (this.waiting === 0 || activity === undefined) return false
-    const { identity: { tenant, pending } = {}, source } = activity
-    if (pending !== undefined) return false
+    const { identity: { tenant, verify } = {}, source } = activity
+    if (verify !== undefined) return false
     return [false, true].some((isUrgent) => this.#admission.isCongested({ tenant, source, isUrgent }))
   }
 

@@ -38,6 +38,11 @@ const KNOWN: Record<string, Omit<Mix, 'seed' | 'floodMs' | 'acls'>> = {
     modestAt: 'other client',
     bottleneck: 'servers',
   },
+  'invented tokens whose requests are cancelled at once, and leave only their lookups': {
+    attackers: [{ ...flood, at: 'client', token: 'invented', requests: 'large reads', streams: 10, hangUp: 'at once' }],
+    modestAt: 'client',
+    bottleneck: 'servers',
+  },
   'large values of one key, on slow disks': {
     attackers: [{ ...flood, at: 'leader', token: 'one key', requests: 'large writes', streams: 1, hangUp: 'never' }],
     modestAt: 'client',
@@ -47,7 +52,7 @@ const KNOWN: Record<string, Omit<Mix, 'seed' | 'floodMs' | 'acls'>> = {
 
 for (const [name, mix] of Object.entries(KNOWN))
   test(`a modest tenant is served next to ${name}`, () =>
-    check({ ...mix, acls: 'default deny', seed: FIRST_SEED, floodMs: 6500 }))
+    check({ ...mix, acls: 'default deny', seed: FIRST_SEED, floodMs: 6000 }))
 
 for (const acls of ['default allow', 'disabled'] as const) {
   const attackers: Mix['attackers'] = [{ ...flood, at: 'client', token: 'none', requests: 'node lists' }]

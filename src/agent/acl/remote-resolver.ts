@@ -15,6 +15,7 @@ import type { Instant, Millis, WallMs } from '../../base/text/units.ts'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
 import type { Compile } from '../../core/acl/compile.ts'
 import { withoutTemplateLinks } from '../../core/acl/template-links.ts'
+import { Admission } from '../../host/admission.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { refusal } from '../../host/overloaded.ts'
 import { type AclPolicy, type AclRole, type AclToken, DOWN_ACCESSOR } from '../../model/acl/acl.ts'
@@ -42,6 +43,8 @@ const REFRESH_WAIT_MS: Millis = 2_000
 /** For this long after a row has changed it is read from the leader: a follower may still have the old one. */
 const FOLLOWER_LAG_MS: Millis = 10_000
 
+/** Lookups in flight for requests that wait for admission. More would delay this agent's other calls on the connection. */
+const ADMISSION_LOOKUPS_MAX = 128
 /** The errors of a lookup that a limit has refused, although servers can be reached. */
 const REFUSALS: readonly ConsulError['code'][] = ['retry-elsewhere', 'retry-later', 'rate-limited']
 
@@ -127,6 +130,7 @@ export class RemoteResolver {
   readonly #recentChanges: TtlCache<number>
   readonly #queue: CompileQueue
   readonly #inFlight = new Map<string, Promise<ResolvedToken>>()
+  readonly #lookupTurns: Admission
   readonly #hits: Instrument
   readonly #misses: Instrument
   readonly #resolveTime: Instrument
@@ -141,6 +145,7 @@ export class RemoteResolver {
     this.#roles = { cache: new TtlCache(host, CACHE_SIZE_MAX), ttl: acl.roleTtl, local: local?.role }
     this.#recentChanges = new TtlCache(host, CACHE_SIZE_MAX, true)
     this.#queue = compileQueue(host, compile, datacenter)
+    this.#lookupTurns = new Admission(host, { slots: ADMISSION_LOOKUPS_MAX })
     this.#hits = host.metrics.counter('acl.token.cache_hit')
     this.#misses = host.metrics.counter('acl.token.cache_miss')
     this.#resolveTime = host.metrics.sample('acl.ResolveToken')
@@ -167,6 +172,12 @@ export class RemoteResolver {
     // Callers that need a synchronous result drop the promise.
     result.catch(() => {})
     return unexpired && !before.outdated && acl.downPolicy === 'async-cache' ? before.resolved : result
+  }
+
+  /** See `ResolveToken`. */
+  readonly lookupTurns = (secret: string): Admission | undefined => {
+    const isKnown = this.#resolvedTokens.get(secret) !== undefined || this.#deps.host.now() < this.#disabledUntil
+    return isKnown || this.#inFlight.has(secret) ? undefined : this.#lookupTurns
   }
 
   /** Servers that hang count as down, unless they have reported a change that may concern the token. */

@@ -3,6 +3,7 @@
 import { guarded } from '../../base/containment.ts'
 import type { Index, WallMs } from '../../base/text/units.ts'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
+import type { Admission } from '../../host/admission.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { type AclToken, DOWN_ACCESSOR } from '../../model/acl/acl.ts'
 import { msOf } from '../../model/time.ts'
@@ -21,7 +22,11 @@ export interface ResolvedToken {
  * Resolves a secret, synchronously if no RPC is needed.
  * @throws ConsulError acl-not-found, or rejects with it
  */
-export type ResolveToken = (secret: string) => ResolvedToken | Promise<ResolvedToken>
+export interface ResolveToken {
+  (secret: string): ResolvedToken | Promise<ResolvedToken>
+  /** The queue of the lookups that serve only admission control; undefined if this secret would not cause a lookup. */
+  lookupTurns?: ((secret: string) => Admission | undefined) | undefined
+}
 
 const noop: Cancel = () => {}
 

@@ -47,10 +47,8 @@ export function clientResolver(deps: ResolverDeps): ResolveToken {
   if (!acl.enabled) return () => UNRESTRICTED
   const compile = makeCompiler(acl.defaultPolicy, (message) => deps.log.warn(message))
   const hide = redactor(deps.log)
-  return withAgentTokens(
-    deps,
-    new RemoteResolver({ ...deps, acl, datacenter, sourceDatacenter: datacenter, compile, hide }).resolve,
-  )
+  const remote = new RemoteResolver({ ...deps, acl, datacenter, sourceDatacenter: datacenter, compile, hide })
+  return withAgentTokens(deps, remote.resolve, remote.lookupTurns)
 }
 
 export interface ServerResolverDeps extends ResolverDeps {
@@ -80,29 +78,31 @@ export function serverResolver(deps: ServerResolverDeps): ResolveToken {
   const storesTokens = isPrimary || acl.tokenReplication
   const remoteDeps = { ...deps, acl, datacenter, sourceDatacenter: primaryDatacenter, compile, hide }
   const watchChanges = storesTokens ? undefined : deps.watchChanges
-  const resolveRemote = isPrimary
-    ? undefined
-    : new RemoteResolver({ ...remoteDeps, watchChanges, local: localAcls(store) }).resolve
+  const remote = isPrimary ? undefined : new RemoteResolver({ ...remoteDeps, watchChanges, local: localAcls(store) })
   /**
    * The local state is authoritative once it holds any token, provided this is the primary datacenter or tokens are
    * replicated.
    */
   const isAuthoritative = () => storesTokens && store.read((txn) => txn.tableIndex('acl-tokens')) > 0
+  const isServerSecret = (secret: string) =>
+    secretsEqual(deps.serverSecret, secret) || secretsEqual(serverManagementToken(store), secret)
   const resolveOther: ResolveToken = (secret) => {
-    if (secretsEqual(deps.serverSecret, secret) || secretsEqual(serverManagementToken(store), secret))
-      return SERVER_ACCESS
-    if (resolveRemote !== undefined && !isAuthoritative()) return resolveRemote(secret)
+    if (isServerSecret(secret)) return SERVER_ACCESS
+    if (remote !== undefined && !isAuthoritative()) return remote.resolve(secret)
     if (secret === ANONYMOUS_SECRET) return staticToken(compile([], ANONYMOUS_TOKEN_ID))
     throw deps.isCaughtUp?.() === false ? new ConsulError('no-leader', NOT_CAUGHT_UP) : unknownToken(store)
   }
-  return withAgentTokens(deps, (secret) => {
+  const resolve: ResolveToken = (secret) => {
     const resolved = storesTokens ? resolveLocal(secret) : undefined
     if (!(resolved instanceof Promise)) return resolved ?? resolveOther(secret)
     const pending = resolved.then((found) => found ?? resolveOther(secret))
     // Callers that need a synchronous result drop the promise.
     pending.catch(() => {})
     return pending
-  })
+  }
+  const lookupTurns = (secret: string) =>
+    remote === undefined || isAuthoritative() || isServerSecret(secret) ? undefined : remote.lookupTurns(secret)
+  return withAgentTokens(deps, resolve, lookupTurns)
 }
 
 function localAcls(store: Store): LocalAcls {
@@ -139,13 +139,20 @@ function unknownToken(store: Store): ConsulError {
  * Resolves the tokens that need no server first, so that a partitioned agent can still be managed with its recovery
  * token.
  */
-function withAgentTokens({ config, tokens }: ResolverDeps, resolveToken: ResolveToken): ResolveToken {
+function withAgentTokens(
+  { config, tokens }: ResolverDeps,
+  resolveToken: ResolveToken,
+  lookupTurns: ResolveToken['lookupTurns'] & {},
+): ResolveToken {
   const recovery = staticToken(recoveryAuthorizer(config.nodeName))
-  return (secret) => {
+  const isRecovery = (secret: string) => secretsEqual(tokens.get('agent_recovery'), secret)
+  const resolve: ResolveToken = (secret) => {
     if (ROOT_SECRETS.has(secret)) throw new ConsulError('refused', 'Cannot resolve root ACL')
     if (secret === '') return resolveToken(ANONYMOUS_SECRET)
-    return secretsEqual(tokens.get('agent_recovery'), secret) ? recovery : resolveToken(secret)
+    return isRecovery(secret) ? recovery : resolveToken(secret)
   }
+  resolve.lookupTurns = (secret) => (secret === '' || isRecovery(secret) ? undefined : lookupTurns(secret))
+  return resolve
 }
 
 function recoveryAuthorizer(nodeName: string): ReturnType<Compile> {

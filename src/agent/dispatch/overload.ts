@@ -29,7 +29,7 @@ export function claims({ host, resolveToken }: ClaimDeps, queue: string, leads: 
   return (method, args, { activity, signal }) => {
     const { Token = '', AllowStale } = args as QueryOptions
     return {
-      ...identityOf(resolveToken, Token, (authorizer) => earnsPriority(method, args, authorizer)),
+      ...identityOf(resolveToken, Token, activity, (authorizer) => earnsPriority(method, args, authorizer)),
       source: activity?.source ?? method,
       isUrgent: isUrgent(method, args),
       signal,

@@ -61,7 +61,8 @@ export function workerBackend({ data, host, status, channel }: WorkerBackendDeps
   const tokens = { get: (kind: keyof Settings['tokens']) => settings.tokens[kind] }
   const log = host.log.named('server').named('acl')
   const resolveToken = serverResolver({ config, host, tokens, store, log, caller: { call }, serverSecret: '' })
-  if (host.callers !== undefined) host.callers.identityOf = (token) => identityOf(resolveToken, token)
+  if (host.callers !== undefined)
+    host.callers.identityOf = (token, activity) => identityOf(resolveToken, token, activity)
   const caller = workerCaller({
     host,
     config,

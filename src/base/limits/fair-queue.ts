@@ -23,8 +23,8 @@ export interface Identity {
   readonly tenant?: string | undefined
   /** The work goes before that of other tenants. */
   readonly hasPriority?: boolean | undefined
-  /** The identity once the token is resolved. It never rejects. */
-  readonly pending?: Promise<Identity> | undefined
+  /** Set if the token is not yet resolved. Reports the result later. @returns a function that withdraws the request for it */
+  readonly verify?: ((onResult: (identity: Identity) => void) => () => void) | undefined
 }
 
 /** Whose work an item is. */

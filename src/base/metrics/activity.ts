@@ -11,7 +11,7 @@ export interface Activity {
   readonly method: string
   /** The secret of the caller's token. */
   readonly token?: string | null
-  /** Reading it may start a lookup of the token, so only work that has to wait does. */
+  /** Reading it resolves the token, so only work that has to wait does. */
   readonly identity?: Identity
   /** The caller's address. */
   readonly from?: string

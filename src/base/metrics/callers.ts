@@ -20,7 +20,7 @@ export interface Callers {
   /** The open blocking queries and streams. They are not evicted, so their count is exact. */
   readonly watches: Set<CallerKey>
   /** Verifies a caller's token. Absent until the thread can resolve tokens. */
-  identityOf?: ((token: string) => Identity) | undefined
+  identityOf?: ((token: string, activity: Activity) => Identity) | undefined
 }
 
 /** A request or stream. What it uses before `identify` is charged then. */
@@ -31,7 +31,6 @@ export class CallerActivity implements Activity, CallerKey {
   readonly #port: number
   readonly #callers: Callers | undefined
   #account: Account | undefined
-  #identity: Identity | undefined
   #earlyMs: Millis = 0
   #earlyBytes = 0
 
@@ -52,11 +51,7 @@ export class CallerActivity implements Activity, CallerKey {
   }
 
   get identity(): Identity {
-    if (this.#identity === undefined && this.token !== null) {
-      this.#identity = this.#callers?.identityOf?.(this.token)
-      void this.#identity?.pending?.then((identity) => (this.#identity = identity))
-    }
-    return this.#identity ?? {}
+    return this.token === null ? {} : (this.#callers?.identityOf?.(this.token, this) ?? {})
   }
 
   /** Counts the request. Only the first call has an effect. */
