@@ -22,7 +22,7 @@ async function check(mix: Mix): Promise<void> {
 }
 
 const flood = { connections: 30, streams: 40, hangUp: 'a few' } as const
-const KNOWN: Record<string, Omit<Mix, 'seed' | 'floodMs' | 'acls'>> = {
+const KNOWN: Record<string, Omit<Mix, 'seed' | 'floodMs' | 'acls'> & { floodMs?: number }> = {
   'reads without a token, of which a few are cancelled': {
     attackers: [{ ...flood, at: 'leader', token: 'none', requests: 'node lists', streams: 120 }],
     modestAt: 'leader',
@@ -47,12 +47,13 @@ const KNOWN: Record<string, Omit<Mix, 'seed' | 'floodMs' | 'acls'>> = {
     attackers: [{ ...flood, at: 'leader', token: 'one key', requests: 'large writes', streams: 1, hangUp: 'never' }],
     modestAt: 'client',
     bottleneck: 'disks',
+    floodMs: 9000,
   },
 }
 
 for (const [name, mix] of Object.entries(KNOWN))
   test(`a modest tenant is served next to ${name}`, () =>
-    check({ ...mix, acls: 'default deny', seed: FIRST_SEED, floodMs: 6000 }))
+    check({ floodMs: 6000, ...mix, acls: 'default deny', seed: FIRST_SEED }))
 
 for (const acls of ['default allow', 'disabled'] as const) {
   const attackers: Mix['attackers'] = [{ ...flood, at: 'client', token: 'none', requests: 'node lists' }]
