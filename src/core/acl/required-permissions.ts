@@ -4,8 +4,9 @@
  * test/e2e/acl/endpoint-permissions.test.ts against a running agent. The OpenAPI description publishes it. Source:
  * Consul's agent/consul/*_endpoint.go and agent/structs/aclfilter/filter.go.
  */
+import { ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
 import type { Method } from '../../model/rpc.ts'
-import type { Resource } from './authorizer.ts'
+import type { Authorizer, Resource } from './authorizer.ts'
 
 export type Permission = `${Resource}:${'read' | 'list' | 'write'}`
 
@@ -234,4 +235,18 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
 export function writtenResources(method: Method): Resource[] {
   const required = METHOD_PERMISSIONS[method].refused ?? []
   return required.flatMap((each) => (each.endsWith(':write') ? [each.split(':')[0] as Resource] : []))
+}
+
+/** Whether some revocation by this method could succeed with these permissions. */
+export function mayRevoke(method: Method, authorizer: Authorizer): boolean {
+  return method === 'ACL.Logout' ? authorizer.accessor !== ANONYMOUS_TOKEN_ID : mayWrite(method, authorizer)
+}
+
+/** Whether the token may write any name of one of the method's resources. */
+export function mayWrite(method: Method, authorizer: Authorizer): boolean {
+  return writtenResources(method).some((resource) => authorizer.allowed(resource, 'write-any', ''))
+}
+
+export function mayRegister(authorizer: Authorizer): boolean {
+  return authorizer.allowed('node', 'write-any', '') || authorizer.allowed('service', 'write-any', '')
 }

@@ -1,9 +1,8 @@
 /** What admission control needs to know of a call: whether it goes first under overload, and how much a write weighs. */
-import { ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
 import { isRevocation } from '../../model/revocations.ts'
 import type { Args, Method } from '../../model/rpc.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { writtenResources } from '../acl/required-permissions.ts'
+import { mayRegister, mayWrite } from '../acl/required-permissions.ts'
 
 /** A write of this many bytes takes the servers about as long as a further small one. */
 const BYTES_PER_WEIGHT = 4 << 10
@@ -34,8 +33,6 @@ const URGENT: ByMethod<boolean> = {
 }
 
 const mayHoldLocks = (authorizer: Authorizer) => authorizer.allowed('session', 'write-any', '')
-export const mayRegister = (authorizer: Authorizer) =>
-  authorizer.allowed('node', 'write-any', '') || authorizer.allowed('service', 'write-any', '')
 
 /** The urgent calls whose priority takes another permission than one of the method's own to write. */
 const ENTITLED: { readonly [M in Method]?: (authorizer: Authorizer, args: Args<M>) => boolean } = {
@@ -77,15 +74,6 @@ export function earnsPriority<M extends Method>(method: M, args: Args<M>, author
   if (!isUrgent(method, args)) return false
   if (method.startsWith('Operator.')) return authorizer.allowed('operator', 'read', '')
   return ENTITLED[method]?.(authorizer, args) ?? mayWrite(method, authorizer)
-}
-
-/** Whether some revocation by this method could succeed with these permissions. */
-export function mayRevoke(method: Method, authorizer: Authorizer): boolean {
-  return method === 'ACL.Logout' ? authorizer.accessor !== ANONYMOUS_TOKEN_ID : mayWrite(method, authorizer)
-}
-
-function mayWrite(method: Method, authorizer: Authorizer): boolean {
-  return writtenResources(method).some((resource) => authorizer.allowed(resource, 'write-any', ''))
 }
 
 /** @returns a whole number; 1 for a small write */

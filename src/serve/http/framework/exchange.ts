@@ -5,7 +5,7 @@
 import type { Activity } from '../../../base/metrics/activity.ts'
 import type { Nanos } from '../../../base/text/units.ts'
 import type { Authorizer } from '../../../core/acl/authorizer.ts'
-import { mayRevoke } from '../../../core/methods/priority.ts'
+import { mayRevoke } from '../../../core/acl/required-permissions.ts'
 import type { Host, HttpRequest, HttpResponse } from '../../../host/host.ts'
 import { DOWN_ACCESSOR, isAuthenticated } from '../../../model/acl/acl.ts'
 import { Cancellation } from '../../../model/cancellation.ts'

@@ -4,7 +4,7 @@
  */
 import type { ReportLimit } from '../../../base/limits/limits.ts'
 import { startActivity } from '../../../base/metrics/activity.ts'
-import { mayRegister } from '../../../core/methods/priority.ts'
+import { mayRegister } from '../../../core/acl/required-permissions.ts'
 import { Admission } from '../../../host/admission.ts'
 import { refusal } from '../../../host/overloaded.ts'
 import type { RpcBackend } from '../../backend.ts'
