@@ -62,6 +62,7 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/watchers.test.ts',
   'test/sim/replicas.test.ts',
   'test/sim/stalls.test.ts',
+  'test/sim/suspend.test.ts',
   'src/agent/ca/aws-pca.test.ts',
   'src/base/bytes/arena.test.ts',
   'src/base/data/ordered-map.test.ts',

@@ -1,12 +1,13 @@
 /**
- * The clock behind `Host.now`. Linux's monotonic clock stands still while the machine is suspended, which would prolong
+ * The clock behind `Host.now` and `Host.wake`. Linux's monotonic clock stands still while the machine is suspended, which would prolong
  * a leader's lease and hide the age of every result. This clock adds that time, so that the rest of the program sees a
- * suspend as a pause of its process. Node's timers do not count it, and fire late by at most their own duration.
+ * suspend as a pause of its process. The system's timers stand still too, so they are set again.
  *
  * The boot clock counts a suspend, but reading it takes a file operation. So it is read only when the wall clock has
  * moved against the monotonic one. A step of the wall clock alone changes nothing.
  */
 import { uptime } from 'node:os'
+import { InFlightSet } from '../base/data/in-flight.ts'
 import type { Instant, Millis, WallMs } from '../base/text/units.ts'
 import { isLinux } from './process/platform/os.ts'
 
@@ -19,6 +20,9 @@ const CHECK_INTERVAL_MS: Millis = 0.02
 /** A thread can be preempted between its readings of two clocks. */
 const READ_ATTEMPTS_MAX = 5
 
+/** Node's timers are limited to 31 bits of milliseconds. A longer wait fires early, and its owner re-arms it. */
+const TIMER_MS_MAX = 2 ** 31 - 1
+
 /** Slots of the shared memory, in milliseconds: the boot clock minus the monotonic one at the start, and its growth. */
 const BOOT_OFFSET = 0
 const SUSPENDED = 1
@@ -27,10 +31,19 @@ export interface SystemClocks {
   monotonic(): Millis
   wall(): WallMs
   boot(): number
+  /** Calls `run` after this time on the monotonic clock. @returns a function that cancels that */
+  after(ms: Millis, run: () => void): () => void
+}
+
+interface Timer {
+  readonly at: Instant
+  fire(): void
+  cancel(): void
 }
 
 export class Clock {
   readonly #system: SystemClocks
+  readonly #timers = new InFlightSet<Timer>()
   #shared = new BigInt64Array(new SharedArrayBuffer(16))
   #suspendedMs: Millis = 0
   #wallOffsetMs: Millis
@@ -46,6 +59,18 @@ export class Clock {
     const monotonic = this.#system.monotonic()
     if (monotonic >= this.#checkAt) this.#check(monotonic)
     return monotonic + this.#suspendedMs
+  }
+
+  readonly wake = (at: Instant, run: () => void): (() => void) => {
+    const fire = () => {
+      this.#timers.delete(timer)
+      run()
+    }
+    const timer: Timer = { at, fire, cancel: this.#system.after(at - this.now(), fire) }
+    this.#timers.add(timer)
+    return () => {
+      if (this.#timers.delete(timer)) timer.cancel()
+    }
   }
 
   /** For `join`. */
@@ -74,7 +99,15 @@ export class Clock {
     const measuredMs = this.#bootOffsetMs() - Number(shared[BOOT_OFFSET])
     if (measuredMs - Number(counted) >= JUMP_MS_MIN)
       Atomics.compareExchange(shared, SUSPENDED, counted, BigInt(measuredMs + BOOT_TICK_MS))
-    this.#suspendedMs = Number(Atomics.load(shared, SUSPENDED))
+    const suspendedMs = Number(Atomics.load(shared, SUSPENDED))
+    if (suspendedMs === this.#suspendedMs) return
+    this.#suspendedMs = suspendedMs
+    const now = this.#system.monotonic() + suspendedMs
+    // Those that are overdue run in the order of their times, as after a pause.
+    for (const timer of [...this.#timers].sort((a, b) => a.at - b.at)) {
+      timer.cancel()
+      timer.cancel = this.#system.after(timer.at - now, timer.fire)
+    }
   }
 
   #bootOffsetMs(): Millis {
@@ -96,4 +129,8 @@ export const threadClock = new Clock({
   monotonic,
   wall: () => Date.now(),
   boot: isLinux ? () => uptime() * 1000 : monotonic,
+  after(ms, run) {
+    const timer = setTimeout(run, Math.min(TIMER_MS_MAX, Math.max(0, Math.ceil(ms))))
+    return () => clearTimeout(timer)
+  },
 })

@@ -6,6 +6,7 @@ import type { Log } from '../base/logging/log.ts'
 import { messageOf } from '../base/message-of.ts'
 import { NO_METRICS } from '../base/metrics/metrics.ts'
 import type { Random } from '../base/random.ts'
+import { threadClock } from './clock.ts'
 import type { Host } from './host.ts'
 import { listenHttp } from './http-server/http.ts'
 import { interfaces } from './net/interfaces.ts'
@@ -28,9 +29,6 @@ const systemRandom: Random = {
   bytes: (length) => randomBytes(length),
 }
 
-/** Node's timers are limited to 31 bits of milliseconds. A longer wait fires early, and its owner re-arms it. */
-const TIMER_MS_MAX = 2 ** 31 - 1
-
 /** The exit code of a program that cannot be started. */
 const NOT_STARTED = 255
 
@@ -45,13 +43,10 @@ const loadPrograms = lazyModule(() => import('./process/programs.ts'))
 /** @param log the logger for everything that runs on this host */
 export function nodeHost(log: Log): Host {
   return {
-    now: NODE_LOOP.now,
+    now: threadClock.now,
     date: () => Date.now(),
     random: systemRandom,
-    wake(at, run) {
-      const timer = setTimeout(run, Math.min(TIMER_MS_MAX, Math.max(0, Math.ceil(at - NODE_LOOP.now()))))
-      return () => clearTimeout(timer)
-    },
+    wake: threadClock.wake,
     soon: NODE_LOOP.soon,
     scheduler: threadScheduler,
     http: listenHttp,

@@ -1,7 +1,7 @@
 /** A suspend stops a machine's monotonic clock. Leases and ages count it all the same, and TTLs do not. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Datacenter, inDatacenter } from './agents/datacenter.ts'
+import { Datacenter, inDatacenter, runIn } from './agents/datacenter.ts'
 import { bodyOf, type Machine } from './agents/machine.ts'
 
 /** Makes the request while the machine is suspended, so that it is the first event after waking. */
@@ -20,4 +20,47 @@ test('a leader that was suspended serves no stale default read', () =>
     leader.suspend()
     await dc.until('a write', async () => (await dc.send('PUT /v1/kv/a', 'new')) === '200 true')
     assert.equal((await readOnWaking(dc, leader, '/v1/kv/a?raw')).body, 'new')
+  }))
+
+test('the results of a follower and of a client agent that were suspended admit their age', () =>
+  inDatacenter(3, async (dc) => {
+    const leader = await dc.leader()
+    const follower = dc.servers.find((server) => server !== leader)!
+    const register = (Address: string) =>
+      dc.send('PUT /v1/catalog/register', { Node: 'n', Address, Service: { Service: 'web' } }, { at: leader })
+    const cases = [
+      [follower, '/v1/health/service/web?stale'],
+      [dc.client, '/v1/health/service/web?stale'],
+      [dc.client, '/v1/health/service/web?cached'],
+      [dc.client, '/v1/catalog/service/web?cached'],
+    ] as const
+    for (const [machine, url] of cases) {
+      await register('10.0.0.1')
+      for (let i = 0; i < 60; i++) await Promise.all([machine.request(url), dc.sleep(100)])
+      machine.suspend()
+      await register('10.0.0.2')
+      await dc.sleep(3000)
+      const { body, ageMs } = await readOnWaking(dc, machine, url)
+      assert.ok(body.includes('10.0.0.2') || ageMs >= 3000, `${machine.name} reports ${ageMs} ms for ${url}`)
+      await dc.sleep(10_000)
+    }
+  }))
+
+test('a leader expires no session and no lease for the time of its suspend', () =>
+  runIn(new Datacenter(1, { ofServers: { proconsul: { agentless: { leases: true } } } }), async (dc) => {
+    const [at] = dc.servers as [Machine]
+    const Check = { Name: 'lease', Status: 'passing', Definition: { TTL: '10s' } }
+    await dc.json('PUT /v1/catalog/register', { Node: 'n', Address: '10.0.0.1', Check })
+    const { ID } = await dc.json<{ ID: string }>('PUT /v1/session/create', { Node: 'n', NodeChecks: [], TTL: '10s' })
+    const state = async () => [
+      (await dc.send(`GET /v1/session/info/${ID}`, '', { at })).includes(ID),
+      (await dc.send('GET /v1/health/node/n', '', { at })).includes('passing'),
+    ]
+    at.suspend()
+    await dc.sleep(60_000)
+    at.wake()
+    await dc.sleep(5000)
+    assert.deepEqual(await state(), [true, true])
+    await dc.sleep(20_000)
+    assert.deepEqual(await state(), [false, false])
   }))

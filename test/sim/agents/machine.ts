@@ -199,13 +199,18 @@ export class Machine {
       return { address, close: async () => void unbind() }
     }
     const date = () => EPOCH + world.now + this.clockOffsetMs
-    const { now } = new Clock({ monotonic: () => process.monotonic(), wall: date, boot: () => world.now })
+    const { now, wake } = new Clock({
+      monotonic: () => process.monotonic(),
+      wall: date,
+      boot: () => world.now,
+      // As in Node, a timer takes at least 1 ms. Otherwise one that is always due would stop the clock.
+      after: (ms, run) => process.timer(process.monotonic() + Math.max(Math.ceil(ms), 1), run),
+    })
     return withScheduler<Omit<Host, 'scheduler'>>({
       now,
       date,
       random: this.#random,
-      // As in Node, a timer takes at least 1 ms. Otherwise one that is always due would stop the clock.
-      wake: (at, run) => process.timer(process.monotonic() + Math.max(Math.ceil(at - now()), 1), run),
+      wake,
       soon: (run) => void world.after(0, () => process.run(run)),
       http: async (address, _bodyBytesMax, handle) => {
         this.#http = handle
