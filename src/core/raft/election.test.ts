@@ -1,8 +1,19 @@
 /** Election rules, one short script each. The server under test is s1; s2 and s3 are its peers. */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { appendOf, command, configurationEntry, heartbeatOf, Script, voteFor, votersOf } from './script.suite.ts'
+import {
+  appendOf,
+  command,
+  configurationEntry,
+  heartbeatOf,
+  REPORT,
+  Script,
+  voteFor,
+  votersOf,
+} from './script.suite.ts'
 import { serverOf, TIMING } from './simulation.suite.ts'
+import { StateAge } from './state-age.ts'
 
 /** A server that started long enough ago for any lease from before its restart to have expired. */
 const longRunning = { options: { now: 0 } }
@@ -209,15 +220,6 @@ suite('pre-votes (thesis, section 9.6)', () => {
 
 suite('leader leases (thesis, section 6.4.1)', () => {
   const lease = TIMING.leaderLeaseTimeoutMs
-  const acknowledge = (script: Script, { id, body }: { id: number; body: { type: string } }) => {
-    assert.equal(body.type, 'append')
-    const { term } = script.status
-    script.step({
-      kind: 'reply',
-      id,
-      body: { type: 'append', term, lastIndex: 0, success: true, noRetryBackoff: false },
-    })
-  }
 
   test('the lease starts when the request is sent, not when the response arrives', () => {
     const script = new Script().leadAll()
@@ -226,11 +228,44 @@ suite('leader leases (thesis, section 6.4.1)', () => {
     script.step({ kind: 'verify', ticket: 1 })
     const heartbeat = script.heartbeatsTo('s2').at(-1)!
     script.wait(90)
-    acknowledge(script, heartbeat)
+    script.accept(heartbeat)
     script.now = asked + lease - 1
     assert.equal(script.raft.leaseHolds(script.now), true)
     assert.equal(script.raft.leaseHolds(asked + lease), false, 'still leader, but without a lease')
     assert.equal(script.status.role, 'leader')
+  })
+
+  test('the lease lasts only as long as a majority has promised', () => {
+    const timing = { ...TIMING, heartbeatTimeoutMs: 5000, leaderLeaseTimeoutMs: 2500 }
+    const [same, faster, earlier] = [2500, 1000, undefined].map((leaseMs) => ({ ...REPORT, leaseMs }))
+    const consul = null
+    const cases = [
+      [same, consul, 2500],
+      [faster, consul, 1000],
+      [faster, same, 2500],
+      [earlier, earlier, 500],
+      [consul, consul, 0],
+    ] as const
+    for (const [second, third, leaseMs] of cases) {
+      const script = new Script({ options: { timing } }).wait(5000).leadAll().step({ kind: 'applied', index: 2 })
+      const heartbeats = (ticket: number) =>
+        script
+          .step({ kind: 'verify', ticket })
+          .takeEffects('send')
+          .filter(({ heartbeat }) => heartbeat)
+      for (const sent of heartbeats(1)) script.accept(sent, sent.peer === 's2' ? second : third)
+      const end = script.now + leaseMs
+      assert.deepEqual([script.raft.leaseEnd(script.now), script.raft.freshUntil()], [end, end])
+      assert.equal(script.raft.leaseHolds(end), false)
+      // Followers must not date their state by a longer lease either.
+      script.now += 2000
+      const { body } = heartbeats(2)[0]!
+      assert.ok(body.type === 'append')
+      const age = new StateAge()
+      age.onAppend(script.now, body, false)
+      age.onApplied(2, body.term)
+      assert.ok(age.freshAt! <= end + 1)
+    }
   })
 
   test('a deposed leader dates its last contact from that with a quorum', () => {

@@ -113,7 +113,8 @@ export function onAppend(raft: RaftState, id: number, request: AppendRequest): v
   const reply: AppendReply = { type: 'append', term: raft.term, lastIndex, success: true, noRetryBackoff: false }
   if (request.entries === null && request.status !== undefined) {
     const mayLead = mayCampaign(raft) && !raft.writes.failing
-    reply.report = { ...raft.vitals.recent(raft.now), mayLead, holdsOff: raft.now < raft.holdOffUntil }
+    const holdsOff = raft.now < raft.holdOffUntil
+    reply.report = { ...raft.vitals.recent(raft.now), mayLead, holdsOff, leaseMs: raft.timing.leaderLeaseTimeoutMs }
   }
   raft.respond(id, reply, upTo)
 }

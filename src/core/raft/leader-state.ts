@@ -79,8 +79,8 @@ export class LeaderState {
   }
 
   /**
-   * Whether reads can skip the verify round: a quorum heard from us within the lease timeout and will not vote for
-   * another server until later than that (thesis, section 6.4.1). The lease starts when the request was sent, so slow
+   * Whether reads can skip the verify round: a quorum has heard from us, and has promised not to vote for
+   * another server until after the lease (thesis, section 6.4.1). The lease starts when the request was sent, so slow
    * responses do not extend it.
    */
   leaseHolds(voters: Server[], now: Instant, leaseMs: Millis): boolean {
@@ -91,7 +91,7 @@ export class LeaderState {
   /** When the lease ends unless a quorum responds again. */
   leaseEnd(voters: Server[], now: Instant, leaseMs: Millis): Instant {
     if (this.leaseBroken) return Number.NEGATIVE_INFINITY
-    this.leaseUntil = this.quorumValue(voters, now, (peer) => peer.ackedSentAt) + leaseMs
+    this.leaseUntil = this.quorumValue(voters, now + leaseMs, (peer) => peer.promisedUntil(leaseMs))
     return this.leaseUntil
   }
 

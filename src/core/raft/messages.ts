@@ -63,8 +63,10 @@ export interface LeaderStatus {
   sentAt: Instant
   /** A quorum has responded to requests from this time or later; null if it has not responded yet. */
   quorumAt: Instant | null
-  /** How long the leader serves reads after a quorum has responded; 0 if it has given up its lease. */
+  /** How long the leader serves reads at most after a quorum has responded; 0 if it has given up its lease. */
   leaseMs: Millis
+  /** By how much its present lease is shorter, since voters have promised less (`Progress.promisedUntil`). */
+  leaseCutMs?: Millis | undefined
   /** No acknowledged write has a higher index. */
   commit: Index
   /** In a heartbeat: the round trip to its receiver, which bounds how long the fastest message has travelled. */
@@ -74,6 +76,8 @@ export interface FollowerReport extends DelayReport {
   mayLead: boolean
   /** It has recently handed leadership over (handover.ts). */
   holdsOff: boolean
+  /** The longest lease that it protects even if it restarts. Absent from release 0.3.0. */
+  leaseMs?: Millis | undefined
 }
 export interface AppendReply {
   type: 'append'

@@ -24,6 +24,8 @@ export const INFLIGHT_APPENDS_MAX = 32
 const FAR_BEHIND_APPENDS = 2 * INFLIGHT_APPENDS_MAX
 /** Stops heartbeats from piling up for a peer that hangs. */
 export const INFLIGHT_HEARTBEATS_MAX = 16
+/** The lease at a `raft_multiplier` of 1, which every server that reports protects. */
+const LEASE_MS_MIN: Millis = 500
 const ROUND_TRIP_STEP_MS: Millis = 20
 /** Backoff after failed sends. It doubles from the third failure on. */
 const BACKOFF: BackoffPolicy = { firstMs: 10, maxMs: 10_240 }
@@ -79,6 +81,15 @@ export class Progress {
     this.contactAt = now
     this.heartbeatAt = now
     this.idleAt = now
+  }
+
+  /**
+   * Until when the follower votes for no other server, as far as a lease of this length needs it. A Consul server promises
+   * nothing, since it votes as soon as it has restarted.
+   */
+  promisedUntil(leaseMs: Millis): Instant {
+    const { report } = this
+    return this.ackedSentAt + (report === undefined ? 0 : Math.min(leaseMs, report.leaseMs ?? LEASE_MS_MIN))
   }
 
   /** The last index to replicate to the follower. */

@@ -123,10 +123,13 @@ function appendFor(
 
 function statusOf(raft: RaftState, leaderState: LeaderState): LeaderStatus {
   const quorumAt = leaderState.quorumAt(raft.configurations.voters, raft.now)
+  const leaseMs = raft.leaseMs(leaderState)
+  const cutMs = quorumAt === null ? 0 : Math.round(quorumAt + leaseMs - raft.leadsUntil(leaderState, quorumAt))
   return {
     sentAt: Math.floor(raft.now),
     quorumAt: quorumAt === null ? null : Math.floor(quorumAt),
-    leaseMs: raft.leaseMs(leaderState),
+    leaseMs,
+    ...(cutMs > 0 && { leaseCutMs: cutMs }),
     commit: Math.max(raft.commitIndex, leaderState.startIndex),
   }
 }

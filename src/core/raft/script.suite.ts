@@ -9,6 +9,7 @@ import type {
   AppendRequest,
   Configuration,
   Entry,
+  FollowerReport,
   HardState,
   RaftEffect,
   RaftInput,
@@ -56,6 +57,14 @@ export const configurationEntry = (index: Index, term: Term, configuration: Conf
 export const votersOf = (count: number): Configuration => ({
   servers: Array.from({ length: count }, (_, n) => serverOf(n + 1)),
 })
+
+export const REPORT: FollowerReport = {
+  diskMs: 0,
+  cpuMs: 0,
+  mayLead: true,
+  holdsOff: false,
+  leaseMs: TIMING.leaderLeaseTimeoutMs,
+}
 
 export class Script {
   readonly raft: Raft
@@ -160,13 +169,20 @@ export class Script {
     return this.takeEffects('send').filter((effect) => effect.heartbeat && effect.peer === peer)
   }
 
-  /** Responds to an append with success. */
-  accept({ id, body }: Effect<'send'>): this {
+  /** Responds to an append with success. @param report for a heartbeat; null as from Consul */
+  accept({ id, body }: Effect<'send'>, report: FollowerReport | null = REPORT): this {
     assert(body.type === 'append')
+    const reply = {
+      type: 'append',
+      term: body.term,
+      lastIndex: body.prevIndex,
+      success: true,
+      noRetryBackoff: false,
+    } as const
     return this.step({
       kind: 'reply',
       id,
-      body: { type: 'append', term: body.term, lastIndex: body.prevIndex, success: true, noRetryBackoff: false },
+      body: body.entries === null && report !== null ? { ...reply, report } : reply,
     })
   }
 
@@ -183,12 +199,13 @@ export class Script {
     return this
   }
 
-  /** Like `lead`, and also replicates the no-op entry to every peer. */
+  /** Like `lead`, and also replicates the no-op entry to every peer, which responds to a heartbeat too. */
   leadAll(...from: string[]): this {
     this.lead(...from)
     for (const { id } of this.status.configuration.servers) {
       for (const sent of this.sentTo(id)) if (sent.body.type === 'append') this.accept(sent)
     }
+    for (const sent of this.step({ kind: 'tick' }).takeEffects('send')) if (sent.heartbeat) this.accept(sent)
     return this.clearEffects()
   }
 

@@ -39,7 +39,7 @@ export class StateAge {
     this.#roundTripMs = status.roundTripMs ?? this.#roundTripMs
     if (status.quorumAt === null) return
     this.advance(null, status.quorumAt + offsetMs)
-    const leadingAt = Math.min(status.sentAt, status.quorumAt + status.leaseMs)
+    const leadingAt = Math.min(status.sentAt, status.quorumAt + status.leaseMs - (status.leaseCutMs ?? 0))
     // Until the leader has measured a round trip that has grown, the offset drifts towards the delay.
     const driftedMs = 2 * DRIFT * (now - status.sentAt - offsetMs)
     this.#mark(status.commit, term, leadingAt + offsetMs - this.#roundTripMs - driftedMs)

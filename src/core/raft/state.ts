@@ -333,7 +333,7 @@ export class RaftState {
     if (leaderState === null || this.appliedIndex < leaderState.startIndex) return this.age.freshAt
     if (this.isSoleVoter()) return Number.POSITIVE_INFINITY
     const quorumAt = leaderState.quorumAt(this.configurations.voters, this.now)
-    return quorumAt === null ? this.age.freshAt : quorumAt + this.leaseMs(leaderState)
+    return quorumAt === null ? this.age.freshAt : this.leadsUntil(leaderState, quorumAt)
   }
 
   /** Retains what the lease shows now, for when it no longer does. */
@@ -345,6 +345,12 @@ export class RaftState {
   /** See `StateAge.quorumAt`. */
   quorumAt(now: Instant): Instant | null {
     return this.leaderState?.quorumAt(this.configurations.voters, now) ?? this.age.quorumAt
+  }
+
+  /** No other server is elected before this time. */
+  leadsUntil(leaderState: LeaderState, quorumAt: Instant): Instant {
+    const { configurations, now, timing } = this
+    return Math.max(quorumAt, leaderState.leaseEnd(configurations.voters, now, timing.leaderLeaseTimeoutMs))
   }
 
   leaseMs({ leaseBroken }: LeaderState): Millis {

@@ -139,8 +139,15 @@ const leaderStatus = struct<LeaderStatus>({
   leaseMs: int,
   commit: int,
   roundTripMs: optional(int),
+  leaseCutMs: optional(int),
 })
-const followerReport = struct<FollowerReport>({ diskMs: int, cpuMs: int, mayLead: bool, holdsOff: bool })
+const followerReport = struct<FollowerReport>({
+  diskMs: int,
+  cpuMs: int,
+  mayLead: bool,
+  holdsOff: bool,
+  leaseMs: optional(int),
+})
 
 const appendRequest = struct<{
   ProtocolVersion: number
