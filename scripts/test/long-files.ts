@@ -58,6 +58,7 @@ export const LONG_FILES: readonly string[] = [
   'test/e2e/x509/cluster.test.ts',
   'test/e2e/x509/verdicts.test.ts',
 
+  'test/sim/ages.test.ts',
   'test/sim/kv-expiry.test.ts',
   'test/sim/watchers.test.ts',
   'test/sim/replicas.test.ts',

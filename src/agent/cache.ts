@@ -15,8 +15,9 @@ import { deepEqual } from '../core/store/catalog/same.ts'
 import type { Host } from '../host/host.ts'
 import type { IndexedCheckServiceNodes } from '../model/catalog/health-methods.ts'
 import { ConsulError, isAclError } from '../model/errors.ts'
-import { metaAt, type QueryOptions, type ToDatacenter, type WatchFreshness } from '../model/query.ts'
+import { metaAt, type QueryOptions, type ToDatacenter } from '../model/query.ts'
 import type { Args, CallContext, Caller, CancelSignal, Reply } from '../model/rpc.ts'
+import type { WatchAge } from '../model/watch-age.ts'
 import type { CachedMethod, CachedReply } from '../serve/backend.ts'
 import type { ResolvedToken, ResolveToken } from './acl/resolved-token.ts'
 import type { FetchLimit } from './config/runtime.ts'
@@ -50,8 +51,6 @@ const ENTRIES: Limit = {
 const QUERY_COPIES = 4
 /** A longer query is not kept after its requests: the server would process it again with every change, for days. */
 const KEY_LENGTH_MAX = 16 << 10
-/** The longest that a refresh can have been out of touch before it fails: silence, and then retries. */
-const UNNOTICED_MS_MAX = 30_000
 /** Stands for the rules of a token that may do everything. */
 const NO_RULES = {}
 
@@ -62,19 +61,19 @@ type Rules = object | undefined
 
 const rulesOf = ({ token, authorizer }: ResolvedToken): Rules => token && (authorizer.rules ?? NO_RULES)
 
-/** @returns undefined for a datacenter whose results this agent cannot date */
-export type FreshnessOf = (datacenter: string | undefined) => WatchFreshness | undefined
+/** @returns undefined for another datacenter, of which this agent cannot tell */
+export type KnowsLeader = (datacenter: string | undefined) => boolean | undefined
 
 export class AgentCache {
   readonly #resolveToken: ResolveToken
   readonly #shared: Shared
 
-  constructor(host: CacheHost, caller: Pick<Caller, 'call'>, resolveToken: ResolveToken, freshnessOf?: FreshnessOf) {
+  constructor(host: CacheHost, caller: Pick<Caller, 'call'>, resolveToken: ResolveToken, knowsLeader?: KnowsLeader) {
     const store = new LiveStore<Entry>(host, RETENTIONS.cache)
     const meters = cacheMeters(host.metrics, () => store.size)
     const limit = { perSecond: Number.POSITIVE_INFINITY, burst: 1 }
     this.#resolveToken = resolveToken
-    this.#shared = { host, caller, store, meters, reportLimit: limitReporter(host), limit, expiries: 0, freshnessOf }
+    this.#shared = { host, caller, store, meters, reportLimit: limitReporter(host), limit, expiries: 0, knowsLeader }
   }
 
   /** The synchronous part of `get`. @returns undefined unless the token is known and the result is a hit */
@@ -165,7 +164,7 @@ interface Shared {
   readonly store: LiveStore<Entry>
   readonly meters: CacheMeters
   readonly reportLimit: ReportLimit
-  readonly freshnessOf: FreshnessOf | undefined
+  readonly knowsLeader: KnowsLeader | undefined
   limit: FetchLimit
   /** Counts the signs that the servers' state was replaced. */
   expiries: number
@@ -180,8 +179,6 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
   readonly #refreshed: boolean
   /** Since when the result may be out of date; null while a refresh keeps it current. */
   #agesFrom: Instant | null = null
-  /** Until when the result is known to have had every write, by its reply or at the failure of its refresh. */
-  #freshAt: Instant = Number.NEGATIVE_INFINITY
   /** The value of `expiries` when the read in flight was sent, and when the one that gave the result was. */
   #readExpiries = 0
   #resultExpiries = 0
@@ -208,15 +205,10 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
   /** The result with its present age. A refresh is silent both when nothing changes and when its server is cut off. */
   reply(): AnyReply {
     const result = this.result!
-    const watched = this.#watchFreshness()
-    if (watched === undefined || result.LastContact === undefined) return result
-    const knownLeader = watched.knownLeader && this.#agesFrom === null
-    const freshAt = this.#agesFrom === null ? Math.max(watched.freshAt, this.#freshAt) : this.#freshAt
-    return { ...result, ...metaAt(this.host.now(), { freshAt, knownLeader }) }
-  }
-
-  #watchFreshness(): WatchFreshness | undefined {
-    return this.#refreshed ? this.#shared.freshnessOf?.((this.#args as ToDatacenter).Datacenter) : undefined
+    if (!this.#refreshed || result.LastContact === undefined) return result
+    const hasLeader = this.#shared.knowsLeader?.((this.#args as ToDatacenter).Datacenter) ?? result.KnownLeader
+    const knownLeader = hasLeader === true && this.#agesFrom === null
+    return { ...result, ...metaAt(this.host.now(), { freshAt: this.watch.age.freshAt(), knownLeader }) }
   }
 
   #ageMs(): number {
@@ -251,10 +243,13 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
     if (this.#throttled) this.watch.readNow()
   }
 
-  read(options: QueryOptions, signal: CancelSignal): Promise<AnyReply> {
+  read(options: QueryOptions, signal: CancelSignal, age: WatchAge): Promise<AnyReply> {
     this.#readExpiries = this.#shared.expiries
     const args = { ...this.#args, UseCache: true, RequireConsistent: false, MaxStaleDuration: 0, MinQueryIndex: 0 }
-    return this.#shared.caller.call(this.#method, { ...args, ...options } as never, { signal }) as Promise<AnyReply>
+    return this.#shared.caller.call(this.#method, { ...args, ...options } as never, {
+      signal,
+      age,
+    }) as Promise<AnyReply>
   }
 
   onReply(reply: AnyReply, replaces: boolean): void {
@@ -263,7 +258,6 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
     shared.meters.fetched(this.#method, true)
     if (replaces) shared.expiries += 1
     this.#agesFrom = this.#refreshed ? null : this.host.now()
-    this.#freshAt = this.host.now() - (reply.LastContact ?? 0) / NANOS_PER_MS
     this.#resultExpiries = this.#readExpiries
     shared.store.set(this, QUERY_COPIES * this.key.length + sizeOf(reply))
     // A restore or an ACL change can alter the result and leave its index.
@@ -273,9 +267,6 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
 
   onError(error: unknown): void {
     this.#shared.meters.fetched(this.#method, false)
-    // Its own connection no longer counts in the agent's freshness, and may have been silent for that long.
-    const lastAt = Math.min(this.#watchFreshness()?.freshAt ?? this.#freshAt, this.host.now() - UNNOTICED_MS_MAX)
-    if (this.#agesFrom === null) this.#freshAt = Math.max(this.#freshAt, lastAt)
     this.#agesFrom ??= this.host.now()
     this.release({ error })
     const isRejected = error instanceof ConsulError && isAclError(error.code)

@@ -33,7 +33,7 @@ import { openPools, type Pools } from './gossip/pools.ts'
 import { openLastKnown } from './last-known/open.ts'
 import { type NodeDeps, type RunningNode, runCommon, withPorts } from './node.ts'
 import { withGrpcMethods } from './rpc/grpc-calls.ts'
-import { CLIENT_POOL, makePool } from './rpc/pool.ts'
+import { CLIENT_POOL, makePool, type Pool } from './rpc/pool.ts'
 import { withSharedReads } from './rpc/shared-reads.ts'
 import { withSharedWatches } from './rpc/shared-watches.ts'
 import { HealthStreams } from './subscribe/health-streams.ts'
@@ -86,7 +86,14 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   }
   const features = makeFeatureGate({ datacenter, pools, resolveToken })
   const direct = dispatch.gatedBy(features)
-  const { streams, watched, stopWatched } = startWatchedReads(agent, { host, pools, router, direct, resolveToken })
+  const { streams, watched, stopWatched } = startWatchedReads(agent, {
+    host,
+    pools,
+    pool,
+    router,
+    direct,
+    resolveToken,
+  })
   const serversEnforceAcls = ofServers(pools, (members) =>
     members.some(({ tags, status }) => status !== 'left' && isServer(tags) && tags.acls !== '0'),
   )
@@ -114,7 +121,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     snapshot: views.snapshot,
     resolveToken,
     features,
-    watchFreshness: () => router.monitor.freshness(datacenter),
+    knowsLeader: () => router.monitor.knowsLeader(datacenter),
     roleInfo: () => ({ kind: 'client', servers: router.of(datacenter).length }),
   })
   backend.lastKnown = await openLastKnown(agent, { pools, views, direct, resolveToken, local: local.self })
@@ -151,6 +158,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
 interface WatchedReadsDeps {
   host: NodeDeps['host']
   pools: Pools
+  pool: Pick<Pool, 'watchStream'>
   router: Router
   direct: Pick<Caller, 'call'>
   resolveToken: ResolveToken
@@ -158,14 +166,14 @@ interface WatchedReadsDeps {
 
 /** The path of blocking and cached reads: streams if they are enabled, and else RPCs that end with their token. */
 function startWatchedReads({ config, disposables }: NodeDeps, deps: WatchedReadsDeps) {
-  const { host, pools, router, direct, resolveToken } = deps
+  const { host, pools, pool, router, direct, resolveToken } = deps
   const needed = ofServers(pools, (members) => config.acl.enabled && hasConsulServer(members))
   const caller = revocableReads({ caller: direct, resolveToken, needed })
   if (!config.streamingBackend) return { streams: undefined, watched: caller, stopWatched() {} }
   const log = host.log.named('client').named('streams')
   const peers = disposables.adopt(makePeers(host), stop)
   router.monitor.watch(peers)
-  const streams = new HealthStreams({ host, datacenter: config.datacenter, peers, router, log })
+  const streams = new HealthStreams({ host, datacenter: config.datacenter, peers, pool, router, log })
   const health = disposables.adopt(new StreamedHealth({ host, config, caller, streams, log }), stop)
   pools.onMember('lan', (event, member) => {
     const server = serverInfo(member)

@@ -12,7 +12,6 @@ import { hostInfo } from '../host/process/info.ts'
 import { GOOS } from '../host/process/platform/os.ts'
 import type { CertSigner } from '../host/x509/signer.ts'
 import type { SnapshotCaller } from '../model/cluster/snapshot.ts'
-import type { WatchFreshness } from '../model/query.ts'
 import type { Caller } from '../model/rpc.ts'
 import type { Backend, Self } from '../serve/backend.ts'
 import { accessorOf, authorizeWith, type ResolveToken } from './acl/resolved-token.ts'
@@ -101,8 +100,8 @@ export interface Role {
   resolveToken: ResolveToken
   /** Refuses the features that a server lacks. */
   features: FeatureGate
-  /** How fresh the blocking queries of this datacenter are. */
-  watchFreshness(): WatchFreshness
+  /** Whether the servers that hold the blocking queries of this datacenter know a leader. */
+  knowsLeader(): boolean
   /** Information specific to the agent's role. */
   roleInfo(): RoleInfo
   /** Only on servers, which share the streams of catalog proxies. */
@@ -164,9 +163,9 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
       }),
     )
   }
-  const freshnessOf = (of: string | undefined) =>
-    (of || config.datacenter) === config.datacenter ? role.watchFreshness() : undefined
-  const cache = disposables.adopt(new AgentCache(host, caller, resolveToken, freshnessOf), stop)
+  const knowsLeader = (of: string | undefined) =>
+    (of || config.datacenter) === config.datacenter ? role.knowsLeader() : undefined
+  const cache = disposables.adopt(new AgentCache(host, caller, resolveToken, knowsLeader), stop)
   cache.limit(config.cacheLimit)
   onReload((fresh) => cache.limit(fresh.cacheLimit))
   const observer = trackLeafExpiry({ host, config: config.telemetry.certificate, registry, datacenter })

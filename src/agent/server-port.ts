@@ -83,6 +83,7 @@ export function servePort({ config, host, tls, disposables }: NodeDeps, served: 
         storedNesting: (request) => store.read((txn) => storedNesting(txn, request)),
       },
       valueBytesMax: Math.max(config.kvMaxValueSize, config.txnMaxReqLen),
+      markOf: subscriptions.markOf,
     },
     bootstrap: bootstrapCaller(rpc.limited, config),
     // Accepted without federation through gateways too, so that it can be enabled one server at a time.

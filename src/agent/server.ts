@@ -97,10 +97,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     snapshot: snapshots.call,
     resolveToken,
     features,
-    watchFreshness: () => ({
-      freshAt: raft.replica.freshUntil() ?? Number.NEGATIVE_INFINITY,
-      knownLeader: raft.replica.role().leader !== null,
-    }),
+    knowsLeader: () => raft.replica.role().leader !== null,
     roleInfo: () => ({
       kind: 'server',
       raft: raft.replica.status(),

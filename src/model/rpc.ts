@@ -30,6 +30,7 @@ import type { VirtualIpMethods } from './mesh/virtual-ip.ts'
 import type { ExportedServicesMethods } from './peering/exported-services.ts'
 import type { PeeringMethods } from './peering/peering.ts'
 import type { TxnMethods } from './txn.ts'
+import type { WatchAge } from './watch-age.ts'
 
 export interface Methods
   extends AclMethods,
@@ -83,6 +84,8 @@ export interface CallContext {
   activity?: Activity | undefined
   /** The caller is another agent, which can try another server. */
   isRemote?: boolean
+  /** For a blocking query: learns until when the result with its `MinQueryIndex` has been current. */
+  age?: WatchAge | undefined
 }
 
 export interface Caller {

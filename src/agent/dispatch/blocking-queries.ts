@@ -2,7 +2,7 @@
  * The reads that wait: blocking queries, and reads that need several time slices. Groups the identical ones
  * (read-group.ts), and paces their responses.
  */
-import type { Index } from '../../base/text/units.ts'
+import type { Index, Nanos } from '../../base/text/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import type { FoundOf, Read } from '../../core/methods/table.ts'
 import type { Store } from '../../core/store/store.ts'
@@ -26,6 +26,7 @@ export class BlockingQueries implements GroupDeps {
   readonly scheduler: Scheduler
   readonly store: Store
   readonly restoredAt: () => Index | undefined
+  readonly stateAge: () => Nanos
   stopped = false
   readonly #groups = new Map<string, ReadGroup>()
   /** In the order in which they became empty. */
@@ -37,11 +38,17 @@ export class BlockingQueries implements GroupDeps {
   #tasks: (() => void)[] = []
   #taskCount = 0
 
-  constructor(host: Pick<Host, 'now' | 'wake' | 'scheduler'>, store: Store, restoredAt: () => Index | undefined) {
+  constructor(
+    host: Pick<Host, 'now' | 'wake' | 'scheduler'>,
+    store: Store,
+    restoredAt: () => Index | undefined,
+    stateAge: () => Nanos,
+  ) {
     this.host = host
     this.scheduler = host.scheduler
     this.store = store
     this.restoredAt = restoredAt
+    this.stateAge = stateAge
   }
 
   /** Waits until the result is new or the wait times out; undefined if the token was revoked. */

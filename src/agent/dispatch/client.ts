@@ -112,7 +112,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
       const timeoutMs = blockingTimeoutMs(request as QueryOptions, config) ?? rpcClientTimeout
       const attempt = (to: ServerInfo) => {
         if (to !== server) checkRateLimit()
-        return transport.call(to.address, method, request, { signal: context.signal, timeoutMs })
+        return transport.call(to.address, method, request, { signal: context.signal, age: context.age, timeoutMs })
       }
       try {
         if (server.failed) await ping(server.address)
@@ -130,7 +130,6 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
         if (error instanceof ConnectionLost || mayRepeat) {
           router.failed(server)
           leaderRoute.failed(server, error as Error)
-          if ((args as QueryOptions).MinQueryIndex) router.monitor.onWatchLost()
         }
         // Gossip has marked all servers as failed. Each was tried once in case gossip is behind; do not wait for them.
         if (server.failed && tries >= servers.length && error instanceof ConnectionLost && !error.sent) {

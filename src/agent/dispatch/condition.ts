@@ -12,13 +12,13 @@ import type { Cancel, Host } from '../../host/host.ts'
 import { SILENCE_MS_MAX } from '../../host/net/paths.ts'
 import { SilentConnection } from '../../host/net/watchdog.ts'
 import { every } from '../../host/sleep.ts'
+import { serverStatus } from '../../model/cluster/server-status.ts'
 import type { ServerCondition, ServerStats } from '../../model/cluster/status.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { UNKNOWN_AGE } from '../../model/query.ts'
 import type { Replica } from '../raft/replica.ts'
 import { ConnectionLost, type Pool } from '../rpc/pool.ts'
 import { stateAge } from './freshness.ts'
-import { serverStatus } from './server-status.ts'
 
 const POLL_MS: Millis = 500
 /** After this long without the leader the other servers are asked, and after twice that their replies are judged. */

@@ -2,7 +2,7 @@
  * Read consistency: decides whether this server may serve a read from its own state, must first confirm its leadership
  * with a quorum, or must forward it. Also sets the query metadata of responses.
  */
-import { NANOS_PER_MS, type Nanos } from '../../base/text/units.ts'
+import { type Instant, NANOS_PER_MS, type Nanos } from '../../base/text/units.ts'
 import type { FoundOnce } from '../../core/methods/table.ts'
 import type { Host } from '../../host/host.ts'
 import { type QueryMeta, type QueryOptions, UNKNOWN_AGE } from '../../model/query.ts'
@@ -14,10 +14,17 @@ export interface Freshness {
   canServeStale(method: Method, args: QueryOptions): boolean
   /** Leadership must be confirmed by a quorum before the read. */
   needsQuorum(args: QueryOptions): boolean
-  /** Sets the query metadata of a response. */
-  withMeta<M extends Method>(found: unknown): Reply<M>
+  /** See `stateFreshAt`. */
+  freshAt(): Instant
+  /** See `stateAge`. */
+  age(): Nanos
+  /**
+   * Sets the query metadata of a response.
+   * @param ageMin the age of the state when the read began, if that took time: this server may have caught up since
+   */
+  withMeta<M extends Method>(found: unknown, args: QueryOptions, ageMin?: Nanos): Reply<M>
   /** Sets the query metadata of a response that has no index. It gets the lowest one, as in Consul. */
-  withContact<M extends Method>(found: FoundOnce<M>): Reply<M>
+  withContact<M extends Method>(found: FoundOnce<M>, args: QueryOptions): Reply<M>
   /**
    * Allows stale reads from the local state while no leader is known. That state may lack entries from before the
    * server's restart.
@@ -78,6 +85,15 @@ export function acceptsUnknownAge(
   return !AUTHORITATIVE_READS.has(method) || replica.lacksOnlyData?.() === true
 }
 
+/** The state has every write that was acknowledged before this time, which is not in the future. */
+export function stateFreshAt(
+  host: Pick<Host, 'now'>,
+  replica: Pick<ReplicaStatus, 'isCaughtUp' | 'freshUntil'>,
+): Instant {
+  const until = replica.isCaughtUp() ? replica.freshUntil() : null
+  return Math.min(host.now(), until ?? Number.NEGATIVE_INFINITY)
+}
+
 /** An upper bound of the state's age (core/raft/state-age.ts); 0 on a leader with a lease. */
 export function stateAge(host: Pick<Host, 'now'>, replica: Pick<ReplicaStatus, 'isCaughtUp' | 'freshUntil'>): Nanos {
   const until = replica.isCaughtUp() ? replica.freshUntil() : null
@@ -87,12 +103,16 @@ export function stateAge(host: Pick<Host, 'now'>, replica: Pick<ReplicaStatus, '
 export function makeFreshness(host: Pick<Host, 'now'>, replica: ReplicaStatus): Freshness {
   let leaderless = false
 
-  function withMeta<M extends Method>(found: unknown): Reply<M> {
+  /** A read that is not stale has had a lease or a quorum. */
+  const lastContact = ({ AllowStale }: QueryOptions, ageMin: Nanos = 0) =>
+    AllowStale ? Math.max(ageMin, stateAge(host, replica)) : 0
+
+  function withMeta<M extends Method>(found: unknown, args: QueryOptions, ageMin?: Nanos): Reply<M> {
     if (typeof found !== 'object' || found === null || !('Index' in found)) return found as Reply<M>
     const meta = found as QueryMeta
     if (meta.Index < 1) meta.Index = 1
     meta.KnownLeader = knowsLeader()
-    meta.LastContact = stateAge(host, replica)
+    meta.LastContact = lastContact(args, ageMin)
     return found as Reply<M>
   }
 
@@ -117,12 +137,14 @@ export function makeFreshness(host: Pick<Host, 'now'>, replica: ReplicaStatus): 
   return {
     canServeStale,
     needsQuorum,
+    freshAt: () => stateFreshAt(host, replica),
+    age: () => stateAge(host, replica),
     withMeta,
-    withContact: <M extends Method>(found: FoundOnce<M>) =>
+    withContact: <M extends Method>(found: FoundOnce<M>, args: QueryOptions) =>
       ({
         ...(found as object),
         Index: 1,
-        LastContact: stateAge(host, replica),
+        LastContact: lastContact(args),
         KnownLeader: knowsLeader(),
       }) as Reply<M>,
     serveWithoutLeader(allowed) {

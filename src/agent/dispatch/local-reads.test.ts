@@ -29,6 +29,7 @@ function server() {
     store: makeStore(memoryRows()),
     freshness: {
       needsQuorum: (options: QueryOptions) => options.RequireConsistent,
+      age: () => 0,
       withMeta: (found: object) => found,
     },
     verifyLeader: () => leadership.promise,

@@ -32,6 +32,7 @@ import type { Freshness } from './freshness.ts'
 import { waitMsOf } from './hold.ts'
 import { makeReads } from './reads.ts'
 import { timed } from './timed.ts'
+import type { Wait } from './waiting-read.ts'
 
 /** Maximum jitter of a blocking query's wait time, as a fraction of it. Spreads out timeouts. */
 const WAIT_JITTER_FRACTION = 1 / 16
@@ -46,7 +47,7 @@ export interface LocalReadsDeps extends Pick<QueryContext, 'lockDelayed' | 'data
   store: Store
   /** The index of the latest restore, if `store` is a copy and so cannot tell. */
   restoredAt?: () => Index | undefined
-  freshness: Pick<Freshness, 'needsQuorum' | 'withMeta' | 'withContact'>
+  freshness: Pick<Freshness, 'needsQuorum' | 'freshAt' | 'age' | 'withMeta' | 'withContact'>
   /** Resolves once a quorum has confirmed that this server leads. */
   verifyLeader(): Promise<void>
   resolveToken: ResolveToken
@@ -74,7 +75,7 @@ export class LocalReads {
     this.#deps = deps
     this.#scheduler = host.scheduler
     this.#reportLimit = limitReporter(host)
-    this.#reads = makeReads(host, store, deps.restoredAt)
+    this.#reads = makeReads(host, store, deps.restoredAt, deps.freshness.age)
     this.#queryContext = {
       datacenter: config.datacenter,
       random: host.random,
@@ -117,7 +118,7 @@ export class LocalReads {
       const found = started instanceof PendingWork ? started.peek() : started
       if (found === undefined || isFailover<M>(found)) return undefined
       meters.readTimer(method)?.add(host.now() - start)
-      return freshness.withContact<M>(found)
+      return freshness.withContact<M>(found, args as QueryOptions)
     }
     // Most blocking queries do block, and their group may know that without running them.
     if ((args as QueryOptions).MinQueryIndex) return undefined
@@ -130,7 +131,7 @@ export class LocalReads {
     if (found === undefined) return undefined
     meters.lookup(method)?.(args, found)
     timer?.add(host.now() - start)
-    return freshness.withMeta<M>(found)
+    return freshness.withMeta<M>(found, args as QueryOptions)
   }
 
   /** Ends all blocking queries. */
@@ -173,13 +174,15 @@ export class LocalReads {
     if (!options.MinQueryIndex) {
       startActivity(context.activity)
       const refuse = () => this.#refusal(args, context)
+      const age = freshness.age()
       const found = await this.#reads.read(definition, args, requestToken.authorizer, context.signal, refuse)
       countLookup?.(args, found)
-      return freshness.withMeta<M>(found)
+      return freshness.withMeta<M>(found, options, age)
     }
     const jitter = Math.floor(host.random.float() * WAIT_JITTER_STEPS) / WAIT_JITTER_STEPS
     const waitMs = Math.ceil(waitMsOf(options, config) * (1 + jitter * WAIT_JITTER_FRACTION))
-    const wait = { minIndex: options.MinQueryIndex, until: host.now() + waitMs, signal: context.signal }
+    const wait: Wait = { minIndex: options.MinQueryIndex, until: host.now() + waitMs, signal: context.signal }
+    context.age?.follow({ freshAt: () => (wait.read?.isCurrent ? freshness.freshAt() : Number.NEGATIVE_INFINITY) })
     const unblock = meters.startBlocking()
     const { lastRestore } = store
     try {
@@ -190,7 +193,7 @@ export class LocalReads {
           // The wait may have outlasted the lease, as it does when the process is paused.
           if (!options.AllowStale && freshness.needsQuorum({})) await this.#verifyLeader()
           countLookup?.(args, found)
-          return freshness.withMeta<M>(found)
+          return freshness.withMeta<M>(found, options, wait.read?.resultAge)
         }
         // A restore or a changed policy ends the wait of all reads with the token at once.
         await this.#scheduler.turn('watches')
@@ -274,10 +277,12 @@ export class LocalReads {
     if (this.#deps.freshness.needsQuorum(args as QueryOptions)) await this.#verifyLeader()
     const started = await this.#runOnce(definition, args, context)
     const found = started instanceof PendingWork ? await finishWork(this.#deps.host, started, context.signal) : started
-    if (!isFailover<M>(found)) return this.#deps.freshness.withContact<M>(found)
+    if (!isFailover<M>(found)) return this.#deps.freshness.withContact<M>(found, args as QueryOptions)
     // A reply from another datacenter already has its own query metadata.
     const result = (await this.#deps.failOver(found, method, args, context)) as FoundOnce<M> & object
-    return 'KnownLeader' in result ? (result as Reply<M>) : this.#deps.freshness.withContact<M>(result)
+    return 'KnownLeader' in result
+      ? (result as Reply<M>)
+      : this.#deps.freshness.withContact<M>(result, args as QueryOptions)
   }
 }
 

@@ -3,7 +3,7 @@
  * at most one sliced run in progress. It retains the index of its result, but not the result.
  */
 import { startActivity } from '../../base/metrics/activity.ts'
-import type { Index } from '../../base/text/units.ts'
+import type { Index, Nanos } from '../../base/text/units.ts'
 import type { Read } from '../../core/methods/table.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import { hasChangedRow } from '../../core/store/engine/watch.ts'
@@ -17,6 +17,7 @@ import { indexOf, type WaitDeps, type WaitingRead, type WaitOwner } from './wait
 
 export interface GroupDeps extends WaitDeps {
   readonly scheduler: Scheduler
+  stateAge(): Nanos
   /** Runs a short task in its turn. */
   enqueue(task: () => void): void
   /** The group must be closed, now or later. */
@@ -68,6 +69,10 @@ export class ReadGroup implements WaitOwner {
     this.key = key
     this.#definition = definition
     this.#blocks = blocks
+  }
+
+  get isCurrent(): boolean {
+    return this.#state.kind === 'watching'
   }
 
   /** Whether it can spare the reads that come back after its last result a sliced run, at little cost. */
@@ -153,7 +158,7 @@ export class ReadGroup implements WaitOwner {
     const { applied, lastRestore } = this.#deps.store
     if (this.#reads.size > 1 || !read.accepts(indexOf(value), lastRestore))
       this.#enter({ kind: 'watching', watch: this.#watch(watchSet), index: indexOf(value), readAt: applied })
-    this.#offer(value, lastRestore, false)
+    this.#offer(value, lastRestore, this.#deps.stateAge(), false)
   }
 
   /** @returns undefined if the read has failed. The others do not share its error, which may name its token */
@@ -171,6 +176,7 @@ export class ReadGroup implements WaitOwner {
   /** @param watchSet that of the first slice */
   #runSliced(first: WaitingRead, watchSet?: WatchSet): void {
     const { applied, lastRestore } = this.#deps.store
+    const age = this.#deps.stateAge()
     const reads = this.#reads
     const signal = new Cancellation()
     // A watch is not refused: only a change has caused its run.
@@ -187,7 +193,7 @@ export class ReadGroup implements WaitOwner {
         const isOutdated = this.#state.kind === 'outdated'
         const watch = watchOf(this.#state)
         this.#enter(watch ? { kind: 'watching', watch, index: indexOf(found), readAt: undefined } : IDLE)
-        this.#offer(found, lastRestore, isOutdated)
+        this.#offer(found, lastRestore, age, isOutdated)
       },
       (error: unknown) => {
         const shares = (read: WaitingRead) => read.token.authorizer === token.authorizer && !read.isLate
@@ -208,13 +214,14 @@ export class ReadGroup implements WaitOwner {
   }
 
   /** Gives a result to the reads that accept it. The first returns at once, and the others in their turn. */
-  #offer(found: unknown, lastRestore: Store['lastRestore'], isOutdated: boolean): void {
+  #offer(found: unknown, lastRestore: Store['lastRestore'], age: Nanos, isOutdated: boolean): void {
     const index = indexOf(found)
     let first: WaitingRead | undefined
     let needsRerun = isOutdated
     for (const read of this.#reads) {
       const isLate = read.isLate
       read.isLate = false
+      if (!isLate) read.resultAge = age
       if (!read.accepts(index, lastRestore)) read.blockAfter(index)
       else if (isLate) needsRerun = true
       else if (read.result !== undefined) read.result = found

@@ -142,6 +142,28 @@ suite('a large read', () => {
     })
   }
 
+  test('is not current while it runs again, and reports the age of the state that it has read', async () => {
+    const { store } = fill()
+    const turns = makeLoop()
+    let age = 0
+    const wait: Wait = { minIndex: store.applied, until: 1e9 }
+    const found = blockingRead(
+      makeReads(turns.host, store, undefined, () => age),
+      LIST,
+      all,
+      wait,
+    )
+    await assert.rejects(turns.until(found), /still blocked/)
+    assert.equal(wait.read!.isCurrent, true)
+    age = 9e9
+    set(store, 'k/1', 1n)
+    await turns.until(found, (tick) => {
+      assert.equal(wait.read!.isCurrent, false)
+      if (tick === 2) age = 0
+    })
+    assert.equal(wait.read!.resultAge, 9e9)
+  })
+
   test('stops at the next tick when aborted, and releases its snapshot', async () => {
     const { store, snapshots } = fill()
     const turns = makeLoop()

@@ -1,5 +1,5 @@
 /** The three ways to read the state store. Routing and token resolution are in dispatch.ts. */
-import type { Index } from '../../base/text/units.ts'
+import type { Index, Nanos } from '../../base/text/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import type { FoundOf, Read } from '../../core/methods/table.ts'
 import type { Store } from '../../core/store/store.ts'
@@ -38,8 +38,9 @@ export function makeReads(
   host: Pick<Host, 'now' | 'wake' | 'scheduler'>,
   store: Store,
   restoredAt = trackRestores(store),
+  stateAge: () => Nanos = () => 0,
 ): Reads {
-  const queries = new BlockingQueries(host, store, restoredAt)
+  const queries = new BlockingQueries(host, store, restoredAt, stateAge)
   const peek: Reads['peek'] = (definition, args, authorizer) =>
     store.read((txn) => readNow(definition, txn, args, authorizer))
   return {

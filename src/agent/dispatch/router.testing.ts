@@ -6,8 +6,6 @@ export const PLAIN_ROUTING: Pick<Router, 'send' | 'whileQuorum' | 'monitor'> = {
   send: (server, _method, _args, attempt) => attempt(server),
   whileQuorum: (_datacenter, _args, context, run) => run(context),
   monitor: {
-    onWatchLost() {},
-    onInterrupted() {},
     evidence: () => ({ quorumAt: Number.NEGATIVE_INFINITY }),
   } as unknown as ServerMonitor,
 }

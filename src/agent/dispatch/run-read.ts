@@ -26,7 +26,7 @@ export function readNow<M extends Method>(
     definition.slices === undefined
       ? definition.run(txn, args, tracker ?? authorizer)
       : firstSlice(definition.slices(txn, args, tracker ?? authorizer))
-  return found === undefined ? undefined : markFiltered(found, tracker, args)
+  return found === undefined ? undefined : markFiltered(found, tracker, args as QueryOptions)
 }
 
 /** @param onTraced gets what the read has accessed, before the snapshot is released */
@@ -53,7 +53,7 @@ export async function readInSlices<M extends Method>(
     const tracing = onTraced && new TracingTxn(rows)
     const found = await server.scheduler.run(slices!(tracing ?? rows, args, tracker ?? authorizer), end)
     if (tracing !== undefined) onTraced?.(tracing.watchSet, rows)
-    return markFiltered(found, tracker, args)
+    return markFiltered(found, tracker, args as QueryOptions)
   } finally {
     rows.release()
   }

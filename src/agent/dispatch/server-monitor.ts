@@ -11,10 +11,10 @@ import type { Cancel, Host } from '../../host/host.ts'
 import { SILENCE_MS_MAX } from '../../host/net/paths.ts'
 import { IDLE_PROBE_MS } from '../../host/net/watchdog.ts'
 import { every } from '../../host/sleep.ts'
-import type { QueryMeta, WatchFreshness } from '../../model/query.ts'
+import { type ServerStatus, serverStatus } from '../../model/cluster/server-status.ts'
+import type { QueryMeta } from '../../model/query.ts'
 import { ConnectionLost, type Pool, type ServerConnections } from '../rpc/pool.ts'
 import { callTargets } from './failover.ts'
-import { type ServerStatus, serverStatus, watchFreshAt } from './server-status.ts'
 
 /** A reply that is older than this has its server checked before the next poll, at most once in this time. */
 const OLD_REPLY_MS: Millis = 2_000
@@ -23,8 +23,6 @@ const REVIEW_INTERVAL_MS: Millis = 1_000
 const SUSPECT_AGAIN_MS: Millis = 15_000
 /** A connection with many calls in flight is never silent, however slow its path. The polls show that. */
 const SLOW_POLL_MS: Millis = 1_000
-/** Outlasts the backoff after which a watch that has lost its connection is on another one. */
-const RETRY_GAP_MS: Millis = 3_500
 const NEVER = Number.NEGATIVE_INFINITY
 
 export interface ServerMonitorDeps {
@@ -43,12 +41,6 @@ export interface Evidence {
   respondedAt: Instant
 }
 
-export interface InterruptedWatch {
-  readonly datacenter: string
-  /** Whether it follows a server's state again, or has ended. */
-  hasRecovered(): boolean
-}
-
 interface Monitored {
   status?: ServerStatus | undefined
   check?: Promise<ServerStatus | undefined> | undefined
@@ -65,10 +57,6 @@ export class ServerMonitor {
   /** By address. */
   readonly #servers = new Map<string, Monitored>()
   readonly #evidence = new Map<string, Evidence>()
-  /** By datacenter; see `polledFreshAt`. */
-  readonly #freshAt = new Map<string, Instant>()
-  #watchLostAt: Instant = NEVER
-  readonly #interrupted = new Set<InterruptedWatch>()
   readonly stop: Cancel
 
   constructor(deps: ServerMonitorDeps) {
@@ -91,29 +79,11 @@ export class ServerMonitor {
     return this.#evidence.get(datacenter) ?? { quorumAt: NEVER, respondedAt: NEVER }
   }
 
-  /** Holds for all blocking queries and streams: none is fresher than its server's state, or than its connection. */
-  freshness(datacenter: string): WatchFreshness {
-    let oldestAt = this.#isInterrupted(datacenter) ? NEVER : Number.POSITIVE_INFINITY
-    let knownLeader = true
-    for (const server of this.#deps.of(datacenter)) {
-      for (const connections of this.#connections) {
-        const heardAt = connections.watchedAt(server.address)
-        if (heardAt === undefined) continue
-        const status = this.statusOf(server)
-        // Without a leader, a server holds blocking queries without running them.
-        oldestAt = Math.min(oldestAt, status?.knownLeader ? watchFreshAt(status, heardAt) : NEVER)
-        knownLeader &&= status?.knownLeader !== false
-      }
-    }
-    return {
-      freshAt: Math.max(this.polledFreshAt(datacenter), Number.isFinite(oldestAt) ? oldestAt : NEVER),
-      knownLeader,
-    }
-  }
-
-  /** The `freshness` before the last check. It also holds for a watch whose connection has closed since. */
-  polledFreshAt(datacenter: string): Instant {
-    return this.#freshAt.get(datacenter) ?? NEVER
+  /** False if a server that has blocking queries or streams has reported that it knows no leader. */
+  knowsLeader(datacenter: string): boolean {
+    return !this.#deps
+      .of(datacenter)
+      .some((server) => this.statusOf(server)?.knownLeader === false && this.#isWatched(server))
   }
 
   /** Asks a server for its status. @returns undefined if it does not respond */
@@ -136,16 +106,6 @@ export class ServerMonitor {
     if ((isRecent ? known : await this.check(server))?.degraded) void this.#review(server)
   }
 
-  /** A subscription has lost its stream. Until it recovers, no connection vouches for it. */
-  onInterrupted(watch: InterruptedWatch): void {
-    this.#interrupted.add(watch)
-  }
-
-  /** A blocking query or stream has failed, and will be sent again. */
-  onWatchLost(): void {
-    this.#watchLostAt = this.#deps.host.now()
-  }
-
   onSuspect(server: ServerInfo): void {
     if (this.#wasSuspect(server)) this.#deps.failed(server)
     this.#monitored(server).suspectAt = this.#deps.host.now()
@@ -159,12 +119,8 @@ export class ServerMonitor {
     return this.#deps.host.now() - this.#monitored(server).suspectAt < SUSPECT_AGAIN_MS
   }
 
-  #isInterrupted(datacenter: string): boolean {
-    for (const watch of this.#interrupted) {
-      if (watch.hasRecovered()) this.#interrupted.delete(watch)
-      else if (watch.datacenter === datacenter) return true
-    }
-    return this.#deps.host.now() < this.#watchLostAt + RETRY_GAP_MS
+  #isWatched({ address }: ServerInfo): boolean {
+    return this.#connections.some((each) => each.watchedAt(address) !== undefined)
   }
 
   #monitored({ address }: ServerInfo): Monitored {
@@ -176,7 +132,6 @@ export class ServerMonitor {
   async #ask(server: ServerInfo): Promise<ServerStatus | undefined> {
     const { host, pool, failed, log } = this.#deps
     const sentAt = host.now()
-    this.#freshAt.set(server.datacenter, this.freshness(server.datacenter).freshAt)
     for (const connections of this.#connections) connections.ping?.(server.address)
     let status: ServerStatus
     try {
@@ -195,11 +150,9 @@ export class ServerMonitor {
 
   #poll(): void {
     const servers = this.#deps.all()
-    for (const watch of this.#interrupted) if (watch.hasRecovered()) this.#interrupted.delete(watch)
     for (const address of this.#servers.keys())
       if (!servers.some((server) => server.address === address)) this.#servers.delete(address)
-    for (const server of servers)
-      if (this.#connections.some((each) => each.watchedAt(server.address) !== undefined)) void this.#review(server)
+    for (const server of servers) if (this.#isWatched(server)) void this.#review(server)
   }
 
   async #review(server: ServerInfo): Promise<void> {

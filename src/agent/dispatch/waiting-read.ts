@@ -1,6 +1,6 @@
 /** One request's wait for a read: its index, timeout, token and cancellation. The read itself is in read-group.ts. */
 import { currentActivity } from '../../base/metrics/activity.ts'
-import type { Index, Instant } from '../../base/text/units.ts'
+import type { Index, Instant, Nanos } from '../../base/text/units.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -16,6 +16,8 @@ export interface Wait {
   signal?: CancelSignal | undefined
   /** See `Claim`. */
   refuse?: (() => Error) | undefined
+  /** Set by the read that serves it. */
+  read?: Pick<WaitingRead, 'isCurrent' | 'resultAge'>
 }
 
 export type ReadToken = Pick<ResolvedToken, 'authorizer' | 'onRevoke'>
@@ -28,6 +30,8 @@ export interface WaitDeps {
 }
 
 export interface WaitOwner {
+  /** Whether its latest result is that of the present state. */
+  readonly isCurrent: boolean
   onTimeout(read: WaitingRead): void
   onEnd(read: WaitingRead): void
 }
@@ -41,6 +45,8 @@ export class WaitingRead {
   readonly activity = currentActivity()
   /** The response, until it is this read's turn to be sent. */
   result: unknown
+  /** The age of the state when the run began that gave the response, unless this read had one of its own. */
+  resultAge: Nanos = 0
   /** It arrived during a sliced run, after the state had changed, so that run's result is too old for it. */
   isLate = false
   readonly #deps: WaitDeps
@@ -68,6 +74,12 @@ export class WaitingRead {
     this.#wait = wait
     this.#resolve = resolve
     this.#reject = reject
+    wait.read = this
+  }
+
+  /** Whether it waits for a change, and not for its turn or for a run. */
+  get isCurrent(): boolean {
+    return this.#state !== 'new' && this.#state !== 'ended' && this.result === undefined && this.#owner.isCurrent
   }
 
   get refuse(): Wait['refuse'] {

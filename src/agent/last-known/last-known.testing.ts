@@ -1,11 +1,14 @@
 /** Client agents that consist of views and last known answers, in virtual time, in front of scripted servers. */
+
 import { silentLog } from '../../base/logging/log.ts'
 import { NO_METRICS } from '../../base/metrics/metrics.ts'
 import { seededRandom } from '../../base/random.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
+import type { Host } from '../../host/host.ts'
 import { withScheduler } from '../../host/scheduler.ts'
 import { sleep } from '../../host/sleep.ts'
 import type { Caller, CancelSignal, Method } from '../../model/rpc.ts'
+import type { WatchAge } from '../../model/watch-age.ts'
 import type { Answered } from '../../serve/last-known.ts'
 import { World } from '../../sim/world.ts'
 import { UNRESTRICTED } from '../acl/resolved-token.ts'
@@ -140,14 +143,14 @@ export class Fleet {
     if (fault instanceof Error) throw fault
     if (signal?.aborted || fault === Number.POSITIVE_INFINITY) throw new Error('no response')
     return method === 'Status.RaftStats'
-      ? { Condition: CONDITION }
+      ? { Condition: CONDITION, WatchAges: {} }
       : method === 'Status.Leader'
         ? SERVER.address
         : reply
   }
 
   #subscribe(): HealthStream {
-    const stream: Stream = new Stream(() => this.#streams.delete(stream))
+    const stream: Stream = new Stream(this.host, () => this.#streams.delete(stream))
     this.load.push({ at: this.world.now, what: 'subscription', cost: 2 })
     this.#streams.add(stream)
     stream.send(this.#instances())
@@ -158,9 +161,11 @@ export class Fleet {
 class Stream {
   readonly view = { bytes: 0 }
   readonly close: () => void
+  readonly #host: Pick<Host, 'now'>
   #next = Promise.withResolvers<StreamedInstances>()
 
-  constructor(close: () => void) {
+  constructor(host: Pick<Host, 'now'>, close: () => void) {
+    this.#host = host
     this.close = close
   }
 
@@ -172,7 +177,8 @@ class Stream {
     this.#next.reject(new Error('connection lost'))
   }
 
-  async next(): Promise<StreamedInstances> {
+  async next(age?: WatchAge): Promise<StreamedInstances> {
+    age?.follow({ freshAt: this.#host.now })
     const state = await this.#next.promise
     this.#next = Promise.withResolvers()
     return state

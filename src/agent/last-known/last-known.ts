@@ -178,8 +178,9 @@ export class LastKnown implements LastKnownAnswers {
     if (ageMs > LEADERLESS_MS) this.#recorder.pull(read)
     const isNewest = this.#recorder.remember(read, result, sentAt - ageMs, sentAt)
     const unchanged = { reply, isStale: false }
-    // A cached result that is refreshed reports how long ago its server was last current.
-    const isOutOfTouch = outage?.isKnown === true || result.LastContact > LEADERLESS_MS * NANOS_PER_MS
+    // A cached result that is refreshed reports how long ago it was last current. Each hop polls the next for that.
+    const polls = read.query.datacenter === this.#deps.datacenter ? 1 : 2
+    const isOutOfTouch = outage?.isKnown === true || result.LastContact > polls * LEADERLESS_MS * NANOS_PER_MS
     const hasLeader = result.KnownLeader && !(cachedMs !== undefined && isOutOfTouch)
     if (ageMs <= LEADERLESS_MS || (isNewest && hasLeader) || (!isNewest && options.waits)) return unchanged
     this.#recorder.applyDeletions()

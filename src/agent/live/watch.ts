@@ -2,21 +2,25 @@
  * Runs a live query (core/live/query.ts): the one loop in which an agent reads, waits and retries. It has a timer only
  * during a pause.
  */
-import type { Index, Instant, Millis } from '../../base/text/units.ts'
+import { type Index, type Instant, type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import { type Failure, LiveQuery, ON_DEMAND, type Policy } from '../../core/live/query.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { Cancellation } from '../../model/cancellation.ts'
 import { ConsulError, isAclError } from '../../model/errors.ts'
-import type { QueryOptions } from '../../model/query.ts'
+import type { QueryMeta, QueryOptions } from '../../model/query.ts'
 import type { CancelSignal } from '../../model/rpc.ts'
+import { WatchAge } from '../../model/watch-age.ts'
 
 /** Only a policy with jitter needs `random`. */
 export type WatchHost = Pick<Host, 'now' | 'wake'> & Partial<Pick<Host, 'random'>>
 
 /** The consumer of a live query. */
 export interface Watcher<R> {
-  /** One read: a blocking query with these options, or the next state of a stream. */
-  read(options: QueryOptions, signal: CancelSignal): Promise<R>
+  /**
+   * One read: a blocking query with these options, or the next state of a stream.
+   * @param age for the read's context, if the watcher reports the age of its result
+   */
+  read(options: QueryOptions, signal: CancelSignal, age: WatchAge): Promise<R>
   /**
    * The next read starts when this resolves. A rejection counts as a failure.
    * @param replaces whether the index is not comparable with earlier ones, as after a restore
@@ -53,6 +57,8 @@ export function watchQuery<R extends object>(
 }
 
 export class Watch {
+  /** That of the watcher's result. */
+  readonly age = new WatchAge()
   readonly #host: WatchHost
   readonly #query: LiveQuery
   readonly #watcher: Watcher<object>
@@ -112,6 +118,9 @@ export class Watch {
       else if (verdict !== 'end') {
         const applying = watcher.onReply(reply, verdict === 'replace', signal)
         if (applying instanceof Promise) await applying
+        // Nothing tells how long after the request the reply was made, or how long it then took.
+        const { LastContact = Number.POSITIVE_INFINITY } = reply as Partial<QueryMeta>
+        this.age.advance(startedAt - LastContact / NANOS_PER_MS)
         pauseMs = query.onApplied()
       }
     } catch (error) {
@@ -131,7 +140,7 @@ export class Watch {
 
   #read(signal: CancelSignal): Promise<object> {
     try {
-      return this.#watcher.read(this.#query.request(), signal)
+      return this.#watcher.read(this.#query.request(), signal, this.age)
     } catch (error) {
       return Promise.reject(error)
     }

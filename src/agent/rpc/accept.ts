@@ -4,6 +4,7 @@
  */
 
 import { containment, type OnException } from '../../base/containment.ts'
+import { InFlightMap } from '../../base/data/in-flight.ts'
 import { codeOf } from '../../base/errno.ts'
 import { type Limit, limitReporter, type ReportLimit } from '../../base/limits/limits.ts'
 import type { TransferLimits } from '../../base/limits/transfer-budget.ts'
@@ -18,6 +19,7 @@ import type { Scheduler } from '../../host/scheduler.ts'
 import type { SecureConn } from '../../host/tls/secure-conn.ts'
 import type { SnapshotCaller } from '../../model/cluster/snapshot.ts'
 import type { Caller } from '../../model/rpc.ts'
+import type { WatchAge } from '../../model/watch-age.ts'
 import { portMeters } from '../telemetry/meters.ts'
 import { CallServer, type CallsDeps, type PortCaller } from './calls.ts'
 import { type Duplex, plainDuplex } from './duplex.ts'
@@ -341,6 +343,7 @@ class ProtocolSwitch {
       validators: this.#validators,
       requests,
       watches: new Set<CallServer>(),
+      ages: new InFlightMap<number, WatchAge>(),
     } as const
     const serve = (duplex: Duplex) => new CallServer(duplex, calls)
     if (!isMultiplexed) return plainDuplex(conn, from, serve, responses && { responses, now: () => host.now() })

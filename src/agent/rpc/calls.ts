@@ -4,6 +4,7 @@
  */
 
 import type { Contain } from '../../base/containment.ts'
+import type { InFlightMap } from '../../base/data/in-flight.ts'
 import { IGNORE_LIMITS, type Limit, type ReportLimit } from '../../base/limits/limits.ts'
 import { WATCHES_MAX } from '../../base/limits/table.ts'
 import type { Log } from '../../base/logging/log.ts'
@@ -16,9 +17,11 @@ import type { Host } from '../../host/host.ts'
 import type { LongClaim } from '../../host/long-work.ts'
 import { refusal } from '../../host/overloaded.ts'
 import { Cancellation } from '../../model/cancellation.ts'
+import type { ServerStats, WatchProbe } from '../../model/cluster/status.ts'
 import { ConsulError, ERRORS } from '../../model/errors.ts'
 import type { QueryMeta, QueryOptions } from '../../model/query.ts'
 import type { Args, Caller, Method } from '../../model/rpc.ts'
+import { type StreamMark, WatchAge } from '../../model/watch-age.ts'
 import { MsgpackError } from '../../wire/msgpack/msgpack.ts'
 import { isBootstrapMethod, isService, type MethodCodec, methodCodec } from '../../wire/rpc/methods.ts'
 import { isRevalidated } from '../../wire/rpc/revalidation.ts'
@@ -38,6 +41,7 @@ import { ARGUMENT_VALUES, ArgumentsTooLarge, type LargeWrites, readArguments } f
 import { encodeIfSmall, type ReplyEncoder } from './reply-encoder.ts'
 import { type PeerBudget, StreamRequests } from './stream-requests.ts'
 import type { Validators } from './validators.ts'
+import { answerProbe, type ServedWatches } from './watch-probes.ts'
 
 /** Maximum number of queued requests before backpressure. Consul waits for each response and never queues any. */
 const WAITING_CALLS_MAX = 64
@@ -59,6 +63,8 @@ export interface PortCaller extends Caller {
   largeWrites?: LargeWrites
   /** The configured limit of KV values and transactions. */
   valueBytesMax?: number
+  /** What is known of the subscription with this `WatchID`. */
+  markOf?(id: number): StreamMark | undefined
 }
 
 export interface CallsDeps {
@@ -77,6 +83,8 @@ export interface CallsDeps {
   requests?: PeerBudget | undefined
   /** The streams of this connection that have a blocking query. */
   watches?: Set<CallServer>
+  /** The ages of those that their caller may ask about, by sequence number. */
+  ages?: InFlightMap<number, WatchAge>
   /** If absent, each call is served in the tick that reads it. */
   host?: Pick<Host, 'now' | 'scheduler'>
 }
@@ -96,6 +104,8 @@ export class CallServer implements DuplexHandler {
   /** Whether the call in progress may be aborted, since its client can repeat it. */
   #isRepeatable = false
   #isWatch = false
+  /** The key of the call in progress in `ages`. */
+  #agedSeq: number | undefined
   readonly #requests: StreamRequests | undefined
   /** The call in progress. */
   #activity: CallerActivity | undefined
@@ -269,10 +279,33 @@ export class CallServer implements DuplexHandler {
       activity.beginWatch()
       watches?.add(this)
     }
-    caller.call(method, args, { signal: this.#signal(), activity, isRemote: true }).then(
-      (reply) => this.#deliver(header, codec, reply),
+    const age = this.#isWatch ? this.#trackAge(header.Seq, args as QueryOptions) : undefined
+    caller.call(method, args, { signal: this.#signal(), activity, isRemote: true, age }).then(
+      (reply) =>
+        this.#deliver(
+          header,
+          codec,
+          method === 'Status.RaftStats' ? this.#withAges(args as WatchProbe, reply as ServerStats) : reply,
+        ),
       (error: unknown) => this.#failCall(header, error),
     )
+  }
+
+  /** Caches and views make stale reads, and the holders of locks consistent ones. */
+  #trackAge(seq: number, { AllowStale, RequireConsistent }: QueryOptions): WatchAge | undefined {
+    const { ages } = this.#deps
+    if (ages === undefined || !(AllowStale || RequireConsistent)) return undefined
+    const age = new WatchAge()
+    this.#agedSeq = seq
+    ages.set(seq, age)
+    return age
+  }
+
+  #withAges(probe: WatchProbe, stats: ServerStats): ServerStats {
+    const { host, ages, caller } = this.#deps
+    if (host === undefined || ages === undefined) return stats
+    const served: ServedWatches = { ageOf: (seq) => ages.get(seq), markOf: (id) => caller.markOf?.(id) }
+    return { ...stats, WatchAges: answerProbe(host, probe, served) }
   }
 
   readonly #signal = (): Cancellation => {
@@ -302,6 +335,8 @@ export class CallServer implements DuplexHandler {
   #endWatch(): void {
     this.#activity?.endWatch()
     if (this.#isWatch) this.#deps.watches?.delete(this)
+    if (this.#agedSeq !== undefined) this.#deps.ages?.delete(this.#agedSeq)
+    this.#agedSeq = undefined
   }
 
   #serveNext(): void {

@@ -36,11 +36,12 @@ export function withGrpcMethods(pool: Pool, host: Pick<Host, 'dial' | 'now' | 'w
     ...pool,
     call(address, method, args, options) {
       if (!isGrpcMethod(method)) return pool.call(address, method, args, options)
-      if (methodCodec(method) === undefined) return call(host, connect, address, method, args, options) as never
+      const overGrpc = () => call(host, connect, address, method, args as never, options)
+      if (methodCodec(method) === undefined) return overGrpc() as never
       // Try net/rpc first, which every Proconsul release supports. Consul has the method only over gRPC.
       return pool.call(address, method, args, options).catch(async (rpcError: unknown) => {
         if (!(rpcError instanceof UnknownMethod)) throw rpcError
-        return call(host, connect, address, method, args, options).catch((error: unknown) => {
+        return overGrpc().catch((error: unknown) => {
           // Server versions without gRPC close the connection; report the original net/rpc error in that case.
           throw error instanceof ConnectionLost ? rpcError : error
         })

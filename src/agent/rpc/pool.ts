@@ -10,13 +10,15 @@ import type { Address, Cancel, Conn, Host } from '../../host/host.ts'
 import { Abandoned } from '../../host/net/abandoned.ts'
 import { dialErrorMessage } from '../../host/net/dial-error.ts'
 import { PacedConn } from '../../host/net/paced-conn.ts'
-import { Paths, type PathTiming } from '../../host/net/paths.ts'
+import { Paths, type PathTiming, SILENCE_MS_MAX } from '../../host/net/paths.ts'
 import { SilentConnection, Watchdog, type Watched } from '../../host/net/watchdog.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CancelSignal, Method, Reply } from '../../model/rpc.ts'
+import type { WatchAge } from '../../model/watch-age.ts'
 import { type Call, CallStream, type Condition, ConnectionLost, type StreamOwner } from './call-stream.ts'
 import { Mux } from './mux.ts'
 import { dialServer, type ServerDialer } from './protocols.ts'
+import { type MarkListener, WatchProbes } from './watch-probes.ts'
 
 export { type Condition, ConnectionLost, responseError, UnknownMethod } from './call-stream.ts'
 
@@ -41,6 +43,8 @@ export interface CallOptions {
   signal?: CancelSignal | undefined
   timeoutMs?: Millis | undefined
   condition?: Condition | undefined
+  /** See `CallContext`. */
+  age?: WatchAge | undefined
 }
 
 /** Connections to servers, for the monitor that chooses among them. Addresses are `host:port`. */
@@ -70,6 +74,8 @@ export interface Pool extends ServerConnections {
    * @param address `host:port`
    */
   call<M extends Method>(address: string, method: M, args: Args<M>, options?: CallOptions): Promise<Reply<M>>
+  /** Reports what each `Status.RaftStats` tells of a subscription on that server (watch-probes.ts). */
+  watchStream(address: string, id: number, listener: MarkListener): Cancel
   /** Closes the connection to a failed server. Its calls in flight reject with `ConnectionLost`. */
   drop(address: string): void
   /** Dials a suspect server again, once per silence. The new connection is used only if it opens while the old one is silent. */
@@ -95,6 +101,8 @@ export function parseHostPort(address: string): Address {
 
 export function makePool(host: PoolHost, { idleMs, idleStreamsMax }: PoolLimits = SERVER_POOL): Pool {
   const connections = new Map<string, Connection>()
+  /** By address, while there are watches. */
+  const probes = new Map<string, WatchProbes>()
   const paths = host.paths ?? new Paths()
   const suspectListeners: SuspectListener[] = []
   let stopped = false
@@ -153,17 +161,47 @@ export function makePool(host: PoolHost, { idleMs, idleStreamsMax }: PoolLimits 
     if (connections.size > 0) cancelReap = host.wake(host.now() + idleMs / 2, reap)
   }
 
+  function send<M extends Method>(address: string, id: number, method: M, args: Args<M>, options: CallOptions) {
+    let connection = connections.get(address)
+    const isNew = connection === undefined
+    connection ??= add(address)
+    const reply = connection.call(id, method, args, options)
+    if (isNew) void dial(connection)
+    return reply as Promise<Reply<M>>
+  }
+
+  function call<M extends Method>(address: string, method: M, args: Args<M>, options: CallOptions = {}) {
+    if (stopped) return Promise.reject(new ConnectionLost('rpc error getting client: shutdown', false))
+    if (options.signal?.aborted) return Promise.reject(new ConnectionLost('request canceled', false))
+    const id = ++seq
+    if (method === 'Status.RaftStats' && probes.has(address))
+      return probes.get(address)!.probe((probe) => send(address, id, 'Status.RaftStats', probe, options)) as Promise<
+        Reply<M>
+      >
+    const reply = send(address, id, method, args, options)
+    const { age } = options
+    if (age !== undefined && (args as QueryOptions).MinQueryIndex) {
+      const remove = addWatch(address, (watches) => watches.addCall(id, args as QueryOptions, age))
+      reply.then(remove, remove)
+    }
+    return reply
+  }
+
+  function addWatch(address: string, addTo: (watches: WatchProbes) => Cancel): Cancel {
+    // A failure only leaves the watches as old as they are.
+    const askStatus = () => void call(address, 'Status.RaftStats', {}, { timeoutMs: SILENCE_MS_MAX }).catch(() => {})
+    const watches = probes.get(address) ?? new WatchProbes(host, askStatus)
+    probes.set(address, watches)
+    const remove = addTo(watches)
+    return () => {
+      remove()
+      if (watches.isEmpty && probes.get(address) === watches) probes.delete(address)
+    }
+  }
+
   return {
-    call<M extends Method>(address: string, method: M, args: Args<M>, options: CallOptions = {}) {
-      if (stopped) return Promise.reject(new ConnectionLost('rpc error getting client: shutdown', false))
-      if (options.signal?.aborted) return Promise.reject(new ConnectionLost('request canceled', false))
-      let connection = connections.get(address)
-      const isNew = connection === undefined
-      connection ??= add(address)
-      const reply = connection.call(++seq, method, args, options)
-      if (isNew) void dial(connection)
-      return reply as Promise<Reply<M>>
-    },
+    call,
+    watchStream: (address, id, listener) => addWatch(address, (watches) => watches.addStream(id, listener)),
     drop: (address) => connections.get(address)?.close(new Abandoned('the server has failed')),
     redial(address) {
       const connection = connections.get(address)

@@ -10,6 +10,7 @@ import type { Cancel, Host } from '../../host/host.ts'
 import { Cancellation } from '../../model/cancellation.ts'
 import type { QueryMeta, QueryOptions } from '../../model/query.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
+import { WatchAge } from '../../model/watch-age.ts'
 import { isRevalidated } from '../../wire/rpc/revalidation.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { type CallOptions, ConnectionLost, type Pool } from './pool.ts'
@@ -32,7 +33,7 @@ export function withSharedWatches(pool: Pick<Pool, 'call'>, { host, config }: Sh
       const { MinQueryIndex, MaxQueryTime } = args as QueryOptions
       if (!MinQueryIndex || !isRevalidated(method) || options.signal?.aborted)
         return pool.call(address, method, args, options)
-      const key = `${address} ${method} ${JSON.stringify({ ...args, MaxQueryTime: undefined })}`
+      const key = `${address} ${method} ${options.age !== undefined} ${JSON.stringify({ ...args, MaxQueryTime: undefined })}`
       if (key.length > KEY_LENGTH_MAX) return pool.call(address, method, args, options)
       const waitMs = Math.min(MaxQueryTime || config.defaultQueryTime, config.maxQueryTime) / NANOS_PER_MS
       const watch = shared.watches.get(key) ?? new SharedWatch(shared, key, address, method)
@@ -63,6 +64,8 @@ class SharedWatch {
   readonly #address: string
   readonly #method: Method
   readonly #waiters = new Set<Waiter>()
+  /** All waiters hold the same result. */
+  readonly #age = new WatchAge()
   /** Cancels the RPC in flight. */
   #rpc: Cancellation | undefined
 
@@ -82,6 +85,7 @@ class SharedWatch {
       }
       const waiter: Waiter = { args, options, until, cancelTimer: undefined, leave, resolve }
       this.#waiters.add(waiter)
+      options.age?.follow(this.#age)
       options.signal?.addEventListener('abort', leave)
       if (this.#rpc === undefined) this.#send(waiter, args)
       else waiter.cancelTimer = this.#shared.host.wake(until, () => this.#onTimeout(waiter))
@@ -91,7 +95,8 @@ class SharedWatch {
   #send(sender: Waiter, args: Args<Method>): void {
     const signal = new Cancellation()
     this.#rpc = signal
-    const sent = this.#shared.pool.call(this.#address, this.#method, args, { ...sender.options, signal })
+    const age = sender.options.age && this.#age
+    const sent = this.#shared.pool.call(this.#address, this.#method, args, { ...sender.options, signal, age })
     sent.then(
       (reply) => signal.aborted || this.#onReply(sender, reply as QueryMeta),
       () => signal.aborted || this.#finish(sender, sent, () => sent),

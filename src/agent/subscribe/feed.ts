@@ -8,6 +8,7 @@ import type { Cancel, Host } from '../../host/host.ts'
 import type { Scheduler } from '../../host/scheduler.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { REGISTER, type ServiceHealthUpdate } from '../../model/catalog/subscribe.ts'
+import type { StreamMark } from '../../model/watch-age.ts'
 import { eventFrame, resumedFrame } from '../../wire/grpc/event-frames.ts'
 import { ChangeLog, type Link } from './change-log.ts'
 import { EventList } from './event-list.ts'
@@ -28,6 +29,8 @@ export interface FeedDeps {
   scheduler: Scheduler
   admission: Admission
   openView(): View
+  /** Every change that was acknowledged before this time has been enqueued. */
+  freshAt(): Instant
   /** The memory that it holds for later subscribers has changed. */
   onResize(): void
   onException(error: unknown): void
@@ -44,6 +47,7 @@ const STALE_BYTES_MAX = 2 << 20
 const INTERVAL_MS_PER_SUBSCRIBER: Millis = 1
 const INTERVAL_MS_MAX: Millis = 400
 const CROWD_MIN = 32
+const NOTHING_PENDING = Number.POSITIVE_INFINITY
 
 export class Feed implements ReaderOwner {
   readonly key: string
@@ -58,6 +62,9 @@ export class Feed implements ReaderOwner {
   readonly #byNode = new Map<string, Set<Reader>>()
   /** Unpublished changes, coalesced to one update per instance across commits. */
   #changes: Map<string, ServiceHealthUpdate> | undefined
+  /** The `freshAt` from before the oldest of them, and from before the batch that is being published. */
+  #changesAfter: Instant = NOTHING_PENDING
+  #batchAfter: Instant = NOTHING_PENDING
   /** Also while it waits for `#nextBatchAt`. */
   #isPublishing = false
   #nextBatchAt: Instant = Number.NEGATIVE_INFINITY
@@ -125,6 +132,7 @@ export class Feed implements ReaderOwner {
     const reader = this.readers.get(subscriber)
     if (reader === undefined) return
     reader.stop()
+    subscriber.mark = undefined
     this.readers.delete(subscriber)
     this.#awake.delete(reader)
     if (this.readers.size === 0) this.#cancelTimer?.()
@@ -137,6 +145,7 @@ export class Feed implements ReaderOwner {
   enqueue(index: Index, updates: ReadonlyMap<string, ServiceHealthUpdate>): void {
     if (index <= this.#since) return
     this.#log.expect(index, this.#deps.host.now())
+    if (this.#changes === undefined) this.#changesAfter = this.#deps.freshAt()
     this.#changes ??= new Map()
     for (const [instance, update] of updates) {
       // Moves it to the end.
@@ -173,10 +182,16 @@ export class Feed implements ReaderOwner {
 
   #add(reader: Reader): void {
     this.readers.set(reader.subscriber, reader)
+    reader.subscriber.mark = () => this.#markOf(reader)
     this.#awake.add(reader)
     for (const node of reader.visibility.nodes ?? []) {
       this.#byNode.set(node, (this.#byNode.get(node) ?? new Set()).add(reader))
     }
+  }
+
+  #markOf({ finalIndex: index }: Reader): StreamMark | undefined {
+    if (index === undefined) return undefined
+    return { index, freshAt: Math.min(this.#deps.freshAt(), this.#changesAfter, this.#batchAfter) }
   }
 
   #bytesAfter(link: Link): number {
@@ -221,6 +236,8 @@ export class Feed implements ReaderOwner {
     const startedAt = this.#deps.host.now()
     const changes = this.#changes!
     this.#changes = undefined
+    this.#batchAfter = this.#changesAfter
+    this.#changesAfter = NOTHING_PENDING
     const batch = new EventList(this.#log.lastIndex)
     for (const update of changes.values()) {
       batch.add(update)
@@ -234,6 +251,7 @@ export class Feed implements ReaderOwner {
       woken += 1
       if (!scheduler.hasTime()) yield
     }
+    this.#batchAfter = NOTHING_PENDING
     if (woken >= CROWD_MIN)
       this.#nextBatchAt = startedAt + Math.min(woken * INTERVAL_MS_PER_SUBSCRIBER, INTERVAL_MS_MAX)
     this.#schedulePublish()

@@ -9,17 +9,18 @@ import type { Index, Instant, Millis } from '../../base/text/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { Http2ClientCall, Http2Peer } from '../../host/http2/client.ts'
+import { IDLE_PROBE_MS } from '../../host/net/watchdog.ts'
 import type { ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { SERVICE_HEALTH, SERVICE_HEALTH_CONNECT, type SubscribeEvent } from '../../model/catalog/subscribe.ts'
 import { errorFromText, isAclError } from '../../model/errors.ts'
-import type { WatchFreshness } from '../../model/query.ts'
+import type { AgeSource, StreamMark, WatchAge } from '../../model/watch-age.ts'
 import { frame, GRPC, GRPC_HEADERS, makeUnframe } from '../../wire/grpc/frames.ts'
 import { SUBSCRIBE_PATH, subscribeEvent, subscribeRequest } from '../../wire/grpc/subscribe.ts'
 import { decode, encode } from '../../wire/protobuf/protobuf.ts'
 import type { Router } from '../dispatch/router.ts'
-import type { InterruptedWatch, ServerMonitor } from '../dispatch/server-monitor.ts'
-import { watchFreshAt } from '../dispatch/server-status.ts'
+import type { ServerMonitor } from '../dispatch/server-monitor.ts'
+import type { Pool } from '../rpc/pool.ts'
 import type { Peers } from './peers.ts'
 import { View } from './view.ts'
 
@@ -33,6 +34,9 @@ const FIRST_EVENT_MS: Millis = 15_000
 const UNSUPPORTED_MS: Millis = 60_000
 /** Just below the limit per connection of Proconsul 0.2.0, which leaves room for pings. */
 const STREAMS_MAX = 9_900
+/** Of a stream whose events lag behind the probes. Beyond this, newer ones are ignored, which only overstates the age. */
+const MARKS_MAX = 8
+const NEVER = Number.NEGATIVE_INFINITY
 const HEADERS = { ...GRPC_HEADERS, te: 'trailers' }
 
 /** All instances of a service that the token may read. The list is never modified. */
@@ -58,11 +62,12 @@ export class StreamEnded extends Error {
 }
 
 export interface HealthStreamsDeps {
-  host: Pick<Host, 'now' | 'scheduler' | 'wake'>
+  host: Pick<Host, 'now' | 'scheduler' | 'wake' | 'random'>
   datacenter: string
   peers: Peers
+  pool: Pick<Pool, 'watchStream'>
   router: Pick<Router, 'of' | 'failed'> & {
-    monitor: Pick<ServerMonitor, 'statusOf' | 'onSubscribe' | 'polledFreshAt' | 'onWatchLost' | 'onInterrupted'>
+    monitor: Pick<ServerMonitor, 'statusOf' | 'onSubscribe' | 'check'>
   }
   log: Log
 }
@@ -89,13 +94,15 @@ export class HealthStreams {
 
   /** @param resumed the view of an earlier stream, which spares the server a snapshot if it has the changes since */
   open(server: ServerInfo, args: ServiceSpecificRequest, resumed?: View): HealthStream {
-    const { router, log } = this.#deps
+    const { host, datacenter, router, log } = this.#deps
+    const id = 1 + host.random.int(Number.MAX_SAFE_INTEGER)
+    const isLocal = (args.Datacenter || datacenter) === datacenter
+    const request = { id, isLocal, bytes: this.#request(args, resumed?.index ?? 0, id) }
     this.#open += 1
-    return new HealthStream(this.#deps, server, this.#request(args, resumed?.index ?? 0), resumed, (end) => {
+    return new HealthStream(this.#deps, server, request, resumed, (end) => {
       this.#open -= 1
       if (end === 'closed' || end === 'denied') return
       log.debug('event stream ended', { service: args.ServiceName, server: server.name, end })
-      router.monitor.onWatchLost()
       if (end === 'unserved') this.#onUnsupported(server)
       else if (end !== 'reset') router.failed(server)
     })
@@ -117,35 +124,20 @@ export class HealthStreams {
     })
   }
 
-  /** What is known of the server's open streams. */
-  freshness(server: ServerInfo): WatchFreshness {
-    const { peers, router } = this.#deps
-    const status = router.monitor.statusOf(server)
-    const freshAt = Math.max(this.lastFreshAt(), watchFreshAt(status, peers.watchedAt(server.address)))
-    return { freshAt, knownLeader: status?.knownLeader === true }
-  }
-
-  /**
-   * Whether `freshness` holds for the stream. One that has resumed is first sent the changes that it missed, and has them
-   * by the time that the server answers a later poll.
-   */
-  hasCaughtUp({ isCurrent, resumedAt, server }: HealthStream): boolean {
-    if (!isCurrent || resumedAt === undefined) return isCurrent
-    return (this.#deps.router.monitor.statusOf(server)?.sentAt ?? Number.NEGATIVE_INFINITY) > resumedAt
-  }
-
-  onInterrupted(watch: InterruptedWatch): void {
-    this.#deps.router.monitor.onInterrupted(watch)
-  }
-
-  /** Until when a stream that has just ended was current. */
-  lastFreshAt(): Instant {
-    return this.#deps.router.monitor.polledFreshAt(this.#deps.datacenter)
+  knowsLeader(server: ServerInfo): boolean {
+    return this.#deps.router.monitor.statusOf(server)?.knownLeader === true
   }
 
   /** Asks for the server's status, unless the monitor has been polling it. */
   learnStatus(server: ServerInfo): Promise<void> {
     return this.#deps.router.monitor.onSubscribe(server)
+  }
+
+  /** Asks for the age of a stream that has delivered its first state, unless it is known. */
+  async learnAge(stream: HealthStream): Promise<void> {
+    // The first check may be one that was sent before the stream began.
+    for (let checks = 0; checks < 2 && !stream.hasAge; checks++)
+      if ((await this.#deps.router.monitor.check(stream.server)) === undefined) return
   }
 
   /** Reports a gossip event about a server. @param gone whether the server has failed or left */
@@ -161,17 +153,24 @@ export class HealthStreams {
     this.#unsupportedUntil.set(name, host.now() + UNSUPPORTED_MS)
   }
 
-  #request(args: ServiceSpecificRequest, Index: number): Uint8Array {
+  #request(args: ServiceSpecificRequest, Index: number, WatchID = 0): Uint8Array {
     const { ServiceName, Token = '', Connect, PeerName = '' } = args
     const Topic = Connect ? SERVICE_HEALTH_CONNECT : SERVICE_HEALTH
     const Datacenter = args.Datacenter || this.#deps.datacenter
     const NamedSubject = { Key: ServiceName, Namespace: '', Partition: '', PeerName }
     const unused = { WildcardSubject: false, Key: '', PeerName: '' }
-    return frame(encode(subscribeRequest, { Topic, Token, Datacenter, Index, NamedSubject, ...unused }))
+    return frame(encode(subscribeRequest, { Topic, Token, Datacenter, Index, NamedSubject, WatchID, ...unused }))
   }
 }
 
-export class HealthStream {
+interface StreamRequest {
+  id: number
+  /** False if the server forwards it to another datacenter. */
+  isLocal: boolean
+  bytes: Uint8Array
+}
+
+export class HealthStream implements AgeSource {
   /** The last complete snapshot with the changes since. */
   view: View | undefined
   ended: EndReason | undefined
@@ -179,7 +178,17 @@ export class HealthStream {
   /** Whether the view follows the server's state. A Consul server sends nothing if the view that it resumes is current. */
   isCurrent: boolean
   /** When the server began to send the changes since the view that it resumes; undefined after a snapshot. */
-  resumedAt: Instant | undefined
+  #resumedAt: Instant | undefined
+  readonly #deps: HealthStreamsDeps
+  readonly #stopProbing: Cancel
+  /** What probes have told of indexes that the reader may not have yet. */
+  #marks: StreamMark[] = []
+  /** Whether the server tells the ages of single streams; undefined until it has told anything. */
+  #isProbed: boolean | undefined
+  #freshAt: Instant = NEVER
+  /** The index of the last state that `next` has returned, and of the last that the reader has processed. */
+  #deliveredIndex: Index = 0
+  #readIndex: Index = 0
   readonly #onEnd: (reason: EndReason) => void
   /** The snapshot being received. */
   #incoming: View | undefined
@@ -194,7 +203,7 @@ export class HealthStream {
   constructor(
     deps: HealthStreamsDeps,
     server: ServerInfo,
-    request: Uint8Array,
+    request: StreamRequest,
     resumed: View | undefined,
     onEnd: (reason: EndReason) => void,
   ) {
@@ -202,10 +211,16 @@ export class HealthStream {
     this.server = server
     this.isCurrent = resumed !== undefined && !server.proconsul
     this.#incoming = resumed === undefined ? new View() : undefined
-    this.resumedAt = resumed && deps.host.now()
+    this.#resumedAt = resumed && deps.host.now()
+    this.#deps = deps
+    // A snapshot has all that the server had applied before.
+    const status = deps.router.monitor.statusOf(server)
+    const isRecent = status !== undefined && deps.host.now() - status.sentAt <= IDLE_PROBE_MS
+    if (resumed === undefined && request.isLocal && isRecent) this.#marks.push({ index: 1, freshAt: status.freshAt })
+    this.#stopProbing = deps.pool.watchStream(server.address, request.id, (mark) => this.#onProbe(mark))
     this.#onEnd = onEnd
     deps.peers.at(server).then(
-      (peer) => this.#subscribe(deps, server, peer, request),
+      (peer) => this.#subscribe(deps, server, peer, request.bytes),
       (error: unknown) => {
         deps.log.debug('failed to connect for streaming', { server: server.name, error: messageOf(error) })
         this.close('lost')
@@ -213,11 +228,29 @@ export class HealthStream {
     )
   }
 
+  get hasAge(): boolean {
+    return this.#isProbed !== undefined || this.#marks.length > 0 || this.#freshAt > NEVER
+  }
+
+  /** That of the state which the reader had when it last called `next`. */
+  freshAt(): Instant {
+    if (this.#marks.some(({ index }) => index <= this.#readIndex)) {
+      for (const { index, freshAt } of this.#marks)
+        if (index <= this.#readIndex) this.#freshAt = Math.max(this.#freshAt, freshAt)
+      this.#marks = this.#marks.filter(({ index }) => index > this.#readIndex)
+    }
+    if (this.#isProbed === false) this.#freshAt = Math.max(this.#freshAt, this.#freshAtByStatus())
+    return this.#freshAt
+  }
+
   /**
    * Resolves with the next complete state, so never with part of a snapshot or of a change.
+   * @param age that of the reader's result
    * @throws StreamEnded
    */
-  next(): Promise<StreamedInstances> {
+  next(age?: WatchAge): Promise<StreamedInstances> {
+    this.#readIndex = this.#deliveredIndex
+    age?.follow(this)
     this.#reader = Promise.withResolvers()
     const { promise } = this.#reader
     this.#deliver()
@@ -226,12 +259,33 @@ export class HealthStream {
 
   close(reason: EndReason = 'closed'): void {
     if (this.ended !== undefined) return
+    this.freshAt()
+    this.#stopProbing()
     this.ended = reason
     if (reason !== 'lost' && reason !== 'unserved') this.view = undefined
     this.#cancelTimeout?.()
     this.#call?.cancel()
     this.#onEnd(reason)
     this.#deliver()
+  }
+
+  #onProbe(mark: StreamMark | undefined): void {
+    this.#isProbed = mark !== undefined
+    this.freshAt()
+    if (mark !== undefined && this.#marks.length < MARKS_MAX) this.#marks.push(mark)
+  }
+
+  /**
+   * Consul and earlier releases report only their state. That is taken to hold for the stream if its connection has
+   * delivered anything since. A stream that has resumed has the changes that it missed by the time of a later poll.
+   */
+  #freshAtByStatus(): Instant {
+    const { peers, router } = this.#deps
+    const status = router.monitor.statusOf(this.server)
+    const hasAll = this.ended === undefined && this.isCurrent && !this.#changed && this.#backlog.length === 0
+    if (status === undefined || !hasAll || this.#readIndex !== this.#deliveredIndex) return NEVER
+    const wasDelivering = (peers.watchedAt(this.server.address) ?? NEVER) >= status.sentAt
+    return wasDelivering && status.sentAt > (this.#resumedAt ?? NEVER) ? status.freshAt : NEVER
   }
 
   #subscribe(
@@ -249,7 +303,7 @@ export class HealthStream {
     }
     const data = (chunk: Uint8Array) => {
       if (this.ended !== undefined) return
-      if (this.#cancelTimeout !== undefined) this.resumedAt &&= host.now()
+      if (this.#cancelTimeout !== undefined) this.#resumedAt &&= host.now()
       this.#cancelTimeout?.()
       this.#cancelTimeout = undefined
       try {
@@ -301,7 +355,7 @@ export class HealthStream {
   #apply(event: SubscribeEvent): void {
     if (event.NewSnapshotToFollow) {
       this.#incoming = new View()
-      this.resumedAt = undefined
+      this.#resumedAt = undefined
     } else if ((this.#incoming ?? this.view!).apply(event)) {
       this.view = this.#incoming ?? this.view
       this.#incoming = undefined
@@ -315,6 +369,7 @@ export class HealthStream {
     if (this.#changed && view !== undefined && !view.partial) {
       this.#changed = false
       this.isCurrent = true
+      this.#deliveredIndex = view.index
       reader.resolve({ Index: view.index, Nodes: view.instances })
     } else if (this.ended !== undefined) reader.reject(new StreamEnded(this.ended))
     else return

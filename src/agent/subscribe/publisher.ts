@@ -4,7 +4,7 @@
  */
 import { BoundedCache } from '../../base/cache/bounded-cache.ts'
 import { guarded } from '../../base/containment.ts'
-import type { Index, Millis } from '../../base/text/units.ts'
+import type { Index, Instant, Millis } from '../../base/text/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import {
   type DeferredNode,
@@ -44,6 +44,12 @@ export interface Access {
   unchangedSince?: Index | undefined
 }
 
+interface Task {
+  work(): Iterable<void>
+  /** Neither it nor a later one has a change that was acknowledged before this time. */
+  after: Instant
+}
+
 export class Publisher {
   readonly #host: Pick<Host, 'now' | 'wake'>
   readonly #store: Store
@@ -53,7 +59,8 @@ export class Publisher {
   /** Counts what the feeds hold for later subscribers. */
   readonly #cached = new BoundedCache<Feed>({}, { onEvict: (feed) => feed.dropCaches(Number.POSITIVE_INFINITY) })
   /** Tasks that must finish before later commits are published. The first one is running. */
-  readonly #tasks: (() => Iterable<void>)[] = []
+  readonly #tasks: Task[] = []
+  readonly #stateFreshAt: () => Instant
   /** Subscribers that get no further event, and wait for their error. */
   readonly #ending = new Map<Subscriber, GrpcError>()
   /** Incremented by `endAll`, which invalidates running tasks. */
@@ -61,7 +68,14 @@ export class Publisher {
   #offCommit: Cancel | undefined
   #cancelEviction: Cancel | undefined
 
-  constructor(host: Pick<Host, 'now' | 'wake' | 'scheduler'>, store: Store, scheduler: Scheduler) {
+  /** @param freshAt the store has every write that was acknowledged before this time */
+  constructor(
+    host: Pick<Host, 'now' | 'wake' | 'scheduler'>,
+    store: Store,
+    scheduler: Scheduler,
+    freshAt = () => host.now(),
+  ) {
+    this.#stateFreshAt = freshAt
     this.#host = host
     this.#store = store
     this.#scheduler = scheduler
@@ -185,13 +199,13 @@ export class Publisher {
 
   /** Runs tasks in order, so that an index is published only after all earlier changes. */
   #serialize(work: () => Iterable<void>): void {
-    if (this.#tasks.push(work) === 1)
+    if (this.#tasks.push({ work, after: this.#stateFreshAt() }) === 1)
       this.#scheduler.start('streams', this.#runTasks(), (error) => this.#failTasks(error))
   }
 
   *#runTasks(): Generator<void> {
-    for (let work = this.#tasks[0]; work !== undefined; work = this.#tasks[0]) {
-      yield* work()
+    for (let task = this.#tasks[0]; task !== undefined; task = this.#tasks[0]) {
+      yield* task.work()
       this.#tasks.shift()
     }
   }
@@ -253,6 +267,7 @@ export class Publisher {
       scheduler: this.#scheduler,
       admission: this.#admission,
       openView: () => this.#view(subject),
+      freshAt: () => this.#tasks[0]?.after ?? this.#stateFreshAt(),
       onResize: () => this.#count(feed),
       onException: (error) => this.#end(feed, statusOf(error)),
     })

@@ -90,6 +90,11 @@ export class Reader {
     this.schedule()
   }
 
+  /** The index that the subscriber's view gets from what it has been sent; undefined if there is more to send. */
+  get finalIndex(): Index | undefined {
+    return this.#link === undefined && this.#loading === undefined ? this.#index : undefined
+  }
+
   /** Whether the subscriber has all that was published, and would take a change with this index for a new one. */
   isCurrentBefore(index: Index): boolean {
     return this.#link === undefined && !this.subscriber.hasQueuedFrames && this.#index < index

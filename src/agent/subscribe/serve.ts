@@ -23,6 +23,7 @@ import {
 } from '../../model/catalog/subscribe.ts'
 import { ERRORS } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
+import type { StreamMark } from '../../model/watch-age.ts'
 import type { FramedCall, GrpcMethod, GrpcMethods } from '../../serve/grpc/call.ts'
 import { lazyGrpcServer } from '../../serve/grpc/lazy-server.ts'
 import { DEFAULT_LIMITS, type GrpcLimits } from '../../serve/grpc/limits.ts'
@@ -32,12 +33,13 @@ import { SUBSCRIBE_PATH, subscribeRequest } from '../../wire/grpc/subscribe.ts'
 import { decode, encode } from '../../wire/protobuf/protobuf.ts'
 import { type ResolvedToken, type ResolveToken, UNRESTRICTED } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
+import { stateFreshAt } from '../dispatch/freshness.ts'
 import type { LocalTokens } from '../dispatch/local-tokens.ts'
 import type { Router } from '../dispatch/router.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Pool } from '../rpc/pool.ts'
 import { grpcMeters } from '../telemetry/meters.ts'
-import { makeForwarding } from './forward.ts'
+import { makeForwarding, type Probed } from './forward.ts'
 import { guardPermissions } from './permission-guard.ts'
 import { type Access, Publisher } from './publisher.ts'
 import { Subscriber } from './subscriber.ts'
@@ -81,8 +83,8 @@ export interface SubscribeDeps {
   host: Pick<Host, 'now' | 'wake' | 'soon' | 'scheduler' | 'dial' | 'metrics'>
   config: Pick<RuntimeConfig, 'datacenter' | 'rpcHoldTimeout' | 'streaming'>
   store: Store
-  replica: Pick<Replica, 'role' | 'status' | 'stalled' | 'onStalled'>
-  pool: Pick<Pool, 'call'>
+  replica: Pick<Replica, 'role' | 'status' | 'stalled' | 'onStalled' | 'isCaughtUp' | 'freshUntil'>
+  pool: Pick<Pool, 'call' | 'watchStream'>
   /** Selects servers in other datacenters. */
   router: Pick<Router, 'of' | 'failed' | 'monitor'>
   localTokens: Pick<LocalTokens, 'outgoingToken'>
@@ -97,6 +99,8 @@ export interface SubscribeDeps {
 export interface Subscriptions {
   /** Takes over a connection. @returns the handler for its events */
   accept(conn: Conn, isFromServer: boolean): ConnHandler
+  /** What is known of the subscription with this `WatchID` (rpc/watch-probes.ts). */
+  markOf(id: number): StreamMark | undefined
   /** Ends all subscriptions with a shutdown error and resolves once that is sent. Idempotent. */
   stop(): Promise<void>
 }
@@ -104,9 +108,11 @@ export interface Subscriptions {
 export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
   const { host, config, store, replica, log } = deps
   const { scheduler } = host
-  const publisher = new Publisher(host, store, scheduler)
+  const publisher = new Publisher(host, store, scheduler, () => stateFreshAt(host, replica))
+  /** By `WatchID`. */
+  const probed = new Map<number, Probed>()
   let topics: TopicPublisher | undefined
-  const forwarding = makeForwarding(host, deps.router)
+  const forwarding = makeForwarding(host, deps.router, deps.pool)
   const meters = grpcMeters(host.metrics, 'internal')
   const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
   const aclChanges = new Map<string, Index>()
@@ -165,12 +171,26 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
   async function subscribe(call: FramedCall, message: Uint8Array): Promise<ResponseListener> {
     if (!config.streaming) throw STREAMING_OFF
     const request = decode(subscribeRequest, message)
+    const listener = await open(call, request, message)
+    const { WatchID: id = 0 } = request
+    if (id === 0 || probed.has(id)) return listener
+    probed.set(id, listener)
+    return {
+      ...listener,
+      close() {
+        probed.delete(id)
+        listener.close()
+      },
+    }
+  }
+
+  async function open(call: FramedCall, request: SubscribeRequest, message: Uint8Array): Promise<Probed> {
     const { Datacenter: datacenter, Index: clientIndex, Token: token } = request
     call.activity?.identify(token)
     if (datacenter !== '' && datacenter !== config.datacenter) {
       const Token = await deps.localTokens.outgoingToken(token)
       const outgoing = Token === token ? message : encode(subscribeRequest, { ...request, Token })
-      return forwarding.forward(call, datacenter, outgoing)
+      return forwarding.forward(call, request, outgoing)
     }
     const source = await sourceOf(request)
     await catchUp(deps, clientIndex, () => stopped)
@@ -199,6 +219,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
       },
     })
     return {
+      mark: () => subscriber.mark?.(),
       drain: () => subscriber.drained(),
       close() {
         stopWatchingToken()
@@ -215,6 +236,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
   })
   return {
     accept: server.accept,
+    markOf: (id) => probed.get(id)?.mark(),
     stop() {
       stopped = true
       publisher.stop(STOPPING)

@@ -81,9 +81,7 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true } = {}
     monitor: {
       statusOf: () => undefined,
       onSubscribe: async () => {},
-      polledFreshAt: () => 0,
-      onWatchLost() {},
-      onInterrupted() {},
+      check: async () => undefined,
     },
   }
   const peers = {
@@ -92,7 +90,14 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true } = {}
     evict() {},
     stop() {},
   }
-  const streams = new HealthStreams({ host, datacenter: 'dc1', peers, router, log: silentLog })
+  const streams = new HealthStreams({
+    host,
+    datacenter: 'dc1',
+    peers,
+    pool: { watchStream: () => () => {} },
+    router,
+    log: silentLog,
+  })
   /** The leader's result; undefined while there is no leader. */
   const leader: { state?: [index: number, node: string] } = {}
   async function call(_: string, { RequireConsistent }: QueryOptions) {

@@ -8,7 +8,7 @@
 import { detached, sizeOf } from '../../base/cache/heap-size.ts'
 import { type Limit, limitReporter, type ReportLimit } from '../../base/limits/limits.ts'
 import type { Log } from '../../base/logging/log.ts'
-import { type Instant, type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
+import { type Index, type Instant, type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import { POLICIES, RETENTIONS } from '../../core/live/policies.ts'
 import type { Failure } from '../../core/live/query.ts'
 import { type Selection, selectionOf } from '../../core/methods/catalog/health.ts'
@@ -16,8 +16,9 @@ import { fold } from '../../core/store/engine/tables.ts'
 import type { Host } from '../../host/host.ts'
 import type { ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
 import type { CheckServiceNode, IndexedCheckServiceNodes } from '../../model/catalog/health-methods.ts'
-import { metaAt, type QueryMeta, type QueryOptions, type WatchFreshness } from '../../model/query.ts'
+import { metaAt, type QueryMeta, type QueryOptions } from '../../model/query.ts'
 import type { Args, CallContext, Caller, CancelSignal, Method, Reply } from '../../model/rpc.ts'
+import type { WatchAge } from '../../model/watch-age.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { LiveStore, SharedResult } from '../live/store.ts'
 import { type FailedAttempt, failureOf, Watch, type Watcher } from '../live/watch.ts'
@@ -60,7 +61,7 @@ export class StreamedHealth {
 
   async call<M extends Method>(method: M, args: Args<M>, context: CallContext = {}): Promise<Reply<M>> {
     const query = args as ServiceSpecificRequest
-    const found = method === 'Health.ServiceNodes' && isStreamable(query) && (await this.#health(query, context.signal))
+    const found = method === 'Health.ServiceNodes' && isStreamable(query) && (await this.#health(query, context))
     if (!found) return this.#deps.caller.call(method, args, context)
     if (!query.MaxStaleDuration || found.LastContact <= query.MaxStaleDuration) return found as Reply<M>
     // The wait is over, but the age of a stream is known only to within seconds.
@@ -80,13 +81,17 @@ export class StreamedHealth {
   }
 
   /** @returns undefined if the query must fall back to RPC */
-  async #health(args: ServiceSpecificRequest, signal?: CancelSignal): Promise<IndexedCheckServiceNodes | undefined> {
+  async #health(
+    args: ServiceSpecificRequest,
+    { signal, age }: CallContext,
+  ): Promise<IndexedCheckServiceNodes | undefined> {
     const { host, config } = this.#deps
     const filter = filterOf(args)
     const subscription = filter && this.#subscriptionFor(args)
     if (filter === undefined || subscription === undefined) return undefined
     const { MinQueryIndex: after = 0, MaxQueryTime } = args
     const until = host.now() + Math.min(MaxQueryTime || config.defaultQueryTime, config.maxQueryTime) / NANOS_PER_MS
+    if (after > 0) age?.follow({ freshAt: () => subscription.freshAtWith(after) })
     const first =
       subscription.result ?? (await subscription.wait(0, Math.max(until, host.now() + FIRST_RESULT_MS), signal))
     if (first !== 'replaced' && subscription.result !== undefined && subscription.index <= after)
@@ -131,8 +136,8 @@ class Subscription extends SharedResult<readonly CheckServiceNode[]> implements 
   #stream: HealthStream | undefined
   /** The view of the last stream, from which the next one resumes. */
   #resumed: View | undefined
-  /** As last known; it ages while there is no stream. */
-  #freshness: WatchFreshness = { freshAt: Number.NEGATIVE_INFINITY, knownLeader: false }
+  /** The leader gave the result, and nothing has failed since. */
+  #isFromLeader = false
 
   constructor(deps: StreamedHealthDeps, store: LiveStore<Subscription>, key: string, subject: ServiceSpecificRequest) {
     super(deps.host, key)
@@ -146,57 +151,48 @@ class Subscription extends SharedResult<readonly CheckServiceNode[]> implements 
     return now - this.usedAt >= IDLE_MS
   }
 
-  get datacenter(): string {
-    return this.#subject.Datacenter!
-  }
-
-  hasRecovered(): boolean {
-    return this.closed || (this.#stream?.ended === undefined && this.#followsStream())
-  }
-
-  /** Whether what is known of the stream's server holds for the published result. */
-  #followsStream(): boolean {
-    const stream = this.#stream
-    return stream !== undefined && this.#deps.streams.hasCaughtUp(stream) && (stream.view?.index ?? 0) <= this.index
+  /** Until when a caller that has the result with this index has missed nothing. */
+  freshAtWith(index: Index): Instant {
+    const isCurrent = this.result !== undefined && this.index <= index && !this.watch.isOutdated(index)
+    return isCurrent ? this.watch.age.freshAt() : Number.NEGATIVE_INFINITY
   }
 
   meta(): Omit<QueryMeta, 'Index'> {
-    this.#updateFreshness()
-    return metaAt(this.host.now(), this.#freshness)
+    const stream = this.#stream
+    const isOpen = stream?.isCurrent === true && stream.ended === undefined
+    const knownLeader = isOpen ? this.#deps.streams.knowsLeader(stream.server) : this.#isFromLeader
+    return metaAt(this.host.now(), { freshAt: this.watch.age.freshAt(), knownLeader })
   }
 
-  #updateFreshness(): void {
-    const [stream, { streams }] = [this.#stream, this.#deps]
-    if (stream?.isCurrent !== true || stream.ended !== undefined) return
-    const { freshAt, knownLeader } = streams.freshness(stream.server)
-    const known = this.#freshness.freshAt
-    this.#freshness = { freshAt: this.#followsStream() ? Math.max(freshAt, known) : known, knownLeader }
-  }
-
-  async read(options: QueryOptions, signal: CancelSignal): Promise<StreamedInstances> {
+  async read(
+    options: QueryOptions,
+    signal: CancelSignal,
+    age: WatchAge,
+  ): Promise<StreamedInstances & Partial<QueryMeta>> {
     const { streams, caller } = this.#deps
     if (options.RequireConsistent) {
       this.#stream?.close('behind')
       this.#stream = undefined
-      const sentAt = this.host.now()
       const reply = await caller.call('Health.ServiceNodes', { ...this.#subject, ...options }, { signal })
-      this.#freshness = { freshAt: sentAt, knownLeader: true }
-      return { Index: reply.Index, Nodes: reply.Nodes ?? [] }
+      this.#isFromLeader = true
+      return { Index: reply.Index, Nodes: reply.Nodes ?? [], LastContact: 0 }
     }
     if (this.#stream === undefined) {
       const server = streams.preferred()
       if (server === undefined) throw new StreamEnded('unserved')
-      this.#stream = streams.open(server, this.#subject, this.#resumed)
+      const stream = streams.open(server, this.#subject, this.#resumed)
+      this.#stream = stream
       this.#resumed = undefined
-      return (await Promise.all([this.#stream.next(), streams.learnStatus(server)]))[0]
+      const [first] = await Promise.all([stream.next(age), streams.learnStatus(server)])
+      if (this.result === undefined) await streams.learnAge(stream)
+      return first
     }
-    return this.#stream.next()
+    return this.#stream.next(age)
   }
 
   onReply({ Nodes, Index }: StreamedInstances, replaces: boolean): void {
     this.#store.set(this, this.#stream?.view?.bytes ?? sizeOf(Nodes))
     this.publish(Nodes, Index, replaces)
-    this.#updateFreshness()
   }
 
   classify(error: unknown): Failure {
@@ -207,10 +203,7 @@ class Subscription extends SharedResult<readonly CheckServiceNode[]> implements 
   }
 
   onError(_: unknown, { failure }: FailedAttempt): void {
-    const { streams } = this.#deps
-    const lastAt = this.#followsStream() ? streams.lastFreshAt() : Number.NEGATIVE_INFINITY
-    streams.onInterrupted(this)
-    this.#freshness = { freshAt: Math.max(lastAt, this.#freshness.freshAt), knownLeader: false }
+    this.#isFromLeader = false
     this.#resumed = this.#stream?.view
     this.#stream = undefined
     if (failure === 'revoked') this.result = undefined

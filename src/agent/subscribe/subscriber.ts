@@ -7,6 +7,7 @@ import { IGNORE_LIMITS, type Limit, type ReportLimit } from '../../base/limits/l
 import { SUBSCRIPTION_BYTES_MAX } from '../../base/limits/table.ts'
 import type { Activity } from '../../base/metrics/activity.ts'
 import type { Scheduler } from '../../host/scheduler.ts'
+import type { StreamMark } from '../../model/watch-age.ts'
 import type { FramedCall } from '../../serve/grpc/call.ts'
 import { statusOf } from '../../serve/grpc/status.ts'
 import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
@@ -21,6 +22,8 @@ const TOO_SLOW = new GrpcError(GRPC.aborted, 'subscription closed by server: the
 export class Subscriber {
   /** Called when `isWritable` has become true again. */
   onWritable: (() => void) | undefined
+  /** Set while it follows a feed. @returns undefined unless it has been given all that the feed has published */
+  mark: (() => StreamMark | undefined) | undefined
   readonly activity: Activity | undefined
   readonly #call: Pick<FramedCall, 'write' | 'end'>
   readonly #scheduler: Scheduler

@@ -1,12 +1,12 @@
 /**
- * Bounds the staleness of the views that one connection to one server feeds. A stream or blocking query is silent both
- * when nothing changes and when its server is frozen, unreachable or cut off from the leader; only a round trip tells
- * these apart. Probes are triggered by reads, and only by so many that they cost less than those would.
+ * Probes the server that feeds views. A stream or blocking query is silent both when nothing changes and when its server
+ * is frozen, unreachable or cut off from the leader; only a round trip tells these apart. The same one brings the age of
+ * each source (rpc/watch-probes.ts). Probes are triggered by reads, and only by so many that they cost less than those would.
  */
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Host } from '../../host/host.ts'
+import { serverStatus } from '../../model/cluster/server-status.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
-import { serverStatus } from '../dispatch/server-status.ts'
 import { ReadRate } from './read-rate.ts'
 
 /** Minimum interval between two probes. */
@@ -29,8 +29,10 @@ export interface HeartbeatDeps {
 }
 
 export class Heartbeat {
+  /** Whether the server tells the age of each source. Consul and earlier releases do not. */
+  reportsWatches = false
   readonly #deps: HeartbeatDeps
-  /** The views have every write that was acknowledged before this time. */
+  /** The server has every write that was acknowledged before this time. */
   #freshAt: Instant = Number.NEGATIVE_INFINITY
   #probedAt: Instant = Number.NEGATIVE_INFINITY
   readonly #rate = new ReadRate(RATE_WINDOW_MS)
@@ -45,7 +47,7 @@ export class Heartbeat {
   }
 
   /**
-   * Returns an upper bound of the views' age, and starts a probe if one is due.
+   * Returns an upper bound of the age of the server's state, and starts a probe if one is due.
    * @param weight how many reads this one counts as
    * @returns undefined if the bound exceeds `STALENESS_MS_MAX`, or the server knows no leader
    */
@@ -72,7 +74,8 @@ export class Heartbeat {
     this.#probing = false
     this.#freshAt = Number.NEGATIVE_INFINITY
     if (stats.status === 'rejected' || leader.status === 'rejected' || pong.status === 'rejected') return
-    const { Condition } = stats.value
+    const { Condition, WatchAges } = stats.value
+    this.reportsWatches = WatchAges !== undefined
     this.#reportsLeader = Condition !== undefined
     if (Condition?.KnownLeader ?? leader.value !== '') this.#freshAt = serverStatus(stats.value, sentAt).freshAt
   }

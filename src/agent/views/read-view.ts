@@ -2,6 +2,7 @@
  * The view of one query with one token: the newest result that its source or an RPC has returned. It is served only if:
  *
  * - its source is open, on a server that is alive, current and has a leader (heartbeat.ts);
+ * - that server, or an RPC, has recently confirmed that it lacks no change;
  * - an RPC has confirmed it since the last write through this agent;
  * - its index is at least the highest that an RPC has returned for the query;
  * - an RPC has recently returned the same result, if the server's watches can miss changes (`exactWatches`).
@@ -15,6 +16,7 @@ import type { Retained } from '../../core/live/results.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { type QueryOptions, UNKNOWN_AGE } from '../../model/query.ts'
 import type { CancelSignal } from '../../model/rpc.ts'
+import type { WatchAge } from '../../model/watch-age.ts'
 import type { ResolvedToken } from '../acl/resolved-token.ts'
 import { type Watch, type Watcher, watchQuery } from '../live/watch.ts'
 import type { StreamedInstances } from '../subscribe/health-streams.ts'
@@ -63,7 +65,7 @@ export class ReadView implements Retained, Watcher<Result> {
   readonly #unwatchToken: Cancel
   /** It outlives its source, for `latestInsteadOf`. */
   #result: Result | undefined
-  /** When the result was last known to be current. */
+  /** When an RPC last showed the result to be current. */
   #currentAt: Instant = 0
   #source: Source | undefined
   #watch: Watch | undefined
@@ -110,12 +112,14 @@ export class ReadView implements Retained, Watcher<Result> {
     if (source === undefined || result === undefined || this.#awaitsSnapshot) return undefined
     const { host, writes } = this.#deps
     const weight = readWeight(result)
-    const stalenessMs = source.heartbeat.stalenessMs(weight)
-    if (stalenessMs === undefined || result.Index < this.#indexMin) return undefined
+    const serverAgeMs = source.heartbeat.stalenessMs(weight)
+    if (serverAgeMs === undefined || result.Index < this.#indexMin) return undefined
+    const now = host.now()
+    const stalenessMs = Math.max(serverAgeMs, now - this.#freshAt())
+    if (stalenessMs > STALENESS_MS_MAX) return undefined
     if (this.#confirmed < this.written || !this.#isVerified()) return undefined
     if (writes.mayHaveChanged(this.query, result, this.#confirmed)) return undefined
     this.#confirmed = writes.count
-    const now = host.now()
     const isDue = now - this.#sentAt >= COMPARE_MS || now - this.#equalAt > STALENESS_MS_MAX
     const LastContact = Math.ceil(stalenessMs * NANOS_PER_MS)
     if ((isDue && !source.server.exactWatches) || (maxStale > 0 && LastContact > maxStale)) return undefined
@@ -124,7 +128,6 @@ export class ReadView implements Retained, Watcher<Result> {
     this.#usefulAt = now
     this.#sourceUsed = true
     this.#indexMin = result.Index
-    this.#currentAt = now - stalenessMs
     return { ...result, LastContact, KnownLeader: true }
   }
 
@@ -145,11 +148,14 @@ export class ReadView implements Retained, Watcher<Result> {
     if (source === undefined || result === undefined || !this.#deps.sources.isPreferred(source))
       this.#open(ticket, reply)
     else if (this.#awaitsSnapshot || (source.server.exactWatches && this.#isVerified())) {
-      if (reply.Index <= result.Index || this.#adopt(ticket, reply)) this.#confirm(ticket)
+      const hasAll = reply.Index <= result.Index
+      if (hasAll && source.server.exactWatches) this.#date(ticket, reply)
+      if (hasAll || this.#adopt(ticket, reply)) this.#confirm(ticket)
     } else if (sameResult(result, reply)) {
       // Indexes can move without the result, and a stream's snapshot can have a higher one than the RPC.
       this.#result = { ...result, Index: Math.max(reply.Index, this.#indexMin) }
       this.#verify(ticket)
+      this.#date(ticket, reply)
     } else if (reply.Index === result.Index || ticket.sentAt - this.#equalAt > STALENESS_MS_MAX) {
       // The source has missed a change. With other indexes, it may just be a moment behind or ahead.
       if (!this.#sourceUsed && reply.Index === result.Index) this.#mayStream = false
@@ -197,9 +203,9 @@ export class ReadView implements Retained, Watcher<Result> {
     this.#deps.onClose(this)
   }
 
-  read(options: QueryOptions, signal: CancelSignal): Promise<Result> {
+  read(options: QueryOptions, signal: CancelSignal, age: WatchAge): Promise<Result> {
     const { host, sources } = this.#deps
-    const next = sources.read(this.#source!, this.query, options, signal)
+    const next = sources.read(this.#source!, this.query, options, { signal, age })
     if (!this.#awaitsSnapshot || largeInstances(this.#result) === undefined) return next
     return next.then(async (snapshot) => {
       const matching = matchInstances(largeInstances(snapshot) ?? [], largeInstances(this.#result) ?? [])
@@ -242,8 +248,19 @@ export class ReadView implements Retained, Watcher<Result> {
   }
 
   #aged(result: Result): Result {
-    const LastContact = Math.ceil((this.#deps.host.now() - this.#currentAt) * NANOS_PER_MS)
+    const LastContact = Math.ceil((this.#deps.host.now() - this.#freshAt()) * NANOS_PER_MS)
     return { ...result, LastContact, KnownLeader: false }
+  }
+
+  /** A server that only reports its state may still have the source's query or its events in a queue. */
+  #freshAt(): Instant {
+    const isReported = this.#source?.heartbeat.reportsWatches === true && !this.#awaitsSnapshot
+    return isReported ? Math.max(this.#currentAt, this.#watch?.age.freshAt() ?? this.#currentAt) : this.#currentAt
+  }
+
+  /** The result is at least as new as this reply. */
+  #date({ sentAt }: Ticket, reply: Result): void {
+    this.#currentAt = Math.max(this.#currentAt, sentAt - reply.LastContact / NANOS_PER_MS)
   }
 
   #isVerified(): boolean {
@@ -310,6 +327,7 @@ export class ReadView implements Retained, Watcher<Result> {
   #closeSource(): void {
     this.#current()
     if (this.#source === undefined) return
+    this.#currentAt = this.#freshAt()
     this.#deps.onLastResult(this)
     this.#watch?.stop()
     this.#source.streamed?.stream.close()

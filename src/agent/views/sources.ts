@@ -9,7 +9,7 @@ import { ANONYMOUS_SECRET, isAuthenticated } from '../../model/acl/acl.ts'
 import type { ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { type QueryOptions, UNKNOWN_AGE } from '../../model/query.ts'
-import type { CancelSignal } from '../../model/rpc.ts'
+import type { CallContext } from '../../model/rpc.ts'
 import type { ResolvedToken } from '../acl/resolved-token.ts'
 import type { Router } from '../dispatch/router.ts'
 import type { Pool } from '../rpc/pool.ts'
@@ -84,11 +84,12 @@ export class Sources {
   }
 
   /** The source's next state. */
-  read({ server, streamed }: Source, query: Query, options: QueryOptions, signal: CancelSignal): Promise<Result> {
-    if (streamed !== undefined) return streamed.stream.next().then((state) => ({ ...state, ...UNKNOWN_META }))
+  read({ server, streamed }: Source, query: Query, options: QueryOptions, context: CallContext): Promise<Result> {
+    if (streamed !== undefined)
+      return streamed.stream.next(context.age).then((state) => ({ ...state, ...UNKNOWN_META }))
     const args = { ...query.args, Datacenter: this.#deps.datacenter, MaxStaleDuration: 0, ...options }
     const timeoutMs = POLICIES.view.waitMs + TIMEOUT_MS
-    return this.#call(server.address, query.method, args as never, { signal, timeoutMs })
+    return this.#call(server.address, query.method, args as never, { ...context, timeoutMs })
   }
 
   /** Whether RPCs go to the source's server. */

@@ -143,6 +143,24 @@ for (const [streaming, exactWatches] of [
       assert.equal((await world.read()).Index, 11)
     })
 
+    for (const fault of [{ isQueueing: true }, { reportsWatches: false }])
+      test(`is as old as its last RPC unless the server vouches for its source: ${Object.keys(fault)}`, async () => {
+        const world = await warmed()
+        Object.assign(world.status, fault)
+        await world.warm()
+        let sentAt = 0
+        for (let now = 100; now <= 10_000; now += 100) {
+          world.advance(100)
+          const served = world.peek()
+          if (served === undefined) {
+            await world.read()
+            sentAt = now
+          } else if (now > 2 * STALENESS_MS_MAX) assert.ok(served.LastContact >= (now - sentAt) * NANOS_PER_MS)
+          await settled()
+        }
+        assert.ok(sentAt >= 10_000 - STALENESS_MS_MAX - 100)
+      })
+
     test('keeps its last result while a restarted server has no leader', async () => {
       const world = await warmed()
       const before = rowsOf(world.peek())

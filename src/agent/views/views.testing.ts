@@ -12,6 +12,7 @@ import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { noArchive } from '../../model/cluster/snapshot.ts'
 import { UNKNOWN_AGE } from '../../model/query.ts'
 import type { Caller, Method } from '../../model/rpc.ts'
+import type { AgeSource, WatchAge } from '../../model/watch-age.ts'
 import { RevocableToken } from '../acl/resolved-token.ts'
 import type { CallOptions, Pool } from '../rpc/pool.ts'
 import type { HealthStream, StreamedInstances } from '../subscribe/health-streams.ts'
@@ -52,13 +53,20 @@ class FakeStream {
   view = { bytes: 0 }
   #next = Promise.withResolvers<StreamedInstances>()
 
+  readonly #source: AgeSource
+
+  constructor(source: AgeSource) {
+    this.#source = source
+  }
+
   send(state: State): void {
     const Nodes = instances(state)
     this.view.bytes = sizeOf(Nodes)
     this.#next.resolve({ Index: state.index, Nodes })
   }
 
-  async next(): Promise<StreamedInstances> {
+  async next(age?: WatchAge): Promise<StreamedInstances> {
+    age?.follow(this.#source)
     const state = await this.#next.promise
     this.#next = Promise.withResolvers()
     return state
@@ -82,7 +90,14 @@ export function setup({ streaming = false, exactWatches = true, nodeName = 'own'
     /** What a stale RPC reads, and what the leader has if that differs. */
     state: { index: 10, value: 'a' } as State,
     leaderState: undefined as State | undefined,
-    status: { lastContact: '0', leader: 's:1', frozen: false, streamsFrozen: false },
+    status: {
+      lastContact: '0',
+      leader: 's:1',
+      frozen: false,
+      streamsFrozen: false,
+      reportsWatches: exactWatches,
+      isQueueing: false,
+    },
     token: newToken(),
     /** Delays the replies to RPCs, which are computed when they are sent. */
     delay: undefined as Promise<void> | undefined,
@@ -93,17 +108,22 @@ export function setup({ streaming = false, exactWatches = true, nodeName = 'own'
     streamState: undefined as State | undefined,
   }
 
+  /** What the server tells of each source. */
+  const source = { freshAt: () => (world.state.restarted || world.status.isQueueing ? Number.NEGATIVE_INFINITY : now) }
+
   const call = async (method: Method, args: ViewArgs) => {
     const reply = replyOf(method, args, args.AllowStale ? world.state : (world.leaderState ?? world.state))
     await world.delay
     return reply
   }
 
-  async function callServer(_address: string, method: Method, args: ViewArgs, { signal }: CallOptions) {
+  async function callServer(_address: string, method: Method, args: ViewArgs, { signal, age }: CallOptions) {
     world.background.push(method)
     if (world.status.frozen) return never()
-    if (method === 'Status.RaftStats') return { LastContact: world.status.lastContact }
+    if (method === 'Status.RaftStats')
+      return { LastContact: world.status.lastContact, ...(world.status.reportsWatches && { WatchAges: {} }) }
     if (method === 'Status.Leader') return world.status.leader
+    age?.follow(source)
     return new Promise((resolve, reject) => {
       const wake = (state: State) => resolve(replyOf(method, args, state))
       blocked.add(wake)
@@ -115,7 +135,7 @@ export function setup({ streaming = false, exactWatches = true, nodeName = 'own'
   }
 
   function subscribe(): HealthStream {
-    const stream = new FakeStream()
+    const stream = new FakeStream(source)
     stream.send(world.streamState ?? world.state)
     world.streams.push(stream)
     return stream as unknown as HealthStream

@@ -46,6 +46,8 @@ export interface SubscribeRequest {
   /** The service name, from senders that predate `NamedSubject`. */
   Key: string
   PeerName: string
+  /** Proconsul only: a random number by which the subscriber asks for the stream's age; 0 for none. */
+  WatchID?: number
 }
 
 export const REGISTER = 0

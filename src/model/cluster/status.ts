@@ -12,6 +12,24 @@ export interface ServerStats {
   DiskError?: string | undefined
   /** Proconsul only, from 0.3.0 on. */
   Condition?: ServerCondition | undefined
+  /** Proconsul only, after 0.3.0. */
+  WatchAges?: WatchAges | undefined
+}
+
+/** The watches whose ages the caller wants to know (agent/rpc/watch-probes.ts). Other servers ignore them. */
+export interface WatchProbe {
+  /** The sequence numbers of blocking queries on the same connection. */
+  Watches?: number[] | null
+  /** The `WatchID` of subscriptions. */
+  Streams?: number[] | null
+}
+
+/** In the order of the probe. An age is negative if it is unknown. */
+export interface WatchAges {
+  WatchesMs: number[] | null
+  /** Each holds once the subscriber's view has reached the index at the same position. */
+  StreamsMs: number[] | null
+  StreamIndexes: number[] | null
 }
 
 /** What a server knows about its own fitness. An age is null if it is unknown. */
@@ -36,5 +54,5 @@ export interface StatusMethods {
   'Status.Leader': { args: QueryOptions & ToDatacenter; reply: string }
   /** Addresses of all servers in the Raft configuration. */
   'Status.Peers': { args: QueryOptions & ToDatacenter; reply: string[] }
-  'Status.RaftStats': { args: Record<string, never>; reply: ServerStats }
+  'Status.RaftStats': { args: WatchProbe; reply: ServerStats }
 }

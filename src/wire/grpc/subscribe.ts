@@ -264,6 +264,7 @@ export const subscribeRequest = message<SubscribeRequest>({
     10,
     message<NamedSubject>({ Key: text(1), Namespace: text(2), Partition: text(3), PeerName: text(4) }),
   ),
+  WatchID: uint(1000),
 })
 
 /** An event inside a batch, which cannot itself be a batch. */

@@ -26,7 +26,7 @@ import type {
 } from '../../model/catalog/health-methods.ts'
 import type { ServiceTopologyRequest } from '../../model/catalog/internal.ts'
 import type { EventFireRequest } from '../../model/cluster/event.ts'
-import type { ServerCondition, ServerStats } from '../../model/cluster/status.ts'
+import type { ServerCondition, ServerStats, WatchAges, WatchProbe } from '../../model/cluster/status.ts'
 import type { ConfigEntryListAllRequest } from '../../model/config-entries/config-entry.ts'
 import type { IndexedDirEntries, IndexedKeyList, KeyListRequest, KeyRequest } from '../../model/kv/kv.ts'
 import type { IndexedSessions, SessionSpecificRequest } from '../../model/kv/session.ts'
@@ -255,12 +255,14 @@ const serverCondition = struct<ServerCondition>({
   DiskMs: int,
   CpuMs: int,
 })
+const watchProbe = struct<WatchProbe>({ Watches: optional(list(int)), Streams: optional(list(int)) })
 const serverStats = struct<ServerStats>({
   LastContact: text,
   LastIndex: int,
   LastTerm: int,
   DiskError: sparse(text),
   Condition: optional(serverCondition),
+  WatchAges: optional(struct<WatchAges>({ WatchesMs: list(int), StreamsMs: list(int), StreamIndexes: list(int) })),
 })
 const texts: Codec<string[]> = filled(list(text), () => [])
 
@@ -325,7 +327,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   'Status.Ping': { args: empty, reply: empty },
   'Status.Leader': { args: dcSpecific, reply: text },
   'Status.Peers': { args: dcSpecific, reply: texts },
-  'Status.RaftStats': { args: empty, reply: serverStats },
+  'Status.RaftStats': { args: watchProbe, reply: serverStats },
   'Operator.RaftGetConfiguration': { args: dcSpecific, reply: raftConfigurationResponse },
   'Operator.RaftRemovePeerByAddress': { args: raftRemovePeerRequest, reply: empty },
   'Operator.RaftRemovePeerByID': { args: raftRemovePeerRequest, reply: empty },

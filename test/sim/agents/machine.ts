@@ -12,7 +12,7 @@ import type { Millis } from '../../../src/base/text/units.ts'
 import { runLifecycle } from '../../../src/cli/agent/lifecycle.ts'
 import { Clock } from '../../../src/host/clock.ts'
 import type { Address, Host, HttpHandler, HttpResponse, Listener, UdpPort } from '../../../src/host/host.ts'
-import { withScheduler } from '../../../src/host/scheduler.ts'
+import { type Lane, type Scheduler, withScheduler } from '../../../src/host/scheduler.ts'
 import { each } from '../../../src/sim/disk.ts'
 import type { SimConn } from './conn.ts'
 import { DataDirectory } from './disk.ts'
@@ -53,6 +53,7 @@ export class Machine {
   readonly #log: (record: LogRecord) => void
   #running: { agent: Agent; terminate(): Promise<unknown> } | undefined
   #http: HttpHandler | undefined
+  #scheduler: Scheduler | undefined
 
   constructor(
     network: IpNetwork,
@@ -77,6 +78,7 @@ export class Machine {
     const settings = { ...this.#settings, bind_addr: this.ip, client_addr: this.ip }
     const { config } = loadConfig({ args: [], settings, hostname: this.name, interfaces: [] })
     const host = this.#hostOf(this.process)
+    this.#scheduler = host.scheduler
     const agent = await startAgentOn(config, host)
     const terminate = () => {
       let signal = () => {}
@@ -135,6 +137,22 @@ export class Machine {
     if (!this.process.isAlive) return
     this.#network.poweredOff.delete(this.ip)
     this.process.wake()
+  }
+
+  /**
+   * Gives some lanes of the scheduler no turn, as if other work filled them, while the rest of the agent runs. With
+   * `admission`, calls queue as they do when the CPU is overloaded. @returns the function that ends this
+   */
+  congest(...lanes: Lane[]): () => void {
+    const scheduler = this.#scheduler!
+    const { defer, isBehind } = scheduler
+    const held: Parameters<typeof defer>[] = []
+    scheduler.defer = (...task) => (lanes.includes(task[0]) ? void held.push(task) : defer.apply(scheduler, task))
+    if (lanes.includes('admission')) scheduler.isBehind = () => true
+    return () => {
+      Object.assign(scheduler, { defer, isBehind })
+      for (const task of held) scheduler.defer(...task)
+    }
   }
 
   async request(url: string, { method = 'GET', headers = {}, body = '', timeoutMs }: Request = {}): Promise<Response> {

@@ -1,7 +1,7 @@
 /** Interprets a server's reply to `Status.RaftStats`, which needs no token and is never forwarded, in Consul too. */
 import { parseGoDuration } from '../../base/go/duration.ts'
 import { type Instant, type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
-import type { ServerCondition, ServerStats } from '../../model/cluster/status.ts'
+import type { ServerCondition, ServerStats } from './status.ts'
 
 /** A server that reports only its last contact is taken to have lost its leader after the default lease. */
 const CONTACT_MS_MAX: Millis = 2_500
@@ -27,14 +27,4 @@ export function serverStatus({ LastContact, Condition }: ServerStats, sentAt: In
   const contactMs = (parseGoDuration(LastContact) ?? Number.POSITIVE_INFINITY) / NANOS_PER_MS
   const contactAt = before(contactMs)
   return { sentAt, freshAt: contactAt, quorumAt: contactAt, knownLeader: contactMs <= CONTACT_MS_MAX, degraded: '' }
-}
-
-/**
- * Until when the watches on a connection were current. A status says so only if the connection was still delivering.
- * @param heardAt when it last delivered anything
- */
-export function watchFreshAt(status: ServerStatus | undefined, heardAt: Instant | undefined): Instant {
-  return status !== undefined && heardAt !== undefined && heardAt >= status.sentAt
-    ? status.freshAt
-    : Number.NEGATIVE_INFINITY
 }
