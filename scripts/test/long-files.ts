@@ -60,6 +60,7 @@ export const LONG_FILES: readonly string[] = [
 
   'test/sim/ages.test.ts',
   'test/sim/kv-expiry.test.ts',
+  'test/sim/locks.test.ts',
   'test/sim/watchers.test.ts',
   'test/sim/replicas.test.ts',
   'test/sim/stalls.test.ts',

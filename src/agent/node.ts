@@ -23,6 +23,7 @@ import type { Reloads } from './config/reload.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { type AgentInfo, describeSelf, infoSections, type RoleInfo } from './describe.ts'
 import type { FeatureGate } from './dispatch/feature-gate.ts'
+import { LockWatches } from './dispatch/lock-watches.ts'
 import { sendCoordinates } from './gossip/coordinates.ts'
 import type { Pools } from './gossip/pools.ts'
 import { makeUserEvents } from './gossip/user-events.ts'
@@ -181,7 +182,8 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   }
 
   const self = makeSelf(agent, role, { local, events, cache, leafExpiry: observer, leave })
-  const backend = makeBackend(agent, role, { self, cache, leafCerts, stopping: stopping.signal })
+  const lockWatches = disposables.adopt(new LockWatches(host, caller), stop)
+  const backend = makeBackend(agent, role, { self, cache, leafCerts, lockWatches, stopping: stopping.signal })
   let { xdsUpdatesPerSecond } = config
   onReload((fresh) => {
     xdsUpdatesPerSecond = fresh.xdsUpdatesPerSecond
@@ -197,11 +199,15 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   return { backend, cache, leafCerts, local, leave, rejectRequests }
 }
 
+interface BackendComponents extends Pick<Common, 'cache' | 'leafCerts'>, Pick<Backend, 'self' | 'stopping'> {
+  lockWatches: LockWatches
+}
+
 /** What the HTTP, DNS and xDS handlers see of the agent. */
 function makeBackend(
   { host, registry, tokens }: NodeDeps,
   { caller, snapshot, resolveToken }: Role,
-  { self, cache, leafCerts, stopping }: Pick<Common, 'cache' | 'leafCerts'> & Pick<Backend, 'self' | 'stopping'>,
+  { self, cache, leafCerts, lockWatches, stopping }: BackendComponents,
 ): Backend {
   const calls = host.metrics.counter('client.rpc')
   return {
@@ -210,7 +216,7 @@ function makeBackend(
     leaf: (request, context) => leafCerts.get(request, context?.signal),
     call(method, args, context) {
       calls.add(1)
-      return caller.call(method, args, context)
+      return lockWatches.call(method, args, context)
     },
     peek(method, args) {
       const found = caller.peek(method, args)

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { mock, test } from 'node:test'
 import type { CoordinationDeps } from '../api/coordination/lock.ts'
 import { ApiError, type KVPair } from '../api/index.ts'
+import { ERRORS } from '../model/errors.ts'
 import { makeLock } from './locking.ts'
 
 test('a lock is lost when its session expires, regardless of monitorRetries', async () => {
@@ -34,4 +36,26 @@ test('a lock is lost when its session expires, regardless of monitorRetries', as
   } finally {
     mock.timers.reset()
   }
+})
+
+test('the monitor does not retry once the agent has given up confirming the lock', async () => {
+  const unconfirmed = new ApiError(503, `${ERRORS.unconfirmed.text}: No cluster leader`)
+  let monitorReads = 0
+  const store = {
+    session: { create: async () => 'id', renew: async () => ({}), destroy: async () => {} },
+    kv: {
+      async get(_key: string, read: { consistent?: boolean }) {
+        if (!read.consistent) return { value: null, meta: { index: 1 } }
+        monitorReads++
+        throw unconfirmed
+      },
+      putFenced: async () => ({ written: true }),
+      put: async () => true,
+    },
+  } as unknown as CoordinationDeps
+  const options = { path: 'a/.lock', limit: 1, sessionName: '', timeoutMs: undefined, monitorRetries: 3 }
+  const held = (await makeLock(store, options).acquire(new AbortController().signal))!
+  if (!held.lost.aborted) await once(held.lost, 'abort')
+  assert.deepEqual([held.lost.reason, monitorReads], [unconfirmed, 1])
+  await held.release()
 })

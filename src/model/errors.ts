@@ -5,6 +5,11 @@
 import { brand } from '../base/brand.ts'
 
 export const ERRORS = {
+  /**
+   * Ends a read that may guard a lock, with a status that the Go client does not retry. It comes first, because its message
+   * may quote another error.
+   */
+  unconfirmed: { text: 'the leader has not confirmed the result in time', status: 503 },
   'no-leader': { text: 'No cluster leader', status: 500 },
   /**
    * The datacenter is known, but no server responds. Must precede the next entry, because this text contains that one

@@ -15,7 +15,9 @@ class Federation extends Datacenter {
 
   constructor() {
     const dns_config = { max_stale: '2s' }
-    super(1, { shared: { primary_datacenter: 'dc1', acl: { enabled: false }, dns_config } })
+    super(1, {
+      shared: { primary_datacenter: 'dc1', acl: { enabled: false }, connect: { enabled: false }, dns_config },
+    })
     const wan = { datacenter: 'dc2', retry_join: [], retry_join_wan: [this.server.ip], retry_interval_wan: '1s' }
     this.remote = this.add('dc2', { server: true, bootstrap_expect: 1, ...wan })
   }

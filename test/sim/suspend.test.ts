@@ -1,8 +1,11 @@
 /** A suspend stops a machine's monotonic clock. Leases and ages count it all the same, and TTLs do not. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Datacenter, inDatacenter, runIn } from './agents/datacenter.ts'
+import { Datacenter, runIn } from './agents/datacenter.ts'
 import { bodyOf, type Machine } from './agents/machine.ts'
+
+/** The CA would take most of the CPU time. */
+const shared = { connect: { enabled: false } }
 
 /** Makes the request while the machine is suspended, so that it is the first event after waking. */
 async function readOnWaking(dc: Datacenter, machine: Machine, url: string) {
@@ -14,7 +17,7 @@ async function readOnWaking(dc: Datacenter, machine: Machine, url: string) {
 }
 
 test('a leader that was suspended serves no stale default read', () =>
-  inDatacenter(3, async (dc) => {
+  runIn(new Datacenter(3, { shared }), async (dc) => {
     await dc.json('PUT /v1/kv/a', 'old')
     const leader = await dc.leader()
     leader.suspend()
@@ -23,7 +26,7 @@ test('a leader that was suspended serves no stale default read', () =>
   }))
 
 test('the results of a follower and of a client agent that were suspended admit their age', () =>
-  inDatacenter(3, async (dc) => {
+  runIn(new Datacenter(3, { shared }), async (dc) => {
     const leader = await dc.leader()
     const follower = dc.servers.find((server) => server !== leader)!
     const register = (Address: string) =>
@@ -47,7 +50,7 @@ test('the results of a follower and of a client agent that were suspended admit 
   }))
 
 test('a leader expires no session and no lease for the time of its suspend', () =>
-  runIn(new Datacenter(1, { ofServers: { proconsul: { agentless: { leases: true } } } }), async (dc) => {
+  runIn(new Datacenter(1, { shared, ofServers: { proconsul: { agentless: { leases: true } } } }), async (dc) => {
     const [at] = dc.servers as [Machine]
     const Check = { Name: 'lease', Status: 'passing', Definition: { TTL: '10s' } }
     await dc.json('PUT /v1/catalog/register', { Node: 'n', Address: '10.0.0.1', Check })

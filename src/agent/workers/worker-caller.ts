@@ -16,6 +16,7 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import { makeFreshness } from '../dispatch/freshness.ts'
 import { isWaitingRead, withRemainingWait } from '../dispatch/hold.ts'
 import { LocalReads, type ReadDefinition } from '../dispatch/local-reads.ts'
+import { mayWatchLock } from '../dispatch/lock-watches.ts'
 import { type MeasuredCallerDeps, measuredCaller } from '../dispatch/measured-calls.ts'
 import { MovableCalls } from '../dispatch/movable-calls.ts'
 import { admittingCaller } from '../dispatch/overload.ts'
@@ -91,6 +92,8 @@ export function workerCaller(deps: WorkerCallerDeps): Caller & { stop(): void } 
     const definition = methods[method]
     if ((definition.kind !== 'read' && definition.kind !== 'once') || definition.usesServerMemory) return false
     if (hasRoutingRule(method) || remoteDatacenter(args, config.datacenter) !== undefined) return false
+    // The main thread ends the watch of a lock in time, also after a change of leader.
+    if (mayWatchLock(method, args) && isWaitingRead(args)) return false
     return status.isReady() || freshness.canServeStale(method, args as QueryOptions)
   }
 

@@ -5,11 +5,10 @@
  */
 import type { KVPair } from '../kv/pairs.ts'
 
-/** Flags that mark a key as a lock or as part of a semaphore. */
+export { LOCK_KEY, SEMAPHORE_FLAGS } from '../../model/kv/semaphore.ts'
+
+/** Flags that mark a key as a lock. */
 export const LOCK_FLAGS = 0x2ddccbc058a50c18n
-export const SEMAPHORE_FLAGS = 0xe0f69a2baa414de0n
-/** The key under a prefix that holds a semaphore's holder list, or a lock. */
-export const LOCK_KEY = '.lock'
 
 /** The key is in use for something else, or with incompatible settings. */
 export class LockConflict extends Error {

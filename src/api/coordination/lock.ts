@@ -8,9 +8,10 @@
  */
 /// <reference lib="esnext.disposable" preserve="true" />
 
+import { ERRORS } from '../../model/errors.ts'
 import type { SessionRequest, Sessions } from '../endpoints/session.ts'
 import type { FencedWrite, KV, KVPair } from '../kv/kv.ts'
-import { type ReadOptions, type RequestOptions, requestOptions } from '../transport/client.ts'
+import { ApiError, type ReadOptions, type RequestOptions, requestOptions } from '../transport/client.ts'
 import { isTransient, pause } from '../transport/retry.ts'
 import { childOf, disposable, onAbort } from '../transport/signals.ts'
 import { RETRIED_TIMEOUT_MS } from '../transport/timeouts.ts'
@@ -182,7 +183,8 @@ export async function acquireSemaphore(
     },
     async unlock(session, cleanup) {
       for (;;) {
-        const { slots, at } = readSlots((await kv.list(root, cleanup)).value)
+        // A holder whose session has ended stays listed, so that its slot keeps its lock delay.
+        const { listed: slots, at } = readSlots((await kv.list(root, cleanup)).value)
         if (!Object.hasOwn(slots.Holders, session)) break
         delete slots.Holders[session]
         if ((await writeSlots(slots, at, cleanup)).written) break
@@ -193,7 +195,7 @@ export async function acquireSemaphore(
 }
 
 /**
- * Reads a semaphore's holder list and its ModifyIndex (`at`), dropping holders without a live session.
+ * Reads a semaphore's holder list and its ModifyIndex (`at`). `slots` lacks the holders without a live session.
  * @throws LockConflict
  */
 function slotsOf(
@@ -201,15 +203,14 @@ function slotsOf(
   root: string,
   limit: number,
   conflict = 'the key is not used as a semaphore',
-): { slots: Slots; at: number } {
+): { listed: Slots; slots: Slots; at: number } {
   const lock = pairs.find(({ Key }) => Key === root + LOCK_KEY)
-  if (lock === undefined) return { slots: { Limit: limit, Holders: {} }, at: 0 }
-  if (lock.Flags !== SEMAPHORE_FLAGS) throw new LockConflict(conflict)
+  if (lock !== undefined && lock.Flags !== SEMAPHORE_FLAGS) throw new LockConflict(conflict)
   const slots = decodeSlots(lock, limit)
   if (slots.Limit !== limit) {
     throw new LockConflict(`semaphore limit conflict (lock: ${slots.Limit}, local: ${limit})`)
   }
-  return { slots: liveSlots(slots, pairs), at: lock.ModifyIndex }
+  return { listed: slots, slots: liveSlots(slots, pairs), at: lock?.ModifyIndex ?? 0 }
 }
 
 /** A lock or a semaphore. */
@@ -300,11 +301,16 @@ async function monitor(
 export function countedRetries(limit: number, delayMs = MONITOR_RETRY_MS): MonitorRetry {
   let failures = 0
   return {
-    next: () => (++failures > limit ? undefined : delayMs),
+    next: (error) => (++failures > limit || isUnconfirmed(error) ? undefined : delayMs),
     reset() {
       failures = 0
     },
   }
+}
+
+/** The agent has been unable to confirm the lock for so long that its lock delay may end before a retry. */
+function isUnconfirmed(error: unknown): boolean {
+  return error instanceof ApiError && error.body.includes(ERRORS.unconfirmed.text)
 }
 
 /** The next wait time; undefined if the deadline has passed. The first attempt is always made. */

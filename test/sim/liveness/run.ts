@@ -6,6 +6,7 @@ import { STEADY_MS } from './allowance.ts'
 import type { Run } from './checker.ts'
 import { APP_TOKEN, Cluster, SERVER_PORT, type Shape, type Tracing, type Violation } from './cluster.ts'
 import { Faults } from './faults.ts'
+import type { LockStyle } from './lock-client.ts'
 import { requests } from './requests.ts'
 import { autopilot, catchUp, waitingReads } from './servers.ts'
 import { lock, sessionsAndLeases } from './sessions.ts'
@@ -26,6 +27,7 @@ const APP_RULES = ['key', 'session', 'node', 'service'].map((kind) => `${kind}_p
 export interface Scenario extends Shape {
   /** The client agent whose application has the lock. By default the seed chooses. */
   holder?(cluster: Cluster): Machine
+  lock?: LockStyle
   /** The server that the client agents use when the fault strikes. By default they choose. */
   via?(cluster: Cluster): Machine
   /** Runs before the applications start. */
@@ -62,7 +64,15 @@ export async function simulate(scenario: Scenario, seed: number, tracing: Tracin
     await run.versions.start()
     const holder = scenario.holder?.(cluster) ?? cluster.pick(cluster.clients)
     const verdicts = []
-    for (const checker of [catchUp, autopilot, waitingReads, sessionsAndLeases, lock(holder), watches, requests])
+    for (const checker of [
+      catchUp,
+      autopilot,
+      waitingReads,
+      sessionsAndLeases,
+      lock(holder, scenario.lock),
+      watches,
+      requests,
+    ])
       verdicts.push(await checker(run))
     await cluster.sleep(WARM_UP_MS)
     release?.()

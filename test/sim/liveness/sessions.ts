@@ -4,14 +4,13 @@ import type { Machine } from '../agents/machine.ts'
 import { CUT_OFF_MS, ELECTION_MS } from './allowance.ts'
 import type { Checker, Run } from './checker.ts'
 import { type Cluster, seconds } from './cluster.ts'
+import { LockClient, type LockStyle } from './lock-client.ts'
 
 /** The remark for a lock that is lost without an election, or in a long one. */
 const GIVEN_UP = '(lock given up)'
 const TTL_MS: Millis = 15_000
-const LOCK = '/v1/kv/lock'
-/** The Go client's pauses after a failed renewal, and while a lock delay lasts. */
+/** The Go client's pause after a failed renewal. */
 const RENEW_RETRY_MS: Millis = 1000
-const LOCK_RETRY_MS: Millis = 5000
 
 /** Renews twice per TTL. @param onLoss called if the session is gone, or the client gives it up */
 async function keepSession(cluster: Cluster, at: Machine, settings: object, onLoss: (why: string) => void) {
@@ -56,19 +55,23 @@ interface Tenure {
   from: Instant
   until?: Instant
   why?: string
+  /** When a client without retries would have given up. */
+  failedAt?: Instant
 }
 
 /** Every client agent has a contender. @param holder has the lock first */
 export const lock =
-  (holder: Machine): Checker =>
+  (holder: Machine, use: LockStyle = {}): Checker =>
   async (run) => {
     const { cluster } = run
     const tenures: Tenure[] = []
     const losses: [Machine, string][] = []
     for (const at of new Set([holder, ...cluster.clients])) {
       // By default a session also ends when gossip declares its node failed.
-      const session = await keepSession(cluster, at, {}, (why) => losses.push([at, why]))
-      cluster.spawn(() => contend(cluster, at, session, tenures))
+      const settings = { Behavior: use.isSemaphore ? 'delete' : 'release' }
+      const session = await keepSession(cluster, at, settings, (why) => losses.push([at, why]))
+      const client = new LockClient(cluster, at, session, use)
+      cluster.spawn(() => contend(cluster, client, tenures))
       await cluster.until('the lock is held', () => tenures.length > 0)
     }
     return () => {
@@ -77,46 +80,34 @@ export const lock =
     }
   }
 
-/** Takes the lock once, and holds it until its monitor sees an error or another session. */
-async function contend(cluster: Cluster, at: Machine, session: string, tenures: Tenure[]): Promise<void> {
-  async function read(parameters: string) {
-    const { status, body, header } = await cluster.call(at, `GET ${LOCK}?${parameters}`)
-    const owner: string | undefined = status === 200 ? JSON.parse(body)[0].Session : undefined
-    return { owner, index: header('x-consul-index') ?? '0', error: status !== 200 && status !== 404 && body }
-  }
-  for (let waitIndex = '0'; ; ) {
-    const { owner, index, error } = await read(`index=${waitIndex}&wait=15s`)
-    if (owner === session) break
-    waitIndex = owner === undefined ? '0' : index
-    if (owner !== undefined) continue
-    if (error === false && (await cluster.call(at, `PUT ${LOCK}?acquire=${session}`)).body === 'true') break
-    await cluster.sleep(LOCK_RETRY_MS)
-  }
+/** Takes the lock once, and holds it until its monitor gives up. */
+async function contend(cluster: Cluster, client: LockClient, tenures: Tenure[]): Promise<void> {
+  const { at } = client
+  await client.acquire()
   const tenure: Tenure = { at, from: cluster.world.now }
   tenures.push(tenure)
   cluster.note(`  app at ${at.name} holds the lock`)
-  let seen = await read('consistent')
-  while (seen.owner === session) seen = await read(`consistent&index=${seen.index}`)
+  tenure.why = await client.monitor(() => (tenure.failedAt ??= cluster.world.now))
   tenure.until = cluster.world.now
-  tenure.why = seen.error === false ? 'its session has ended' : seen.error
   cluster.note(`  app at ${at.name} gives up the lock: ${tenure.why}`)
 }
 
 function judge({ cluster, allowance, versions, measure }: Run, tenures: Tenure[]): void {
   const { now } = cluster.world
-  for (const [i, { at, until, why }] of tenures.entries()) {
+  for (const [i, { at, until, why, failedAt = until }] of tenures.entries()) {
     const next = tenures[i + 1]
     if (next !== undefined && next.from < (until ?? now)) {
       const bothMs = (until ?? now) - next.from
       measure('two-holders', bothMs)
       cluster.fail('two-holders', at, `with ${next.at.name}, from ${cluster.time(next.from)} for ${seconds(bothMs)} s`)
     }
-    if (until === undefined || allowance.cutOff.has(at)) continue
+    // By default the Go client does not retry, so the first error counts.
+    if (failedAt === undefined || allowance.cutOff.has(at)) continue
     const isElection = cluster.elections.some(
-      (won) => won.at > cluster.firstFaultAt! && Math.abs(won.at - until) < CUT_OFF_MS,
+      (won) => won.at > cluster.firstFaultAt! && Math.abs(won.at - failedAt) < CUT_OFF_MS,
     )
-    if (isElection && versions.pauseMs(until - ELECTION_MS, until) <= ELECTION_MS)
-      cluster.fail('lock-lost', at, `at ${cluster.time(until)}: ${why}`)
+    if (isElection && versions.pauseMs(failedAt - ELECTION_MS, failedAt) <= ELECTION_MS)
+      cluster.fail('lock-lost', at, `at ${cluster.time(failedAt)}: ${why ?? 'a read has failed'}`)
     else cluster.remarks.push(GIVEN_UP)
   }
 }
