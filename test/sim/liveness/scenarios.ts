@@ -51,6 +51,13 @@ export const OUTAGES: Record<string, Scenario> = {
     via: ({ lastLeader }) => lastLeader,
   }),
   'holder-cut-off': scenario((faults, { quiet }) => faults.partition([quiet]), { holder: ({ quiet }) => quiet }),
+  'holder-on-cut-off-follower': scenario((faults, { followers }) => faults.partition([followers[0]!]), {
+    holder: ({ followers }) => followers[0]!,
+  }),
+  'semaphore-holder-cut-off': scenario((faults, { quiet }) => faults.partition([quiet]), {
+    holder: ({ quiet }) => quiet,
+    lock: { isSemaphore: true },
+  }),
   'leader-disk-hangs': scenario((faults, { lastLeader }) => faults.slowDisk(lastLeader, HANGS)),
   'leader-disk-slow': scenario((faults, { lastLeader }) => faults.slowDisk(lastLeader, 1000)),
   'leader-large-packets': scenario((faults, { lastLeader, machines }) =>

@@ -12,6 +12,7 @@ import { kvGet, kvKeysSlices, kvListSlices } from '../../store/kv/kv.ts'
 import { refused, requirePermission } from '../errors.ts'
 import { type MethodTable, sliced } from '../table.ts'
 import { mayExpire, txnProposal, validateExpireAfter, withoutExpiry } from './expiry.ts'
+import { takesDelayedSlot } from './semaphore.ts'
 
 const OPS: Record<KVOp, true> = {
   set: true,
@@ -35,6 +36,7 @@ export const kvMethods = {
       if (!Object.hasOwn(OPS, args.Op)) throw refused(`Invalid KVS operation '${args.Op}'`)
       requirePermission(authorizer, 'key', args.Op === 'delete-tree' ? 'write-prefix' : 'write', key)
       if (args.Op === 'lock' && env.lockDelayed(key)) return { response: false }
+      if (args.Op === 'cas' && takesDelayedSlot(txn, args.DirEnt, env)) return { response: false }
       const { Datacenter, Token, Op, DirEnt, ExpireAfter } = args
       validateExpireAfter(Op, ExpireAfter)
       if (ExpireAfter !== undefined || (isPut(Op) && mayExpire(txn, key, env))) {
