@@ -56,6 +56,6 @@ test('the monitor does not retry once the agent has given up confirming the lock
   const options = { path: 'a/.lock', limit: 1, sessionName: '', timeoutMs: undefined, monitorRetries: 3 }
   const held = (await makeLock(store, options).acquire(new AbortController().signal))!
   if (!held.lost.aborted) await once(held.lost, 'abort')
-  assert.deepEqual([held.lost.reason, monitorReads], [unconfirmed, 1])
   await held.release()
+  assert.deepEqual([held.lost.reason, monitorReads], [unconfirmed, 1])
 })
