@@ -3,13 +3,14 @@
  * place that maps a code to its exact wire text and HTTP status (docs/internals/rpc.md).
  */
 import { brand } from '../base/brand.ts'
+import { UNCONFIRMED_TEXT } from './kv/unconfirmed.ts'
 
 export const ERRORS = {
   /**
    * Ends a read that may guard a lock, with a status that the Go client does not retry. It comes first, because its message
    * may quote another error.
    */
-  unconfirmed: { text: 'the leader has not confirmed the result in time', status: 503 },
+  unconfirmed: { text: UNCONFIRMED_TEXT, status: 503 },
   'no-leader': { text: 'No cluster leader', status: 500 },
   /**
    * The datacenter is known, but no server responds. Must precede the next entry, because this text contains that one

@@ -8,7 +8,7 @@
  */
 /// <reference lib="esnext.disposable" preserve="true" />
 
-import { ERRORS } from '../../model/errors.ts'
+import { UNCONFIRMED_TEXT } from '../../model/kv/unconfirmed.ts'
 import type { SessionRequest, Sessions } from '../endpoints/session.ts'
 import type { FencedWrite, KV, KVPair } from '../kv/kv.ts'
 import { ApiError, type ReadOptions, type RequestOptions, requestOptions } from '../transport/client.ts'
@@ -310,7 +310,7 @@ export function countedRetries(limit: number, delayMs = MONITOR_RETRY_MS): Monit
 
 /** The agent has been unable to confirm the lock for so long that its lock delay may end before a retry. */
 function isUnconfirmed(error: unknown): boolean {
-  return error instanceof ApiError && error.body.includes(ERRORS.unconfirmed.text)
+  return error instanceof ApiError && error.body.includes(UNCONFIRMED_TEXT)
 }
 
 /** The next wait time; undefined if the deadline has passed. The first attempt is always made. */
