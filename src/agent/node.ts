@@ -12,7 +12,6 @@ import { hostInfo } from '../host/process/info.ts'
 import { GOOS } from '../host/process/platform/os.ts'
 import type { CertSigner } from '../host/x509/signer.ts'
 import type { SnapshotCaller } from '../model/cluster/snapshot.ts'
-import type { WatchFreshness } from '../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../model/rpc.ts'
 import type { Backend, Self } from '../serve/backend.ts'
 import { identityOf } from './acl/identity.ts'
@@ -26,6 +25,7 @@ import type { Reloads } from './config/reload.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { type AgentInfo, describeSelf, infoSections, type RoleInfo } from './describe.ts'
 import type { FeatureGate } from './dispatch/feature-gate.ts'
+import { LockWatches } from './dispatch/lock-watches.ts'
 import { sendCoordinates } from './gossip/coordinates.ts'
 import type { Pools } from './gossip/pools.ts'
 import { makeUserEvents } from './gossip/user-events.ts'
@@ -103,8 +103,8 @@ export interface Role {
   resolveToken: ResolveToken
   /** Refuses the features that a server lacks. */
   features: FeatureGate
-  /** How fresh the blocking queries of this datacenter are. */
-  watchFreshness(): WatchFreshness
+  /** Whether the servers that hold the blocking queries of this datacenter know a leader. */
+  knowsLeader(): boolean
   /** Information specific to the agent's role. */
   roleInfo(): RoleInfo
   /** Only on servers, which share the streams of catalog proxies. */
@@ -167,9 +167,9 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
       }),
     )
   }
-  const freshnessOf = (of: string | undefined) =>
-    (of || config.datacenter) === config.datacenter ? role.watchFreshness() : undefined
-  const cache = disposables.adopt(new AgentCache(host, caller, resolveToken, freshnessOf), stop)
+  const knowsLeader = (of: string | undefined) =>
+    (of || config.datacenter) === config.datacenter ? role.knowsLeader() : undefined
+  const cache = disposables.adopt(new AgentCache(host, caller, resolveToken, knowsLeader), stop)
   cache.limit(config.cacheLimit)
   onReload((fresh) => cache.limit(fresh.cacheLimit))
   const observer = trackLeafExpiry({ host, config: config.telemetry.certificate, registry, datacenter })
@@ -185,7 +185,8 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   }
 
   const self = makeSelf(agent, role, { local, events, cache, leafExpiry: observer, leave })
-  const backend = makeBackend(agent, role, { self, cache, leafCerts, stopping: stopping.signal })
+  const lockWatches = disposables.adopt(new LockWatches(host, caller), stop)
+  const backend = makeBackend(agent, role, { self, cache, leafCerts, lockWatches, stopping: stopping.signal })
   let { xdsUpdatesPerSecond } = config
   onReload((fresh) => {
     xdsUpdatesPerSecond = fresh.xdsUpdatesPerSecond
@@ -201,11 +202,15 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   return { backend, cache, leafCerts, local, leave, rejectRequests }
 }
 
+interface BackendComponents extends Pick<Common, 'cache' | 'leafCerts'>, Pick<Backend, 'self' | 'stopping'> {
+  lockWatches: LockWatches
+}
+
 /** What the HTTP, DNS and xDS handlers see of the agent. */
 function makeBackend(
   { host, registry, tokens }: NodeDeps,
   { caller, snapshot, resolveToken, features }: Role,
-  { self, cache, leafCerts, stopping }: Pick<Common, 'cache' | 'leafCerts'> & Pick<Backend, 'self' | 'stopping'>,
+  { self, cache, leafCerts, lockWatches, stopping }: BackendComponents,
 ): Backend {
   const calls = host.metrics.counter('client.rpc')
   return {
@@ -214,7 +219,7 @@ function makeBackend(
     leaf: (request, context) => leafCerts.get(request, context?.signal),
     call<M extends Method>(method: M, args: Args<M>, context?: CallContext): Promise<Reply<M>> {
       calls.add(1)
-      if (method !== 'Agentless.Renew') return caller.call(method, args, context)
+      if (method !== 'Agentless.Renew') return lockWatches.call(method, args, context)
       return renewLease(caller, features, args as Args<'Agentless.Renew'>, context) as Promise<Reply<M>>
     },
     peek(method, args) {

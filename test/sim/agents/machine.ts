@@ -12,7 +12,7 @@ import type { Millis } from '../../../src/base/text/units.ts'
 import { runLifecycle } from '../../../src/cli/agent/lifecycle.ts'
 import { Clock } from '../../../src/host/clock.ts'
 import type { Address, Host, HttpHandler, HttpResponse, Listener, UdpPort } from '../../../src/host/host.ts'
-import { withScheduler } from '../../../src/host/scheduler.ts'
+import { type Lane, type Scheduler, withScheduler } from '../../../src/host/scheduler.ts'
 import { ConsulError } from '../../../src/model/errors.ts'
 import type { Args, Method, Reply } from '../../../src/model/rpc.ts'
 import { each } from '../../../src/sim/disk.ts'
@@ -57,6 +57,7 @@ export class Machine {
   readonly #log: (record: LogRecord) => void
   #running: { agent: Agent; terminate(): Promise<unknown> } | undefined
   #http: HttpHandler | undefined
+  #scheduler: Scheduler | undefined
 
   constructor(
     network: IpNetwork,
@@ -82,6 +83,7 @@ export class Machine {
     const { config } = loadConfig({ args: [], settings, hostname: this.name, interfaces: [] })
     const host = this.#hostOf(this.process)
     this.onHost?.(host)
+    this.#scheduler = host.scheduler
     const agent = await startAgentOn(config, host)
     const terminate = () => {
       let signal = () => {}
@@ -155,6 +157,22 @@ export class Machine {
     return promise.finally(() => onExit.delete(exited))
   }
 
+  /**
+   * Gives some lanes of the scheduler no turn, as if other work filled them, while the rest of the agent runs. With
+   * `admission`, calls queue as they do when the CPU is overloaded. @returns the function that ends this
+   */
+  congest(...lanes: Lane[]): () => void {
+    const scheduler = this.#scheduler!
+    const { defer, isBehind } = scheduler
+    const held: Parameters<typeof defer>[] = []
+    scheduler.defer = (...task) => (lanes.includes(task[0]) ? void held.push(task) : defer.apply(scheduler, task))
+    if (lanes.includes('admission')) scheduler.isBehind = () => true
+    return () => {
+      Object.assign(scheduler, { defer, isBehind })
+      for (const task of held) scheduler.defer(...task)
+    }
+  }
+
   async request(url: string, { method = 'GET', headers = {}, body = '', timeoutMs }: Request = {}): Promise<Response> {
     await new Promise<void>((done) => this.#network.world.after(1, done))
     const { isAlive, onExit, run } = this.process
@@ -217,13 +235,18 @@ export class Machine {
       return { address, close: async () => void unbind() }
     }
     const date = () => EPOCH + world.now + this.clockOffsetMs
-    const { now } = new Clock({ monotonic: () => process.monotonic(), wall: date, boot: () => world.now })
+    const { now, wake } = new Clock({
+      monotonic: () => process.monotonic(),
+      wall: date,
+      boot: () => world.now,
+      // As in Node, a timer takes at least 1 ms. Otherwise one that is always due would stop the clock.
+      after: (ms, run) => process.timer(process.monotonic() + Math.max(Math.ceil(ms), 1), run),
+    })
     return withScheduler<Omit<Host, 'scheduler'>>({
       now,
       date,
       random: this.#random,
-      // As in Node, a timer takes at least 1 ms. Otherwise one that is always due would stop the clock.
-      wake: (at, run) => process.timer(process.monotonic() + Math.max(Math.ceil(at - now()), 1), run),
+      wake,
       soon: (run) => void world.after(0, () => process.run(run)),
       http: async (address, _bodyBytesMax, handle) => {
         this.#http = handle

@@ -14,6 +14,7 @@ import { refused, requirePermission } from '../errors.ts'
 import { type MethodTable, sliced } from '../table.ts'
 import { isContested } from './contested-locks.ts'
 import { mayExpire, txnProposal, validateExpireAfter, withoutExpiry } from './expiry.ts'
+import { takesDelayedSlot } from './semaphore.ts'
 
 const OPS: Record<KVOp, true> = {
   set: true,
@@ -37,6 +38,7 @@ export const kvMethods = {
       if (!Object.hasOwn(OPS, args.Op)) throw refused(`Invalid KVS operation '${args.Op}'`)
       requirePermission(authorizer, 'key', args.Op === 'delete-tree' ? 'write-prefix' : 'write', key)
       if (args.Op === 'lock' && env.lockDelayed(key)) return { response: false }
+      if (args.Op === 'cas' && takesDelayedSlot(txn, args.DirEnt, env)) return { response: false }
       const { Datacenter, Token, Op, DirEnt, ExpireAfter } = args
       validateExpireAfter(Op, ExpireAfter)
       if (Op === 'lock' && isContested(txn, DirEnt)) {
