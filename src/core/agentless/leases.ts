@@ -46,6 +46,7 @@ export class Leases {
   readonly #leases = new Map<string, Lease>()
   readonly #timers = new Deadlines<Lease>()
   readonly #revivals = new Decaying(REVIVALS_HALF_LIFE_MS)
+  #backlogUntil: MonitorTime = Number.NEGATIVE_INFINITY
   #renames = 0
 
   constructor(context: MonitorContext, writes: Writes) {
@@ -139,7 +140,7 @@ export class Leases {
     lease.startedAt = now
     lease.lastAt = now
     if (this.#mustWait(lease, status)) {
-      if (isExpired(check) && !this.#writes.isPending(key)) this.#revivals.set(now, this.#revivals.at(now) + 1)
+      if (isExpired(check) && !this.#writes.isPending(key)) this.#onRevival(now, lease)
       this.#writes.add(lease, { kind: 'status', status, output }, ticket)
       this.#schedule(lease)
       return false
@@ -162,7 +163,7 @@ export class Leases {
 
   tick(now: MonitorTime): void {
     this.reaper.assess(now, this.#leases.size)
-    const delayMs = this.#revivals.at(now) > REVIVALS_MAX ? BACKLOG_DELAY_MS_MAX : 0
+    const delayMs = now < this.#backlogUntil ? BACKLOG_DELAY_MS_MAX : 0
     for (let count = 0; count < SLICE_TIMERS; count++) {
       const lease = this.#timers.due(now)
       if (lease === undefined) return
@@ -177,6 +178,13 @@ export class Leases {
       const output = Output === '' ? EXPIRED : `${EXPIRED} (last output before timeout follows): ${Output}`
       this.#writes.add(lease, hasExpired ? { kind: 'status', status: 'critical', output } : { kind: 'deregister' })
     }
+  }
+
+  /** After its last revival, a client needs up to one TTL for the renewals that were queued behind it. */
+  #onRevival(now: MonitorTime, { periodMs }: Lease): void {
+    this.#revivals.set(now, this.#revivals.at(now) + 1)
+    if (this.#revivals.at(now) <= REVIVALS_MAX) return
+    this.#backlogUntil = Math.max(this.#backlogUntil, now + Math.min(periodMs, BACKLOG_DELAY_MS_MAX))
   }
 
   /** Whether a renewal with this status needs a write first. An expiry in flight would otherwise follow it. */
