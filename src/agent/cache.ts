@@ -93,7 +93,8 @@ export class AgentCache {
   async get<M extends CachedMethod>(method: M, args: Args<M>, context: CallContext = {}): Promise<CachedReply<M>> {
     const { host, store, meters } = this.#shared
     const options = args as QueryOptions
-    const until = options.MaxQueryTime ? host.now() + options.MaxQueryTime / NANOS_PER_MS : null
+    const arrivedAt = host.now()
+    const until = options.MaxQueryTime ? arrivedAt + options.MaxQueryTime / NANOS_PER_MS : null
     const rules = this.#rulesOf(method, options)
     let entry = this.#entryFor(method, options, rules instanceof Promise ? await rules : rules)
     const hit = entry.hit(options)
@@ -115,7 +116,8 @@ export class AgentCache {
       if (entry.result !== undefined) break
     }
     if (entry.result === undefined) throw new ConsulError('nothing-cached')
-    return { reply: entry.reply() as Reply<M>, hit: false, ageMs: 0 }
+    const reply = entry.reply(options.MinQueryIndex ? host.now() : arrivedAt)
+    return { reply: reply as Reply<M>, hit: false, ageMs: 0 }
   }
 
   /** Has entries without background refresh fetched again on next use: the servers' state may have been replaced. */
@@ -199,16 +201,16 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
   hit(options: QueryOptions): { reply: AnyReply; hit: true; ageMs: number } | undefined {
     if (!this.isFresh(options) || this.#needsRevalidation(options)) return undefined
     this.#shared.meters.hit(this.#method)
-    return { reply: this.reply(), hit: true, ageMs: this.#ageMs() }
+    return { reply: this.reply(this.host.now()), hit: true, ageMs: this.#ageMs() }
   }
 
-  /** The result with its present age. A refresh is silent both when nothing changes and when its server is cut off. */
-  reply(): AnyReply {
+  /** The result with its age at that time. A refresh is silent both when nothing changes and when its server is cut off. */
+  reply(at: Instant): AnyReply {
     const result = this.result!
     if (!this.#refreshed || result.LastContact === undefined) return result
     const hasLeader = this.#shared.knowsLeader?.((this.#args as ToDatacenter).Datacenter) ?? result.KnownLeader
     const knownLeader = hasLeader === true && this.#agesFrom === null
-    return { ...result, ...metaAt(this.host.now(), { freshAt: this.watch.age.freshAt(), knownLeader }) }
+    return { ...result, ...metaAt(at, { freshAt: this.watch.age.freshAt(), knownLeader }) }
   }
 
   #ageMs(): number {

@@ -261,4 +261,10 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
     reason: 'DebugConfig and Stats are implementation-specific; a separate test compares their names and shapes',
     applies: (ours, theirs) => ours.status === 200 && theirs.status === 200,
   },
+  {
+    request: /./,
+    reason: "a cached result reports its current age; Consul's that at the time of the read",
+    applies: (ours) => ours.headers.some((line) => line.startsWith('X-Cache: ')),
+    exceptHeaders: /^X-Consul-Lastcontact: /,
+  },
 ]

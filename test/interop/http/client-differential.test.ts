@@ -36,13 +36,6 @@ const DISABLED_PROFILES: KnownDifference = {
   applies: (ours, theirs) => ours.status === 401 && theirs.status === 404,
 }
 
-const CACHED_AGE: KnownDifference = {
-  request: /./,
-  reason: "a cached result reports its current age; Consul's that at the time of the read",
-  applies: (ours) => ours.headers.some((line) => line.startsWith('X-Cache: ')),
-  exceptHeaders: /^X-Consul-Lastcontact: /,
-}
-
 /**
  * Consul's servers mark the refresh of a cached list of services as "not modified" although it has changed, so Consul's
  * clients keep the first list. A token per table gives each a cache entry of its own.
@@ -108,7 +101,7 @@ for (const kind of ['ours', 'theirs'] as const) {
           return { ...agent, ports: { ...agent.ports, server: rpc, serverLan, serverWan } }
         }),
       )
-      both = new SideBySide(sides[0]!, sides[1]!, [...KNOWN_DIFFERENCES, DISABLED_PROFILES, CACHED_AGE], 'client')
+      both = new SideBySide(sides[0]!, sides[1]!, [...KNOWN_DIFFERENCES, DISABLED_PROFILES], 'client')
       await both.begin()
     })
     after(async () => {
