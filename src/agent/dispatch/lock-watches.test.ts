@@ -13,8 +13,8 @@ const WATCH = { ...FIRST, MinQueryIndex: 7 }
 const ACQUIRE = { Op: 'lock', DirEnt: { Key: 'a' } }
 const TAKE_SLOT = { Op: 'cas', DirEnt: { Key: 'a/.lock', Flags: SEMAPHORE_FLAGS } }
 
-/** A request, or a pause. The servers take so long for it, ignoring cancellation, and then succeed or fail. */
-type Step = number | [method: Method, args: object, takesMs: number, failure?: ErrorCode]
+/** A request, or a pause. The servers take so long for it, ignoring cancellation, and then succeed or fail. The last outcome repeats. */
+type Step = number | [method: Method, args: object, takesMs: number, ...failures: (ErrorCode | undefined)[]]
 
 /** @returns the status and the time of each response */
 async function play(...steps: Step[]): Promise<string[]> {
@@ -30,8 +30,11 @@ async function play(...steps: Step[]): Promise<string[]> {
         await sleep(host, step)
         continue
       }
-      const [method, args, takesMs, failure] = step
-      serve = () => sleep(host, takesMs).then(() => failure === undefined || Promise.reject(new ConsulError(failure)))
+      const [method, args, takesMs, ...failures] = step
+      serve = () => {
+        const failure = failures.length > 1 ? failures.shift() : failures[0]
+        return sleep(host, takesMs).then(() => failure === undefined || Promise.reject(new ConsulError(failure)))
+      }
       const status = await watches.call(method, args as never, {}).then(
         () => 200,
         ({ code }: ConsulError) => ERRORS[code].status,
@@ -48,6 +51,17 @@ test('retries share the time of the read that failed, and a late error is final'
   const failed: Step = ['KVS.Get', WATCH, 1000, 'no-leader']
   assert.deepEqual(await play(failed, ...retry(FOREVER)), ['500 at 1', '503 at 14.5'])
   assert.deepEqual(await play(failed, ...retry(1000), ...retry(7000)), ['500 at 1', '500 at 4', '503 at 13'])
+})
+
+test('the agent repeats a read whose error comes too late for the client, until an election must have ended', async () => {
+  const late = (...failures: (ErrorCode | undefined)[]): Step[] => [
+    ['KVS.Get', WATCH, 8500, 'no-leader'],
+    2000,
+    ['KVS.Get', FIRST, 250, ...failures],
+  ]
+  assert.deepEqual(await play(...late('no-leader')), ['500 at 8.5', '503 at 13.25'])
+  const recovered = await play(...late('no-leader', 'no-leader', undefined), ['KVS.Get', WATCH, FOREVER])
+  assert.deepEqual(recovered, ['500 at 8.5', '200 at 11.75', '503 at 26.25'])
 })
 
 test('once the time is over, a retry fails at once, unless the servers are back', async () => {

@@ -4,7 +4,8 @@
  * current, and the lock delay then begins. So such a read fails at a fixed age of that result, whatever it waits for.
  *
  * The Go client retries after the status 500, with a read that does not block. A read therefore inherits the age of the
- * request before it, and a late error gets a status that the client does not retry. Source: Consul's api/lock.go, semaphore.go.
+ * request before it. After a late error the agent repeats the read itself, and at last fails it with a status that the
+ * client does not retry. Source: Consul's api/lock.go, semaphore.go.
  */
 import { InFlightSet } from '../../base/data/in-flight.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -18,10 +19,11 @@ import { isHolderList, LOCK_KEY } from '../../model/kv/semaphore.ts'
 import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
 import { WatchAge } from '../../model/watch-age.ts'
+import { QUORUM_LOSS_MS } from './hold.ts'
 
 /** Just below the default lock delay. Without a leader, the read fails sooner (`QUORUM_LOSS_MS`). */
 const AGE_MS_MAX: Millis = 14_500
-/** From this age on an error is final, since the pause before a retry must not carry the client past the limit. */
+/** From this age on the client gets no error to retry, since its pause could carry it past the limit. */
 const FINAL_AGE_MS: Millis = 10_000
 /** Beyond the usual polls. An older result would shorten the election that a lock survives. */
 const REFRESH_AGE_MS: Millis = 1_600
@@ -107,9 +109,9 @@ export class LockWatches {
     this.#reads.add(read)
     this.#wakeBy(nextCheckAt(read, arrivedAt))
     try {
-      this.#caller.call(method, args, { ...context, signal, age }).then(outcome.resolve, outcome.reject)
+      this.#outlastElection(method, args, { ...context, signal, age }).then(outcome.resolve, outcome.reject)
       const reply = await outcome.promise
-      const freshAt = Math.max(arrivedAt, age.freshAt())
+      const freshAt = age.freshAt()
       if (host.now() - freshAt > TICK_MS) this.#leave(name, freshAt)
       else this.#inherited.delete(name)
       return reply
@@ -120,6 +122,29 @@ export class LockWatches {
     } finally {
       unfollow()
       this.#reads.delete(read)
+    }
+  }
+
+  /** Repeats the read after an error that is too late for the client's own retry, while an election may still end. */
+  async #outlastElection<M extends Method>(
+    method: M,
+    args: Args<M>,
+    context: CallContext & { age: WatchAge },
+  ): Promise<Reply<M>> {
+    for (let request = args; ; ) {
+      try {
+        const sentAt = this.#host.now()
+        const reply = await this.#caller.call(method, request, context)
+        context.age.advance(sentAt)
+        return reply
+      } catch (error) {
+        const ageMs = this.#host.now() - context.age.freshAt()
+        const isDenied = error instanceof ConsulError && isAclError(error.code)
+        if (isDenied || context.signal?.aborted || ageMs < FINAL_AGE_MS || ageMs >= QUORUM_LOSS_MS) throw error
+        await sleep(this.#host, TICK_MS)
+        // As the client's retry would, it returns at once. So it proves without a further probe that the result is current.
+        request = { ...args, MinQueryIndex: 0 }
+      }
     }
   }
 
