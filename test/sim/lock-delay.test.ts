@@ -29,7 +29,7 @@ test('the lock delay holds however the session ends', () =>
     }
   }))
 
-/** A holder whose node check follows another session, and a contender. */
+/** A holder whose node check follows another session, and a contender with the same lock delay. */
 async function withHolder(dc: Datacenter, LockDelay: string) {
   const session = async (body: object) => (await dc.json<{ ID: string }>('PUT /v1/session/create', body)).ID
   const Check = { Name: 'follows', Type: 'session', Definition: { SessionName: 'followed' } }
@@ -37,7 +37,7 @@ async function withHolder(dc: Datacenter, LockDelay: string) {
   await dc.json('PUT /v1/catalog/register', { ...NODE, Node: 'other' })
   const followed = await session({ Node: 'n', Name: 'followed', NodeChecks: [] })
   const holder = await session({ Node: 'n', NodeChecks: ['follows'], LockDelay })
-  const contender = await session({ Node: 'other', NodeChecks: [] })
+  const contender = await session({ Node: 'other', NodeChecks: [], LockDelay })
   assert.equal(await dc.json(`PUT /v1/kv/k?acquire=${holder}`), true)
   return {
     contender,

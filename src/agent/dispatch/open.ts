@@ -126,6 +126,7 @@ function environment(
     },
     uuid: () => uuid(host.random),
     lockDelayed: (key) => raft.lockDelays.isDelayed(host.now(), key),
+    delayedHolders: (listKey) => raft.lockDelays.delayedHolders(host.now(), listKey),
     tryOut: (commands) => raft.store.tryOut(commands),
     expiry: keyExpiry.env,
     registering,

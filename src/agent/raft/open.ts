@@ -80,7 +80,7 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
   replica: Replica
   marks: EntryMarks
   pendingWrites: Pick<PendingWrites, 'conflict'> & PendingTokenChanges
-  lockDelays: Pick<LockDelays, 'isDelayed'>
+  lockDelays: Pick<LockDelays, 'isDelayed' | 'delayedHolders'>
   logRoom: LogRoom
   /** Whether all servers load exact snapshots (`encodeState`). */
   isExact(): boolean
@@ -119,13 +119,6 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   const marks = await loadEntryMarks(disk)
   opened.saved.entries = opened.saved.entries.map((entry) => marks.effective(entry))
   const saved = config.dev ? opened.saved : await recover({ disk, host, opened, marks, raftProtocol, log })
-  // Before the replica starts, since the entries that it replays start delays too.
-  const lockDelays = trackLockDelays(
-    store,
-    () => host.now(),
-    () => replica.role().leading,
-  )
-  lockDelays.onLoaded(host.now() - Math.max(0, host.date() - (opened.snapshotTakenAt ?? host.date())))
   const raft = makeRaft({
     id: self.id,
     address,
@@ -164,6 +157,13 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
     log: log.named('raft'),
   })
   disposables.adopt(replica, stop)
+  // Before the replica starts, since the entries that it replays start delays too.
+  const lockDelays = trackLockDelays(
+    store,
+    () => host.now(),
+    () => replica.role().leading,
+  )
+  lockDelays.onLoaded(host.now() - Math.max(0, host.date() - (opened.snapshotTakenAt ?? host.date())))
   source.start(replica)
   const servers = replica.status().configuration.servers.length
   const lastSeen = { host, disk, dataDir: config.dataDir, ageMaxMs: config.serverRejoinAgeMax, servers, log }

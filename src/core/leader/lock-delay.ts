@@ -4,7 +4,7 @@
  * agent/consul/state/delay.go, after Chubby's lock-delay.
  *
  * A snapshot holds no delays. So a key that may have lost its holder in the entries that a snapshot stands for gets the
- * longest delay, counted from when the snapshot was taken.
+ * longest delay of the snapshot's sessions, and at least the default one, counted from when the snapshot was taken.
  */
 import { type Index, type Instant, type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import { Deadlines } from '../../base/time/deadlines.ts'
@@ -15,7 +15,9 @@ import {
   type LockDelay,
   lockDelays,
   releaseIndex,
+  usualDelayMax,
 } from '../store/kv/lock-delays.ts'
+import { slotOf, storedHolders } from '../store/kv/semaphores.ts'
 import type { Change, Store } from '../store/store.ts'
 
 const DELAY_MAX_MS: Millis = LOCK_DELAY_MAX / NANOS_PER_MS
@@ -30,6 +32,8 @@ interface Gap {
 export class LockDelays {
   readonly #store: Pick<Store, 'read' | 'applied'>
   readonly #deadlines = new Deadlines<string>()
+  /** By the key of a semaphore's holder list, the holders whose own keys have a deadline. */
+  readonly #holders = new Map<string, Set<string>>()
   #gaps: Gap[] = []
   /** If reading a commit has thrown, any key may have a delay. */
   #allUntil = Number.NEGATIVE_INFINITY
@@ -72,16 +76,41 @@ export class LockDelays {
     })
   }
 
+  /** The sessions that have ended while they held a slot of this semaphore, and whose delay lasts. */
+  delayedHolders(now: Instant, listKey: string): Iterable<string> {
+    this.#expire(now)
+    return this.#holders.get(listKey) ?? []
+  }
+
   #start(now: Instant, delays: Iterable<LockDelay>): void {
     const deadlines = this.#deadlines
-    for (const { Key, delay } of delays)
+    let lists: Map<string, ReadonlySet<string>> | undefined
+    for (const { Key, delay } of delays) {
       deadlines.set(Key, Math.max(now + delay / NANOS_PER_MS, deadlines.at(Key) ?? now))
-    while (deadlines.takeDue(now) !== undefined);
+      const { listKey, session } = slotOf(Key)
+      lists ??= new Map()
+      const holders = lists.get(listKey) ?? this.#store.read((txn) => storedHolders(txn, listKey))
+      lists.set(listKey, holders)
+      if (holders.has(session)) this.#holders.set(listKey, (this.#holders.get(listKey) ?? new Set()).add(session))
+    }
+    this.#expire(now)
+  }
+
+  #expire(now: Instant): void {
+    for (let key = this.#deadlines.takeDue(now); key !== undefined; key = this.#deadlines.takeDue(now)) {
+      const { listKey, session } = slotOf(key)
+      const holders = this.#holders.get(listKey)
+      if (holders?.delete(session) && holders.size === 0) this.#holders.delete(listKey)
+    }
   }
 
   #addGap(takenAt: Instant, after: Index, snapshot: ReadTxn): void {
     // No session has ended after the last change of their table.
-    const gap = { after, last: snapshot.tableIndex('sessions'), until: takenAt + DELAY_MAX_MS }
+    const gap = {
+      after,
+      last: snapshot.tableIndex('sessions'),
+      until: takenAt + usualDelayMax(snapshot) / NANOS_PER_MS,
+    }
     this.#gaps = [...this.#gaps.filter(({ until }) => until > takenAt), gap]
   }
 }

@@ -28,6 +28,8 @@ export interface Env {
   uuid(): string
   /** Whether a lock delay currently prevents locking this key. */
   lockDelayed(key: string): boolean
+  /** The ended sessions that keep a slot of the semaphore with this holder list (kv/semaphore.ts). */
+  delayedHolders?(listKey: string): Iterable<string>
   /** What commands would do to the applied state. */
   tryOut(commands: readonly Command[]): Trial
   /** The leader's side of expiring keys (core/leader/kv-expiry.ts). Without it, an expiry is refused. */

@@ -1,7 +1,10 @@
 /** Session rows, requests and RPC methods. */
-import type { Nanos } from '../../base/text/units.ts'
+import { NANOS_PER_SECOND, type Nanos } from '../../base/text/units.ts'
 import type { NodeSpecificRequest } from '../catalog/catalog.ts'
 import type { QueryMeta, QueryOptions, RaftIndex, ToDatacenter, WriteRequest } from '../query.ts'
+
+/** What the HTTP API gives a session that names none. */
+export const LOCK_DELAY_DEFAULT: Nanos = 15 * NANOS_PER_SECOND
 
 export interface Session extends RaftIndex {
   ID: string

@@ -4,7 +4,7 @@
  */
 import { type Index, NANOS_PER_SECOND, type Nanos } from '../../../base/text/units.ts'
 import type { DirEntry } from '../../../model/kv/kv.ts'
-import type { Session } from '../../../model/kv/session.ts'
+import { LOCK_DELAY_DEFAULT, type Session } from '../../../model/kv/session.ts'
 import type { Change, ReadTxn } from '../engine/rows.ts'
 import { kvKey, sessionKey, sessionPrefix } from '../engine/tables.ts'
 
@@ -21,6 +21,13 @@ export interface LockDelay {
 const NONE: readonly LockDelay[] = []
 
 const delayOf = ({ LockDelay }: Session): Nanos => Math.min(LockDelay, LOCK_DELAY_MAX)
+
+/** The longest delay that is in use, as far as the present sessions show. */
+export function usualDelayMax(txn: ReadTxn): Nanos {
+  let longest = LOCK_DELAY_DEFAULT
+  for (const session of txn.prefix('sessions', '')) longest = Math.max(longest, delayOf(session))
+  return longest
+}
 
 /** The session that a change ends, if that has a lock delay. */
 function endedSession({ table, before, after }: Change): Session | undefined {

@@ -8,7 +8,7 @@ import type { DeregisterRequest, RegisterRequest } from '../../../model/catalog/
 import { healthCheckDefinition, healthCheck as healthCheckStruct, SERF_HEALTH } from '../../../model/catalog/health.ts'
 import { locality as localityStruct } from '../../../model/catalog/node.ts'
 import { nodeService as nodeServiceStruct, serviceConnect } from '../../../model/catalog/service.ts'
-import { NO_SESSION, type Session } from '../../../model/kv/session.ts'
+import { LOCK_DELAY_DEFAULT, NO_SESSION, type Session } from '../../../model/kv/session.ts'
 import type { RaftIndex } from '../../../model/query.ts'
 import type { BodyLimits } from '../../../model/request-limits.ts'
 import {
@@ -120,7 +120,6 @@ export async function decodeDeregister(exchange: RpcExchange): Promise<Deregiste
   return { Node: '', ServiceID: '', CheckID: '', ...decoded }
 }
 
-const LOCK_DELAY_DEFAULT = 15 * NANOS_PER_SECOND
 /** A smaller lock delay is interpreted as seconds (agent/structs/structs.go, lockDelayMinThreshold). */
 const LOCK_DELAY_NANOS_MIN = 1000
 
