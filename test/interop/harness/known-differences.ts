@@ -56,6 +56,14 @@ function keepsListedService(ours: RawResponse, theirs: RawResponse): boolean {
   return kept.length > 0 && rest(own) === rest(other)
 }
 
+/** On a server it shows only if the refresh has to wait, so it is not among those that every run must meet. */
+export const CACHED_AGE: KnownDifference = {
+  request: /./,
+  reason: "a cached result reports its current age; Consul's that at the time of the read",
+  applies: (ours) => ours.headers.some((line) => line.startsWith('X-Cache: ')),
+  exceptHeaders: /^X-Consul-Lastcontact: /,
+}
+
 export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
   {
     request: /^PUT \/v1\/kv\//,
@@ -260,11 +268,5 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
     request: /^GET \/(v1|%76%31)\/agent\/self/,
     reason: 'DebugConfig and Stats are implementation-specific; a separate test compares their names and shapes',
     applies: (ours, theirs) => ours.status === 200 && theirs.status === 200,
-  },
-  {
-    request: /./,
-    reason: "a cached result reports its current age; Consul's that at the time of the read",
-    applies: (ours) => ours.headers.some((line) => line.startsWith('X-Cache: ')),
-    exceptHeaders: /^X-Consul-Lastcontact: /,
   },
 ]

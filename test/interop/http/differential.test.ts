@@ -16,7 +16,7 @@ import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { SideBySide } from '../harness/differential.ts'
 import { IGNORED_FIELDS, type IgnoredField } from '../harness/ignored-fields.ts'
-import { KNOWN_DIFFERENCES, type KnownDifference } from '../harness/known-differences.ts'
+import { CACHED_AGE, KNOWN_DIFFERENCES, type KnownDifference } from '../harness/known-differences.ts'
 import { ELSEWHERE, OpenApiChecker } from '../harness/openapi-check.ts'
 import { Recording } from '../harness/recording.ts'
 import { get, type Request } from '../harness/request-table.ts'
@@ -80,7 +80,7 @@ suite('HTTP API compared with Consul', () => {
       const [ours, live] = await Promise.all(starts)
       const theirs = live ?? Recording.of(table)
       assert.ok(theirs, `${table} was never recorded`)
-      const both = new SideBySide(ours!, theirs, [...KNOWN_DIFFERENCES, NAN_GAUGE])
+      const both = new SideBySide(ours!, theirs, [...KNOWN_DIFFERENCES, NAN_GAUGE, CACHED_AGE])
       both.onResponse = (side, request, response) => {
         if (side === 'ours') described.check(request, response)
       }
