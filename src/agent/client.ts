@@ -29,6 +29,7 @@ import { makeFeatureGate } from './dispatch/feature-gate.ts'
 import { admittingCaller } from './dispatch/overload.ts'
 import { reloadableLimit } from './dispatch/rate-limit.ts'
 import { type Router, runRouter } from './dispatch/router.ts'
+import { limitUnverifiedCalls } from './dispatch/unverified-calls.ts'
 import { openPools, type Pools } from './gossip/pools.ts'
 import { openLastKnown } from './last-known/open.ts'
 import { type NodeDeps, type RunningNode, runCommon, withPorts } from './node.ts'
@@ -115,9 +116,11 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   })
   disposables.adopt(views, stop)
 
+  const admission = { host, resolveToken }
+  const needsTokens = config.acl.enabled && config.acl.defaultPolicy === 'deny'
   const { backend, cache, leafCerts, local, leave, rejectRequests } = await runCommon(agent, {
     pools,
-    caller: admittingCaller(views, { host, resolveToken }),
+    caller: admittingCaller(needsTokens ? limitUnverifiedCalls(views, admission) : views, admission),
     snapshot: views.snapshot,
     resolveToken,
     features,

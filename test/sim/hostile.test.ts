@@ -38,6 +38,11 @@ const KNOWN: Record<string, Omit<Mix, 'seed' | 'floodMs' | 'acls'> & { floodMs?:
     modestAt: 'other client',
     bottleneck: 'servers',
   },
+  'reads under invented tokens that its own client agent forwards': {
+    attackers: [{ ...flood, at: 'client', token: 'invented', requests: 'node lists', streams: 120, hangUp: 'never' }],
+    modestAt: 'client',
+    bottleneck: 'servers',
+  },
   'invented tokens whose requests are cancelled at once, and leave only their lookups': {
     attackers: [{ ...flood, at: 'client', token: 'invented', requests: 'large reads', streams: 10, hangUp: 'at once' }],
     modestAt: 'client',

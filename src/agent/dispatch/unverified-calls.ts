@@ -1,0 +1,40 @@
+/**
+ * Bounds the calls that a client agent has in flight for callers without a verified token. A server reads the calls of one
+ * connection in order of arrival, so its own queues cannot keep thousands of those from delaying this agent's other calls.
+ */
+import { Admission, type AdmissionLimits } from '../../host/admission.ts'
+import type { QueryOptions } from '../../model/query.ts'
+import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
+import { type ClaimDeps, claims, watchQueue } from './overload.ts'
+
+/** With fewer calls in flight, no token is looked at. */
+const UNCHECKED_MAX = 256
+/** The lease frees the slots of calls that wait for a leader or a change, and no longer for being read. */
+const UNVERIFIED: AdmissionLimits = { slots: 256, leaseMs: 1_000 }
+
+/** For default deny. Otherwise callers need no token, and their load must not be limited. */
+export function limitUnverifiedCalls(caller: Caller, deps: ClaimDeps): Caller {
+  const window = watchQueue(deps.host, 'unverified_calls', new Admission(deps.host, UNVERIFIED))
+  const claimOf = claims(deps, 'unverified_calls', () => false)
+  let inFlight = 0
+  const onEnded = () => void inFlight--
+
+  function inTurn<M extends Method>(method: M, args: Args<M>, context: CallContext): Promise<Reply<M>> {
+    const { Token, MinQueryIndex } = args as QueryOptions
+    // Where the anonymous token may read, one change can renew thousands of its watches.
+    const isExempt = context.activity === undefined || (Boolean(MinQueryIndex) && !Token)
+    const claim = isExempt ? undefined : claimOf(method, args, context)
+    const call = () => caller.call(method, args, context)
+    return claim === undefined || claim.tenant !== undefined ? call() : window.run(claim, call)
+  }
+
+  return {
+    call(method, args, context = {}) {
+      const reply = inFlight < UNCHECKED_MAX ? caller.call(method, args, context) : inTurn(method, args, context)
+      inFlight++
+      reply.then(onEnded, onEnded)
+      return reply
+    },
+    peek: (method, args) => caller.peek(method, args),
+  }
+}
