@@ -9,7 +9,7 @@ import { type ClaimDeps, claims, watchQueue } from './overload.ts'
 
 /** With fewer calls in flight, no token is looked at. */
 const UNCHECKED_MAX = 256
-/** The lease frees the slots of calls that wait for a leader or a change, and no longer for being read. */
+/** After the lease, a call is taken to wait for a leader or a change, and not for being read. */
 const UNVERIFIED: AdmissionLimits = { slots: 256, leaseMs: 1_000 }
 
 /** For default deny. Otherwise callers need no token, and their load must not be limited. */
