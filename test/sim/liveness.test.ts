@@ -11,8 +11,8 @@ import { detailOf, summaryOf } from './liveness/report.ts'
 import { type Outcome, type Scenario, simulate } from './liveness/run.ts'
 import { FALSE_ALARMS, OUTAGES } from './liveness/scenarios.ts'
 
-/** All but two once failed: by the ages of a cached result and of a moved stream, a missing handover, and a starved follower. */
-const RANDOM_SEEDS = [1, 2, 119, 2020, 340, 6213]
+/** All but two once failed: by the ages of a cached result and of a moved stream, a missing handover, a starved follower, and a lock's read that was repeated. */
+const RANDOM_SEEDS = [1, 2, 119, 2020, 340, 6213, 46]
 
 function assertHolds(outcome: Outcome): void {
   const details = outcome.violations.map(detailOf)

@@ -45,7 +45,7 @@ export function withRemainingWait<A>(args: A, elapsedMs: Millis, times: QueryTim
  */
 export function quorumLost(arrivedAt: Instant, quorumAt: Instant, cause?: unknown): ConsulError {
   if (arrivedAt >= quorumAt + QUORUM_LOSS_MS) return new ConsulError('no-leader', undefined, { cause })
-  return new ConsulError('refused', 'lost contact with a leader that has a quorum', { cause })
+  return new ConsulError('refused', 'lost contact with a leader that has a quorum', { cause, kind: 'quorum-lost' })
 }
 
 /** The retry deadline of one call. */

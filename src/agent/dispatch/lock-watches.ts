@@ -139,8 +139,8 @@ export class LockWatches {
         return reply
       } catch (error) {
         const ageMs = this.#host.now() - context.age.freshAt()
-        const isDenied = error instanceof ConsulError && isAclError(error.code)
-        if (isDenied || context.signal?.aborted || ageMs < FINAL_AGE_MS || ageMs >= QUORUM_LOSS_MS) throw error
+        const isVerdict = error instanceof ConsulError && (isAclError(error.code) || error.kind === 'quorum-lost')
+        if (isVerdict || context.signal?.aborted || ageMs < FINAL_AGE_MS || ageMs >= QUORUM_LOSS_MS) throw error
         await sleep(this.#host, TICK_MS)
         // As the client's retry would, it returns at once. So it proves without a further probe that the result is current.
         request = { ...args, MinQueryIndex: 0 }
