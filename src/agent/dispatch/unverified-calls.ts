@@ -2,7 +2,9 @@
  * Bounds the calls that a client agent has in flight for callers without a verified token. A server reads the calls of one
  * connection in order of arrival, so its own queues cannot keep thousands of those from delaying this agent's other calls.
  */
-import { Admission, type AdmissionLimits } from '../../host/admission.ts'
+import type { Identity } from '../../base/limits/fair-queue.ts'
+import { Admission, type AdmissionLimits, type Claim, type Leave } from '../../host/admission.ts'
+import { Cancellation } from '../../model/cancellation.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
 import { type ClaimDeps, claims, watchQueue } from './overload.ts'
@@ -25,7 +27,12 @@ export function limitUnverifiedCalls(caller: Caller, deps: ClaimDeps): Caller {
     const isExempt = context.activity === undefined || (Boolean(MinQueryIndex) && !Token)
     const claim = isExempt ? undefined : claimOf(method, args, context)
     const call = () => caller.call(method, args, context)
-    return claim === undefined || claim.tenant !== undefined ? call() : window.run(claim, call)
+    return claim === undefined || claim.tenant !== undefined ? call() : inSlot(claim, call)
+  }
+
+  async function inSlot<T>(claim: Claim, call: () => Promise<T>): Promise<T> {
+    const leave = window.tryEnter() ?? (await slotUnlessVerified(window, claim))
+    return call().finally(leave)
   }
 
   return {
@@ -36,5 +43,25 @@ export function limitUnverifiedCalls(caller: Caller, deps: ClaimDeps): Caller {
       return reply
     },
     peek: (method, args) => caller.peek(method, args),
+  }
+}
+
+/** A token that turns out to be valid needs no slot, so its wait ends with the lookup. */
+async function slotUnlessVerified(window: Admission, claim: Claim): Promise<Leave | undefined> {
+  const signal = new Cancellation()
+  const unfollow = signal.follow(claim.signal)
+  let isVerified = false
+  function onResult({ tenant }: Identity): void {
+    isVerified = tenant !== undefined
+    if (isVerified) signal.abort()
+  }
+  const { verify } = claim
+  try {
+    return await window.wait({ ...claim, signal, verify: verify && (() => verify(onResult)) })
+  } catch (error) {
+    if (isVerified) return undefined
+    throw error
+  } finally {
+    unfollow()
   }
 }
