@@ -1,9 +1,10 @@
 /** The cases in which an acknowledgement was not true, each as a script. writes.test.ts searches for further ones. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { LEADER_HANDLERS, LEADER_READS } from '../../src/agent/dispatch/routing.ts'
 import { seededRandom } from '../../src/base/random.ts'
 import { methods } from '../../src/core/methods/index.ts'
+import { traitsOf } from '../../src/model/method-traits.ts'
 import type { Method } from '../../src/model/rpc.ts'
 import { fixedUuid, Inputs } from '../e2e/authorization/inputs.ts'
 import { RPC_REQUESTS } from '../system/authorization/rpc-requests.ts'
@@ -62,9 +63,12 @@ test('a deposed leader runs no write and no handler of the leader', () =>
     const { deposed } = await depose(dc)
     deposed.process.resume()
     const inputs = new Inputs(seededRandom(1), new Proxy({}, { get: () => [fixedUuid(1)] }) as never)
-    const writes = (Object.keys(methods) as Method[]).filter((method) => methods[method].kind === 'write')
+    const ofLeader = (Object.keys(methods) as Method[]).filter((method) => {
+      const { kind } = methods[method]
+      return kind === 'write' || (kind === 'handler' && traitsOf(method).server !== 'any')
+    })
     const outcomes = await Promise.all(
-      [...writes, ...LEADER_HANDLERS, ...LEADER_READS].map((method) =>
+      ofLeader.map((method) =>
         deposed.call(method, { ...RPC_REQUESTS[method](inputs), Token: ROOT } as never).then(
           () => `${method} succeeded`,
           (error) => (error.code === 'no-leader' ? [] : `${method}: ${error.message}`),

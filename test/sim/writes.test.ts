@@ -5,10 +5,11 @@
  *
  * PROCONSUL_SIM_SEEDS=N runs each fault with N seeds, from PROCONSUL_SIM_SEED on.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isIdempotent } from '../../src/core/methods/idempotent.ts'
 import { methods } from '../../src/core/methods/index.ts'
+import { isRepeatable } from '../../src/model/method-traits.ts'
 import type { Method } from '../../src/model/rpc.ts'
 import { FAULTS, type Fault, simulate } from './writes/run.ts'
 
@@ -66,7 +67,7 @@ for (const [position, fault] of (Object.keys(FAULTS) as Fault[]).entries()) {
 test('those runs have checked every method that writes', () => {
   const exempt = Object.values(NOT_MODELLED).flat()
   const unchecked = (Object.keys(methods) as Method[]).filter(
-    (method) => !isIdempotent(method) && !succeeded.has(method),
+    (method) => !isRepeatable(method) && !succeeded.has(method),
   )
   assert.deepEqual(unchecked.sort(), exempt.sort(), 'add the method to a subject in test/sim/writes')
   assert.deepEqual(

@@ -13,9 +13,9 @@ import type { Host } from '../../host/host.ts'
 import { sleep } from '../../host/sleep.ts'
 import type { SnapshotCaller } from '../../model/cluster/snapshot.ts'
 import { ConsulError, isAclError, kindOf } from '../../model/errors.ts'
+import { traitsOf } from '../../model/method-traits.ts'
 import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
-import { isRevalidated } from '../../wire/rpc/revalidation.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { ConnectionLost, Evicted, type Pool } from '../rpc/pool.ts'
@@ -95,7 +95,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
     /** The most telling failure so far: the lack of a leader says more than a server that is down. */
     let failure: Error | undefined
     const use = requestUse(method, args)
-    const transport = isRevalidated(method) ? sharedReads : pool
+    const transport = traitsOf(method).isShareable ? sharedReads : pool
     const lookup = leaderRoute.prepare(method, request as QueryOptions, router.responsive(config.datacenter))
     if (lookup !== undefined) await lookup
     for (let tries = 1, skipped = 0; ; tries++) {
@@ -119,9 +119,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
         return await router.send(server, method, request, attempt)
       } catch (error) {
         if (context.signal?.aborted) throw forwarded(error)
-        // In a mixed cluster, any server that has one of these methods acts for all.
-        const isForAll = method === 'Operator.Top' || method === 'Operator.RaftSkipEntry'
-        if (isForAll && kindOf(error) === 'unknown-method' && ++skipped < servers.length) continue
+        if (traitsOf(method).actsForAll && kindOf(error) === 'unknown-method' && ++skipped < servers.length) continue
         const mayRepeat = mayRetry(method, error, 'retry-elsewhere')
         if (!(mayRepeat && error instanceof ConnectionLost && isNoLeader(failure))) failure = forwarded(error) as Error
         if (!(error instanceof Evicted)) report(method, server, error)

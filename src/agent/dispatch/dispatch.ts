@@ -10,6 +10,7 @@ import { requestUse } from '../../core/methods/feature-uses.ts'
 import type { MethodTable } from '../../core/methods/table.ts'
 import { Admission, type AdmissionLimits } from '../../host/admission.ts'
 import { ConsulError } from '../../model/errors.ts'
+import { type HandlerMethod, traitsOf } from '../../model/method-traits.ts'
 import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -31,11 +32,8 @@ import { LocalWrites, type LocalWritesDeps } from './local-writes.ts'
 import { type ClaimOf, claims, watchQueue } from './overload.ts'
 import {
   belongsToPrimary,
-  type HandlerMethod,
   type Handlers,
   type ImmediateHandlers,
-  LEADER_HANDLERS,
-  LEADER_READS,
   type RoutingContext,
   remoteDatacenter,
   routeArgs,
@@ -45,8 +43,6 @@ import { globalUsage, isGlobalUsage } from './usage.ts'
 
 /** Maximum time that a stale read waits for a leader. DNS clients give up after five seconds. */
 const STALE_HOLD_MS = 3_000
-/** They write without the write window, whose slots an identity provider that hangs would take. */
-const LOGIN_METHODS: ReadonlySet<Method> = new Set<Method>(['ACL.Login', 'ACL.OIDCCallback', 'ACL.Logout'])
 const LOGINS: AdmissionLimits = { slots: 128, leaseMs: 1_000 }
 
 export interface DispatchDeps extends LocalWritesDeps {
@@ -230,14 +226,13 @@ export class Dispatch implements Caller {
   #callHandler<M extends Method>(method: M, args: Args<M>, context: CallContext): Reply<M> | Promise<Reply<M>> {
     type Handler = (args: unknown, context: CallContext) => Reply<M> | Promise<Reply<M>>
     const handle = () => (this.#handlers![method as HandlerMethod] as Handler)(args, context)
-    const run = LOGIN_METHODS.has(method)
-      ? () => this.#logins.run(this.#loginClaim(method, args, context), handle)
-      : handle
+    const { server, isLogin } = traitsOf(method)
+    const run = isLogin ? () => this.#logins.run(this.#loginClaim(method, args, context), handle) : handle
     const meter = this.#meters.writeTimer(method)
     const runLocal = meter === undefined ? run : () => timed(this.#deps.host, meter, async () => run())
     const needsLeader =
-      LEADER_HANDLERS.has(method) ||
-      (LEADER_READS.has(method) && !this.#freshness.canServeStale(method, args as QueryOptions))
+      server === 'leader' ||
+      (server === 'leader-unless-stale' && !this.#freshness.canServeStale(method, args as QueryOptions))
     return needsLeader ? this.#atConfirmedLeader(method, args, context, runLocal) : runLocal()
   }
 

@@ -2,9 +2,11 @@
  * Read consistency: decides whether this server may serve a read from its own state, must first confirm its leadership
  * with a quorum, or must forward it. Also sets the query metadata of responses.
  */
+
 import { type Instant, NANOS_PER_MS, type Nanos } from '../../base/text/units.ts'
 import type { FoundOnce } from '../../core/methods/table.ts'
 import type { Host } from '../../host/host.ts'
+import { traitsOf } from '../../model/method-traits.ts'
 import { type QueryMeta, type QueryOptions, UNKNOWN_AGE } from '../../model/query.ts'
 import type { Method, Reply } from '../../model/rpc.ts'
 import type { Replica } from '../raft/replica.ts'
@@ -52,28 +54,6 @@ export function statusOf(replica: Replica): ReplicaStatus {
   }
 }
 
-/**
- * The reads on which replication, token resolution and the configuration of proxies rest. Consul's agents make them as
- * stale reads and adopt any result, so an old snapshot would revive revoked tokens and delete newer entries.
- */
-const AUTHORITATIVE_READS: ReadonlySet<Method> = new Set<Method>([
-  'ACL.TokenRead',
-  'ACL.TokenList',
-  'ACL.TokenBatchRead',
-  'ACL.PolicyList',
-  'ACL.PolicyBatchRead',
-  'ACL.PolicyResolve',
-  'ACL.RoleList',
-  'ACL.RoleBatchRead',
-  'ACL.RoleResolve',
-  'ConfigEntry.ListAll',
-  'ConfigEntry.ResolveServiceConfig',
-  'ConnectCA.Roots',
-  'FederationState.List',
-  'Intention.List',
-  'Intention.Match',
-])
-
 /** Whether a restarted or stalled server may serve the read from its state while there is no leader. */
 export function acceptsUnknownAge(
   method: Method,
@@ -82,7 +62,7 @@ export function acceptsUnknownAge(
 ): boolean {
   if (AllowStale !== true) return false
   if (MaxStaleDuration) return MaxStaleDuration >= UNKNOWN_AGE
-  return !AUTHORITATIVE_READS.has(method) || replica.lacksOnlyData?.() === true
+  return !traitsOf(method).isAuthoritative || replica.lacksOnlyData?.() === true
 }
 
 /** The state has every write that was acknowledged before this time, which is not in the future. */

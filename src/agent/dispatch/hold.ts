@@ -1,6 +1,8 @@
 /** How long a call is held and retried while no server or leader can serve it. */
+
 import { type Instant, type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import { ConsulError } from '../../model/errors.ts'
+import { traitsOf } from '../../model/method-traits.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Method } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -70,7 +72,7 @@ export class Hold {
     this.#until = now + holdMs
     this.#holdMs = holdMs
     this.#args = options
-    const keepsLock = isWaitingRead(args) || options.RequireConsistent === true || method === 'Session.Renew'
+    const keepsLock = isWaitingRead(args) || options.RequireConsistent === true || traitsOf(method).keepsLock
     this.#quorumAt = keepsLock ? quorumAt : undefined
     this.#renewals = options.MinQueryIndex ? Number.POSITIVE_INFINITY : 1
   }

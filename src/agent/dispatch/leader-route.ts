@@ -4,13 +4,14 @@
  * Other agents stay with their one server, so that a large datacenter does not connect to the leader as a whole,
  * except to list the whole catalog: forwarding that costs a follower more than the leader spends on it.
  */
+
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import type { Host } from '../../host/host.ts'
 import { SilentConnection } from '../../host/net/watchdog.ts'
+import { traitsOf } from '../../model/method-traits.ts'
 import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
 import type { Method } from '../../model/rpc.ts'
-import { isRevalidated } from '../../wire/rpc/revalidation.ts'
 import type { Pool } from '../rpc/pool.ts'
 
 /**
@@ -25,12 +26,6 @@ export const ROUTE_MS: Millis = 3_000
 const LOOKUP_TIMEOUT_MS: Millis = 1_000
 /** If only large packets vanish on the way to the leader, each lookup succeeds and the next large write fails. */
 export const AVOID_MS: Millis = 600_000
-
-const CATALOG_DUMPS: ReadonlySet<Method> = new Set([
-  'Health.ChecksInState',
-  'Internal.NodeDump',
-  'Internal.ServiceDump',
-] as const)
 
 export interface LeaderRouteDeps {
   host: Pick<Host, 'now'>
@@ -60,7 +55,7 @@ export class LeaderRoute {
     args: QueryOptions & ToDatacenter,
     servers: readonly ServerInfo[],
   ): Promise<void> | undefined {
-    if (!CATALOG_DUMPS.has(method) || !this.#mayRoute(method, args, servers)) return undefined
+    if (traitsOf(method).direct !== 'always' || !this.#mayRoute(method, args, servers)) return undefined
     return this.#deps.host.now() < this.#expiresAt ? undefined : this.#sharedLookup(servers)
   }
 
@@ -124,8 +119,8 @@ export class LeaderRoute {
 
 /** Blocking queries stay with the agent's server, since they would keep a connection to the leader open. */
 function isForLeader(method: Method, { AllowStale, MinQueryIndex }: QueryOptions): boolean {
-  if (method === 'KVS.Apply' || method === 'Agentless.Renew' || method === 'Agentless.Extend') return true
-  return (isRevalidated(method) || CATALOG_DUMPS.has(method)) && !AllowStale && !MinQueryIndex
+  const { direct, server } = traitsOf(method)
+  return direct !== 'never' && (server === 'leader' || (!AllowStale && !MinQueryIndex))
 }
 
 function aliveAt(address: string | undefined, servers: readonly ServerInfo[]): ServerInfo | undefined {

@@ -105,7 +105,6 @@ export function openDispatch(agent: OpenDispatchDeps, components: Components): O
   const limited = limitedServer(admitting, {
     host,
     resolveToken,
-    methods,
     onReload,
     leads,
     limits,

@@ -2,12 +2,14 @@
  * Admission control of an agent's calls (docs/internals/overload.md). While requests wait for the CPU, they are not served as
  * they are read, but from a fair queue.
  */
+
 import { limitReporter } from '../../base/limits/limits.ts'
 import { type Activity, currentActivity, startActivity } from '../../base/metrics/activity.ts'
-import { earnsPriority, isProbe, isUrgent } from '../../core/methods/priority.ts'
+import { earnsPriority, isUrgent } from '../../core/methods/priority.ts'
 import { Admission, type Claim } from '../../host/admission.ts'
 import type { Host } from '../../host/host.ts'
 import { refusal } from '../../host/overloaded.ts'
+import { traitsOf } from '../../model/method-traits.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CallContext, Caller, Method } from '../../model/rpc.ts'
 import { identityOf } from '../acl/identity.ts'
@@ -70,7 +72,7 @@ export function admittingCaller(caller: Caller, deps: AdmittingDeps): Caller {
   /** Whether answering costs this server no more than queueing and refusing, so that a caller gains nothing by it. */
   function isAnsweredAtOnce<M extends Method>(method: M, args: Args<M>): boolean {
     if (server === undefined || remoteDatacenter(args, server.datacenter) !== undefined) return false
-    return isProbe(method) || (method === 'ACL.TokenRead' && isFutileLookup(args as QueryOptions))
+    return traitsOf(method).isProbe || (method === 'ACL.TokenRead' && isFutileLookup(args as QueryOptions))
   }
 
   /** If the lookups of invented tokens waited here, they would pile up in the agents that make them. */

@@ -2,10 +2,11 @@
  * RPCs to other servers: retry rules, wrapping of forwarded errors, and forwarding to another datacenter. Source:
  * Consul's agent/consul/rpc.go (canRetry, forwardDC).
  */
-import { isIdempotent } from '../../core/methods/idempotent.ts'
+
 import type { Host } from '../../host/host.ts'
 import { SILENCE_MS, SILENCE_MS_MAX } from '../../host/net/paths.ts'
 import { ConsulError, type ErrorCode } from '../../model/errors.ts'
+import { isRepeatable } from '../../model/method-traits.ts'
 import type { ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
 import { ConnectionLost, type Pool } from '../rpc/pool.ts'
@@ -28,12 +29,12 @@ const LEADERSHIP_LOST: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['shutting-do
  * @param retryableCode the rate limit error that this caller retries
  */
 export function mayRetry(method: Method, error: unknown, retryableCode?: 'retry-elsewhere' | 'retry-later'): boolean {
-  if (error instanceof ConnectionLost) return !error.sent || isIdempotent(method)
+  if (error instanceof ConnectionLost) return !error.sent || isRepeatable(method)
   if (!(error instanceof ConsulError) || error.kind === 'overloaded') return false
   return (
     error.code === 'no-leader' ||
     error.code === retryableCode ||
-    (LEADERSHIP_LOST.has(error.code) && isIdempotent(method))
+    (LEADERSHIP_LOST.has(error.code) && isRepeatable(method))
   )
 }
 

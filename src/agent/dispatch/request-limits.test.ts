@@ -3,7 +3,6 @@ import { suite, test } from 'node:test'
 import { makeLog } from '../../base/logging/log.ts'
 import { NO_METRICS } from '../../base/metrics/metrics.ts'
 import { allowAll } from '../../core/acl/authorizer.ts'
-import { methods } from '../../core/methods/index.ts'
 import type { Caller, Method } from '../../model/rpc.ts'
 import { staticToken, UNRESTRICTED } from '../acl/resolved-token.ts'
 import type { RequestLimits, RuntimeConfig } from '../config/runtime.ts'
@@ -25,7 +24,6 @@ suite('server request limits', () => {
     const initial: RequestLimits = { mode: 'enforcing', readRate: Infinity, writeRate: Infinity, ...limits }
     const caller = limitedServer(inner, {
       host: { now: () => at, metrics: NO_METRICS },
-      methods,
       limits: initial,
       onReload: (listener) => {
         notifyReload = listener

@@ -4,15 +4,15 @@
  * diagnose the cluster. A tenant that stays within its share is not refused for what others send.
  * Source: Consul's agent/consul/rate/handler.go.
  */
+
 import { type Limit, limitReporter } from '../../base/limits/limits.ts'
 import { SharedRate } from '../../base/limits/shared-rate.ts'
 import type { Log } from '../../base/logging/log.ts'
-import { isDiagnostic } from '../../core/methods/priority.ts'
-import type { MethodTable } from '../../core/methods/table.ts'
 import type { Host } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
+import { type Traits, traitsOf } from '../../model/method-traits.ts'
 import type { QueryOptions } from '../../model/query.ts'
-import type { Caller, Method } from '../../model/rpc.ts'
+import type { Caller } from '../../model/rpc.ts'
 import { identityOf } from '../acl/identity.ts'
 import type { ResolveToken } from '../acl/resolved-token.ts'
 import type { OnReload } from '../config/reload.ts'
@@ -26,20 +26,8 @@ const REQUEST_RATE: Limit = {
   message: 'request rate exceeds limits.request_limits; slow the clients down or raise read_rate and write_rate',
 }
 
-const WRITE_HANDLERS: ReadonlySet<Method> = new Set<Method>([
-  'Session.Renew',
-  'Agentless.Renew',
-  'Agentless.Extend',
-  'Coordinate.Update',
-  'Internal.EventFire',
-  'KVS.Restore',
-  'Peering.GenerateToken',
-  'Peering.Establish',
-])
-
 export interface RequestLimitsDeps {
   host: Pick<Host, 'now' | 'metrics'>
-  methods: MethodTable
   limits: RequestLimits
   onReload: OnReload
   /** Whether this server is the leader, in which case a rejected write cannot succeed on another server. */
@@ -58,7 +46,7 @@ export type Admit = (name: string, operation: 'read' | 'write') => void
 /** Wraps a caller to reject calls over the limits in enforcing mode, and to only report them in permissive mode. */
 export function limitedServer(
   caller: Caller,
-  { host, methods, onReload, leads, resolveToken, log, ...deps }: RequestLimitsDeps,
+  { host, onReload, leads, resolveToken, log, ...deps }: RequestLimitsDeps,
 ): Caller & { admit: Admit } {
   let limits = deps.limits
   const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
@@ -71,8 +59,8 @@ export function limitedServer(
     limits = requestLimits
   })
 
-  function checkLimit(method: string, operation: 'read' | 'write' | undefined, token = ''): ConsulError | undefined {
-    if (operation === undefined || buckets[operation].unlimited) return undefined
+  function checkLimit(method: string, operation: Traits['rate'], token = ''): ConsulError | undefined {
+    if (operation === 'exempt' || buckets[operation].unlimited) return undefined
     if (buckets[operation].take(host.now(), identityOf(resolveToken, token).tenant ?? '')) return undefined
     const { mode } = limits
     host.metrics.counter('rpc.rate_limit.exceeded', { limit_type: `global/${operation}`, op: method, mode }).add(1)
@@ -88,9 +76,7 @@ export function limitedServer(
   return {
     call(method, args, context) {
       const error =
-        limits.mode === 'disabled'
-          ? undefined
-          : checkLimit(method, operationOf(method, methods), (args as QueryOptions).Token)
+        limits.mode === 'disabled' ? undefined : checkLimit(method, traitsOf(method).rate, (args as QueryOptions).Token)
       return error === undefined ? caller.call(method, args, context) : Promise.reject(error)
     },
     admit(name, operation) {
@@ -100,12 +86,4 @@ export function limitedServer(
     // With limits on, `peek` always misses, so that the request is counted once by `call`.
     peek: (method, args) => (limits.mode === 'disabled' ? caller.peek(method, args) : undefined),
   }
-}
-
-/** @returns undefined for exempt methods */
-function operationOf(method: Method, methods: MethodTable): 'read' | 'write' | undefined {
-  if (isDiagnostic(method)) return undefined
-  // Otherwise a flood of reads would stop the external checks.
-  if (method === 'Agentless.Poll') return undefined
-  return methods[method].kind === 'write' || WRITE_HANDLERS.has(method) ? 'write' : 'read'
 }

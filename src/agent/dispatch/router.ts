@@ -11,9 +11,9 @@ import type { Log } from '../../base/logging/log.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { makeServers, type ServerInfo, type Servers, type ServersInput, serverInfo } from '../../core/gossip/servers.ts'
-import { mayDuplicate } from '../../core/methods/idempotent.ts'
 import { drive } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
+import { traitsOf } from '../../model/method-traits.ts'
 import type { QueryMeta, QueryOptions, ToDatacenter } from '../../model/query.ts'
 import type { CallContext, Method } from '../../model/rpc.ts'
 import type { PoolName } from '../gossip/pool.ts'
@@ -133,7 +133,7 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     datacenters: servers.datacenters,
     monitor,
     async send(server, method, args, attempt) {
-      const isHedged = !(args as QueryOptions).MinQueryIndex && mayDuplicate(method)
+      const isHedged = !(args as QueryOptions).MinQueryIndex && traitsOf(method).retry === 'hedged'
       const reply = await (isHedged
         ? hedging.call(server, attempt, (args as QueryOptions).AllowStale)
         : attempt(server))

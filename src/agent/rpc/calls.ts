@@ -13,19 +13,18 @@ import { startActivity } from '../../base/metrics/activity.ts'
 import { CallerActivity, type Callers } from '../../base/metrics/callers.ts'
 import type { Slices } from '../../base/slices.ts'
 import type { Instant } from '../../base/text/units.ts'
-import { isIdempotent, mayDuplicate } from '../../core/methods/idempotent.ts'
 import type { Host } from '../../host/host.ts'
 import type { LongClaim } from '../../host/long-work.ts'
 import { refusal } from '../../host/overloaded.ts'
 import { Cancellation } from '../../model/cancellation.ts'
 import type { ServerStats, WatchProbe } from '../../model/cluster/status.ts'
 import { ConsulError, ERRORS } from '../../model/errors.ts'
+import { isRepeatable, traitsOf } from '../../model/method-traits.ts'
 import type { QueryMeta, QueryOptions } from '../../model/query.ts'
 import type { Args, Caller, Method } from '../../model/rpc.ts'
 import { type StreamMark, WatchAge } from '../../model/watch-age.ts'
 import { MsgpackError } from '../../wire/msgpack/msgpack.ts'
 import { isBootstrapMethod, isService, type MethodCodec, methodCodec } from '../../wire/rpc/methods.ts'
-import { isRevalidated } from '../../wire/rpc/revalidation.ts'
 import {
   type CallHeader,
   CallReader,
@@ -278,7 +277,7 @@ export class CallServer implements DuplexHandler {
     this.#isWatch = Boolean(MinQueryIndex)
     if (peeked !== undefined && this.#respond(header, codec, peeked)) return
     this.#busy = true
-    this.#isRepeatable = isIdempotent(method)
+    this.#isRepeatable = isRepeatable(method)
     if (peeked !== undefined) return
     if (this.#isWatch) {
       activity.beginWatch()
@@ -383,7 +382,7 @@ export class CallServer implements DuplexHandler {
   /** The reply to a write is never refused, nor that to a watch, which only a change has caused. */
   #claim({ ServiceMethod }: CallHeader): LongClaim {
     const { reportLimit = IGNORE_LIMITS } = this.#deps
-    const mayRefuse = !this.#isWatch && mayDuplicate(ServiceMethod as Method)
+    const mayRefuse = !this.#isWatch && traitsOf(ServiceMethod as Method).retry === 'hedged'
     const refuse = mayRefuse ? () => refusal(reportLimit, 'large_reads', this.#activity) : undefined
     return { isContinued: !this.#isWatch, signal: this.#signal(), refuse }
   }
@@ -429,7 +428,7 @@ function* encodeReply(
   validators: Validators | undefined,
 ): Slices<Uint8Array[]> {
   const { Seq: seq, ServiceMethod: method, Validator: cached } = header
-  if (cached === undefined || validators === undefined || !isRevalidated(method))
+  if (cached === undefined || validators === undefined || !traitsOf(method as Method).isShareable)
     return [yield* encodeResponse(seq, method, (w) => codec.reply.write(w, reply as never))]
   const { validator, body } = yield* validators.check(method as Method, reply as QueryMeta, cached)
   return encodeConditionalResponse(header, validator, reply as QueryMeta, body)

@@ -3,15 +3,16 @@
  * when it is idle or goes silent (host/net/watchdog.ts). Each call in flight has its own stream, and idle streams are
  * reused. The pool never retries, because only the caller knows whether that is safe.
  */
+
 import { InFlightSet } from '../../base/data/in-flight.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
-import { isIdempotent } from '../../core/methods/idempotent.ts'
 import type { Address, Cancel, Conn, Host } from '../../host/host.ts'
 import { Abandoned } from '../../host/net/abandoned.ts'
 import { dialErrorMessage } from '../../host/net/dial-error.ts'
 import { PacedConn } from '../../host/net/paced-conn.ts'
 import { Paths, type PathTiming, SILENCE_MS_MAX } from '../../host/net/paths.ts'
 import { SilentConnection, Watchdog, type Watched } from '../../host/net/watchdog.ts'
+import { isRepeatable } from '../../model/method-traits.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CancelSignal, Method, Reply } from '../../model/rpc.ts'
 import type { WatchAge } from '../../model/watch-age.ts'
@@ -331,7 +332,7 @@ class Connection implements StreamOwner, Watched {
 
   evict(): void {
     for (const call of this.#calls)
-      if (call.stream === undefined || isIdempotent(call.method)) this.#fail(call, 'the server is unhealthy', Evicted)
+      if (call.stream === undefined || isRepeatable(call.method)) this.#fail(call, 'the server is unhealthy', Evicted)
   }
 
   /** @param reason what the calls that wait for the dial report */

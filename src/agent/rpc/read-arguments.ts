@@ -18,12 +18,13 @@ import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { denied } from '../../core/acl/denied.ts'
 import { writtenResources } from '../../core/acl/required-permissions.ts'
 import { ConsulError } from '../../model/errors.ts'
+import { type ArgumentSize, traitsOf } from '../../model/method-traits.ts'
 import { FREE_KEYS, REQUEST_LIMITS, STORED_NESTING_MAX } from '../../model/request-limits.ts'
 import type { Args, Method } from '../../model/rpc.ts'
 import { type ExceededLimit, isExceededLimit } from '../../wire/msgpack/format.ts'
 import { type Allowance, decodeInSlices, MsgpackError, type Reader, ReadLimits } from '../../wire/msgpack/msgpack.ts'
 import { type Codec, struct, text } from '../../wire/schema.ts'
-import { BATCH_READS, DOCUMENT_BYTES_MAX } from './argument-limits.ts'
+import { DOCUMENT_BYTES_MAX } from './argument-limits.ts'
 
 const ANY_CALLER: Allowance = {
   nesting: NESTING_MAX,
@@ -36,20 +37,18 @@ const ANY_CALLER: Allowance = {
 const WRITE: Allowance = { ...ANY_CALLER, allTextBytes: 32 << 20, extraKeys: DOCUMENT_EXTRA_KEYS_MAX }
 /** With all fields spelled out, these hold what the HTTP API accepts (model/request-limits.ts). */
 const CATALOG_WRITE: Allowance = { ...WRITE, values: REQUEST_LIMITS.values + ANY_CALLER.values }
-const ENTRY_WRITE: Allowance = { ...WRITE, values: ENTRY_VALUES_MAX + ANY_CALLER.values }
-const POLICY_WRITE: Allowance = { ...WRITE, textBytes: RULES_BYTES_MAX }
-const WRITES: Partial<Record<Method, Allowance>> = {
-  'Catalog.Register': CATALOG_WRITE,
-  'Agentless.RegisterService': CATALOG_WRITE,
-  'Agentless.RegisterCheck': CATALOG_WRITE,
-  'Txn.Apply': CATALOG_WRITE,
-  'FederationState.Apply': CATALOG_WRITE,
-  'ConfigEntry.Apply': ENTRY_WRITE,
-  'ACL.PolicySet': POLICY_WRITE,
-  'ACL.CheckAndSet': POLICY_WRITE,
+const LARGE: Record<ArgumentSize, Allowance> = {
+  small: WRITE,
+  ordinary: WRITE,
+  values: WRITE,
+  document: WRITE,
+  transaction: CATALOG_WRITE,
+  registration: CATALOG_WRITE,
+  'config-entry': { ...WRITE, values: ENTRY_VALUES_MAX + ANY_CALLER.values },
+  policy: { ...WRITE, textBytes: RULES_BYTES_MAX },
+  // A million IDs.
+  ids: { ...ANY_CALLER, values: 1 << 20, allTextBytes: DOCUMENT_BYTES_MAX },
 }
-/** A million IDs. */
-const BATCH_READ: Allowance = { ...ANY_CALLER, values: 1 << 20, allTextBytes: DOCUMENT_BYTES_MAX }
 const ENTRY_METHODS: readonly Method[] = ['ConfigEntry.Apply', 'ConfigEntry.Delete']
 const HIGHER_FOR_WRITES: readonly MsgpackError['reason'][] = ['too-many', 'too-wide', 'too-long', 'too-much-text']
 
@@ -122,7 +121,7 @@ function readBeyondLimits(
   if (isDeep && method === 'Catalog.Register' && largeWrites !== undefined)
     return readDeepRegistration(codec, reread, largeWrites)
   const isLong = error instanceof MsgpackError && HIGHER_FOR_WRITES.includes(error.reason)
-  const mayBeLarge = BATCH_READS.includes(method) || writtenResources(method).length > 0
+  const mayBeLarge = traitsOf(method).size === 'ids' || writtenResources(method).length > 0
   if (!isLong || largeWrites === undefined || !mayBeLarge) throw refusal(error, method, ANY_CALLER)
   return readLarge(method, codec, reread, largeWrites)
 }
@@ -149,7 +148,7 @@ async function readLarge(
   reread: () => Reader,
   { authorize, nextTick }: LargeWrites,
 ): Promise<Args<Method>> {
-  const allowance = BATCH_READS.includes(method) ? BATCH_READ : (WRITES[method] ?? WRITE)
+  const allowance = LARGE[traitsOf(method).size]
   const limited = (limits: Allowance) => Object.assign(reread(), { limits: new ReadLimits(limits) })
   try {
     await nextTick()
@@ -169,7 +168,7 @@ async function readLarge(
 }
 
 function authorizeLarge(method: Method, authorizer: Authorizer): void {
-  if (BATCH_READS.includes(method)) {
+  if (traitsOf(method).size === 'ids') {
     if (!authorizer.allowed('acl', 'read', '')) throw denied(authorizer, 'acl', 'read', '')
     return
   }

@@ -5,11 +5,12 @@
  * A read shares only an RPC that is sent after it arrived. One in flight may have been served before a write that the
  * caller has since seen acknowledged. No read waits for an earlier RPC, so a stuck one delays only its own callers.
  */
+
 import type { Host } from '../../host/host.ts'
 import { Cancellation } from '../../model/cancellation.ts'
+import { traitsOf } from '../../model/method-traits.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CancelSignal, Method, Reply } from '../../model/rpc.ts'
-import { isRevalidated } from '../../wire/rpc/revalidation.ts'
 import { type CallOptions, ConnectionLost, type Pool } from './pool.ts'
 import { ResultCache } from './result-cache.ts'
 
@@ -36,7 +37,7 @@ export function withSharedReads(pool: Pick<Pool, 'call'>, host: Pick<Host, 'soon
 
   return {
     call<M extends Method>(address: string, method: M, args: Args<M>, options: CallOptions = {}) {
-      if (!isRevalidated(method) || (args as QueryOptions).MinQueryIndex || options.signal?.aborted)
+      if (!traitsOf(method).isShareable || (args as QueryOptions).MinQueryIndex || options.signal?.aborted)
         return pool.call(address, method, args, options)
       const key = method + JSON.stringify(args)
       let read = unsent.get(key)

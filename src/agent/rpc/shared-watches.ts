@@ -5,13 +5,14 @@
  * The reply to an RPC in flight may be older than a write or a revocation that preceded a later caller. The later
  * callers therefore get the result of one further read, which does not block.
  */
+
 import { type Instant, type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { Cancellation } from '../../model/cancellation.ts'
+import { traitsOf } from '../../model/method-traits.ts'
 import type { QueryMeta, QueryOptions } from '../../model/query.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
 import { WatchAge } from '../../model/watch-age.ts'
-import { isRevalidated } from '../../wire/rpc/revalidation.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { type CallOptions, ConnectionLost, type Pool } from './pool.ts'
 
@@ -31,7 +32,7 @@ export function withSharedWatches(pool: Pick<Pool, 'call'>, { host, config }: Sh
   return {
     call<M extends Method>(address: string, method: M, args: Args<M>, options: CallOptions = {}) {
       const { MinQueryIndex, MaxQueryTime } = args as QueryOptions
-      if (!MinQueryIndex || !isRevalidated(method) || options.signal?.aborted)
+      if (!MinQueryIndex || !traitsOf(method).isShareable || options.signal?.aborted)
         return pool.call(address, method, args, options)
       const key = `${address} ${method} ${options.age !== undefined} ${JSON.stringify({ ...args, MaxQueryTime: undefined })}`
       if (key.length > KEY_LENGTH_MAX) return pool.call(address, method, args, options)

@@ -82,30 +82,6 @@ export function readWeight(result: Result | undefined): number {
   return largeInstances(result) === undefined ? 1 : LARGE_READ_WEIGHT
 }
 
-/** What a write may change: one key or key prefix, any data, or what tokens may read. */
-export type WriteScope = 'kv' | 'data' | 'acl'
-
-/** Catalog writes can change keys too: a failed check invalidates sessions, which releases their locks. */
-export const WRITE_SCOPES: Partial<Record<Method, WriteScope>> = {
-  'KVS.Apply': 'kv',
-  'KVS.Restore': 'data',
-  'Txn.Apply': 'data',
-  'Session.Apply': 'data',
-  'Catalog.Register': 'data',
-  'Catalog.Deregister': 'data',
-  'ConfigEntry.Apply': 'data',
-  'ConfigEntry.Delete': 'data',
-  'ACL.TokenSet': 'acl',
-  'ACL.TokenDelete': 'acl',
-  'ACL.PolicySet': 'acl',
-  'ACL.PolicyDelete': 'acl',
-  'ACL.RoleSet': 'acl',
-  'ACL.RoleDelete': 'acl',
-  'ACL.AuthMethodDelete': 'acl',
-  'ACL.CheckAndSet': 'acl',
-  'ACL.Logout': 'acl',
-}
-
 /** Whether clients cannot tell two results apart, other than by their indexes. See `matchInstances` for large ones. */
 export function sameResult(one: Result, other: Result): boolean {
   if ((one.ResultsFilteredByACLs === true) !== (other.ResultsFilteredByACLs === true)) return false

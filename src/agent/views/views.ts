@@ -3,6 +3,7 @@
  * keep current. All of the agent's calls pass here, so it sees the replies and writes that a view must not fall behind.
  * Whenever a view cannot be served (read-view.ts), the read is sent as an RPC.
  */
+
 import { detached, sizeOf } from '../../base/cache/heap-size.ts'
 import { type Limit, limitReporter, type ReportLimit } from '../../base/limits/limits.ts'
 import type { Log } from '../../base/logging/log.ts'
@@ -14,6 +15,7 @@ import type { Host } from '../../host/host.ts'
 import { Cancellation } from '../../model/cancellation.ts'
 import type { SnapshotCaller } from '../../model/cluster/snapshot.ts'
 import type { KVSRequest } from '../../model/kv/kv.ts'
+import { type ChangeScope, traitsOf } from '../../model/method-traits.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
 import type { TxnResponse } from '../../model/txn.ts'
 import type { ResolveToken } from '../acl/resolved-token.ts'
@@ -28,8 +30,6 @@ import {
   type Result,
   readWeight,
   type ViewArgs,
-  WRITE_SCOPES,
-  type WriteScope,
 } from './queries.ts'
 import { ReadView, type ReadViewDeps } from './read-view.ts'
 import { Sources, type SourcesDeps } from './sources.ts'
@@ -109,7 +109,7 @@ export class Views implements Caller {
 
   readonly call = <M extends Method>(method: M, args: Args<M>, context?: CallContext): Promise<Reply<M>> => {
     const { direct, watched } = this.#deps
-    const scope = WRITE_SCOPES[method]
+    const scope = traitsOf(method).changes
     if (scope !== undefined) {
       // Also before the write, since a service registration is acknowledged while its sync is in flight; and also
       // after a failure, since the write may still have been applied.
@@ -242,7 +242,7 @@ export class Views implements Caller {
     if (this.#store.size === 0) this.#viewDeps.sources.clear()
   }
 
-  #onWrite(method: Method, scope: WriteScope, args: unknown): void {
+  #onWrite(method: Method, scope: ChangeScope, args: unknown): void {
     const write = this.#writes.add(method, scope, args)
     if (scope !== 'kv' || this.#byKey.size === 0) return
     const { Op, DirEnt } = args as KVSRequest

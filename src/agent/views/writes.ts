@@ -1,8 +1,10 @@
 /** Numbers the writes through this agent, so that one write holds back the views that it may change without visiting them. */
+
 import { fold } from '../../base/text/text.ts'
 import type { RegisterRequest } from '../../model/catalog/catalog.ts'
+import type { ChangeScope } from '../../model/method-traits.ts'
 import type { Method, Reply } from '../../model/rpc.ts'
-import type { Query, Result, WriteScope } from './queries.ts'
+import type { Query, Result } from './queries.ts'
 
 /** Beyond this many names, a registration counts as a write of any data, and the list starts over. */
 const SERVICES_MAX = 1_024
@@ -23,7 +25,7 @@ export class Writes {
   }
 
   /** @returns the write's number */
-  add(method: Method, scope: WriteScope, args: unknown): number {
+  add(method: Method, scope: ChangeScope, args: unknown): number {
     const write = ++this.count
     const { Node, Service } = args as RegisterRequest
     const isOwn = (method === 'Catalog.Register' || method === 'Catalog.Deregister') && fold(Node) === this.#nodeName

@@ -9,6 +9,7 @@ import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { every } from '../../host/sleep.ts'
 import { ConsulError } from '../../model/errors.ts'
+import { traitsOf } from '../../model/method-traits.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
 import type { ResolveToken } from '../acl/resolved-token.ts'
@@ -20,7 +21,7 @@ import { mayWatchLock } from '../dispatch/lock-watches.ts'
 import { type MeasuredCallerDeps, measuredCaller } from '../dispatch/measured-calls.ts'
 import { MovableCalls } from '../dispatch/movable-calls.ts'
 import { admittingCaller } from '../dispatch/overload.ts'
-import { hasRoutingRule, remoteDatacenter } from '../dispatch/routing.ts'
+import { remoteDatacenter } from '../dispatch/routing.ts'
 import { dispatchMeters } from '../telemetry/meters.ts'
 import type { SharedStatus } from './shared-status.ts'
 
@@ -92,7 +93,8 @@ export function workerCaller(deps: WorkerCallerDeps): Caller & { stop(): void } 
   function isLocal<M extends Method>(method: M, args: Args<M>): boolean {
     const definition = methods[method]
     if ((definition.kind !== 'read' && definition.kind !== 'once') || definition.usesServerMemory) return false
-    if (hasRoutingRule(method) || remoteDatacenter(args, config.datacenter) !== undefined) return false
+    if (traitsOf(method).datacenter !== 'requested' || remoteDatacenter(args, config.datacenter) !== undefined)
+      return false
     // The main thread ends the watch of a lock in time, also after a change of leader.
     if (mayWatchLock(method, args) && isWaitingRead(args)) return false
     return status.isReady() || freshness.canServeStale(method, args as QueryOptions)

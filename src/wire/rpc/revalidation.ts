@@ -8,30 +8,6 @@ import type { QueryMeta } from '../../model/query.ts'
 import type { Method } from '../../model/rpc.ts'
 import { bool, int, sparse, struct } from '../schema.ts'
 
-/** Reads whose result depends only on the state, the arguments and the token, and whose callers never modify it. */
-const REVALIDATED: ReadonlySet<string> = new Set<Method>([
-  'KVS.Get',
-  'KVS.List',
-  'KVS.ListKeys',
-  'KVS.Page',
-  'KVS.Count',
-  'Catalog.ListNodes',
-  'Catalog.ListServices',
-  'Catalog.ServiceNodes',
-  'Catalog.NodeServices',
-  'Catalog.NodeServiceList',
-  'Catalog.GatewayServices',
-  'Health.ChecksInState',
-  'Health.NodeChecks',
-  'Health.ServiceChecks',
-  'Health.ServiceNodes',
-  'Session.Get',
-  'Session.List',
-  'Session.NodeSessions',
-])
-
-export const isRevalidated = (method: string): boolean => REVALIDATED.has(method)
-
 /** In a request: no result is cached yet. In a response: the result must not be cached. */
 export const NO_VALIDATOR = '-'
 

@@ -2,6 +2,7 @@
  * An `Exchange` holds one request with its path, its parameters and the server's context. The helpers build responses
  * with Consul's headers: names in Go's canonical spelling, in Go's (alphabetical) order.
  */
+
 import type { Activity } from '../../../base/metrics/activity.ts'
 import type { Nanos } from '../../../base/text/units.ts'
 import type { Authorizer } from '../../../core/acl/authorizer.ts'
@@ -11,8 +12,8 @@ import { DOWN_ACCESSOR, isAuthenticated } from '../../../model/acl/acl.ts'
 import { Cancellation } from '../../../model/cancellation.ts'
 import type { InstanceSelection } from '../../../model/catalog/selection.ts'
 import { ConsulError } from '../../../model/errors.ts'
+import { traitsOf } from '../../../model/method-traits.ts'
 import type { QueryMeta, QueryOptions } from '../../../model/query.ts'
-import { isRevocation } from '../../../model/revocations.ts'
 import type { Args, CallContext, Method, Reply } from '../../../model/rpc.ts'
 import { COMPACT, type Depth, indentJson } from '../../../wire/json/json.ts'
 import type { Backend, RpcBackend } from '../../backend.ts'
@@ -117,7 +118,7 @@ export class Exchange<B extends RpcBackend = Backend> {
 
   /** Makes an RPC on behalf of this request. Except for a revocation, it is abandoned when the client disconnects. */
   call<M extends Method>(method: M, args: Args<M>): Promise<Reply<M>> {
-    if (!isRevocation(method, args)) return this.backend.call(method, args, contextOf(this))
+    if (!traitsOf(method).revokes(args)) return this.backend.call(method, args, contextOf(this))
     const mayOutlast = (authorizer: Authorizer) => mayRevoke(method, authorizer)
     return this.backend.call(method, args, lastingContextOf(this, (args as QueryOptions).Token ?? '', mayOutlast))
   }

@@ -1,0 +1,341 @@
+/**
+ * The traits of every RPC method: where it runs, whether it may be sent again, and how servers limit and order it. A new
+ * method does not compile without its row. What a method does is defined in core/methods, and which permissions it needs
+ * in core/acl/required-permissions.ts.
+ */
+import type { Args, Method } from './rpc.ts'
+
+export interface Traits<M extends Method = Method> {
+  /** The server that runs the call. Any other server forwards it. */
+  readonly server: 'any' | 'leader' | 'leader-unless-stale'
+  readonly datacenter: DatacenterRule
+  /** When a client agent sends the call straight to the leader (agent/dispatch/leader-route.ts). */
+  readonly direct: 'never' | 'when-busy' | 'always'
+  readonly retry: Retry
+  /** The rate of `limits.request_limits` against which the call counts. */
+  readonly rate: 'read' | 'write' | 'exempt'
+  readonly size: ArgumentSize
+  /** Whether the call goes before the other calls of its tenant under overload. Any caller can claim that. */
+  isUrgent(args: Args<M>): boolean
+  /**
+   * Whether the write takes something away: a permission, a lock or a registration. Such a write is urgent too, and
+   * continues when its client disconnects, as a process that is exiting does.
+   */
+  revokes(args: Args<M>): boolean
+  /** Agents watch a server with this call. It has no token, and the server answers it from its memory. */
+  readonly isProbe: boolean
+  /** The call writes without the write window, whose slots an identity provider that hangs would take. */
+  readonly isLogin: boolean
+  /**
+   * Replication, token resolution or the configuration of proxies rests on this read. Consul's agents make it as a stale
+   * read and adopt any result, so an old snapshot would revive revoked tokens and delete newer entries.
+   */
+  readonly isAuthoritative: boolean
+  /** The result depends only on the state, the arguments and the token, and callers never modify it. */
+  readonly isShareable: boolean
+  /** In a mixed cluster, any server that has the method acts for all, so an agent tries the next if one lacks it. */
+  readonly actsForAll: boolean
+  /** The caller loses its locks if the call fails, so it is held through an election (agent/dispatch/hold.ts). */
+  readonly keepsLock: boolean
+  readonly changes: ChangeScope | undefined
+}
+
+/**
+ * Selects a method's datacenter. Source: the prologues of the methods in Consul's agent/consul/acl_endpoint.go,
+ * config_endpoint.go and intention_endpoint.go.
+ */
+export type DatacenterRule =
+  /** The datacenter that the request names. */
+  | 'requested'
+  /** Written only in the primary datacenter and replicated to the others. */
+  | 'primary'
+  /** Token operations: forwarded to the primary if this datacenter stores no tokens. */
+  | 'tokens'
+  | 'token-list'
+  /** Depends on whether the token is local. */
+  | 'token-set'
+  /** Allowed only where tokens are stored, because a login creates one. */
+  | 'logins'
+
+/**
+ * Whether a call may be sent again when the outcome of the first copy is unknown. That copy may still wait in a paused
+ * server, and run after the caller's next write. So it is not enough that two copies in a row have the effect of one: a
+ * method is repeated only if a late copy changes no stored state.
+ */
+export type Retry =
+  | 'never'
+  /** Sent again once the first copy has failed. */
+  | 'repeatable'
+  /** Also sent to a second server while the first is silent. */
+  | 'hedged'
+
+/** What the arguments carry, which decides their limits (agent/rpc/argument-limits.ts and read-arguments.ts). */
+export type ArgumentSize =
+  /** The method needs no permission, or parses a CSR before it can tell which one. */
+  | 'small'
+  | 'ordinary'
+  /** Values of keys, whose limit is configured. */
+  | 'values'
+  | 'transaction'
+  /** Documents, which may be generated. */
+  | 'document'
+  | 'registration'
+  | 'config-entry'
+  | 'policy'
+  /** A secondary datacenter of Consul servers names all that it has yet to replicate in one call. */
+  | 'ids'
+
+/**
+ * Which results that a client agent holds a write may change: those of one key or key prefix, any data, or what tokens
+ * may read. Catalog writes can change keys too: a failed check invalidates sessions, which releases their locks.
+ */
+export type ChangeScope = 'kv' | 'data' | 'acl'
+
+const always = () => true
+const never = () => false
+
+const READ = {
+  server: 'leader-unless-stale',
+  datacenter: 'requested',
+  direct: 'never',
+  retry: 'hedged',
+  rate: 'read',
+  size: 'ordinary',
+  isUrgent: never,
+  revokes: never,
+  isProbe: false,
+  isLogin: false,
+  isAuthoritative: false,
+  isShareable: false,
+  actsForAll: false,
+  keepsLock: false,
+  changes: undefined,
+} as const
+const SHAREABLE_READ = { ...READ, isShareable: true, direct: 'when-busy' } as const
+const AUTHORITATIVE_READ = { ...READ, isAuthoritative: true } as const
+const LEADER_READ = { ...READ, server: 'leader', retry: 'never' } as const
+const LOCAL_READ = { ...READ, server: 'any', retry: 'never' } as const
+const WRITE = { ...READ, server: 'leader', retry: 'never', rate: 'write' } as const
+const ACL_WRITE = { ...WRITE, datacenter: 'primary', changes: 'acl' } as const
+const ENTRY_WRITE = { ...WRITE, datacenter: 'primary', changes: 'data' } as const
+const LOGIN = { ...LEADER_READ, datacenter: 'logins', size: 'small' } as const
+const RENEWAL = { ...WRITE, isUrgent: always } as const
+/** Agents monitor the servers, and operators diagnose the cluster, whatever the load is. */
+const DIAGNOSTIC = { rate: 'exempt', isUrgent: always } as const
+const OPERATOR_READ = { ...READ, ...DIAGNOSTIC } as const
+const OPERATOR_WRITE = { ...WRITE, ...DIAGNOSTIC } as const
+const STATUS = { ...OPERATOR_READ, server: 'any', size: 'small', isProbe: true } as const
+
+/** Any change of intentions may deny something. */
+const hasIntentions = ({ Entry }: Args<'ConfigEntry.Apply' | 'ConfigEntry.Delete'>) =>
+  Entry?.Kind === 'service-intentions'
+
+type Table = { readonly [M in Method]: Traits<M> }
+
+const READS = {
+  'ACL.AuthMethodList': { ...READ, datacenter: 'logins' },
+  'ACL.AuthMethodRead': { ...READ, datacenter: 'logins' },
+  'ACL.BindingRuleList': { ...READ, datacenter: 'logins' },
+  'ACL.BindingRuleRead': { ...READ, datacenter: 'logins' },
+  'ACL.OIDCAuthMethods': { ...READ, size: 'small' },
+  'ACL.PolicyBatchRead': { ...AUTHORITATIVE_READ, size: 'ids' },
+  'ACL.PolicyList': AUTHORITATIVE_READ,
+  'ACL.PolicyRead': READ,
+  'ACL.RoleBatchRead': { ...AUTHORITATIVE_READ, size: 'ids' },
+  'ACL.RoleList': AUTHORITATIVE_READ,
+  'ACL.RoleRead': READ,
+  'ACL.TokenBatchRead': { ...AUTHORITATIVE_READ, datacenter: 'tokens', size: 'ids' },
+  'ACL.TokenList': { ...AUTHORITATIVE_READ, datacenter: 'token-list' },
+  // Every authorization at a client agent depends on the lookup of a token, its policies and its roles.
+  'ACL.TokenRead': {
+    ...AUTHORITATIVE_READ,
+    datacenter: 'tokens',
+    isUrgent: ({ TokenIDType }) => TokenIDType !== 'accessor',
+  },
+  'Agentless.Instances': READ,
+  'Catalog.GatewayServices': SHAREABLE_READ,
+  'Catalog.ListNodes': SHAREABLE_READ,
+  'Catalog.ListServices': SHAREABLE_READ,
+  'Catalog.NodeServiceList': SHAREABLE_READ,
+  'Catalog.NodeServices': { ...SHAREABLE_READ, isUrgent: always },
+  'Catalog.ServiceList': READ,
+  'Catalog.ServiceNodes': SHAREABLE_READ,
+  'Catalog.VirtualIPForService': READ,
+  'ConfigEntry.Get': READ,
+  'ConfigEntry.List': READ,
+  'ConfigEntry.ListAll': AUTHORITATIVE_READ,
+  'ConfigEntry.ResolveExports': READ,
+  'ConfigEntry.ResolveServiceConfig': AUTHORITATIVE_READ,
+  'ConnectCA.ConfigurationGet': READ,
+  'ConnectCA.Roots': { ...AUTHORITATIVE_READ, size: 'small' },
+  'Coordinate.ListNodes': READ,
+  'Coordinate.Node': READ,
+  'DiscoveryChain.Get': READ,
+  'FederationState.Get': READ,
+  'FederationState.List': AUTHORITATIVE_READ,
+  'FederationState.ListMeshGateways': READ,
+  'Health.ChecksInState': { ...SHAREABLE_READ, direct: 'always' },
+  'Health.NodeChecks': SHAREABLE_READ,
+  'Health.ServiceChecks': SHAREABLE_READ,
+  // What DNS reads is urgent. A server cannot tell a client agent's DNS queries from its other ones.
+  'Health.ServiceNodes': { ...SHAREABLE_READ, isUrgent: always },
+  'Intention.Check': READ,
+  'Intention.Get': READ,
+  'Intention.List': AUTHORITATIVE_READ,
+  'Intention.Match': AUTHORITATIVE_READ,
+  'Internal.CatalogOverview': READ,
+  'Internal.EnabledGates': { ...READ, size: 'small' },
+  'Internal.ExportedPeeredServices': READ,
+  'Internal.ExportedServicesForPeer': READ,
+  'Internal.GatewayIntentions': READ,
+  'Internal.GatewayServiceDump': READ,
+  'Internal.HealthHistory': READ,
+  'Internal.IntentionUpstreams': READ,
+  'Internal.IntentionUpstreamsDestination': READ,
+  'Internal.ListImports': READ,
+  'Internal.NodeDump': { ...READ, direct: 'always' },
+  'Internal.NodeInfo': READ,
+  'Internal.PeeredUpstreams': READ,
+  'Internal.ServiceDump': { ...READ, direct: 'always' },
+  'Internal.ServiceGateways': READ,
+  'Internal.ServiceTopology': READ,
+  'KVS.Changes': READ,
+  'KVS.Count': SHAREABLE_READ,
+  'KVS.Deleted': READ,
+  // Clients monitor a lock or a semaphore with consistent reads.
+  'KVS.Get': { ...SHAREABLE_READ, isUrgent: ({ RequireConsistent }) => RequireConsistent === true },
+  'KVS.GetAt': READ,
+  'KVS.History': READ,
+  'KVS.List': { ...SHAREABLE_READ, isUrgent: ({ RequireConsistent }) => RequireConsistent === true },
+  'KVS.ListKeys': SHAREABLE_READ,
+  'KVS.Page': SHAREABLE_READ,
+  'KVS.RetentionList': READ,
+  'Operator.Backups': OPERATOR_READ,
+  'Operator.FeatureGates': OPERATOR_READ,
+  'Operator.Usage': OPERATOR_READ,
+  'Peering.List': READ,
+  'Peering.Read': READ,
+  'Peering.TrustBundleListByService': READ,
+  'Peering.TrustBundleRead': READ,
+  'PreparedQuery.Execute': { ...READ, isUrgent: always },
+  'PreparedQuery.ExecuteRemote': READ,
+  'PreparedQuery.Explain': READ,
+  'PreparedQuery.Get': READ,
+  'PreparedQuery.List': READ,
+  'Session.Get': SHAREABLE_READ,
+  'Session.List': SHAREABLE_READ,
+  'Session.NodeSessions': SHAREABLE_READ,
+  'Txn.Read': { ...READ, size: 'values' },
+} satisfies Partial<Table>
+
+const WRITES = {
+  'ACL.AuthMethodDelete': { ...WRITE, datacenter: 'logins', revokes: always, changes: 'acl' },
+  'ACL.AuthMethodSet': { ...WRITE, datacenter: 'logins' },
+  'ACL.BindingRuleDelete': { ...WRITE, datacenter: 'logins', revokes: always },
+  'ACL.BindingRuleSet': { ...WRITE, datacenter: 'logins' },
+  'ACL.CheckAndSet': { ...WRITE, size: 'policy', changes: 'acl' },
+  'ACL.PolicyDelete': { ...ACL_WRITE, revokes: always },
+  'ACL.PolicySet': { ...ACL_WRITE, size: 'policy' },
+  'ACL.RoleDelete': { ...ACL_WRITE, revokes: always },
+  'ACL.RoleSet': ACL_WRITE,
+  'ACL.TokenClone': { ...WRITE, datacenter: 'tokens' },
+  'ACL.TokenDelete': { ...WRITE, datacenter: 'tokens', revokes: always, changes: 'acl' },
+  'ACL.TokenSet': { ...WRITE, datacenter: 'token-set', changes: 'acl' },
+  'Agentless.Deregister': { ...WRITE, revokes: always },
+  'Agentless.Maintenance': { ...WRITE, revokes: always },
+  'Agentless.RegisterCheck': { ...WRITE, size: 'registration' },
+  'Agentless.RegisterService': { ...WRITE, size: 'registration' },
+  'Catalog.Deregister': { ...WRITE, revokes: always, changes: 'data' },
+  // Health changes are urgent.
+  'Catalog.Register': {
+    ...WRITE,
+    size: 'registration',
+    isUrgent: ({ Check, SkipNodeUpdate }) => Boolean(Check && SkipNodeUpdate),
+    changes: 'data',
+  },
+  'ConfigEntry.Apply': { ...ENTRY_WRITE, size: 'config-entry', revokes: hasIntentions },
+  'ConfigEntry.Delete': { ...ENTRY_WRITE, size: 'document', revokes: hasIntentions },
+  'FederationState.Apply': { ...WRITE, datacenter: 'primary', size: 'registration' },
+  'Intention.Apply': { ...WRITE, datacenter: 'primary', revokes: always },
+  'Internal.AssignManualServiceVIPs': WRITE,
+  'KVS.Apply': { ...WRITE, direct: 'when-busy', size: 'values', revokes: ({ Op }) => Op === 'unlock', changes: 'kv' },
+  'KVS.Purge': WRITE,
+  'KVS.RetentionApply': WRITE,
+  'Operator.AutopilotSetConfiguration': OPERATOR_WRITE,
+  'Operator.SetFeatureGate': OPERATOR_WRITE,
+  'Peering.Delete': WRITE,
+  'Peering.ExchangeSecret': { ...WRITE, size: 'small' },
+  'Peering.Write': WRITE,
+  'PreparedQuery.Apply': WRITE,
+  'Session.Apply': { ...WRITE, revokes: ({ Op }) => Op === 'destroy', changes: 'data' },
+  'Txn.Apply': {
+    ...WRITE,
+    size: 'transaction',
+    isUrgent: ({ Ops }) => Ops?.every(({ Check }) => Check) === true,
+    changes: 'data',
+  },
+} satisfies Partial<Table>
+
+/** Those with `server: 'leader'` need what only it owns: session and lease timers, coordinate batches, token creation, the CA. */
+const HANDLERS = {
+  'ACL.Authorize': { ...LOCAL_READ, size: 'small' },
+  'ACL.BootstrapTokens': { ...LEADER_READ, size: 'small' },
+  'ACL.Login': { ...LOGIN, isLogin: true },
+  'ACL.Logout': { ...LOGIN, revokes: always, isLogin: true, changes: 'acl' },
+  'ACL.OIDCAuthURL': LOGIN,
+  'ACL.OIDCCallback': { ...LOGIN, isLogin: true },
+  'ACL.PolicyResolve': { ...AUTHORITATIVE_READ, size: 'small', isUrgent: always },
+  'ACL.ReplicationStatus': { ...LEADER_READ, size: 'small' },
+  'ACL.RoleResolve': { ...AUTHORITATIVE_READ, size: 'small', isUrgent: always },
+  'ACL.WatchChanges': { ...LOCAL_READ, size: 'small', isProbe: true },
+  'Agentless.Extend': { ...RENEWAL, direct: 'when-busy', retry: 'hedged' },
+  'Agentless.Monitors': { ...LEADER_READ, retry: 'repeatable' },
+  // The leader accepts the result of a job once. If polls were limited, a flood of reads would stop the external checks.
+  'Agentless.Poll': { ...LEADER_READ, retry: 'repeatable', rate: 'exempt', isUrgent: always },
+  'Agentless.Renew': { ...RENEWAL, direct: 'when-busy' },
+  'Agentless.Status': { ...LEADER_READ, retry: 'repeatable' },
+  'AutoConfig.InitialConfiguration': { ...LEADER_READ, size: 'small' },
+  'AutoEncrypt.Sign': { ...LEADER_READ, size: 'small' },
+  'Catalog.ListDatacenters': { ...LOCAL_READ, retry: 'hedged', size: 'small' },
+  'ConnectCA.ConfigurationSet': LEADER_READ,
+  'ConnectCA.Sign': { ...LEADER_READ, size: 'small' },
+  'ConnectCA.SignIntermediate': { ...LEADER_READ, size: 'small' },
+  'Coordinate.ListDatacenters': { ...LOCAL_READ, retry: 'repeatable', size: 'small' },
+  'Coordinate.Update': WRITE,
+  'Internal.EventFire': { ...WRITE, server: 'any' },
+  'Internal.KeyringOperation': LOCAL_READ,
+  'KVS.Restore': { ...WRITE, changes: 'data' },
+  'Operator.AutopilotGetConfiguration': { ...OPERATOR_READ, retry: 'repeatable' },
+  'Operator.AutopilotState': { ...OPERATOR_READ, server: 'leader', retry: 'repeatable' },
+  // This and RaftSkipEntry name one log entry, which is skipped once.
+  'Operator.RaftEntryStep': { ...OPERATOR_READ, server: 'any', retry: 'repeatable' },
+  'Operator.RaftGetConfiguration': { ...OPERATOR_READ, retry: 'repeatable' },
+  'Operator.RaftRemovePeerByAddress': OPERATOR_WRITE,
+  'Operator.RaftRemovePeerByID': OPERATOR_WRITE,
+  'Operator.RaftSkipEntry': { ...OPERATOR_READ, server: 'any', retry: 'repeatable', actsForAll: true },
+  'Operator.ServerHealth': { ...OPERATOR_READ, server: 'leader', retry: 'repeatable' },
+  'Operator.Top': { ...OPERATOR_READ, server: 'any', retry: 'repeatable', actsForAll: true },
+  'Operator.TransferLeader': OPERATOR_WRITE,
+  'Peering.Establish': WRITE,
+  'Peering.GenerateToken': WRITE,
+  // A late renewal only makes its session or lease last longer.
+  'Session.Renew': { ...RENEWAL, retry: 'hedged', keepsLock: true },
+  'Status.Leader': STATUS,
+  'Status.Peers': STATUS,
+  'Status.Ping': { ...STATUS, retry: 'repeatable' },
+  'Status.RaftStats': { ...STATUS, retry: 'repeatable' },
+} satisfies Partial<Table>
+
+/** The methods that need more than the state, and so have a handler in the agent. */
+export type HandlerMethod = keyof typeof HANDLERS
+
+const TABLE: Table = { ...READS, ...WRITES, ...HANDLERS }
+const BY_NAME = new Map<string, unknown>(Object.entries(TABLE))
+
+/** A name from the network may be that of no method. It gets the traits of a read that is not repeated. */
+export function traitsOf<M extends Method>(method: M): Traits<M> {
+  return (BY_NAME.get(method) ?? LOCAL_READ) as Traits<M>
+}
+
+/** Whether the method may be sent again although the first copy may have run. */
+export const isRepeatable = (method: Method): boolean => traitsOf(method).retry !== 'never'
