@@ -12,7 +12,10 @@ export interface Traits<M extends Method = Method> {
   /** When a client agent sends the call straight to the leader (agent/dispatch/leader-route.ts). */
   readonly direct: 'never' | 'when-busy' | 'always'
   readonly retry: Retry
-  /** The rate of `limits.request_limits` against which the call counts. */
+  /**
+   * The rate of `limits.request_limits` against which the call counts. It follows Consul's
+   * agent/rpc/middleware/rate_limit_mappings.go, which counts `ACL.TokenClone` and `ACL.BootstrapTokens` as reads.
+   */
   readonly rate: 'read' | 'write' | 'exempt'
   readonly size: ArgumentSize
   /** Whether the call goes before the other calls of its tenant under overload. Any caller can claim that. */
@@ -118,7 +121,7 @@ const LOCAL_READ = { ...READ, server: 'any', retry: 'never' } as const
 const WRITE = { ...READ, server: 'leader', retry: 'never', rate: 'write' } as const
 const ACL_WRITE = { ...WRITE, datacenter: 'primary', changes: 'acl' } as const
 const ENTRY_WRITE = { ...WRITE, datacenter: 'primary', changes: 'data' } as const
-const LOGIN = { ...LEADER_READ, datacenter: 'logins', size: 'small' } as const
+const LOGIN = { ...WRITE, datacenter: 'logins', size: 'small', isLogin: true } as const
 const RENEWAL = { ...WRITE, isUrgent: always } as const
 /** Agents monitor the servers, and operators diagnose the cluster, whatever the load is. */
 const DIAGNOSTIC = { rate: 'exempt', isUrgent: always } as const
@@ -238,7 +241,7 @@ const WRITES = {
   'ACL.PolicySet': { ...ACL_WRITE, size: 'policy' },
   'ACL.RoleDelete': { ...ACL_WRITE, revokes: always },
   'ACL.RoleSet': ACL_WRITE,
-  'ACL.TokenClone': { ...WRITE, datacenter: 'tokens' },
+  'ACL.TokenClone': { ...WRITE, rate: 'read', datacenter: 'tokens' },
   'ACL.TokenDelete': { ...WRITE, datacenter: 'tokens', revokes: always, changes: 'acl' },
   'ACL.TokenSet': { ...WRITE, datacenter: 'token-set', changes: 'acl' },
   'Agentless.Deregister': { ...WRITE, revokes: always },
@@ -280,10 +283,10 @@ const WRITES = {
 const HANDLERS = {
   'ACL.Authorize': { ...LOCAL_READ, size: 'small' },
   'ACL.BootstrapTokens': { ...LEADER_READ, size: 'small' },
-  'ACL.Login': { ...LOGIN, isLogin: true },
-  'ACL.Logout': { ...LOGIN, revokes: always, isLogin: true, changes: 'acl' },
-  'ACL.OIDCAuthURL': LOGIN,
-  'ACL.OIDCCallback': { ...LOGIN, isLogin: true },
+  'ACL.Login': LOGIN,
+  'ACL.Logout': { ...LOGIN, revokes: always, changes: 'acl' },
+  'ACL.OIDCAuthURL': { ...LEADER_READ, datacenter: 'logins', size: 'small' },
+  'ACL.OIDCCallback': LOGIN,
   'ACL.PolicyResolve': { ...AUTHORITATIVE_READ, size: 'small', isUrgent: always },
   'ACL.ReplicationStatus': { ...LEADER_READ, size: 'small' },
   'ACL.RoleResolve': { ...AUTHORITATIVE_READ, size: 'small', isUrgent: always },
@@ -295,11 +298,11 @@ const HANDLERS = {
   'Agentless.Renew': { ...RENEWAL, direct: 'when-busy' },
   'Agentless.Status': { ...LEADER_READ, retry: 'repeatable' },
   'AutoConfig.InitialConfiguration': { ...LEADER_READ, size: 'small' },
-  'AutoEncrypt.Sign': { ...LEADER_READ, size: 'small' },
+  'AutoEncrypt.Sign': { ...WRITE, size: 'small' },
   'Catalog.ListDatacenters': { ...LOCAL_READ, retry: 'hedged', size: 'small' },
-  'ConnectCA.ConfigurationSet': LEADER_READ,
-  'ConnectCA.Sign': { ...LEADER_READ, size: 'small' },
-  'ConnectCA.SignIntermediate': { ...LEADER_READ, size: 'small' },
+  'ConnectCA.ConfigurationSet': WRITE,
+  'ConnectCA.Sign': { ...WRITE, size: 'small' },
+  'ConnectCA.SignIntermediate': { ...WRITE, size: 'small' },
   'Coordinate.ListDatacenters': { ...LOCAL_READ, retry: 'repeatable', size: 'small' },
   'Coordinate.Update': WRITE,
   'Internal.EventFire': { ...WRITE, server: 'any' },

@@ -71,6 +71,20 @@ suite('server request limits', () => {
     assert.equal(await countAllowed('Status.Leader', 30), 30)
   })
 
+  test('logins and certificates count as writes, and a cloned token as a read, as in Consul', async () => {
+    const { countAllowed } = server({ writeRate: 0 })
+    const logins = ['ACL.Login', 'ACL.Logout', 'ACL.OIDCCallback'] as const
+    const ofCa = [
+      'AutoEncrypt.Sign',
+      'ConnectCA.Sign',
+      'ConnectCA.SignIntermediate',
+      'ConnectCA.ConfigurationSet',
+    ] as const
+    for (const method of [...logins, ...ofCa]) assert.equal(await countAllowed(method, 1), 0, method)
+    assert.equal(await countAllowed('ACL.TokenClone', 1), 1)
+    assert.equal(await server({ readRate: 0 }).countAllowed('ACL.TokenClone', 1), 0)
+  })
+
   test('the error says whether to retry on another server', async () => {
     const limits = { readRate: 0, writeRate: 0 }
     await assert.rejects(server(limits).call('KVS.Apply'), { code: 'retry-later' })
