@@ -29,6 +29,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   'core/backup': ['base', 'model'],
   'core/local': ['base', 'model'],
   'core/live': ['base', 'model'],
+  'core/retry': ['base', 'model'],
   'core/login': ['base', 'model', 'core/acl', 'core/filter'],
   'core/methods': [
     'base',

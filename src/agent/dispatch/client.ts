@@ -12,7 +12,7 @@ import { requestUse } from '../../core/methods/feature-uses.ts'
 import type { Host } from '../../host/host.ts'
 import { sleep } from '../../host/sleep.ts'
 import type { SnapshotCaller } from '../../model/cluster/snapshot.ts'
-import { ConsulError, isAclError, kindOf } from '../../model/errors.ts'
+import { ConsulError, isAclError } from '../../model/errors.ts'
 import { traitsOf } from '../../model/method-traits.ts'
 import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
@@ -21,12 +21,13 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import { ConnectionLost, Evicted, type Pool } from '../rpc/pool.ts'
 import { requestSnapshot } from '../rpc/snapshot-stream.ts'
 import type { FeatureGate } from './feature-gate.ts'
-import { Hold, isNoLeader, QUORUM_LOSS_MS, waitMsOf, withRemainingWait } from './hold.ts'
+import { isNoLeader, QUORUM_LOSS_MS, waitMsOf } from './hold.ts'
 import { selectionWatcher } from './ignored-selection.ts'
 import { LeaderRoute } from './leader-route.ts'
 import { rateReporter } from './rate-limit.ts'
-import { forwarded, inDatacenter, mayRetry, RETRY_FRACTION } from './remote.ts'
+import { callWithRetries, forwarded, type Route } from './retry.ts'
 import type { Router } from './router.ts'
+import { inDatacenter } from './routing.ts'
 
 /** Timeout of the ping to a server that gossip has marked as failed. */
 const FAILED_PING_MS = 1_000
@@ -80,65 +81,72 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
     args: Args<M>,
     context: CallContext = {},
   ): Promise<Reply<M>> {
-    return router.whileQuorum(config.datacenter, args, context, (own) => callServers(features, method, args, own))
+    const request = inDatacenter(args, config.datacenter)
+    const route = routeOf(features, method, request)
+    return router.whileQuorum(config.datacenter, args, context, (own) =>
+      callWithRetries(deps, route, method, request, own),
+    )
   }
 
-  async function callServers<M extends Method>(
-    features: Gate | undefined,
-    method: M,
-    args: Args<M>,
-    context: CallContext,
-  ): Promise<Reply<M>> {
-    const hold = new Hold(host.now(), config.rpcHoldTimeout, method, args, quorumAt)
-    const original = inDatacenter(args, config.datacenter)
-    let request = original
-    /** The most telling failure so far: the lack of a leader says more than a server that is down. */
-    let failure: Error | undefined
+  /** Tries each server once without a pause, and then all in turn. */
+  function routeOf<M extends Method>(features: Gate | undefined, method: M, args: Args<M>): Route<M, ServerInfo> {
+    const options = args as QueryOptions & ToDatacenter
     const use = requestUse(method, args)
     const transport = traitsOf(method).isShareable ? sharedReads : pool
-    const lookup = leaderRoute.prepare(method, request as QueryOptions, router.responsive(config.datacenter))
-    if (lookup !== undefined) await lookup
-    for (let tries = 1, skipped = 0; ; tries++) {
+    let servers: readonly ServerInfo[] = []
+    let tries = 0
+    /** How many servers lack the method. They keep their place in the router's list. */
+    let lacking = 0
+    let timeoutMs: Millis = 0
+    let reported: unknown
+
+    function choose(): ServerInfo | Promise<never> {
       if (stopped) throw new ConsulError('shutting-down')
-      const servers = router.responsive(config.datacenter)
-      const leader = tries === 1 ? leaderRoute.serverFor(method, request as QueryOptions, servers) : undefined
-      const server = leader ?? servers[skipped] ?? servers[0]
+      servers = router.responsive(config.datacenter)
+      const leader = tries++ === 0 ? leaderRoute.serverFor(method, options, servers) : undefined
+      const server = leader ?? servers[lacking] ?? servers[0]
       if (server === undefined) throw new ConsulError('no-servers')
-      const refusal = use && features?.check(use, request as ToDatacenter)
+      const refusal = use && features?.check(use, options)
       if (refusal !== undefined) return refusal
       checkRateLimit()
-      const start = host.now()
-      if (tries > 1) request = withRemainingWait(original, start - hold.arrivedAt, config)
-      const timeoutMs = blockingTimeoutMs(request as QueryOptions, config) ?? rpcClientTimeout
-      const attempt = (to: ServerInfo) => {
-        if (to !== server) checkRateLimit()
-        return transport.call(to.address, method, request, { signal: context.signal, age: context.age, timeoutMs })
-      }
-      try {
-        if (server.failed) await ping(server.address)
-        return await router.send(server, method, request, attempt)
-      } catch (error) {
-        if (context.signal?.aborted) throw forwarded(error)
-        if (traitsOf(method).actsForAll && kindOf(error) === 'unknown-method' && ++skipped < servers.length) continue
-        const mayRepeat = mayRetry(method, error, 'retry-elsewhere')
-        if (!(mayRepeat && error instanceof ConnectionLost && isNoLeader(failure))) failure = forwarded(error) as Error
-        if (!(error instanceof Evicted)) report(method, server, error)
-        if (error instanceof ConsulError && error.kind === 'overloaded' && error.code === 'retry-elsewhere')
-          router.failed(server)
-        if (error instanceof ConnectionLost || mayRepeat) {
-          router.failed(server)
-          leaderRoute.failed(server, error as Error)
+      return server
+    }
+
+    return {
+      hop: 'server',
+      quorumAt,
+      choose() {
+        const lookup =
+          tries === 0 ? leaderRoute.prepare(method, options, router.responsive(config.datacenter)) : undefined
+        return lookup === undefined ? choose() : lookup.then(choose)
+      },
+      send(server, request, { signal, age }) {
+        timeoutMs = blockingTimeoutMs(request as QueryOptions, config) ?? rpcClientTimeout
+        const attempt = (to: ServerInfo) => {
+          if (to !== server) checkRateLimit()
+          return transport.call(to.address, method, request, { signal, age, timeoutMs })
         }
+        const send = () => router.send(server, method, request, attempt)
+        return server.failed ? ping(server.address).then(send) : send()
+      },
+      onFailure(server, { error, failure, isRetryable, tookMs }) {
+        const isLost = error instanceof ConnectionLost
+        const lacksMethod = failure === 'unknown-method' && traitsOf(method).actsForAll
+        if (lacksMethod) lacking++
+        else if (!(error instanceof Evicted)) report(method, server, error)
+        if (isLost || isRetryable || isServerOverloaded(error)) router.failed(server)
+        if (isLost || isRetryable) leaderRoute.failed(server, error as Error)
         // Gossip has marked all servers as failed. Each was tried once in case gossip is behind; do not wait for them.
-        if (server.failed && tries >= servers.length && error instanceof ConnectionLost && !error.sent) {
+        if (server.failed && tries >= servers.length && failure === 'unsent')
           throw new ConsulError('no-servers', undefined, { cause: error })
-        }
-        hold.failed(error, server.address, start, host.now())
-        const timedOut = host.now() - start >= timeoutMs
-        if (timedOut || !mayRepeat || host.now() >= hold.until) throw failure
-      }
-      // Try the next server at once, and back off once all have been tried.
-      if (tries >= servers.length) await sleep(host, host.random.float() * config.rpcHoldTimeout * RETRY_FRACTION)
+        // The lack of a leader tells the caller more than a server that is down.
+        const hasBetterError = isNoLeader(reported) && isLost && isRetryable
+        if (!hasBetterError) reported = forwarded(error)
+        if (tookMs >= timeoutMs) throw reported
+        return reported
+      },
+      hasUntriedServer: () => (lacking > 0 ? lacking : tries) < servers.length,
+      backOff: (ms) => sleep(host, ms),
     }
   }
 
@@ -183,6 +191,11 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
       stopped = true
     },
   }
+}
+
+/** Unlike the leader's queues, those of any other server may have room. */
+function isServerOverloaded(error: unknown): boolean {
+  return error instanceof ConsulError && error.kind === 'overloaded' && error.code === 'retry-elsewhere'
 }
 
 /** Timeout of a blocking query: its wait time, the jitter, and the time for which a server waits for a leader. */

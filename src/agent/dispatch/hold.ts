@@ -7,6 +7,7 @@ import type { QueryOptions } from '../../model/query.ts'
 import type { Method } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { ConnectionLost, Evicted } from '../rpc/pool.ts'
+import { LeaderChanged } from './movable-calls.ts'
 
 /**
  * How long the calls that keep a lock wait after the last evidence of a leader with a quorum. Clients give up their lock
@@ -94,8 +95,9 @@ export class Hold {
    * A read that does not block does so once: its server may have been frozen, but the read may also be what overloaded it.
    */
   failed(error: unknown, address: string, start: Instant, now: Instant): void {
+    if (error instanceof LeaderChanged) return this.#moved(now)
     if (isNoLeader(error)) return
-    if (isWaitingRead(this.#args)) return this.moved(now)
+    if (isWaitingRead(this.#args)) return this.#moved(now)
     if (now - start < this.#holdMs / 2 && !(error instanceof Evicted)) return
     if (error instanceof ConnectionLost && !error.sent) {
       this.#stalled ??= new Set()
@@ -106,7 +108,7 @@ export class Hold {
   }
 
   /** A blocking query was taken from a server that had accepted it. */
-  moved(now: Instant): void {
+  #moved(now: Instant): void {
     if (this.#quorumAt === undefined) this.#until = now + this.#holdMs
     else this.#servedAt = now
   }

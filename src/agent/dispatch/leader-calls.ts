@@ -12,11 +12,12 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Pool } from '../rpc/pool.ts'
 import type { Condition } from './condition.ts'
-import { CUT_OFF_HOLD_MS, Hold, type QueryTimes, withRemainingWait } from './hold.ts'
-import { LeaderChanged, MovableCalls } from './movable-calls.ts'
-import { forwarded, inDatacenter, mayRetry, RETRY_FRACTION } from './remote.ts'
+import { CUT_OFF_HOLD_MS, type Hold, type QueryTimes } from './hold.ts'
+import { MovableCalls } from './movable-calls.ts'
+import { callWithRetries, forwarded, type Route, THIS_SERVER } from './retry.ts'
+import { inDatacenter } from './routing.ts'
 
-const LOCAL = 'here'
+type Target = { address: string }
 
 export interface LeaderCallsDeps {
   host: Pick<Host, 'now' | 'wake' | 'scheduler' | 'random'>
@@ -48,7 +49,8 @@ export interface LeaderCalls {
   stop(): void
 }
 
-export function makeLeaderCalls({ host, config, replica, pool, condition }: LeaderCallsDeps): LeaderCalls {
+export function makeLeaderCalls(deps: LeaderCallsDeps): LeaderCalls {
+  const { host, config, replica, pool, condition } = deps
   let ready = false
   let stopped = false
   let holding = true
@@ -69,11 +71,11 @@ export function makeLeaderCalls({ host, config, replica, pool, condition }: Lead
     for (const settle of [...waiting]) settle()
   }
 
-  /** `LOCAL`, the leader's address, or undefined if no leader is ready. */
-  function leaderTarget(): string | undefined {
+  /** @returns undefined if no leader is ready */
+  function leaderTarget(): Target | undefined {
     const { leading, leader } = replica.role()
-    if (leading) return ready ? LOCAL : undefined
-    return leader?.address
+    if (leading) return ready ? THIS_SERVER : undefined
+    return leader ?? undefined
   }
 
   /** Resolves at the next leadership change, or at `until`. */
@@ -89,45 +91,62 @@ export function makeLeaderCalls({ host, config, replica, pool, condition }: Lead
     })
   }
 
-  async function call<M extends Method>(
+  /** Returns the leader, and waits for one if the call may. */
+  function choose(hold: Hold, context: CallContext, blocks: boolean): Target | Promise<Target> {
+    // Consul's agents would retry a blocking query for ever. Ours move theirs by themselves.
+    const mayGoElsewhere = context.isRemote === true && !blocks
+    // The call has had no effect, so its agent may send it to another server, a write too.
+    if (mayGoElsewhere && (draining || stopped)) throw new ConsulError('no-leader')
+    if (stopped || context.signal?.aborted) throw new ConsulError('shutting-down')
+    const isSentAway = mayGoElsewhere && condition?.isCutOff === true
+    const target = isSentAway ? undefined : leaderTarget()
+    if (target !== undefined) return target
+    if (!holding) throw new ConsulError('no-leader')
+    const until = isSentAway ? Math.min(hold.until, hold.arrivedAt + CUT_OFF_HOLD_MS) : hold.until
+    if (host.now() >= until) throw hold.expired()
+    return inTurn(leaderChange(until), blocks).then(() => choose(hold, context, blocks))
+  }
+
+  /** A change of leader releases all blocking queries at once, so they go on in time slices. */
+  async function inTurn(wait: Promise<void> | undefined, blocks: boolean): Promise<void> {
+    await wait
+    if (blocks) await host.scheduler.turn('watches')
+  }
+
+  function call<M extends Method>(
     method: M,
     args: Args<M>,
     context: CallContext,
     runLocal: RunLocal<M>,
-    holdMs = config.rpcHoldTimeout,
+    holdMs?: Millis,
   ): Promise<Reply<M>> {
-    const hold = new Hold(host.now(), holdMs, method, args, quorumAt)
     const blocks = Boolean((args as QueryOptions).MinQueryIndex)
-    for (let request = args; ; request = withRemainingWait(args, host.now() - hold.arrivedAt, config)) {
-      // The call has had no effect, so its agent may send it to another server, a write too.
-      if (context.isRemote && (draining || stopped) && !blocks) throw new ConsulError('no-leader')
-      if (stopped || context.signal?.aborted) throw new ConsulError('shutting-down')
-      // Consul's agents would retry a blocking query for ever. Ours move theirs by themselves.
-      const isSentAway = context.isRemote === true && !blocks && condition?.isCutOff === true
-      const target = isSentAway ? undefined : leaderTarget()
-      let until = isSentAway ? Math.min(hold.until, hold.arrivedAt + CUT_OFF_HOLD_MS) : hold.until
-      if (target !== undefined) {
-        const start = host.now()
-        const attempt = (own: CallContext) =>
-          target === LOCAL
-            ? runLocal(request, own)
-            : pool.call(target, method, inDatacenter(request, config.datacenter), own)
-        try {
-          return await (blocks ? blocked.run(context, attempt) : attempt(context))
-        } catch (error) {
-          const failure = target === LOCAL ? error : forwarded(error)
-          if (context.signal?.aborted || !mayRetry(method, error, 'retry-later')) throw failure
-          if (error instanceof LeaderChanged) hold.moved(host.now())
-          else hold.failed(error, target, start, host.now())
-          if (!holding || host.now() >= hold.until) throw hold.expired(error)
-        }
-        until = Math.min(hold.until, host.now() + host.random.float() * config.rpcHoldTimeout * RETRY_FRACTION)
-      } else if (!holding) throw new ConsulError('no-leader')
-      else if (host.now() >= until) throw hold.expired()
-      if (target === undefined || (target === leaderTarget() && !stopped)) await leaderChange(until)
-      // A change of leader releases all blocking queries at once.
-      if (blocks) await host.scheduler.turn('watches')
+    let failedAddress: string | undefined
+    const route: Route<M, Target> = {
+      hop: 'leader',
+      holdMs,
+      quorumAt,
+      choose: (hold) => choose(hold, context, blocks),
+      send(target, request, own) {
+        const attempt = (within: CallContext) =>
+          target === THIS_SERVER
+            ? runLocal(request, within)
+            : pool.call(target.address, method, inDatacenter(request, config.datacenter), within)
+        return blocks ? blocked.run(own, attempt) : attempt(own)
+      },
+      onFailure(target, { error, isRetryable }, hold) {
+        failedAddress = target.address
+        if (!isRetryable) return forwarded(error, target)
+        if (!holding) throw hold.expired(error)
+        return hold.expired(error)
+      },
+      hasUntriedServer: () => false,
+      backOff(ms, hold) {
+        const hasSameLeader = leaderTarget()?.address === failedAddress && !stopped
+        return inTurn(hasSameLeader ? leaderChange(Math.min(hold.until, host.now() + ms)) : undefined, blocks)
+      },
     }
+    return callWithRetries(deps, route, method, args, context)
   }
 
   return {

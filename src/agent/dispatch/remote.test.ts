@@ -2,39 +2,8 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { ConsulError, errorFromText } from '../../model/errors.ts'
 import { ConnectionLost } from '../rpc/pool.ts'
-import { callDatacenter, mayRetry } from './remote.ts'
+import { callDatacenter } from './remote.ts'
 import { PLAIN_ROUTING } from './router.testing.ts'
-
-suite('mayRetry', () => {
-  test('retries any method when the call had no effect', () => {
-    const transferring = errorFromText('raft apply failed: leadership transfer in progress')
-    for (const error of [new ConsulError('no-leader'), new ConnectionLost('refused', false), transferring]) {
-      assert.equal(mayRetry('KVS.Get', error), true)
-      assert.equal(mayRetry('KVS.Apply', error), true)
-    }
-  })
-
-  test('retries only reads after lost leadership or a lost connection', () => {
-    const errors = [
-      new ConnectionLost('reset', true),
-      new ConsulError('leadership-lost'),
-      new ConsulError('not-leader'),
-      new ConsulError('shutting-down'),
-      // As received from another server.
-      errorFromText('rpc error making call: leadership lost while committing log'),
-    ]
-    for (const error of errors) {
-      assert.equal(mayRetry('Health.ServiceNodes', error), true, error.message)
-      assert.equal(mayRetry('KVS.Apply', error), false, error.message)
-    }
-  })
-
-  test('never retries a rejected call', () => {
-    for (const error of [new ConsulError('permission-denied'), new ConsulError('refused', 'no'), new Error('a bug')]) {
-      assert.equal(mayRetry('KVS.Get', error), false, error.message)
-    }
-  })
-})
 
 suite('callDatacenter', () => {
   const servers = (...failed: boolean[]) => ({
@@ -44,7 +13,7 @@ suite('callDatacenter', () => {
   })
   const callDc2 = (router: ReturnType<typeof servers>, call: () => Promise<never>) =>
     callDatacenter(
-      { host: { now: () => 0 }, config: {} as never, router, pool: { call } },
+      { host: { now: () => 0 } as never, config: {} as never, router, pool: { call } },
       'dc2',
       'KVS.Get',
       {} as never,

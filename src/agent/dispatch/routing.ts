@@ -23,6 +23,11 @@ export function datacenterOf({ TargetDatacenter, Datacenter }: ToDatacenter & { 
   return TargetDatacenter ?? Datacenter
 }
 
+/** Fills in the datacenter. Consul servers treat a request without one as meant for another datacenter. */
+export function inDatacenter<A>(args: A, datacenter: string): A {
+  return (args as ToDatacenter).Datacenter ? args : { ...args, Datacenter: datacenter }
+}
+
 /** The target datacenter of a request, or undefined if it is the local one. */
 export function remoteDatacenter(args: unknown, local: string): string | undefined {
   const wanted = datacenterOf(args as ToDatacenter)
