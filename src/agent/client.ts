@@ -26,10 +26,9 @@ import { openChecker } from './agentless/checker.ts'
 import { type AclChangeListener, watchAclChanges } from './dispatch/acl-watcher.ts'
 import { clientDispatch } from './dispatch/client.ts'
 import { makeFeatureGate } from './dispatch/feature-gate.ts'
-import { admittingCaller } from './dispatch/overload.ts'
+import { makeGate } from './dispatch/gate.ts'
 import { reloadableLimit } from './dispatch/rate-limit.ts'
 import { type Router, runRouter } from './dispatch/router.ts'
-import { limitUnverifiedCalls } from './dispatch/unverified-calls.ts'
 import { openPools, type Pools } from './gossip/pools.ts'
 import { openLastKnown } from './last-known/open.ts'
 import { type NodeDeps, type RunningNode, runCommon, withPorts } from './node.ts'
@@ -116,11 +115,10 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   })
   disposables.adopt(views, stop)
 
-  const admission = { host, resolveToken }
-  const needsTokens = config.acl.enabled && config.acl.defaultPolicy === 'deny'
+  const boundsUnverified = config.acl.enabled && config.acl.defaultPolicy === 'deny'
   const { backend, cache, leafCerts, local, leave, rejectRequests } = await runCommon(agent, {
     pools,
-    caller: admittingCaller(needsTokens ? limitUnverifiedCalls(views, admission) : views, admission),
+    caller: makeGate(views, { host, resolveToken, boundsUnverified }),
     snapshot: views.snapshot,
     resolveToken,
     features,

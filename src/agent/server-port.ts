@@ -65,14 +65,14 @@ export function servePort({ config, host, tls, disposables }: NodeDeps, served: 
     router: forwarding.router,
     localTokens: forwarding.localTokens,
     resolveToken: acls.resolveToken,
-    limited: rpc.limited,
+    limited: rpc.gate,
     forwardedMethods: services.forwardedMethods,
     log,
   })
   if (config.connect.enabled && (config.autoConfig.signs || config.autoConfig.authorization !== undefined)) {
     disposables.adopt(trustMesh({ store, tls, log }), stop)
   }
-  const { call, peek } = servingOlderAgents(rpc.limited, () => features.onlyProconsul('templated-policies'))
+  const { call, peek } = servingOlderAgents(rpc.gate, () => features.onlyProconsul('templated-policies'))
   port.open({
     caller: {
       call,
@@ -85,7 +85,7 @@ export function servePort({ config, host, tls, disposables }: NodeDeps, served: 
       valueBytesMax: Math.max(config.kvMaxValueSize, config.txnMaxReqLen),
       markOf: subscriptions.markOf,
     },
-    bootstrap: bootstrapCaller(rpc.limited, config),
+    bootstrap: bootstrapCaller(rpc.gate, config),
     // Accepted without federation through gateways too, so that it can be enabled one server at a time.
     gossip: (conn) =>
       void import('./wan-federation/inbound.ts').then(

@@ -17,7 +17,7 @@ import { makeFeatureGate } from './dispatch/feature-gate.ts'
 import { openForwarding } from './dispatch/forwarding.ts'
 import { serverHandlers } from './dispatch/handlers.ts'
 import { openDispatch } from './dispatch/open.ts'
-import { limitedCaller, reloadableLimit } from './dispatch/rate-limit.ts'
+import { reloadableLimit } from './dispatch/rate-limit.ts'
 import { trackRestores } from './dispatch/reads.ts'
 import { openServerAcls } from './dispatch/server-acls.ts'
 import { Snapshots } from './dispatch/snapshots.ts'
@@ -93,7 +93,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   // What a client agent has too: local services and checks, caches, and the backend of the listeners.
   const node = await runCommon(agent, {
     pools,
-    caller: limitedCaller(rpc.limited, host, reloadableLimit(agent.config, host, reloads.onReload)),
+    caller: rpc.gate.forOwnCalls(reloadableLimit(agent.config, host, reloads.onReload)),
     snapshot: snapshots.call,
     resolveToken,
     features,

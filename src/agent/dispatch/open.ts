@@ -8,24 +8,23 @@ import { peeringReads, type StreamLookup } from '../../core/methods/peering/peer
 import type { Env } from '../../core/methods/table.ts'
 import type { Host } from '../../host/host.ts'
 import { validateKeyPair } from '../../host/tls/key-pair.ts'
-import type { Caller } from '../../model/rpc.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Pools } from '../gossip/pools.ts'
 import { makeValidators, type Validators } from '../login/validators.ts'
 import type { RaftState } from '../raft/open.ts'
+import { callMeter } from './call-meter.ts'
 import { Condition } from './condition.ts'
 import type { DispatchDeps } from './dispatch.ts'
 import { Dispatch } from './dispatch.ts'
 import type { FeatureGate } from './feature-gate.ts'
 import type { Forwarding } from './forwarding.ts'
+import { type Gate, makeGate } from './gate.ts'
 import { recordStatusChanges } from './health-history.ts'
 import type { KvRestores } from './kv-restore.ts'
 import { makeKvRestores } from './kv-restore.ts'
-import { measuredCaller } from './measured-calls.ts'
 import { methodTable } from './method-table.ts'
-import { admittingCaller } from './overload.ts'
-import { type Admit, limitedServer } from './request-limits.ts'
+import { type Admit, requestLimiter } from './request-limits.ts'
 import type { ServerAcls } from './server-acls.ts'
 
 export interface OpenDispatchDeps {
@@ -49,8 +48,8 @@ interface Components extends Pick<DispatchDeps, 'serialize'> {
 
 export interface OpenDispatch {
   dispatch: Dispatch
-  /** `dispatch` behind `limits.request_limits`, admission control and, if enabled, per-call metrics. */
-  limited: Caller
+  /** The way into `dispatch` for all calls but those of this server's own components. */
+  gate: Gate
   admit: Admit
   condition: Condition
   env: Env
@@ -98,19 +97,17 @@ export function openDispatch(agent: OpenDispatchDeps, components: Components): O
   disposables.adopt(dispatch, stop)
   const { onReload } = reloads
   const leads = () => replica.role().leading
-  const measured = measuredCaller(dispatch, { host, config, methods, onReload, leads })
   const limits = config.requestLimits
-  const server = { datacenter: config.datacenter, leads }
-  const admitting = admittingCaller(measured, { host, resolveToken, server })
-  const limited = limitedServer(admitting, {
+  const limiter = requestLimiter({ host, resolveToken, onReload, leads, limits, log: log.named('limits') })
+  const meter = callMeter({ host, config, methods, onReload, leads })
+  const gate = makeGate(dispatch, {
     host,
     resolveToken,
-    onReload,
-    leads,
-    limits,
-    log: log.named('limits'),
+    server: { datacenter: config.datacenter, leads },
+    limiter,
+    meter,
   })
-  return { dispatch, limited, admit: limited.admit, condition, env, validators, kvRestores }
+  return { dispatch, gate, admit: limiter.admit, condition, env, validators, kvRestores }
 }
 
 /** Builds the environment of write methods: everything that they need besides the state. */

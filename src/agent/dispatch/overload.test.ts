@@ -1,4 +1,5 @@
 /** Overload of the CPU, on a clock that only work advances: RPC streams, the scheduler and admission control are real. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
@@ -16,7 +17,7 @@ import { type ResolveToken, staticToken } from '../acl/resolved-token.ts'
 import { CallServer } from '../rpc/calls.ts'
 import { ReplyEncoder } from '../rpc/reply-encoder.ts'
 import { portMeters } from '../telemetry/meters.ts'
-import { admittingCaller } from './overload.ts'
+import { makeGate } from './gate.ts'
 
 const { args: ARGS, reply: REPLY } = METHOD_CODECS['KVS.Get']
 /** A read takes this many slices of 2 ms. */
@@ -61,7 +62,7 @@ function server() {
       return scheduler.run(work(SLICES[Key]), signal)
     },
   }
-  const caller = admittingCaller(reads as unknown as Caller, {
+  const caller = makeGate(reads as unknown as Caller, {
     host,
     resolveToken,
     server: { datacenter: 'dc1', leads: () => false },

@@ -1,17 +1,16 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { silentLog } from '../../base/logging/log.ts'
-import { NO_METRICS } from '../../base/metrics/metrics.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import { limitedCaller, reloadableLimit } from './rate-limit.ts'
+import { idleGate } from './gate.testing.ts'
+import { reloadableLimit } from './rate-limit.ts'
 
 const DUMMY = {} as never
 const LIMITED = { code: 'rate-limited' }
 
 suite('RPC rate limit', () => {
   let at = 0
-  const host = { now: () => at, metrics: NO_METRICS, log: silentLog }
+  const host = { now: () => at }
   const inner: Caller = {
     call: () => Promise.resolve(DUMMY),
     peek: () => DUMMY,
@@ -22,7 +21,7 @@ suite('RPC rate limit', () => {
     const limit = reloadableLimit({ rpcRate, rpcMaxBurst }, host, (listener) => {
       notifyReload = listener
     })
-    const caller = limitedCaller(inner, host, limit)
+    const caller = idleGate(inner, host.now).forOwnCalls(limit)
     return {
       call: () => caller.call('KVS.Get', DUMMY),
       peek: () => caller.peek('KVS.Get', DUMMY),
@@ -45,6 +44,13 @@ suite('RPC rate limit', () => {
     at += 1000
     await call()
     await assert.rejects(call(), LIMITED)
+  })
+
+  test('passes the context of a call on unchanged', async () => {
+    const echo: Caller = { ...inner, call: async (_method, _args, context) => context as never }
+    const limit = reloadableLimit({ rpcRate: 1, rpcMaxBurst: 1 }, host, () => {})
+    const context = {}
+    assert.equal(await idleGate(echo, host.now).forOwnCalls(limit).call('KVS.Get', DUMMY, context), context)
   })
 
   test('is changed by a reload', async () => {

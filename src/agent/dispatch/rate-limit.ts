@@ -6,8 +6,6 @@
 import { type Limit, limitReporter } from '../../base/limits/limits.ts'
 import { TokenBucket } from '../../base/limits/token-bucket.ts'
 import type { Host } from '../../host/host.ts'
-import { ConsulError } from '../../model/errors.ts'
-import type { Caller } from '../../model/rpc.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
@@ -35,19 +33,5 @@ export function rateReporter(host: Pick<Host, 'now' | 'metrics' | 'log'>): () =>
   return () => {
     exceeded.add(1)
     reportLimit(RPC_RATE)
-  }
-}
-
-/** Wraps a caller to reject calls over the limit. */
-export function limitedCaller(caller: Caller, host: Pick<Host, 'now' | 'metrics' | 'log'>, limit: TokenBucket): Caller {
-  const reportExceeded = rateReporter(host)
-  return {
-    call(method, args, context) {
-      if (limit.take(host.now())) return caller.call(method, args, context)
-      reportExceeded()
-      return Promise.reject(new ConsulError('rate-limited'))
-    },
-    // With a limit, `peek` always misses, so that the request is counted once by `call`.
-    peek: (method, args) => (limit.unlimited ? caller.peek(method, args) : undefined),
   }
 }

@@ -6,7 +6,8 @@ import { allowAll } from '../../core/acl/authorizer.ts'
 import type { Caller, Method } from '../../model/rpc.ts'
 import { staticToken, UNRESTRICTED } from '../acl/resolved-token.ts'
 import type { RequestLimits, RuntimeConfig } from '../config/runtime.ts'
-import { limitedServer } from './request-limits.ts'
+import { idleGate } from './gate.testing.ts'
+import { requestLimiter } from './request-limits.ts'
 
 const DUMMY = {} as never
 
@@ -22,7 +23,7 @@ suite('server request limits', () => {
     let at = 0
     let notifyReload: (fresh: RuntimeConfig) => void = () => {}
     const initial: RequestLimits = { mode: 'enforcing', readRate: Infinity, writeRate: Infinity, ...limits }
-    const caller = limitedServer(inner, {
+    const limiter = requestLimiter({
       host: { now: () => at, metrics: NO_METRICS },
       limits: initial,
       onReload: (listener) => {
@@ -32,6 +33,7 @@ suite('server request limits', () => {
       resolveToken: (accessor) => (accessor === 'modest' ? staticToken({ ...allowAll, accessor }) : UNRESTRICTED),
       log: quiet,
     })
+    const caller = idleGate(inner, () => at, { limiter })
     return {
       /** Makes `count` calls and returns how many were allowed. */
       async countAllowed(method: Method, count: number, Token = '') {

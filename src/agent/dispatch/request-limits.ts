@@ -10,9 +10,7 @@ import { SharedRate } from '../../base/limits/shared-rate.ts'
 import type { Log } from '../../base/logging/log.ts'
 import type { Host } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
-import { type Traits, traitsOf } from '../../model/method-traits.ts'
-import type { QueryOptions } from '../../model/query.ts'
-import type { Caller } from '../../model/rpc.ts'
+import type { Traits } from '../../model/method-traits.ts'
 import { identityOf } from '../acl/identity.ts'
 import type { ResolveToken } from '../acl/resolved-token.ts'
 import type { OnReload } from '../config/reload.ts'
@@ -43,11 +41,15 @@ export interface RequestLimitsDeps {
  */
 export type Admit = (name: string, operation: 'read' | 'write') => void
 
-/** Wraps a caller to reject calls over the limits in enforcing mode, and to only report them in permissive mode. */
-export function limitedServer(
-  caller: Caller,
-  { host, onReload, leads, resolveToken, log, ...deps }: RequestLimitsDeps,
-): Caller & { admit: Admit } {
+export interface RequestLimiter {
+  readonly isOn: boolean
+  /** Counts a call. Permissive mode only reports it. @returns the error, if it is over an enforced limit */
+  count(name: string, operation: Traits['rate'], token?: string): ConsulError | undefined
+  admit: Admit
+}
+
+export function requestLimiter(deps: RequestLimitsDeps): RequestLimiter {
+  const { host, onReload, leads, resolveToken, log } = deps
   let limits = deps.limits
   const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
   const bucket = (perSecond: number) => new SharedRate(perSecond, Math.trunc(perSecond) * BURST_SECONDS, host.now())
@@ -59,8 +61,8 @@ export function limitedServer(
     limits = requestLimits
   })
 
-  function checkLimit(method: string, operation: Traits['rate'], token = ''): ConsulError | undefined {
-    if (operation === 'exempt' || buckets[operation].unlimited) return undefined
+  function count(method: string, operation: Traits['rate'], token = ''): ConsulError | undefined {
+    if (limits.mode === 'disabled' || operation === 'exempt' || buckets[operation].unlimited) return undefined
     if (buckets[operation].take(host.now(), identityOf(resolveToken, token).tenant ?? '')) return undefined
     const { mode } = limits
     host.metrics.counter('rpc.rate_limit.exceeded', { limit_type: `global/${operation}`, op: method, mode }).add(1)
@@ -74,16 +76,13 @@ export function limitedServer(
   }
 
   return {
-    call(method, args, context) {
-      const error =
-        limits.mode === 'disabled' ? undefined : checkLimit(method, traitsOf(method).rate, (args as QueryOptions).Token)
-      return error === undefined ? caller.call(method, args, context) : Promise.reject(error)
+    get isOn() {
+      return limits.mode !== 'disabled'
     },
+    count,
     admit(name, operation) {
-      const error = limits.mode === 'disabled' ? undefined : checkLimit(name, operation)
+      const error = count(name, operation)
       if (error !== undefined) throw error
     },
-    // With limits on, `peek` always misses, so that the request is counted once by `call`.
-    peek: (method, args) => (limits.mode === 'disabled' ? caller.peek(method, args) : undefined),
   }
 }

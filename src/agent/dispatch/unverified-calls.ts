@@ -14,8 +14,7 @@ const UNCHECKED_MAX = 256
 /** After the lease, a call is taken to wait for a leader or a change, and not for being read. */
 const UNVERIFIED: AdmissionLimits = { slots: 256, leaseMs: 1_000 }
 
-/** For default deny. Otherwise callers need no token, and their load must not be limited. */
-export function limitUnverifiedCalls(caller: Caller, deps: ClaimDeps): Caller {
+export function limitUnverifiedCalls(caller: Caller, deps: ClaimDeps): Pick<Caller, 'call'> {
   const window = watchQueue(deps.host, 'unverified_calls', new Admission(deps.host, UNVERIFIED))
   const claimOf = claims(deps, 'unverified_calls', () => false)
   let inFlight = 0
@@ -42,7 +41,6 @@ export function limitUnverifiedCalls(caller: Caller, deps: ClaimDeps): Caller {
       reply.then(onEnded, onEnded)
       return reply
     },
-    peek: (method, args) => caller.peek(method, args),
   }
 }
 

@@ -38,7 +38,7 @@ export interface PeeringControlDeps {
 interface Components {
   raft: Pick<RaftState, 'store' | 'replica'>
   acls: ServerAcls
-  rpc: Pick<OpenDispatch, 'dispatch' | 'limited'>
+  rpc: Pick<OpenDispatch, 'dispatch' | 'gate'>
   streams: PeeringStreams
 }
 
@@ -106,7 +106,7 @@ export function openPeeringControl(
 
   grpc.add(async () => {
     const { exchangeMethods } = await import('./exchange-service.ts')
-    return exchangeMethods({ enabled: peering.enabled, store, caller: rpc.limited, log })
+    return exchangeMethods({ enabled: peering.enabled, store, caller: rpc.gate, log })
   })
   grpc.add(streams.methods)
   grpc.acceptPeers(async (serverName) => {

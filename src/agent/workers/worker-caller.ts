@@ -14,13 +14,13 @@ import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
 import type { ResolveToken } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
+import { type CallMeterDeps, callMeter } from '../dispatch/call-meter.ts'
 import { makeFreshness } from '../dispatch/freshness.ts'
+import { makeGate } from '../dispatch/gate.ts'
 import { isWaitingRead, withRemainingWait } from '../dispatch/hold.ts'
 import { LocalReads, type ReadDefinition } from '../dispatch/local-reads.ts'
 import { mayWatchLock } from '../dispatch/lock-watches.ts'
-import { type MeasuredCallerDeps, measuredCaller } from '../dispatch/measured-calls.ts'
 import { MovableCalls } from '../dispatch/movable-calls.ts'
-import { admittingCaller } from '../dispatch/overload.ts'
 import { remoteDatacenter } from '../dispatch/routing.ts'
 import { dispatchMeters } from '../telemetry/meters.ts'
 import type { SharedStatus } from './shared-status.ts'
@@ -39,7 +39,7 @@ export interface WorkerCallerDeps {
   /** Applies all entries that the main thread has applied. @returns false if this worker must not serve reads now */
   catchUp(): boolean
   main: Pick<Caller, 'call'> & { verifyLeader(): Promise<void> }
-  onReload: MeasuredCallerDeps['onReload']
+  onReload: CallMeterDeps['onReload']
 }
 
 export function workerCaller(deps: WorkerCallerDeps): Caller & { stop(): void } {
@@ -65,15 +65,13 @@ export function workerCaller(deps: WorkerCallerDeps): Caller & { stop(): void } 
     lockDelayed: () => false,
   })
   const readOf = <M extends Method>(method: M) => methods[method] as ReadDefinition<M>
-  const measured = measuredCaller(
-    {
-      call: (method, args, context = {}) => reads.call(method, readOf(method), args, context),
-      peek: (method, args) => reads.peek(method, readOf(method), args),
-    },
-    { host, config, methods, onReload, leads: status.isLeader },
-  )
+  const ofReads: Caller = {
+    call: (method, args, context = {}) => reads.call(method, readOf(method), args, context),
+    peek: (method, args) => reads.peek(method, readOf(method), args),
+  }
   const server = { datacenter: config.datacenter, leads: status.isLeader }
-  const local = admittingCaller(measured, { host, resolveToken, server })
+  const meter = callMeter({ host, config, methods, onReload, leads: status.isLeader })
+  const local = makeGate(ofReads, { host, resolveToken, server, meter })
 
   const waiting = new MovableCalls()
   let cancelPoll: Cancel | undefined

@@ -3,15 +3,17 @@
  * creates one series per label combination, so, as in Consul, it is off (and free) unless `telemetry.prefix_filter`
  * allows it. Source: Consul's agent/rpc/middleware/interceptors.go.
  */
+
 import { type Instrument, NO_INSTRUMENT } from '../../base/metrics/metrics.ts'
+import type { Instant } from '../../base/text/units.ts'
 import type { MethodTable } from '../../core/methods/table.ts'
 import type { Host } from '../../host/host.ts'
-import type { Args, Caller, Method } from '../../model/rpc.ts'
+import type { Args, Method } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
 const NAME = 'rpc.server.call'
 
-export interface MeasuredCallerDeps {
+export interface CallMeterDeps {
   host: Pick<Host, 'now' | 'metrics'>
   config: Pick<RuntimeConfig, 'datacenter' | 'telemetry'>
   methods: MethodTable
@@ -26,16 +28,20 @@ interface LabeledArgs {
   Datacenter?: string
 }
 
-export function measuredCaller(caller: Caller, deps: MeasuredCallerDeps): Caller {
-  const { host, config, methods, onReload, leads } = deps
+export interface CallMeter {
+  readonly isOn: boolean
+  record(method: Method, args: Args<Method>, start: Instant, errored: boolean): void
+}
+
+export function callMeter({ host, config, methods, onReload, leads }: CallMeterDeps): CallMeter {
   const isEnabled = ({ prefix, block }: RuntimeConfig['telemetry']) => !block.includes(`${prefix}.${NAME}`)
-  let enabled = isEnabled(config.telemetry)
+  const meter = { isOn: isEnabled(config.telemetry), record }
   onReload(({ telemetry }) => {
-    enabled = isEnabled(telemetry)
+    meter.isOn = isEnabled(telemetry)
   })
   const instruments = new Map<string, Instrument>()
 
-  function measure(method: Method, args: Args<Method>, start: number, errored: boolean): void {
+  function record(method: Method, args: Args<Method>, start: Instant, errored: boolean): void {
     const { AllowStale = false, MinQueryIndex = 0, Datacenter } = args as LabeledArgs
     const datacenter = Datacenter || config.datacenter
     const labelValues = [errored, leads(), AllowStale, MinQueryIndex > 0]
@@ -59,25 +65,5 @@ export function measuredCaller(caller: Caller, deps: MeasuredCallerDeps): Caller
     }
     instrument.add(host.now() - start)
   }
-
-  return {
-    call(method, args, context) {
-      if (!enabled) return caller.call(method, args, context)
-      const start = host.now()
-      const reply = caller.call(method, args, context)
-      reply.then(
-        () => measure(method, args, start, false),
-        () => measure(method, args, start, true),
-      )
-      return reply
-    },
-    peek(method, args) {
-      if (!enabled) return caller.peek(method, args)
-      const start = host.now()
-      const reply = caller.peek(method, args)
-      // A peek that misses is followed by `call`, which records it.
-      if (reply !== undefined) measure(method, args, start, false)
-      return reply
-    },
-  }
+  return meter
 }

@@ -4,7 +4,8 @@ import { Registry } from '../../base/metrics/metrics.ts'
 import { methods } from '../../core/methods/index.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import { measuredCaller } from './measured-calls.ts'
+import { callMeter } from './call-meter.ts'
+import { idleGate } from './gate.testing.ts'
 
 test('records each call with its labels once the prefix filter allows the metric', async () => {
   const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0)
@@ -14,7 +15,7 @@ test('records each call with its labels once the prefix filter allows the metric
     peek: () => undefined,
   } as unknown as Caller
   let reload = (_: RuntimeConfig) => {}
-  const measured = measuredCaller(caller, {
+  const meter = callMeter({
     host: { now: () => 0, metrics },
     config: { datacenter: 'dc1', telemetry: telemetry(['consul.rpc.server.call']) },
     methods,
@@ -23,6 +24,7 @@ test('records each call with its labels once the prefix filter allows the metric
     },
     leads: () => true,
   })
+  const measured = idleGate(caller, () => 0, { meter })
   await measured.call('Catalog.ListNodes', {})
   assert.deepEqual(metrics.series(), [])
   reload({ telemetry: telemetry([]) } as RuntimeConfig)
