@@ -9,16 +9,15 @@ import { type Instant, type Millis, NANOS_PER_MS } from '../../base/text/units.t
 import type { Server } from '../../core/raft/messages.ts'
 import { majority } from '../../core/raft/quorum.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import { SILENCE_MS_MAX } from '../../host/net/paths.ts'
 import { SilentConnection } from '../../host/net/watchdog.ts'
 import { every } from '../../host/sleep.ts'
-import { serverStatus } from '../../model/cluster/server-status.ts'
 import type { ServerCondition, ServerStats } from '../../model/cluster/status.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { UNKNOWN_AGE } from '../../model/query.ts'
 import type { Replica } from '../raft/replica.ts'
 import { ConnectionLost, type Pool } from '../rpc/pool.ts'
 import { stateAge } from './freshness.ts'
+import type { ServerMonitor } from './server-monitor.ts'
 
 const POLL_MS: Millis = 500
 /** After this long without the leader the other servers are asked, and after twice that their replies are judged. */
@@ -48,7 +47,8 @@ export interface ConditionDeps {
     Replica,
     'role' | 'onRole' | 'status' | 'quorumAt' | 'freshUntil' | 'isCaughtUp' | 'stalled' | 'diskError'
   >
-  pool: Pick<Pool, 'call' | 'link'>
+  pool: Pick<Pool, 'link'>
+  monitor: Pick<ServerMonitor, 'probe'>
   /** Whether gossip has marked the server as failed. */
   hasFailed(id: string): boolean
   log: Log
@@ -68,7 +68,6 @@ export class Condition {
   readonly #startedAt: Instant
   /** By address. */
   readonly #replies = new Map<string, PeerReply>()
-  readonly #asking = new Set<string>()
   readonly #cutOffListeners: (() => void)[] = []
   /** When this server last led, or heard from the leader's RPC port. */
   #reachedAt: Instant = NEVER
@@ -187,22 +186,17 @@ export class Condition {
   }
 
   async #ask(address: string): Promise<void> {
-    const { host, pool } = this.#deps
-    if (this.#asking.has(address)) return
-    this.#asking.add(address)
+    const { host, pool, monitor } = this.#deps
     const isGoodPath = pool.link(address)?.slowness === 1
-    try {
-      const stats = await pool.call(address, 'Status.RaftStats', {}, { timeoutMs: SILENCE_MS_MAX })
-      const at = host.now()
-      this.#replies.set(address, { at, leads: stats.LastContact === '0', quorumAt: serverStatus(stats, at).quorumAt })
-    } catch (error) {
-      // A stalled server responds with an error, and still votes.
-      if (error instanceof ConsulError) this.#replies.set(address, { at: host.now(), leads: false, quorumAt: NEVER })
-      const isSilent = error instanceof ConnectionLost && error.cause instanceof SilentConnection
-      if (isSilent && isGoodPath && this.#heardLeader()?.address === address) this.#brokenAt = host.now()
-    } finally {
-      this.#asking.delete(address)
+    const { status, error } = await monitor.probe(address)
+    const at = host.now()
+    if (status !== undefined) {
+      // A stalled server responds with an error, and still votes. The others' ages count from the arrival of their replies.
+      const quorumAt = error === undefined ? at - (status.sentAt - status.quorumAt) : NEVER
+      this.#replies.set(address, { at, leads: status.leads, quorumAt })
     }
+    const isSilent = error instanceof ConnectionLost && error.cause instanceof SilentConnection
+    if (isSilent && isGoodPath && this.#heardLeader()?.address === address) this.#brokenAt = at
   }
 
   #logChanges(): void {

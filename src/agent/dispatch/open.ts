@@ -74,7 +74,8 @@ export function openDispatch(agent: OpenDispatchDeps, components: Components): O
   const kvRestores = makeKvRestores({ host, store, replica, authorize: acls.authorize })
   const hasFailed = (id: string) =>
     components.pools.lanServers().some(({ tags, status }) => tags.id === id && status === 'failed')
-  const condition = new Condition({ host, id: raft.id, replica, pool: forwarding.pool, hasFailed, log })
+  const { monitor } = forwarding.router
+  const condition = new Condition({ host, id: raft.id, replica, pool: forwarding.pool, monitor, hasFailed, log })
   disposables.adopt(condition, stop)
   const dispatch = new Dispatch({
     host,

@@ -37,7 +37,7 @@ function dropped(area: PoolName, dc: string, fault: Fault): string[] {
     pools: { onMember: (name: PoolName, run: (typeof listeners)[number]) => name === area && listeners.push(run) },
     area: 'wan',
     datacenter: 'dc1',
-    pool: { onSuspect() {}, drop: (address: string) => addresses.push(address) },
+    pool: { onSuspect() {}, onOldWatch() {}, drop: (address: string) => addresses.push(address) },
     log: silentLog,
   } as unknown as RouterDeps)
   for (const run of listeners) run('failed', observer.serf.member('server')!)

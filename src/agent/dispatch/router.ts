@@ -1,7 +1,7 @@
 /**
  * The one place that chooses a server, for calls, views and subscriptions. It keeps the server list
  * (core/gossip/servers.ts) in sync with a gossip pool, and passes over a server while it is silent (hedging.ts). One that
- * fails, falls silent repeatedly, is cut off or lags goes to the back of the list (server-monitor.ts).
+ * fails, falls silent repeatedly, is cut off or lags goes to the back of the list (core/servers/health.ts).
  *
  * It drops the connections to a server that gossip marks as failed. That leaves the outcome of writes in flight unknown,
  * so a server that can still respond keeps its connection.
@@ -11,6 +11,7 @@ import type { Log } from '../../base/logging/log.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { makeServers, type ServerInfo, type Servers, type ServersInput, serverInfo } from '../../core/gossip/servers.ts'
+import type { Route } from '../../core/servers/quorum-wait.ts'
 import { drive } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
 import { traitsOf } from '../../model/method-traits.ts'
@@ -22,7 +23,12 @@ import type { Pool } from '../rpc/pool.ts'
 import { Hedging } from './hedging.ts'
 import { isWaitingRead } from './hold.ts'
 import { QuorumDeadline } from './quorum-deadline.ts'
-import { ServerMonitor } from './server-monitor.ts'
+import { type ProbeResult, ServerMonitor } from './server-monitor.ts'
+
+/** Minimum time from one probe to another that a watch asks for. */
+const REFRESH_INTERVAL_MS: Millis = 250
+
+const keyOf = ({ datacenter, needsLeader }: Route) => `${datacenter} ${needsLeader}`
 
 export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
   readonly monitor: ServerMonitor
@@ -69,7 +75,8 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
   const addressed = (member: SerfMember) => gateways?.addressed(member) ?? member
   const servers = makeServers({ random: host.random })
   const driven = drive<ServersInput, { server: ServerInfo }>(servers, host, ({ server }) => {
-    void monitor.check(server).then((status) => driven.send({ kind: 'pinged', server, alive: status?.degraded === '' }))
+    const report = ({ status }: ProbeResult) => driven.send({ kind: 'pinged', server, alive: status?.degraded === '' })
+    void monitor.probe(server.address).then(report)
   })
   for (const member of pools[area]?.serf.members() ?? [])
     driven.send({ kind: 'member', event: 'join', member: addressed(member) })
@@ -101,7 +108,10 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
 
   // Within its datacenter, a server calls only the leader.
   const chosen = () => servers.datacenters().flatMap((each) => (area === 'wan' && each === datacenter ? [] : of(each)))
-  const monitor = new ServerMonitor({ host, pool, of, failed, all: chosen, log })
+  const deadlines = new Map<string, QuorumDeadline>()
+  const onQuorumLost = (route: Route) => deadlines.get(keyOf(route))?.expire()
+  const monitor = new ServerMonitor({ host, pool, all: chosen, of, responsive, failed, onQuorumLost, log })
+  pool.onOldWatch((address) => monitor.refresh(address, REFRESH_INTERVAL_MS))
   const isSuspect = ({ address }: ServerInfo) => pool.link(address)?.isSuspect === true
 
   function responsive(wanted: string): readonly ServerInfo[] {
@@ -117,14 +127,13 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     if (stage === 'stalled') return void (area === 'lan' && hedging.onStall(address))
     const server = chosen().find((each) => each.address === address)
     if (server === undefined) return
-    monitor.onSuspect(server)
+    monitor.send({ kind: 'suspect', server })
     hedging.onSuspect(address)
     // Two servers rarely fail at once, but a firewall forgets all connections. Loss also stalls several, and dials above all.
     const silent = of(server.datacenter).filter((each) => isSuspect(each) && pool.link(each.address)!.isOpen)
     if (silent.length > 1 && silent.every((each) => pool.link(each.address)?.slowness === 1))
       for (const each of silent) pool.redial(each.address)
   })
-  const deadlines = new Map<string, QuorumDeadline>()
 
   return {
     of,
@@ -143,18 +152,15 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     whileQuorum(via, args, context, run) {
       if (!isWaitingRead(args) || of(via).length === 0) return run(context)
       // A read for another datacenter needs no leader in this one.
-      const needsLeader = ((args as ToDatacenter).Datacenter || via) === via
-      const key = `${via} ${needsLeader}`
-      const deadline =
-        deadlines.get(key) ??
-        new QuorumDeadline({ host, holdMs, monitor, servers: () => responsive(via), datacenter: via, needsLeader })
+      const route = { datacenter: via, needsLeader: ((args as ToDatacenter).Datacenter || via) === via }
+      const key = keyOf(route)
+      const deadline = deadlines.get(key) ?? new QuorumDeadline({ host, holdMs, route, monitor })
       deadlines.set(key, deadline)
       return deadline.run((args as QueryOptions).RequireConsistent === true, context, run)
     },
     stop() {
       driven.stop()
       monitor.stop()
-      for (const deadline of deadlines.values()) deadline.stop()
     },
   }
 }

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { silentLog } from '../../base/logging/log.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
+import { IDLE_PROBE_MS } from '../../host/net/watchdog.ts'
 import { ConnectionLost } from '../rpc/pool.ts'
 import { ServerMonitor } from './server-monitor.ts'
 
@@ -22,6 +23,7 @@ async function evictedIf(setting: Record<string, string[]>): Promise<string[]> {
   const monitor = new ServerMonitor({
     host: {
       now: () => now,
+      soon: (run) => run(),
       wake(_, run) {
         timers.push(run)
         return () => {}
@@ -30,12 +32,15 @@ async function evictedIf(setting: Record<string, string[]>): Promise<string[]> {
     pool: { call: call as never, link: link as never, watchedAt: () => undefined, evict() {} },
     all: () => servers,
     of: () => servers,
+    responsive: () => servers,
     failed() {},
+    onQuorumLost() {},
     log: silentLog,
   })
   monitor.watch({ watchedAt: (address) => (address === 'a' ? 0 : undefined), evict: (to) => void evicted.push(to) })
-  for (const server of servers) if (suspect.includes(server.address)) monitor.onSuspect(server)
-  if (setting.slowBefore !== undefined) await monitor.check(servers[0]!)
+  for (const server of servers) if (suspect.includes(server.address)) monitor.send({ kind: 'suspect', server })
+  if (setting.slowBefore !== undefined) await monitor.probe('a')
+  now = IDLE_PROBE_MS
   if (subscribed === undefined) timers[0]!()
   else await monitor.onSubscribe(servers[0]!)
   await setImmediate()

@@ -1,68 +1,65 @@
-/**
- * Polls the servers on which this agent waits. A blocking query or stream is silent both when nothing changes and when its
- * server is cut off or lags, and only the server can tell which (condition.ts). The monitor leaves such a server once
- * another has proved to be better.
- */
+/** Drives core/servers/health.ts: sends its probes, and moves calls and streams away from the servers that it rejects. */
+import type { TokenBucket } from '../../base/limits/token-bucket.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { type Instant, type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
+import { type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
-import type { Cancel, Host } from '../../host/host.ts'
+import {
+  type Health,
+  type HealthEffect,
+  type HealthInput,
+  ServerHealth,
+  type Topology,
+} from '../../core/servers/health.ts'
+import type { Evidence, Route } from '../../core/servers/quorum-wait.ts'
+import { type Driven, drive } from '../../host/drive.ts'
+import type { Host } from '../../host/host.ts'
 import { SILENCE_MS_MAX } from '../../host/net/paths.ts'
 import { IDLE_PROBE_MS } from '../../host/net/watchdog.ts'
-import { every } from '../../host/sleep.ts'
-import { type ServerStatus, serverStatus } from '../../model/cluster/server-status.ts'
+import { refusedStatus, type ServerStatus, serverStatus } from '../../model/cluster/server-status.ts'
 import type { QueryMeta } from '../../model/query.ts'
 import { ConnectionLost, type Pool, type ServerConnections } from '../rpc/pool.ts'
 import { callTargets } from './failover.ts'
+import { QUORUM_LOSS_MS } from './hold.ts'
 
-/** A reply that is older than this has its server checked before the next poll, at most once in this time. */
+/** A reply that is older than this has its server reviewed before the next poll. */
 const OLD_REPLY_MS: Millis = 2_000
-const REVIEW_INTERVAL_MS: Millis = 1_000
-/** A server that falls silent twice within this time is left. One pause moves no agent. */
-const SUSPECT_AGAIN_MS: Millis = 15_000
-/** A connection with many calls in flight is never silent, however slow its path. The polls show that. */
-const SLOW_POLL_MS: Millis = 1_000
-const NEVER = Number.NEGATIVE_INFINITY
 
-export interface ServerMonitorDeps {
-  host: Pick<Host, 'now' | 'wake'>
+export interface ServerMonitorDeps extends Pick<Topology, 'all' | 'of' | 'responsive'> {
+  host: Pick<Host, 'now' | 'wake' | 'soon'>
   pool: Pick<Pool, 'call' | 'link' | 'watchedAt' | 'evict'>
-  all(): ServerInfo[]
-  of(datacenter: string): readonly ServerInfo[]
   /** Moves a server to the back of its list. */
   failed(server: ServerInfo): void
+  onQuorumLost(route: Route): void
   log: Log
 }
 
-/** The latest times for which any server of a datacenter has reported a leader with a quorum, and has responded. */
-export interface Evidence {
-  quorumAt: Instant
-  respondedAt: Instant
-}
-
-interface Monitored {
-  status?: ServerStatus | undefined
-  check?: Promise<ServerStatus | undefined> | undefined
-  /** Infinite during a review. */
-  reviewAt: Instant
-  suspectAt: Instant
-  /** How many of the last checks in a row were slow. */
-  slowChecks: number
+/** Without a status if the server did not respond. With both if it responded with an error. */
+export interface ProbeResult {
+  status?: ServerStatus
+  error?: unknown
 }
 
 export class ServerMonitor {
+  readonly send: (input: HealthInput) => void
+  readonly stop: () => void
   readonly #deps: ServerMonitorDeps
+  readonly #core: ServerHealth
   readonly #connections: ServerConnections[]
-  /** By address. */
-  readonly #servers = new Map<string, Monitored>()
-  readonly #evidence = new Map<string, Evidence>()
-  readonly stop: Cancel
+  /** For those who wait for the probe in flight, by address. */
+  readonly #results = new Map<string, PromiseWithResolvers<ProbeResult>>()
 
   constructor(deps: ServerMonitorDeps) {
+    const { host, pool, all, of, responsive } = deps
+    const isWatched = (address: string) => this.#isWatched(address)
+    const isSteady = (address: string) => pool.link(address)?.slowness === 1
+    const times = { pollMs: IDLE_PROBE_MS, quorumLossMs: QUORUM_LOSS_MS }
     this.#deps = deps
-    this.#connections = [deps.pool]
-    this.stop = every(deps.host, IDLE_PROBE_MS, () => this.#poll())
+    this.#connections = [pool]
+    this.#core = new ServerHealth(host.now(), { all, of, responsive, isWatched, isSteady }, times)
+    const driven: Driven<HealthInput> = drive(this.#core, host, (effect) => this.#perform(effect))
+    this.send = driven.sendNow
+    this.stop = driven.stop
   }
 
   /** Adds connections other than those of the RPC pool. */
@@ -70,117 +67,107 @@ export class ServerMonitor {
     this.#connections.push(connections)
   }
 
+  healthOf(address: string): Readonly<Health> {
+    return this.#core.of(address)
+  }
+
   /** The last status that the server has reported. */
   statusOf({ address }: ServerInfo): ServerStatus | undefined {
-    return this.#servers.get(address)?.status
+    return this.#core.of(address).status
   }
 
   evidence(datacenter: string): Evidence {
-    return this.#evidence.get(datacenter) ?? { quorumAt: NEVER, respondedAt: NEVER }
+    return this.#core.evidence(datacenter)
   }
 
   /** False if a server that has blocking queries or streams has reported that it knows no leader. */
   knowsLeader(datacenter: string): boolean {
-    return !this.#deps
-      .of(datacenter)
-      .some((server) => this.statusOf(server)?.knownLeader === false && this.#isWatched(server))
+    const lacksLeader = (server: ServerInfo) => this.statusOf(server)?.knownLeader === false
+    return !this.#deps.of(datacenter).some((server) => lacksLeader(server) && this.#isWatched(server.address))
   }
 
-  /** Asks a server for its status. @returns undefined if it does not respond */
-  check(server: ServerInfo): Promise<ServerStatus | undefined> {
-    const monitored = this.#monitored(server)
-    monitored.check ??= this.#ask(server).then((status) => {
-      monitored.check = undefined
-      monitored.status = status ?? monitored.status
-      const isSlow = status !== undefined && this.#deps.host.now() - status.sentAt >= SLOW_POLL_MS
-      monitored.slowChecks = isSlow ? monitored.slowChecks + 1 : 0
-      return status
-    })
-    return monitored.check
+  /** Resolves with the result of the probe in flight, or else of a new one. */
+  probe(address: string): Promise<ProbeResult> {
+    const result = this.#results.get(address) ?? Promise.withResolvers<ProbeResult>()
+    this.#results.set(address, result)
+    this.send({ kind: 'probe', address, toleratedMs: 0 })
+    return result.promise
+  }
+
+  /** Sends a probe if the last one is older than the caller tolerates, and the limit allows it. */
+  refresh(address: string, toleratedMs: Millis, limit?: Pick<TokenBucket, 'take'>): void {
+    const now = this.#deps.host.now()
+    if (this.#core.isDue(now, address, toleratedMs) && limit?.take(now) !== false)
+      this.send({ kind: 'probe', address, toleratedMs })
   }
 
   /** A stream is being opened. Resolves once the server's status is recent, and leaves it if that is bad. */
   async onSubscribe(server: ServerInfo): Promise<void> {
     const known = this.statusOf(server)
     const isRecent = known !== undefined && this.#deps.host.now() - known.sentAt <= IDLE_PROBE_MS
-    if ((isRecent ? known : await this.check(server))?.degraded) void this.#review(server)
-  }
-
-  onSuspect(server: ServerInfo): void {
-    if (this.#wasSuspect(server)) this.#deps.failed(server)
-    this.#monitored(server).suspectAt = this.#deps.host.now()
+    const { status } = isRecent ? { status: known } : await this.probe(server.address)
+    if (status?.degraded) this.send({ kind: 'review', server })
   }
 
   onReply(server: ServerInfo, reply: Partial<QueryMeta> | null): void {
-    if ((reply?.LastContact ?? 0) > OLD_REPLY_MS * NANOS_PER_MS) void this.#review(server)
+    if ((reply?.LastContact ?? 0) > OLD_REPLY_MS * NANOS_PER_MS) this.send({ kind: 'review', server })
   }
 
-  #wasSuspect(server: ServerInfo): boolean {
-    return this.#deps.host.now() - this.#monitored(server).suspectAt < SUSPECT_AGAIN_MS
-  }
-
-  #isWatched({ address }: ServerInfo): boolean {
+  #isWatched(address: string): boolean {
     return this.#connections.some((each) => each.watchedAt(address) !== undefined)
   }
 
-  #monitored({ address }: ServerInfo): Monitored {
-    const monitored = this.#servers.get(address) ?? { reviewAt: NEVER, suspectAt: NEVER, slowChecks: 0 }
-    this.#servers.set(address, monitored)
-    return monitored
-  }
-
-  async #ask(server: ServerInfo): Promise<ServerStatus | undefined> {
-    const { host, pool, failed, log } = this.#deps
-    const sentAt = host.now()
-    for (const connections of this.#connections) connections.ping?.(server.address)
-    let status: ServerStatus
-    try {
-      const stats = await pool.call(server.address, 'Status.RaftStats', {}, { timeoutMs: SILENCE_MS_MAX })
-      status = serverStatus(stats, sentAt)
-    } catch (error) {
-      log.debug('failed to get the status of a server', { server: server.name, error: messageOf(error) })
-      if (error instanceof ConnectionLost) return void failed(server)
-      // A stalled server refuses this call. It still forwards others, and ends them by its own deadline.
-      status = { sentAt, freshAt: NEVER, quorumAt: sentAt, knownLeader: false, degraded: 'lag' }
+  #perform(effect: HealthEffect): void {
+    switch (effect.kind) {
+      case 'probe':
+        return void this.#ask(effect.address).then((result) => this.#onProbed(effect.address, result))
+      case 'demote':
+        return this.#deps.failed(effect.server)
+      case 'search':
+        return void this.#search(effect)
+      case 'quorum-lost':
+        return this.#deps.onQuorumLost(effect.route)
     }
-    const { quorumAt } = this.evidence(server.datacenter)
-    this.#evidence.set(server.datacenter, { quorumAt: Math.max(quorumAt, status.quorumAt), respondedAt: sentAt })
-    return status
   }
 
-  #poll(): void {
-    const servers = this.#deps.all()
-    for (const address of this.#servers.keys())
-      if (!servers.some((server) => server.address === address)) this.#servers.delete(address)
-    for (const server of servers) if (this.#isWatched(server)) void this.#review(server)
+  /** These methods need no token and are never forwarded, in Consul too. */
+  async #ask(address: string): Promise<ProbeResult> {
+    const { host, pool, log } = this.#deps
+    const options = { timeoutMs: SILENCE_MS_MAX }
+    const sentAt = host.now()
+    // An older server speaks only for its state. That holds for a stream only if its connection still delivers.
+    if (!this.#core.of(address).status?.reportsWatches) for (const each of this.#connections) each.ping?.(address)
+    try {
+      const stats = await pool.call(address, 'Status.RaftStats', {}, options)
+      const status = serverStatus(stats, sentAt)
+      // An older server reports only its last contact, which is also recent just after it has lost its leader.
+      if (stats.Condition === undefined && status.knownLeader)
+        status.knownLeader = (await pool.call(address, 'Status.Leader', {}, options).catch(() => '')) !== ''
+      return { status }
+    } catch (error) {
+      log.debug('failed to get the status of a server', { server: address, error: messageOf(error) })
+      return error instanceof ConnectionLost ? { error } : { error, status: refusedStatus(sentAt) }
+    }
   }
 
-  async #review(server: ServerInfo): Promise<void> {
-    const { host } = this.#deps
-    const monitored = this.#monitored(server)
-    if (host.now() < monitored.reviewAt) return
-    monitored.reviewAt = Number.POSITIVE_INFINITY
-    // A stream's connection may outlive the means to learn whether it is still current.
-    const reason = (await this.check(server))?.degraded ?? 'no response'
-    // A path that stalls loses packets, as all paths may. One that is only long does not.
-    const isFar = monitored.slowChecks > 1 && this.#deps.pool.link(server.address)?.slowness === 1
-    if (reason || isFar) await this.#leave(server, reason || 'slow')
-    monitored.reviewAt = host.now() + REVIEW_INTERVAL_MS
+  #onProbed(address: string, result: ProbeResult): void {
+    this.#results.get(address)?.resolve(result)
+    this.#results.delete(address)
+    this.send({ kind: 'probed', address, status: result.status })
   }
 
-  async #leave(server: ServerInfo, reason: string): Promise<void> {
+  async #search({ server, reason, candidates }: Extract<HealthEffect, { kind: 'search' }>): Promise<void> {
     const { host, of, failed, log } = this.#deps
-    const others = of(server.datacenter).filter((each) => each.address !== server.address && !each.failed)
-    const steady = others.filter((each) => !this.#wasSuspect(each))
-    // A leader that keeps falling silent makes its followers lag, and is no better than they are.
-    const targets = reason === 'lag' ? steady : [...steady, ...others.filter((each) => !steady.includes(each))]
-    const isBetter = async (each: ServerInfo) =>
-      (await this.check(each))?.degraded === '' && !(reason === 'slow' && this.#monitored(each).slowChecks > 0)
-    const call = (target: number) => isBetter(targets[target]!)
-    const better = targets[(await callTargets(host, { count: targets.length, call, isFinal: Boolean })).indexOf(true)]
-    if (better === undefined) return
-    log.warn('switching to another server', { from: server.name, to: better.name, reason })
-    for (const each of [...others.slice(0, others.indexOf(better)), server]) failed(each)
-    for (const connections of this.#connections) connections.evict(server.address)
+    const others = of(server.datacenter).filter((each) => each.address !== server.address)
+    const isBetter = ({ address }: ServerInfo) => this.probe(address).then(() => this.#core.isBetter(address, reason))
+    const call = (target: number) => isBetter(candidates[target]!)
+    const replies = await callTargets(host, { count: candidates.length, call, isFinal: Boolean })
+    const better = candidates[replies.indexOf(true)]
+    if (better !== undefined) {
+      log.warn('switching to another server', { from: server.name, to: better.name, reason })
+      for (const each of [...others.slice(0, others.indexOf(better)), server]) failed(each)
+      for (const connections of this.#connections) connections.evict(server.address)
+    }
+    this.send({ kind: 'searched', address: server.address })
   }
 }

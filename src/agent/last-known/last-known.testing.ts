@@ -12,6 +12,7 @@ import type { WatchAge } from '../../model/watch-age.ts'
 import type { Answered } from '../../serve/last-known.ts'
 import { World } from '../../sim/world.ts'
 import { UNRESTRICTED } from '../acl/resolved-token.ts'
+import { routerTo } from '../dispatch/router.testing.ts'
 import type { Pool } from '../rpc/pool.ts'
 import type { HealthStream, StreamedInstances } from '../subscribe/health-streams.ts'
 import { instances, type State } from '../views/views.testing.ts'
@@ -95,15 +96,16 @@ export class Fleet {
       resolveToken: () => UNRESTRICTED,
       log: silentLog,
     }
+    const pool = { call: ((_, method, args) => direct.call(method, args)) as Pool['call'] }
     const views = new Views({
       ...shared,
       agentsPerServer: () => this.size / 3,
       watched: direct,
       snapshot: () => Promise.reject(new Error('no snapshots')),
-      pool: { call: ((_, method, args) => direct.call(method, args)) as Pool['call'] },
-      router: { of: () => [{ ...SERVER, proconsul: true, exactWatches: true }] },
+      pool,
+      router: routerTo({ ...SERVER, proconsul: true, exactWatches: true }, host, pool.call),
       limit: { take: () => true },
-      streams: { accepts: () => true, open: () => this.#subscribe(), ping: async () => {} },
+      streams: { accepts: () => true, open: () => this.#subscribe() },
       serversEnforceAcls: () => false,
     })
     const local = { services: () => [], checks: () => [] }

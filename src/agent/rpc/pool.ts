@@ -10,7 +10,7 @@ import type { Address, Cancel, Conn, Host } from '../../host/host.ts'
 import { Abandoned } from '../../host/net/abandoned.ts'
 import { dialErrorMessage } from '../../host/net/dial-error.ts'
 import { PacedConn } from '../../host/net/paced-conn.ts'
-import { Paths, type PathTiming, SILENCE_MS_MAX } from '../../host/net/paths.ts'
+import { Paths, type PathTiming } from '../../host/net/paths.ts'
 import { SilentConnection, Watchdog, type Watched } from '../../host/net/watchdog.ts'
 import { isRepeatable } from '../../model/method-traits.ts'
 import type { QueryOptions } from '../../model/query.ts'
@@ -85,6 +85,8 @@ export interface Pool extends ServerConnections {
   link(address: string): Link | undefined
   /** Reports a server that has owed a response for so long that another should be tried: for urgent calls, and then for all. */
   onSuspect(listener: SuspectListener): void
+  /** Reports a server on which a blocking query waits whose caller needs a more recent age. */
+  onOldWatch(listener: (address: string) => void): void
   stop(): void
 }
 
@@ -106,6 +108,7 @@ export function makePool(host: PoolHost, { idleMs, idleStreamsMax }: PoolLimits 
   const probes = new Map<string, WatchProbes>()
   const paths = host.paths ?? new Paths()
   const suspectListeners: SuspectListener[] = []
+  let onOldWatch: ((address: string) => void) | undefined
   let stopped = false
   let seq = 0
   let cancelReap: Cancel | undefined
@@ -175,10 +178,11 @@ export function makePool(host: PoolHost, { idleMs, idleStreamsMax }: PoolLimits 
     if (stopped) return Promise.reject(new ConnectionLost('rpc error getting client: shutdown', false))
     if (options.signal?.aborted) return Promise.reject(new ConnectionLost('request canceled', false))
     const id = ++seq
-    if (method === 'Status.RaftStats' && probes.has(address))
-      return probes.get(address)!.probe((probe) => send(address, id, 'Status.RaftStats', probe, options)) as Promise<
-        Reply<M>
-      >
+    const watches = method === 'Status.RaftStats' ? probes.get(address) : undefined
+    if (watches !== undefined) {
+      const stats = watches.probe(host.now(), (probe) => send(address, id, 'Status.RaftStats', probe, options))
+      return stats as Promise<Reply<M>>
+    }
     const reply = send(address, id, method, args, options)
     const { age } = options
     if (age !== undefined && (args as QueryOptions).MinQueryIndex) {
@@ -189,9 +193,7 @@ export function makePool(host: PoolHost, { idleMs, idleStreamsMax }: PoolLimits 
   }
 
   function addWatch(address: string, addTo: (watches: WatchProbes) => Cancel): Cancel {
-    // A failure only leaves the watches as old as they are.
-    const askStatus = () => void call(address, 'Status.RaftStats', {}, { timeoutMs: SILENCE_MS_MAX }).catch(() => {})
-    const watches = probes.get(address) ?? new WatchProbes(host, askStatus)
+    const watches = probes.get(address) ?? new WatchProbes(() => onOldWatch?.(address))
     probes.set(address, watches)
     const remove = addTo(watches)
     return () => {
@@ -212,6 +214,9 @@ export function makePool(host: PoolHost, { idleMs, idleStreamsMax }: PoolLimits 
     evict: (address) => connections.get(address)?.evict(),
     link: (address) => connections.get(address)?.link(),
     onSuspect: (listener) => void suspectListeners.push(listener),
+    onOldWatch(listener) {
+      onOldWatch = listener
+    },
     stop() {
       stopped = true
       cancelReap?.()

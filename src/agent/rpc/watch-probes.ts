@@ -4,7 +4,7 @@
  * each that waits for a change there. One that is queued, or whose reply is on its way, gets none, and so grows older.
  */
 import { InFlightMap } from '../../base/data/in-flight.ts'
-import type { Instant, Millis } from '../../base/text/units.ts'
+import type { Instant } from '../../base/text/units.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { serverStatus } from '../../model/cluster/server-status.ts'
 import type { ServerStats, WatchProbe } from '../../model/cluster/status.ts'
@@ -13,8 +13,6 @@ import type { AgeSource, StreamMark, WatchAge } from '../../model/watch-age.ts'
 
 /** Of each kind in one probe, which stays within the size limit of its arguments. More take turns. */
 const WATCHES_MAX = 8_192
-/** Minimum time from one probe to another that a watch asks for. */
-const REFRESH_INTERVAL_MS: Millis = 250
 const NO_AGE = -1
 
 /** @param mark undefined if the server is Consul or an earlier release, which cannot tell */
@@ -27,25 +25,15 @@ interface WatchedCall {
 
 /** The caller's side, for one server. */
 export class WatchProbes {
-  readonly #host: Pick<Host, 'now'>
   /** By sequence number. */
   readonly #calls = new InFlightMap<number, WatchedCall>()
   readonly #streams = new InFlightMap<number, MarkListener>()
   /** The replies are pushed to each watch, so it has no time of its own. */
   readonly #source: AgeSource
-  #inFlight = 0
-  #sentAt: Instant = Number.NEGATIVE_INFINITY
 
-  /** @param askStatus calls `Status.RaftStats` through the pool */
-  constructor(host: Pick<Host, 'now'>, askStatus: () => void) {
-    this.#host = host
-    this.#source = {
-      freshAt: () => Number.NEGATIVE_INFINITY,
-      refresh: () => {
-        const isDue = this.#inFlight === 0 && host.now() >= this.#sentAt + REFRESH_INTERVAL_MS
-        if (isDue && !this.isEmpty) askStatus()
-      },
-    }
+  /** @param onOld called when a watch asks for a later time */
+  constructor(onOld: () => void) {
+    this.#source = { freshAt: () => Number.NEGATIVE_INFINITY, refresh: () => void (this.isEmpty || onOld()) }
   }
 
   get isEmpty(): boolean {
@@ -63,12 +51,9 @@ export class WatchProbes {
     return () => void this.#streams.delete(id)
   }
 
-  async probe(send: (args: WatchProbe) => Promise<ServerStats>): Promise<ServerStats> {
+  async probe(sentAt: Instant, send: (args: WatchProbe) => Promise<ServerStats>): Promise<ServerStats> {
     const [Watches, Streams] = [takeTurn(this.#calls), takeTurn(this.#streams)]
-    const sentAt = this.#host.now()
-    this.#sentAt = sentAt
-    this.#inFlight++
-    const stats = await send({ Watches, Streams }).finally(() => this.#inFlight--)
+    const stats = await send({ Watches, Streams })
     const ages = stats.WatchAges
     const status = serverStatus(stats, sentAt)
     for (const [i, seq] of Watches.entries()) {

@@ -67,7 +67,7 @@ export interface HealthStreamsDeps {
   peers: Peers
   pool: Pick<Pool, 'watchStream'>
   router: Pick<Router, 'of' | 'failed'> & {
-    monitor: Pick<ServerMonitor, 'statusOf' | 'onSubscribe' | 'check'>
+    monitor: Pick<ServerMonitor, 'statusOf' | 'onSubscribe' | 'probe'>
   }
   log: Log
 }
@@ -108,36 +108,8 @@ export class HealthStreams {
     })
   }
 
-  /**
-   * Makes a round trip on the connection of the server's streams. Consul limits pings, so it gets a subscription
-   * without a service name, which it rejects at once.
-   */
-  async ping(server: ServerInfo): Promise<void> {
-    const peer = await this.#deps.peers.at(server)
-    await new Promise<void>((resolve, reject) => {
-      const done = (isAnswered: boolean) => (isAnswered ? resolve() : reject(new Error('gRPC connection lost')))
-      if (server.proconsul) return peer.ping(done)
-      peer.call(SUBSCRIBE_PATH, HEADERS, this.#request({ ServiceName: '' }, 0), {
-        data() {},
-        close: (trailers) => done(trailers !== undefined),
-      })
-    })
-  }
-
   knowsLeader(server: ServerInfo): boolean {
     return this.#deps.router.monitor.statusOf(server)?.knownLeader === true
-  }
-
-  /** Asks for the server's status, unless the monitor has been polling it. */
-  learnStatus(server: ServerInfo): Promise<void> {
-    return this.#deps.router.monitor.onSubscribe(server)
-  }
-
-  /** Asks for the age of a stream that has delivered its first state, unless it is known. */
-  async learnAge(stream: HealthStream): Promise<void> {
-    // The first check may be one that was sent before the stream began.
-    for (let checks = 0; checks < 2 && !stream.hasAge; checks++)
-      if ((await this.#deps.router.monitor.check(stream.server)) === undefined) return
   }
 
   /** Reports a gossip event about a server. @param gone whether the server has failed or left */
@@ -153,7 +125,7 @@ export class HealthStreams {
     this.#unsupportedUntil.set(name, host.now() + UNSUPPORTED_MS)
   }
 
-  #request(args: ServiceSpecificRequest, Index: number, WatchID = 0): Uint8Array {
+  #request(args: ServiceSpecificRequest, Index: number, WatchID: number): Uint8Array {
     const { ServiceName, Token = '', Connect, PeerName = '' } = args
     const Topic = Connect ? SERVICE_HEALTH_CONNECT : SERVICE_HEALTH
     const Datacenter = args.Datacenter || this.#deps.datacenter
@@ -175,6 +147,8 @@ export class HealthStream implements AgeSource {
   view: View | undefined
   ended: EndReason | undefined
   readonly server: ServerInfo
+  /** Resolves once the server's status is recent, or a probe has failed. */
+  readonly whenStatusKnown: Promise<void>
   /** Whether the view follows the server's state. A Consul server sends nothing if the view that it resumes is current. */
   isCurrent: boolean
   /** When the server began to send the changes since the view that it resumes; undefined after a snapshot. */
@@ -219,6 +193,7 @@ export class HealthStream implements AgeSource {
     if (resumed === undefined && request.isLocal && isRecent) this.#marks.push({ index: 1, freshAt: status.freshAt })
     this.#stopProbing = deps.pool.watchStream(server.address, request.id, (mark) => this.#onProbe(mark))
     this.#onEnd = onEnd
+    this.whenStatusKnown = deps.router.monitor.onSubscribe(server)
     deps.peers.at(server).then(
       (peer) => this.#subscribe(deps, server, peer, request.bytes),
       (error: unknown) => {
@@ -228,8 +203,13 @@ export class HealthStream implements AgeSource {
     )
   }
 
-  get hasAge(): boolean {
-    return this.#isProbed !== undefined || this.#marks.length > 0 || this.#freshAt > NEVER
+  /** Call after the first state. Resolves once the age of that is known too, or a probe has failed. */
+  async whenAgeKnown(): Promise<void> {
+    const hasAge = () => this.#isProbed !== undefined || this.#marks.length > 0 || this.#freshAt > NEVER
+    await this.whenStatusKnown
+    // The first probe may be one that was sent before the stream began.
+    for (let probes = 0; probes < 2 && !hasAge(); probes++)
+      if ((await this.#deps.router.monitor.probe(this.server.address)).status === undefined) return
   }
 
   /** That of the state which the reader had when it last called `next`. */

@@ -24,7 +24,7 @@ type Server = Pick<ServerInfo, 'address' | 'proconsul'>
 /** All calls can be repeated, so `evict` closes the connection. */
 export interface Peers extends ServerConnections {
   /** Rejects if the server is unreachable. */
-  at(server: Server): Promise<Pick<Http2Peer, 'call' | 'ping' | 'handshakeDone'>>
+  at(server: Server): Promise<Pick<Http2Peer, 'call' | 'handshakeDone'>>
   stop(): void
 }
 
@@ -93,8 +93,6 @@ class Connection implements Watched {
     this.watchdog.onRequest()
     return call
   }
-
-  readonly ping: Http2Peer['ping'] = (done) => this.#peer!.ping(done)
 
   awaits(): 'response' | 'event' | undefined {
     if (this.isClosed) return undefined

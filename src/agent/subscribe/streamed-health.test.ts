@@ -81,7 +81,7 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true } = {}
     monitor: {
       statusOf: () => undefined,
       onSubscribe: async () => {},
-      check: async () => undefined,
+      probe: async () => ({}),
     },
   }
   const peers = {

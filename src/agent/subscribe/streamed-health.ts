@@ -183,8 +183,8 @@ class Subscription extends SharedResult<readonly CheckServiceNode[]> implements 
       const stream = streams.open(server, this.#subject, this.#resumed)
       this.#stream = stream
       this.#resumed = undefined
-      const [first] = await Promise.all([stream.next(age), streams.learnStatus(server)])
-      if (this.result === undefined) await streams.learnAge(stream)
+      const first = await stream.next(age)
+      await (this.result === undefined ? stream.whenAgeKnown() : stream.whenStatusKnown)
       return first
     }
     return this.#stream.next(age)

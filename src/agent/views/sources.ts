@@ -15,13 +15,13 @@ import type { Router } from '../dispatch/router.ts'
 import type { Pool } from '../rpc/pool.ts'
 import type { HealthStream, HealthStreams } from '../subscribe/health-streams.ts'
 import { filterOf } from '../subscribe/streamed-health.ts'
-import { Heartbeat } from './heartbeat.ts'
+import { Heartbeat, type HeartbeatDeps } from './heartbeat.ts'
 import type { Query, Result } from './queries.ts'
 
 /** Rate and burst of new subscriptions. Each costs a server a snapshot, about as much as two of the reads that it saves. */
 const SUBSCRIPTIONS_PER_SECOND = 500
 const SUBSCRIPTIONS_BURST = 500
-/** Timeout of a probe, and of a blocking query beyond its wait. */
+/** Timeout of a blocking query beyond its wait. */
 const TIMEOUT_MS: Millis = 15_000
 
 /** A stream tells neither. The view replaces both when it serves the result. */
@@ -38,11 +38,11 @@ export interface SourcesDeps {
   host: Pick<Host, 'now'>
   datacenter: string
   pool: Pick<Pool, 'call'>
-  router: Pick<Router, 'of'>
+  router: Pick<Router, 'of'> & HeartbeatDeps['router']
   /** The agent's RPC rate limit, which blocking queries and probes count against. */
   limit: Pick<TokenBucket, 'take'>
   /** Undefined if streaming is disabled. */
-  streams: Pick<HealthStreams, 'accepts' | 'open' | 'ping'> | undefined
+  streams: Pick<HealthStreams, 'accepts' | 'open'> | undefined
   /** Whether any server has ACLs enabled. */
   serversEnforceAcls(): boolean
 }
@@ -50,7 +50,7 @@ export interface SourcesDeps {
 export class Sources {
   readonly #deps: SourcesDeps
   readonly #subscriptions: TokenBucket
-  /** By connection: a server's streams and its RPCs use different ones. */
+  /** By address. */
   readonly #heartbeats = new Map<string, Heartbeat>()
 
   constructor(deps: SourcesDeps) {
@@ -75,12 +75,12 @@ export class Sources {
       if (selection === undefined || !this.#subscriptions.take(host.now())) return undefined
       // Consul finds the subscriptions that an ACL change affects by their secret, so the anonymous one is spelled out.
       const stream = streams.open(server, { ...args, Token: args.Token || ANONYMOUS_SECRET })
-      return { server, heartbeat: this.#heartbeatOf(server, streams), streamed: { stream, selection } }
+      return { server, heartbeat: this.#heartbeatOf(server), streamed: { stream, selection } }
     }
     // Consul's servers do not end a blocking query when its token is revoked, and do not raise the index of a Connect
     // query on every change.
     if (!server.proconsul && (enforced || query.args.Connect)) return undefined
-    return { server, heartbeat: this.#heartbeatOf(server, undefined) }
+    return { server, heartbeat: this.#heartbeatOf(server) }
   }
 
   /** The source's next state. */
@@ -107,16 +107,9 @@ export class Sources {
     return limit.take(host.now()) ? pool.call(...params) : Promise.reject(new ConsulError('rate-limited'))
   }
 
-  #heartbeatOf(server: ServerInfo, over: SourcesDeps['streams']): Heartbeat {
-    const key = `${over === undefined ? 'rpc' : 'grpc'} ${server.address}`
-    const heartbeat =
-      this.#heartbeats.get(key) ??
-      new Heartbeat({
-        host: this.#deps.host,
-        call: (method, args) => this.#call(server.address, method, args, { timeoutMs: TIMEOUT_MS }),
-        ping: over && (() => over.ping(server)),
-      })
-    this.#heartbeats.set(key, heartbeat)
+  #heartbeatOf({ address }: ServerInfo): Heartbeat {
+    const heartbeat = this.#heartbeats.get(address) ?? new Heartbeat(this.#deps, address)
+    this.#heartbeats.set(address, heartbeat)
     return heartbeat
   }
 }

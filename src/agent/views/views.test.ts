@@ -64,7 +64,7 @@ for (const [streaming, exactWatches] of [
 
     test('is not served from a server that is silent or cut off from the leader', async () => {
       const faults = [{ frozen: true }, { lastContact: '3s' }, { lastContact: 'never' }, { leader: '' }]
-      for (const fault of [...faults, ...(streaming ? [{ streamsFrozen: true }] : []), undefined]) {
+      for (const fault of [...faults, undefined]) {
         const world = await warmed()
         Object.assign(world.status, fault)
         for (let ms = 0; ms <= STALENESS_MS_MAX; ms += PROBE_INTERVAL_MS) {

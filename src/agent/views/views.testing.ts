@@ -14,6 +14,7 @@ import { UNKNOWN_AGE } from '../../model/query.ts'
 import type { Caller, Method } from '../../model/rpc.ts'
 import type { AgeSource, WatchAge } from '../../model/watch-age.ts'
 import { RevocableToken } from '../acl/resolved-token.ts'
+import { routerTo } from '../dispatch/router.testing.ts'
 import type { CallOptions, Pool } from '../rpc/pool.ts'
 import type { HealthStream, StreamedInstances } from '../subscribe/health-streams.ts'
 import { READS_MIN } from './candidates.ts'
@@ -94,7 +95,6 @@ export function setup({ streaming = false, exactWatches = true, nodeName = 'own'
       lastContact: '0',
       leader: 's:1',
       frozen: false,
-      streamsFrozen: false,
       reportsWatches: exactWatches,
       isQueueing: false,
     },
@@ -141,19 +141,19 @@ export function setup({ streaming = false, exactWatches = true, nodeName = 'own'
     return stream as unknown as HealthStream
   }
 
-  const ping = async () => (world.status.streamsFrozen ? never() : undefined)
+  const host = withScheduler({
+    now: () => now,
+    random: seededRandom(1),
+    soon: (run) => void setImmediate(run),
+    wake(at: number, run: () => void) {
+      const timer = { at, run }
+      timers.add(timer)
+      return () => void timers.delete(timer)
+    },
+    metrics: { ...NO_METRICS, gauge: (name: string, read: () => number) => void gauges.set(name, read) },
+  })
   const views = new Views({
-    host: withScheduler({
-      now: () => now,
-      random: seededRandom(1),
-      soon: (run) => void setImmediate(run),
-      wake(at: number, run: () => void) {
-        const timer = { at, run }
-        timers.add(timer)
-        return () => void timers.delete(timer)
-      },
-      metrics: { ...NO_METRICS, gauge: (name: string, read: () => number) => void gauges.set(name, read) },
-    }),
+    host,
     datacenter: 'dc1',
     nodeName,
     agentsPerServer: () => 1,
@@ -161,9 +161,9 @@ export function setup({ streaming = false, exactWatches = true, nodeName = 'own'
     watched: { call } as Caller,
     snapshot: async () => ({ meta: { Index: 0, LastContact: 0, KnownLeader: true }, archive: noArchive() }),
     pool: { call: callServer as Pool['call'] },
-    router: { of: () => [{ ...server, proconsul: true, exactWatches }] },
+    router: routerTo({ ...server, proconsul: true, exactWatches }, host, callServer as Pool['call']),
     limit: { take: () => true },
-    streams: streaming ? { accepts: () => true, open: subscribe, ping } : undefined,
+    streams: streaming ? { accepts: () => true, open: subscribe } : undefined,
     resolveToken: () => world.token,
     serversEnforceAcls: () => true,
     log: makeLog(

@@ -43,7 +43,7 @@ function setUp(status: SerfMember['status'], MeshGateways: object[]) {
     host,
     pools,
     area: 'wan',
-    pool: { onSuspect() {} },
+    pool: { onSuspect() {}, onOldWatch() {} },
     gateways,
     log: silentLog,
   } as unknown as RouterDeps)

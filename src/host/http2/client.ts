@@ -52,11 +52,8 @@ export interface Http2Peer {
   readonly handshakeDone: boolean
   /** The number of open calls. */
   readonly calls: number
-  /**
-   * Sends a PING. Consul closes a connection that sends more than one in 15 s.
-   * @param done called with whether it was acknowledged
-   */
-  ping(done?: (isAcknowledged: boolean) => void): void
+  /** Sends a PING. Consul closes a connection that sends more than one in 15 s. */
+  ping(): void
   /** @param body the entire request body */
   call(path: string, headers: Record<string, string>, body: Uint8Array, handler: ResponseHandler): Http2ClientCall
   destroy(): void
@@ -133,9 +130,8 @@ export function openHttp2(host: Pick<Host, 'now' | 'wake'>, conn: Conn, prefix?:
     get calls() {
       return calls
     },
-    ping(done) {
-      if (session.destroyed) done?.(false)
-      else session.ping(PING_PAYLOAD, (error) => done?.(error === null))
+    ping() {
+      if (!session.destroyed) session.ping(PING_PAYLOAD, () => {})
     },
     call(path, headers, body, handler) {
       const stream = request(path, headers, handler)

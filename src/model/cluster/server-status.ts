@@ -14,17 +14,27 @@ export interface ServerStatus {
   /** When it last knew and reached a leader with a quorum. */
   quorumAt: Instant
   knownLeader: boolean
+  leads: boolean
   degraded: ServerCondition['Degraded']
+  /** Whether it tells the age of each blocking query and stream. Consul and earlier releases do not. */
+  reportsWatches: boolean
 }
 
-export function serverStatus({ LastContact, Condition }: ServerStats, sentAt: Instant): ServerStatus {
+export function serverStatus({ LastContact, Condition, WatchAges }: ServerStats, sentAt: Instant): ServerStatus {
+  const common = { sentAt, leads: LastContact === '0', reportsWatches: WatchAges !== undefined }
   const before = (ms: Millis | null) => sentAt - (ms ?? Number.POSITIVE_INFINITY)
   if (Condition !== undefined) {
     const { AgeMs, QuorumAgeMs, KnownLeader: knownLeader, Degraded: degraded } = Condition
-    return { sentAt, freshAt: before(AgeMs), quorumAt: before(QuorumAgeMs), knownLeader, degraded }
+    return { ...common, freshAt: before(AgeMs), quorumAt: before(QuorumAgeMs), knownLeader, degraded }
   }
   // "never" is not a duration.
   const contactMs = (parseGoDuration(LastContact) ?? Number.POSITIVE_INFINITY) / NANOS_PER_MS
   const contactAt = before(contactMs)
-  return { sentAt, freshAt: contactAt, quorumAt: contactAt, knownLeader: contactMs <= CONTACT_MS_MAX, degraded: '' }
+  return { ...common, freshAt: contactAt, quorumAt: contactAt, knownLeader: contactMs <= CONTACT_MS_MAX, degraded: '' }
+}
+
+/** A stalled server refuses the call. It still forwards others, and ends them by its own deadline. */
+export function refusedStatus(sentAt: Instant): ServerStatus {
+  const freshAt = Number.NEGATIVE_INFINITY
+  return { sentAt, freshAt, quorumAt: sentAt, knownLeader: false, leads: false, degraded: 'lag', reportsWatches: false }
 }

@@ -1,0 +1,260 @@
+/**
+ * What an agent knows of each server's health and age, and when it asks again.
+ *
+ * A blocking query or stream is silent both when nothing changes and when its server is frozen, cut off or lagging. Only a
+ * round trip tells these apart, so all knowledge comes from one probe, `Status.RaftStats`. A server has at most one in
+ * flight, and all consumers share its result. Each consumer declares how old a probe it tolerates:
+ *
+ *     a blocking query or stream                     `pollMs`
+ *     a read that relies on the leader               see quorum-wait.ts
+ *     a view, a lock's watch, a server's own leader  what they pass with `probe`
+ *
+ * Any probe updates a server's verdict, but only a review acts on it, so that frequent probes move no more agents than
+ * the polls do. A review leaves a server only once another has proved to be better, so an election moves no agent.
+ *
+ *     resting --(poll, old reply, new stream)--> judging --(bad verdict)--> leaving --(search ended)--> resting
+ */
+import type { Core, Tick } from '../../base/core.ts'
+import type { Instant, Millis } from '../../base/text/units.ts'
+import type { ServerStatus } from '../../model/cluster/server-status.ts'
+import type { ServerInfo } from '../gossip/servers.ts'
+import {
+  type Evidence,
+  NO_EVIDENCE,
+  type QuorumTimes,
+  QuorumWait,
+  type Route,
+  type WaitingReads,
+} from './quorum-wait.ts'
+
+/** Minimum time from the end of one review of a server to the next. */
+const REVIEW_INTERVAL_MS: Millis = 1_000
+/** A server that falls silent twice within this time is demoted. One pause moves no agent. */
+const SUSPECT_AGAIN_MS: Millis = 15_000
+/** A connection with many calls in flight is never silent, however slow its path. The probes show that. */
+const SLOW_PROBE_MS: Millis = 1_000
+const NEVER = Number.NEGATIVE_INFINITY
+
+/** By the last probe. `link` and `lag` are the server's own report: it is cut off from its leader, or behind it. */
+export type Verdict = 'unknown' | 'healthy' | 'slow' | 'link' | 'lag' | 'no response'
+
+export interface Health {
+  verdict: Verdict
+  /** The last status that the server has reported. Its times remain valid bounds when a later probe fails. */
+  status: ServerStatus | undefined
+  /** When the last probe was sent. */
+  probedAt: Instant
+}
+
+interface Tracked extends Health {
+  isProbing: boolean
+  review: { state: 'resting'; until: Instant } | { state: 'judging'; server: ServerInfo } | { state: 'leaving' }
+  suspectAt: Instant
+  /** How many of the last probes in a row were slow. */
+  slowProbes: number
+}
+
+export type HealthInput =
+  | Tick
+  /** A consumer needs a probe that was sent at most `toleratedMs` ago. One that is in flight always counts. */
+  | { kind: 'probe'; address: string; toleratedMs: Millis }
+  /** A probe has ended, without a status if the server did not respond. */
+  | { kind: 'probed'; address: string; status: ServerStatus | undefined }
+  /** There is reason to doubt the server before the next poll. */
+  | { kind: 'review'; server: ServerInfo }
+  /** The connection to the server has gone silent. */
+  | { kind: 'suspect'; server: ServerInfo }
+  | { kind: 'searched'; address: string }
+  /** Replaces what was declared for this route, which is compared by identity. */
+  | { kind: 'waiting'; route: Route; reads: WaitingReads | undefined }
+
+export type HealthEffect =
+  /** Report back with `probed`. */
+  | { kind: 'probe'; address: string }
+  /** Move the server to the back of its list. */
+  | { kind: 'demote'; server: ServerInfo }
+  /** Switch to the first candidate for which `isBetter` holds after a probe, and report back with `searched`. */
+  | { kind: 'search'; server: ServerInfo; reason: Verdict; candidates: ServerInfo[] }
+  /** Fail the route's reads whose grace has ended, and declare the others again. */
+  | { kind: 'quorum-lost'; route: Route }
+
+/** Queries without effects. */
+export interface Topology {
+  /** The servers among which this agent chooses. Others can be probed, but are never reviewed. */
+  all(): readonly ServerInfo[]
+  /** In the order of preference. */
+  of(datacenter: string): readonly ServerInfo[]
+  /** Like `of`, but servers that are silent at this moment come last. */
+  responsive(datacenter: string): readonly ServerInfo[]
+  /** Whether a blocking query or stream waits for the server. */
+  isWatched(address: string): boolean
+  /** Whether the path to the server has been free of stalls. */
+  isSteady(address: string): boolean
+}
+
+export class ServerHealth implements Core<HealthInput, HealthEffect> {
+  readonly #topology: Topology
+  readonly #times: QuorumTimes
+  /** By address. */
+  readonly #servers = new Map<string, Tracked>()
+  /** By datacenter. */
+  readonly #evidence = new Map<string, Evidence>()
+  readonly #waits = new Map<Route, QuorumWait>()
+  #effects: HealthEffect[] = []
+  #pollAt: Instant
+
+  constructor(now: Instant, topology: Topology, times: QuorumTimes) {
+    this.#topology = topology
+    this.#times = times
+    this.#pollAt = now + times.pollMs
+  }
+
+  of(address: string): Readonly<Health> {
+    return this.#tracked(address)
+  }
+
+  evidence(datacenter: string): Evidence {
+    return this.#evidence.get(datacenter) ?? NO_EVIDENCE
+  }
+
+  /** Whether the input `probe` would send one. */
+  isDue(now: Instant, address: string, toleratedMs: Millis): boolean {
+    const { isProbing, probedAt } = this.#tracked(address)
+    return !isProbing && now - probedAt >= toleratedMs
+  }
+
+  /** Whether a candidate that has just been probed is better than a server with this verdict. */
+  isBetter(address: string, reason: Verdict): boolean {
+    const { verdict, slowProbes } = this.#tracked(address)
+    return reason === 'slow' ? verdict === 'healthy' && slowProbes === 0 : verdict === 'healthy' || verdict === 'slow'
+  }
+
+  step(now: Instant, input: HealthInput): void {
+    switch (input.kind) {
+      case 'tick':
+        if (now >= this.#pollAt) this.#poll(now)
+        for (const wait of this.#waits.values()) if (now >= wait.wakeAt) this.#advance(now, wait)
+        return
+      case 'probe':
+        return this.#probe(now, input.address, input.toleratedMs)
+      case 'probed':
+        return this.#onProbed(now, input.address, input.status)
+      case 'review':
+        return this.#review(now, input.server)
+      case 'suspect':
+        if (this.#wasSuspect(now, input.server)) this.#effects.push({ kind: 'demote', server: input.server })
+        this.#tracked(input.server.address).suspectAt = now
+        return
+      case 'searched':
+        this.#tracked(input.address).review = { state: 'resting', until: now + REVIEW_INTERVAL_MS }
+        return
+      case 'waiting': {
+        const wait = this.#waits.get(input.route) ?? new QuorumWait(input.route, this.#times)
+        this.#waits.set(input.route, wait)
+        wait.reads = input.reads
+        return this.#advance(now, wait)
+      }
+    }
+  }
+
+  take(): HealthEffect[] {
+    const effects = this.#effects
+    this.#effects = []
+    return effects
+  }
+
+  wakeAt(): Instant {
+    let at = this.#pollAt
+    for (const { wakeAt } of this.#waits.values()) at = Math.min(at, wakeAt)
+    return at
+  }
+
+  #tracked(address: string): Tracked {
+    let tracked = this.#servers.get(address)
+    if (tracked === undefined) {
+      const review = { state: 'resting', until: NEVER } as const
+      const health = { verdict: 'unknown', status: undefined, probedAt: NEVER } as const
+      tracked = { ...health, isProbing: false, review, suspectAt: NEVER, slowProbes: 0 }
+      this.#servers.set(address, tracked)
+    }
+    return tracked
+  }
+
+  #poll(now: Instant): void {
+    const servers = this.#topology.all()
+    this.#pollAt = now + this.#times.pollMs
+    for (const address of this.#servers.keys()) {
+      const isListed = servers.some((server) => server.address === address)
+      if (!isListed && this.isDue(now, address, this.#times.pollMs)) this.#servers.delete(address)
+    }
+    for (const server of servers) if (this.#topology.isWatched(server.address)) this.#review(now, server)
+  }
+
+  #advance(now: Instant, wait: QuorumWait): void {
+    const { route } = wait
+    const action = wait.advance(now, this.evidence(route.datacenter))
+    if (action === 'expire') this.#effects.push({ kind: 'quorum-lost', route })
+    const server = action === 'probe' ? this.#topology.responsive(route.datacenter)[0] : undefined
+    if (server !== undefined) this.#probe(now, server.address, 0)
+  }
+
+  #probe(now: Instant, address: string, toleratedMs: Millis): void {
+    if (!this.isDue(now, address, toleratedMs)) return
+    const tracked = this.#tracked(address)
+    tracked.isProbing = true
+    tracked.probedAt = now
+    this.#effects.push({ kind: 'probe', address })
+  }
+
+  #onProbed(now: Instant, address: string, status: ServerStatus | undefined): void {
+    const tracked = this.#tracked(address)
+    tracked.isProbing = false
+    tracked.status = status ?? tracked.status
+    tracked.slowProbes = status !== undefined && now - status.sentAt >= SLOW_PROBE_MS ? tracked.slowProbes + 1 : 0
+    // A path that stalls loses packets, as all paths may. One that is only long does not.
+    const isFar = tracked.slowProbes > 1 && this.#topology.isSteady(address)
+    tracked.verdict = status === undefined ? 'no response' : status.degraded || (isFar ? 'slow' : 'healthy')
+    for (const server of this.#topology.all()) {
+      if (server.address !== address) continue
+      if (status === undefined) this.#effects.push({ kind: 'demote', server })
+      else this.#addEvidence(server.datacenter, status)
+    }
+    if (tracked.review.state === 'judging') this.#judge(now, tracked, tracked.review.server)
+  }
+
+  #addEvidence(datacenter: string, status: ServerStatus): void {
+    const { quorumAt, respondedAt } = this.evidence(datacenter)
+    this.#evidence.set(datacenter, {
+      quorumAt: Math.max(quorumAt, status.quorumAt),
+      respondedAt: Math.max(respondedAt, status.sentAt),
+    })
+  }
+
+  #review(now: Instant, server: ServerInfo): void {
+    const tracked = this.#tracked(server.address)
+    if (tracked.review.state !== 'resting' || now < tracked.review.until) return
+    tracked.review = { state: 'judging', server }
+    this.#probe(now, server.address, 0)
+  }
+
+  /** A server that does not respond is left even if its streams are alive, since nothing tells whether they are current. */
+  #judge(now: Instant, tracked: Tracked, server: ServerInfo): void {
+    const reason = tracked.verdict
+    if (reason === 'healthy') {
+      tracked.review = { state: 'resting', until: now + REVIEW_INTERVAL_MS }
+      return
+    }
+    const others = this.#topology
+      .of(server.datacenter)
+      .filter((each) => each.address !== server.address && !each.failed)
+    const steady = others.filter((each) => !this.#wasSuspect(now, each))
+    // A leader that keeps falling silent makes its followers lag, and is no better than they are.
+    const lastResort = reason === 'lag' ? [] : others.filter((each) => this.#wasSuspect(now, each))
+    tracked.review = { state: 'leaving' }
+    this.#effects.push({ kind: 'search', server, reason, candidates: [...steady, ...lastResort] })
+  }
+
+  #wasSuspect(now: Instant, { address }: ServerInfo): boolean {
+    return now - this.#tracked(address).suspectAt < SUSPECT_AGAIN_MS
+  }
+}
