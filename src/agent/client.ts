@@ -9,7 +9,7 @@
  * 3. the connection pool sends it (rpc/pool.ts; rpc/grpc-calls.ts for the methods that Consul has only over gRPC).
  *
  * The listeners send discovery reads through last-known/last-known.ts, which answers them while no server does.
- * Writes cross nothing else. Between 1 and 2, a blocking or cached read passes subscribe/streamed-health.ts and
+ * Writes cross nothing else. Between 1 and 2, a blocking or cached read passes views/watched-reads.ts and
  * acl/revocable-reads.ts. Between 2 and 3, identical reads are merged (rpc/shared-*.ts).
  */
 
@@ -38,11 +38,12 @@ import { withSharedReads } from './rpc/shared-reads.ts'
 import { withSharedWatches } from './rpc/shared-watches.ts'
 import { HealthStreams } from './subscribe/health-streams.ts'
 import { makePeers } from './subscribe/peers.ts'
-import { StreamedHealth } from './subscribe/streamed-health.ts'
 import { limitHeapGrowth } from './telemetry/heap-growth.ts'
 import { watchMemory } from './telemetry/memory.ts'
 import { peersHost } from './tls/dial.ts'
+import { StreamSources } from './views/source.ts'
 import { Views } from './views/views.ts'
+import { WatchedReads } from './views/watched-reads.ts'
 
 export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   const { tokens, tls, bootstrap, disposables } = deps
@@ -175,7 +176,8 @@ function startWatchedReads({ config, disposables }: NodeDeps, deps: WatchedReads
   const peers = disposables.adopt(makePeers(host), stop)
   router.monitor.watch(peers)
   const streams = new HealthStreams({ host, datacenter: config.datacenter, peers, pool, router, log })
-  const health = disposables.adopt(new StreamedHealth({ host, config, caller, streams, log }), stop)
+  const sources = new StreamSources({ host, datacenter: config.datacenter, streams, direct })
+  const health = disposables.adopt(new WatchedReads({ host, config, caller, sources, log }), stop)
   pools.onMember('lan', (event, member) => {
     const server = serverInfo(member)
     if (server === undefined) return

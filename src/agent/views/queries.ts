@@ -1,6 +1,7 @@
 /** Classifies RPCs for the views: which reads can have a view, under which key, and which writes may change a view. */
 import { deepEqual } from '../../base/data/deep-equal.ts'
 import { SliceCounter, type Slices } from '../../base/slices.ts'
+import { type Selection, selectionOf } from '../../core/methods/catalog/health.ts'
 import type { NodeSpecificRequest, ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import type { KeyRequest } from '../../model/kv/kv.ts'
@@ -57,6 +58,19 @@ function selectorsOf(args: ViewArgs): string {
   if (!Connect && !PeerName && !Filter && !NodeMetaFilters && !TagFilter) return ''
   const tags = TagFilter ? [args.ServiceTag, args.ServiceTags] : null
   return JSON.stringify([Connect, PeerName, Filter, NodeMetaFilters, tags])
+}
+
+/**
+ * The filters that a query applies to the instances of a stream.
+ * @returns undefined for an invalid request, so that a server produces the error
+ */
+export function filterOf(args: ServiceSpecificRequest): Selection | undefined {
+  if (args.ServiceName === '') return undefined
+  try {
+    return selectionOf(args)
+  } catch {
+    return undefined
+  }
 }
 
 /** Whether nothing was found. */

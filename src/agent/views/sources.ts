@@ -14,9 +14,8 @@ import type { ResolvedToken } from '../acl/resolved-token.ts'
 import type { Router } from '../dispatch/router.ts'
 import type { Pool } from '../rpc/pool.ts'
 import type { HealthStream, HealthStreams } from '../subscribe/health-streams.ts'
-import { filterOf } from '../subscribe/streamed-health.ts'
 import { Heartbeat, type HeartbeatDeps } from './heartbeat.ts'
-import type { Query, Result } from './queries.ts'
+import { filterOf, type Query, type Result } from './queries.ts'
 
 /** Rate and burst of new subscriptions. Each costs a server a snapshot, about as much as two of the reads that it saves. */
 const SUBSCRIPTIONS_PER_SECOND = 500

@@ -17,8 +17,9 @@ import { World } from '../../sim/world.ts'
 import { frame, makeUnframe } from '../../wire/grpc/frames.ts'
 import { subscribeEvent, subscribeRequest } from '../../wire/grpc/subscribe.ts'
 import { decode, encode } from '../../wire/protobuf/protobuf.ts'
-import { HealthStreams } from './health-streams.ts'
-import { StreamedHealth } from './streamed-health.ts'
+import { HealthStreams } from '../subscribe/health-streams.ts'
+import { StreamSources } from './source.ts'
+import { WatchedReads } from './watched-reads.ts'
 
 /** A subscription received by a fake server, with functions to respond. */
 interface Subscription {
@@ -106,7 +107,9 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true } = {}
     return { Index: leader.state[0], KnownLeader: true, Nodes: [{ Node: { Node: leader.state[1] } }] }
   }
   const config = { datacenter: 'dc1', defaultQueryTime: 300e9, maxQueryTime: 600e9 }
-  const health = new StreamedHealth({ host, config, caller: { call } as Caller, streams, log: silentLog })
+  const caller = { call } as Caller
+  const sources = new StreamSources({ host, datacenter: 'dc1', streams, direct: caller })
+  const health = new WatchedReads({ host, config, caller, sources, log: silentLog })
   async function shows(MinQueryIndex = 0): Promise<string> {
     const args = { ServiceName: 'web', UseCache: true, MinQueryIndex }
     const { Index, Nodes, streamed } = await health.call('Health.ServiceNodes', args)

@@ -1,0 +1,231 @@
+/**
+ * A source is the stream or blocking query that keeps one result current on a client agent. It holds that result, its
+ * index, its age and its server, for any number of holders, and closes when the last one releases it. What may be served,
+ * and for how long a source is held, is for the holders to decide (read-view.ts, watched-reads.ts).
+ */
+import { detached, sizeOf } from '../../base/cache/heap-size.ts'
+import { fold } from '../../base/text/text.ts'
+import type { Index } from '../../base/text/units.ts'
+import type { ServerInfo } from '../../core/gossip/servers.ts'
+import { POLICIES } from '../../core/live/policies.ts'
+import type { Failure } from '../../core/live/query.ts'
+import type { Host } from '../../host/host.ts'
+import type { ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
+import type { QueryMeta, QueryOptions } from '../../model/query.ts'
+import type { Caller, CancelSignal } from '../../model/rpc.ts'
+import type { WatchAge } from '../../model/watch-age.ts'
+import { queryKey } from '../live/query-key.ts'
+import { SharedResult } from '../live/store.ts'
+import { type FailedAttempt, failureOf, Watch, type Watcher } from '../live/watch.ts'
+import {
+  type HealthStream,
+  type HealthStreams,
+  StreamEnded,
+  type StreamedInstances,
+} from '../subscribe/health-streams.ts'
+import type { View } from '../subscribe/view.ts'
+
+/** Queries with a longer key have no source: a server would hold them long after the client has gone. */
+export const KEY_LENGTH_MAX = 1_024
+
+export type SourceHost = Pick<Host, 'now' | 'wake' | 'scheduler' | 'random'>
+
+export interface Holder<R> {
+  /**
+   * Whether it keeps the source through failures, as watches do. Other holders rely on one uninterrupted stream from one
+   * server, so the source lets go of them when that ends.
+   */
+  readonly failsOver: boolean
+  /** The result is shared, and must not be modified. */
+  onResult(result: R): void
+  /** The source has let go of this holder. */
+  onReleased(hasFailed: boolean): void
+}
+
+export abstract class Source<R extends { Index: Index } = { Index: Index }> extends SharedResult<R> {
+  /** The estimated size of the result. */
+  bytes = 0
+  /** Undefined between two streams. */
+  abstract readonly server: ServerInfo | undefined
+  readonly #holders = new Set<Holder<R>>()
+  #failingOver = 0
+
+  /** Whether a holder keeps it through failures. It then costs the servers the same with or without its other holders. */
+  get isWatched(): boolean {
+    return this.#failingOver > 0
+  }
+
+  /** The first holder starts it. */
+  hold(holder: Holder<R>): void {
+    this.#holders.add(holder)
+    if (holder.failsOver) this.#failingOver += 1
+    if (this.#holders.size === 1) this.watch.readNow()
+  }
+
+  letGo(holder: Holder<R>): void {
+    if (!this.#holders.delete(holder)) return
+    if (holder.failsOver) this.#failingOver -= 1
+    if (this.#holders.size === 0) this.close()
+  }
+
+  /** Holders come before the waiting requests, whose presence keeps the result from being evicted as it grows. */
+  onReply(result: R, replaces: boolean): void {
+    this.bytes = this.measure(result)
+    for (const holder of this.#holders) holder.onResult(result)
+    if (!this.closed) this.publish(result, result.Index, replaces)
+  }
+
+  onError(_error: unknown, _attempt: FailedAttempt): void {
+    this.interrupt(true)
+  }
+
+  onEnd(): void {
+    for (const holder of this.#holders) this.#dismiss(holder, false)
+  }
+
+  override close(): void {
+    this.result = undefined
+    super.close()
+  }
+
+  protected measure(result: R): number {
+    return sizeOf(result)
+  }
+
+  /** Lets go of the holders that do not fail over. */
+  protected interrupt(hasFailed: boolean): void {
+    for (const holder of this.#holders) if (!holder.failsOver) this.#dismiss(holder, hasFailed)
+  }
+
+  #dismiss(holder: Holder<R>, hasFailed: boolean): void {
+    holder.onReleased(hasFailed)
+    this.letGo(holder)
+  }
+}
+
+export interface StreamSourcesDeps {
+  host: SourceHost
+  datacenter: string
+  streams: Pick<HealthStreams, 'preferred' | 'open' | 'knowsLeader'>
+  /** Sends a call to a server. */
+  direct: Pick<Caller, 'call'>
+}
+
+/** The agent's subscriptions. All queries about one service with one token share one, whatever their filters. */
+export class StreamSources {
+  readonly #deps: StreamSourcesDeps
+  readonly #held = new Map<string, StreamSource>()
+
+  constructor(deps: StreamSourcesDeps) {
+    this.#deps = deps
+  }
+
+  /** @returns the query's source, which is new and costs nothing if it has no holder; undefined if the key is too long */
+  of({ ServiceName, Token = '', Datacenter = '', Connect = false, PeerName = '' }: ServiceSpecificRequest) {
+    const folded = { ServiceName: fold(ServiceName), Token, Datacenter, Connect, PeerName: fold(PeerName) }
+    const key = queryKey('Health.ServiceNodes', folded, this.#deps.datacenter)
+    if (key.length > KEY_LENGTH_MAX) return undefined
+    const held = this.#held.get(key)
+    if (held !== undefined) return held
+    // Copied, because the strings may be slices that keep a whole HTTP request alive.
+    const subject = structuredClone({ ServiceName, Token, Datacenter, Connect, PeerName })
+    return new StreamSource(this.#deps, this.#held, detached(key), subject)
+  }
+}
+
+/**
+ * All instances of a service that a token may read. After a failure, it keeps its result until the next server has sent a
+ * complete state. Source: Consul's agent/submatview (store.go).
+ */
+export class StreamSource extends Source<StreamedInstances> implements Watcher<StreamedInstances> {
+  readonly watch: Watch
+  readonly #deps: StreamSourcesDeps
+  readonly #held: Map<string, StreamSource>
+  readonly #subject: ServiceSpecificRequest
+  #stream: HealthStream | undefined
+  /** The view of the last stream, from which the next one resumes. */
+  #resumed: View | undefined
+  /** The leader gave the result, and nothing has failed since. */
+  #isFromLeader = false
+
+  constructor(deps: StreamSourcesDeps, held: Map<string, StreamSource>, key: string, subject: ServiceSpecificRequest) {
+    super(deps.host, key)
+    this.#deps = deps
+    this.#held = held
+    this.#subject = subject
+    this.watch = new Watch(deps.host, POLICIES.stream, this)
+  }
+
+  get server(): ServerInfo | undefined {
+    return this.#stream?.server
+  }
+
+  /** Whether the result is that of the open stream, as opposed to one that is kept through a failure. */
+  get isCurrent(): boolean {
+    return this.#stream?.isCurrent === true && this.#stream.ended === undefined
+  }
+
+  get knowsLeader(): boolean {
+    return this.isCurrent ? this.#deps.streams.knowsLeader(this.server!) : this.#isFromLeader
+  }
+
+  override hold(holder: Holder<StreamedInstances>): void {
+    this.#held.set(this.key, this)
+    super.hold(holder)
+  }
+
+  async read(
+    options: QueryOptions,
+    signal: CancelSignal,
+    age: WatchAge,
+  ): Promise<StreamedInstances & Partial<QueryMeta>> {
+    const { streams, direct } = this.#deps
+    if (options.RequireConsistent) {
+      this.#closeStream('behind')
+      const reply = await direct.call('Health.ServiceNodes', { ...this.#subject, ...options }, { signal })
+      this.#isFromLeader = true
+      return { Index: reply.Index, Nodes: reply.Nodes ?? [], LastContact: 0 }
+    }
+    if (this.#stream !== undefined) return this.#stream.next(age)
+    const server = streams.preferred()
+    if (server === undefined) throw new StreamEnded('unserved')
+    const stream = streams.open(server, this.#subject, this.#resumed)
+    this.#stream = stream
+    this.#resumed = undefined
+    const first = await stream.next(age)
+    await (this.result === undefined ? stream.whenAgeKnown() : stream.whenStatusKnown)
+    return first
+  }
+
+  classify(error: unknown): Failure {
+    if (!(error instanceof StreamEnded)) return failureOf(error) === 'refused' ? 'final' : 'other'
+    if (error.reason === 'denied' || this.#deps.streams.preferred() === undefined) return 'final'
+    if (error.reason === 'unserved') return 'elsewhere'
+    return error.reason === 'reset' ? 'revoked' : 'other'
+  }
+
+  override onError(error: unknown, attempt: FailedAttempt): void {
+    this.#isFromLeader = false
+    this.#resumed = this.#stream?.view
+    if (attempt.failure === 'revoked') this.result = undefined
+    super.onError(error, attempt)
+    this.#stream = undefined
+  }
+
+  override close(): void {
+    this.#held.delete(this.key)
+    this.#resumed = undefined
+    super.close()
+    this.#stream?.close()
+  }
+
+  protected override measure(result: StreamedInstances): number {
+    return this.#stream?.view?.bytes ?? sizeOf(result)
+  }
+
+  #closeStream(reason: 'behind' | 'closed'): void {
+    this.#stream?.close(reason)
+    this.#stream = undefined
+    this.interrupt(false)
+  }
+}
