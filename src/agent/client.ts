@@ -14,6 +14,7 @@
  */
 
 import { stop } from '../base/disposables.ts'
+import type { TokenBucket } from '../base/limits/token-bucket.ts'
 import { hasConsulServer } from '../core/gossip/older-server.ts'
 import { isServer } from '../core/gossip/pools.ts'
 import type { SerfMember } from '../core/gossip/roster.ts'
@@ -41,7 +42,7 @@ import { makePeers } from './subscribe/peers.ts'
 import { limitHeapGrowth } from './telemetry/heap-growth.ts'
 import { watchMemory } from './telemetry/memory.ts'
 import { peersHost } from './tls/dial.ts'
-import { StreamSources } from './views/source.ts'
+import { Sources } from './views/sources.ts'
 import { Views } from './views/views.ts'
 import { WatchedReads } from './views/watched-reads.ts'
 
@@ -87,31 +88,17 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   }
   const features = makeFeatureGate({ datacenter, pools, resolveToken })
   const direct = dispatch.gatedBy(features)
-  const { streams, watched, stopWatched } = startWatchedReads(agent, {
-    host,
-    pools,
-    pool,
-    router,
-    direct,
-    resolveToken,
-  })
-  const serversEnforceAcls = ofServers(pools, (members) =>
-    members.some(({ tags, status }) => status !== 'left' && isServer(tags) && tags.acls !== '0'),
-  )
+  const { sources, watched } = startSources(agent, { host, pools, pool, router, limit, direct, resolveToken })
   const views = new Views({
     host,
     datacenter,
     nodeName: config.nodeName,
     agentsPerServer: () => pools.lan.serf.roster.size / Math.max(1, router.of(datacenter).length),
-    pool,
-    router,
-    limit,
-    streams,
+    sources,
     direct,
     watched,
     snapshot: dispatch.snapshot,
     resolveToken,
-    serversEnforceAcls,
     log: log.named('views'),
   })
   disposables.adopt(views, stop)
@@ -150,42 +137,46 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     rejectRequests() {
       dispatch.stop()
       views.stop()
-      stopWatched()
+      watched.stop()
       rejectRequests()
       pool.stop()
     },
   }
 }
 
-interface WatchedReadsDeps {
+interface SourcesDeps {
   host: NodeDeps['host']
   pools: Pools
-  pool: Pick<Pool, 'watchStream'>
+  pool: Pick<Pool, 'call' | 'watchStream'>
   router: Router
+  limit: TokenBucket
   direct: Pick<Caller, 'call'>
   resolveToken: ResolveToken
 }
 
-/** The path of blocking and cached reads: streams if they are enabled, and else RPCs that end with their token. */
-function startWatchedReads({ config, disposables }: NodeDeps, deps: WatchedReadsDeps) {
+/** The sources of results, and the path of blocking and cached reads: a stream, or else RPCs that end with their token. */
+function startSources({ config, disposables }: NodeDeps, deps: SourcesDeps) {
   const { host, pools, pool, router, direct, resolveToken } = deps
+  const { datacenter } = config
+  const log = host.log.named('client').named('streams')
+  const peers = config.streamingBackend ? disposables.adopt(makePeers(host), stop) : undefined
+  if (peers !== undefined) router.monitor.watch(peers)
+  const streams = peers && new HealthStreams({ host, datacenter, peers, pool, router, log })
+  const serversEnforceAcls = ofServers(pools, (members) =>
+    members.some(({ tags, status }) => status !== 'left' && isServer(tags) && tags.acls !== '0'),
+  )
+  const sources = new Sources({ ...deps, datacenter, streams, serversEnforceAcls })
   const needed = ofServers(pools, (members) => config.acl.enabled && hasConsulServer(members))
   const caller = revocableReads({ caller: direct, resolveToken, needed })
-  if (!config.streamingBackend) return { streams: undefined, watched: caller, stopWatched() {} }
-  const log = host.log.named('client').named('streams')
-  const peers = disposables.adopt(makePeers(host), stop)
-  router.monitor.watch(peers)
-  const streams = new HealthStreams({ host, datacenter: config.datacenter, peers, pool, router, log })
-  const sources = new StreamSources({ host, datacenter: config.datacenter, streams, direct })
-  const health = disposables.adopt(new WatchedReads({ host, config, caller, sources, log }), stop)
+  const watched = disposables.adopt(new WatchedReads({ host, config, caller, sources, log }), stop)
   pools.onMember('lan', (event, member) => {
     const server = serverInfo(member)
     if (server === undefined) return
     const gone = event !== 'join' && event !== 'update'
-    streams.onServerEvent(server, gone)
-    if (!gone) health.retry()
+    streams?.onServerEvent(server, gone)
+    if (!gone) watched.retry()
   })
-  return { streams, watched: health, stopWatched: () => health.stop() }
+  return { sources, watched }
 }
 
 /** Caches a fact about the servers until one's membership changes, since the LAN may have thousands of members. */

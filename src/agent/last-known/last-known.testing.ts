@@ -14,8 +14,9 @@ import { World } from '../../sim/world.ts'
 import { UNRESTRICTED } from '../acl/resolved-token.ts'
 import { routerTo } from '../dispatch/router.testing.ts'
 import type { Pool } from '../rpc/pool.ts'
-import type { HealthStream, StreamedInstances } from '../subscribe/health-streams.ts'
-import { instances, type State } from '../views/views.testing.ts'
+import type { StreamedInstances } from '../subscribe/health-streams.ts'
+import { Sources } from '../views/sources.ts'
+import { fakeStreams, instances, type State } from '../views/views.testing.ts'
 import { Views } from '../views/views.ts'
 import { LastKnown } from './last-known.ts'
 import { Observer } from './observer.ts'
@@ -25,6 +26,7 @@ import { Recorder } from './recorder.ts'
 /** Also the step of the clock, which keeps the number of instants low. */
 export const ROUND_TRIP_MS = 10
 const SERVER: ServerInfo = { name: 's', node: 's', id: '', datacenter: 'dc1', address: 's:1', failed: false }
+const EXACT_SERVER = { ...SERVER, proconsul: true, exactWatches: true }
 const META = { LastContact: 0, KnownLeader: true }
 const CONDITION = { AgeMs: 0, QuorumAgeMs: 0, KnownLeader: true, Degraded: '' }
 
@@ -97,16 +99,20 @@ export class Fleet {
       log: silentLog,
     }
     const pool = { call: ((_, method, args) => direct.call(method, args)) as Pool['call'] }
+    const sources = new Sources({
+      ...shared,
+      pool,
+      router: routerTo(EXACT_SERVER, host, pool.call),
+      limit: { take: () => true },
+      streams: fakeStreams(EXACT_SERVER, () => this.#subscribe()),
+      serversEnforceAcls: () => false,
+    })
     const views = new Views({
       ...shared,
+      sources,
       agentsPerServer: () => this.size / 3,
       watched: direct,
       snapshot: () => Promise.reject(new Error('no snapshots')),
-      pool,
-      router: routerTo({ ...SERVER, proconsul: true, exactWatches: true }, host, pool.call),
-      limit: { take: () => true },
-      streams: { accepts: () => true, open: () => this.#subscribe() },
-      serversEnforceAcls: () => false,
     })
     const local = { services: () => [], checks: () => [] }
     const observer = new Observer({ ...shared, roster: { size: 1, named: () => [] }, local })
@@ -151,12 +157,12 @@ export class Fleet {
         : reply
   }
 
-  #subscribe(): HealthStream {
+  #subscribe(): Stream {
     const stream: Stream = new Stream(this.host, () => this.#streams.delete(stream))
     this.load.push({ at: this.world.now, what: 'subscription', cost: 2 })
     this.#streams.add(stream)
     stream.send(this.#instances())
-    return stream as unknown as HealthStream
+    return stream
   }
 }
 

@@ -21,8 +21,8 @@ export interface Query {
 /** A reply to a query. A view replaces its `LastContact` and `KnownLeader`. */
 export type Result = QueryMeta
 
-/** Queries with a longer key, such as those with a large filter, have no view. */
-const KEY_LENGTH_MAX = 1_024
+/** Queries with a longer key, such as those with a large filter, have no source: it would outlive their clients. */
+export const KEY_LENGTH_MAX = 1_024
 
 export function isViewMethod(method: Method): method is ViewMethod {
   return (

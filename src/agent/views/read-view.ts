@@ -11,20 +11,18 @@
  */
 import { sizeOf } from '../../base/cache/heap-size.ts'
 import { type Index, type Instant, type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
-import { POLICIES } from '../../core/live/policies.ts'
 import type { Retained } from '../../core/live/results.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import { type QueryOptions, UNKNOWN_AGE } from '../../model/query.ts'
-import type { CancelSignal } from '../../model/rpc.ts'
-import type { WatchAge } from '../../model/watch-age.ts'
+import { Cancellation } from '../../model/cancellation.ts'
+import { UNKNOWN_AGE } from '../../model/query.ts'
 import type { ResolvedToken } from '../acl/resolved-token.ts'
-import { type Watch, type Watcher, watchQuery } from '../live/watch.ts'
 import type { StreamedInstances } from '../subscribe/health-streams.ts'
 import { Account } from './account.ts'
 import { type Candidates, READS_MIN, REPEAT_MS } from './candidates.ts'
 import { STALENESS_MS_MAX } from './heartbeat.ts'
 import { largeInstances, matchInstances, type Query, type Result, readWeight, sameResult } from './queries.ts'
-import type { Source, Sources } from './sources.ts'
+import type { Holder } from './source.ts'
+import type { Attachment, Sources } from './sources.ts'
 import type { Writes } from './writes.ts'
 
 /** Pause before a new source is opened, if the last one ended without serving a read. */
@@ -34,8 +32,11 @@ export const COMPARE_MS: Millis = 1_000
 /** A query is no longer frequent if it has fewer than `READS_MIN` reads in this time. */
 export const EVICTION_MS: Millis = 30_000
 
+/** A stream tells neither. The view replaces both when it serves the result. */
+const UNKNOWN_META = { LastContact: UNKNOWN_AGE, KnownLeader: false }
+
 export interface ReadViewDeps {
-  host: Pick<Host, 'now' | 'wake' | 'scheduler' | 'random'>
+  host: Pick<Host, 'now' | 'scheduler' | 'random'>
   sources: Sources
   writes: Readonly<Writes>
   candidates: Pick<Candidates, 'keepOccasional' | 'onFrequent'>
@@ -55,7 +56,8 @@ export interface Ticket {
   index: Index
 }
 
-export class ReadView implements Retained, Watcher<Result> {
+export class ReadView implements Retained, Holder<Result | StreamedInstances> {
+  readonly failsOver = false
   readonly key: string
   readonly query: Query
   /** The number of the last write to the query's key. */
@@ -67,11 +69,12 @@ export class ReadView implements Retained, Watcher<Result> {
   #result: Result | undefined
   /** When an RPC last showed the result to be current. */
   #currentAt: Instant = 0
-  #source: Source | undefined
-  #watch: Watch | undefined
-  /** A stream's state that has not been filtered yet. That waits for a read, since changes may be more frequent. */
-  #unfiltered: (Result & StreamedInstances) | undefined
+  #attached: Attachment | undefined
+  /** The source's result, if the view has not taken it yet. Filtering waits for a read, since changes may be more frequent. */
+  #pending: Result | StreamedInstances | undefined
   #awaitsSnapshot = false
+  /** Cancels the comparison of a large snapshot. */
+  #matching: Cancellation | undefined
   #sourceUsed = false
   readonly #account = new Account()
   #mayStream = true
@@ -108,11 +111,11 @@ export class ReadView implements Retained, Watcher<Result> {
    */
   serve(maxStale: number): Result | undefined {
     const result = this.#current()
-    const source = this.#source
-    if (source === undefined || result === undefined || this.#awaitsSnapshot) return undefined
+    const attached = this.#attached
+    if (attached === undefined || result === undefined || this.#awaitsSnapshot) return undefined
     const { host, writes } = this.#deps
     const weight = readWeight(result)
-    const serverAgeMs = source.heartbeat.stalenessMs(weight)
+    const serverAgeMs = attached.heartbeat.stalenessMs(weight)
     if (serverAgeMs === undefined || result.Index < this.#indexMin) return undefined
     const now = host.now()
     const stalenessMs = Math.max(serverAgeMs, now - this.#freshAt())
@@ -122,7 +125,7 @@ export class ReadView implements Retained, Watcher<Result> {
     this.#confirmed = writes.count
     const isDue = now - this.#sentAt >= COMPARE_MS || now - this.#equalAt > STALENESS_MS_MAX
     const LastContact = Math.ceil(stalenessMs * NANOS_PER_MS)
-    if ((isDue && !source.server.exactWatches) || (maxStale > 0 && LastContact > maxStale)) return undefined
+    if ((isDue && !attached.server.exactWatches) || (maxStale > 0 && LastContact > maxStale)) return undefined
     this.#account.onServed()
     this.#reads += weight
     this.#usefulAt = now
@@ -144,12 +147,12 @@ export class ReadView implements Retained, Watcher<Result> {
   finish(ticket: Ticket, reply: Result): void {
     if (this.#closed) return
     const result = this.#current()
-    const source = this.#source
-    if (source === undefined || result === undefined || !this.#deps.sources.isPreferred(source))
+    const attached = this.#attached
+    if (attached === undefined || result === undefined || this.#deps.sources.isMisplaced(attached))
       this.#open(ticket, reply)
-    else if (this.#awaitsSnapshot || (source.server.exactWatches && this.#isVerified())) {
+    else if (this.#awaitsSnapshot || (attached.server.exactWatches && this.#isVerified())) {
       const hasAll = reply.Index <= result.Index
-      if (hasAll && source.server.exactWatches) this.#date(ticket, reply)
+      if (hasAll && attached.server.exactWatches) this.#date(ticket, reply)
       if (hasAll || this.#adopt(ticket, reply)) this.#confirm(ticket)
     } else if (sameResult(result, reply)) {
       // Indexes can move without the result, and a stream's snapshot can have a higher one than the RPC.
@@ -181,7 +184,7 @@ export class ReadView implements Retained, Watcher<Result> {
   /** The newest result that the agent knows, with its age; undefined if that is not the view's. */
   latest(): Result | undefined {
     const result = this.#current()
-    const isNewest = this.#source !== undefined && result !== undefined && result.Index >= this.#indexMin
+    const isNewest = this.#attached !== undefined && result !== undefined && result.Index >= this.#indexMin
     return isNewest && this.#isVerified() ? this.#aged(result) : undefined
   }
 
@@ -203,40 +206,39 @@ export class ReadView implements Retained, Watcher<Result> {
     this.#deps.onClose(this)
   }
 
-  read(options: QueryOptions, signal: CancelSignal, age: WatchAge): Promise<Result> {
-    const { host, sources } = this.#deps
-    const next = sources.read(this.#source!, this.query, options, { signal, age })
-    if (!this.#awaitsSnapshot || largeInstances(this.#result) === undefined) return next
-    return next.then(async (snapshot) => {
-      const matching = matchInstances(largeInstances(snapshot) ?? [], largeInstances(this.#result) ?? [])
-      await host.scheduler.run(matching, signal, 'streams')
-      return snapshot
-    })
+  onResult(result: Result | StreamedInstances): void {
+    const { source } = this.#attached!
+    if (!this.#resize(source.bytes)) return
+    const isFirst = this.#awaitsSnapshot && this.#pending === undefined
+    if (isFirst && largeInstances(this.#result) !== undefined) this.#matchSnapshot(result as Result)
+    else this.#pending = result
+    if (!source.isWatched && !this.#account.onChange(readWeight(result as Result))) this.#closeSource()
   }
 
-  onReply(reply: Result): void {
-    const stream = this.#source!.streamed?.stream
-    if (!this.#resize(stream?.view?.bytes ?? sizeOf(reply))) return
-    if (stream !== undefined) this.#unfiltered = reply as Result & StreamedInstances
-    else if (reply.Index >= this.#result!.Index) this.#result = reply
-    if (!this.#account.onChange(readWeight(reply))) this.#closeSource()
-  }
-
-  onError(): void {
-    this.#account.onLost(this.#deps.host.random.float())
-  }
-
-  onEnd(): void {
+  onReleased(hasFailed: boolean): void {
+    if (hasFailed) this.#account.onLost(this.#deps.host.random.float())
     this.#closeSource()
   }
 
+  /** Compares a large snapshot with the RPC's reply in time slices, and then goes on from the source's latest result. */
+  #matchSnapshot(snapshot: Result): void {
+    if (this.#matching !== undefined) return
+    const signal = new Cancellation()
+    this.#matching = signal
+    const matching = matchInstances(largeInstances(snapshot) ?? [], largeInstances(this.#result)!)
+    const onMatched = () => {
+      if (!signal.aborted) this.#pending = this.#attached!.source.result
+    }
+    Promise.resolve(this.#deps.host.scheduler.run(matching, signal, 'streams')).then(onMatched, onMatched)
+  }
+
   #current(): Result | undefined {
-    const unfiltered = this.#unfiltered
-    if (unfiltered === undefined) return this.#result
-    this.#unfiltered = undefined
-    const Nodes = this.#source!.streamed!.selection.selectNow(unfiltered.Nodes)
-    if (Nodes === undefined) return this.#discard()
-    const [held, next] = [this.#result!, { ...unfiltered, Nodes: Nodes.length > 0 ? Nodes : null }]
+    const pending = this.#pending
+    const held = this.#result
+    if (pending === undefined || held === undefined) return held
+    this.#pending = undefined
+    const next = this.#filtered(pending)
+    if (next === undefined) return this.#discard()
     if (this.#awaitsSnapshot) {
       // A stream is trusted once one of its states has equaled an RPC's reply.
       if (sameResult(next, held)) next.Index = held.Index
@@ -247,6 +249,14 @@ export class ReadView implements Retained, Watcher<Result> {
     return next
   }
 
+  /** @returns undefined if the filter exceeds the match budget */
+  #filtered(state: Result | StreamedInstances): Result | undefined {
+    const { selection } = this.#attached!
+    if (selection === undefined) return state as Result
+    const Nodes = selection.selectNow((state as StreamedInstances).Nodes)
+    return Nodes && ({ Index: state.Index, Nodes: Nodes.length > 0 ? Nodes : null, ...UNKNOWN_META } as Result)
+  }
+
   #aged(result: Result): Result {
     const LastContact = Math.ceil((this.#deps.host.now() - this.#freshAt()) * NANOS_PER_MS)
     return { ...result, LastContact, KnownLeader: false }
@@ -254,8 +264,9 @@ export class ReadView implements Retained, Watcher<Result> {
 
   /** A server that only reports its state may still have the source's query or its events in a queue. */
   #freshAt(): Instant {
-    const isReported = this.#source?.heartbeat.reportsWatches === true && !this.#awaitsSnapshot
-    return isReported ? Math.max(this.#currentAt, this.#watch?.age.freshAt() ?? this.#currentAt) : this.#currentAt
+    const attached = this.#attached
+    const isReported = attached?.heartbeat.reportsWatches === true && !this.#awaitsSnapshot
+    return isReported ? Math.max(this.#currentAt, attached.source.watch.age.freshAt()) : this.#currentAt
   }
 
   /** The result is at least as new as this reply. */
@@ -279,7 +290,7 @@ export class ReadView implements Retained, Watcher<Result> {
 
   /** Makes an RPC's reply the result. @returns false if it does not fit */
   #adopt({ sentAt }: Ticket, reply: Result): boolean {
-    if (!this.#resize(sizeOf(reply) + (this.#source?.streamed?.stream.view?.bytes ?? 0))) return false
+    if (!this.#resize(sizeOf(reply) + (this.#attached?.selection ? this.#attached.source.bytes : 0))) return false
     this.#result = reply
     this.#currentAt = sentAt - reply.LastContact / NANOS_PER_MS
     return true
@@ -290,19 +301,25 @@ export class ReadView implements Retained, Watcher<Result> {
     const { host, sources } = this.#deps
     // A later read has overtaken this one.
     if (reply.Index < this.#indexMin) return
+    const unsuitable = this.#attached?.source
     this.#closeSource()
+    // Other holders may keep it open, and it has missed the change or is on the wrong server for them too.
+    unsuitable?.renew()
     if (this.#account.isInDebt) this.#usefulAt = host.now()
     const mayOpen = this.#account.mayOpen(readWeight(reply)) && host.now() >= this.#openAt
-    const source = mayOpen ? sources.open(this.query, this.#token, this.#mayStream) : undefined
-    this.#source = source
+    const attached = mayOpen ? sources.forView(this.query, this.#token, reply.Index, this.#mayStream) : undefined
+    this.#attached = attached
     this.#sourceUsed = false
-    if (source === undefined) return void this.#release()
-    if (!this.#adopt(ticket, reply)) return
+    if (attached === undefined) return void this.#release()
+    const { source } = attached
+    this.#awaitsSnapshot = attached.selection !== undefined
+    source.hold(this)
+    if (!this.#adopt(ticket, reply) || this.#closed) return
     this.#confirmed = this.#verified = ticket.writes
     this.#equalAt = ticket.sentAt
-    this.#awaitsSnapshot = source.streamed !== undefined
     this.#account.onOpened(this.#awaitsSnapshot)
-    this.#watch = watchQuery(host, POLICIES.view, this, this.#awaitsSnapshot ? 0 : Math.max(1, reply.Index))
+    // To this view, the state of a stream that is already open is a snapshot like any other.
+    if (source.isCurrent && source.result !== undefined) this.onResult(source.result)
   }
 
   #resize(bytes: number): boolean {
@@ -314,7 +331,7 @@ export class ReadView implements Retained, Watcher<Result> {
   /** Gives up a result that exceeds the memory budget, or whose filter exceeds the match budget. */
   #discard(): undefined {
     this.#mayStream = false
-    this.#unfiltered = undefined
+    this.#pending = undefined
     this.#closeSource()
     this.#release()
   }
@@ -326,12 +343,13 @@ export class ReadView implements Retained, Watcher<Result> {
 
   #closeSource(): void {
     this.#current()
-    if (this.#source === undefined) return
+    const attached = this.#attached
+    if (attached === undefined) return
     this.#currentAt = this.#freshAt()
     this.#deps.onLastResult(this)
-    this.#watch?.stop()
-    this.#source.streamed?.stream.close()
+    this.#matching?.abort()
     if (!this.#sourceUsed) this.#openAt = this.#deps.host.now() + REOPEN_MS
-    this.#source = this.#watch = this.#unfiltered = undefined
+    this.#attached = this.#matching = this.#pending = undefined
+    attached.source.letGo(this)
   }
 }

@@ -3,8 +3,7 @@
  * index, its age and its server, for any number of holders, and closes when the last one releases it. What may be served,
  * and for how long a source is held, is for the holders to decide (read-view.ts, watched-reads.ts).
  */
-import { detached, sizeOf } from '../../base/cache/heap-size.ts'
-import { fold } from '../../base/text/text.ts'
+import { sizeOf } from '../../base/cache/heap-size.ts'
 import type { Index } from '../../base/text/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import { POLICIES } from '../../core/live/policies.ts'
@@ -14,7 +13,6 @@ import type { ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
 import type { QueryMeta, QueryOptions } from '../../model/query.ts'
 import type { Caller, CancelSignal } from '../../model/rpc.ts'
 import type { WatchAge } from '../../model/watch-age.ts'
-import { queryKey } from '../live/query-key.ts'
 import { SharedResult } from '../live/store.ts'
 import { type FailedAttempt, failureOf, Watch, type Watcher } from '../live/watch.ts'
 import {
@@ -24,9 +22,6 @@ import {
   type StreamedInstances,
 } from '../subscribe/health-streams.ts'
 import type { View } from '../subscribe/view.ts'
-
-/** Queries with a longer key have no source: a server would hold them long after the client has gone. */
-export const KEY_LENGTH_MAX = 1_024
 
 export type SourceHost = Pick<Host, 'now' | 'wake' | 'scheduler' | 'random'>
 
@@ -42,17 +37,24 @@ export interface Holder<R> {
   onReleased(hasFailed: boolean): void
 }
 
-export abstract class Source<R extends { Index: Index } = { Index: Index }> extends SharedResult<R> {
+export abstract class Source<R extends { Index: Index }> extends SharedResult<R> {
   /** The estimated size of the result. */
   bytes = 0
-  /** Undefined between two streams. */
-  abstract readonly server: ServerInfo | undefined
   readonly #holders = new Set<Holder<R>>()
   #failingOver = 0
+
+  get isHeld(): boolean {
+    return this.#holders.size > 0
+  }
 
   /** Whether a holder keeps it through failures. It then costs the servers the same with or without its other holders. */
   get isWatched(): boolean {
     return this.#failingOver > 0
+  }
+
+  /** Whether the result follows a server, as opposed to being kept through a failure. */
+  get isCurrent(): boolean {
+    return !this.closed
   }
 
   /** The first holder starts it. */
@@ -66,6 +68,12 @@ export abstract class Source<R extends { Index: Index } = { Index: Index }> exte
     if (!this.#holders.delete(holder)) return
     if (holder.failsOver) this.#failingOver -= 1
     if (this.#holders.size === 0) this.close()
+  }
+
+  /** Starts over from a snapshot, if any holder fails over. The others come back by themselves. */
+  renew(): void {
+    this.interrupt(false)
+    this.watch.restart()
   }
 
   /** Holders come before the waiting requests, whose presence keeps the result from being evicted as it grows. */
@@ -103,34 +111,25 @@ export abstract class Source<R extends { Index: Index } = { Index: Index }> exte
   }
 }
 
-export interface StreamSourcesDeps {
+/** Blocking queries on one server, from the index of a reply until the first that does not raise it. */
+export class QuerySource<R extends QueryMeta> extends Source<R> implements Watcher<R> {
+  readonly watch: Watch
+  readonly read: Watcher<R>['read']
+
+  constructor(host: SourceHost, key: string, index: Index, read: Watcher<R>['read']) {
+    super(host, key)
+    this.read = read
+    this.watch = new Watch(host, POLICIES.view, this, Math.max(1, index))
+  }
+}
+
+export interface StreamSourceDeps {
   host: SourceHost
-  datacenter: string
   streams: Pick<HealthStreams, 'preferred' | 'open' | 'knowsLeader'>
   /** Sends a call to a server. */
   direct: Pick<Caller, 'call'>
-}
-
-/** The agent's subscriptions. All queries about one service with one token share one, whatever their filters. */
-export class StreamSources {
-  readonly #deps: StreamSourcesDeps
-  readonly #held = new Map<string, StreamSource>()
-
-  constructor(deps: StreamSourcesDeps) {
-    this.#deps = deps
-  }
-
-  /** @returns the query's source, which is new and costs nothing if it has no holder; undefined if the key is too long */
-  of({ ServiceName, Token = '', Datacenter = '', Connect = false, PeerName = '' }: ServiceSpecificRequest) {
-    const folded = { ServiceName: fold(ServiceName), Token, Datacenter, Connect, PeerName: fold(PeerName) }
-    const key = queryKey('Health.ServiceNodes', folded, this.#deps.datacenter)
-    if (key.length > KEY_LENGTH_MAX) return undefined
-    const held = this.#held.get(key)
-    if (held !== undefined) return held
-    // Copied, because the strings may be slices that keep a whole HTTP request alive.
-    const subject = structuredClone({ ServiceName, Token, Datacenter, Connect, PeerName })
-    return new StreamSource(this.#deps, this.#held, detached(key), subject)
-  }
+  /** The sources that have a holder, by key. */
+  held: Map<string, StreamSource>
 }
 
 /**
@@ -139,8 +138,7 @@ export class StreamSources {
  */
 export class StreamSource extends Source<StreamedInstances> implements Watcher<StreamedInstances> {
   readonly watch: Watch
-  readonly #deps: StreamSourcesDeps
-  readonly #held: Map<string, StreamSource>
+  readonly #deps: StreamSourceDeps
   readonly #subject: ServiceSpecificRequest
   #stream: HealthStream | undefined
   /** The view of the last stream, from which the next one resumes. */
@@ -148,20 +146,19 @@ export class StreamSource extends Source<StreamedInstances> implements Watcher<S
   /** The leader gave the result, and nothing has failed since. */
   #isFromLeader = false
 
-  constructor(deps: StreamSourcesDeps, held: Map<string, StreamSource>, key: string, subject: ServiceSpecificRequest) {
+  constructor(deps: StreamSourceDeps, key: string, subject: ServiceSpecificRequest) {
     super(deps.host, key)
     this.#deps = deps
-    this.#held = held
     this.#subject = subject
     this.watch = new Watch(deps.host, POLICIES.stream, this)
   }
 
+  /** Undefined between two streams. */
   get server(): ServerInfo | undefined {
     return this.#stream?.server
   }
 
-  /** Whether the result is that of the open stream, as opposed to one that is kept through a failure. */
-  get isCurrent(): boolean {
+  override get isCurrent(): boolean {
     return this.#stream?.isCurrent === true && this.#stream.ended === undefined
   }
 
@@ -170,7 +167,7 @@ export class StreamSource extends Source<StreamedInstances> implements Watcher<S
   }
 
   override hold(holder: Holder<StreamedInstances>): void {
-    this.#held.set(this.key, this)
+    this.#deps.held.set(this.key, this)
     super.hold(holder)
   }
 
@@ -181,7 +178,8 @@ export class StreamSource extends Source<StreamedInstances> implements Watcher<S
   ): Promise<StreamedInstances & Partial<QueryMeta>> {
     const { streams, direct } = this.#deps
     if (options.RequireConsistent) {
-      this.#closeStream('behind')
+      this.#stream?.close('behind')
+      this.interrupt(false)
       const reply = await direct.call('Health.ServiceNodes', { ...this.#subject, ...options }, { signal })
       this.#isFromLeader = true
       return { Index: reply.Index, Nodes: reply.Nodes ?? [], LastContact: 0 }
@@ -209,11 +207,10 @@ export class StreamSource extends Source<StreamedInstances> implements Watcher<S
     this.#resumed = this.#stream?.view
     if (attempt.failure === 'revoked') this.result = undefined
     super.onError(error, attempt)
-    this.#stream = undefined
   }
 
   override close(): void {
-    this.#held.delete(this.key)
+    this.#deps.held.delete(this.key)
     this.#resumed = undefined
     super.close()
     this.#stream?.close()
@@ -223,9 +220,9 @@ export class StreamSource extends Source<StreamedInstances> implements Watcher<S
     return this.#stream?.view?.bytes ?? sizeOf(result)
   }
 
-  #closeStream(reason: 'behind' | 'closed'): void {
-    this.#stream?.close(reason)
+  protected override interrupt(hasFailed: boolean): void {
+    this.#stream?.close()
     this.#stream = undefined
-    this.interrupt(false)
+    super.interrupt(hasFailed)
   }
 }

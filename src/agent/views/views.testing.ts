@@ -19,6 +19,7 @@ import type { CallOptions, Pool } from '../rpc/pool.ts'
 import type { HealthStream, StreamedInstances } from '../subscribe/health-streams.ts'
 import { READS_MIN } from './candidates.ts'
 import type { ViewArgs, ViewMethod } from './queries.ts'
+import { Sources } from './sources.ts'
 import { Views } from './views.ts'
 
 export const settled = () => new Promise((done) => setImmediate(done))
@@ -47,6 +48,16 @@ function replyOf(method: Method, args: ViewArgs, state: State): object {
   const exists = !(args.Key ?? args.ServiceName ?? '').startsWith('unknown')
   if (method === 'KVS.Get') return { ...meta, Entries: exists ? [{ Key: args.Key, Session: state.value }] : null }
   return { ...meta, Nodes: exists ? instances(state) : null }
+}
+
+/** The agent's streams, where a test provides each one. */
+export function fakeStreams(server: ServerInfo, open: () => object) {
+  return {
+    accepts: () => true,
+    preferred: () => server,
+    open: () => Object.assign(open(), { server, isCurrent: true, whenAgeKnown() {} }) as HealthStream,
+    knowsLeader: () => true,
+  }
 }
 
 class FakeStream {
@@ -87,6 +98,7 @@ export function setup({ streaming = false, exactWatches = true, nodeName = 'own'
   const never = () => new Promise<never>(() => {})
   const newToken = () => new RevocableToken({ allowed: () => true, all: true }, {} as AclToken)
   const server: ServerInfo = { name: 's', node: 's', id: '', datacenter: 'dc1', address: 's:1', failed: false }
+  Object.assign(server, { proconsul: true, exactWatches })
   const world = {
     /** What a stale RPC reads, and what the leader has if that differs. */
     state: { index: 10, value: 'a' } as State,
@@ -134,11 +146,11 @@ export function setup({ streaming = false, exactWatches = true, nodeName = 'own'
     })
   }
 
-  function subscribe(): HealthStream {
+  function subscribe(): FakeStream {
     const stream = new FakeStream(source)
     stream.send(world.streamState ?? world.state)
     world.streams.push(stream)
-    return stream as unknown as HealthStream
+    return stream
   }
 
   const host = withScheduler({
@@ -152,20 +164,27 @@ export function setup({ streaming = false, exactWatches = true, nodeName = 'own'
     },
     metrics: { ...NO_METRICS, gauge: (name: string, read: () => number) => void gauges.set(name, read) },
   })
+  const direct = { call } as Caller
+  const sources = new Sources({
+    host,
+    datacenter: 'dc1',
+    direct,
+    pool: { call: callServer as Pool['call'] },
+    router: routerTo(server, host, callServer as Pool['call']),
+    limit: { take: () => true },
+    streams: streaming ? fakeStreams(server, subscribe) : undefined,
+    serversEnforceAcls: () => true,
+  })
   const views = new Views({
     host,
     datacenter: 'dc1',
     nodeName,
     agentsPerServer: () => 1,
-    direct: { call } as Caller,
-    watched: { call } as Caller,
+    direct,
+    watched: direct,
     snapshot: async () => ({ meta: { Index: 0, LastContact: 0, KnownLeader: true }, archive: noArchive() }),
-    pool: { call: callServer as Pool['call'] },
-    router: routerTo({ ...server, proconsul: true, exactWatches }, host, callServer as Pool['call']),
-    limit: { take: () => true },
-    streams: streaming ? { accepts: () => true, open: subscribe } : undefined,
+    sources,
     resolveToken: () => world.token,
-    serversEnforceAcls: () => true,
     log: makeLog(
       'test',
       () => {},
@@ -182,6 +201,7 @@ export function setup({ streaming = false, exactWatches = true, nodeName = 'own'
 
   return Object.assign(world, {
     views,
+    sources,
     peek,
     read,
     blocked,

@@ -32,7 +32,7 @@ import {
   type ViewArgs,
 } from './queries.ts'
 import { ReadView, type ReadViewDeps } from './read-view.ts'
-import { Sources, type SourcesDeps } from './sources.ts'
+import type { Sources } from './sources.ts'
 import { Writes } from './writes.ts'
 
 /** Maximum estimated size of a view's query, which has arguments that are not part of its key. */
@@ -44,9 +44,11 @@ const BYTES: Limit = {
   message: 'views of stale reads are too large: sending further reads to the servers; spread them over more agents',
 }
 
-export interface ViewsDeps extends SourcesDeps {
+export interface ViewsDeps {
   host: Pick<Host, 'now' | 'wake' | 'scheduler' | 'random' | 'metrics'>
+  datacenter: string
   nodeName: string
+  sources: Sources
   agentsPerServer(): number
   /** Sends a call to a server. */
   direct: Pick<Caller, 'call'>
@@ -86,7 +88,7 @@ export class Views implements Caller {
     this.#writes = new Writes(deps.nodeName)
     this.#viewDeps = {
       host,
-      sources: new Sources(deps),
+      sources: deps.sources,
       writes: this.#writes,
       candidates: this.#candidates,
       resize: (view, bytes) => this.#resize(view, bytes),
@@ -239,7 +241,7 @@ export class Views implements Caller {
     const ofKey = this.#byKey.get(Key)
     if (ofKey?.delete(view) && ofKey.size === 0) this.#byKey.delete(Key)
     this.#candidates.release(view.key)
-    if (this.#store.size === 0) this.#viewDeps.sources.clear()
+    if (this.#store.size === 0) this.#deps.sources.clear()
   }
 
   #onWrite(method: Method, scope: ChangeScope, args: unknown): void {

@@ -18,7 +18,7 @@ import { frame, makeUnframe } from '../../wire/grpc/frames.ts'
 import { subscribeEvent, subscribeRequest } from '../../wire/grpc/subscribe.ts'
 import { decode, encode } from '../../wire/protobuf/protobuf.ts'
 import { HealthStreams } from '../subscribe/health-streams.ts'
-import { StreamSources } from './source.ts'
+import { Sources, type SourcesDeps } from './sources.ts'
 import { WatchedReads } from './watched-reads.ts'
 
 /** A subscription received by a fake server, with functions to respond. */
@@ -108,7 +108,7 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true } = {}
   }
   const config = { datacenter: 'dc1', defaultQueryTime: 300e9, maxQueryTime: 600e9 }
   const caller = { call } as Caller
-  const sources = new StreamSources({ host, datacenter: 'dc1', streams, direct: caller })
+  const sources = new Sources({ host, datacenter: 'dc1', streams, direct: caller } as unknown as SourcesDeps)
   const health = new WatchedReads({ host, config, caller, sources, log: silentLog })
   async function shows(MinQueryIndex = 0): Promise<string> {
     const args = { ServiceName: 'web', UseCache: true, MinQueryIndex }

@@ -17,7 +17,8 @@ import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.t
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { LiveStore } from '../live/store.ts'
 import { filterOf } from './queries.ts'
-import type { Holder, StreamSource, StreamSources } from './source.ts'
+import type { Holder, StreamSource } from './source.ts'
+import type { Sources } from './sources.ts'
 
 /** An unused subscription is closed after this long. */
 const IDLE_MS: Millis = 20 * 60_000
@@ -35,7 +36,7 @@ export interface WatchedReadsDeps {
   config: Pick<RuntimeConfig, 'defaultQueryTime' | 'maxQueryTime'>
   /** Makes RPCs to servers. */
   caller: Pick<Caller, 'call'>
-  sources: StreamSources
+  sources: Pick<Sources, 'streamOf'>
   log: Log
 }
 
@@ -77,9 +78,10 @@ export class WatchedReads {
     args: ServiceSpecificRequest,
     { signal, age }: CallContext,
   ): Promise<IndexedCheckServiceNodes | undefined> {
-    const { host, config } = this.#deps
-    const filter = filterOf(args)
-    const source = filter && this.#sourceFor(args)
+    const { host, config, sources } = this.#deps
+    const shared = this.#store.stopped ? undefined : sources.streamOf(args)
+    const filter = shared && filterOf(args)
+    const source = filter && this.#subscribe(shared)
     if (filter === undefined || source === undefined) return undefined
     const { MinQueryIndex: after = 0, MaxQueryTime } = args
     const until = host.now() + Math.min(MaxQueryTime || config.defaultQueryTime, config.maxQueryTime) / NANOS_PER_MS
@@ -94,10 +96,9 @@ export class WatchedReads {
     return { Index: result.Index, ...meta, Nodes, streamed: true }
   }
 
-  #sourceFor(args: ServiceSpecificRequest): StreamSource | undefined {
-    const { host, sources } = this.#deps
-    const source = this.#store.stopped ? undefined : sources.of(args)
-    if (source === undefined) return undefined
+  /** @returns the source, or the closed one before it while its queries fall back; undefined at the limit */
+  #subscribe(source: StreamSource): StreamSource | undefined {
+    const { host } = this.#deps
     const existing = this.#store.get(source.key)
     if (existing !== undefined && host.now() < existing.retryAt) {
       existing.source.usedAt = host.now()
