@@ -29,9 +29,6 @@ import { callWithRetries, forwarded, type Route } from './retry.ts'
 import type { Router } from './router.ts'
 import { inDatacenter } from './routing.ts'
 
-/** Timeout of the ping to a server that gossip has marked as failed. */
-const FAILED_PING_MS = 1_000
-
 type Gate = Pick<FeatureGate, 'check' | 'lacking'>
 type ClientTimeouts = Pick<RuntimeConfig, 'defaultQueryTime' | 'maxQueryTime' | 'rpcHoldTimeout'>
 
@@ -126,8 +123,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
           if (to !== server) checkRateLimit()
           return transport.call(to.address, method, request, { signal, age, timeoutMs })
         }
-        const send = () => router.send(server, method, request, attempt)
-        return server.failed ? ping(server.address).then(send) : send()
+        return router.send(server, method, request, attempt)
       },
       onFailure(server, { error, failure, isRetryable, tookMs }) {
         const isLost = error instanceof ConnectionLost
@@ -156,15 +152,6 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
     const level =
       error instanceof ConsulError && (isAclError(error.code) || error.kind === 'overloaded') ? 'debug' : 'error'
     log[level]('RPC failed to server', { method, server: server.address, error: messageOf(forwarded(error)) })
-  }
-
-  /** Pings a server that gossip has marked as failed, so that a write is not sent to a frozen process. */
-  async function ping(address: string): Promise<void> {
-    try {
-      await pool.call(address, 'Status.Ping', {}, { timeoutMs: FAILED_PING_MS })
-    } catch (error) {
-      throw new ConnectionLost(messageOf(error), false, { cause: error })
-    }
   }
 
   return {

@@ -1,11 +1,14 @@
-/** Tests which gossip events close the connection to a server, with Serf pools on a simulated network. */
+/** Tests how the router treats servers that gossip marks as failed, with Serf pools on a simulated network. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLog } from '../../base/logging/log.ts'
 import { seededRandom } from '../../base/random.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
+import type { ServerInfo } from '../../core/gossip/servers.ts'
 import { type SimMember, Simulation } from '../../core/gossip/simulation.suite.ts'
+import { ConsulError } from '../../model/errors.ts'
 import type { PoolName } from '../gossip/pool.ts'
+import { ConnectionLost } from '../rpc/pool.ts'
 import { type RouterDeps, runRouter } from './router.ts'
 
 type Fault = (sim: Simulation, server: SimMember, observer: SimMember) => void
@@ -57,4 +60,30 @@ test('a local server that fails only on the WAN keeps its connection', () => {
 test('a leaving server keeps its connection, although its leave intent was lost', () => {
   assert.deepEqual(dropped('lan', 'dc1', leaveWithoutIntent), [])
   assert.deepEqual(dropped('wan', 'dc2', leaveWithoutIntent), [])
+})
+
+test('a write goes to a server that gossip has marked as failed only if that responds within a second', async () => {
+  const server = { name: 's', address: 's:1', datacenter: 'dc1', failed: true } as ServerInfo
+  const responses = {
+    alive: async () => ({ LastContact: '0', Condition: {} }),
+    stalled: () => Promise.reject(new ConsulError('refused')),
+    dead: () => Promise.reject(new ConnectionLost('EOF', true)),
+    frozen: () => new Promise(() => {}),
+  }
+  const outcomes: string[] = []
+  for (const call of Object.values(responses)) {
+    const wake = (at: number, run: () => void) => {
+      if (at <= 1_000) setImmediate(run)
+      return () => {}
+    }
+    const router = runRouter({
+      host: { now: () => 0, wake, soon() {} },
+      pools: { onMember() {} },
+      pool: { onSuspect() {}, onOldWatch() {}, call },
+      log: silentLog,
+    } as unknown as RouterDeps)
+    const outcome = router.send(server, 'KVS.Apply', {}, async () => 'written')
+    outcomes.push(await outcome.catch(({ message, sent }: ConnectionLost) => `${message}, sent: ${sent}`))
+  }
+  assert.deepEqual(outcomes, ['written', 'written', 'EOF, sent: false', 'i/o timeout, sent: false'])
 })

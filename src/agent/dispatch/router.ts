@@ -8,18 +8,20 @@
  */
 
 import type { Log } from '../../base/logging/log.ts'
+import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { makeServers, type ServerInfo, type Servers, type ServersInput, serverInfo } from '../../core/gossip/servers.ts'
 import type { Route } from '../../core/servers/quorum-wait.ts'
 import { drive } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
+import { settledWithin } from '../../host/sleep.ts'
 import { traitsOf } from '../../model/method-traits.ts'
 import type { QueryMeta, QueryOptions, ToDatacenter } from '../../model/query.ts'
 import type { CallContext, Method } from '../../model/rpc.ts'
 import type { PoolName } from '../gossip/pool.ts'
 import type { Pools } from '../gossip/pools.ts'
-import type { Pool } from '../rpc/pool.ts'
+import { ConnectionLost, type Pool } from '../rpc/pool.ts'
 import { Hedging } from './hedging.ts'
 import { isWaitingRead } from './hold.ts'
 import { QuorumDeadline } from './quorum-deadline.ts'
@@ -27,6 +29,8 @@ import { type ProbeResult, ServerMonitor } from './server-monitor.ts'
 
 /** Minimum time from one probe to another that a watch asks for. */
 const REFRESH_INTERVAL_MS: Millis = 250
+/** How long a call waits for the probe of a server that gossip has marked as failed. */
+const FAILED_PROBE_MS: Millis = 1_000
 
 const keyOf = ({ datacenter, needsLeader }: Route) => `${datacenter} ${needsLeader}`
 
@@ -34,7 +38,10 @@ export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
   readonly monitor: ServerMonitor
   /** Like `of`, for the next call: a server that is silent at this moment comes after those that are not. */
   responsive(datacenter: string): readonly ServerInfo[]
-  /** Makes one attempt of a call. If the server goes silent, a read or a renewal is also sent to another. */
+  /**
+   * Makes one attempt of a call. If the server goes silent, a read or a renewal is also sent to another. A server that
+   * gossip has marked as failed must first respond to a probe, so that no write is sent to a frozen process.
+   */
   send<R>(server: ServerInfo, method: Method, args: unknown, attempt: (to: ServerInfo) => Promise<R>): Promise<R>
   /**
    * Runs a call with all its attempts. A blocking read that is not stale fails once there has long been no evidence of a
@@ -121,6 +128,13 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     return known.toSorted((a, b) => rank(a) - rank(b))
   }
 
+  async function requireResponse({ address }: ServerInfo): Promise<void> {
+    const probe = monitor.probe(address)
+    if (!(await settledWithin(host, FAILED_PROBE_MS, probe))) throw new ConnectionLost('i/o timeout', false)
+    const { status, error } = await probe
+    if (status === undefined) throw new ConnectionLost(messageOf(error), false, { cause: error })
+  }
+
   const hedging = new Hedging(responsive)
   pool.onSuspect((address, stage) => {
     // Before DNS turns to its last known answer.
@@ -142,6 +156,7 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     datacenters: servers.datacenters,
     monitor,
     async send(server, method, args, attempt) {
+      if (server.failed) await requireResponse(server)
       const isHedged = !(args as QueryOptions).MinQueryIndex && traitsOf(method).retry === 'hedged'
       const reply = await (isHedged
         ? hedging.call(server, attempt, (args as QueryOptions).AllowStale)
