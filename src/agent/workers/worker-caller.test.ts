@@ -1,10 +1,12 @@
 /** Which reads a worker serves itself, and that it catches up after it has checked the lease. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { makeCluster } from '../../../test/support/cluster.ts'
 import { silentLog } from '../../base/logging/log.ts'
 import { methods } from '../../core/methods/index.ts'
 import { nodeHost } from '../../host/node.ts'
+import { withScheduler } from '../../host/scheduler.ts'
 import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
 import { UNRESTRICTED } from '../acl/resolved-token.ts'
 import { loadConfig } from '../config/build.ts'
@@ -15,7 +17,8 @@ const LEADER = { isLeader: () => true, knowsLeader: () => true, isCaughtUp: () =
 const FOLLOWER = { ...LEADER, isLeader: () => false, freshUntil: () => 90 }
 
 function setUp() {
-  const host = { ...nodeHost(silentLog), now: () => 100 }
+  // With the thread's scheduler, a slow machine would count as a backlog, and every peek would miss.
+  const host = withScheduler({ ...nodeHost(silentLog), now: () => 100 })
   const { config } = loadConfig({ args: ['-dev'], hostname: 'node', interfaces: host.interfaces() })
   const main = new SharedStatus(host.now)
   const status = new SharedStatus(host.now, main.memory)
