@@ -19,6 +19,9 @@ export const LAG_MS_MAX: Millis = 25
 /** Ends a slice where the clock stands still, as in simulations. */
 const SLICE_STEPS = 4096
 
+/** Waiters that one task resumes. Each goes on to encode a response, which counts as the time of that task. */
+const WAKE_SLICE = 16
+
 /** Lanes take turns by time slice, so that a crowd in one does not delay the others by its size. */
 export type Lane =
   | 'http'
@@ -138,6 +141,16 @@ export class Scheduler {
       }
     }
     this.defer(lane, step)
+  }
+
+  /** Resumes a crowd of waiters: the first few at once, and the others in later tasks. */
+  wakeAll<T>(waiters: readonly T[], wake: (waiter: T) => void, perTask = WAKE_SLICE): void {
+    const wakeFrom = (first: number) => {
+      const end = first + perTask
+      for (const waiter of waiters.slice(first, end)) wake(waiter)
+      if (end < waiters.length) this.defer('watches', () => wakeFrom(end))
+    }
+    wakeFrom(0)
   }
 
   /** Runs the work of a request to its end, the first step at once. Rejects if `signal` is aborted between steps. */

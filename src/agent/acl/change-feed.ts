@@ -66,12 +66,7 @@ export function makeChangeFeed(host: Pick<Host, 'now' | 'wake' | 'scheduler'>, s
     history = reset ? [] : [...history, ...batch].slice(-HISTORY_MAX)
     index += reset ? 1 : batch.length
     pausedUntil = host.now() + Math.min(watchers.size * PAUSE_MS_PER_WATCHER, PAUSE_MS_MAX)
-    wakeInSlices([...watchers])
-  }
-
-  function wakeInSlices(waiting: (() => void)[]): void {
-    for (const wake of waiting.splice(0, WAKE_SLICE)) wake()
-    if (waiting.length > 0) host.scheduler.defer('watches', () => wakeInSlices(waiting))
+    host.scheduler.wakeAll([...watchers], (wake) => wake(), WAKE_SLICE)
   }
 
   function changesAfter(after: number): AclChanges {

@@ -7,9 +7,6 @@ import { OUTDATED_INDEX_WAIT_MS } from '../../model/query.ts'
 import type { CancelSignal } from '../../model/rpc.ts'
 import type { Watch } from './watch.ts'
 
-/** Requests that one task wakes. Each goes on to encode a response. */
-const WAKE_SLICE = 16
-
 /** Has one timer for all entries, and none while it is empty. */
 export class LiveStore<E extends Retained> extends Results<E> {
   readonly #host: Pick<Host, 'now' | 'wake'>
@@ -126,9 +123,7 @@ export abstract class SharedResult<R> implements Retained {
   /** Even a few wait for their turn, because one commit can change thousands of results. */
   #wake(waiters: Waiter[], outcome: Outcome): void {
     if (waiters.length === 0) return
-    this.host.scheduler.defer('watches', () => {
-      for (const waiter of waiters.splice(0, WAKE_SLICE)) waiter.settle(outcome)
-      this.#wake(waiters, outcome)
-    })
+    const { scheduler } = this.host
+    scheduler.defer('watches', () => scheduler.wakeAll(waiters, (waiter) => waiter.settle(outcome)))
   }
 }

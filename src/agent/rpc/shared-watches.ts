@@ -16,8 +16,6 @@ import { WatchAge } from '../../model/watch-age.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { type CallOptions, ConnectionLost, type Pool } from './pool.ts'
 
-/** Callers that one task resumes. Each goes on to encode a response. */
-const WAKE_SLICE = 16
 /** Longer queries are not shared, so that no copy of their arguments is held. */
 const KEY_LENGTH_MAX = 2_048
 
@@ -127,16 +125,12 @@ class SharedWatch {
     sender.resolve(outcome)
     if (this.#waiters.size === 0) return
     const shared = forOthers()
-    const { scheduler } = this.#shared.host
-    const wakeSome = () => {
-      let left = WAKE_SLICE
-      for (const waiter of this.#waiters) {
-        if (left-- === 0) return scheduler.defer('watches', wakeSome)
+    const wakeAll = () =>
+      this.#shared.host.scheduler.wakeAll([...this.#waiters], (waiter) => {
         this.#remove(waiter)
         waiter.resolve(shared)
-      }
-    }
-    shared.then(wakeSome, wakeSome)
+      })
+    shared.then(wakeAll, wakeAll)
   }
 
   #onTimeout(waiter: Waiter): void {
