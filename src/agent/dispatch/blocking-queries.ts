@@ -1,7 +1,8 @@
 /**
- * The reads that wait: blocking queries, and reads that need several time slices. Groups the identical ones
- * (read-group.ts), and paces their responses.
+ * Reads the state store: at once if possible, and otherwise as a read that waits, for a change or for its time slices.
+ * Groups the identical ones of those (read-group.ts), and paces their responses.
  */
+
 import type { Index, Nanos } from '../../base/text/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import type { FoundOf, Read } from '../../core/methods/table.ts'
@@ -11,7 +12,9 @@ import type { Scheduler } from '../../host/scheduler.ts'
 import { isAuthenticated } from '../../model/acl/acl.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, Method } from '../../model/rpc.ts'
+import { staticToken } from '../acl/resolved-token.ts'
 import { type GroupDeps, ReadGroup } from './read-group.ts'
+import { readNow } from './run-read.ts'
 import { type ReadToken, type Wait, WaitingRead } from './waiting-read.ts'
 
 /** Queued tasks per step. Their responses are sent after it, and may take a millisecond each. */
@@ -20,6 +23,15 @@ const TASKS_MAX = 16
 const KEY_LENGTH_MAX = 2_048
 /** Groups without a read. Each holds its key and a few watches. */
 const IDLE_GROUPS_MAX = 32
+
+/**
+ * @returns a function that gives the index of the latest restore from now on. The snapshot loaded at startup does not
+ *   count, because no index goes backwards then
+ */
+export function trackRestores(store: Store): () => Index | undefined {
+  const atStart = store.lastRestore
+  return () => (store.lastRestore === atStart ? undefined : store.lastRestore?.at)
+}
 
 export class BlockingQueries implements GroupDeps {
   readonly host: Pick<Host, 'now' | 'wake'>
@@ -41,8 +53,8 @@ export class BlockingQueries implements GroupDeps {
   constructor(
     host: Pick<Host, 'now' | 'wake' | 'scheduler'>,
     store: Store,
-    restoredAt: () => Index | undefined,
-    stateAge: () => Nanos,
+    restoredAt = trackRestores(store),
+    stateAge: () => Nanos = () => 0,
   ) {
     this.host = host
     this.scheduler = host.scheduler
@@ -51,8 +63,24 @@ export class BlockingQueries implements GroupDeps {
     this.stateAge = stateAge
   }
 
+  /** Runs the read synchronously; undefined if it needs more than one slice. */
+  peek<M extends Method>(definition: Read<M>, args: Args<M>, authorizer: Authorizer): FoundOf<M> | undefined {
+    return this.store.read((txn) => readNow(definition, txn, args, authorizer))
+  }
+
+  /** Reads the current state. An aborted `signal` makes it reject. */
+  async read<M extends Method>(
+    definition: Read<M>,
+    args: Args<M>,
+    authorizer: Authorizer,
+    claim?: Pick<Wait, 'signal' | 'refuse'>,
+  ): Promise<FoundOf<M>> {
+    const found = this.peek(definition, args, authorizer)
+    return found ?? (await this.blockingRead(definition, args, staticToken(authorizer), { minIndex: 0, ...claim }))!
+  }
+
   /** Waits until the result is new or the wait times out; undefined if the token was revoked. */
-  read<M extends Method>(
+  blockingRead<M extends Method>(
     definition: Read<M>,
     args: Args<M>,
     token: ReadToken,

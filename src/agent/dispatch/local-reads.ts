@@ -27,10 +27,10 @@ import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
 import { type ResolvedToken, type ResolveToken, staticToken } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { DispatchMeters } from '../telemetry/meters.ts'
+import { BlockingQueries } from './blocking-queries.ts'
 import { finishWork } from './finish-work.ts'
 import type { Freshness } from './freshness.ts'
 import { waitMsOf } from './hold.ts'
-import { makeReads } from './reads.ts'
 import { timed } from './timed.ts'
 import type { Wait } from './waiting-read.ts'
 
@@ -65,7 +65,7 @@ export type ReadDefinition<M extends Method> = Read<M> | NonBlockingRead<M>
 
 export class LocalReads {
   readonly #deps: LocalReadsDeps
-  readonly #reads: ReturnType<typeof makeReads>
+  readonly #reads: BlockingQueries
   readonly #queryContext: QueryContext
   readonly #scheduler: Scheduler
   readonly #reportLimit: ReportLimit
@@ -75,7 +75,7 @@ export class LocalReads {
     this.#deps = deps
     this.#scheduler = host.scheduler
     this.#reportLimit = limitReporter(host)
-    this.#reads = makeReads(host, store, deps.restoredAt, deps.freshness.age)
+    this.#reads = new BlockingQueries(host, store, deps.restoredAt, deps.freshness.age)
     this.#queryContext = {
       datacenter: config.datacenter,
       random: host.random,
@@ -175,7 +175,10 @@ export class LocalReads {
       startActivity(context.activity)
       const refuse = () => this.#refusal(args, context)
       const age = freshness.age()
-      const found = await this.#reads.read(definition, args, requestToken.authorizer, context.signal, refuse)
+      const found = await this.#reads.read(definition, args, requestToken.authorizer, {
+        signal: context.signal,
+        refuse,
+      })
       countLookup?.(args, found)
       return freshness.withMeta<M>(found, options, age)
     }

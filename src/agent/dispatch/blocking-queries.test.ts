@@ -11,7 +11,7 @@ import { withScheduler } from '../../host/scheduler.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, Method } from '../../model/rpc.ts'
 import { UNRESTRICTED } from '../acl/resolved-token.ts'
-import { makeReads, type Reads } from './reads.ts'
+import { BlockingQueries } from './blocking-queries.ts'
 import type { Wait } from './waiting-read.ts'
 
 const KEYS = 20_000
@@ -58,7 +58,7 @@ function makeLoop(stepMs = 5) {
 
 /** Runs a blocking query with a token that is never revoked. */
 async function blockingRead<M extends Method>(
-  reads: Reads,
+  reads: BlockingQueries,
   definition: Read<M>,
   args: Args<M>,
   wait: Wait,
@@ -94,7 +94,7 @@ const listed = (store: Store) => store.read((txn) => kvList(txn, 'k/'))
 suite('a large read', () => {
   test('cannot be peeked, unlike a small one', () => {
     const { store } = fill()
-    const reads = makeReads(makeLoop().host, store)
+    const reads = new BlockingQueries(makeLoop().host, store)
     assert.equal(reads.peek(LIST, all, allowAll), undefined)
     assert.equal(reads.peek(LIST, { Key: 'k/777' }, allowAll)?.Entries?.length, 11)
   })
@@ -102,7 +102,7 @@ suite('a large read', () => {
   test('spans many ticks and reads the snapshot taken in the first', async () => {
     const { store, snapshots } = fill()
     const turns = makeLoop()
-    const reads = makeReads(turns.host, store)
+    const reads = new BlockingQueries(turns.host, store)
     const before = listed(store)
     const found = await turns.until(reads.read(LIST, all, allowAll), (tick) => {
       if (tick === 0) return
@@ -132,7 +132,7 @@ suite('a large read', () => {
       })
       const register = () => store.apply(store.applied + 1, { type: 'Register', body: { Node: 'n', Address: '::1' } })
       const wait = { minIndex: 1, until: 1e9 }
-      const found = blockingRead(makeReads(turns.host, store), definition, all, wait)
+      const found = blockingRead(new BlockingQueries(turns.host, store), definition, all, wait)
       if (moment === 'after') {
         await assert.rejects(turns.until(found), /still blocked/)
         register()
@@ -147,12 +147,7 @@ suite('a large read', () => {
     const turns = makeLoop()
     let age = 0
     const wait: Wait = { minIndex: store.applied, until: 1e9 }
-    const found = blockingRead(
-      makeReads(turns.host, store, undefined, () => age),
-      LIST,
-      all,
-      wait,
-    )
+    const found = blockingRead(new BlockingQueries(turns.host, store, undefined, () => age), LIST, all, wait)
     await assert.rejects(turns.until(found), /still blocked/)
     assert.equal(wait.read!.isCurrent, true)
     age = 9e9
@@ -167,10 +162,10 @@ suite('a large read', () => {
   test('stops at the next tick when aborted, and releases its snapshot', async () => {
     const { store, snapshots } = fill()
     const turns = makeLoop()
-    const reads = makeReads(turns.host, store)
+    const reads = new BlockingQueries(turns.host, store)
     const abort = new AbortController()
     let last = 0
-    const found = turns.until(reads.read(LIST, all, allowAll, abort.signal), (tick) => {
+    const found = turns.until(reads.read(LIST, all, allowAll, { signal: abort.signal }), (tick) => {
       last = tick
       if (tick === 3) abort.abort()
     })
@@ -181,7 +176,7 @@ suite('a large read', () => {
   test('as a blocking query, does not miss a write between its slices', async () => {
     const { store, snapshots } = fill()
     const turns = makeLoop()
-    const reads = makeReads(turns.host, store)
+    const reads = new BlockingQueries(turns.host, store)
     const index = listed(store).Index
     const { value } = await turns.until(
       blockingRead(reads, LIST, all, { minIndex: index, until: 1e9 }),
@@ -195,7 +190,7 @@ suite('a large read', () => {
   test('as a blocking query, returns on a change or timeout and fails on stop', async () => {
     const { store, snapshots } = fill()
     const turns = makeLoop()
-    const reads = makeReads(turns.host, store)
+    const reads = new BlockingQueries(turns.host, store)
     const index = listed(store).Index
     const wait = (until: number) => blockingRead(reads, LIST, all, { minIndex: index, until })
 
@@ -226,7 +221,7 @@ suite('blocking queries on one key', () => {
   function waiting() {
     const { store } = fill(1)
     const turns = makeLoop()
-    const reads = makeReads(turns.host, store)
+    const reads = new BlockingQueries(turns.host, store)
     const { Index: index } = reads.peek(GET, args, allowAll)!
     const signal = new AbortController()
     const wait = (until = 1e9, beyond = index, abort?: AbortSignal) =>
@@ -268,7 +263,7 @@ suite('blocking queries on one key', () => {
         return store.trace(query)
       }) satisfies Store['trace'],
     })
-    const reads = makeReads(turns.host, counted)
+    const reads = new BlockingQueries(turns.host, counted)
     const { applied } = store
     const query = (asked: QueryOptions & { Key: string }) =>
       blockingRead(reads, GET, asked, { minIndex: applied, until: 1e9 })
@@ -335,11 +330,11 @@ suite('identical large reads', () => {
       counts.runs += 1
       return found
     })
-    const reads = makeReads(turns.host, store)
+    const reads = new BlockingQueries(turns.host, store)
     let deadline = 1e9
     const watch = (minIndex: number, signal?: AbortSignal) =>
       blockingRead(reads, definition, { ...all, MinQueryIndex: minIndex }, { minIndex, until: ++deadline, signal })
-    const read = (signal?: AbortSignal) => reads.read(definition, { ...all }, allowAll, signal)
+    const read = (signal?: AbortSignal) => reads.read(definition, { ...all }, allowAll, { signal })
     return { store, snapshots, turns, counts, reads, definition, watch, read }
   }
 
