@@ -48,7 +48,8 @@ export function makeExchange(
     try {
       const peer = await dialPeer(host, peering, address, { signal })
       const limits = { signal, timeoutMs: CALL_MS, replyBytesMax: REPLY_BYTES_MAX }
-      const { StreamSecret } = decode(reply, (await unaryCall(host, peer, { path, request }, limits)).message)
+      const { message } = await unaryCall(host, peer, { path, request }, limits).finally(() => peer.destroy())
+      const { StreamSecret } = decode(reply, message)
       if (StreamSecret === '') throw new Error('the peer sent no stream secret')
       return StreamSecret
     } catch (error) {

@@ -12,8 +12,8 @@ import type { FramedCall } from '../../serve/grpc/call.ts'
 import type { ResponseListener } from '../../serve/grpc/methods.ts'
 import { frame, GRPC, GRPC_HEADERS, GrpcError, textOfHeader } from '../../wire/grpc/frames.ts'
 import type { Router } from '../dispatch/router.ts'
+import { makePeers } from '../rpc/peers.ts'
 import type { Pool } from '../rpc/pool.ts'
-import { makePeers } from './peers.ts'
 
 const LOST = new GrpcError(GRPC.unavailable, 'the connection to the other datacenter was lost')
 

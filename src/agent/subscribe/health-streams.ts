@@ -20,8 +20,8 @@ import { SUBSCRIBE_PATH, subscribeEvent, subscribeRequest } from '../../wire/grp
 import { decode, encode } from '../../wire/protobuf/protobuf.ts'
 import type { Router } from '../dispatch/router.ts'
 import type { ServerMonitor } from '../dispatch/server-monitor.ts'
+import type { Peers } from '../rpc/peers.ts'
 import type { Pool } from '../rpc/pool.ts'
-import type { Peers } from './peers.ts'
 import { View } from './view.ts'
 
 /** Maximum event size. A Consul server puts all instances of a node into one event. */

@@ -11,14 +11,14 @@ import { Paths, type PathTiming } from '../../host/net/paths.ts'
 import { Watchdog, type Watched } from '../../host/net/watchdog.ts'
 import { frame, GRPC_HEADERS } from '../../wire/grpc/frames.ts'
 import { SUBSCRIBE_PATH } from '../../wire/grpc/subscribe.ts'
-import { parseHostPort, type ServerConnections } from '../rpc/pool.ts'
-import { dialServer, type ServerDialer } from '../rpc/protocols.ts'
+import { ConnectionLost, parseHostPort, type ServerConnections } from './pool.ts'
+import { dialServer, type ServerDialer } from './protocols.ts'
 
 const RECEIVING = { method: 'events of subscriptions' }
 /** Consul rejects a subscription without a topic at once. For an unknown method it would log a warning. */
 const PROBE_REQUEST = frame(new Uint8Array())
 
-type PeersHost = ServerDialer & Pick<Host, 'now' | 'wake' | 'scheduler' | 'paths'>
+export type PeersHost = ServerDialer & Pick<Host, 'now' | 'wake' | 'scheduler' | 'paths'>
 type Server = Pick<ServerInfo, 'address' | 'proconsul'>
 
 /** All calls can be repeated, so `evict` closes the connection. */
@@ -28,21 +28,51 @@ export interface Peers extends ServerConnections {
   stop(): void
 }
 
-export function makePeers(host: PeersHost): Peers {
+export interface GrpcPool extends Peers {
+  /**
+   * Lends the connection to one unary call. Unless `at` has asked for it too, it closes with the last of them: nothing
+   * probes it, so an idle one could be dead. Each proxy of an exported service has a blocking call, and servers limit
+   * the connections per client, so concurrent calls must share it.
+   * @throws ConnectionLost if the server is unreachable
+   */
+  use<T>(address: string, run: (peer: Pick<Http2Peer, 'call'>) => Promise<T>): Promise<T>
+}
+
+export function makePeers(host: PeersHost): GrpcPool {
   const connections = new Map<string, Connection>()
   const paths = host.paths ?? new Paths()
   let stopped = false
 
+  function connectionTo(server: Server): Connection {
+    const { address } = server
+    if (stopped) throw new ConnectionLost('shutting down', false)
+    let connection = connections.get(address)
+    if (connection === undefined || connection.isClosed) {
+      connection = new Connection(host, server, paths.to(address, 'grpc'))
+      connections.set(address, connection)
+    }
+    return connection
+  }
+
   return {
     async at(server) {
-      const { address } = server
-      if (stopped) throw new Error('shutting down')
-      let connection = connections.get(address)
-      if (connection === undefined || connection.isClosed) {
-        connection = new Connection(host, server, paths.to(address, 'grpc'))
-        connections.set(address, connection)
-      }
+      const connection = connectionTo(server)
+      connection.isKept = true
       return connection.opened.promise
+    },
+    async use(address, run) {
+      const connection = connectionTo({ address })
+      connection.users++
+      try {
+        return await connection.opened.promise.then(run, (cause: Error) => {
+          throw new ConnectionLost(`rpc error getting client: ${cause.message}`, false, { cause })
+        })
+      } finally {
+        if (--connection.users === 0 && !connection.isKept) {
+          connection.onSilent(new Error('unused'))
+          if (connections.get(address) === connection) connections.delete(address)
+        }
+      }
     },
     watchedAt(address) {
       const connection = connections.get(address)
@@ -67,6 +97,10 @@ export function makePeers(host: PeersHost): Peers {
 class Connection implements Watched {
   readonly opened = Promise.withResolvers<Connection>()
   readonly watchdog: Watchdog
+  /** It serves subscriptions. */
+  isKept = false
+  /** The unary calls that need it. */
+  users = 0
   readonly #server: Server
   #conn: Conn | undefined
   #peer: Http2Peer | undefined
@@ -97,7 +131,8 @@ class Connection implements Watched {
   awaits(): 'response' | 'event' | undefined {
     if (this.isClosed) return undefined
     if (this.#peer?.handshakeDone !== true) return 'response'
-    return this.#peer.calls > 0 ? 'event' : undefined
+    // A probe of a Consul server is a subscription, about which one without streaming would log a warning.
+    return this.isKept && this.#peer.calls > 0 ? 'event' : undefined
   }
 
   /** Consul closes a connection that sends more than one PING in 15 s. */
