@@ -22,11 +22,9 @@ import { AUTO_CONFIG_TOKEN_PREFIX } from '../../model/acl/acl.ts'
 import type {
   AutoConfigAcl,
   AutoConfigGossip,
-  AutoConfigMethods,
   AutoConfigRequest,
   AutoConfigTls,
 } from '../../model/cluster/auto-config.ts'
-import type { AutoEncryptMethods } from '../../model/cluster/auto-encrypt.ts'
 import { ConsulError, refused } from '../../model/errors.ts'
 import type { IndexedCaRoots } from '../../model/mesh/connect-ca.ts'
 import type { Args, Caller, Method } from '../../model/rpc.ts'
@@ -38,11 +36,9 @@ import type { Validators } from '../login/validators.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { AgentTls } from '../tls/tls.ts'
 import type { LeaderCa } from './ca-handlers.ts'
+import type { Handlers } from './routing.ts'
 
-type BootstrapMethods = AutoEncryptMethods & AutoConfigMethods
-export type BootstrapHandlers = {
-  [M in keyof BootstrapMethods]: (args: BootstrapMethods[M]['args']) => Promise<BootstrapMethods[M]['reply']>
-}
+type BootstrapHandlers = Pick<Handlers, 'AutoEncrypt.Sign' | 'AutoConfig.InitialConfiguration'>
 
 export interface BootstrapHandlersDeps {
   config: RuntimeConfig

@@ -3,17 +3,14 @@
 import { requirePermission } from '../../core/methods/errors.ts'
 import { throwConnectDisabled } from '../../core/methods/mesh/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
-import type { ConnectCaMethods } from '../../model/mesh/connect-ca.ts'
 import type { Authorize } from '../acl/resolved-token.ts'
 import type { CaManager } from '../ca/manager.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
+import type { Handlers } from './routing.ts'
 
 export type LeaderCa = Pick<CaManager, 'sign' | 'signIntermediate' | 'configure'>
 
-type HandlerMethod = 'ConnectCA.Sign' | 'ConnectCA.SignIntermediate' | 'ConnectCA.ConfigurationSet'
-type CaHandlers = {
-  [M in HandlerMethod]: (args: ConnectCaMethods[M]['args']) => Promise<ConnectCaMethods[M]['reply']>
-}
+type CaHandlers = Pick<Handlers, Extract<keyof Handlers, `ConnectCA.${string}`>>
 
 export interface CaHandlersDeps {
   config: Pick<RuntimeConfig, 'datacenter' | 'primaryDatacenter' | 'connect'>

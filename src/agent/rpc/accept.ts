@@ -24,19 +24,14 @@ import { portMeters } from '../telemetry/meters.ts'
 import { CallServer, type CallsDeps, type PortCaller } from './calls.ts'
 import { type Duplex, plainDuplex } from './duplex.ts'
 import { Mux } from './mux.ts'
-import { isGossip } from './protocols.ts'
+import { isGossip, RPC_TYPES } from './protocols.ts'
 import { ReplyEncoder } from './reply-encoder.ts'
 import { serveSnapshot } from './snapshot-stream.ts'
 import { Validators } from './validators.ts'
 
-const RPC = 0
-const RAFT = 1
 const TLS = 3
-const MULTIPLEXED = 4
-const SNAPSHOT = 5
 /** TLS without a client certificate, for auto-encrypt and auto-config. */
 const BOOTSTRAP_TLS = 7
-const GRPC = 8
 /** Highest protocol byte of Consul. A native TLS handshake starts with a higher one. */
 const BYTE_MAX = 9
 
@@ -366,12 +361,13 @@ class ProtocolSwitch {
     const fail = this.#closing(conn, from)
     this.#calls.meters.accepted.add(1)
     switch (byte) {
-      case RPC:
-      case MULTIPLEXED: {
+      case RPC_TYPES['consul/rpc-single']:
+      case RPC_TYPES['consul/rpc-multi']: {
         const budgets = isServer(conn, secured) ? undefined : this.#transfers
-        return guardedHandler(this.#rpcHandler(byte === MULTIPLEXED, conn, from, budgets), fail)
+        const isMultiplexed = byte === RPC_TYPES['consul/rpc-multi']
+        return guardedHandler(this.#rpcHandler(isMultiplexed, conn, from, budgets), fail)
       }
-      case RAFT:
+      case RPC_TYPES['consul/raft']:
         if (secured !== undefined && !tls!.mayBeServer(secured)) {
           log.warn('rejected Raft connection: not a server certificate of this datacenter', { conn: `from=${from}` })
           conn.destroy()
@@ -379,9 +375,9 @@ class ProtocolSwitch {
         }
         this.#calls.meters.raft.add(1)
         return raft(conn)
-      case SNAPSHOT:
+      case RPC_TYPES['consul/rpc-snapshot']:
         return guardedHandler(serveSnapshot(host, conn, from, snapshot, log), fail)
-      case GRPC:
+      case RPC_TYPES['consul/rpc-grpc']:
         secured?.useSmallWrites()
         return grpc(conn, isServer(conn, secured))
       default: {

@@ -4,7 +4,7 @@
  */
 import type { Address, Conn, Host } from '../../host/host.ts'
 
-const RPC_TYPES = {
+export const RPC_TYPES = {
   'consul/rpc-single': 0,
   'consul/raft': 1,
   'consul/rpc-multi': 4,

@@ -126,14 +126,8 @@ async function readValue<T>(codec: Codec<T>, chunks: AsyncGenerator<Uint8Array>)
     const end = scanner.push(chunk)
     pieces.push(end < 0 ? chunk : chunk.subarray(0, end))
     if (end < 0) continue
-    const length = pieces.reduce((sum, piece) => sum + piece.length, 0)
-    const joined = new Uint8Array(length)
-    let at = 0
-    for (const piece of pieces) {
-      joined.set(piece, at)
-      at += piece.length
-    }
-    return [codec.read(new Reader(joined, 0, length)), chunk.subarray(end)]
+    const joined = Buffer.concat(pieces)
+    return [codec.read(new Reader(joined, 0, joined.length)), chunk.subarray(end)]
   }
 }
 
