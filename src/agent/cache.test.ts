@@ -290,7 +290,13 @@ suite('agent cache', () => {
 
   test('keys entries by token, datacenter, filter and tags, but not by query options', async () => {
     const { cache, calls } = setUp()
-    for (const args of [{}, { Token: 'a' }, { Datacenter: 'dc2' }, { Filter: 'x' }, { ServiceTags: ['a'] }]) {
+    for (const args of [
+      {},
+      { Token: 'a' },
+      { Datacenter: 'dc2' },
+      { Filter: 'x' },
+      { TagFilter: true, ServiceTags: ['a'] },
+    ]) {
       void cache.get('Health.ServiceNodes', { ...WEB, ...args }).catch(() => {})
     }
     assert.equal(calls.length, 5)

@@ -21,6 +21,7 @@ import type { WatchAge } from '../model/watch-age.ts'
 import type { CachedMethod, CachedReply } from '../serve/backend.ts'
 import type { ResolvedToken, ResolveToken } from './acl/resolved-token.ts'
 import type { FetchLimit } from './config/runtime.ts'
+import { queryKey } from './live/query-key.ts'
 import { LiveStore, SharedResult } from './live/store.ts'
 import { Watch, type Watcher } from './live/watch.ts'
 import { type CacheMeters, cacheMeters } from './telemetry/meters.ts'
@@ -80,7 +81,7 @@ export class AgentCache {
   peek<M extends CachedMethod>(method: M, args: Args<M>): CachedReply<M> | undefined {
     const { host, store } = this.#shared
     const options = args as QueryOptions
-    const entry = store.get(keyOf(method, options))
+    const entry = store.get(queryKey(method, options))
     if (entry === undefined) return undefined
     const rules = this.#rulesOf(method, options)
     // `get` joins the resolution, and reports its error.
@@ -146,7 +147,7 @@ export class AgentCache {
   #entryFor(method: CachedMethod, args: object, rules: Rules): Entry {
     const { host, store } = this.#shared
     if (store.stopped) throw new ConsulError('shutting-down')
-    const key = keyOf(method, args)
+    const key = queryKey(method, args)
     let entry = store.get(key)
     if (entry?.rules !== undefined && rules !== undefined && entry.rules !== rules) store.drop(entry)
     if (entry === undefined || entry.closed) {
@@ -287,25 +288,4 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
 function sameResult(one: unknown, other: unknown): boolean {
   const result = (reply: unknown) => ({ ...(reply as object), LastContact: 0, KnownLeader: true, streamed: true })
   return deepEqual(result(one), result(other))
-}
-
-/** Query options that do not affect the result, and so are not part of the cache key. */
-const NOT_KEYS = new Set([
-  ...['MinQueryIndex', 'MaxQueryTime', 'AllowStale', 'RequireConsistent', 'UseCache', 'MaxStaleDuration'],
-  ...['MaxAge', 'MustRevalidate', 'StaleIfError'],
-])
-
-/** The field names of the last arguments, and those of the key in order. Sorting costs more than the rest of a hit. */
-let lastNames = { all: [] as string[], ofKey: [] as string[] }
-
-function keyOf(method: string, args: object): string {
-  const all = Object.keys(args)
-  if (all.length !== lastNames.all.length || all.some((name, i) => name !== lastNames.all[i]))
-    lastNames = { all, ofKey: all.filter((name) => !NOT_KEYS.has(name)).sort() }
-  const fields: unknown[] = [method]
-  for (const name of lastNames.ofKey) {
-    const value = (args as Record<string, unknown>)[name]
-    if (value !== undefined) fields.push(name, value)
-  }
-  return JSON.stringify(fields)
 }

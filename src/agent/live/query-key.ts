@@ -1,54 +1,32 @@
-/** The key under which a client agent's views, sources and cache entries find the result of a read. */
+/**
+ * The key under which an agent's views, sources and cache entries find the result of a read. Two reads have the same key
+ * only if they have the same result. An absent argument equals an empty one, as on the wire.
+ */
 import type { NodeSpecificRequest, ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
 import type { KeyRequest } from '../../model/kv/kv.ts'
 
 type KeyArgs = Partial<ServiceSpecificRequest & NodeSpecificRequest & KeyRequest>
 
-/**
- * Two reads have the same key only if they have the same result, whatever their consistency modes. An absent argument
- * equals an empty one, as on the wire. Names may contain any character, so they are prefixed with their length.
- * @param ownDatacenter makes a read that names this datacenter equal to one that names none
- */
-export function queryKey(method: string, given: object, ownDatacenter = ''): string {
-  const args: KeyArgs = given
-  const { Token = '', Datacenter = '' } = args
-  const name = args.ServiceName ?? args.Node ?? args.Key ?? ''
-  let selectors: string[] | undefined
+/** The options that say how to read and not what, and the arguments that the key has in another form. */
+const NOT_SELECTORS = new Set([
+  ...['MinQueryIndex', 'MaxQueryTime', 'AllowStale', 'RequireConsistent', 'UseCache', 'MaxStaleDuration'],
+  ...['MaxAge', 'MustRevalidate', 'StaleIfError', 'Token', 'ServiceName', 'Node', 'Key', 'TagFilter', 'ServiceTags'],
+])
+
+/** Every argument counts unless it is known not to, so that a new one cannot merge two results. */
+export function queryKey(method: string, args: KeyArgs, ownDatacenter = ''): string {
+  const selectors: string[] = []
   for (const field in args) {
     const value = args[field as keyof KeyArgs]
-    if (!value || !selects(field, args, name)) continue
-    selectors ??= []
-    selectors.push(field + JSON.stringify(value))
+    if (!value || NOT_SELECTORS.has(field) || (field === 'Datacenter' && value === ownDatacenter)) continue
+    if (field !== 'Source' || args.Source!.Node || args.Source!.Ip) selectors.push(field + JSON.stringify(value))
   }
-  const key = `${method} ${Token.length} ${Token}${name.length} ${name}`
-  const place = Datacenter === '' || Datacenter === ownDatacenter ? '' : JSON.stringify(Datacenter)
-  return selectors === undefined ? key + place : key + place + selectors.sort().join()
+  return plainKey(selectors.length === 0 ? method : `${method} ${selectors.sort()}`, args)
 }
 
-/** Whether an argument may change the result, and is not in the key already. One that is not listed here does. */
-function selects(field: string, args: KeyArgs, name: string): boolean {
-  switch (field) {
-    case 'ServiceName':
-    case 'Node':
-    case 'Key':
-      return args[field] !== name
-    case 'ServiceTags':
-      return args.TagFilter === true
-    case 'Source':
-      return Boolean(args.Source!.Node || args.Source!.Ip)
-    case 'Token':
-    case 'Datacenter':
-    case 'AllowStale':
-    case 'RequireConsistent':
-    case 'MaxStaleDuration':
-    case 'MinQueryIndex':
-    case 'MaxQueryTime':
-    case 'UseCache':
-    case 'MaxAge':
-    case 'MustRevalidate':
-    case 'StaleIfError':
-      return false
-    default:
-      return true
-  }
+/** The key of a read that selects by name and tags alone. A name may contain any character, so it has its length. */
+export function plainKey(method: string, args: KeyArgs): string {
+  const name = args.ServiceName ?? args.Node ?? args.Key ?? ''
+  const head = args.TagFilter ? method + JSON.stringify(args.ServiceTags ?? []) : method
+  return `${head} ${name.length} ${name}${args.Token ?? ''}`
 }

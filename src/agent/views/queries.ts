@@ -8,6 +8,7 @@ import type { KeyRequest } from '../../model/kv/kv.ts'
 import type { QueryMeta } from '../../model/query.ts'
 import type { Method, Reply } from '../../model/rpc.ts'
 import { checkServiceNodesJson } from '../../wire/json/rows.ts'
+import { plainKey, queryKey } from '../live/query-key.ts'
 
 export type ViewMethod = 'Health.ServiceNodes' | 'Catalog.ServiceNodes' | 'Catalog.NodeServices' | 'KVS.Get'
 /** The arguments of any of these methods. */
@@ -39,25 +40,16 @@ export function isStaleRead(args: ViewArgs): boolean {
 }
 
 /**
- * Identifies the result of a read, whatever its consistency mode. Names may contain any character, so they are
- * prefixed with their length.
  * @returns undefined if the read cannot have a view: the heartbeat does not cover other datacenters, and the index of a
  *   result does not cover coordinates, central configuration, gateways or addresses
  */
 export function keyOf(method: ViewMethod, args: ViewArgs, datacenter: string): string | undefined {
   if (args.Datacenter && args.Datacenter !== datacenter) return undefined
   if (args.Source?.Node || args.MergeCentralConfig || args.Ingress || args.ServiceAddress) return undefined
-  const { Token = '' } = args
-  const name = args.ServiceName ?? args.Node ?? args.Key ?? ''
-  const key = `${method} ${Token.length} ${Token}${name.length} ${name}${selectorsOf(args)}`
+  // Every DNS lookup computes a key, and a pass over its arguments would add a quarter to the time of a hit.
+  const isPlain = !args.Connect && !args.PeerName && !args.Filter && !args.NodeMetaFilters && !args.ServiceTag
+  const key = isPlain ? plainKey(method, args) : queryKey(method, args, datacenter)
   return key.length > KEY_LENGTH_MAX ? undefined : key
-}
-
-function selectorsOf(args: ViewArgs): string {
-  const { Connect = false, PeerName = '', Filter = '', NodeMetaFilters = null, TagFilter } = args
-  if (!Connect && !PeerName && !Filter && !NodeMetaFilters && !TagFilter) return ''
-  const tags = TagFilter ? [args.ServiceTag, args.ServiceTags] : null
-  return JSON.stringify([Connect, PeerName, Filter, NodeMetaFilters, tags])
 }
 
 /**
