@@ -44,8 +44,8 @@ export interface ReadViewDeps {
   resize(view: ReadView, bytes: number): boolean
   drop(view: ReadView): void
   onClose(view: ReadView): void
-  /** The view's source is about to close, so `latest` has its final result. */
-  onLastResult(view: ReadView): void
+  /** Passes on `latest`: when the source is about to close, and now and then, so that nobody keeps an older copy. */
+  report(view: ReadView): void
 }
 
 /** The state of a view when an RPC was sent. */
@@ -190,7 +190,8 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
 
   isIdle(now: Instant): boolean {
     if (now - this.#countedFrom < EVICTION_MS) return false
-    const { candidates } = this.#deps
+    const { candidates, report } = this.#deps
+    report(this)
     const isFrequent = this.#reads >= READS_MIN
     this.#reads = 0
     this.#countedFrom = now
@@ -346,7 +347,7 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
     const attached = this.#attached
     if (attached === undefined) return
     this.#currentAt = this.#freshAt()
-    this.#deps.onLastResult(this)
+    this.#deps.report(this)
     this.#matching?.abort()
     if (!this.#sourceUsed) this.#openAt = this.#deps.host.now() + REOPEN_MS
     this.#attached = this.#matching = this.#pending = undefined

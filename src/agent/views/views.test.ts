@@ -390,6 +390,77 @@ suite('views', () => {
   })
 })
 
+for (const exactWatches of [true, false])
+  suite(`views that share a stream${exactWatches ? '' : ' that can miss changes'}`, () => {
+    const FILTERED = { Filter: 'Node.Node == n' }
+
+    /** Holds the stream as a watch does. */
+    async function watched() {
+      const world = setup({ streaming: true, exactWatches })
+      const source = world.sources.streamOf({ ServiceName: 'K' })!
+      const watch = { failsOver: true, onResult() {}, onReleased: () => assert.fail('the watch has lost its source') }
+      source.hold(watch)
+      await settled()
+      return Object.assign(world, { source, unwatch: () => source.letGo(watch) })
+    }
+
+    test('keep it open until its last holder has gone', async () => {
+      const world = await watched()
+      await world.warm()
+      await world.warm('k', FILTERED)
+      world.unwatch()
+      await world.push({ index: 11, value: 'b' })
+      assert.deepEqual([world.peek()?.Index, world.peek('k', FILTERED)?.Index], [11, 11])
+      assert.deepEqual(
+        world.streams.map(({ closed }) => closed),
+        [false],
+      )
+      world.advance(2 * EVICTION_MS + sweepMs)
+      assert.ok(world.streams[0]!.closed)
+    })
+
+    test('do not serve a state that it had before a write through this agent', async () => {
+      const world = await watched()
+      world.state = { index: 11, value: 'written' }
+      await world.views.call('Catalog.Register', REGISTRATION)
+      for (let i = 0; i < 2 * READS_MIN; i++) assert.equal((await world.read().finally(settled)).Index, 11)
+      await world.push()
+      await world.read()
+      assert.equal(world.peek()?.Index, 11)
+    })
+
+    test('do not serve what it delivered before their token was revoked', async () => {
+      const world = await watched()
+      await world.warm()
+      world.state = { index: 10, value: 'filtered' }
+      world.revoke()
+      for (let i = 0; i < 2 * READS_MIN; i++)
+        assert.match(JSON.stringify(await world.read().finally(settled)), /filtered/)
+    })
+
+    test('follow any number of changes while a watch pays for them', async () => {
+      const world = await watched()
+      await world.warm()
+      for (let index = 11; index < 100; index++) await world.push({ index, value: 'b' })
+      assert.equal(world.peek()?.Index, 99)
+    })
+
+    if (!exactWatches)
+      test('renew it for the watch too when it has missed a change', async () => {
+        const world = await watched()
+        await world.warm()
+        world.state = { index: 10, value: 'missed' }
+        world.advance(COMPARE_MS)
+        await world.warm()
+        assert.deepEqual(
+          world.streams.map(({ closed }) => closed),
+          [true, false],
+        )
+        for (const result of [world.source.result, world.peek()])
+          assert.deepEqual(rowsOf(result), instances(world.state))
+      })
+  })
+
 suite('a view of a large service', () => {
   const large = { index: 10, value: 'a', count: LARGE_INSTANCES_MIN }
 

@@ -55,13 +55,14 @@ export function fakeStreams(server: ServerInfo, open: () => object) {
   return {
     accepts: () => true,
     preferred: () => server,
-    open: () => Object.assign(open(), { server, isCurrent: true, whenAgeKnown() {} }) as HealthStream,
+    open: () => Object.assign(open(), { server, whenAgeKnown() {} }) as HealthStream,
     knowsLeader: () => true,
   }
 }
 
 class FakeStream {
   closed = false
+  isCurrent = false
   view = { bytes: 0 }
   #next = Promise.withResolvers<StreamedInstances>()
 
@@ -81,6 +82,7 @@ class FakeStream {
     age?.follow(this.#source)
     const state = await this.#next.promise
     this.#next = Promise.withResolvers()
+    this.isCurrent = true
     return state
   }
 

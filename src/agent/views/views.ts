@@ -94,7 +94,7 @@ export class Views implements Caller {
       resize: (view, bytes) => this.#resize(view, bytes),
       drop: (view) => this.#store.drop(view),
       onClose: (view) => this.#onClose(view),
-      onLastResult: (view) => this.#report(view),
+      report: (view) => this.#report(view),
     }
     this.#reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
     this.#hits = host.metrics.counter('client.views.hit')
@@ -138,7 +138,7 @@ export class Views implements Caller {
       if (request.Op === 'restore') this.#store.clear()
     })
 
-  /** The listener gets the last result of each source. */
+  /** The listener gets the result of each view now and then, and the last one of each source. */
   listen(listener: ViewsListener): void {
     this.#listener = listener
   }

@@ -109,6 +109,7 @@ function isSubsetFilter(txn: ReadTxn, { ServiceName, Filter }: ServiceSpecificRe
   return entry?.Kind === 'service-resolver' && Object.values(entry.Subsets ?? {}).some((each) => each.Filter === Filter)
 }
 
+/** A selection without a filter returns the list itself, so callers must not modify what they get. */
 export interface Selection {
   select(instances: readonly CheckServiceNode[]): Slices<CheckServiceNode[]>
   /** @returns undefined if it exceeds the match budget; the selection must then not be used again */
@@ -125,7 +126,7 @@ export function selectionOf(args: ServiceSpecificRequest): Selection {
   const tags = args.Connect ? [] : foldTags(wantedTags(args) ?? [])
   const candidates = (instances: readonly CheckServiceNode[]) =>
     meta.length === 0 && tags.length === 0
-      ? instances.slice()
+      ? (instances as CheckServiceNode[])
       : instances.filter(({ Service, Node }) => hasTags(Service, tags) && matchesMeta(Node.Meta, meta))
   return {
     *select(instances) {
