@@ -71,6 +71,23 @@ suite('event streams', () => {
     assert.equal(await next(), undefined)
   })
 
+  test('read again without blocking after a result that changed without its index', async () => {
+    const { response, asked, answer, leave, settle } = watch('/v1/catalog/nodes')
+    await answer({
+      Index: 5,
+      Nodes: [{ Node: 'n', Address: '', ID: '', Datacenter: '', CreateIndex: 1, ModifyIndex: 1 }],
+    })
+    await response
+    await answer({ Index: 5, Nodes: [] })
+    while (asked.length < 3) await settle()
+    await answer({ Index: 5, Nodes: [] })
+    assert.deepEqual(
+      asked.map(({ MinQueryIndex }) => MinQueryIndex || 0),
+      [0, 5, 0, 5],
+    )
+    leave()
+  })
+
   test('resume after Last-Event-ID', async () => {
     const { response, answer, asked } = watch('/v1/catalog/nodes', { 'last-event-id': '5' })
     await answer({ Index: 5, Nodes: [] })

@@ -121,11 +121,13 @@ async function follow(
   sentChars: number,
 ): Promise<void> {
   let last = start
+  /** The result changed without its cursor, as permissions do. They may have changed back since, which wakes no later read. */
+  let isInDoubt = false
   try {
     if (sentChars > 0) await throttle(source, stream, backend, sentChars)
     while (!stream.signal.aborted && !backend.stopping.aborted) {
       const startedAt = backend.now()
-      const response = await source.poll(last.cursor)
+      const response = await source.poll(isInDoubt ? '' : last.cursor)
       if (stream.signal.aborted) return
       const cursor = cursorOf(response)
       if (cursor === undefined) throw new Error(await textOf(response))
@@ -133,13 +135,16 @@ async function follow(
       const checksum = crc32(event)
       // An index that decreases (a snapshot restore) also counts as a change.
       const hasMoved = cursor !== last.cursor
-      if (hasMoved || checksum !== last.checksum) {
+      const isConfirmed: boolean = isInDoubt && checksum === last.checksum
+      isInDoubt = !hasMoved && checksum !== last.checksum
+      if (hasMoved || isInDoubt) {
         last = { cursor, checksum }
         if (!stream.push(event)) break
         await throttle(source, stream, backend, event.length)
       } else stream.push(':\n\n')
       // Avoid a busy loop on an endpoint that returns an index but does not block.
-      if (!hasMoved && backend.now() - startedAt < PAUSE_MS) await backend.self.nextChange(PAUSE_MS, stream.signal)
+      if (!hasMoved && !isConfirmed && backend.now() - startedAt < PAUSE_MS)
+        await backend.self.nextChange(PAUSE_MS, stream.signal)
     }
   } catch (error) {
     stream.push(failureEvent(error))
