@@ -169,7 +169,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
       try {
         return await requestSnapshot(host, server.address, request, archive)
       } catch (error) {
-        if (!(error instanceof ConsulError)) router.failed(server)
+        if (error instanceof ConsulError && error.kind === 'server-failure') router.failed(server)
         throw error
       }
     },

@@ -193,7 +193,9 @@ export async function requestSnapshot(
   { Op, ...request }: SnapshotRequest,
   archive: AsyncIterable<Uint8Array>,
 ): Promise<SnapshotResponse> {
-  const conn = await dialServer(host, parseHostPort(address), 'consul/rpc-snapshot')
+  const conn = await dialServer(host, parseHostPort(address), 'consul/rpc-snapshot').catch((cause: unknown) => {
+    throw new ConsulError('refused', messageOf(cause), { cause, kind: 'server-failure' })
+  })
   let closed = false
   let cancelUnread: Cancel | undefined
   try {
