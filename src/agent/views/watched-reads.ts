@@ -9,10 +9,11 @@ import type { Log } from '../../base/logging/log.ts'
 import { type Index, type Instant, type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import { RETENTIONS } from '../../core/live/policies.ts'
 import type { Retained } from '../../core/live/results.ts'
+import type { Selection } from '../../core/methods/catalog/health.ts'
 import type { Host } from '../../host/host.ts'
 import type { ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
 import type { IndexedCheckServiceNodes } from '../../model/catalog/health-methods.ts'
-import { metaAt } from '../../model/query.ts'
+import { metaAt, type QueryOptions } from '../../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { LiveStore } from '../live/store.ts'
@@ -52,16 +53,14 @@ export class WatchedReads {
     this.#reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
   }
 
-  async call<M extends Method>(method: M, args: Args<M>, context: CallContext = {}): Promise<Reply<M>> {
+  call<M extends Method>(method: M, args: Args<M>, context: CallContext = {}): Promise<Reply<M>> {
     const query = args as ServiceSpecificRequest
-    const found = method === 'Health.ServiceNodes' && isStreamable(query) && (await this.#health(query, context))
-    if (!found) return this.#deps.caller.call(method, args, context)
-    if (!query.MaxStaleDuration || found.LastContact <= query.MaxStaleDuration) return found as Reply<M>
-    // The wait is over, but the age of a stream is known only to within seconds.
-    const current = { ...args, MinQueryIndex: 0 }
-    const reply = (await this.#deps.caller.call(method, current, context)) as IndexedCheckServiceNodes
-    if (reply.LastContact <= query.MaxStaleDuration && reply.Index >= found.Index) return reply as Reply<M>
-    return this.#deps.caller.call(method, { ...current, AllowStale: false, MaxStaleDuration: 0 }, context)
+    const mayStream = method === 'Health.ServiceNodes' && isStreamable(query) && !this.#store.stopped
+    const shared = mayStream ? this.#deps.sources.streamOf(query) : undefined
+    const filter = shared && filterOf(query)
+    const source = filter && this.#subscribe(shared)
+    if (filter === undefined || source === undefined) return this.#deps.caller.call(method, args, context)
+    return this.#read(source, filter, query, context) as Promise<Reply<M>>
   }
 
   /** Tries streaming again for the queries that have fallen back, because a server has joined. */
@@ -73,27 +72,32 @@ export class WatchedReads {
     this.#store.stop()
   }
 
-  /** @returns undefined if the query must fall back to RPC */
-  async #health(
+  async #read(
+    source: StreamSource,
+    filter: Selection,
     args: ServiceSpecificRequest,
-    { signal, age }: CallContext,
-  ): Promise<IndexedCheckServiceNodes | undefined> {
-    const { host, config, sources } = this.#deps
-    const shared = this.#store.stopped ? undefined : sources.streamOf(args)
-    const filter = shared && filterOf(args)
-    const source = filter && this.#subscribe(shared)
-    if (filter === undefined || source === undefined) return undefined
-    const { MinQueryIndex: after = 0, MaxQueryTime } = args
+    context: CallContext,
+  ): Promise<IndexedCheckServiceNodes> {
+    const { host, config, caller } = this.#deps
+    const { signal, age } = context
+    const send = (own: QueryOptions) => caller.call('Health.ServiceNodes', { ...args, ...own }, context)
+    const { MinQueryIndex: after = 0, MaxQueryTime, MaxStaleDuration } = args
     const until = host.now() + Math.min(MaxQueryTime || config.defaultQueryTime, config.maxQueryTime) / NANOS_PER_MS
     if (after > 0) age?.follow({ freshAt: () => freshAtWith(source, after) })
     const first = source.result ?? (await source.wait(0, Math.max(until, host.now() + FIRST_RESULT_MS), signal))
     if (first !== 'replaced' && source.result !== undefined && source.index <= after)
       await source.wait(after, until, signal)
     const { result } = source
-    if (result === undefined) return undefined
+    if (result === undefined) return send({})
     const meta = metaAt(host.now(), { freshAt: source.watch.age.freshAt(), knownLeader: source.knowsLeader })
-    const Nodes = await host.scheduler.run(filter.select(result.Nodes), signal)
-    return { Index: result.Index, ...meta, Nodes, streamed: true }
+    if (!MaxStaleDuration || meta.LastContact <= MaxStaleDuration) {
+      const Nodes = await host.scheduler.run(filter.select(result.Nodes), signal)
+      return { Index: result.Index, ...meta, Nodes, streamed: true }
+    }
+    // The wait is over, but the age of a stream is known only to within seconds.
+    const reply = await send({ MinQueryIndex: 0 })
+    if (reply.LastContact <= MaxStaleDuration && reply.Index >= result.Index) return reply
+    return send({ MinQueryIndex: 0, AllowStale: false, MaxStaleDuration: 0 })
   }
 
   /** @returns the source, or the closed one before it while its queries fall back; undefined at the limit */
