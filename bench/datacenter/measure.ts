@@ -50,7 +50,8 @@ async function runScenario(datacenter: Datacenter, scenario: Scenario, plan: Pla
   const { timeoutMs, steadyMs, profileFolder, product, size } = plan
   const leader = await datacenter.leader(new Deadline(timeoutMs))
   const isProfiled = profileFolder !== undefined && product.profiled
-  const meter = new Meter(datacenter, isProfiled ? resolve(profileFolder, `${size.agents}-${id}`) : undefined)
+  const profilePrefix = isProfiled ? resolve(profileFolder, `${size.agents}-${id}`) : undefined
+  const meter = new Meter(datacenter, scenario.isIdle === true, profilePrefix)
   const row: Row = { id }
   const fail = (error: unknown) => {
     row.error ??= messageOf(error)
@@ -58,7 +59,14 @@ async function runScenario(datacenter: Datacenter, scenario: Scenario, plan: Pla
   }
   await meter.begin()
   row.latency = await scenario
-    .run({ datacenter, leader, deadline: new Deadline(timeoutMs), meter, steadyMs })
+    .run({
+      datacenter,
+      leader,
+      deadline: new Deadline(timeoutMs),
+      meter,
+      steadyMs,
+      isProconsul: product.name === 'Proconsul',
+    })
     .catch(fail)
   row.figures = await meter.end()
   if (scenario.isGradual) row.figures.strayViews = 0

@@ -40,6 +40,7 @@ const MEMORY_SAMPLE_MS = 250
 
 export class Meter {
   readonly #datacenter: Datacenter
+  readonly #isIdle: boolean
   readonly #profilePrefix: string | undefined
   readonly #labels: { text: string; atMs: number }[] = []
   readonly #pauses: Pick<Figures, 'pause' | 'clientPause'> = {}
@@ -49,7 +50,8 @@ export class Meter {
   #strayViews = 0
 
   /** @param profilePrefix if set, `PREFIX.AGENT.cpuprofile` and `.txt` are written for each agent */
-  constructor(datacenter: Datacenter, profilePrefix?: string) {
+  constructor(datacenter: Datacenter, isIdle: boolean, profilePrefix?: string) {
+    this.#isIdle = isIdle
     this.#datacenter = datacenter
     this.#profilePrefix = profilePrefix
     if (profilePrefix !== undefined) mkdirSync(dirname(profilePrefix), { recursive: true })
@@ -108,7 +110,7 @@ export class Meter {
   }
 
   async #watch(agent: RealAgent): Promise<void> {
-    await agent.probe({ kind: 'start', profiles: this.#profilePrefix !== undefined })
+    await agent.probe({ kind: 'start', profiles: this.#profilePrefix !== undefined, isIdle: this.#isIdle })
   }
 
   async #collect(agent: RealAgent): Promise<void> {

@@ -14,16 +14,26 @@ export interface Pause {
 }
 
 /** Each is answered with the longest pause since the previous one. `stop` writes the profile, if one was started. */
-export type ProbeCommand = { kind: 'start'; profiles: boolean } | { kind: 'stop'; profileFile?: string }
+export type ProbeCommand =
+  | { kind: 'start'; profiles: boolean; isIdle?: boolean }
+  | { kind: 'stop'; profileFile?: string }
 
-/** A pause is overstated by up to this much. A shorter interval would add noticeably to an idle server's CPU time. */
+/** A pause is overstated by up to this much. */
 const TICK_MS = 10
+/** The short interval would be a large share of an idle server's wake-ups and CPU time, which Consul is spared. */
+const IDLE_TICK_MS = 250
 const NO_PAUSE: Pause = { fromMs: 0, toMs: 0, cpuMs: 0 }
 
 let longest = NO_PAUSE
 /** Unset until the event loop runs, so that loading the program is no pause. */
 let last: { clockMs: number; cpuMs: number } | undefined
 let session: Session | undefined
+let timer: NodeJS.Timeout | undefined
+
+function tickEvery(ms: number): void {
+  clearInterval(timer)
+  timer = setInterval(tick, ms).unref()
+}
 
 function tick(): void {
   const { user, system } = process.threadCpuUsage()
@@ -37,6 +47,7 @@ function tick(): void {
 async function handle(command: ProbeCommand): Promise<Pause> {
   tick()
   const pause = longest
+  if (command.kind === 'start') tickEvery(command.isIdle ? IDLE_TICK_MS : TICK_MS)
   if (command.kind === 'start' && command.profiles) {
     session = new (await import('node:inspector/promises')).Session()
     session.connect()
@@ -56,7 +67,7 @@ async function handle(command: ProbeCommand): Promise<Pause> {
 
 // Threads and child processes may inherit the hook.
 if (isMainThread && process.argv.includes('agent') && process.send !== undefined) {
-  setInterval(tick, TICK_MS).unref()
+  tickEvery(TICK_MS)
   process.on('message', async (command: ProbeCommand) => process.send?.(await handle(command)))
   process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
 }

@@ -16,6 +16,7 @@ export interface Context {
   deadline: Deadline
   meter: Meter
   steadyMs: number
+  isProconsul: boolean
 }
 
 /** A time that the scenario measures besides its duration. */
@@ -34,6 +35,8 @@ export interface Scenario {
   elections?: number
   /** Views pass through states between the two stages. */
   isGradual?: boolean
+  /** Nothing changes, so the search for pauses must cost next to nothing. */
+  isIdle?: boolean
   run(context: Context): Promise<Latency | undefined>
   /** Restores the datacenter, outside of the measurement. */
   after?(datacenter: Datacenter, deadline: Deadline): Promise<void>
@@ -49,7 +52,8 @@ export const SCENARIOS: Scenario[] = [
   { id: 'join', title: 'agents join and register', needs: [], run: join },
   { id: 'subscribe', title: 'all subscribe at once', needs: ['join'], run: subscribe },
   { id: 'client-join', title: 'a real client agent joins', needs: ['join'], run: joinClient },
-  { id: 'steady', title: 'steady state', needs: SUBSCRIBED, run: ({ steadyMs }) => sleep(steadyMs, undefined) },
+  { id: 'steady', title: 'steady state', needs: SUBSCRIBED, isIdle: true, run: rest },
+  { id: 'probes', title: "steady state, the product's agents", needs: SUBSCRIBED, isIdle: true, run: restWithProbes },
   { id: 'removal', title: 'an instance is removed', needs: SUBSCRIBED, run: removeInstances },
   { id: 'deployment', title: 'a service that all watch is replaced', needs: SUBSCRIBED, isGradual: true, run: deploy },
   { id: 'policy', title: 'the policy of all tokens changes', needs: SUBSCRIBED, run: changePolicy },
@@ -94,6 +98,16 @@ async function joinClient({ datacenter, deadline, meter }: Context): Promise<und
   await meter.start(datacenter.client)
   await datacenter.allMembersKnown(deadline)
   await deadline.until('an RPC of the client agent', () => datacenter.client.api('GET', '/v1/catalog/node/client'))
+}
+
+function rest({ steadyMs }: Context): Promise<undefined> {
+  return sleep(steadyMs, undefined)
+}
+
+/** Otherwise the simulated agents are Consul's, which do not probe their servers. */
+async function restWithProbes(context: Context): Promise<undefined> {
+  if (context.isProconsul) await context.datacenter.fleet.command({ kind: 'probe', durationMs: context.steadyMs })
+  return rest(context)
 }
 
 /** Adds or removes one instance of the shared service. @returns the time from the write until the last view had it */

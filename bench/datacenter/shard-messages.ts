@@ -55,6 +55,7 @@ export type ShardCommand =
   | { kind: 'configure'; settings: ShardSettings }
   | { kind: 'join' }
   | { kind: 'subscribe' }
+  | { kind: 'probe'; durationMs: number }
   | { kind: 'stage'; stage: Stage }
   | { kind: 'status' }
   | { kind: 'members'; members: Member[] }

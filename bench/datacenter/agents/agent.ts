@@ -1,6 +1,7 @@
 /** One simulated client agent without its gossip: anti-entropy, subscriptions, coordinate updates and rebalancing. */
 import type { SecureContext } from 'node:tls'
 import { originCoordinate } from '../../../src/core/gossip/coordinate.ts'
+import { IDLE_PROBE_MS } from '../../../src/host/net/watchdog.ts'
 import type { ShardSettings } from '../shard-messages.ts'
 import { agentToken, nodeAddress, nodeName } from '../workload.ts'
 import { AntiEntropy } from './anti-entropy.ts'
@@ -26,6 +27,7 @@ export class SimulatedAgent {
   readonly antiEntropy: AntiEntropy
   readonly subscriptions: Subscriptions
   readonly #rpc: RpcClient
+  readonly #onError: AgentDeps['onError']
   #isStopped = false
 
   constructor(index: number, { settings, secureContext, onUpdate, onError }: AgentDeps) {
@@ -33,6 +35,7 @@ export class SimulatedAgent {
     const ports = settings.servers.map(({ rpc }) => rpc)
     const servers = () => new ServerList(ports, nodeAddress(index), secureContext)
     this.index = index
+    this.#onError = onError
     this.#rpc = new RpcClient(servers())
     this.antiEntropy = new AntiEntropy({ agent: index, agents, rpc: this.#rpc, onError })
     this.subscriptions = new Subscriptions({ token: agentToken(index), servers: servers(), onUpdate, onError })
@@ -46,6 +49,17 @@ export class SimulatedAgent {
       () => REBALANCE_MS + jitter(REBALANCE_MS / 2),
       () => this.#isStopped || this.#rpc.rebalance().catch(onError),
     )
+  }
+
+  /** For this long, polls like an idle client agent of Proconsul (src/agent/dispatch/server-monitor.ts). */
+  probe(durationMs: number): void {
+    // The subscriptions have no IDs, so the server looks these up in vain.
+    const Streams = this.subscriptions.views.map((_, n) => n + 1)
+    const poll = () => {
+      this.subscriptions.ping()
+      this.#rpc.call('Status.RaftStats', { Watches: [], Streams }, 'read').catch(this.#onError)
+    }
+    for (let ms = jitter(IDLE_PROBE_MS); ms < durationMs; ms += IDLE_PROBE_MS) setTimeout(poll, ms)
   }
 
   stop(): void {

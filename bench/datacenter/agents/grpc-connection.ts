@@ -51,7 +51,7 @@ export class GrpcConnection {
     const settings = http2Frame(FRAME.settings, 0, 0, numbers([2, SETTING.initialWindowSize], [4, WINDOW_BYTES]))
     socket.write(Buffer.concat([PREFACE, settings, windowUpdate(0, WINDOW_BYTES - DEFAULT_WINDOW_BYTES)]))
     const keepalive = setInterval(() => {
-      if (this.#isIdle) socket.write(http2Frame(FRAME.ping, 0, 0, new Uint8Array(8)))
+      if (this.#isIdle) this.ping()
       this.#isIdle = !this.#isIdle
     }, KEEPALIVE_MS)
     socket.on('data', (chunk: Buffer) => this.#receive(chunk))
@@ -80,6 +80,10 @@ export class GrpcConnection {
     ])
     const body = http2Frame(FRAME.data, FLAG.endStream, stream, frame(request))
     this.#socket.write(Buffer.concat([http2Frame(FRAME.headers, FLAG.endHeaders, stream, headers), body]))
+  }
+
+  ping(): void {
+    if (!this.#socket.destroyed) this.#socket.write(http2Frame(FRAME.ping, 0, 0, new Uint8Array(8)))
   }
 
   /** Closes the connection once its calls have ended. */

@@ -60,6 +60,10 @@ class Shard {
     }
   }
 
+  probe(durationMs: number): void {
+    for (const agent of this.#agents) agent.probe(durationMs)
+  }
+
   enter(stage: Stage): void {
     const before = this.#stage
     this.#stage = stage
@@ -116,6 +120,7 @@ process.on('message', (command: ShardCommand) => {
   if (command.kind === 'configure') shard = new Shard(command.settings)
   else if (command.kind === 'join') shard.join()
   else if (command.kind === 'subscribe') shard.subscribe()
+  else if (command.kind === 'probe') shard.probe(command.durationMs)
   else if (command.kind === 'stage') shard.enter(command.stage)
   send({ kind: 'status', status: shard.status() })
 })

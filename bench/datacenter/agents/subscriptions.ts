@@ -47,6 +47,10 @@ export class Subscriptions {
     void this.#follow(view, 0)
   }
 
+  ping(): void {
+    this.#current?.connection?.ping()
+  }
+
   stop(): void {
     this.#isStopped = true
     for (const connection of this.#connections.values()) connection.close()
