@@ -135,8 +135,10 @@ export class ServerMonitor {
     const { host, pool, log } = this.#deps
     const options = { timeoutMs: SILENCE_MS_MAX }
     const sentAt = host.now()
-    // An older server speaks only for its state. That holds for a stream only if its connection still delivers.
-    if (!this.#core.of(address).status?.reportsWatches) for (const each of this.#connections) each.ping?.(address)
+    // An older server speaks only for its state, which holds for a stream only if its connection still delivers. Any other
+    // idle connection is soon due for its watchdog's ping, and the server wakes up once for both if they arrive together.
+    const silentMs = this.#core.of(address).status?.reportsWatches ? IDLE_PROBE_MS / 2 : 0
+    for (const connections of this.#connections) connections.ping?.(address, silentMs)
     try {
       const stats = await pool.call(address, 'Status.RaftStats', {}, options)
       const status = serverStatus(stats, sentAt)

@@ -78,9 +78,9 @@ export function makePeers(host: PeersHost): GrpcPool {
       const connection = connections.get(address)
       return connection?.awaits() && connection.watchdog.heardAt
     },
-    ping(address) {
+    ping(address, silentMs) {
       const connection = connections.get(address)
-      if (connection?.awaits() === 'event') connection.probe()
+      if (connection?.awaits() === 'event' && host.now() - connection.watchdog.heardAt >= silentMs) connection.probe()
     },
     evict(address) {
       connections.get(address)?.onSilent(new Error('the server has failed'))

@@ -52,8 +52,8 @@ export interface CallOptions {
 export interface ServerConnections {
   /** When the server last sent anything, if a blocking query or stream waits for it; otherwise undefined. */
   watchedAt(address: string): Instant | undefined
-  /** Makes the server send something, if anything waits for it. Absent where the monitor's own calls do that. */
-  ping?(address: string): void
+  /** Makes the server send something, if a stream has been silent for so long. Absent where the monitor's own calls do that. */
+  ping?(address: string, silentMs: Millis): void
   /** Fails the calls to the server that can be repeated. */
   evict(address: string): void
 }
