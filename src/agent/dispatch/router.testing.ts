@@ -20,7 +20,7 @@ export function routerTo(
     of,
     responsive: of,
     failed() {},
-    onQuorumLost() {},
+    holdMs: 7_000,
     log: silentLog,
   })
   return { of, monitor }

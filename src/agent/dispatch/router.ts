@@ -12,7 +12,6 @@ import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { makeServers, type ServerInfo, type Servers, type ServersInput, serverInfo } from '../../core/gossip/servers.ts'
-import type { Route } from '../../core/servers/quorum-wait.ts'
 import { drive } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
 import { settledWithin } from '../../host/sleep.ts'
@@ -24,15 +23,12 @@ import type { Pools } from '../gossip/pools.ts'
 import { ConnectionLost, type Pool } from '../rpc/pool.ts'
 import { Hedging } from './hedging.ts'
 import { isWaitingRead } from './hold.ts'
-import { QuorumDeadline } from './quorum-deadline.ts'
 import { type ProbeResult, ServerMonitor } from './server-monitor.ts'
 
 /** Minimum time from one probe to another that a watch asks for. */
 const REFRESH_INTERVAL_MS: Millis = 250
 /** How long a call waits for the probe of a server that gossip has marked as failed. */
 const FAILED_PROBE_MS: Millis = 1_000
-
-const keyOf = ({ datacenter, needsLeader }: Route) => `${datacenter} ${needsLeader}`
 
 export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
   readonly monitor: ServerMonitor
@@ -45,7 +41,7 @@ export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
   send<R>(server: ServerInfo, method: Method, args: unknown, attempt: (to: ServerInfo) => Promise<R>): Promise<R>
   /**
    * Runs a call with all its attempts. A blocking read that is not stale fails once there has long been no evidence of a
-   * leader (quorum-deadline.ts).
+   * leader (core/servers/quorum-wait.ts).
    * @param datacenter that of the servers which are called
    */
   whileQuorum<R>(
@@ -115,10 +111,8 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
 
   // Within its datacenter, a server calls only the leader.
   const chosen = () => servers.datacenters().flatMap((each) => (area === 'wan' && each === datacenter ? [] : of(each)))
-  const deadlines = new Map<string, QuorumDeadline>()
-  const onQuorumLost = (route: Route) => deadlines.get(keyOf(route))?.expire()
-  const monitor = new ServerMonitor({ host, pool, all: chosen, of, responsive, failed, onQuorumLost, log })
-  pool.onOldWatch((address) => monitor.refresh(address, REFRESH_INTERVAL_MS))
+  const monitor = new ServerMonitor({ host, pool, all: chosen, of, responsive, failed, holdMs, log })
+  pool.onOldWatch((address) => monitor.send({ kind: 'probe', address, toleratedMs: REFRESH_INTERVAL_MS }))
   const isSuspect = ({ address }: ServerInfo) => pool.link(address)?.isSuspect === true
 
   function responsive(wanted: string): readonly ServerInfo[] {
@@ -167,11 +161,9 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     whileQuorum(via, args, context, run) {
       if (!isWaitingRead(args) || of(via).length === 0) return run(context)
       // A read for another datacenter needs no leader in this one.
-      const route = { datacenter: via, needsLeader: ((args as ToDatacenter).Datacenter || via) === via }
-      const key = keyOf(route)
-      const deadline = deadlines.get(key) ?? new QuorumDeadline({ host, holdMs, route, monitor })
-      deadlines.set(key, deadline)
-      return deadline.run((args as QueryOptions).RequireConsistent === true, context, run)
+      const needsLeader = ((args as ToDatacenter).Datacenter || via) === via
+      const isConsistent = (args as QueryOptions).RequireConsistent === true
+      return monitor.whileQuorum({ datacenter: via, needsLeader, isConsistent }, context, run)
     },
     stop() {
       driven.stop()

@@ -34,7 +34,7 @@ async function evictedIf(setting: Record<string, string[]>): Promise<string[]> {
     of: () => servers,
     responsive: () => servers,
     failed() {},
-    onQuorumLost() {},
+    holdMs: 7_000,
     log: silentLog,
   })
   monitor.watch({ watchedAt: (address) => (address === 'a' ? 0 : undefined), evict: (to) => void evicted.push(to) })

@@ -4,23 +4,19 @@ import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
-import {
-  type Health,
-  type HealthEffect,
-  type HealthInput,
-  ServerHealth,
-  type Topology,
-} from '../../core/servers/health.ts'
-import type { Evidence, Route } from '../../core/servers/quorum-wait.ts'
-import { type Driven, drive } from '../../host/drive.ts'
+import { type HealthEffect, type HealthInput, ServerHealth, type Topology } from '../../core/servers/health.ts'
+import { type Evidence, evidenceFor, type WaitingRead } from '../../core/servers/quorum-wait.ts'
+import { drive } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
 import { SILENCE_MS_MAX } from '../../host/net/paths.ts'
 import { IDLE_PROBE_MS } from '../../host/net/watchdog.ts'
+import { Cancellation } from '../../model/cancellation.ts'
 import { refusedStatus, type ServerStatus, serverStatus } from '../../model/cluster/server-status.ts'
 import type { QueryMeta } from '../../model/query.ts'
+import type { CallContext } from '../../model/rpc.ts'
 import { ConnectionLost, type Pool, type ServerConnections } from '../rpc/pool.ts'
 import { callTargets } from './failover.ts'
-import { QUORUM_LOSS_MS } from './hold.ts'
+import { QUORUM_LOSS_MS, quorumLost } from './hold.ts'
 
 /** A reply that is older than this has its server reviewed before the next poll. */
 const OLD_REPLY_MS: Millis = 2_000
@@ -30,7 +26,8 @@ export interface ServerMonitorDeps extends Pick<Topology, 'all' | 'of' | 'respon
   pool: Pick<Pool, 'call' | 'link' | 'watchedAt' | 'evict'>
   /** Moves a server to the back of its list. */
   failed(server: ServerInfo): void
-  onQuorumLost(route: Route): void
+  /** The RPC hold timeout. */
+  holdMs: Millis
   log: Log
 }
 
@@ -50,14 +47,14 @@ export class ServerMonitor {
   readonly #results = new Map<string, PromiseWithResolvers<ProbeResult>>()
 
   constructor(deps: ServerMonitorDeps) {
-    const { host, pool, all, of, responsive } = deps
+    const { host, pool, all, of, responsive, holdMs } = deps
     const isWatched = (address: string) => this.#isWatched(address)
     const isSteady = (address: string) => pool.link(address)?.slowness === 1
-    const times = { pollMs: IDLE_PROBE_MS, quorumLossMs: QUORUM_LOSS_MS }
+    const times = { pollMs: IDLE_PROBE_MS, quorumLossMs: QUORUM_LOSS_MS, holdMs }
     this.#deps = deps
     this.#connections = [pool]
     this.#core = new ServerHealth(host.now(), { all, of, responsive, isWatched, isSteady }, times)
-    const driven: Driven<HealthInput> = drive(this.#core, host, (effect) => this.#perform(effect))
+    const driven = drive<HealthInput, HealthEffect>(this.#core, host, (effect) => this.#perform(effect))
     this.send = driven.sendNow
     this.stop = driven.stop
   }
@@ -67,13 +64,9 @@ export class ServerMonitor {
     this.#connections.push(connections)
   }
 
-  healthOf(address: string): Readonly<Health> {
-    return this.#core.of(address)
-  }
-
   /** The last status that the server has reported. */
   statusOf({ address }: ServerInfo): ServerStatus | undefined {
-    return this.#core.of(address).status
+    return this.#core.statusOf(address)
   }
 
   evidence(datacenter: string): Evidence {
@@ -94,11 +87,36 @@ export class ServerMonitor {
     return result.promise
   }
 
-  /** Sends a probe if the last one is older than the caller tolerates, and the limit allows it. */
-  refresh(address: string, toleratedMs: Millis, limit?: Pick<TokenBucket, 'take'>): void {
+  /**
+   * Counts a read of a view, and sends a probe if the views need one and the limit allows it.
+   * @returns see `ServerHealth.ageMs`
+   */
+  onViewRead({ address }: ServerInfo, weight: number, limit: Pick<TokenBucket, 'take'>): Millis {
     const now = this.#deps.host.now()
-    if (this.#core.isDue(now, address, toleratedMs) && limit?.take(now) !== false)
-      this.send({ kind: 'probe', address, toleratedMs })
+    if (this.#core.onViewRead(now, address, weight) && limit.take(now))
+      this.send({ kind: 'probe', address, toleratedMs: 0 })
+    return this.#core.ageMs(now, address)
+  }
+
+  /** Runs a blocking read, and fails it once there has long been no evidence of a leader. */
+  async whileQuorum<R>(
+    needs: Pick<WaitingRead, 'datacenter' | 'needsLeader' | 'isConsistent'>,
+    context: CallContext,
+    run: (context: CallContext) => Promise<R>,
+  ): Promise<R> {
+    const signal = new Cancellation()
+    const unfollow = signal.follow(context.signal)
+    const read = { arrivedAt: this.#deps.host.now(), signal, ...needs }
+    this.send({ kind: 'read-began', read })
+    try {
+      return await run({ ...context, signal })
+    } catch (error) {
+      const hasExpired = signal.aborted && !context.signal?.aborted
+      throw hasExpired ? quorumLost(read.arrivedAt, evidenceFor(read, this.evidence(read.datacenter)), error) : error
+    } finally {
+      unfollow()
+      this.send({ kind: 'read-ended', read })
+    }
   }
 
   /** A stream is being opened. Resolves once the server's status is recent, and leaves it if that is bad. */
@@ -126,7 +144,7 @@ export class ServerMonitor {
       case 'search':
         return void this.#search(effect)
       case 'quorum-lost':
-        return this.#deps.onQuorumLost(effect.route)
+        return effect.read.signal.abort()
     }
   }
 
@@ -137,7 +155,7 @@ export class ServerMonitor {
     const sentAt = host.now()
     // An older server speaks only for its state, which holds for a stream only if its connection still delivers. Any other
     // idle connection is soon due for its watchdog's ping, and the server wakes up once for both if they arrive together.
-    const silentMs = this.#core.of(address).status?.reportsWatches ? IDLE_PROBE_MS / 2 : 0
+    const silentMs = this.#core.statusOf(address)?.reportsWatches ? IDLE_PROBE_MS / 2 : 0
     for (const connections of this.#connections) connections.ping?.(address, silentMs)
     try {
       const stats = await pool.call(address, 'Status.RaftStats', {}, options)

@@ -6,7 +6,7 @@
 import { detached } from '../../base/cache/heap-size.ts'
 import { TokenBucket } from '../../base/limits/token-bucket.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
-import { ReadRate } from './read-rate.ts'
+import { ReadRate } from '../../core/servers/read-rate.ts'
 
 /** A query is frequent with this many reads within one window. */
 export const READS_MIN = 10

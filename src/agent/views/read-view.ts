@@ -1,7 +1,7 @@
 /**
  * The view of one query with one token: the newest result that its source or an RPC has returned. It is served only if:
  *
- * - its source is open, on a server that is alive, current and has a leader (heartbeat.ts);
+ * - its source is open, on a server that is alive, current and has a leader (core/servers/health.ts);
  * - that server, or an RPC, has recently confirmed that it lacks no change;
  * - an RPC has confirmed it since the last write through this agent;
  * - its index is at least the highest that an RPC has returned for the query;
@@ -19,12 +19,13 @@ import type { ResolvedToken } from '../acl/resolved-token.ts'
 import type { StreamedInstances } from '../subscribe/health-streams.ts'
 import { Account } from './account.ts'
 import { type Candidates, READS_MIN, REPEAT_MS } from './candidates.ts'
-import { STALENESS_MS_MAX } from './heartbeat.ts'
 import { largeInstances, matchInstances, type Query, type Result, readWeight, sameResult } from './queries.ts'
 import type { Holder } from './source.ts'
 import type { Attachment, Sources } from './sources.ts'
 import type { Writes } from './writes.ts'
 
+/** A view is not served if it may be older than this. */
+export const STALENESS_MS_MAX: Millis = 1_500
 /** Pause before a new source is opened, if the last one ended without serving a read. */
 export const REOPEN_MS: Millis = 5_000
 /** If the server can miss changes, one read in this time is sent as an RPC, to compare the results. */
@@ -115,8 +116,8 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
     if (attached === undefined || result === undefined || this.#awaitsSnapshot) return undefined
     const { host, writes } = this.#deps
     const weight = readWeight(result)
-    const serverAgeMs = attached.heartbeat.stalenessMs(weight)
-    if (serverAgeMs === undefined || result.Index < this.#indexMin) return undefined
+    const serverAgeMs = this.#deps.sources.serverAgeMs(attached, weight)
+    if (result.Index < this.#indexMin) return undefined
     const now = host.now()
     const stalenessMs = Math.max(serverAgeMs, now - this.#freshAt())
     if (stalenessMs > STALENESS_MS_MAX) return undefined
@@ -266,7 +267,7 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
   /** A server that only reports its state may still have the source's query or its events in a queue. */
   #freshAt(): Instant {
     const attached = this.#attached
-    const isReported = attached?.heartbeat.reportsWatches === true && !this.#awaitsSnapshot
+    const isReported = attached !== undefined && this.#deps.sources.reportsWatches(attached) && !this.#awaitsSnapshot
     return isReported ? Math.max(this.#currentAt, attached.source.watch.age.freshAt()) : this.#currentAt
   }
 

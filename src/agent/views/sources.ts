@@ -18,7 +18,6 @@ import type { Router } from '../dispatch/router.ts'
 import { queryKey } from '../live/query-key.ts'
 import type { Pool } from '../rpc/pool.ts'
 import type { HealthStreams, StreamedInstances } from '../subscribe/health-streams.ts'
-import { Heartbeat, type HeartbeatDeps } from './heartbeat.ts'
 import { filterOf, KEY_LENGTH_MAX, type Query, type Result } from './queries.ts'
 import { QuerySource, type Source, type SourceHost, StreamSource, type StreamSourceDeps } from './source.ts'
 
@@ -32,7 +31,6 @@ const TIMEOUT_MS: Millis = 15_000
 export interface Attachment {
   readonly source: Source<Result | StreamedInstances>
   readonly server: ServerInfo
-  readonly heartbeat: Heartbeat
   /** The query's filters, for a stream, which has all instances. Absent for blocking queries. */
   readonly selection?: Selection
 }
@@ -41,7 +39,7 @@ export interface SourcesDeps {
   host: SourceHost
   datacenter: string
   pool: Pick<Pool, 'call'>
-  router: Pick<Router, 'of'> & HeartbeatDeps['router']
+  router: Pick<Router, 'of' | 'monitor'>
   /** The agent's RPC rate limit, which blocking queries and probes count against. */
   limit: Pick<TokenBucket, 'take'>
   /** Undefined if streaming is disabled. */
@@ -55,8 +53,6 @@ export class Sources {
   readonly #deps: SourcesDeps
   readonly #subscriptions: TokenBucket
   readonly #held = new Map<string, StreamSource>()
-  /** By address. */
-  readonly #heartbeats = new Map<string, Heartbeat>()
 
   constructor(deps: SourcesDeps) {
     this.#deps = deps
@@ -95,7 +91,7 @@ export class Sources {
       if (selection === undefined || source === undefined) return undefined
       if (!source.isHeld && !this.#subscriptions.take(host.now())) return undefined
       const from = source.isHeld ? source.server : server
-      return from && { source, server: from, heartbeat: this.#heartbeatOf(from), selection }
+      return from && { source, server: from, selection }
     }
     // Consul's servers do not end a blocking query when its token is revoked, and do not raise the index of a Connect
     // query on every change.
@@ -105,7 +101,7 @@ export class Sources {
       const args = { ...query.args, Datacenter: datacenter, MaxStaleDuration: 0, ...options }
       return this.#call(server.address, query.method, args as never, { signal, age, timeoutMs })
     })
-    return { source, server, heartbeat: this.#heartbeatOf(server) }
+    return { source, server }
   }
 
   /** Whether RPCs go to another server, so that the source should too. One that is watched moves only after a failure. */
@@ -113,20 +109,19 @@ export class Sources {
     return !source.isWatched && this.#deps.router.of(this.#deps.datacenter)[0]?.address !== server.address
   }
 
-  /** Frees the heartbeats. Call when no source is open. */
-  clear(): void {
-    this.#heartbeats.clear()
+  /** Counts a read. @returns an upper bound of the age of the server's state, which may be infinite */
+  serverAgeMs({ server }: Attachment, weight: number): Millis {
+    return this.#deps.router.monitor.onViewRead(server, weight, this.#deps.limit)
+  }
+
+  /** Whether the server tells the age of each source. Consul and earlier releases do not. */
+  reportsWatches({ server }: Attachment): boolean {
+    return this.#deps.router.monitor.statusOf(server)?.reportsWatches === true
   }
 
   readonly #call: Pool['call'] = (...params) => {
     const { host, limit, pool } = this.#deps
     return limit.take(host.now()) ? pool.call(...params) : Promise.reject(new ConsulError('rate-limited'))
-  }
-
-  #heartbeatOf({ address }: ServerInfo): Heartbeat {
-    const heartbeat = this.#heartbeats.get(address) ?? new Heartbeat(this.#deps, address)
-    this.#heartbeats.set(address, heartbeat)
-    return heartbeat
   }
 }
 

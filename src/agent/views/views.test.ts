@@ -7,11 +7,11 @@ import { CACHES } from '../../base/cache/cache-budget.ts'
 import { seededRandom } from '../../base/random.ts'
 import { NANOS_PER_MS } from '../../base/text/units.ts'
 import { RETENTIONS } from '../../core/live/policies.ts'
+import { VIEW_PROBE_INTERVAL_MS as PROBE_INTERVAL_MS } from '../../core/servers/health.ts'
 import { noArchive } from '../../model/cluster/snapshot.ts'
 import { CANDIDATES_MAX, Candidates, EMPTY_VIEWS_BURST, EMPTY_VIEWS_MAX, READS_MIN } from './candidates.ts'
-import { PROBE_INTERVAL_MS, STALENESS_MS_MAX } from './heartbeat.ts'
 import { keyOf, LARGE_INSTANCES_MIN, matchInstances, sameResult, type ViewArgs } from './queries.ts'
-import { COMPARE_MS, EVICTION_MS, REOPEN_MS } from './read-view.ts'
+import { COMPARE_MS, EVICTION_MS, REOPEN_MS, STALENESS_MS_MAX } from './read-view.ts'
 import { instances, settled, setup } from './views.testing.ts'
 
 const { bytesMax, sweepMs, entryBytes } = RETENTIONS.views

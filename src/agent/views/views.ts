@@ -241,7 +241,6 @@ export class Views implements Caller {
     const ofKey = this.#byKey.get(Key)
     if (ofKey?.delete(view) && ofKey.size === 0) this.#byKey.delete(Key)
     this.#candidates.release(view.key)
-    if (this.#store.size === 0) this.#deps.sources.clear()
   }
 
   #onWrite(method: Method, scope: ChangeScope, args: unknown): void {

@@ -1,6 +1,7 @@
 /** Transcripts of the machine in front of scripted servers, which respond at once. A line is the time and the effect. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { Cancellation } from '../../model/cancellation.ts'
 import type { ServerStatus } from '../../model/cluster/server-status.ts'
 import type { ServerInfo } from '../gossip/servers.ts'
 import { type HealthEffect, type HealthInput, ServerHealth } from './health.ts'
@@ -9,7 +10,6 @@ type Behavior = 'healthy' | 'lag' | 'link' | 'election' | 'refuses connections' 
 
 const SERVERS = ['a', 'b', 'c'].map((address) => ({ address, datacenter: 'dc1' }) as ServerInfo)
 const [A, B] = SERVERS as [ServerInfo, ServerInfo]
-const LOCAL = { datacenter: 'dc1', needsLeader: true }
 
 function statusOf(behavior: Behavior, sentAt: number): ServerStatus | undefined {
   if (behavior === 'refuses connections') return undefined
@@ -30,7 +30,11 @@ function transcript(behavior: Behavior, isWatched: boolean, script: [number, Hea
   const of = () => SERVERS
   const topology = { all: of, of, responsive: of, isSteady: () => true }
   const watched = (address: string) => isWatched && address === 'a'
-  const core = new ServerHealth(0, { ...topology, isWatched: watched }, { pollMs: 4_500, quorumLossMs: 13_000 })
+  const core = new ServerHealth(
+    0,
+    { ...topology, isWatched: watched },
+    { pollMs: 4_500, quorumLossMs: 13_000, holdMs: 7_000 },
+  )
   const lines: string[] = []
   for (const inputs = [...script]; ; ) {
     const isScripted = inputs.length > 0 && inputs[0]![0] <= core.wakeAt()
@@ -41,7 +45,6 @@ function transcript(behavior: Behavior, isWatched: boolean, script: [number, Hea
       for (const effect of effects) {
         lines.push(`${now} ${describe(effect)}`)
         if (effect.kind === 'search') core.step(now, { kind: 'searched', address: effect.server.address })
-        if (effect.kind === 'quorum-lost') core.step(now, { kind: 'waiting', route: effect.route, reads: undefined })
         if (effect.kind === 'probe' && behavior !== 'frozen')
           core.step(now, { kind: 'probed', address: effect.address, status: statusOf(behavior, now) })
       }
@@ -56,8 +59,9 @@ const need = (at: number, toleratedMs: number): [number, HealthInput] => [
 const review = (at: number): [number, HealthInput] => [at, { kind: 'review', server: A }]
 const suspect = (at: number, server: ServerInfo): [number, HealthInput] => [at, { kind: 'suspect', server }]
 
-function waiting(at: number, hasConsistent: boolean, route = LOCAL): [number, HealthInput] {
-  return [at, { kind: 'waiting', route, reads: { graceUntil: at + 7_000, hasConsistent } }]
+function waiting(at: number, isConsistent: boolean, needsLeader = true): [number, HealthInput] {
+  const read = { datacenter: 'dc1', needsLeader, isConsistent, arrivedAt: at, signal: new Cancellation() }
+  return [at, { kind: 'read-began', read }]
 }
 
 const probes = (...times: number[]) => times.map((at) => `${at} probe a`)
@@ -139,16 +143,16 @@ const CASES: Record<string, [...Parameters<typeof transcript>, expected: string[
   'servers that only forward a read need no leader': [
     'election',
     true,
-    [waiting(0, false, { ...LOCAL, needsLeader: false })],
+    [waiting(0, false, false)],
     14_000,
     probes(0, 4_500, 9_000, 13_500),
   ],
-  'without any evidence, a read waits until its grace ends': [
+  'without any evidence, each read waits for the hold timeout': [
     'frozen',
     false,
-    [waiting(0, false)],
+    [waiting(0, false), waiting(2_000, false)],
     20_000,
-    ['0 probe a', '7000 quorum-lost'],
+    ['0 probe a', '7000 quorum-lost', '9000 quorum-lost'],
   ],
 }
 

@@ -5,9 +5,10 @@
  * round trip tells these apart, so all knowledge comes from one probe, `Status.RaftStats`. A server has at most one in
  * flight, and all consumers share its result. Each consumer declares how old a probe it tolerates:
  *
- *     a blocking query or stream                     `pollMs`
- *     a read that relies on the leader               see quorum-wait.ts
- *     a view, a lock's watch, a server's own leader  what they pass with `probe`
+ *     a blocking query or stream          `pollMs`
+ *     a read that relies on the leader    see quorum-wait.ts
+ *     views                               see `onViewRead`
+ *     any other                           what it passes with the input `probe`
  *
  * Any probe updates a server's verdict, but only a review acts on it, so that frequent probes move no more agents than
  * the polls do. A review leaves a server only once another has proved to be better, so an election moves no agent.
@@ -18,14 +19,8 @@ import type { Core, Tick } from '../../base/core.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { ServerStatus } from '../../model/cluster/server-status.ts'
 import type { ServerInfo } from '../gossip/servers.ts'
-import {
-  type Evidence,
-  NO_EVIDENCE,
-  type QuorumTimes,
-  QuorumWait,
-  type Route,
-  type WaitingReads,
-} from './quorum-wait.ts'
+import { type Evidence, NO_EVIDENCE, type QuorumTimes, QuorumWait, type WaitingRead } from './quorum-wait.ts'
+import { ReadRate } from './read-rate.ts'
 
 /** Minimum time from the end of one review of a server to the next. */
 const REVIEW_INTERVAL_MS: Millis = 1_000
@@ -33,25 +28,31 @@ const REVIEW_INTERVAL_MS: Millis = 1_000
 const SUSPECT_AGAIN_MS: Millis = 15_000
 /** A connection with many calls in flight is never silent, however slow its path. The probes show that. */
 const SLOW_PROBE_MS: Millis = 1_000
+/** Minimum time from one probe to another that views ask for. */
+export const VIEW_PROBE_INTERVAL_MS: Millis = 500
+/** Before this many reads of views have used a probe, the next waits until the views are that old. */
+const VIEW_READS_PER_PROBE = 20
+const VIEW_RENEWAL_MS: Millis = 1_000
+const VIEW_RATE_WINDOW_MS: Millis = 2_000
 const NEVER = Number.NEGATIVE_INFINITY
 
 /** By the last probe. `link` and `lag` are the server's own report: it is cut off from its leader, or behind it. */
-export type Verdict = 'unknown' | 'healthy' | 'slow' | 'link' | 'lag' | 'no response'
+type Verdict = 'unknown' | 'healthy' | 'slow' | 'link' | 'lag' | 'no response'
 
-export interface Health {
+interface Tracked {
   verdict: Verdict
   /** The last status that the server has reported. Its times remain valid bounds when a later probe fails. */
   status: ServerStatus | undefined
   /** When the last probe was sent. */
   probedAt: Instant
-}
-
-interface Tracked extends Health {
   isProbing: boolean
   review: { state: 'resting'; until: Instant } | { state: 'judging'; server: ServerInfo } | { state: 'leaving' }
   suspectAt: Instant
   /** How many of the last probes in a row were slow. */
   slowProbes: number
+  /** Since the last probe. */
+  viewReads: number
+  readonly viewRate: ReadRate
 }
 
 export type HealthInput =
@@ -65,8 +66,7 @@ export type HealthInput =
   /** The connection to the server has gone silent. */
   | { kind: 'suspect'; server: ServerInfo }
   | { kind: 'searched'; address: string }
-  /** Replaces what was declared for this route, which is compared by identity. */
-  | { kind: 'waiting'; route: Route; reads: WaitingReads | undefined }
+  | { kind: 'read-began' | 'read-ended'; read: WaitingRead }
 
 export type HealthEffect =
   /** Report back with `probed`. */
@@ -75,8 +75,8 @@ export type HealthEffect =
   | { kind: 'demote'; server: ServerInfo }
   /** Switch to the first candidate for which `isBetter` holds after a probe, and report back with `searched`. */
   | { kind: 'search'; server: ServerInfo; reason: Verdict; candidates: ServerInfo[] }
-  /** Fail the route's reads whose grace has ended, and declare the others again. */
-  | { kind: 'quorum-lost'; route: Route }
+  /** Fail the read. */
+  | { kind: 'quorum-lost'; read: WaitingRead }
 
 /** Queries without effects. */
 export interface Topology {
@@ -99,7 +99,7 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
   readonly #servers = new Map<string, Tracked>()
   /** By datacenter. */
   readonly #evidence = new Map<string, Evidence>()
-  readonly #waits = new Map<Route, QuorumWait>()
+  readonly #waits = new Map<string, QuorumWait>()
   #effects: HealthEffect[] = []
   #pollAt: Instant
 
@@ -109,18 +109,30 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
     this.#pollAt = now + times.pollMs
   }
 
-  of(address: string): Readonly<Health> {
-    return this.#tracked(address)
+  statusOf(address: string): ServerStatus | undefined {
+    return this.#servers.get(address)?.status
+  }
+
+  /** An upper bound of the age of the server's state; infinite if it knows no leader or does not respond. */
+  ageMs(now: Instant, address: string): Millis {
+    const { verdict, status } = this.#tracked(address)
+    return verdict !== 'no response' && status?.knownLeader ? now - status.freshAt : Number.POSITIVE_INFINITY
+  }
+
+  /**
+   * Counts a read of a view. Probes are triggered only by so many that they cost less than those reads would.
+   * @param weight how many reads this one counts as
+   * @returns whether the views need a probe now
+   */
+  onViewRead(now: Instant, address: string, weight: number): boolean {
+    const tracked = this.#tracked(address)
+    tracked.viewReads += weight
+    const isUsedUp = tracked.viewReads >= VIEW_READS_PER_PROBE || this.ageMs(now, address) >= VIEW_RENEWAL_MS
+    return tracked.viewRate.add(now, weight) && isUsedUp && this.#isDue(now, address, VIEW_PROBE_INTERVAL_MS)
   }
 
   evidence(datacenter: string): Evidence {
     return this.#evidence.get(datacenter) ?? NO_EVIDENCE
-  }
-
-  /** Whether the input `probe` would send one. */
-  isDue(now: Instant, address: string, toleratedMs: Millis): boolean {
-    const { isProbing, probedAt } = this.#tracked(address)
-    return !isProbing && now - probedAt >= toleratedMs
   }
 
   /** Whether a candidate that has just been probed is better than a server with this verdict. */
@@ -148,12 +160,13 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
       case 'searched':
         this.#tracked(input.address).review = { state: 'resting', until: now + REVIEW_INTERVAL_MS }
         return
-      case 'waiting': {
-        const wait = this.#waits.get(input.route) ?? new QuorumWait(input.route, this.#times)
-        this.#waits.set(input.route, wait)
-        wait.reads = input.reads
-        return this.#advance(now, wait)
+      case 'read-began': {
+        const wait = this.#waitOf(input.read)
+        if (wait.add(input.read)) this.#advance(now, wait)
+        return
       }
+      case 'read-ended':
+        return this.#waitOf(input.read).delete(input.read)
     }
   }
 
@@ -174,7 +187,8 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
     if (tracked === undefined) {
       const review = { state: 'resting', until: NEVER } as const
       const health = { verdict: 'unknown', status: undefined, probedAt: NEVER } as const
-      tracked = { ...health, isProbing: false, review, suspectAt: NEVER, slowProbes: 0 }
+      const views = { viewReads: 0, viewRate: new ReadRate(VIEW_RATE_WINDOW_MS) }
+      tracked = { ...health, ...views, isProbing: false, review, suspectAt: NEVER, slowProbes: 0 }
       this.#servers.set(address, tracked)
     }
     return tracked
@@ -185,24 +199,36 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
     this.#pollAt = now + this.#times.pollMs
     for (const address of this.#servers.keys()) {
       const isListed = servers.some((server) => server.address === address)
-      if (!isListed && this.isDue(now, address, this.#times.pollMs)) this.#servers.delete(address)
+      if (!isListed && this.#isDue(now, address, this.#times.pollMs)) this.#servers.delete(address)
     }
     for (const server of servers) if (this.#topology.isWatched(server.address)) this.#review(now, server)
   }
 
+  #waitOf({ datacenter, needsLeader }: WaitingRead): QuorumWait {
+    const key = `${datacenter} ${needsLeader}`
+    const wait = this.#waits.get(key) ?? new QuorumWait(datacenter, this.#times)
+    this.#waits.set(key, wait)
+    return wait
+  }
+
   #advance(now: Instant, wait: QuorumWait): void {
-    const { route } = wait
-    const action = wait.advance(now, this.evidence(route.datacenter))
-    if (action === 'expire') this.#effects.push({ kind: 'quorum-lost', route })
-    const server = action === 'probe' ? this.#topology.responsive(route.datacenter)[0] : undefined
+    const { expired, needsProbe } = wait.advance(now, this.evidence(wait.datacenter))
+    for (const read of expired) this.#effects.push({ kind: 'quorum-lost', read })
+    const server = needsProbe ? this.#topology.responsive(wait.datacenter)[0] : undefined
     if (server !== undefined) this.#probe(now, server.address, 0)
   }
 
+  #isDue(now: Instant, address: string, toleratedMs: Millis): boolean {
+    const { isProbing, probedAt } = this.#tracked(address)
+    return !isProbing && now - probedAt >= toleratedMs
+  }
+
   #probe(now: Instant, address: string, toleratedMs: Millis): void {
-    if (!this.isDue(now, address, toleratedMs)) return
+    if (!this.#isDue(now, address, toleratedMs)) return
     const tracked = this.#tracked(address)
     tracked.isProbing = true
     tracked.probedAt = now
+    tracked.viewReads = 0
     this.#effects.push({ kind: 'probe', address })
   }
 
