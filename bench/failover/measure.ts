@@ -28,6 +28,8 @@ export interface Result {
   /** When the application at the client agent gave up its lock, and when the contender acquired it. */
   lockLostSeconds?: number
   lockTakenSeconds?: number
+  /** The writes at the client agent that got an error, or no response within 16 s. */
+  failedWrites?: number
   /** SYN packets to RPC ports. */
   dials: number
   /** The rise of the Raft term; only for harmless faults. */

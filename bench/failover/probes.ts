@@ -16,6 +16,8 @@ const READ_PERIOD_MS = 200
 const CHANGE_PERIOD_MS = 500
 /** A later response is not a success. */
 const DEADLINE_MS = 2000
+/** The longest outage that docs/guides/availability.md allows, and a second. */
+const WRITE_TIMEOUT_MS = 16_000
 /** Needs full-size packets. */
 const VALUE = 'x'.repeat(2000)
 
@@ -33,13 +35,40 @@ interface Service {
   views: Sighting[]
 }
 
+/** Counts the writes that end with an error or a timeout. */
+export class WriteOutcomes {
+  readonly #writes: { sentAt: number; hasFailed: Promise<boolean> }[] = []
+
+  track<T>(reply: Promise<T>): Promise<T> {
+    this.#writes.push({
+      sentAt: performance.now(),
+      hasFailed: reply.then(
+        () => false,
+        () => true,
+      ),
+    })
+    return reply
+  }
+
+  /** Waits for the writes that were sent between the two times. */
+  async failed(start: number, end: number): Promise<number> {
+    const sent = this.#writes.filter(({ sentAt }) => sentAt >= start && sentAt <= end)
+    return (await Promise.all(sent.map(({ hasFailed }) => hasFailed))).filter(Boolean).length
+  }
+}
+
 export async function startService({ client, servers }: Agents): Promise<Service> {
   return { changes: changeService(servers), views: await watchService(client) }
 }
 
 /** Resolves once each probe has had a success. */
-export async function startProbes(client: Agent, { changes, views }: Service): Promise<{ probes: Probes; lock: Lock }> {
-  const writes = await poll(client, 'a write', WRITE_PERIOD_MS, () => call(client, 'PUT', 'kv/probe', { body: VALUE }))
+export async function startProbes(
+  client: Agent,
+  { changes, views }: Service,
+): Promise<{ probes: Probes; lock: Lock; writes: WriteOutcomes }> {
+  const outcomes = new WriteOutcomes()
+  const write = () => call(client, 'PUT', 'kv/probe', { body: VALUE, timeoutMs: WRITE_TIMEOUT_MS })
+  const writes = await poll(client, 'a write', WRITE_PERIOD_MS, () => outcomes.track(write()))
   const answers: Sighting[] = []
   const dns = await poll(client, 'a DNS answer', READ_PERIOD_MS, async () => {
     const at = performance.now()
@@ -59,7 +88,7 @@ export async function startProbes(client: Agent, { changes, views }: Service): P
         changes,
         start,
       )
-  return { probes: { writes, dns, staleDns: stale(answers), staleWatch: stale(views) }, lock }
+  return { probes: { writes, dns, staleDns: stale(answers), staleWatch: stale(views) }, lock, writes: outcomes }
 }
 
 export async function probeHeartbeats({ client }: Agents): Promise<Probes> {

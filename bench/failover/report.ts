@@ -19,13 +19,13 @@ const NOTES = { twoHolders: 'two holders', heartbeats: 'no TTL heartbeats', remo
 const REPEATED_SECONDS = 2
 
 const LEGEND = `Seconds of the longest outage at a client agent, while the fault lasts; of several runs, the median and the range.
-A write or DNS query that takes over 2 s has failed.
+A write or DNS query that takes over 2 s does not end an outage. Failed writes got an error, or no response within 16 s.
 † In at least one run, it lasted or recurred until the fault was ended.`
 
 export function report(rows: Row[]): string {
   const tables = [false, true].flatMap((harmless) => {
     const selected = rows.filter(({ fault }) => (FAULTS[fault]!.harmless ?? false) === harmless)
-    const heading = [harmless ? 'harmless fault' : 'fault', 'product', 'elections', 'RPC dials']
+    const heading = [harmless ? 'harmless fault' : 'fault', 'product', 'elections', 'RPC dials', 'failed writes']
     const lines = selected.map((row, n) => [
       selected[n - 1]?.fault === row.fault ? '' : FAULTS[row.fault]!.title,
       row.product,
@@ -39,6 +39,10 @@ export function report(rows: Row[]): string {
             0,
           )
         : '',
+      spread(
+        row.results.map(({ failedWrites }) => failedWrites),
+        0,
+      ),
       ...Object.keys(COLUMNS).map((measure) => cell(row, measure as Measure)),
       notes(row),
     ])

@@ -21,6 +21,8 @@ const HARMLESS_HOLD_MS = 30_000
 const LOCK_HOLD_MS_MAX = 70_000
 /** How long all probes must be well for a scenario to end early. */
 const QUIET_MS = 5000
+/** A write that was sent this long before the fault may still meet it. */
+const IN_FLIGHT_MS = 100
 
 async function measure(disposables: Disposables, job: Job & { folder: string }): Promise<Result> {
   const fault = FAULTS[job.fault]!
@@ -28,7 +30,7 @@ async function measure(disposables: Disposables, job: Job & { folder: string }):
   const service = await startService(agents)
   const cluster = await assignRoles(agents, fault.via)
   const release = cluster.network.steer(cluster.client, cluster[fault.via])
-  const { probes: common, lock } = await startProbes(cluster.client, service)
+  const { probes: common, lock, writes } = await startProbes(cluster.client, service)
   const contender = fault.extra === 'client' ? new Lock(cluster.extra!) : undefined
   void contender?.run()
   const probes: Probes = contender
@@ -39,6 +41,7 @@ async function measure(disposables: Disposables, job: Job & { folder: string }):
   if (lock.lostAt !== undefined) throw new Error('the lock was lost before the fault')
 
   const [termBefore, dialsBefore] = [await highestTerm(cluster), cluster.network.dials()]
+  const steadyAt = performance.now()
   await fault.inject(cluster, disposables)
   const start = performance.now()
   const isOver = (now: number) => {
@@ -51,7 +54,7 @@ async function measure(disposables: Disposables, job: Job & { folder: string }):
 
   const end = performance.now()
   const secondsTo = (at: number | undefined) => (at === undefined ? undefined : (at - start) / 1000)
-  return {
+  const result = {
     startedAt: new Date(performance.timeOrigin + start).toISOString(),
     leader: cluster.leader.name,
     clientServer: cluster[fault.via].name,
@@ -64,6 +67,7 @@ async function measure(disposables: Disposables, job: Job & { folder: string }):
     dials: cluster.network.dials() - dialsBefore,
     elections: fault.harmless && (await highestTerm(cluster)) - termBefore,
   }
+  return contender ? result : { ...result, failedWrites: await writes.failed(steadyAt - IN_FLIGHT_MS, end) }
 }
 
 function overlap(first: Lock, second: Lock): Probe {

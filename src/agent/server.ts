@@ -19,7 +19,7 @@ import { openForwarding } from './dispatch/forwarding.ts'
 import { serverHandlers } from './dispatch/handlers.ts'
 import { openDispatch } from './dispatch/open.ts'
 import { reloadableLimit } from './dispatch/rate-limit.ts'
-import { openServerAcls } from './dispatch/server-acls.ts'
+import { openServerAcls, type ServerAcls } from './dispatch/server-acls.ts'
 import { Snapshots } from './dispatch/snapshots.ts'
 import { writeQueue } from './dispatch/write-queue.ts'
 import type { Pools } from './gossip/pools.ts'
@@ -64,11 +64,12 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const agent = withPorts(bound, pools.ports)
 
   // RPC dispatch, and the state outside the store that its methods need.
-  const forwarding = openForwarding(agent, { raft, pools, federation })
-  const acls = openServerAcls(agent, { raft, pools, forwarding })
-  const { resolveToken, internalToken } = acls
   const hasProxy = (name: string) => raft.store.read((txn) => nodeHasProxy(txn, name))
-  const features = makeFeatureGate({ datacenter, pools, resolveToken, hasProxy })
+  // Tokens are resolved through the forwarding, which needs the gate. The gate resolves one only to word a refusal.
+  const features = makeFeatureGate({ datacenter, pools, resolveToken: (secret) => resolveToken(secret), hasProxy })
+  const forwarding = openForwarding(agent, { raft, pools, features, federation })
+  const acls = openServerAcls(agent, { raft, pools, forwarding })
+  const { resolveToken, internalToken }: ServerAcls = acls
   const serialize = writeQueue(host)
   const streams = openPeeringStreams(agent, { raft, pools, features, serialize })
   const keyExpiry = disposables.adopt(keyExpiryDuty(agent, raft), (duty) => duty.end())

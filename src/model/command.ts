@@ -38,6 +38,7 @@ import type {
   PeeringWriteRequest,
 } from './peering/peering.ts'
 import type { TxnOutcome, TxnRequest } from './txn.ts'
+import type { LoggedWrite } from './write-id.ts'
 
 export const COMMAND_NUMBERS = {
   Register: 0,
@@ -95,7 +96,11 @@ export interface Stamp {
   devRetention?: Index
 }
 
-export type Command = CommandBody & { stamp?: Stamp }
+/** `write` identifies the call that the command performs. Protobuf commands cannot have that either. */
+export type Command = CommandBody & { stamp?: Stamp; write?: LoggedWrite }
+
+/** It changes nothing, in any version. */
+export const EMPTY_COMMAND: Command = { type: 'Txn', body: { Datacenter: '', Token: '', Ops: null } }
 
 type CommandBody =
   | { type: 'Register'; body: RegisterRequest }

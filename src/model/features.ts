@@ -23,7 +23,7 @@ export const FEATURE_TAG = 'proconsul_ft'
 /** The Serf tag of a server with `proconsul.agentless.leases`. */
 export const LEASES_TAG = 'proconsul_leases'
 /** Raise it with the first release that adds a feature below. */
-export const FEATURE_LEVEL = 7
+export const FEATURE_LEVEL = 8
 /** From this level on, every change of a result raises its index, and wakes its blocking queries and streams. */
 export const EXACT_WATCHES_LEVEL = 3
 /** From this level on, a server loads the gateway mappings of a snapshot, and follows `KEEP_LISTED_SERVICES`. */
@@ -62,6 +62,8 @@ export const FEATURES = {
   'virtual-ip-ranges': { title: 'configured networks of virtual IPs', level: 6 },
   /** Never refused: an agent renews with a write instead (agent/agentless/renewal.ts). */
   'lease-extension': { title: 'repeatable renewals of leases', level: 7 },
+  /** Never refused: an agent sends a write without an identity instead (agent/dispatch/identified-writes.ts). */
+  'exactly-once': { title: 'writes with an identity', level: 8 },
   'acl-cas': { title: 'conditional ACL writes' },
 } as const satisfies Record<string, FeatureInfo>
 

@@ -63,10 +63,12 @@ export type DatacenterRule =
 /**
  * Whether a call may be sent again when the outcome of the first copy is unknown. That copy may still wait in a paused
  * server, and run after the caller's next write. So it is not enough that two copies in a row have the effect of one: a
- * method is repeated only if a late copy changes no stored state.
+ * method is repeated only if a late copy changes no stored state, or if the leader recognizes and drops one.
  */
 export type Retry =
   | 'never'
+  /** A write that is sent again with the same identity (docs/internals/exactly-once.md). Its command must be msgpack. */
+  | 'identified'
   /** Sent again once the first copy has failed. */
   | 'repeatable'
   /** Also sent to a second server while the first is silent. */
@@ -118,7 +120,9 @@ const SHAREABLE_READ = { ...READ, isShareable: true, direct: 'when-busy' } as co
 const AUTHORITATIVE_READ = { ...READ, isAuthoritative: true } as const
 const LEADER_READ = { ...READ, server: 'leader', retry: 'never' } as const
 const LOCAL_READ = { ...READ, server: 'any', retry: 'never' } as const
-const WRITE = { ...READ, server: 'leader', retry: 'never', rate: 'write' } as const
+const WRITE = { ...READ, server: 'leader', retry: 'identified', rate: 'write' } as const
+/** Its effect is not one log entry with room for an identity. */
+const SINGLE_ATTEMPT = { ...WRITE, retry: 'never' } as const
 const ACL_WRITE = { ...WRITE, datacenter: 'primary', changes: 'acl' } as const
 const ENTRY_WRITE = { ...WRITE, datacenter: 'primary', changes: 'data' } as const
 const LOGIN = { ...WRITE, datacenter: 'logins', size: 'small', isLogin: true } as const
@@ -266,9 +270,9 @@ const WRITES = {
   'KVS.RetentionApply': WRITE,
   'Operator.AutopilotSetConfiguration': OPERATOR_WRITE,
   'Operator.SetFeatureGate': OPERATOR_WRITE,
-  'Peering.Delete': WRITE,
-  'Peering.ExchangeSecret': { ...WRITE, size: 'small' },
-  'Peering.Write': WRITE,
+  'Peering.Delete': SINGLE_ATTEMPT,
+  'Peering.ExchangeSecret': { ...SINGLE_ATTEMPT, size: 'small' },
+  'Peering.Write': SINGLE_ATTEMPT,
   'PreparedQuery.Apply': WRITE,
   'Session.Apply': { ...WRITE, revokes: ({ Op }) => Op === 'destroy', changes: 'data' },
   'Txn.Apply': {
@@ -282,11 +286,12 @@ const WRITES = {
 /** Those with `server: 'leader'` need what only it owns: session and lease timers, coordinate batches, token creation, the CA. */
 const HANDLERS = {
   'ACL.Authorize': { ...LOCAL_READ, size: 'small' },
-  'ACL.BootstrapTokens': { ...LEADER_READ, size: 'small' },
+  'ACL.BootstrapTokens': { ...LEADER_READ, retry: 'identified', size: 'small' },
   'ACL.Login': LOGIN,
   'ACL.Logout': { ...LOGIN, revokes: always, changes: 'acl' },
   'ACL.OIDCAuthURL': { ...LEADER_READ, datacenter: 'logins', size: 'small' },
-  'ACL.OIDCCallback': LOGIN,
+  // The leader keeps the state of a login in its memory, and the provider accepts a code once.
+  'ACL.OIDCCallback': { ...LOGIN, retry: 'never' },
   'ACL.PolicyResolve': { ...AUTHORITATIVE_READ, size: 'small', isUrgent: always },
   'ACL.ReplicationStatus': { ...LEADER_READ, size: 'small' },
   'ACL.RoleResolve': { ...AUTHORITATIVE_READ, size: 'small', isUrgent: always },
@@ -298,14 +303,15 @@ const HANDLERS = {
   'Agentless.Renew': { ...RENEWAL, direct: 'when-busy' },
   'Agentless.Status': { ...LEADER_READ, retry: 'repeatable' },
   'AutoConfig.InitialConfiguration': { ...LEADER_READ, size: 'small' },
-  'AutoEncrypt.Sign': { ...WRITE, size: 'small' },
+  'AutoEncrypt.Sign': { ...SINGLE_ATTEMPT, size: 'small' },
   'Catalog.ListDatacenters': { ...LOCAL_READ, retry: 'hedged', size: 'small' },
-  'ConnectCA.ConfigurationSet': WRITE,
-  'ConnectCA.Sign': { ...WRITE, size: 'small' },
-  'ConnectCA.SignIntermediate': { ...WRITE, size: 'small' },
+  'ConnectCA.ConfigurationSet': SINGLE_ATTEMPT,
+  // A late copy only uses up a serial number, for a certificate that nobody receives.
+  'ConnectCA.Sign': { ...WRITE, retry: 'repeatable', size: 'small' },
+  'ConnectCA.SignIntermediate': { ...SINGLE_ATTEMPT, size: 'small' },
   'Coordinate.ListDatacenters': { ...LOCAL_READ, retry: 'repeatable', size: 'small' },
-  'Coordinate.Update': WRITE,
-  'Internal.EventFire': { ...WRITE, server: 'any' },
+  'Coordinate.Update': SINGLE_ATTEMPT,
+  'Internal.EventFire': { ...SINGLE_ATTEMPT, server: 'any' },
   'Internal.KeyringOperation': LOCAL_READ,
   'KVS.Restore': { ...WRITE, changes: 'data' },
   'Operator.AutopilotGetConfiguration': { ...OPERATOR_READ, retry: 'repeatable' },
@@ -313,14 +319,14 @@ const HANDLERS = {
   // This and RaftSkipEntry name one log entry, which is skipped once.
   'Operator.RaftEntryStep': { ...OPERATOR_READ, server: 'any', retry: 'repeatable' },
   'Operator.RaftGetConfiguration': { ...OPERATOR_READ, retry: 'repeatable' },
-  'Operator.RaftRemovePeerByAddress': OPERATOR_WRITE,
-  'Operator.RaftRemovePeerByID': OPERATOR_WRITE,
+  'Operator.RaftRemovePeerByAddress': { ...SINGLE_ATTEMPT, ...DIAGNOSTIC },
+  'Operator.RaftRemovePeerByID': { ...SINGLE_ATTEMPT, ...DIAGNOSTIC },
   'Operator.RaftSkipEntry': { ...OPERATOR_READ, server: 'any', retry: 'repeatable', actsForAll: true },
   'Operator.ServerHealth': { ...OPERATOR_READ, server: 'leader', retry: 'repeatable' },
   'Operator.Top': { ...OPERATOR_READ, server: 'any', retry: 'repeatable', actsForAll: true },
-  'Operator.TransferLeader': OPERATOR_WRITE,
-  'Peering.Establish': WRITE,
-  'Peering.GenerateToken': WRITE,
+  'Operator.TransferLeader': { ...SINGLE_ATTEMPT, ...DIAGNOSTIC },
+  'Peering.Establish': SINGLE_ATTEMPT,
+  'Peering.GenerateToken': SINGLE_ATTEMPT,
   // A late renewal only makes its session or lease last longer.
   'Session.Renew': { ...RENEWAL, retry: 'hedged', keepsLock: true },
   'Status.Leader': STATUS,
@@ -340,5 +346,8 @@ export function traitsOf<M extends Method>(method: M): Traits<M> {
   return (BY_NAME.get(method) ?? LOCAL_READ) as Traits<M>
 }
 
-/** Whether the method may be sent again although the first copy may have run. */
-export const isRepeatable = (method: Method): boolean => traitsOf(method).retry !== 'never'
+/** Whether the method may be sent again without an identity, although the first copy may have run. */
+export function isRepeatable(method: Method): boolean {
+  const { retry } = traitsOf(method)
+  return retry === 'repeatable' || retry === 'hedged'
+}

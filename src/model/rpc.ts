@@ -31,6 +31,7 @@ import type { ExportedServicesMethods } from './peering/exported-services.ts'
 import type { PeeringMethods } from './peering/peering.ts'
 import type { TxnMethods } from './txn.ts'
 import type { WatchAge } from './watch-age.ts'
+import type { WriteId } from './write-id.ts'
 
 export interface Methods
   extends AclMethods,
@@ -86,6 +87,10 @@ export interface CallContext {
   isRemote?: boolean
   /** For a blocking query: learns until when the result with its `MinQueryIndex` has been current. */
   age?: WatchAge | undefined
+  /** For a call that goes on without its caller, and so whose `signal` is not aborted: aborted when the caller disconnects. */
+  callerLeft?: CancelSignal
+  /** The identity that another hop has given this write. */
+  writeId?: WriteId | undefined
 }
 
 export interface Caller {

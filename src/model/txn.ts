@@ -80,7 +80,7 @@ export interface TxnRequest extends WriteRequest, ToDatacenter {
   WantIndex?: boolean
   /** In the log only: the leader's reading of the expiry clock. */
   ExpiryClock?: ClockMs
-  /** Set after decoding, on the server where a caller waits for the results. Others apply only the writes. */
+  /** Set after decoding, on the servers where a caller may ask for the results. Others apply only the writes. */
   awaited?: true
 }
 

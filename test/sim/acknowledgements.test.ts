@@ -108,7 +108,7 @@ for (const stored of ['warning', 'passing']) {
 
 const SHOP = { Name: 'shop', Address: '10.0.0.2', Check: { TTL: '1h' } }
 
-test('a registration whose connection to the leader is lost is not sent again', () =>
+test('a registration whose connection to the leader is lost is not applied again', () =>
   inCluster(async (dc) => {
     const leader = await dc.leader()
     const at = followersOf(dc, leader)[0]!
@@ -122,7 +122,7 @@ test('a registration whose connection to the leader is lost is not sent again', 
     assert.equal(await dc.send('PUT /v1/agent/service/deregister/shop', '', { at: leader }), '200')
     await dc.sleep(4000)
     dc.network.faults.delete(fault)
-    assert.match(await first, /^500 /)
+    assert.equal(await first, '200')
     await dc.sleep(10_000)
     assert.equal(await instances(), '200 []')
   }))

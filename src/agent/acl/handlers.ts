@@ -99,7 +99,7 @@ export function aclHandlers({
   }
 
   return {
-    async 'ACL.BootstrapTokens'({ BootstrapSecret: secret = '' }) {
+    async 'ACL.BootstrapTokens'({ BootstrapSecret: secret = '' }, context) {
       if (config.datacenter !== config.primaryDatacenter) throw new ConsulError('acl-disabled')
       const ResetIndex = await checkBootstrapAllowed(store.read(bootstrapResetIndex))
       const problem = secret === '' ? undefined : uuidError(secret)
@@ -116,7 +116,11 @@ export function aclHandlers({
         CreateTime: timeOf(host.date()),
       }
       const Token = { ...blank, Hash: tokenHash(blank) }
-      const { result } = await replica.propose({ type: 'ACLBootstrap', body: { Token, ResetIndex } })
+      const { result } = await replica.propose(
+        { type: 'ACLBootstrap', body: { Token, ResetIndex } },
+        undefined,
+        context,
+      )
       if (result.kind === 'failed') throw errorFromText(result.message)
       log.info('ACL bootstrap completed')
       return store.read((txn) => tokenWithCurrentLinks(txn, tokenBySecret(txn, Token.SecretID) ?? Token))

@@ -28,7 +28,7 @@ export interface AgentlessHandlersDeps {
 }
 
 interface Components {
-  raft: Pick<RaftState, 'store' | 'replica'>
+  raft: Pick<RaftState, 'store' | 'replica' | 'exactlyOnce'>
   monitor: RunningMonitor
   resolveToken: ResolveToken
   /** It creates the token with which servers poll. */
@@ -59,9 +59,11 @@ export function agentlessHandlers({ config, host }: AgentlessHandlersDeps, compo
       return { Outcome: renewOnce(args, await authorizerOf(args), monitor.extend) }
     },
 
-    async 'Agentless.Renew'(args): Promise<RenewReply> {
+    async 'Agentless.Renew'(args, context): Promise<RenewReply> {
       const authorizer = await authorizerOf(args)
       for (let tries = 0; tries < RENEWAL_TRIES; tries++) {
+        // The monitor batches renewals, so their entries have no identity. A second copy finds its status already stored.
+        if (context?.writeId !== undefined) raft.exactlyOnce.requireCurrent(context.writeId)
         const Outcome = await renewOnce(args, authorizer, monitor.renew)
         if (Outcome !== 'retry') return { Outcome }
       }

@@ -22,14 +22,16 @@ import { ConnectionLost, Evicted, type Pool } from '../rpc/pool.ts'
 import { requestSnapshot } from '../rpc/snapshot-stream.ts'
 import type { FeatureGate } from './feature-gate.ts'
 import { isNoLeader, QUORUM_LOSS_MS, waitMsOf } from './hold.ts'
+import { IdentifiedWrites } from './identified-writes.ts'
 import { selectionWatcher } from './ignored-selection.ts'
 import { LeaderRoute } from './leader-route.ts'
 import { rateReporter } from './rate-limit.ts'
-import { callWithRetries, forwarded, type Route } from './retry.ts'
+import { callWithRetries, forwarded, type RetryDeps, type Route } from './retry.ts'
 import type { Router } from './router.ts'
 import { inDatacenter } from './routing.ts'
 
 type Gate = Pick<FeatureGate, 'check' | 'lacking'>
+type Gated = { gate: Gate; retry: RetryDeps }
 type ClientTimeouts = Pick<RuntimeConfig, 'defaultQueryTime' | 'maxQueryTime' | 'rpcHoldTimeout'>
 
 export interface ClientDispatchDeps {
@@ -73,15 +75,15 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
   }
 
   function call<M extends Method>(
-    features: Gate | undefined,
+    gated: Gated | undefined,
     method: M,
     args: Args<M>,
     context: CallContext = {},
   ): Promise<Reply<M>> {
     const request = inDatacenter(args, config.datacenter)
-    const route = routeOf(features, method, request)
+    const route = routeOf(gated?.gate, method, request)
     return router.whileQuorum(config.datacenter, args, context, (own) =>
-      callWithRetries(deps, route, method, request, own),
+      callWithRetries(gated?.retry ?? deps, route, method, request, own),
     )
   }
 
@@ -117,11 +119,11 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
           tries === 0 ? leaderRoute.prepare(method, options, router.responsive(config.datacenter)) : undefined
         return lookup === undefined ? choose() : lookup.then(choose)
       },
-      send(server, request, { signal, age }) {
+      send(server, request, { signal, age, writeId }) {
         timeoutMs = blockingTimeoutMs(request as QueryOptions, config) ?? rpcClientTimeout
         const attempt = (to: ServerInfo) => {
           if (to !== server) checkRateLimit()
-          return transport.call(to.address, method, request, { signal, age, timeoutMs })
+          return transport.call(to.address, method, request, { signal, age, writeId, timeoutMs })
         }
         return router.send(server, method, request, attempt)
       },
@@ -157,8 +159,9 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
   return {
     ungated: { call: (method, args, context) => call(undefined, method, args, context) },
     gatedBy(features) {
+      const gated = { gate: features, retry: { host, config, writes: new IdentifiedWrites(host, features) } }
       const watchSelection = selectionWatcher(host, features, log)
-      return { call: (method, args, context) => watchSelection(method, args, call(features, method, args, context)) }
+      return { call: (method, args, context) => watchSelection(method, args, call(gated, method, args, context)) }
     },
 
     /** Not retried, because the archive of a restore can be read only once. */

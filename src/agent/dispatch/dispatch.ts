@@ -38,6 +38,7 @@ import {
   remoteDatacenter,
   routeArgs,
 } from './routing.ts'
+import { type RunOnceDeps, runOnce } from './run-once.ts'
 import { timed } from './timed.ts'
 import { globalUsage, isGlobalUsage } from './usage.ts'
 
@@ -45,7 +46,7 @@ import { globalUsage, isGlobalUsage } from './usage.ts'
 const STALE_HOLD_MS = 3_000
 const LOGINS: AdmissionLimits = { slots: 128, leaseMs: 1_000 }
 
-export interface DispatchDeps extends LocalWritesDeps {
+export interface DispatchDeps extends LocalWritesDeps, Pick<RunOnceDeps, 'exactlyOnce'> {
   config: Pick<
     RuntimeConfig,
     'datacenter' | 'primaryDatacenter' | 'defaultQueryTime' | 'maxQueryTime' | 'rpcHoldTimeout'
@@ -56,6 +57,7 @@ export interface DispatchDeps extends LocalWritesDeps {
   /** Absent where servers do not call each other. */
   condition?: Pick<Condition, 'isCutOff' | 'quorumAt' | 'onCutOff'>
   callRemote: Forwarding['callRemote']
+  writes?: Forwarding['writes']
   /** Absent where all servers run this version. */
   features?: Pick<FeatureGate, 'check' | 'refusal' | 'lacking'>
   log: Log
@@ -82,7 +84,7 @@ export class Dispatch implements Caller {
     replica.onRole(({ leader }) => {
       if (leader !== null) this.#freshness.serveWithoutLeader(false)
     })
-    this.#leader = makeLeaderCalls({ host, config, replica, pool, condition: deps.condition })
+    this.#leader = makeLeaderCalls({ host, config, replica, pool, condition: deps.condition, writes: deps.writes })
     this.#meters = dispatchMeters(host.metrics)
     this.#reads = new LocalReads({
       host,
@@ -142,10 +144,10 @@ export class Dispatch implements Caller {
         return this.#routeRead(method, args, context, (...attempt) => this.#reads.call(method, definition, ...attempt))
       case 'write':
         // Awaiting takes two microtasks fewer than returning the promise.
-        return await this.#atConfirmedLeader(method, args, context, () =>
+        return await this.#atConfirmedLeader(method, args, context, (own) =>
           this.#belongsToPrimary(method, args)
-            ? this.#forwardToPrimary(method, args, context)
-            : timed(host, this.#meters.writeTimer(method), () => this.#writes.call(method, definition, args, context)),
+            ? this.#forwardToPrimary(method, args, own)
+            : timed(host, this.#meters.writeTimer(method), () => this.#writes.call(method, definition, args, own)),
         )
       case 'handler':
         return this.#callHandler(method, args, context)
@@ -225,15 +227,17 @@ export class Dispatch implements Caller {
 
   #callHandler<M extends Method>(method: M, args: Args<M>, context: CallContext): Reply<M> | Promise<Reply<M>> {
     type Handler = (args: unknown, context: CallContext) => Reply<M> | Promise<Reply<M>>
-    const handle = () => (this.#handlers![method as HandlerMethod] as Handler)(args, context)
     const { server, isLogin } = traitsOf(method)
-    const run = isLogin ? () => this.#logins.run(this.#loginClaim(method, args, context), handle) : handle
     const meter = this.#meters.writeTimer(method)
-    const runLocal = meter === undefined ? run : () => timed(this.#deps.host, meter, async () => run())
+    const runLocal = (own: CallContext) => {
+      const handle = () => (this.#handlers![method as HandlerMethod] as Handler)(args, own)
+      const run = isLogin ? () => this.#logins.run(this.#loginClaim(method, args, own), handle) : handle
+      return meter === undefined ? run() : timed(this.#deps.host, meter, async () => run())
+    }
     const needsLeader =
       server === 'leader' ||
       (server === 'leader-unless-stale' && !this.#freshness.canServeStale(method, args as QueryOptions))
-    return needsLeader ? this.#atConfirmedLeader(method, args, context, runLocal) : runLocal()
+    return needsLeader ? this.#atConfirmedLeader(method, args, context, runLocal) : runLocal(context)
   }
 
   /** Any write or handler may decide its result from the state without a log entry, so all of them pass here. */
@@ -241,12 +245,13 @@ export class Dispatch implements Caller {
     method: M,
     args: Args<M>,
     context: CallContext,
-    run: () => Reply<M> | Promise<Reply<M>>,
+    run: (context: CallContext) => Reply<M> | Promise<Reply<M>>,
   ): Promise<Reply<M>> {
     const { replica } = this.#deps
-    return this.#leader.call(method, args, context, () =>
-      replica.leaseHolds() ? run() : confirmLeadership(replica, context.signal).then(run),
-    )
+    return this.#leader.call(method, args, context, (_, own) => {
+      const once = () => runOnce(this.#deps, method, args, own, run)
+      return replica.leaseHolds() ? once() : confirmLeadership(replica, own.signal).then(once)
+    })
   }
 
   #peekHandler<M extends Method>(method: M, args: Args<M>): Reply<M> | undefined {

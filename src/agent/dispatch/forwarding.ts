@@ -4,6 +4,7 @@ import type { Disposables } from '../../base/disposables.ts'
 import { stop } from '../../base/disposables.ts'
 import type { Env } from '../../core/methods/table.ts'
 import type { Host } from '../../host/host.ts'
+import { refused } from '../../model/errors.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -18,6 +19,8 @@ import { withSharedWatches } from '../rpc/shared-watches.ts'
 import { withBootstrapCalls } from '../tls/bootstrap-call.ts'
 import { peersHost } from '../tls/dial.ts'
 import type { AgentTls } from '../tls/tls.ts'
+import type { FeatureGate } from './feature-gate.ts'
+import { IdentifiedWrites } from './identified-writes.ts'
 import type { LocalTokens } from './local-tokens.ts'
 import { makeLocalTokens } from './local-tokens.ts'
 import { callDatacenter } from './remote.ts'
@@ -33,6 +36,8 @@ export interface Forwarding {
   /** Selects servers in other datacenters. */
   router: Router
   localTokens: LocalTokens
+  /** Absent in dev mode, whose one server has no successor. */
+  writes: IdentifiedWrites | undefined
   /** Which tokens this datacenter may write. */
   writableTokens(): NonNullable<Env['tokens']>
   callRemote<M extends Method>(datacenter: string, method: M, args: Args<M>, context?: CallContext): Promise<Reply<M>>
@@ -41,7 +46,14 @@ export interface Forwarding {
 export interface ForwardingDeps {
   config: Pick<
     RuntimeConfig,
-    'acl' | 'bindAddr' | 'datacenter' | 'primaryDatacenter' | 'defaultQueryTime' | 'maxQueryTime' | 'rpcHoldTimeout'
+    | 'acl'
+    | 'dev'
+    | 'bindAddr'
+    | 'datacenter'
+    | 'primaryDatacenter'
+    | 'defaultQueryTime'
+    | 'maxQueryTime'
+    | 'rpcHoldTimeout'
   >
   host: Host
   tls: Pick<AgentTls, 'secure' | 'secureBootstrap' | 'clientSettings'>
@@ -52,13 +64,14 @@ export interface ForwardingDeps {
 interface Components {
   raft: Pick<RaftState, 'store' | 'replica'>
   pools: Pools
+  features: Pick<FeatureGate, 'lacking'>
   /** Set if other datacenters are reached through mesh gateways. */
   federation: (GatewayRouting & { tunnel: RpcTunnel }) | undefined
 }
 
 export function openForwarding(
   { config, host, tls, tokens, disposables }: ForwardingDeps,
-  { raft: { store, replica }, pools, federation: gateways }: Components,
+  { raft: { store, replica }, pools, features, federation: gateways }: Components,
 ): Forwarding {
   const { datacenter, primaryDatacenter, acl, bindAddr } = config
   // With federation through gateways, only this datacenter's servers are dialed directly.
@@ -80,11 +93,19 @@ export function openForwarding(
   const enabled = () => acl.enabled && writableTokens() !== 'none'
   const localTokens = makeLocalTokens({ datacenter, store, replica, pool, enabled })
 
+  const writes = config.dev ? undefined : new IdentifiedWrites(host, features)
+
   const callRemote: Forwarding['callRemote'] = async (target, method, args, context = {}) => {
     // Only known datacenters are counted: the name comes from the caller and becomes a metric label.
     if (router.of(target).length > 0) host.metrics.counter('rpc.cross-dc', { datacenter: target }).add(1)
+    // The sender of a write does not know the versions of another datacenter's servers.
+    if (context.writeId !== undefined && features.lacking('exactly-once', target) !== undefined)
+      throw refused(
+        `a server of ${target} runs a version without Proconsul.Write: upgrade the servers`,
+        'unknown-method',
+      )
     const outgoing = await localTokens.outgoingArgs(method, args)
-    return callDatacenter({ host, config, router, pool: calls }, target, method, outgoing, context)
+    return callDatacenter({ host, config, router, pool: calls, writes }, target, method, outgoing, context)
   }
-  return { dialer, pool, calls, router, localTokens, writableTokens, callRemote }
+  return { dialer, pool, calls, router, localTokens, writableTokens, writes, callRemote }
 }

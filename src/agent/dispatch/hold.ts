@@ -1,8 +1,9 @@
 /** How long a call is held and retried while no server or leader can serve it. */
 
 import { type Instant, type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
+import type { Failure } from '../../core/retry/rule.ts'
 import { ConsulError } from '../../model/errors.ts'
-import { traitsOf } from '../../model/method-traits.ts'
+import { isRepeatable, traitsOf } from '../../model/method-traits.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Method } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -17,6 +18,13 @@ import { LeaderChanged } from './movable-calls.ts'
 export const QUORUM_LOSS_MS: Millis = 13_000
 /** How long a server that is cut off holds the call of an agent, which can try another server. */
 export const CUT_OFF_HOLD_MS: Millis = 500
+
+/**
+ * How long a write that may be sent again waits for a failover, in RPC hold timeouts. By default that is just over the 15 s within
+ * which a new leader serves writes. It counts from the last evidence of a leader, so it does not delay the errors of a
+ * lasting outage.
+ */
+const FAILOVER_HOLDS = 2.25
 
 export type QueryTimes = Pick<RuntimeConfig, 'defaultQueryTime' | 'maxQueryTime'>
 
@@ -56,8 +64,11 @@ export class Hold {
   readonly arrivedAt: Instant
   readonly #holdMs: Millis
   readonly #args: QueryOptions
-  /** Set for the calls that keep a lock. */
-  readonly #quorumAt: (() => Instant) | undefined
+  readonly #quorumAt: () => Instant
+  /** How long the call may wait after the last evidence of a leader, if that is longer than the hold timeout. */
+  #afterQuorumMs: Millis
+  /** Whether the call is a write that may be sent again. */
+  readonly #outlastsFailover: boolean
   #until: Instant
   /** When the call was last in a server's hands, other than to wait for a leader. */
   #servedAt: Instant
@@ -67,25 +78,34 @@ export class Hold {
   #renewals: number
 
   /** @param quorumAt returns the time of the last evidence of a leader with a quorum */
-  constructor(now: Instant, holdMs: Millis, method: Method, args: unknown, quorumAt: () => Instant) {
+  constructor(
+    now: Instant,
+    holdMs: Millis,
+    method: Method,
+    args: unknown,
+    quorumAt: () => Instant,
+    isIdentified: boolean,
+  ) {
     const options = args as QueryOptions
     this.arrivedAt = this.#servedAt = now
     this.#until = now + holdMs
     this.#holdMs = holdMs
     this.#args = options
     const keepsLock = isWaitingRead(args) || options.RequireConsistent === true || traitsOf(method).keepsLock
-    this.#quorumAt = keepsLock ? quorumAt : undefined
+    this.#quorumAt = quorumAt
+    this.#outlastsFailover = isIdentified || (!keepsLock && traitsOf(method).rate === 'write' && isRepeatable(method))
+    this.#afterQuorumMs = keepsLock ? QUORUM_LOSS_MS : this.#outlastsFailover ? FAILOVER_HOLDS * holdMs : 0
     this.#renewals = options.MinQueryIndex ? Number.POSITIVE_INFINITY : 1
   }
 
   get until(): Instant {
-    if (this.#quorumAt === undefined) return this.#until
-    return Math.max(this.#until, Math.min(this.#quorumAt(), this.#servedAt) + QUORUM_LOSS_MS)
+    if (this.#afterQuorumMs === 0) return this.#until
+    return Math.max(this.#until, Math.min(this.#quorumAt(), this.#servedAt) + this.#afterQuorumMs)
   }
 
   /** The error once the time is over. */
   expired(cause?: unknown): ConsulError {
-    if (isWaitingRead(this.#args)) return quorumLost(this.arrivedAt, this.#quorumAt!(), cause)
+    if (isWaitingRead(this.#args)) return quorumLost(this.arrivedAt, this.#quorumAt(), cause)
     return new ConsulError('no-leader', undefined, { cause })
   }
 
@@ -94,7 +114,8 @@ export class Hold {
    * that stalled left no time for other servers. A dial does so once per server, or a firewall would hold the call forever.
    * A read that does not block does so once: its server may have been frozen, but the read may also be what overloaded it.
    */
-  failed(error: unknown, address: string, start: Instant, now: Instant): void {
+  failed(failure: Failure, error: unknown, address: string, start: Instant, now: Instant): void {
+    if (this.#outlastsFailover) this.#onWriteFailed(failure)
     if (error instanceof LeaderChanged) return this.#moved(now)
     if (isNoLeader(error)) return
     if (isWaitingRead(this.#args)) return this.#moved(now)
@@ -104,12 +125,19 @@ export class Hold {
       if (this.#stalled.has(address)) return
       this.#stalled.add(address)
     } else if (this.#renewals-- <= 0) return
-    this.#until = now + this.#holdMs
+    this.#until = Math.max(this.#until, now + this.#holdMs)
+  }
+
+  #onWriteFailed(failure: Failure): void {
+    // An unknown outcome shows that a server has just failed, even to an agent that has no evidence of the leader.
+    if (failure === 'unknown-outcome')
+      this.#until = Math.max(this.#until, this.arrivedAt + FAILOVER_HOLDS * this.#holdMs)
+    if (failure === 'server-limit' || failure === 'leader-limit') this.#afterQuorumMs = 0
   }
 
   /** A blocking query was taken from a server that had accepted it. */
   #moved(now: Instant): void {
-    if (this.#quorumAt === undefined) this.#until = now + this.#holdMs
+    if (this.#afterQuorumMs === 0) this.#until = now + this.#holdMs
     else this.#servedAt = now
   }
 }

@@ -11,6 +11,7 @@ import type { Host } from '../../host/host.ts'
 import type { Command } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { KeyRestoreReply, KeyRestoreRequest } from '../../model/kv/history.ts'
+import type { CallContext } from '../../model/rpc.ts'
 import { RestoreEncoder } from '../../wire/raft/restore.ts'
 import { type Authorize, sameAccess } from '../acl/resolved-token.ts'
 import type { Replica } from '../raft/replica.ts'
@@ -28,7 +29,7 @@ export interface KvRestoresDeps {
 }
 
 export interface KvRestores {
-  restore(args: KeyRestoreRequest): Promise<KeyRestoreReply>
+  restore(args: KeyRestoreRequest, context?: CallContext): Promise<KeyRestoreReply>
   /** @returns a promise that resolves after the running restore, if the command writes to its keys or the history */
   conflict(command: Command): Promise<void> | undefined
 }
@@ -56,7 +57,7 @@ export function makeKvRestores({ host, store, replica, authorize }: KvRestoresDe
     }
   }
 
-  async function write(args: KeyRestoreRequest): Promise<KeyRestoreReply> {
+  async function write(args: KeyRestoreRequest, context: CallContext | undefined): Promise<KeyRestoreReply> {
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
       await replica.barrier()
       const authorizer = await authorize(args.Token)
@@ -64,7 +65,10 @@ export function makeKvRestores({ host, store, replica, authorize }: KvRestoresDe
       if (body === undefined || body.Count === 0 || reply.Gone !== null || reply.Conflict !== '') return reply
       if (!sameAccess(authorizer, await authorize(args.Token))) continue
       const stamp = { time: Math.floor(host.date()), accessor: authorizer.accessor ?? '' }
-      const { index, result } = await replica.propose({ type: 'KVRestore', body, stamp })
+      const { index, result } = await replica.propose({ type: 'KVRestore', body, stamp }, undefined, {
+        ...context,
+        reply,
+      })
       if (result.kind === 'failed') throw new ConsulError('refused', result.message)
       if (result.kind === 'bool' && result.value) return { ...reply, Index: index }
     }
@@ -72,14 +76,14 @@ export function makeKvRestores({ host, store, replica, authorize }: KvRestoresDe
   }
 
   return {
-    async restore(args) {
+    async restore(args, context) {
       if (args.Key === '' && !args.Recurse) throw new ConsulError('refused', 'Must provide key')
       const authorizer = await authorize(args.Token)
       // Otherwise any token could make the writes of others wait.
       requirePermission(authorizer, 'key', 'write', args.Key)
       if (args.DryRun) return (await plan(args, authorizer)).reply
       while (running !== undefined) await running.ended
-      const reply = write(args)
+      const reply = write(args, context)
       const end = () => {
         running = undefined
       }

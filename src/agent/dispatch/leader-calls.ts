@@ -14,12 +14,12 @@ import type { Pool } from '../rpc/pool.ts'
 import type { Condition } from './condition.ts'
 import { CUT_OFF_HOLD_MS, type Hold, type QueryTimes } from './hold.ts'
 import { MovableCalls } from './movable-calls.ts'
-import { callWithRetries, forwarded, type Route, THIS_SERVER } from './retry.ts'
+import { callWithRetries, forwarded, type RetryDeps, type Route, THIS_SERVER } from './retry.ts'
 import { inDatacenter } from './routing.ts'
 
 type Target = { address: string }
 
-export interface LeaderCallsDeps {
+export interface LeaderCallsDeps extends Pick<RetryDeps, 'writes'> {
   host: Pick<Host, 'now' | 'wake' | 'scheduler' | 'random'>
   config: Pick<RuntimeConfig, 'datacenter' | 'rpcHoldTimeout'> & QueryTimes
   replica: Pick<Replica, 'role' | 'onRole' | 'quorumAt'>

@@ -20,6 +20,7 @@ import type { Checked, Env, Proposal, Write } from '../../core/methods/table.ts'
 import type { Store } from '../../core/store/store.ts'
 import { Admission, type Leave } from '../../host/admission.ts'
 import type { Host } from '../../host/host.ts'
+import type { Command } from '../../model/command.ts'
 import { ConsulError, kindFromText, refused } from '../../model/errors.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
@@ -28,6 +29,7 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import type { LogRoom } from '../raft/log-room.ts'
 import type { PendingTokenChanges, PendingWrites } from '../raft/pending-writes.ts'
 import type { Replica } from '../raft/replica.ts'
+import type { Outcome } from '../raft/waiters.ts'
 import { finishWork } from './finish-work.ts'
 import type { KvRestores } from './kv-restore.ts'
 import type { LeaderCalls } from './leader-calls.ts'
@@ -186,21 +188,42 @@ export class LocalWrites {
   }
 
   async #commit<M extends Method>(
-    { definition, args, onProposed }: WriteCall<M>,
+    { definition, args, context, onProposed }: WriteCall<M>,
     proposal: Proposal & { done?: Reply<M> },
     authorizer: Authorizer,
     weight: number,
   ): Promise<Reply<M>> {
-    const { host, store, replica } = this.#deps
+    const { host, replica } = this.#deps
     const [proposedAt, usedBefore] = [host.now(), this.#window.used - weight]
-    const outcome = replica.propose(proposal.command, authorizer.accessor)
+    const { writeId, signal } = context
+    const outcome = replica.propose(
+      proposal.command,
+      authorizer.accessor,
+      writeId && { writeId, signal, reply: proposal.done },
+    )
     proposal.onProposed?.(outcome)
     onProposed?.()
     const { index, result } = await outcome
     this.#window.onCommitted(host.now(), host.now() - proposedAt, weight, usedBefore)
-    if (result.kind === 'failed')
-      throw refused((definition.errorPrefix ?? '') + result.message, kindFromText(result.message))
-    const reply = proposal.done ?? definition.reply(result, proposal.command, index, authorizer, store, args)
-    return reply instanceof PendingWork ? finishWork(host, reply) : reply
+    return replyOf(this.#deps, definition, args, authorizer, {
+      command: proposal.command,
+      done: proposal.done,
+      index,
+      result,
+    })
   }
+}
+
+/** Builds the reply to a write that has been applied. */
+export function replyOf<M extends Method>(
+  { host, store }: Pick<LocalWritesDeps, 'host' | 'store'>,
+  definition: Write<M>,
+  args: Args<M>,
+  authorizer: Authorizer,
+  { command, done, index, result }: Outcome & { command: Command; done: Reply<M> | undefined },
+): Reply<M> | Promise<Reply<M>> {
+  if (result.kind === 'failed')
+    throw refused((definition.errorPrefix ?? '') + result.message, kindFromText(result.message))
+  const reply = done ?? definition.reply(result, command, index, authorizer, store, args)
+  return reply instanceof PendingWork ? finishWork(host, reply) : reply
 }

@@ -91,6 +91,8 @@ export function openDispatch(agent: OpenDispatchDeps, components: Components): O
     pool: { call: forwarding.calls.call, evict: forwarding.pool.evict },
     condition,
     callRemote: forwarding.callRemote,
+    writes: forwarding.writes,
+    exactlyOnce: raft.exactlyOnce,
     features,
     env,
     log,

@@ -2,6 +2,7 @@
 
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import { SILENCE_MS_MAX } from '../../host/net/paths.ts'
+import { sleep } from '../../host/sleep.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
 import { ConnectionLost, type Pool } from '../rpc/pool.ts'
@@ -28,6 +29,7 @@ export function callDatacenter<M extends Method>(
   const { router, pool } = deps
   /** The last error of a server that has responded, or else the last lost connection. */
   let lastError: unknown
+  let isReachable = false
   const attemptsLeft = new Map<string, number>()
   const untried = () =>
     router.responsive(datacenter).find((each) => !each.failed && attemptsLeft.get(each.address) !== 0)
@@ -43,7 +45,8 @@ export function callDatacenter<M extends Method>(
     },
     send: (server, request, own) =>
       router.send(server, method, args, (to) => pool.call(to.address, method, request, own)),
-    onFailure(server, { error, isRetryable, tookMs }) {
+    onFailure(server, { error, failure, isRetryable, tookMs }) {
+      isReachable ||= failure !== 'unsent'
       const isLost = error instanceof ConnectionLost
       if (isLost || isRetryable) router.failed(server)
       // After a long wait, the earlier failures of the other servers say nothing about them.
@@ -54,6 +57,11 @@ export function callDatacenter<M extends Method>(
       return forwarded(error)
     },
     hasUntriedServer: () => untried() !== undefined,
+    async backOff(ms) {
+      if (!isReachable) return
+      attemptsLeft.clear()
+      return sleep(deps.host, ms)
+    },
   }
   return router.whileQuorum(datacenter, args, context, (own) => callWithRetries(deps, route, method, args, own))
 }

@@ -19,7 +19,7 @@ import type { Host } from '../../host/host.ts'
 import type { AclAuthMethod, AclBindingRule, AclToken } from '../../model/acl/acl.ts'
 import type { AclMethods } from '../../model/acl/methods.ts'
 import { ConsulError, kindFromText } from '../../model/errors.ts'
-import type { Caller } from '../../model/rpc.ts'
+import type { CallContext, Caller } from '../../model/rpc.ts'
 import { jsonTextMap } from '../../wire/json/json.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { CodeFlow } from './oidc.ts'
@@ -32,7 +32,7 @@ const CHANGED = 'the auth method or its binding rules changed during the login: 
 type LoginMethod = 'ACL.Login' | 'ACL.Logout' | 'ACL.OIDCAuthURL' | 'ACL.OIDCCallback'
 
 export type LoginHandlers = {
-  [M in LoginMethod]: (args: AclMethods[M]['args']) => Promise<AclMethods[M]['reply']>
+  [M in LoginMethod]: (args: AclMethods[M]['args'], context?: CallContext) => Promise<AclMethods[M]['reply']>
 }
 
 export interface LoginHandlersDeps {
@@ -70,12 +70,13 @@ export function loginHandlers({
     method: AclAuthMethod,
     identity: Identity,
     description: string,
+    context?: CallContext,
   ): Promise<AclToken | undefined> {
     const rules = await host.scheduler.run(store.read((txn) => loginRules(txn, method, identity)))
     const command = store.read((txn) => loginCommand(txn, method, identity, rules, description, env))
     const isStored = (rule: AclBindingRule) => store.read((txn) => txn.get('acl-binding-rules', fold(rule.ID))) === rule
     if (methodNamed(method.Name) !== method || !rules.every(isStored)) return undefined
-    const { result } = await replica.propose(command)
+    const { result } = await replica.propose(command, undefined, context)
     if (result.kind !== 'failed') return writtenToken(store, command)
     if (kindFromText(result.message) === 'unprivileged-token') throw new ConsulError('permission-denied')
     throw refused(`Failed to apply token write request: ${result.message}`, 'server-failure')
@@ -88,7 +89,7 @@ export function loginHandlers({
   }
 
   return {
-    async 'ACL.Login'({ Auth, Token }) {
+    async 'ACL.Login'({ Auth, Token }, context) {
       requireLocalTokens(env)
       if (Auth === null) throw refused('Invalid Login request: Missing auth parameters')
       if (Token) throw refused('do not provide a token when logging in')
@@ -96,13 +97,13 @@ export function loginHandlers({
       for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
         const method = methodNamed(Auth.AuthMethod)
         const identity = await (await validators.get(method)).identify(Auth.BearerToken)
-        const token = await tokenFor(method, identity, describe('token created via login', Auth.Meta))
+        const token = await tokenFor(method, identity, describe('token created via login', Auth.Meta), context)
         if (token !== undefined) return token
       }
       throw refused(CHANGED)
     },
 
-    async 'ACL.Logout'(args) {
+    async 'ACL.Logout'(args, context) {
       requireLocalTokens(env)
       const { Token = '' } = args
       if (Token === '') throw new ConsulError('acl-not-found', 'no valid token ID provided: ACL not found')
@@ -112,12 +113,10 @@ export function loginHandlers({
         throw new ConsulError('permission-denied', "Permission denied: token wasn't created via login")
       }
       if (!token.Local && env.tokens === 'local') {
-        return call('ACL.Logout', { ...args, Datacenter: primaryDatacenter })
+        return call('ACL.Logout', { ...args, Datacenter: primaryDatacenter }, { writeId: context?.writeId })
       }
-      const { result } = await replica.propose({
-        type: 'ACLTokenDelete',
-        body: { TokenIDs: [token.AccessorID] },
-      })
+      const body = { TokenIDs: [token.AccessorID] }
+      const { result } = await replica.propose({ type: 'ACLTokenDelete', body }, undefined, context)
       if (result.kind === 'failed')
         throw refused(`Failed to apply token delete request: ${result.message}`, 'server-failure')
       return true

@@ -11,13 +11,14 @@ import type { Entry, LogEnd, RaftInput, SnapshotMeta } from '../../core/raft/mes
 import type { Store } from '../../core/store/store.ts'
 import type { Driven } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
-import type { Result } from '../../model/command.ts'
+import type { Command, Result } from '../../model/command.ts'
 import type { ChunkAssembler } from '../../wire/raft/chunking.ts'
-import { ApplyError, type ApplyMeter, type CommandDecoder, heldError, startEntry } from './apply.ts'
+import { ApplyError, type ApplyMeter, type CommandDecoder, DEFAULT_DECODER, heldError, startEntry } from './apply.ts'
 import type { EntryMarks } from './entry-marks.ts'
 import { valueBytesOf } from './log-room.ts'
+import { remember, type WriteMemory } from './remembered-writes.ts'
 import type { Transport } from './transport.ts'
-import { awaitedDecoder, type Waiters } from './waiters.ts'
+import type { Waiters } from './waiters.ts'
 
 /** Time slice for applying entries before yielding to the event loop. */
 const APPLY_SLICE_MS = 4
@@ -48,6 +49,7 @@ export interface ApplierDeps {
   unreadable: Index | undefined
   marks?: EntryMarks
   reading?: CommandDecoder
+  writeMemory?: WriteMemory
   log: Log
 }
 
@@ -62,7 +64,10 @@ export class Applier {
   readonly #raft: Driven<RaftInput>
   readonly #waiters: Waiters
   readonly #meter: ApplyMeter
-  readonly #awaitedDecoder: CommandDecoder
+  readonly #decoder: CommandDecoder
+  /** Of the entry that is being applied: whether a caller waits for it here, and its command once that is decoded. */
+  #isAwaited = false
+  #command: Command | undefined
   readonly #queue: Entry[][] = []
   /** The rest of the first entry in the queue, if it is applied over several ticks. */
   #unfinished: Slices<Result> | undefined
@@ -86,7 +91,14 @@ export class Applier {
         meter.applied(command, tookMs)
       },
     }
-    this.#awaitedDecoder = awaitedDecoder(deps.reading)
+    this.#decoder = {
+      ...(deps.reading ?? DEFAULT_DECODER),
+      onDecoded: (command) => {
+        this.#command = command
+        // A transaction performs its reads only if someone may ask for their results.
+        if (command.type === 'Txn' && (this.#isAwaited || command.write !== undefined)) command.body.awaited = true
+      },
+    }
     this.#unreadable = deps.unreadable
     this.applied = { index: deps.restored?.index ?? 0, term: deps.restored?.term ?? 0 }
     this.snapshotIndex = this.applied.index
@@ -142,6 +154,7 @@ export class Applier {
     this.applied = { index: meta.index, term: meta.term }
     this.snapshotIndex = meta.index
     this.resetSnapshotBytes()
+    this.#deps.writeMemory?.reset(meta.index, this.#deps.host.now())
     this.#waiters.replaced(meta.index)
     for (const listener of this.replacedListeners) listener()
     this.#setStall(undefined)
@@ -201,11 +214,11 @@ export class Applier {
 
   /** @returns false if the entry needs another tick, or stalls the state machine */
   #apply(entry: Entry): boolean {
-    const { store, chunks, reading, marks } = this.#deps
-    const decoder = this.#waiters.awaits(entry) ? this.#awaitedDecoder : reading
+    const { host, store, chunks, marks, writeMemory } = this.#deps
+    this.#isAwaited = this.#waiters.awaits(entry)
     try {
       if (this.#unfinished === undefined && marks?.stateOf(entry) === 'held') throw heldError(entry)
-      let outcome = this.#unfinished ?? startEntry(store, chunks, entry, this.#meter, decoder)
+      let outcome = this.#unfinished ?? startEntry(store, chunks, entry, this.#meter, this.#decoder)
       if (outcome !== undefined && !('kind' in outcome)) {
         const step = outcome.next()
         this.#unfinished = step.done === true ? undefined : outcome
@@ -213,6 +226,8 @@ export class Applier {
         outcome = step.value
       }
       this.#bytesApplied += entry.data.length
+      if (writeMemory && outcome) remember(writeMemory, host.now(), entry.index, this.#command!, outcome)
+      this.#command = undefined
       this.#waiters.applied(entry, outcome)
       return true
     } catch (error) {

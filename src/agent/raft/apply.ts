@@ -52,6 +52,8 @@ export interface CommandDecoder {
   decode: typeof decodeCommand
   /** @param type the type byte without the ignorable bit */
   knows(type: number): boolean
+  /** Sees each command before it is applied, however it was decoded. */
+  onDecoded?(command: Command): void
 }
 
 export const DEFAULT_DECODER: CommandDecoder = { decode: decodeCommand, knows: isKnownCommand }
@@ -112,9 +114,10 @@ function startCommand(
   const releaseChunks = info && chunks.hold(entry.term, info, pieces!)
   const isLong = info === undefined && entry.data.length > LARGE_COMMAND_BYTES && decoder.knows(entry.data[0]!)
   const decoding = isLong ? decodeDocumentCommand(entry.data) : undefined
-  if (decoding !== undefined) return decodeAndApply(store, entry, decoding, meter)
+  if (decoding !== undefined) return decodeAndApply(store, entry, decoding, meter, decoder)
   const command = decodeOrSkip(pieces ?? entry.data, entry, decoder)
   if (command === undefined) return void releaseChunks?.()
+  decoder.onDecoded?.(command)
   startActivity(new Applying(command.type, entry.index))
   const isLarge = command.type !== 'KVS' && (pieces !== undefined || entry.data.length > LARGE_COMMAND_BYTES)
   const startedAt = meter?.now() ?? 0
@@ -135,6 +138,7 @@ function* decodeAndApply(
   entry: Entry,
   decoding: Slices<Command>,
   meter: ApplyMeter | undefined,
+  decoder: CommandDecoder,
 ): Slices<Result> {
   let command: Command
   try {
@@ -142,6 +146,7 @@ function* decodeAndApply(
   } catch (error) {
     throw unreadable(entry, entry.data, error)
   }
+  decoder.onDecoded?.(command)
   yield
   startActivity(new Applying(command.type, entry.index))
   return yield* timedSlices(applyNextTick(store, entry.index, command), entry, command, meter)

@@ -14,6 +14,7 @@ import { serverOf } from '../../core/leader/autopilot.ts'
 import { type LockDelays, trackLockDelays } from '../../core/leader/lock-delay.ts'
 import type { ConfigurationCodec, RaftTiming, Server } from '../../core/raft/messages.ts'
 import { makeRaft } from '../../core/raft/raft.ts'
+import { AppliedWrites } from '../../core/retry/applied-writes.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
 import type { Rows } from '../../core/store/engine/rows.ts'
 import { makeStore } from '../../core/store/store.ts'
@@ -26,6 +27,7 @@ import { type MemoryWatch, watchMemory } from '../telemetry/memory.ts'
 import { restoreMeter } from '../telemetry/raft-meters.ts'
 import { findUnreadableEntry } from './apply.ts'
 import { type EntryMarks, loadEntryMarks } from './entry-marks.ts'
+import { ExactlyOnce } from './exactly-once.ts'
 import { limitGrowth } from './growth.ts'
 import { makeSink, makeSource } from './install.ts'
 import { checkRejoinAge, startRecordingLastSeen } from './last-seen.ts'
@@ -35,6 +37,7 @@ import { trackPendingLocks } from './pending-locks.ts'
 import type { PendingTokenChanges, PendingWrites } from './pending-writes.ts'
 import { trackPendingWrites } from './pending-writes.ts'
 import { isRecovery, recover } from './recovery.ts'
+import type { WriteMemory } from './remembered-writes.ts'
 import { makeReplica, type Replica } from './replica.ts'
 import { type SnapshotSettings, startSnapshotter } from './snapshotter.ts'
 import { withStamps } from './stamps.ts'
@@ -79,6 +82,7 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
   id: string
   replica: Replica
   marks: EntryMarks
+  exactlyOnce: Pick<ExactlyOnce, 'admit' | 'requireCurrent'>
   pendingWrites: Pick<PendingWrites, 'conflict'> & PendingTokenChanges
   lockDelays: Pick<LockDelays, 'isDelayed' | 'delayedHolders'>
   logRoom: LogRoom
@@ -144,7 +148,9 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
     addressOf: peers.addressOf,
     log: log.named('raft'),
   })
+  const writeMemory: WriteMemory = new AppliedWrites(config.datacenter, saved.snapshot?.index ?? 0, host.now())
   const replica = makeReplica({
+    writeMemory,
     host,
     raft,
     disk: logDisk,
@@ -194,13 +200,15 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   const sharedNode = config.agentless.agentApi ? config.agentless.nodeName : undefined
   const { tokenConflict, ...pendingRows } = trackPendingWrites(store, limited, sharedNode)
   const pendingWrites = { ...trackPendingLocks(store, pendingRows), tokenConflict }
+  const exactlyOnce = new ExactlyOnce({ host, store, replica: pendingWrites, memory: writeMemory })
   return {
     id: self.id,
     store,
     snapshots,
     retained,
     chunks,
-    replica: { ...limited, propose: pendingWrites.propose },
+    replica: { ...limited, propose: exactlyOnce.propose },
+    exactlyOnce,
     marks,
     pendingWrites,
     lockDelays,

@@ -18,6 +18,7 @@ import { type Driven, driveVital } from '../../host/drive.ts'
 import type { LogDisk } from '../../host/host.ts'
 import type { Command } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
+import type { CallContext } from '../../model/rpc.ts'
 import { replicaMeters } from '../telemetry/raft-meters.ts'
 import { Applier, type ApplierDeps, type ReplicaObserver } from './applier.ts'
 import type { ApplyError } from './apply.ts'
@@ -33,12 +34,18 @@ export interface RoleChange {
   leader: Server | null
 }
 
+export interface ProposingCall extends Pick<CallContext, 'writeId' | 'signal'> {
+  /** Its reply, if that cannot be derived from the command and its result. */
+  reply?: unknown
+}
+
 export interface Replica {
   /**
    * Resolves once the command is durable on a quorum and applied here. Rejects with a `ConsulError`.
    * @param accessor of the token that asked for it, for the KV history (stamps.ts)
+   * @param call the RPC that the command performs, so that it is performed once (exactly-once.ts)
    */
-  propose(command: Command, accessor?: string): Promise<Outcome>
+  propose(command: Command, accessor?: string, call?: ProposingCall): Promise<Outcome>
   /** Resolves once everything committed before it is applied here. */
   barrier(): Promise<void>
   /** Resolves once a quorum has confirmed that this server leads. */

@@ -9,7 +9,7 @@ import type { Entry, RefusalReason } from '../../core/raft/messages.ts'
 import type { Result } from '../../model/command.ts'
 import { ConsulError, ERRORS } from '../../model/errors.ts'
 import { releaseReads } from '../../model/txn.ts'
-import { type ApplyError, type CommandDecoder, DEFAULT_DECODER } from './apply.ts'
+import type { ApplyError } from './apply.ts'
 
 export interface Outcome {
   index: Index
@@ -37,18 +37,6 @@ const ERROR_BY_REASON: Record<RefusalReason, (diskError: string) => ConsulError>
   shutdown: () => new ConsulError('shutting-down'),
   disk: diskFull,
   invalid: () => new ConsulError('refused', 'the Raft configuration cannot be changed now'),
-}
-
-/** Wraps a decoder for entries that a caller waits for: their transactions also perform their reads. */
-export function awaitedDecoder({ decode, knows }: CommandDecoder = DEFAULT_DECODER): CommandDecoder {
-  return {
-    knows,
-    decode(data) {
-      const command = decode(data)
-      if (command.type === 'Txn') command.body.awaited = true
-      return command
-    },
-  }
 }
 
 export class Waiters {
@@ -89,12 +77,11 @@ export class Waiters {
   }
 
   applied({ index, term }: Entry, result: Result | undefined): void {
-    if (this.#byIndex.size === 0) return
-    const proposal = this.#byIndex.get(index)
-    if (proposal === undefined) return
-    this.#byIndex.delete(index)
-    if (proposal.term === term) this.resolved(proposal.ticket, { index, result: result ?? DONE })
-    else this.refused(proposal.ticket, 'lost-leadership', undefined, '')
+    const proposal = this.#byIndex.size === 0 ? undefined : this.#byIndex.get(index)
+    if (proposal !== undefined) this.#byIndex.delete(index)
+    if (proposal?.term === term) return this.resolved(proposal.ticket, { index, result: result ?? DONE })
+    if (proposal !== undefined) this.refused(proposal.ticket, 'lost-leadership', undefined, '')
+    if (result?.kind === 'txn') releaseReads(result.parts)
   }
 
   /** Rejects the proposals up to `upTo`, which a snapshot has replaced. */

@@ -4,6 +4,7 @@ import type { Instant } from '../../base/text/units.ts'
 import type { Host } from '../../host/host.ts'
 import { ConsulError, errorFromText } from '../../model/errors.ts'
 import type { Method } from '../../model/rpc.ts'
+import type { WriteId } from '../../model/write-id.ts'
 import { decodeInSlices, MsgpackError, type Writer } from '../../wire/msgpack/msgpack.ts'
 import { methodCodec } from '../../wire/rpc/methods.ts'
 import { encodeCallInSlices, type Received, type ResponseHeader, ResponseReader } from '../../wire/rpc/rpc.ts'
@@ -41,6 +42,7 @@ export interface Condition {
 export interface Call {
   method: Method
   condition: Condition | undefined
+  writeId?: WriteId | undefined
   resolve(reply: unknown): void
   reject(error: Error): void
 }
@@ -76,7 +78,10 @@ export class CallStream implements DuplexHandler {
   call(seq: number, args: unknown, call: Call): void {
     const codec = methodCodec(call.method)!
     const write = (w: Writer) => codec.args.write(w, args as never)
-    const slices = encodeCallInSlices(seq, call.method, write, call.condition?.validator)
+    const slices = encodeCallInSlices(seq, call.method, write, {
+      Validator: call.condition?.validator,
+      WriteId: call.writeId,
+    })
     this.#current = call
     let first: IteratorResult<void, Uint8Array>
     try {

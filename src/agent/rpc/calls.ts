@@ -283,8 +283,9 @@ export class CallServer implements DuplexHandler {
       activity.beginWatch()
       watches?.add(this)
     }
+    const writeId = traitsOf(method).retry === 'identified' ? header.WriteId : undefined
     const age = this.#isWatch ? this.#trackAge(header.Seq, args as QueryOptions) : undefined
-    caller.call(method, args, { signal: this.#signal(), activity, isRemote: true, age }).then(
+    caller.call(method, args, { signal: this.#signal(), activity, isRemote: true, age, writeId }).then(
       (reply) =>
         this.#deliver(
           header,

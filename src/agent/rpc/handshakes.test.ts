@@ -7,6 +7,7 @@ import { makeLog } from '../../base/logging/log.ts'
 import { HANDSHAKES } from '../../host/admission.ts'
 import type { Host } from '../../host/host.ts'
 import { nodeHost } from '../../host/node.ts'
+import { withScheduler } from '../../host/scheduler.ts'
 import type { SecureConn } from '../../host/tls/secure-conn.ts'
 import { bindServerPort } from './accept.ts'
 
@@ -28,7 +29,7 @@ async function openPort(t: TestContext) {
     return () => void timers.delete(timer)
   }
   const clock = { now: 0 }
-  const host: Host = { ...nodeHost(log), now: () => clock.now, wake }
+  const host: Host = withScheduler({ ...nodeHost(log), now: () => clock.now, wake })
   const handshakes: ((error: Error) => void)[] = []
   const accept = () => new Promise<SecureConn>((_, reject) => handshakes.push(reject))
   const port = await bindServerPort({

@@ -16,6 +16,7 @@ import { isRepeatable } from '../../model/method-traits.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CancelSignal, Method, Reply } from '../../model/rpc.ts'
 import type { WatchAge } from '../../model/watch-age.ts'
+import type { WriteId } from '../../model/write-id.ts'
 import { type Call, CallStream, type Condition, ConnectionLost, type StreamOwner } from './call-stream.ts'
 import { Mux } from './mux.ts'
 import { dialServer, type ServerDialer } from './protocols.ts'
@@ -46,6 +47,7 @@ export interface CallOptions {
   condition?: Condition | undefined
   /** See `CallContext`. */
   age?: WatchAge | undefined
+  writeId?: WriteId | undefined
 }
 
 /** Connections to servers, for the monitor that chooses among them. Addresses are `host:port`. */
@@ -276,7 +278,12 @@ class Connection implements StreamOwner, Watched {
     for (const call of this.#calls) this.#send(call)
   }
 
-  call(seq: number, method: Method, args: unknown, { signal, timeoutMs, condition }: CallOptions): Promise<unknown> {
+  call(
+    seq: number,
+    method: Method,
+    args: unknown,
+    { signal, timeoutMs, condition, writeId }: CallOptions,
+  ): Promise<unknown> {
     const host = this.#host
     const blocks = Boolean((args as QueryOptions).MinQueryIndex) || method === 'ACL.WatchChanges'
     return new Promise((resolve, reject) => {
@@ -293,6 +300,7 @@ class Connection implements StreamOwner, Watched {
         method,
         args,
         condition,
+        writeId,
         stream: undefined,
         resolve(reply) {
           done()
@@ -337,7 +345,8 @@ class Connection implements StreamOwner, Watched {
 
   evict(): void {
     for (const call of this.#calls)
-      if (call.stream === undefined || isRepeatable(call.method)) this.#fail(call, 'the server is unhealthy', Evicted)
+      if (call.stream === undefined || call.writeId !== undefined || isRepeatable(call.method))
+        this.#fail(call, 'the server is unhealthy', Evicted)
   }
 
   /** @param reason what the calls that wait for the dial report */

@@ -46,6 +46,7 @@ export interface Authorizer {
 }
 
 export const allowAll: Authorizer = { allowed: () => true, all: true }
+export const denyAll: Authorizer = { allowed: () => false, all: false }
 
 /** The access levels that an authorization request may name, by resource. */
 const ACCESSES: Record<Resource, readonly Access[]> = {

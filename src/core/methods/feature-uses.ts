@@ -154,5 +154,6 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
       Key === RANGES_KEY && Value !== JSON.stringify(DEFAULT_RANGES) ? { feature: 'virtual-ip-ranges' } : undefined,
   },
   'lease-extension': {},
+  'exactly-once': {},
   'acl-cas': {},
 }

@@ -232,7 +232,17 @@ export function slicedOnce<M extends Method>(slices: OnceInSlices<M>): NonBlocki
 }
 
 /** Implemented by a handler in the agent, such as Status.*, Catalog.ListDatacenters or Session.Renew. */
-export type Handler = { kind: 'handler' }
+export type Handler<M extends Method> = {
+  kind: 'handler'
+  /**
+   * For a handler that proposes with the write's identity: the reply to a later copy, if the command has not failed.
+   * @returns undefined if the command has had no effect, so that the handler runs again
+   */
+  replay?(
+    applied: { command: Command; index: Index; result: Result; done: Reply<M> | undefined },
+    state: Pick<Store, 'read'>,
+  ): Reply<M> | undefined
+}
 
-export type MethodDefinition<M extends Method> = Read<M> | NonBlockingRead<M> | Write<M> | Handler
+export type MethodDefinition<M extends Method> = Read<M> | NonBlockingRead<M> | Write<M> | Handler<M>
 export type MethodTable = { [M in Method]: MethodDefinition<M> }

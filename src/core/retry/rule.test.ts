@@ -3,7 +3,17 @@ import { test } from 'node:test'
 import { type Attempt, type Failure, type Hop, type NextAttempt, nextAttempt } from './rule.ts'
 
 const HOPS: Hop[] = ['server', 'leader', 'datacenter']
-const PLAIN = { isRepeatable: false, actsForAll: false, hasUntriedServer: false, hasTime: true, wasHeld: false }
+const PLAIN = {
+  isRepeatable: false,
+  actsForAll: false,
+  hasUntriedServer: false,
+  hasTime: true,
+  wasHeld: false,
+  isSender: false,
+  isInDoubt: false,
+  count: 1,
+}
+const IN_DOUBT = { isSender: true, isInDoubt: true }
 const [NONE, NOW, LATER]: NextAttempt[] = ['none', 'at-once', 'after-backoff']
 
 /** The failure, how the attempt differs from `PLAIN`, and what follows on each of `HOPS`. */
@@ -23,6 +33,18 @@ const TABLE: [Failure, Partial<Attempt>, ...(NextAttempt | undefined)[]][] = [
   ['unknown-outcome', { hasUntriedServer: true }, NONE, NONE, NONE],
   ['unknown-outcome', { isRepeatable: true }, LATER, LATER, NOW],
   ['unknown-outcome', { isRepeatable: true, wasHeld: true, hasTime: false }, NONE, NONE, NOW],
+  ['unknown-outcome', IN_DOUBT, LATER, LATER, LATER],
+  ['unknown-outcome', { ...IN_DOUBT, hasTime: false }, NONE, NONE, NONE],
+  ['server-limit', IN_DOUBT, LATER, LATER, LATER],
+  ['leader-limit', IN_DOUBT, LATER, LATER, LATER],
+  ['unavailable', IN_DOUBT, LATER, LATER, LATER],
+  ['unavailable', { isSender: true }, NONE, NONE, NONE],
+  ['outdated-id', {}, NONE, NONE, NONE],
+  ['outdated-id', { isSender: true, count: 9 }, NOW, NOW, NOW],
+  ['outdated-id', { isSender: true, hasTime: false }, NOW, NOW, NOW],
+  ['outdated-id', { isSender: true, hasTime: false, count: 4 }, NONE, NONE, NONE],
+  ['unrecognizable', IN_DOUBT, NONE, NONE, NONE],
+  ['result', IN_DOUBT, NONE, NONE, NONE],
   ['result', { isRepeatable: true, hasUntriedServer: true }, NONE, NONE, NONE],
 ]
 

@@ -45,6 +45,7 @@ import { sessionRequest } from '../structs/session.ts'
 import { systemMetadataRequest } from '../structs/system-metadata.ts'
 import { txnRequest } from '../structs/txn.ts'
 import { serviceVirtualIp } from '../structs/virtual-ip.ts'
+import { readLoggedWrite, writeLoggedWrite } from './logged-write.ts'
 import { decodeRestore, encodeRestore, isRestore } from './restore.ts'
 import { readStamp, writeStamp } from './stamp.ts'
 
@@ -137,13 +138,14 @@ export function encodeCommand(command: Command | OpaqueCommand): Uint8Array {
     const codec = BODIES[command.type] as Codec<unknown>
     codec.write(writer, command.body)
     if (command.stamp !== undefined) writeStamp(writer, command.stamp)
+    if (command.write !== undefined) writeLoggedWrite(writer, command.write)
   }
   return writer.takeRetained()
 }
 
 /**
  * Large byte values in the result (KV values) are views of `data`. Do not modify `data` afterwards, and note that
- * retaining a view retains the whole buffer; the store copies them. Trailing bytes other than a stamp are ignored.
+ * retaining a view retains the whole buffer; the store copies them. Trailing bytes other than a stamp and an identity are ignored.
  * @throws MsgpackError if the command is empty, truncated or malformed
  */
 export function decodeCommand(data: Uint8Array): Command | OpaqueCommand {
@@ -154,7 +156,7 @@ export function decodeCommand(data: Uint8Array): Command | OpaqueCommand {
   if (type === undefined)
     return { type: 'Opaque', number, ignorable: (data[0]! & IGNORABLE) !== 0, data: data.subarray(1) }
   const reader = new Reader(data, 1, data.length, true)
-  return withStamp(type, BODIES[type].read(reader), data, reader)
+  return withTrailers(type, BODIES[type].read(reader), data, reader)
 }
 
 const DOCUMENT_TYPES: ReadonlySet<NumberedType> = new Set(['ConfigEntry', 'Register', 'Txn', 'PreparedQuery'] as const)
@@ -169,10 +171,14 @@ export function decodeDocumentCommand(data: Uint8Array): Slices<Command> | undef
 
 function* decodeInSteps(type: NumberedType, data: Uint8Array): Slices<Command> {
   const reader = new Reader(data, 1, data.length, true)
-  return withStamp(type, yield* decodeInSlices<unknown>(reader, BODIES[type].read), data, reader)
+  return withTrailers(type, yield* decodeInSlices<unknown>(reader, BODIES[type].read), data, reader)
 }
 
-function withStamp(type: NumberedType, body: unknown, data: Uint8Array, reader: Reader): Command {
-  const stamp = readStamp(data, reader.at)
-  return (stamp === undefined ? { type, body } : { type, body, stamp }) as Command
+function withTrailers(type: NumberedType, body: unknown, data: Uint8Array, reader: Reader): Command {
+  const command = { type, body } as Command
+  const stamp = readStamp(data, reader)
+  const write = readLoggedWrite(reader)
+  if (stamp !== undefined) command.stamp = stamp
+  if (write !== undefined) command.write = write
+  return command
 }

@@ -6,8 +6,9 @@
 import { COMMAND_NUMBERS, type Command, type Stamp } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { KVRestoreCommand, RestoreOp, RestoreRun } from '../../model/kv/history.ts'
-import { MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
-import { bytes, int, keyOf, struct, text, textOf, u64 } from '../schema.ts'
+import { encodeWith, MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
+import { bytes, int, keyOf, sparse, struct, text, textOf, u64 } from '../schema.ts'
+import { readLoggedWrite, writeLoggedWrite } from './logged-write.ts'
 
 type RestoreCommand = Extract<Command, { type: 'KVRestore' }>
 
@@ -19,10 +20,11 @@ const ARRAY_32_BYTES = 5
 /** A run ends with the operation that takes it past this size. */
 const RUN_BYTES = 256 * 1024
 
-const header = struct<{ Prefix: string; Time: number; AccessorID: string }>({
+const header = struct<{ Prefix: string; Time: number; AccessorID: string; Write?: Uint8Array | null }>({
   Prefix: text,
   Time: int,
   AccessorID: text,
+  Write: sparse(bytes),
 })
 const operation = struct<{ KV: RestoreOp }>({
   KV: struct<RestoreOp>({
@@ -60,10 +62,11 @@ export class RestoreEncoder {
 }
 
 /** @returns the pieces of the command, each of which can be a chunk */
-export function encodeRestore({ body, stamp }: RestoreCommand): Uint8Array[] {
+export function encodeRestore({ body, stamp, write }: RestoreCommand): Uint8Array[] {
+  const identity = write && { Write: encodeWith((w) => writeLoggedWrite(w, write)) }
   const w = new Writer()
   w.append(START)
-  header.write(w, { Prefix: body.Prefix, Time: stamp?.time ?? 0, AccessorID: stamp?.accessor ?? '' })
+  header.write(w, { Prefix: body.Prefix, Time: stamp?.time ?? 0, AccessorID: stamp?.accessor ?? '', ...identity })
   w.append(OPS)
   w.byte(ARRAY_32)
   for (const shift of [24, 16, 8, 0]) w.byte((body.Count >>> shift) & 0xff)
@@ -77,7 +80,7 @@ export function isRestore(data: Uint8Array): boolean {
 /** @throws MsgpackError if the start is malformed. The operations are decoded when they are iterated */
 export function decodeRestore([first, ...rest]: readonly Uint8Array[]): RestoreCommand {
   const r = new Reader(first!, START.length)
-  const { Prefix, Time, AccessorID } = header.read(r)
+  const { Prefix, Time, AccessorID, Write } = header.read(r)
   // The reader would expect the array's elements in the same piece.
   const array = r.key(OPS) ? first!.subarray(r.at) : undefined
   if (array?.[0] !== ARRAY_32 || array.length < ARRAY_32_BYTES) {
@@ -86,7 +89,8 @@ export function decodeRestore([first, ...rest]: readonly Uint8Array[]): RestoreC
   const Count = new DataView(array.buffer, array.byteOffset).getUint32(1)
   const Runs = [array.subarray(ARRAY_32_BYTES), ...rest].filter(({ length }) => length > 0).map(runOf)
   const stamp: Stamp = { time: Time, accessor: AccessorID }
-  return { type: 'KVRestore', body: { Prefix, Count, Runs }, ...(Time > 0 && { stamp }) }
+  const write = Write ? readLoggedWrite(new Reader(Write)) : undefined
+  return { type: 'KVRestore', body: { Prefix, Count, Runs }, ...(Time > 0 && { stamp }), ...(write && { write }) }
 }
 
 function runOf(bytes: Uint8Array): RestoreRun {

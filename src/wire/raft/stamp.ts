@@ -3,7 +3,7 @@
  * ignore bytes after the body, and no RPC argument can reach them, so a caller cannot forge a stamp.
  */
 import type { Stamp } from '../../model/command.ts'
-import { MsgpackError, Reader, type Writer } from '../msgpack/msgpack.ts'
+import { MsgpackError, type Reader, type Writer } from '../msgpack/msgpack.ts'
 
 /** The one byte that starts no msgpack value. */
 const MARKER = 0xc1
@@ -20,16 +20,18 @@ export function writeStamp(w: Writer, { time, accessor, devRetention }: Stamp): 
 
 /**
  * Later versions may append fields.
- * @param at the end of the command's body
+ * @param r at the end of the command's body; afterwards at the end of the stamp
  * @returns undefined if what follows is not a stamp
  */
-export function readStamp(data: Uint8Array, at: number): Stamp | undefined {
-  if (data[at] !== MARKER) return undefined
-  const r = new Reader(data, at + 1)
+export function readStamp(data: Uint8Array, r: Reader): Stamp | undefined {
+  if (data[r.at] !== MARKER) return undefined
+  r.at += 1
   try {
-    if (r.arrayHeader() < FIELD_COUNT) return undefined
+    const count = r.arrayHeader()
+    if (count < FIELD_COUNT) return undefined
     const stamp: Stamp = { time: r.int(), accessor: r.text() }
     if (!r.nil()) stamp.devRetention = r.int()
+    for (let field = FIELD_COUNT; field < count; field++) r.skip()
     return stamp
   } catch (error) {
     if (error instanceof MsgpackError) return undefined

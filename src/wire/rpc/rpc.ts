@@ -9,12 +9,13 @@ import { ByteCollector } from '../../base/bytes/byte-collector.ts'
 import { drain, type Slices } from '../../base/slices.ts'
 import { isAscii } from '../../base/text/text.ts'
 import type { QueryMeta } from '../../model/query.ts'
+import type { WriteId } from '../../model/write-id.ts'
 import { encodeInSlices, encodeWith, MsgpackError, Reader, type Writer } from '../msgpack/msgpack.ts'
 import { ValueScanner } from '../msgpack/stream.ts'
-import { int, sparse, struct, text, textOf } from '../schema.ts'
+import { type Codec, int, list, map, sparse, struct, text, textOf } from '../schema.ts'
 import { queryMeta } from './revalidation.ts'
 
-/** Maximum size of a request's header, which holds only a sequence number, a method name and a validator. */
+/** Maximum size of a request's header, which holds a sequence number, a method name, and a validator or a write's identity. */
 const CALL_HEADER_BYTES_MAX = 4096
 /**
  * Maximum request size, equal to that of a Raft command (wire/raft/command.ts). The largest requests are registrations
@@ -33,9 +34,13 @@ export interface CallHeader {
   ServiceMethod: string
   /** Only in conditional reads and their responses (revalidation.ts). */
   Validator?: string | undefined
+  WriteId?: WriteId | undefined
 }
 
-export interface ResponseHeader extends CallHeader {
+/** What a request's header may carry besides its method. */
+export type CallExtensions = Pick<CallHeader, 'Validator' | 'WriteId'>
+
+export interface ResponseHeader extends Omit<CallHeader, 'WriteId'> {
   /** "" for success. */
   Error: string
   /** The query metadata of a conditional read, whose body then has none. */
@@ -44,7 +49,27 @@ export interface ResponseHeader extends CallHeader {
 
 /** Interned, because every request looks its method up in several tables. */
 const methodName = textOf<string>()
-const callHeader = struct<CallHeader>({ Seq: int, ServiceMethod: methodName, Validator: sparse(text) })
+const writeId = struct<WriteId>({
+  Sender: text,
+  Seq: int,
+  Floor: int,
+  Revision: int,
+  Epoch: int,
+  Canceled: list(int) as Codec<WriteId['Canceled']>,
+  Since: map(int),
+})
+/**
+ * An identified write has this as its `ServiceMethod`, and its own in `Method`. A server that would ignore the identity, and
+ * apply every copy, therefore refuses the call, whatever gossip has said of its version.
+ */
+const IDENTIFIED_WRITE = 'Proconsul.Write'
+const callHeader = struct<CallHeader & { Method?: string | undefined }>({
+  Seq: int,
+  ServiceMethod: methodName,
+  Validator: sparse(text),
+  Method: sparse(methodName),
+  WriteId: sparse(writeId),
+})
 const responseHeader = struct<ResponseHeader>({
   Error: text,
   Seq: int,
@@ -54,7 +79,7 @@ const responseHeader = struct<ResponseHeader>({
 })
 
 export function encodeCall(seq: number, method: string, body: (w: Writer) => void, validator?: string): Uint8Array {
-  return drain(encodeCallInSlices(seq, method, body, validator))
+  return drain(encodeCallInSlices(seq, method, body, { Validator: validator }))
 }
 
 /** Throws `MsgpackError` (too-large) for a request over the size limit. */
@@ -62,10 +87,11 @@ export function* encodeCallInSlices(
   seq: number,
   method: string,
   body: (w: Writer) => void,
-  validator?: string,
+  { Validator, WriteId }: CallExtensions = {},
 ): Slices<Uint8Array> {
   const bytes = yield* encodeInSlices((w) => {
-    callHeader.write(w, { Seq: seq, ServiceMethod: method, Validator: validator })
+    const [ServiceMethod, Method] = WriteId === undefined ? [method] : [IDENTIFIED_WRITE, method]
+    callHeader.write(w, { Seq: seq, ServiceMethod, Validator, Method, WriteId })
     body(w)
   })
   if (bytes.length > CALL_BYTES_MAX) throw new MsgpackError('too-large', `more than ${CALL_BYTES_MAX} bytes`, 0)
@@ -248,10 +274,16 @@ function* copyParts(parts: Uint8Array[], to: Uint8Array): Slices<void> {
   }
 }
 
+function readCallHeader(r: Reader): CallHeader {
+  const header = callHeader.read(r)
+  if (header.WriteId !== undefined) header.ServiceMethod = header.Method ?? ''
+  return header
+}
+
 export class CallReader extends PairReader<CallHeader> {
   /** @param limitOf a lower limit for the arguments of some methods */
   constructor(bytesMax = CALL_BYTES_MAX, limitOf?: (header: CallHeader) => number) {
-    super((r) => callHeader.read(r), CALL_HEADER_BYTES_MAX, bytesMax, limitOf)
+    super(readCallHeader, CALL_HEADER_BYTES_MAX, bytesMax, limitOf)
   }
 }
 

@@ -14,7 +14,7 @@ import { Clock } from '../../../src/host/clock.ts'
 import type { Address, Host, HttpHandler, HttpResponse, Listener, UdpPort } from '../../../src/host/host.ts'
 import { type Lane, type Scheduler, withScheduler } from '../../../src/host/scheduler.ts'
 import { ConsulError } from '../../../src/model/errors.ts'
-import type { Args, Method, Reply } from '../../../src/model/rpc.ts'
+import type { Args, CallContext, Method, Reply } from '../../../src/model/rpc.ts'
 import { each } from '../../../src/sim/disk.ts'
 import type { SimConn } from './conn.ts'
 import { DataDirectory } from './disk.ts'
@@ -145,7 +145,7 @@ export class Machine {
   }
 
   /** Calls a method as the agent's HTTP handlers do. Rejects with `shutting-down` if the process exits. */
-  async call<M extends Method>(method: M, args: Args<M>): Promise<Reply<M>> {
+  async call<M extends Method>(method: M, args: Args<M>, context?: CallContext): Promise<Reply<M>> {
     await new Promise<void>((done) => this.#network.world.after(1, done))
     const { isAlive, onExit, run } = this.process
     const agent = this.#running?.agent
@@ -153,7 +153,7 @@ export class Machine {
     const { promise, resolve, reject } = Promise.withResolvers<Reply<M>>()
     const exited = () => reject(new ConsulError('shutting-down'))
     onExit.add(exited)
-    run(() => void (async () => agent.peek(method, args) ?? agent.call(method, args))().then(resolve, reject))
+    run(() => void (async () => agent.peek(method, args) ?? agent.call(method, args, context))().then(resolve, reject))
     return promise.finally(() => onExit.delete(exited))
   }
 

@@ -5,7 +5,7 @@
 import type { Instant, Millis } from '../../../src/base/text/units.ts'
 import { PACKET_BYTES } from '../agents/links.ts'
 import type { Machine } from '../agents/machine.ts'
-import { ANSWER_MS, NORMAL_MS } from './allowance.ts'
+import { ANSWER_MS, NORMAL_MS, RESUME_MS } from './allowance.ts'
 import type { Checker, Run } from './checker.ts'
 import { type Reply, seconds } from './cluster.ts'
 import { KEY, SERVICE, SERVICE_NAME } from './versions.ts'
@@ -64,7 +64,7 @@ export const requests: Checker = async (run) => {
   for (const at of cluster.clients.filter((client) => client !== cluster.quiet)) {
     const get = async (url: string, expected?: number) => errorOf(await cluster.call(at, `GET ${url}`), expected)
     await cluster.call(at, 'PUT /v1/agent/check/register', { Name: 'heartbeat', TTL: '30s' })
-    probe('write', at, PROBE_MS, resumes, write(at))
+    probe('write', at, PROBE_MS, resumesAndSucceeds, write(at))
     probe('read', at, PROBE_MS, resumes, (number) => read(at, number % 2 === 0 ? '?consistent' : '')())
     probe('to-dc2', at, 1000, resumes, () => get('/v1/kv/absent?dc=dc2', 404))
     probe('dns', at, PROBE_MS, answers, async () => {
@@ -78,11 +78,11 @@ export const requests: Checker = async (run) => {
       errorOf(await cluster.call(at, 'PUT /v1/agent/check/pass/heartbeat')),
     )
     // Unlike a key, a session shows a second application even if the first one's reply is passed on.
-    probe('session', at, 1000, undefined, async (number) =>
+    probe('session', at, 1000, succeeds, async (number) =>
       errorOf(await cluster.call(at, 'PUT /v1/session/create', { Name: `once/${at.name}/${number}`, NodeChecks: [] })),
     )
   }
-  probe('from-dc2', cluster.secondary, 500, resumes, write(cluster.secondary))
+  probe('from-dc2', cluster.secondary, 500, resumesAndSucceeds, write(cluster.secondary))
   // A deposed leader must not serve these from its lease.
   probe('read', cluster.lastLeader, PROBE_MS, undefined, read(cluster.lastLeader, ''))
 
@@ -123,6 +123,20 @@ const resumes: Judge = ({ cluster, allowance, measure }, { name, at, everyMs, at
   }
   const kind = failures.has('outage') ? 'outage' : 'unsteady'
   if (failures.has(kind)) cluster.fail(`${name}-${kind}`, at, failures.get(kind)!)
+}
+
+/** No write fails, unless overlapping faults allow a longer outage than that of a failed leader. */
+const succeeds: Judge = ({ cluster, allowance }, { name, at, attempts }) => {
+  const isCovered = (sentAt: Instant) => allowance.resumesBy(sentAt, NORMAL_MS) - sentAt <= RESUME_MS.leader + NORMAL_MS
+  const failed = attempts.find(({ sentAt, error }) => error !== undefined && isCovered(sentAt))
+  if (failed === undefined) return
+  const { sentAt, endedAt, error } = failed
+  cluster.fail(`${name}-failed`, at, `sent at ${cluster.time(sentAt)}: ${outcome(sentAt, endedAt, error)}`)
+}
+
+const resumesAndSucceeds: Judge = (run, probe) => {
+  resumes(run, probe)
+  succeeds(run, probe)
 }
 
 /** Every request is answered, throughout. */

@@ -3,6 +3,7 @@
  * same results. It is the search of src/sim/linearizable.ts, for a model that can only be replayed.
  */
 import { methods } from '../../../src/core/methods/index.ts'
+import { traitsOf } from '../../../src/model/method-traits.ts'
 import { type Call, describe, NO_EFFECT, type Operation, REFUSED, UNKNOWN } from './history.ts'
 import { Model } from './model.ts'
 
@@ -40,6 +41,7 @@ export function findViolation(history: readonly Operation[], reads: readonly Cal
     visited.add(configuration)
     const candidates = [...left, ...unknown].filter((each) => !taken.has(each) && each.invoked < left[0]!.returned)
     for (const operation of candidates) {
+      if (operation.isAbandoned && order.some((later) => isAcknowledgedAfter(later, operation))) continue
       if (++steps > STEPS_MAX) return false
       const { version } = current()
       const result = current().run(operation)
@@ -70,4 +72,10 @@ export function findViolation(history: readonly Operation[], reads: readonly Cal
     'unknown outcomes:',
     ...unknown.map(describe),
   ].join('\n    ')
+}
+
+/** No write is applied after a later write of the same agent has been acknowledged. */
+function isAcknowledgedAfter(later: Operation, abandoned: Operation): boolean {
+  const isWrite = traitsOf(later.method).retry === 'identified' && later.result.startsWith('ok')
+  return isWrite && later.at === abandoned.at && later.invoked > abandoned.returned
 }

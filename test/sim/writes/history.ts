@@ -26,6 +26,8 @@ export interface Operation<M extends Method = Method> extends Call<M> {
   reply?: Reply<M>
   /** Whether the arguments of a later call come from its reply. */
   isReferenced?: boolean
+  /** Whether its caller stopped waiting. */
+  isAbandoned?: boolean
 }
 
 /** The call may take effect once, at any time after its invocation, or never. */
@@ -72,7 +74,7 @@ export function refusalOf(error: unknown): string {
 }
 
 const LOST_CONNECTION =
-  /making call: (EOF|ECONNRESET|i\/o |.*(connection reset|session shutdown|server has failed|closed the stream))/
+  /making call: (EOF|ECONNRESET|i\/o |.*(connection reset|session shutdown|server has failed|server is unhealthy|closed the stream))/
 
 /** Classifies an error of the cluster. Agents repeat a write after `no-leader`, so that must mean "not applied". */
 export function failureOf(error: unknown): string {

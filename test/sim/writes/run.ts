@@ -1,12 +1,14 @@
 /** One run: the calls of all subjects go on through a fault and after it, and then each history is checked. */
 import { type Random, seededRandom } from '../../../src/base/random.ts'
 import type { Millis } from '../../../src/base/text/units.ts'
+import { traitsOf } from '../../../src/model/method-traits.ts'
 import type { Method } from '../../../src/model/rpc.ts'
 import { Datacenter, ROOT, runIn } from '../agents/datacenter.ts'
 import type { Machine } from '../agents/machine.ts'
 import { ACL_SUBJECTS } from './acl-subjects.ts'
 import { findViolation } from './check.ts'
 import { DATA_SUBJECTS } from './data-subjects.ts'
+import { describe, NO_EFFECT, UNKNOWN } from './history.ts'
 import { MESH_SUBJECTS } from './mesh-subjects.ts'
 import type { Subject } from './subject.ts'
 import { Workload } from './workload.ts'
@@ -101,7 +103,7 @@ export const FAULTS = {
 export type Fault = keyof typeof FAULTS
 
 export interface Outcome {
-  /** A report for each subject whose history the model cannot explain. */
+  /** A report for each subject whose history the model cannot explain, and for each write that failed at a healthy agent. */
   violations: string[]
   succeeded: Set<Method>
 }
@@ -118,6 +120,7 @@ export async function simulate(fault: Fault, seed: number): Promise<Outcome> {
   const workloads = new Map(subjects.map(([name, subject]) => [name, new Workload(subject, dc, random)]))
   const stopped = new Set<Machine>()
   const spawn = (task: Promise<unknown>) => void task.catch(dc.world.onError)
+  const faulty = new Set<string>()
   let isOver = false
 
   /** Bursts of writes meet in the leader's pipeline, and a read often follows right behind one. */
@@ -137,6 +140,7 @@ export async function simulate(fault: Fault, seed: number): Promise<Outcome> {
 
   const during: Scene['during'] = async (machine, ms, begin, end) => {
     stopped.add(machine)
+    faulty.add(machine.name)
     begin()
     // A serialized write that hangs holds up those behind it, so the order varies.
     const lastWrites = [...workloads.values()]
@@ -161,7 +165,9 @@ export async function simulate(fault: Fault, seed: number): Promise<Outcome> {
     for (const workload of workloads.values()) await workload.setUp()
     for (const workload of workloads.values()) spawn(keepCalling(workload))
     await dc.sleep(CALM_MS)
-    await FAULTS[fault]({ dc, random, leader: await dc.leader(), during })
+    const leader = await dc.leader()
+    if (fault === 'a leader that is cut off') faulty.add(leader.name)
+    await FAULTS[fault]({ dc, random, leader, during })
     await dc.sleep(CALM_MS)
     isOver = true
     await dc.until('all calls have returned', () => [...workloads.values()].every(({ isIdle }) => isIdle))
@@ -174,6 +180,12 @@ export async function simulate(fault: Fault, seed: number): Promise<Outcome> {
   for (const [name, { history, subject }] of workloads) {
     const violation = findViolation(history, subject.reads)
     if (violation !== undefined) violations.push(`${name}: ${violation}`)
+    for (const operation of history) {
+      const { method, result, at, isAbandoned } = operation
+      const hasFailed = (result === UNKNOWN || result === NO_EFFECT) && !isAbandoned && !faulty.has(at)
+      if (hasFailed && traitsOf(method).retry === 'identified')
+        violations.push(`${name}: failed: ${describe(operation)}`)
+    }
     for (const { method, result } of history) if (result.startsWith('ok')) succeeded.add(method)
   }
   return { violations, succeeded }

@@ -1,5 +1,7 @@
 /** Sends a subject's calls to any agent, several at once, and records them. */
 import type { Random } from '../../../src/base/random.ts'
+import { Cancellation } from '../../../src/model/cancellation.ts'
+import { traitsOf } from '../../../src/model/method-traits.ts'
 import type { Method } from '../../../src/model/rpc.ts'
 import { type Datacenter, ROOT } from '../agents/datacenter.ts'
 import type { Machine } from '../agents/machine.ts'
@@ -11,6 +13,9 @@ const WAITING_MAX = 2
 const UNKNOWN_MAX = 5
 /** How many of a method's latest replies later calls refer to. */
 const RECENT = 2
+/** Some callers of writes leave after a time that only a fault makes them wait. */
+const IMPATIENT_ONE_IN = 3
+const PATIENCE_MS = 700
 
 export class Workload implements Choices {
   readonly history: Operation[] = []
@@ -60,7 +65,8 @@ export class Workload implements Choices {
     if (unknown >= UNKNOWN_MAX || !this.#hasRoom(at)) return
     try {
       const call = given ?? this.pick(this.subject.writes)(this)
-      const { result } = await this.#perform(call, at)
+      const mayLeave = traitsOf(call.method).retry === 'identified' && this.#random.int(IMPATIENT_ONE_IN) === 0
+      const { result } = await this.#perform(call, at, mayLeave)
       if (result.startsWith('ok')) this.lastWrite = call
     } catch (error) {
       if (!(error instanceof NotYet)) throw error
@@ -79,7 +85,7 @@ export class Workload implements Choices {
     return [...this.#waiting].filter(({ at }) => at === name).length < WAITING_MAX
   }
 
-  async #perform(call: Call, at: Machine): Promise<Operation> {
+  async #perform(call: Call, at: Machine, mayLeave = false): Promise<Operation> {
     const { world } = this.#dc
     const [id, invoked, startedAt] = [this.history.length + 1, ++this.#position, world.now]
     const operation: Operation = { ...call, id, at: at.name, invoked, returned: 0, times: '', result: UNKNOWN }
@@ -87,13 +93,18 @@ export class Workload implements Choices {
     this.#waiting.add(operation)
     const args = { Token: ROOT, Datacenter: 'dc1', ...call.args(((earlier) => earlier.reply) as ReplyOf) }
     let note = ''
+    const signal = new Cancellation()
+    const leave = () => at.process.run(() => signal.abort())
+    const stay = mayLeave ? world.after(PATIENCE_MS, leave) : undefined
     try {
-      operation.reply = await at.call(call.method, args)
+      operation.reply = await at.call(call.method, args, { signal })
       operation.result = resultOf(call, operation.reply)
     } catch (error) {
-      operation.result = failureOf(error)
+      operation.isAbandoned = signal.aborted
+      operation.result = signal.aborted ? UNKNOWN : failureOf(error)
       note = ` (${(error as Error).message})`
     }
+    stay?.()
     operation.returned = ++this.#position
     operation.times = `${startedAt.toFixed(1)}-${world.now.toFixed(1)} ms${note}`
     this.#waiting.delete(operation)

@@ -76,9 +76,13 @@ export const SERVER_KEYS = [
   duration('performance.leave_drain_time', 'Time that a leaving server keeps serving RPCs before it stops.', {
     default: '5s',
   }),
-  duration('performance.rpc_hold_timeout', 'Time that an RPC is held and retried while there is no leader.', {
-    default: '7s',
-  }),
+  duration(
+    'performance.rpc_hold_timeout',
+    'Time that an RPC is held and retried while there is no leader. A write that meets a failover waits 2.25 times as long.',
+    {
+      default: '7s',
+    },
+  ),
   duration('performance.grpc_keepalive_interval', 'Time after which a silent gRPC connection is pinged.', {
     default: '30s',
   }),

@@ -17,7 +17,7 @@ import { fold } from '../../store/engine/tables.ts'
 import { refused, requirePermission } from '../errors.ts'
 import type { Env, MethodTable } from '../table.ts'
 import { vetId } from './ids.ts'
-import { notFound, TOKEN_TTL_MIN } from './token.ts'
+import { notFound, TOKEN_TTL_MIN, writtenToken } from './token.ts'
 
 const METHOD_NAME = /^[A-Za-z0-9_-]{1,128}$/
 const METHOD_TYPES: readonly string[] = ['aws-iam', 'jwt', 'kubernetes', 'oidc']
@@ -133,8 +133,8 @@ export const aclLoginMethods = {
     },
   },
 
-  'ACL.Login': { kind: 'handler' },
-  'ACL.Logout': { kind: 'handler' },
+  'ACL.Login': { kind: 'handler', replay: ({ command }, state) => writtenToken(state, command) },
+  'ACL.Logout': { kind: 'handler', replay: () => true },
   'ACL.OIDCAuthURL': { kind: 'handler' },
   'ACL.OIDCCallback': { kind: 'handler' },
 } satisfies Partial<MethodTable>

@@ -41,7 +41,7 @@ export const HIDDEN = '<hidden>'
 export const ROOT_SECRETS: ReadonlySet<string> = new Set(['allow', 'deny', 'manage'])
 
 export const aclTokenMethods = {
-  'ACL.BootstrapTokens': { kind: 'handler' },
+  'ACL.BootstrapTokens': { kind: 'handler', replay: ({ command }, state) => writtenToken(state, command) },
   ...tokenReadMethods({ defaultPolicy: '', downPolicy: '', nodeName: '', datacenter: '', now: () => 0 }),
 
   'ACL.TokenSet': {
@@ -222,7 +222,9 @@ function tokenWrite(token: AclToken): Proposal {
 
 /** Reads back the token that an applied command has written. */
 export function writtenToken(state: Pick<Store, 'read'>, command: Command): AclToken {
-  const secret = command.type === 'ACLTokenSet' ? (command.body.Tokens?.[0]?.SecretID ?? '') : ''
+  const { type, body } = command
+  const written = type === 'ACLBootstrap' ? body.Token : type === 'ACLTokenSet' ? body.Tokens?.[0] : undefined
+  const secret = written?.SecretID ?? ''
   const token = state.read((txn) => {
     const row = tokenBySecret(txn, secret)
     return row === undefined ? undefined : tokenWithCurrentLinks(txn, row)

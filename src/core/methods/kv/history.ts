@@ -77,7 +77,11 @@ export const kvHistoryMethods = {
     return { Index: Math.max(newest, changed), Versions: versions.length === 0 ? null : versions }
   }),
 
-  'KVS.Restore': { kind: 'handler' },
+  'KVS.Restore': {
+    kind: 'handler',
+    replay: ({ result, index, done }) =>
+      result.kind === 'bool' && result.value ? done && { ...done, Index: index } : undefined,
+  },
 
   'KVS.Purge': {
     kind: 'write',

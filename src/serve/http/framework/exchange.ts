@@ -152,12 +152,14 @@ export function lastingContextOf(
       return error instanceof ConsulError && error.code === 'acl-not-found'
     }
   }
+  const callerLeft = new Cancellation()
   request.onAbort(async () => {
+    callerLeft.abort()
     if (!(await isFutile())) return
     exchange.disconnected = true
     signal.abort()
   })
-  return { signal, activity }
+  return { signal, activity, callerLeft }
 }
 
 /** @param body JSON formatted for `exchange.depth` */

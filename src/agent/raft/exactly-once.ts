@@ -1,0 +1,102 @@
+/**
+ * The leader's side of exactly-once writes (docs/internals/exactly-once.md). It judges each copy of an identified write
+ * twice: when the copy arrives, before any validation, which would fail because of the write's own effect; and in the
+ * tick of its proposal, since a later copy may have overtaken it meanwhile.
+ *
+ * Invariant: once a sender's fence is proposed, no copy that the sender has given up is proposed. So when the fence is
+ * applied, each such copy is either applied and remembered, or void on this and every later leader.
+ */
+import { TokenBucket } from '../../base/limits/token-bucket.ts'
+import { isGivenUp } from '../../core/retry/applied-writes.ts'
+import type { Store } from '../../core/store/store.ts'
+import type { Host } from '../../host/host.ts'
+import { type Command, EMPTY_COMMAND } from '../../model/command.ts'
+import { ConsulError } from '../../model/errors.ts'
+import { idRefusalError, type WriteId } from '../../model/write-id.ts'
+import type { Remembered, WriteMemory } from './remembered-writes.ts'
+import type { Replica } from './replica.ts'
+
+/** A fence is a log entry. This bounds those of callers that have no permission to write, such as logins. */
+const UNPRIVILEGED_FENCES_PER_SECOND = 100
+const UNPRIVILEGED_FENCES_BURST = 1_000
+
+export interface ExactlyOnceDeps {
+  host: Pick<Host, 'now' | 'metrics'>
+  store: Pick<Store, 'applied'>
+  replica: Pick<Replica, 'propose'>
+  memory: WriteMemory
+}
+
+export class ExactlyOnce {
+  readonly #deps: ExactlyOnceDeps
+  /** By sender, the latest fence that is not applied yet. It covers the earlier ones. */
+  readonly #fences = new Map<string, { id: WriteId; applied: Promise<unknown> }>()
+  readonly #unprivileged: TokenBucket
+  /** A KV restore is proposed chunk by chunk, and a fence must not come between them. */
+  #restore: Promise<unknown> | undefined
+
+  constructor(deps: ExactlyOnceDeps) {
+    this.#deps = deps
+    this.#unprivileged = new TokenBucket(UNPRIVILEGED_FENCES_PER_SECOND, UNPRIVILEGED_FENCES_BURST, deps.host.now())
+    deps.host.metrics.gauge('raft.remembered_writes.bytes', () => deps.memory.bytes)
+  }
+
+  /**
+   * Judges a copy on its arrival.
+   * @param mayWrite whether the caller's token has any permission that the write could use
+   * @returns what an earlier copy has done; undefined if this one must run
+   * @throws ConsulError if it must not
+   */
+  admit(id: WriteId, mayWrite: () => Promise<boolean>): Remembered | undefined | Promise<Remembered | undefined> {
+    const { host, memory } = this.#deps
+    this.requireCurrent(id)
+    if (memory.needsFence(id)) return this.#fence(id, mayWrite).then(() => this.admit(id, mayWrite))
+    const remembered = memory.outcomeOf(id)
+    if (remembered !== undefined) host.metrics.counter('rpc.write.repeated').add(1)
+    return remembered
+  }
+
+  /** @throws ConsulError if the copy must have no further effect */
+  requireCurrent(id: WriteId): void {
+    const { host, store, memory } = this.#deps
+    const fence = this.#fences.get(id.Sender)
+    const isFencedOff = fence !== undefined && isGivenUp(id, fence.id)
+    const refusal = isFencedOff ? {} : memory.refusalOf(id, host.now(), store.applied)
+    if (refusal !== undefined) throw idRefusalError(refusal)
+  }
+
+  /** Wraps the replica's `propose`. */
+  readonly propose: Replica['propose'] = (command, accessor, call) => {
+    const { replica } = this.#deps
+    if (call?.writeId === undefined) return replica.propose(command, accessor)
+    const { writeId, signal, reply } = call
+    try {
+      // Its caller may have written a newer value since it left.
+      if (signal?.aborted) throw new ConsulError('shutting-down')
+      this.requireCurrent(writeId)
+    } catch (error) {
+      return Promise.reject(error)
+    }
+    const { Sender, Seq, Floor } = writeId
+    const write = { Sender, Seq, Floor, reply: reply === undefined ? undefined : JSON.stringify(reply) }
+    const outcome = replica.propose({ ...command, write }, accessor)
+    if (command.type === 'KVRestore') this.#restore = outcome.catch(() => {})
+    return outcome
+  }
+
+  /** All copies that arrive with the same revision, as thousands do after a failover, share one fence. */
+  async #fence(id: WriteId, mayWrite: () => Promise<boolean>): Promise<unknown> {
+    const { host, replica, memory } = this.#deps
+    const isPermitted = await mayWrite()
+    const pending = this.#fences.get(id.Sender)
+    if (pending !== undefined && pending.id.Revision >= id.Revision) return pending.applied
+    if (!memory.needsFence(id)) return undefined
+    if (!isPermitted && !this.#unprivileged.take(host.now())) throw new ConsulError('retry-later')
+    const command: Command = { ...EMPTY_COMMAND, write: { Sender: id.Sender, Seq: 0, Floor: id.Floor, givenUp: id } }
+    const applied = Promise.resolve(this.#restore)
+      .then(() => replica.propose(command))
+      .finally(() => this.#fences.get(id.Sender)?.applied === applied && this.#fences.delete(id.Sender))
+    this.#fences.set(id.Sender, { id, applied })
+    return applied
+  }
+}
