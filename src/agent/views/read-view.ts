@@ -40,7 +40,7 @@ export interface ReadViewDeps {
   host: Pick<Host, 'now' | 'scheduler' | 'random'>
   sources: Sources
   writes: Readonly<Writes>
-  candidates: Pick<Candidates, 'keepOccasional' | 'onFrequent'>
+  candidates: Pick<Candidates, 'keepOccasional' | 'onFrequent' | 'onViewRead'>
   /** Records the size of a view's result. @returns false if it does not fit */
   resize(view: ReadView, bytes: number): boolean
   drop(view: ReadView): void
@@ -114,7 +114,7 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
     const result = this.#current()
     const attached = this.#attached
     if (attached === undefined || result === undefined || this.#awaitsSnapshot) return undefined
-    const { host, writes } = this.#deps
+    const { host, writes, candidates } = this.#deps
     const weight = readWeight(result)
     const serverAgeMs = this.#deps.sources.serverAgeMs(attached, weight)
     if (result.Index < this.#indexMin) return undefined
@@ -128,6 +128,7 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
     const LastContact = Math.ceil(stalenessMs * NANOS_PER_MS)
     if ((isDue && !attached.server.exactWatches) || (maxStale > 0 && LastContact > maxStale)) return undefined
     this.#account.onServed()
+    candidates.onViewRead(now)
     this.#reads += weight
     this.#usefulAt = now
     this.#sourceUsed = true

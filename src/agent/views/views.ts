@@ -171,9 +171,7 @@ export class Views implements Caller {
 
   #serve(view: ReadView | undefined, args: ViewArgs): Result | undefined {
     const result = view?.serve(args.MaxStaleDuration ?? 0)
-    if (result === undefined) return undefined
-    this.#hits.add(1)
-    this.#candidates.onViewRead(this.#deps.host.now())
+    if (result !== undefined) this.#hits.add(1)
     return result
   }
 
