@@ -1,6 +1,6 @@
 /**
  * Decides which queries get a view. A frequent query always does. An occasional one does if the agent has enough such
- * reads to pay for a heartbeat, and within the agent's share of what the servers can hold. Queries that find nothing must
+ * reads to pay for the probes, and within the agent's share of what the servers can hold. Queries that find nothing must
  * be frequent and have a small quota of their own, so unknown names cannot crowd out others.
  */
 import { detached } from '../../base/cache/heap-size.ts'

@@ -1,7 +1,7 @@
-/** Whether reads are frequent enough for a heartbeat to cost less than they would. */
+/** Whether reads are frequent enough for the probes of views to cost less than they would. */
 import type { Instant, Millis } from '../../base/text/units.ts'
 
-/** A heartbeat takes two round trips a second. */
+/** Views take up to two probes a second. */
 const READS_PER_SECOND_MIN = 2
 
 export class ReadRate {
