@@ -30,6 +30,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   'core/local': ['base', 'model'],
   'core/live': ['base', 'model'],
   'core/retry': ['base', 'model'],
+  'core/servers': ['base', 'model', 'core/gossip'],
   'core/login': ['base', 'model', 'core/acl', 'core/filter'],
   'core/methods': [
     'base',
