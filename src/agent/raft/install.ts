@@ -1,6 +1,10 @@
 /**
- * Snapshot transfer between servers: the leader's source of snapshot data and the follower's sink. The sink stores and
- * decodes the data concurrently, and replaces the state only once all of it is valid and durable.
+ * Snapshot transfer between servers: the leader's source of snapshot data and the follower's sink.
+ *
+ * The sink stores and decodes the data concurrently, into a replacement that readers do not see. It replaces the state
+ * only once all of the data is valid and durable, and only then does the core drop its log and acknowledge the snapshot
+ * (`onSnapshotRestored` in core/raft/follower.ts). A transfer that breaks off therefore leaves the old state and log
+ * intact, and a crash cannot take back a snapshot that the leader has counted as replicated.
  */
 import type { Instrument } from '../../base/metrics/metrics.ts'
 import type { Index } from '../../base/text/units.ts'
@@ -70,7 +74,10 @@ export function makeSource(deps: InstallDeps): SnapshotSource & { start(replica:
     return { size: found.size, chunks: () => found.state, release: () => {} }
   }
 
-  /** Snapshots the current state in memory, for when no usable snapshot is on disk. */
+  /**
+   * Snapshots the current state in memory, for when no usable snapshot is on disk. The core then compacts its log in
+   * memory as for any snapshot. `retained` does not change, so the log on disk keeps the entries that a restart needs.
+   */
   async function takeView(): Promise<void> {
     const meta = replica.snapshotMeta()
     const pending = chunks.pending()
@@ -167,6 +174,7 @@ export function makeSink(
         replacement.commit(meta.index)
         restored?.add(host.now() - startedAt)
         chunks.restore(pending)
+        // A snapshot that replaces a diverged state has no fallback: the earlier ones belong to the abandoned history.
         retained.previous = alone ? 0 : retained.newest
         retained.newest = meta.index
       }

@@ -1,4 +1,11 @@
-/** Performs the Raft core's writes to the log on disk, and keeps track of their errors. */
+/**
+ * Performs the Raft core's writes to the log on disk, and keeps track of their errors.
+ *
+ * The core releases votes and acknowledgements, and counts its own copy of an entry, when it is told `persisted`
+ * (core/raft/writes.ts). So that input is sent only after `LogDisk.write` has resolved, which means that the change is
+ * durable. Sent any sooner, it would let a power failure undo a vote or a committed write. A failed write is only
+ * reported: the core rejects the responses that waited for it, and retries.
+ */
 import { LIMIT_LOG_INTERVAL_MS } from '../../base/limits/limits.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -50,7 +57,7 @@ export class LogWriter {
     )
   }
 
-  /** Logs a record of the Raft core. It reports each failed write too, so that message is rate-limited like ours. */
+  /** Logs a message of the Raft core. The core reports each failed write too, so those messages are rate-limited. */
   log({ level, message, fields }: RaftEffect & { kind: 'log' }): void {
     if (this.#error !== undefined && fields?.error === this.lastMessage) this.#logError(message)
     else this.#deps.log[level](message, fields)

@@ -1,8 +1,14 @@
 /**
- * Handles a log that has lost acknowledged entries. A server with peers continues with the remaining entries, and the
- * leader replicates the rest. Until then it votes only for candidates whose log reaches its former end (`floor`), since
- * it may have helped commit those entries. It also does not vote again in its last term, because the record of that
- * vote may be lost. A server without peers refuses to start unless an operator writes peers.json.
+ * Handles a log that has lost acknowledged entries. Raft assumes that this never happens: both leader completeness and
+ * election safety rely on a server remembering what it has stored.
+ *
+ * A server with peers continues with the remaining entries, and the leader replicates the rest. It may have helped
+ * commit the lost entries, so it votes only for candidates whose log reaches its former end (`HardState.floor`).
+ * Otherwise it could help elect a leader that lacks them. It also does not vote again in its last term, because the
+ * record of that vote may be lost, and a second vote could elect a second leader.
+ *
+ * A server refuses to start if it has no peers, since nothing could bring the entries back, or if it cannot tell where
+ * its log ended, since it could set no floor. An operator can accept the loss by writing peers.json.
  */
 import type { Log } from '../../base/logging/log.ts'
 import type { ServerId } from '../../base/text/units.ts'
@@ -68,11 +74,16 @@ export async function recoverLostEntries({
     }
   }
   const term = Math.max(hardState.term, known?.term ?? 0, last.term)
+  // A floor from an earlier loss still applies. The new floor is the later of that and the log's former end, unless the
+  // remaining log reaches both.
   const bounds = [known?.end, hardState.floor].filter((end) => end != null && endsBefore(last, end))
   const floor = bounds.reduce<HardState['floor']>((a, b) => (a === null || endsBefore(a, b!) ? b! : a), null)
+  // A vote for the empty address matches no candidate, so every request for a vote in this term is refused.
   const restricted: HardState = { term, votedTerm: term, votedFor: '', floor }
   // If no entries remain, the log restarts after the snapshot.
   const compactTo = entries.length === 0 ? last.index : null
+  // The truncation removes the evidence of the loss, so the same write stores the restrictions. Otherwise a crash
+  // between the two would leave a short log that looks intact.
   await disk.write({ truncateFrom: last.index + 1, entries: [], hardState: restricted, compactTo })
   log.error('raft log entries were lost and must be replicated from the leader again', {
     error: lost.reason,

@@ -1,4 +1,9 @@
-/** Loads a server's state at startup from the newest snapshot and the log after it. */
+/**
+ * Loads a server's state at startup from the newest snapshot and the log after it.
+ *
+ * Together they must cover every index up to the end of the log. A server that started with a gap would apply later
+ * entries to a state that lacks earlier ones, and so diverge without noticing. It refuses to start instead (`hasGap`).
+ */
 import type { Log } from '../../base/logging/log.ts'
 import type { Instrument } from '../../base/metrics/metrics.ts'
 import type { Index, Instant, WallMs } from '../../base/text/units.ts'
@@ -93,7 +98,11 @@ function hasGap({ snapshot, entries }: PersistedState, last: Index): boolean {
   return first === undefined ? last >= next : first > next
 }
 
-/** Whether we crashed after a leader's snapshot replaced our diverged state, but before the old log was dropped. */
+/**
+ * Whether we crashed after a leader's snapshot replaced our diverged state, but before the old log was dropped. That
+ * snapshot may end before the old log begins, which looks like a gap. The vote floor records where the diverged log
+ * ended (`rejectDiverged` in core/raft/follower.ts), so a log that does not pass it is that log, and may be dropped.
+ */
 function isDiscardedLog({ hardState: { floor }, snapshot, entries }: PersistedState, last: Index): boolean {
   if (floor === null || snapshot === null) return false
   return last <= floor.index && (entries.at(-1)?.term ?? 0) <= floor.term
@@ -107,7 +116,10 @@ function gapMessage({ snapshot, entries }: PersistedState): string {
   return `the data directory is incomplete: ${state}, and ${log}. ${REPLACE_DATA_DIR}`
 }
 
-/** Limits compaction to the previous snapshot, so that it remains a usable fallback if the newest is corrupt. */
+/**
+ * Limits compaction on disk to the previous snapshot. If the newest snapshot turns out to be corrupt, the previous one
+ * is usable only with all the entries that follow it.
+ */
 function retainingFallbackEntries(disk: LogDisk, last: Index, retained: RetainedSnapshots): LogDisk {
   return {
     ...disk,

@@ -1,6 +1,9 @@
 /**
- * Tracks restores of user-supplied snapshots. Each snapshot is persisted before it replaces the state. If the restore
- * is aborted, it is removed from disk so that a restart cannot load it.
+ * Tracks restores of user-supplied snapshots (`restoreSnapshot` in core/raft/leader-requests.ts).
+ *
+ * Each snapshot is persisted before it replaces the state, because the core then drops its whole log, and a restart has
+ * nothing else to load. If the restore is aborted, the snapshot is removed from disk. Its index is beyond the end of
+ * the log, so a restart would otherwise load it in place of the state that the cluster continued with.
  */
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -79,6 +82,7 @@ export class Restores {
       diskError = messageOf(error)
       log.error('failed to store a snapshot to restore', { error: diskError })
     }
+    // The core may have lost leadership during the write. Its refusal must reach `refused` before we read `wanted`.
     flush()
     const ok = diskError === undefined && !this.#stopped && restore.wanted
     if (ok) replace(meta, () => snapshot.commit(meta.index))

@@ -1,4 +1,9 @@
-/** Takes periodic snapshots, to keep the log short and restarts fast. */
+/**
+ * Takes periodic snapshots, to keep the log short and restarts fast (Raft paper, section 7).
+ *
+ * A snapshot must hold exactly the effects of the entries up to its index, and must be durable before those entries are
+ * dropped. `takeSnapshot` keeps both rules.
+ */
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { LogSize } from '../../core/raft/log.ts'
@@ -44,7 +49,7 @@ export interface SnapshotterDeps extends Pick<InstallDeps, 'isExact'> {
   retained: RetainedSnapshots
   chunks: ChunkAssembler
   marks?: EntryMarks
-  /** The log in memory, and the room for it. Beyond that, a snapshot is taken at once. */
+  /** The size of the log in memory, and its limit. Beyond the limit, a snapshot is taken at once. */
   logMemory?: { size(): LogSize; bytesMax(): number }
   log: Log
 }
@@ -79,7 +84,7 @@ export function startSnapshotter(deps: SnapshotterDeps): () => Promise<void> {
       const { raftTrailingLogs } = config
       if (isFull) return 0
       if (logMemory === undefined || raftTrailingLogs === undefined) return raftTrailingLogs
-      // Half of the room, so that the next snapshot is not due at once.
+      // The trailing entries may fill only half of the limit, so that the next snapshot is not due at once.
       return Math.min(raftTrailingLogs, logMemory.size().entriesWithin(logMemory.bytesMax() / 2))
     }
     const take = () => takeSnapshot({ ...deps, meters, trailingLogs }, isFull)
@@ -135,7 +140,10 @@ export function startSnapshotter(deps: SnapshotterDeps): () => Promise<void> {
   }
 }
 
-/** The log on disk still has a skipped entry, which an earlier release would apply unless a snapshot covers it. */
+/**
+ * Whether the log on disk has a skipped entry that no snapshot covers. An earlier release would apply that entry,
+ * because it ignores the marks.
+ */
 function hasSkipped({ marks, retained }: SnapshotterDeps): boolean {
   return marks?.all().some(({ index, state }) => state === 'skipped' && index > retained.newest) ?? false
 }
@@ -153,6 +161,8 @@ interface TakeSnapshotDeps extends SnapshotterDeps {
 async function takeSnapshot(deps: TakeSnapshotDeps, isFull: boolean): Promise<void> {
   const { host, meters, store, replica, snapshots, retained, chunks, log } = deps
   const startedAt = host.now()
+  // The index, the pending chunks and the rows are captured with no `await` between them, so no entry is applied in
+  // between. Otherwise a server that loads the snapshot would apply an entry twice or miss one.
   const meta = replica.snapshotMeta()
   const id = snapshotId(meta, host.date())
   const pending = chunks.pending()
@@ -171,6 +181,8 @@ async function takeSnapshot(deps: TakeSnapshotDeps, isFull: boolean): Promise<vo
     retained.previous = isFull ? meta.index : retained.newest
     retained.newest = meta.index
   }
+  // Only now that the snapshot is durable may the core compact the log. In the opposite order, a crash would lose the
+  // compacted entries.
   replica.snapshotTaken(meta, deps.trailingLogs())
   if (isFull) await snapshots.removeFallback?.(id)
   meters.written.add(host.now() - viewTakenAt)

@@ -1,7 +1,14 @@
 /**
- * Cluster membership: applies configuration changes and tracks the configurations in the log. A configuration takes
- * effect as soon as it is appended, so earlier ones are retained until it commits, in case the log is truncated. Each
- * change affects one server, so that the quorums of consecutive configurations overlap. See Ongaro's thesis, chapter 4.
+ * Cluster membership: applies configuration changes and tracks the configurations in the log (thesis, chapter 4).
+ *
+ * Each change adds or removes at most one voter (`applyChange`), so any majority of one configuration shares a server
+ * with any majority of the next. Servers may therefore switch at different times without electing two leaders in a term
+ * or committing different entries, and no joint consensus is needed. That holds only between consecutive
+ * configurations, so the leader makes one change at a time (`startChange` in leader-requests.ts).
+ *
+ * A configuration takes effect as soon as it is appended. If it took effect on commit, the leader could not tell when a
+ * majority had adopted it, and so when the next change is safe. Earlier configurations are retained until it commits,
+ * because a truncation of the log must bring the previous one back.
  */
 import type { Index, ServerId } from '../../base/text/units.ts'
 import type { Configuration, Server, ServerChange, Suffrage } from './messages.ts'

@@ -1,6 +1,11 @@
 /**
  * Follower handlers for AppendEntries and InstallSnapshot. See the Raft paper, section 5.3 and figure 2, and section 7
  * and figure 13.
+ *
+ * Log matching means that two logs with an entry of the same index and term are equal up to that entry. A leader
+ * creates one entry per index in its term, and a follower accepts entries only if its log has the one that precedes
+ * them (`onAppend`), so the property follows by induction. It lets a single index in a response stand for the whole log
+ * before it. Without it, the leader would count replicas that hold different commands.
  */
 import type { Index } from '../../base/text/units.ts'
 import { noteLeaderCommit } from './catch-up.ts'
@@ -37,8 +42,11 @@ function acceptLeader(raft: RaftState, request: AppendRequest | InstallRequest):
     raft.leaderLeaseMs = request.status ? Math.max(request.status.leaseMs, raft.timing.leaderLeaseTimeoutMs) : null
   else if (raft.leader !== leader) raft.leaderLeaseMs = null
   raft.leaderCheckAt = raft.now + (raft.leaderLeaseMs ?? Number.POSITIVE_INFINITY)
+  // The leader's lease rests on this promise: having heard from it, we neither vote for another server nor campaign
+  // until that lease is over (`LeaderState.leaseHolds`). Only a leadership transfer releases us sooner.
   raft.noVoteUntil = Math.max(raft.now + raft.timing.heartbeatTimeoutMs, leaseProtectedUntil(raft))
-  // Among servers of this version a split vote costs little, so their timeouts are spread over half the range.
+  // A leader that sends its status is taken as a sign that the servers retry a split vote quickly (`onVoteRefused`), so
+  // the election timeout is spread over only half of the usual range.
   const { electionTimeoutMs, timing } = raft
   const timeoutMs =
     raft.leaderLeaseMs === null ? electionTimeoutMs : (timing.heartbeatTimeoutMs + electionTimeoutMs) / 2
@@ -108,6 +116,8 @@ export function onAppend(raft: RaftState, id: number, request: AppendRequest): v
   }
   const upTo = prevIndex + entries.length
   noteLeaderCommit(raft, request.commit)
+  // This request shows that our log matches the leader's only up to `upTo`. Later entries may be left over from a
+  // deposed leader, so they must not be committed, even if the leader's commit index covers them.
   raft.clusterCommitIndex = Math.max(raft.clusterCommitIndex, Math.min(request.commit, upTo))
   raft.advance()
   const reply: AppendReply = { type: 'append', term: raft.term, lastIndex, success: true, noRetryBackoff: false }
@@ -116,15 +126,16 @@ export function onAppend(raft: RaftState, id: number, request: AppendRequest): v
     const holdsOff = raft.now < raft.holdOffUntil
     reply.report = { ...raft.vitals.recent(raft.now), mayLead, holdsOff, leaseMs: raft.timing.leaderLeaseTimeoutMs }
   }
+  // The leader counts this response towards a commit, so it is held until the log is durable up to `upTo`.
   raft.respond(id, reply, upTo)
 }
 
 /**
  * Fills in the unknown index of the vote floor (`HardState.floor`). A server that lost the end of its log does not know
  * what it acknowledged in its last term, but that term's leader does: it keeps sending from beyond the last
- * acknowledged entry until we reject an append, and we hold that rejection until the new floor is durable. Heartbeats
- * are ignored, since they carry no log position. A leader of a later term clears the floor by committing
- * (`RaftState.advance`).
+ * acknowledged entry until we reject an append. That rejection is held until the new floor is durable, or its write has
+ * failed. Heartbeats are ignored, since they carry no log position. A leader of a later term clears the floor by
+ * committing (`RaftState.advance`).
  */
 function resolveFloor(raft: RaftState, { term, prevIndex, entries, commit }: AppendRequest): void {
   if (raft.floor?.index !== UNKNOWN_INDEX || raft.floor.term !== term) return
@@ -152,7 +163,9 @@ function rejectDiverged(raft: RaftState, id: number, index: Index, leader: strin
 }
 
 /**
- * Skips entries that we already have, truncates on a conflict, and appends the rest.
+ * Skips entries that we already have, truncates on a conflict, and appends the rest. Only a conflict may truncate the
+ * log: a delayed or repeated request can end before entries that we have since acknowledged, and the leader counts on
+ * those. Configurations are decoded first, so that a malformed one leaves the log unchanged.
  * @returns an error message, or undefined on success
  */
 function appendEntries(raft: RaftState, entries: Entry[]): string | undefined {
@@ -184,6 +197,10 @@ function appendEntries(raft: RaftState, entries: Entry[]): string | undefined {
   return undefined
 }
 
+/**
+ * Has the driver install the leader's snapshot. Our log and state stay as they are until it is durable
+ * (`onSnapshotRestored`), so a transfer that fails loses nothing.
+ */
 export function onInstall(raft: RaftState, id: number, request: InstallRequest): void {
   const accepted = acceptLeader(raft, request)
   if (!accepted) {
@@ -203,6 +220,7 @@ export function onInstall(raft: RaftState, id: number, request: InstallRequest):
   }
   const { lastIndex: index, lastTerm: term, configuration, configurationIndex } = request
   const diverged = raft.divergedInTerm === raft.term
+  // We have already committed everything in this snapshot, and installing it would take our state back in time.
   if (!diverged && index <= raft.commitIndex && !raft.log.conflictsWith(index, term)) {
     raft.respond(id, { type: 'install', term: raft.term, success: true }, 0)
     return
@@ -211,6 +229,11 @@ export function onInstall(raft: RaftState, id: number, request: InstallRequest):
   raft.effects.push({ kind: 'restore', id, meta: raft.restoring.meta, alone: diverged })
 }
 
+/**
+ * Continues from a snapshot that the driver has stored and loaded. Only now may the old log be dropped: in the opposite
+ * order, a crash would leave neither the entries that we acknowledged nor the snapshot that covers them. If we crash in
+ * between, the next start discards a log that does not match the snapshot (`usableEntries` in state.ts).
+ */
 export function onSnapshotRestored(raft: RaftState, id: number, ok: boolean): void {
   const { restoring } = raft
   if (restoring === null || restoring.id !== id) return

@@ -1,7 +1,10 @@
 /**
- * A leader that is in contact with its followers but holds the cluster back transfers leadership: its disk hangs or is
- * far slower than theirs, it gets too little CPU time, its entries do not arrive, or its link flaps. It does so only if a majority of the
- * voters would do better without it, so a cluster that is slow everywhere keeps its leader.
+ * Decides when a leader transfers leadership by itself. A leader that is in contact with its followers is never
+ * replaced by an election, even if it holds the cluster back: its disk hangs or is far slower than theirs, it gets too
+ * little CPU time, or its entries do not arrive. One whose link flaps keeps being elected again. It hands over only if
+ * a majority of the voters would do better, so a cluster that is slow everywhere keeps its leader.
+ *
+ * These rules affect only availability. A handover is an ordinary transfer (`startTransfer` in leader-requests.ts).
  */
 import type { Millis } from '../../base/text/units.ts'
 import { abortTransfer, startTransfer } from './leader-requests.ts'
@@ -11,9 +14,12 @@ import { majority } from './quorum.ts'
 import { NO_DATA, type RaftState } from './state.ts'
 import { SLOW_MS } from './vitals.ts'
 
-/** How many times shorter the delays of a better server are. */
+/** A follower counts as better if its delays are shorter than ours by at least this factor. */
 const BETTER_FACTOR = 4
-/** After a write has lasted this long, the followers' disks are tested: shared storage stalls for all at about the same time. */
+/**
+ * Once a write has lasted this long, a no-op tests whether the followers' disks still work. Shared storage stalls for
+ * all servers at about the same time, and a transfer would then gain nothing.
+ */
 const PROBE_MS: Millis = 2_000
 /** Entries that reach no quorum for this long are stuck. It leaves time to replace a silent connection. */
 const STUCK_MS: Millis = 7_000
@@ -23,7 +29,7 @@ const HEALTHY_DISK_MS_MAX: Millis = 1_000
 const FLAPPING_MS: Millis = 60_000
 /** The pause after a transfer that has failed. */
 const RETRY_MS: Millis = 2_000
-/** For this long, a server that has handed over does not ask for leadership back. */
+/** For this long, a server that has handed over asks not to get leadership back. */
 const HOLD_OFF_MS: Millis = 300_000
 
 export function checkHandover(raft: RaftState, leaderState: LeaderState): void {
@@ -36,12 +42,13 @@ export function checkHandover(raft: RaftState, leaderState: LeaderState): void {
   if (writingMs >= PROBE_MS && raft.writes.writingIndex > leaderState.probeIndex)
     leaderState.probeIndex = raft.append('noop', NO_DATA, null)
 
-  // A server of another version reports no delays, but its responses bound them.
+  // A follower that sends no report is judged by how long its last append took, which includes its write.
   const hasBetterDisk = ({ match, report, appendMs }: Progress) =>
     match > raft.writes.durableIndex &&
     match >= Math.max(raft.writes.writingIndex, leaderState.probeIndex) &&
     (report?.diskMs ?? appendMs) * BETTER_FACTOR <= writingMs
-  // Load follows the leader. If that is the cause, the hold-off keeps leadership from going round.
+  // The load of being leader may itself be what starves us. The hold-off then keeps the servers from passing leadership
+  // around in a circle.
   const hasBetterCpu = ({ report }: Progress) =>
     report !== undefined && !report.holdsOff && report.cpuMs * BETTER_FACTOR <= cpuMs
   if (diskMs > 0 && writingMs >= SLOW_MS) {
@@ -51,14 +58,18 @@ export function checkHandover(raft: RaftState, leaderState: LeaderState): void {
   // A starved leader may be unable to replace a connection, so the last report of a silent follower counts too.
   if (cpuMs > 0)
     handOver(raft, leaderState, successor(raft, leaderState, hasBetterCpu), 'this server gets too little CPU time')
-  // It has the longest log, so it wins each election that its link allows.
+  // A leader with a flapping link tends to have the longest log, so it wins again whenever the link returns.
   if (now - raft.quorumLostAt[1] < FLAPPING_MS) {
     const isSteady = (peer: Progress) => isResponsive(raft, peer) && peer.report?.holdsOff === false
     handOver(raft, leaderState, successor(raft, leaderState, isSteady), 'this server keeps losing its quorum')
   }
 }
 
-/** No follower will get the whole log if entries are stuck, so that transfer does not wait, and replaces one that does. */
+/**
+ * Hands over if entries have reached no quorum for `STUCK_MS` although the followers are responsive and their disks
+ * healthy. No follower will get our whole log then, so this transfer is forced, and it replaces a transfer that is
+ * still waiting for its target to catch up.
+ */
 function checkProgress(raft: RaftState, leaderState: LeaderState): void {
   const { now } = raft
   const { progress, restore } = leaderState

@@ -26,6 +26,13 @@ export function barrier(raft: RaftState, ticket: number): void {
   leaderState.awaitingApply.push({ ticket, index: raft.append('barrier', NO_DATA, null) })
 }
 
+/**
+ * Confirms leadership for a linearizable read, without a log entry or a clock (ReadIndex; thesis, section 6.4). A
+ * deposed leader may not know of its successor, whose writes its state lacks. So we note the commit index, wait until a
+ * quorum has responded in our term to requests sent after the read arrived, and then wait until that index is applied.
+ * The responses show that no successor had been elected when the read arrived, so the state then has every write that
+ * was acknowledged before it.
+ */
 export function verify(raft: RaftState, ticket: number): void {
   const { leaderState } = raft
   if (leaderState === null) {
@@ -50,7 +57,8 @@ function writableLeader(raft: RaftState, ticket: number): LeaderState | null {
 
 /**
  * Starts a round of heartbeats that confirms our leadership for the waiting verify requests. Only one round is in
- * flight at a time; requests that arrive meanwhile share the next.
+ * flight at a time, and requests that arrive meanwhile share the next. They cannot join the current one, because its
+ * responses may predate both them and the election of a successor.
  */
 export function beginVerifyRound(raft: RaftState, leaderState: LeaderState): void {
   leaderState.round++
@@ -93,8 +101,9 @@ export function changeServers(raft: RaftState, ticket: number, change: ServerCha
 
 /**
  * Starts the next configuration change once the previous one and an entry of our own term are committed. Without the
- * second condition, two leaders could each apply a single-server change to different configurations (Ongaro, raft-dev,
- * "bug in single-server changes").
+ * first condition, configurations that differ by two servers could be in use at once, and their majorities need not
+ * overlap. Without the second, an earlier leader's uncommitted change that we never received could return with a later
+ * election, with the same result (Ongaro, raft-dev, "bug in single-server changes").
  */
 export function startChange(raft: RaftState, leaderState: LeaderState): void {
   const { configurations } = raft
@@ -129,9 +138,12 @@ export function startChange(raft: RaftState, leaderState: LeaderState): void {
 
 /**
  * Replaces the state with a user-supplied snapshot, like `Restore` in hashicorp/raft. The snapshot gets an index beyond
- * the end of our log, so every follower is behind and receives it by InstallSnapshot. This leaves a gap in the log, and
- * pending entries can no longer commit. If we fail before a quorum has the snapshot, the others continue with the old
- * state and we must not acknowledge their entries: see `rejectDiverged` in follower.ts.
+ * the end of our log, so every follower is behind and receives it by InstallSnapshot. This leaves a gap in the log.
+ * Pending proposals are refused, since the snapshot overwrites whatever they do.
+ *
+ * This is an exception to the commit rule: we treat the snapshot as committed before a quorum has it. If we fail before
+ * then, the others continue with the old state and we must not acknowledge their entries: see `rejectDiverged` in
+ * follower.ts.
  */
 export function restoreSnapshot(raft: RaftState, ticket: number, index: Index): void {
   const leaderState = writableLeader(raft, ticket)
@@ -181,8 +193,8 @@ export function onStateReplaced(raft: RaftState, ticket: number, ok: boolean): v
   raft.clusterCommitIndex = meta.index
   raft.appliedIndex = meta.index
   raft.emitLog('info', 'restored user snapshot', { index: meta.index })
-  // Until a quorum has the snapshot, a server with the old state can still win an election, so serve no reads from the
-  // restored state before then.
+  // Until a quorum has the snapshot, a server with the old state can still win an election. Moving `startIndex`
+  // suspends the lease, and makes new verify requests wait, until this no-op is committed.
   leaderState.startIndex = raft.append('noop', NO_DATA, null)
   leaderState.awaitingApply.push({ ticket, index: leaderState.startIndex })
   settleApplied(raft, leaderState)
@@ -208,6 +220,10 @@ export function transferLeadership(raft: RaftState, ticket: number, to: ServerId
   startTransfer(raft, leaderState, peer, ticket, false)
 }
 
+/**
+ * Starts a leadership transfer (thesis, section 3.10). New writes are refused meanwhile (`writableLeader`), so that the
+ * target can catch up with our log. The deadline lets them resume if the target does not take over.
+ */
 export function startTransfer(
   raft: RaftState,
   leaderState: LeaderState,
@@ -221,7 +237,11 @@ export function startTransfer(
   advanceTransfer(raft, leaderState)
 }
 
-/** Sends TimeoutNow once the transfer target has our whole log. */
+/**
+ * Sends TimeoutNow once the target has our whole log, so that no voter refuses it for being behind. A forced transfer
+ * does not wait, which is safe because the voters still compare logs. Voters elect the target without waiting for our
+ * lease to end, so we give the lease up first. Otherwise we could serve reads that miss the new leader's writes.
+ */
 export function advanceTransfer(raft: RaftState, leaderState: LeaderState): void {
   const { transfer } = leaderState
   if (transfer === null || transfer.sent) return

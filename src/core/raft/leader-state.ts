@@ -37,13 +37,16 @@ export class LeaderState {
   /** The configuration change in progress. `changes` holds the queued ones. */
   change: PendingRequest | null = null
   changes: { ticket: number; change: ServerChange }[] = []
-  /** Our own handover has no ticket. A forced transfer does not wait for the target to catch up. */
+  /**
+   * The leadership transfer in progress. One that this server started by itself (handover.ts) has no ticket. A forced
+   * transfer does not wait for the target to catch up.
+   */
   transfer: { ticket: number | null; to: ServerId; deadline: Instant; sent: boolean; isForced: boolean } | null = null
   /** No handover starts before this time. */
   handoverAt: Instant = Number.NEGATIVE_INFINITY
   /** The last no-op that was appended to test the followers' disks. */
   probeIndex: Index = 0
-  /** The highest index that has reached a quorum, and since when it has been stuck (handover.ts). */
+  /** The highest index that has reached a quorum, and since when it has been stuck there (handover.ts). */
   progress: { index: Index; at: Instant } = { index: -1, at: 0 }
   /** The restore of a user-supplied snapshot in progress. */
   restore: { ticket: number; meta: SnapshotMeta } | null = null
@@ -51,7 +54,10 @@ export class LeaderState {
   leaseCheckAt: Instant = Number.POSITIVE_INFINITY
   /** Cached lease expiry. No other server can be leader before then. */
   leaseUntil: Instant = Number.NEGATIVE_INFINITY
-  /** Set once TimeoutNow is sent, because voters then grant the target their votes despite our lease. */
+  /**
+   * Set once TimeoutNow is sent, because voters then grant the target their votes despite our lease. It stays set for
+   * the rest of the term, even if the transfer fails, since the request may still arrive.
+   */
   leaseBroken = false
   private readonly self: ServerId
   private readonly scratch: number[] = []
@@ -79,9 +85,17 @@ export class LeaderState {
   }
 
   /**
-   * Whether reads can skip the verify round: a quorum has heard from us, and has promised not to vote for
-   * another server until after the lease (thesis, section 6.4.1). The lease starts when the request was sent, so slow
-   * responses do not extend it.
+   * Whether the leader lease holds, so that reads can skip the verify round (thesis, section 6.4.1).
+   *
+   * While it holds, no other server can be elected, so no write can be acknowledged without us. A follower that accepts
+   * a request of ours promises not to vote for another server until after the lease (`acceptLeader` in follower.ts),
+   * and keeps that promise across a restart (the constructor of `RaftState`). The lease lasts as long as the promises
+   * of a majority, since a candidate would need the vote of at least one of those servers. Each promise is counted from
+   * when we sent the request, which is before the follower made it, so a slow response does not extend the lease.
+   *
+   * Unlike the safety of the log, this depends on clocks. They need not agree, but ours must keep running while the
+   * process or the machine is paused, and must not be slower than a voter's by more than `LEASE_MARGIN` in election.ts
+   * allows. Otherwise we could serve reads that miss a successor's writes. docs/reference/http-api.md lists the cases.
    */
   leaseHolds(voters: Server[], now: Instant, leaseMs: Millis): boolean {
     if (this.leaseBroken) return false
@@ -114,6 +128,7 @@ export class LeaderState {
       )[0]
   }
 
+  /** The largest value that a majority of `voters` has reached. `own` counts only if we are one of them. */
   private quorumValue(voters: Server[], own: number, read: (peer: Progress) => number): number {
     const values = this.scratch
     values.length = 0

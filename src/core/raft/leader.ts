@@ -18,7 +18,10 @@ const LEASE_CHECK_MS_MIN = 10
 
 type ReplicationRequest = Extract<Sent, { kind: 'append' | 'install' | 'heartbeat' }>
 
-/** Takes office and appends a no-op, since entries of earlier terms commit only together with one of our term. */
+/**
+ * Takes office and appends a no-op. Entries of earlier terms commit only together with one of our term
+ * (`advanceLeader`), so without it an idle leader would never learn which of its entries are committed.
+ */
 export function becomeLeader(raft: RaftState): void {
   raft.campaign = null
   raft.elections = 0
@@ -46,7 +49,12 @@ export function tickLeader(raft: RaftState, leaderState: LeaderState): void {
   }
 }
 
-/** @returns false if we stepped down */
+/**
+ * Steps down if no quorum has responded within the lease timeout, so that callers get an error and look for another
+ * leader (thesis, section 6.2). Reads do not depend on this timer, which may fire late: each checks the lease itself
+ * (`LeaderState.leaseHolds`).
+ * @returns false if we stepped down
+ */
 function checkLease(raft: RaftState, leaderState: LeaderState): boolean {
   if (raft.isSoleVoter()) {
     leaderState.leaseCheckAt = Number.POSITIVE_INFINITY
@@ -71,11 +79,19 @@ function checkLease(raft: RaftState, leaderState: LeaderState): boolean {
   return true
 }
 
-/** Commits what is durable on a quorum and on our own disk, then settles the requests that waited for it. */
+/**
+ * Applies the commit rule, then settles the requests that waited for the commit.
+ *
+ * An entry is committed once it is durable on a majority of the voters and belongs to our term. Earlier entries are
+ * committed with it. An entry of an earlier term cannot be committed by counting its replicas, because a server whose
+ * log ends in a later term could still be elected and overwrite it (paper, section 5.4.2 and figure 8).
+ *
+ * We send entries to the followers while our own write is still in flight (thesis, section 10.2.1), so we count as a
+ * replica only up to our durable index. A crash would erase a copy in memory, and could leave the entry on a minority.
+ */
 export function advanceLeader(raft: RaftState, leaderState: LeaderState): void {
   const { configurations, log } = raft
   const reached = leaderState.replicated(configurations.voters, raft.writes.durableIndex)
-  // Only an entry of our own term may be committed by counting replicas (paper, section 5.4.2).
   if (reached > raft.clusterCommitIndex && log.termAt(reached) === raft.term) raft.clusterCommitIndex = reached
   if (!raft.advance()) return
   leaderState.proposals.settleTo(raft.commitIndex)
@@ -83,6 +99,7 @@ export function advanceLeader(raft: RaftState, leaderState: LeaderState): void {
     raft.resolve(leaderState.change.ticket)
     leaderState.change = null
   }
+  // A leader that removes or demotes itself leads until that change is committed (thesis, section 4.2.2).
   if (raft.commitIndex >= configurations.latestIndex && !configurations.isVoter(raft.id)) {
     raft.emitLog('info', 'removed ourself, transitioning to follower', {})
     raft.becomeFollower(raft.term)
@@ -93,7 +110,8 @@ export function advanceLeader(raft: RaftState, leaderState: LeaderState): void {
 
 /**
  * Handles a disk failure on a sole voter. No other server can take over, so it stays leader and keeps serving reads.
- * Pending writes are rejected, and entries that were neither persisted nor sent to a peer are dropped.
+ * Pending writes are rejected, and entries that were neither persisted nor sent to a peer are dropped. An entry that a
+ * non-voter may have received must stay: a different entry with the same index and term would break log matching.
  */
 export function withdrawUnpersisted(raft: RaftState, leaderState: LeaderState): void {
   const { durableIndex } = raft.writes
@@ -124,6 +142,7 @@ export function onPeerResponse(
 ): void {
   const peer = leaderState.peers.get(sent.peer)
   if (peer === undefined) return
+  // Even a rejection shows that the follower was still in our term, so it counts for the lease and for verification.
   peer.contacted(raft.now, sent)
   if (sent.kind === 'heartbeat') peer.heartbeatAnswered((body as AppendReply).report, raft.now - sent.at)
   else if (body.success) onPeerAccepted(raft, leaderState, peer, sent)

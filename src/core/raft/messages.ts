@@ -61,22 +61,22 @@ export interface AppendRequest {
 /** The times are those of the leader's clock. */
 export interface LeaderStatus {
   sentAt: Instant
-  /** A quorum has responded to requests from this time or later; null if it has not responded yet. */
+  /** A quorum has responded to requests sent at this time or later; null if no quorum has responded yet. */
   quorumAt: Instant | null
   /** How long the leader serves reads at most after a quorum has responded; 0 if it has given up its lease. */
   leaseMs: Millis
-  /** By how much its present lease is shorter, since voters have promised less (`Progress.promisedUntil`). */
+  /** How much shorter than `leaseMs` the current lease is, since voters promised less (`Progress.promisedUntil`). */
   leaseCutMs?: Millis | undefined
   /** No acknowledged write has a higher index. */
   commit: Index
-  /** In a heartbeat: the round trip to its receiver, which bounds how long the fastest message has travelled. */
+  /** Set in heartbeats: the round trip time to the receiver, which bounds the transit time of the fastest message. */
   roundTripMs?: Millis | undefined
 }
 export interface FollowerReport extends DelayReport {
   mayLead: boolean
-  /** It has recently handed leadership over (handover.ts). */
+  /** The follower has recently handed leadership over, and asks not to get it back (handover.ts). */
   holdsOff: boolean
-  /** The longest lease that it protects even if it restarts. Absent from release 0.3.0. */
+  /** The longest lease for which the follower withholds its vote even if it restarts. Absent from release 0.3.0. */
   leaseMs?: Millis | undefined
 }
 export interface AppendReply {
@@ -161,9 +161,15 @@ export interface HardState {
   /** Address of the candidate, or "". */
   votedFor: string
   /**
-   * The vote floor: where our log ended before we lost entries or replaced it with an older snapshot from the leader;
-   * null if neither happened. We may have helped commit those entries, so until we catch up we vote only for candidates
-   * that reach the floor. The index is `UNKNOWN_INDEX` while only the term is known.
+   * The vote floor: where our log ended before we lost entries (agent/raft/lost-log.ts), or before we asked for a
+   * snapshot to replace a diverged state (`rejectDiverged` in follower.ts); null if neither happened.
+   *
+   * Raft assumes that a server never forgets an entry that it has acknowledged. We may have been part of the majority
+   * that committed a lost entry, and the only member of it that a candidate asks. Voting by our shortened log could
+   * then elect a leader without that entry. So we vote only for candidates whose log reaches the floor, and do not
+   * campaign until ours does. Committing an entry of a later term clears the floor (`RaftState.advance`).
+   *
+   * The index is `UNKNOWN_INDEX` while only the term is known.
    */
   floor: LogEnd | null
 }
@@ -191,7 +197,7 @@ export type Role = 'follower' | 'candidate' | 'leader' | 'shutdown'
 
 export type RaftInput =
   | Tick
-  /** A peer's request. The response is an `answer` effect with the same ID. */
+  /** A peer's request. The response is a `respond` effect with the same ID. */
   | { kind: 'request'; id: number; body: RaftRequest }
   /** A peer's response to the `send` effect with the same ID. */
   | { kind: 'reply'; id: number; body: RaftReply }
@@ -222,19 +228,25 @@ export type RaftInput =
   | { kind: 'restore-snapshot'; ticket: number; index: Index }
   /** The result of a `replace` effect. */
   | { kind: 'replaced'; ticket: number; ok: boolean }
-  /** The driver has stored a snapshot of the state at `meta.index`; the log may be shortened. */
-  /** `trailingLogs`, if set, overrides `RaftOptions.trailingLogs`. */
+  /**
+   * The driver has a snapshot of the state at `meta.index`, so the log may be compacted. `trailingLogs`, if set,
+   * overrides `RaftOptions.trailingLogs`.
+   */
   | { kind: 'snapshot-taken'; meta: SnapshotMeta; trailingLogs?: number }
   /** The result of a `restore` effect. */
   | { kind: 'restored'; id: number; ok: boolean }
   /** All entries up to `index` have been applied. */
   | { kind: 'applied'; index: Index }
   /**
-   * While `on`, the state machine cannot, or may be unable to, apply the log. We keep replicating and voting but do not
-   * campaign, because a leader needs a current state.
+   * While `on`, the state machine cannot, or may be unable to, apply the log. We step down, do not campaign and do not
+   * count as caught up, because we would serve outdated state as current. We keep replicating and voting, which need
+   * only the log, so the cluster does not lose a member of its quorum.
    */
   | { kind: 'abstain'; on: boolean }
-  /** Some state machine has reached this entry. If our log has it, we commit up to it without waiting for a leader. */
+  /**
+   * Some server's state machine has reached this entry, so it is committed. If our log has it, log matching makes all
+   * our earlier entries committed too, and we commit them without waiting for a leader.
+   */
   | { kind: 'committed'; entry: LogEnd }
   /** All servers have agreed not to apply this entry. Followers that lack it get a no-op in its place. */
   | { kind: 'skip'; entry: LogEnd }

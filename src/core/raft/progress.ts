@@ -24,7 +24,7 @@ export const INFLIGHT_APPENDS_MAX = 32
 const FAR_BEHIND_APPENDS = 2 * INFLIGHT_APPENDS_MAX
 /** Stops heartbeats from piling up for a peer that hangs. */
 export const INFLIGHT_HEARTBEATS_MAX = 16
-/** The lease at a `raft_multiplier` of 1, which every server that reports protects. */
+/** The lease at the lowest `raft_multiplier`, 1. It is assumed for a follower whose report names no lease. */
 const LEASE_MS_MIN: Millis = 500
 const ROUND_TRIP_STEP_MS: Millis = 20
 /** Backoff after failed sends. It doubles from the third failure on. */
@@ -64,9 +64,9 @@ export class Progress {
   missedHeartbeat = false
   /** From the last response to a heartbeat. Absent for Consul and releases before 0.3.0. */
   report: FollowerReport | undefined
-  /** How long it took to acknowledge the last entries. */
+  /** How long the follower took to acknowledge the last request that advanced `match`. */
   appendMs: Millis = Number.POSITIVE_INFINITY
-  /** Of heartbeats. It follows the fastest, and rises in steps, so that one pause does not count. */
+  /** The round trip time of heartbeats. It falls at once but rises only in steps, so that one pause barely counts. */
   roundTripMs: Millis = 0
   private readonly pace = new Pace(INFLIGHT_APPENDS_MAX)
   /** The lag, in entries, at which throttling starts. */
@@ -84,8 +84,9 @@ export class Progress {
   }
 
   /**
-   * Until when the follower votes for no other server, as far as a lease of this length needs it. A Consul server promises
-   * nothing, since it votes as soon as it has restarted.
+   * Until when our lease may rely on this follower not voting for another server. The promise is limited to the lease
+   * that the follower reports, because after a restart it knows only its own timing. A server that sends no report,
+   * such as Consul, promises nothing, since it may vote as soon as it has restarted.
    */
   promisedUntil(leaseMs: Millis): Instant {
     const { report } = this
@@ -152,6 +153,7 @@ export class Progress {
    * @returns whether this starts pipelining
    */
   accepted(epoch: number, upTo: Index, now: Instant, lastIndex: Index): boolean {
+    // A success proves what the follower has stored even if we have abandoned the request, so any epoch counts here.
     if (upTo > this.match) this.match = upTo
     if (this.next <= upTo) this.next = upTo + 1
     this.resetBackoff()

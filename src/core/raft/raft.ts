@@ -1,16 +1,21 @@
 /**
- * The Raft core: its public interface and input dispatch.
+ * The Raft core: its public interface and input dispatch. One object implements follower, candidate and leader, and
+ * does no I/O. `step` processes an input synchronously, and `take` returns the resulting messages, writes and commits,
+ * with the work since its last call batched. Entry data is opaque, except for configurations.
  *
- * One object implements follower, candidate and leader. `step` processes an input synchronously, and `take` returns the
- * resulting effects: messages, writes and commits. Work accumulates between calls of `take`, which batches it into one
- * write and one append per follower. The core does no I/O and treats entry data as opaque, except for configurations,
- * which it reads with the injected codec.
+ * Each invariant is explained in the file that keeps it:
+ * - election.ts         election safety, durable votes, leader completeness, pre-vote and leader stickiness
+ * - follower.ts         log matching, the promise behind the lease, and the installation of snapshots
+ * - leader.ts           the commit rule; `advance` in state.ts also requires that a committed entry is durable here
+ * - writes.ts           what must be on disk before which message is sent
+ * - configuration.ts    membership changes of one server at a time, with `startChange` in leader-requests.ts
+ * - leader-state.ts     the leader lease, and what it assumes
+ * - leader-requests.ts  read confirmation, leadership transfer, and restores of user-supplied snapshots
+ * - state-age.ts        the age of a follower's state
+ * - raft.ts             compaction (`snapshotTaken`) and abstaining (`abstain`)
+ * - messages.ts         the vote floor after a lost log (`HardState.floor`), which agent/raft/lost-log.ts sets
  *
- * Two extra rules keep it simple. An entry is committed locally only once it is durable locally, so truncation never
- * reaches a committed entry, on disk or in memory. And a success response is only sent in the term of its request.
- *
- * See the Raft paper (Ongaro and Ousterhout, 2014); Ongaro's thesis for pre-vote (9.6), transfer (3.10), membership
- * changes (4) and reads (6.4); and docs/internals/raft.md for hashicorp/raft's wire behaviour.
+ * "The paper" is Ongaro and Ousterhout (2014), and "the thesis" is Ongaro's. docs/internals/raft.md has the protocol.
  */
 
 import { assert, unreachable } from '../../base/assert.ts'
@@ -94,17 +99,14 @@ export interface RaftStatus {
 
 export interface Raft extends Core<RaftInput, RaftEffect> {
   status(now: Instant): RaftStatus
-  /** Whether this server holds the leader lease, so that its applied state may be read without contacting a quorum. */
+  /** Whether this server holds the leader lease, so that it need not ask a quorum whether it still leads. */
   leaseHolds(now: Instant): boolean
   /**
    * Until when `leaseHolds` stays true without further input; in the past if there is no lease. Any input may end the
    * lease early, so ask again before performing its effects.
    */
   leaseEnd(now: Instant): Instant
-  /**
-   * The applied state has every write that was acknowledged before this time (state-age.ts); null if its age is unknown.
-   * While a leader's lease holds, the time is in the future.
-   */
+  /** The applied state has every write acknowledged before this time (future under a lease); null if unknown. */
   freshUntil(): Instant | null
   /** The last time at which a leader is known to have had a quorum. */
   quorumAt(now: Instant): Instant | null
@@ -215,9 +217,10 @@ function step(raft: RaftState, now: Instant, input: RaftInput): void {
   releaseTimeoutNow(raft)
 }
 
+/** A server that cannot apply the log must not lead, or it would serve old state. It still votes and replicates. */
 function abstain(raft: RaftState, on: boolean): void {
   raft.abstains = on
-  // No leader may follow, and the followers' stale reads should have every acknowledged write.
+  // If all servers stall, none leads next, so the followers must learn the commit index now for their stale reads.
   if (on && raft.leaderState !== null) announceCommit(raft, raft.leaderState)
   if (!on && raft.isSoleVoter()) raft.resetElectionTimer()
   if (on && raft.role !== 'follower' && raft.role !== 'shutdown') raft.becomeFollower(raft.term)
@@ -295,6 +298,7 @@ function leaseEnd(raft: RaftState, now: Instant): Instant {
     : leaderState.leaseEnd(configurations.voters, now, timing.leaderLeaseTimeoutMs)
 }
 
+/** There is no lease before an entry of our term commits: until then, our commit index may miss acknowledged writes. */
 function leaseHolds({ leaderState, commitIndex, configurations, timing }: RaftState, now: Instant): boolean {
   if (leaderState === null || commitIndex < leaderState.startIndex) return false
   return leaderState.leaseHolds(configurations.voters, now, timing.leaderLeaseTimeoutMs)
@@ -370,10 +374,10 @@ function persistFailed(raft: RaftState, write: number, reason: string): void {
   else raft.becomeFollower(raft.term, 'disk')
 }
 
+/** Compaction never passes the snapshot, so each entry is either in the log or in a snapshot that followers can get. */
 function snapshotTaken(raft: RaftState, meta: SnapshotMeta, trailingLogs: number): void {
   if (raft.role === 'shutdown') return
-  // Ignore an outdated snapshot: one from the leader may have been installed meanwhile, possibly replacing a diverged
-  // state.
+  // Ignore an outdated snapshot: one from the leader may have been installed meanwhile, even over a diverged state.
   if (raft.snapshot !== null && (meta.index <= raft.snapshot.index || meta.term < raft.snapshot.term)) return
   assert(meta.index <= raft.appliedIndex, 'snapshot beyond the applied index')
   raft.snapshot = meta
@@ -414,9 +418,8 @@ function request(raft: RaftState, id: number, body: RaftRequest): void {
 }
 
 /**
- * Starts an election for a leadership transfer, unless the request is from an earlier term. The sender gives up its
- * lease only for the term in which it sent the request, and a leader of a later term would keep serving lease reads
- * during our election.
+ * Starts the election of a leadership transfer, unless the request is from an earlier term. The sender gave up its
+ * lease only for that term, and the leader of a later one would keep serving lease reads during our election.
  */
 function onTimeoutNow(raft: RaftState, id: number, { term, resumesOnReply }: TimeoutNowRequest): void {
   if (raft.role !== 'follower' || !mayCampaign(raft)) return answerTimeoutNow(raft, id)
@@ -425,7 +428,7 @@ function onTimeoutNow(raft: RaftState, id: number, { term, resumesOnReply }: Tim
     return answerTimeoutNow(raft, id)
   }
   startElection(raft, true)
-  // An entry that the sender appended before our vote requests arrived would cost us the election.
+  // Such a sender appends again once it has the response, which would put our log behind and cost us the election.
   if (resumesOnReply) raft.heldTimeoutNow = { id, campaign: raft.campaign!, until: raft.electionDeadline }
   else answerTimeoutNow(raft, id)
 }

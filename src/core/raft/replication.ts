@@ -130,6 +130,7 @@ function statusOf(raft: RaftState, leaderState: LeaderState): LeaderStatus {
     quorumAt: quorumAt === null ? null : Math.floor(quorumAt),
     leaseMs,
     ...(cutMs > 0 && { leaseCutMs: cutMs }),
+    // Earlier leaders may have acknowledged entries beyond our commit index, but all of those precede `startIndex`.
     commit: Math.max(raft.commitIndex, leaderState.startIndex),
   }
 }
@@ -183,6 +184,8 @@ export function sendHeartbeat(raft: RaftState, leaderState: LeaderState, peer: P
   peer.heartbeatAt = raft.now + intervalMs * (1 + raft.random.float())
   if (peer.inflightHeartbeats >= INFLIGHT_HEARTBEATS_MAX) return
   peer.inflightHeartbeats++
+  // A heartbeat names no log position, so the follower acknowledges no entries and need not wait for them to be
+  // written. For the same reason it cannot advance the follower's commit index.
   const heartbeat: AppendRequest = {
     type: 'append',
     term: raft.term,

@@ -121,9 +121,9 @@ export class RaftState {
 
   readonly vitals = new Vitals()
   readonly age = new StateAge()
-  /** When it last lost its quorum as the leader, and the time before (handover.ts). */
+  /** The last two times at which this server stepped down for lack of a quorum, which show a flapping link. */
   quorumLostAt: [last: Instant, before: Instant] = [Number.NEGATIVE_INFINITY, Number.NEGATIVE_INFINITY]
-  /** The end of the hold-off after a handover (handover.ts). */
+  /** After handing leadership over, this server asks not to get it back before this time (handover.ts). */
   holdOffUntil: Instant = Number.NEGATIVE_INFINITY
 
   lastContact: Instant | null = null
@@ -142,10 +142,11 @@ export class RaftState {
   warned = false
 
   campaign: Campaign | null = null
-  /** Our elections since we last knew a leader. */
+  /** How many elections we have started since we last knew a leader. It sets the backoff after a split vote. */
   elections = 0
   /** A TimeoutNow that is answered when the campaign that it started ends, or at `until`. */
   heldTimeoutNow: { id: number; campaign: Campaign; until: Instant } | null = null
+  /** Numbers our campaigns, so that a vote counts only for the one that requested it. */
   ballot = 0
   leaderState: LeaderState | null = null
   leasesLost = 0
@@ -163,7 +164,8 @@ export class RaftState {
     this.codec = options.codec
     this.now = options.now
     this.electionDeadline = options.now
-    // We may have acknowledged a leader just before the restart. Its lease would still be valid, so delay voting.
+    // We may have acknowledged a leader just before the restart, and its lease would rest on our promise not to vote.
+    // That promise is not persisted, so we assume that we made it.
     const hasRunBefore = options.saved.hardState.term > 0
     this.noVoteUntil = hasRunBefore
       ? options.now + options.timing.leaderLeaseTimeoutMs * RESTART_VOTE_DELAY_LEASES
@@ -222,7 +224,9 @@ export class RaftState {
   }
 
   /**
-   * Advances the commit index to what is both committed in the cluster and durable here.
+   * Advances the commit index to what is both committed in the cluster and durable here. Raft needs only the first. The
+   * second keeps the applied state from running ahead of the log on disk, so that a snapshot of it never ends beyond
+   * that log, and a pending truncation on disk never reaches a committed entry.
    * @returns whether it advanced
    */
   advance(): boolean {
@@ -234,8 +238,8 @@ export class RaftState {
     this.effects.push({ kind: 'commit', entries })
     this.configurations.commitTo(to)
     if (this.floor !== null && entries.at(-1)!.term > this.floor.term) {
-      // Clear the vote floor: a committed entry of a later term is permanent, and restricts our votes more than the
-      // floor does.
+      // Clear the vote floor. Whatever was committed up to the floor precedes this committed entry of a later term, so
+      // our log has it again, and its own end restricts our votes more than the floor does.
       this.floor = null
       this.saveHardState()
     }
@@ -247,7 +251,10 @@ export class RaftState {
     this.writes.setHardState({ term, votedTerm, votedFor, floor })
   }
 
-  /** Sends the responses that were held for a write. A success from an earlier term becomes a rejection. */
+  /**
+   * Sends the responses that were held for a write. A success from an earlier term becomes a rejection with the current
+   * term, which tells a deposed leader or candidate to step down and gives it nothing to count.
+   */
   release(released: { id: number; body: RaftReply }[]): void {
     for (const { id, body } of released) {
       const stale = body.type !== 'timeout-now' && body.term < this.term
@@ -275,7 +282,10 @@ export class RaftState {
     }
   }
 
-  /** Steps down and adopts `term` if it is newer. An existing follower keeps its election deadline. */
+  /**
+   * Steps down and adopts `term` if it is newer. An existing follower keeps its election deadline, so that candidates
+   * which cannot win do not keep postponing its own campaign.
+   */
   becomeFollower(term: Term, why: RefusalReason = 'lost-leadership'): void {
     const wasFollower = this.role === 'follower'
     this.stopLeading(term > this.term ? 'lost-leadership' : why, term > this.term)
@@ -327,7 +337,10 @@ export class RaftState {
     else this.refuse(transfer.ticket, why)
   }
 
-  /** See `Raft.freshUntil`. */
+  /**
+   * See `Raft.freshUntil`. A leader that has applied an entry of its own term has all writes of earlier leaders, and
+   * applies each of its own before acknowledging it. So its state is fresh for as long as no other server can lead.
+   */
   freshUntil(): Instant | null {
     const { leaderState } = this
     if (leaderState === null || this.appliedIndex < leaderState.startIndex) return this.age.freshAt
@@ -336,7 +349,7 @@ export class RaftState {
     return quorumAt === null ? this.age.freshAt : this.leadsUntil(leaderState, quorumAt)
   }
 
-  /** Retains what the lease shows now, for when it no longer does. */
+  /** Records how fresh the leader's state is now, so that its age is still known after it has stepped down. */
   recordLeaderAge(): void {
     const until = this.freshUntil()
     this.age.advance(until === null ? null : Math.min(this.now, until), this.quorumAt(this.now))
@@ -347,7 +360,7 @@ export class RaftState {
     return this.leaderState?.quorumAt(this.configurations.voters, now) ?? this.age.quorumAt
   }
 
-  /** No other server is elected before this time. */
+  /** No other server is elected before this time: the end of the lease, or else the last confirmation by a quorum. */
   leadsUntil(leaderState: LeaderState, quorumAt: Instant): Instant {
     const { configurations, now, timing } = this
     return Math.max(quorumAt, leaderState.leaseEnd(configurations.voters, now, timing.leaderLeaseTimeoutMs))
@@ -357,7 +370,9 @@ export class RaftState {
     return leaseBroken ? 0 : this.timing.leaderLeaseTimeoutMs
   }
 
-  /** Call when the applied index or the leader's commit index may have changed. */
+  /**
+   * Call when the applied index or the leader's commit index may have changed. While we abstain, the state only ages.
+   */
   updateAge(): void {
     if (!this.abstains) this.age.onApplied(this.appliedIndex, this.log.termAt(this.appliedIndex) ?? 0)
   }
@@ -375,7 +390,9 @@ export class RaftState {
     })
   }
 
-  /** A candidate's log must end here or later to get our vote. */
+  /**
+   * A candidate's log must end here or later to get our vote: the end of our log, or the vote floor if that is later.
+   */
   get voteBound(): LogEnd {
     const { end } = this.log
     return this.floor !== null && endsBefore(end, this.floor) ? this.floor : end

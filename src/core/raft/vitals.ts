@@ -8,11 +8,11 @@ import { Decaying } from '../../base/time/decaying.ts'
 
 /** A longer write, or a timer that is later than this, counts as slow. */
 export const SLOW_MS: Millis = 250
-/** This much recent time in slow writes or stalls is more than a hiccup. */
+/** Delays count as sustained once recent slow writes, or recent stalls, add up to this much time. */
 const SUSTAINED_MS: Millis = 3_000
 /** The interval of the timer whose lateness shows that the process did not run. */
 const SAMPLE_MS: Millis = 200
-/** A single pause of the process, however long, is over once it can be measured. */
+/** One pause of the process counts for at most this long: it is over when it is measured, and may not recur. */
 const STALL_COUNTED_MS_MAX: Millis = 1_000
 
 class Delays {
@@ -44,11 +44,11 @@ export interface DelayReport {
 export class Vitals {
   /** Infinite on a single server, which has no peer to compare itself with. */
   sampleAt: Instant = Number.POSITIVE_INFINITY
-  /** The last sample was late, so the messages that are read now may have waited for long. */
+  /** The last sample was late, so the messages that are read now may have waited a long time in socket buffers. */
   hasJustStalled = false
   readonly #disk = new Delays()
   readonly #cpu = new Delays()
-  /** The start of the write in flight, moved forward by the stalls since. */
+  /** When the write in flight started, moved forward by the stalls since, so that those are not blamed on the disk. */
   #writeStartedAt: Instant | null = null
 
   setSampling(now: Instant, on: boolean): void {

@@ -1,9 +1,22 @@
 /**
  * Orders and batches disk writes, and holds the responses that depend on them. One write is in flight at a time, and
  * later changes accumulate in the next one, which gives group commit under load. After a failed write (such as a full
- * disk) the disk is in a known state, and the write's content is queued again. A held response is released when its
- * write is durable, or becomes a rejection if the write fails. The driver does the I/O, through the `persist` effect.
- * See the Raft paper, figure 2 ("updated on stable storage before responding to RPCs").
+ * disk) the disk is in a known state, and the write's content is queued again. The driver does the I/O, through the
+ * `persist` effect.
+ *
+ * The core changes its state in memory at once, but must not promise a peer anything that a crash could undo (paper,
+ * figure 2: "updated on stable storage before responding to RPCs"):
+ * - A response to a vote request or an append, and the acknowledgement of a snapshot, wait for the hard state: the
+ *   term, the vote and the vote floor. Otherwise a restarted server could vote twice in a term, or return to an
+ *   earlier term and accept entries from a deposed leader.
+ * - A successful response to an append also waits for the entries that it acknowledges. Otherwise the leader could
+ *   commit an entry that a crash then leaves on a minority.
+ * - Vote requests wait for the candidate's own vote (`requestVotes` in election.ts).
+ * - A leader's appends wait for nothing, because it counts its own copy only once that is durable (`advanceLeader`).
+ *
+ * A held response becomes a rejection if a write fails, if its entries are truncated, or if the term has changed by the
+ * time it is released. While writes fail, or too many responses are held, one that would have to wait is sent at once
+ * as a rejection.
  */
 import { assert } from '../../base/assert.ts'
 import type { Index, Instant } from '../../base/text/units.ts'
@@ -13,7 +26,7 @@ import type { HardState, RaftEffect, RaftReply } from './messages.ts'
 /** Delay before retrying a failed write. */
 export const RETRY_MS = 250
 
-/** A disk that hangs holds every response, and peers keep sending requests on new connections. */
+/** Bounds the held responses: a disk that hangs releases none, and peers keep sending requests on new connections. */
 const HELD_MAX = 4_096
 
 type Persist = Extract<RaftEffect, { kind: 'persist' }>
@@ -78,7 +91,10 @@ export class Writes {
     this.hardStateWrite = this.issued + 1
   }
 
-  /** Records that the log was truncated from `index`. */
+  /**
+   * Records that the log was truncated from `index`. The write in flight may contain the dropped entries, so its
+   * completion must not mark their replacements as durable.
+   */
   truncated(index: Index): void {
     if (index < this.nextIndex) {
       this.truncateFrom = this.truncateFrom === null ? index : Math.min(this.truncateFrom, index)
@@ -181,6 +197,7 @@ export class Writes {
     return dropped
   }
 
+  /** The number of the write that makes the entry at `index` durable. */
   private writeOf(index: Index): number {
     if (index < this.nextIndex) return this.issued
     return this.issued + (this.replacing ? 2 : 1)
