@@ -336,6 +336,17 @@ suite('restoring a user-supplied snapshot', () => {
     }
   })
 
+  test('a read that was already waiting does not see it before a quorum has it', () => {
+    const script = new Script().leadAll()
+    script.step({ kind: 'applied', index: 2 }).step(restore(1, 50))
+    script.clearEffects().step({ kind: 'verify', ticket: 2 }).step({ kind: 'verify', ticket: 3 })
+    const heartbeats = script.heartbeatsTo('s2')
+    script.step({ kind: 'replaced', ticket: 1, ok: true })
+    for (const heartbeat of heartbeats) script.accept(heartbeat)
+    for (const heartbeat of script.heartbeatsTo('s2')) script.accept(heartbeat)
+    assert.deepEqual(script.takeEffects('resolved'), [])
+  })
+
   test('changes nothing if the snapshot cannot be stored', () => {
     const script = new Script().leadAll()
     script.step({ kind: 'applied', index: 2 })

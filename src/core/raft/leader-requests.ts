@@ -194,8 +194,11 @@ export function onStateReplaced(raft: RaftState, ticket: number, ok: boolean): v
   raft.appliedIndex = meta.index
   raft.emitLog('info', 'restored user snapshot', { index: meta.index })
   // Until a quorum has the snapshot, a server with the old state can still win an election. Moving `startIndex`
-  // suspends the lease, and makes new verify requests wait, until this no-op is committed.
+  // suspends the lease, and makes verify requests wait, until this no-op is committed. That includes those that are
+  // already waiting, since their reads will see the new state.
   leaderState.startIndex = raft.append('noop', NO_DATA, null)
+  for (const waiting of [leaderState.verifyNext, leaderState.verifyNow, leaderState.awaitingApply])
+    for (const request of waiting) request.index = leaderState.startIndex
   leaderState.awaitingApply.push({ ticket, index: leaderState.startIndex })
   settleApplied(raft, leaderState)
 }
