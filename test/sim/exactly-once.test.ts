@@ -98,6 +98,13 @@ test('the next leader gives each write the result of its one application', () =>
     assert.deepEqual(await named('/v1/query', 'ID'), [bodyAsJson(query!).ID])
   }))
 
+test('a write that the leader fails to store gets its result from the next leader', () =>
+  inCluster(async (dc) => {
+    const leader = await dc.leader()
+    leader.disk.fill()
+    assert.equal(await dc.send('PUT /v1/kv/a?cas=0'), '200 true')
+  }))
+
 test('a transaction whose results are too large to remember says that it was committed', () =>
   inCluster(async (dc) => {
     for (const key of 'abc') await dc.json(`PUT /v1/kv/large/${key}`, 'a'.repeat(400 << 10))

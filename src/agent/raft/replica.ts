@@ -257,6 +257,8 @@ class RaftDriver {
         return this.#waiters.accepted(effect.ticket, effect.index, effect.term)
       case 'refused':
         this.#restores.refused(effect.ticket)
+        if (effect.why === 'disk' && this.#deps.raft.status(this.#deps.host.now()).role !== 'leader')
+          return this.#waiters.deposedByDisk(effect.ticket, this.writer.lastMessage)
         return this.#waiters.refused(effect.ticket, effect.why, effect.message, this.writer.lastMessage)
       case 'resolved':
         return this.#waiters.resolved(effect.ticket)

@@ -71,6 +71,12 @@ export class Waiters {
     this.#take(ticket)?.reject(error)
   }
 
+  /** The followers may have the entry that this server could not store, so the next leader may commit it. */
+  deposedByDisk(ticket: number, diskError: string): void {
+    const message = `${ERRORS['leadership-lost'].text}: ${diskFull(diskError).message}`
+    this.#take(ticket)?.reject(new ConsulError('leadership-lost', message))
+  }
+
   /** Whether a caller waits for this entry's result. */
   awaits({ index, term }: Entry): boolean {
     return this.#byIndex.get(index)?.term === term

@@ -25,6 +25,11 @@ export class DataDirectory {
     this.#raft = new SimDisk(world, random)
   }
 
+  /** Makes all further writes fail. */
+  fill(): void {
+    this.#raft.full = true
+  }
+
   crash(): void {
     this.#raft.crash()
   }
