@@ -16,7 +16,7 @@ const READ_PERIOD_MS = 200
 const CHANGE_PERIOD_MS = 500
 /** A later response is not a success. */
 const DEADLINE_MS = 2000
-/** The longest outage that docs/guides/availability.md allows, and a second. */
+/** The longest outage that docs/guides/failures.md allows, and a second. */
 const WRITE_TIMEOUT_MS = 16_000
 /** Needs full-size packets. */
 const VALUE = 'x'.repeat(2000)

@@ -3,8 +3,9 @@
  * (docs/internals/exactly-once.md). Only this agent does that. The servers on the way pass the identity on, and report an
  * unknown outcome instead of retrying it, so the sender knows of every copy that may exist.
  */
-import { Buffer } from 'node:buffer'
+
 import { messageOf } from '../../base/message-of.ts'
+import { uuid } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Failure } from '../../core/retry/rule.ts'
 import { type OpenWrite, WriteSender } from '../../core/retry/sender.ts'
@@ -17,8 +18,6 @@ import type { CallContext, Method } from '../../model/rpc.ts'
 import { idRefusalOf, type WriteId } from '../../model/write-id.ts'
 import type { FeatureGate } from './feature-gate.ts'
 
-/** 128 random bits. */
-const SENDER_BYTES = 16
 /** How long a write waits for one that has outlasted its caller. That takes so long only without a leader. */
 const OUTLASTING_WAIT_MS: Millis = 16_000
 
@@ -46,7 +45,7 @@ export class IdentifiedWrites {
    */
   run<R>(args: unknown, { callerLeft }: CallContext, attempts: (write: IdentifiedWrite) => Promise<R>): Promise<R> {
     const begin = () => {
-      this.#sender ??= new WriteSender(Buffer.from(this.#host.random.bytes(SENDER_BYTES)).toString('base64url'))
+      this.#sender ??= new WriteSender(uuid(this.#host.random))
       return attempts(new IdentifiedWrite(this.#sender))
     }
     if (callerLeft === undefined && this.#outlasting.size === 0) return begin()
