@@ -42,17 +42,20 @@ async function withLostResponses(
   return responses
 }
 
-/** Sends a write that waits in a paused follower, and whose client disconnects. @returns that follower */
+/**
+ * Sends a write that reaches a follower only after 2.5 s, and whose client disconnects long before that.
+ * @returns that follower, once the client agent passes it over
+ */
 async function abandon(dc: Datacenter, request: string, body: object | string): Promise<Machine> {
   const [follower] = others(dc, await dc.leader())
   await steer(dc, follower!)
-  follower!.process.pause()
+  dc.network.faults.add({ from: [dc.client], to: [follower!], port: 8300, delayMs: 2500 })
   const [method, url] = request.split(' ') as [string, string]
   const content = typeof body === 'string' ? body : JSON.stringify(body)
   void dc.client
     .request(url, { method, body: content, headers: { 'x-consul-token': ROOT }, timeoutMs: 100 })
     .then(bodyOf)
-  await dc.sleep(200)
+  await dc.sleep(1200)
   return follower!
 }
 
@@ -101,8 +104,10 @@ test('the next leader gives each write the result of its one application', () =>
 test('a write that the leader fails to store gets its result from the next leader', () =>
   inCluster(async (dc) => {
     const leader = await dc.leader()
+    for (const follower of others(dc, leader)) follower.disk.writeMs = 200
     leader.disk.fill()
-    assert.equal(await dc.send('PUT /v1/kv/a?cas=0'), '200 true')
+    assert.equal(await dc.send('PUT /v1/kv/a?cas=0', 'a'.repeat(400 << 10)), '200 true')
+    assert.notEqual(await dc.leader(), leader)
   }))
 
 test('a transaction whose results are too large to remember says that it was committed', () =>
@@ -162,13 +167,10 @@ test('an abandoned write is void once a later one is acknowledged, even one with
     await dc.json('PUT /v1/config', defaults('tcp'))
     const follower = await abandon(dc, 'PUT /v1/config', defaults('http'))
     assert.equal(await dc.send('PUT /v1/config', defaults('tcp')), '200 true')
-    const leader = await dc.leader()
     const { Servers } = await dc.json<{ Servers: { ID: string; Node: string }[] }>(
       'GET /v1/operator/raft/configuration',
     )
-    const next = Servers.find(({ Node }) => Node !== leader.name && Node !== follower.name)!
-    await dc.json(`POST /v1/operator/raft/transfer-leader?id=${next.ID}`)
-    follower.process.resume()
+    await dc.json(`POST /v1/operator/raft/transfer-leader?id=${Servers.find(({ Node }) => Node === follower.name)!.ID}`)
     await dc.sleep(3000)
     assert.match(await dc.send('GET /v1/config/service-defaults/web'), /"Protocol":"tcp"/)
   }))
@@ -177,12 +179,8 @@ test('a deregistration that goes on without its client does not undo a later reg
   inCluster(async (dc) => {
     const node = { Node: 'external', Address: '10.0.0.1' }
     await dc.json('PUT /v1/catalog/register', node)
-    const follower = await abandon(dc, 'PUT /v1/catalog/deregister', node)
-    // The next write is sent once the agent passes over the silent server, and before it gives up the connection.
-    await dc.sleep(1000)
+    await abandon(dc, 'PUT /v1/catalog/deregister', node)
     assert.equal(await dc.send('PUT /v1/catalog/register', node), '200 true')
     await dc.sleep(5000)
-    follower.process.resume()
-    await dc.sleep(3000)
     assert.match(await dc.send('GET /v1/catalog/node/external'), /"Address":"10.0.0.1"/)
   }))
