@@ -5,7 +5,7 @@
  * A call from a listener crosses three layers:
  *
  * 1. views/views.ts serves repeated stale reads, and holds back the views that a write may change;
- * 2. dispatch/client.ts chooses a server, and fails over to the next;
+ * 2. dispatch/servers/client.ts chooses a server, and fails over to the next;
  * 3. the connection pool sends it (rpc/pool.ts; rpc/grpc-calls.ts for the methods that Consul has only over gRPC).
  *
  * The listeners send discovery reads through last-known/last-known.ts, which answers them while no server does.
@@ -24,12 +24,12 @@ import type { ResolveToken } from './acl/resolved-token.ts'
 import { clientResolver } from './acl/resolver.ts'
 import { revocableReads } from './acl/revocable-reads.ts'
 import { openChecker } from './agentless/checker.ts'
-import { type AclChangeListener, watchAclChanges } from './dispatch/acl-watcher.ts'
-import { clientDispatch } from './dispatch/client.ts'
 import { makeFeatureGate } from './dispatch/feature-gate.ts'
-import { makeGate } from './dispatch/gate.ts'
-import { reloadableLimit } from './dispatch/rate-limit.ts'
-import { type Router, runRouter } from './dispatch/router.ts'
+import { makeGate } from './dispatch/gate/gate.ts'
+import { reloadableLimit } from './dispatch/gate/rate-limit.ts'
+import { type AclChangeListener, watchAclChanges } from './dispatch/servers/acl-watcher.ts'
+import { clientDispatch } from './dispatch/servers/client.ts'
+import { type Router, runRouter } from './dispatch/servers/router.ts'
 import { openPools, type Pools } from './gossip/pools.ts'
 import { openLastKnown } from './last-known/open.ts'
 import { type NodeDeps, type RunningNode, runCommon, withPorts } from './node.ts'
@@ -38,10 +38,10 @@ import { makePeers } from './rpc/peers.ts'
 import { CLIENT_POOL, makePool, type Pool } from './rpc/pool.ts'
 import { withSharedReads } from './rpc/shared-reads.ts'
 import { withSharedWatches } from './rpc/shared-watches.ts'
-import { HealthStreams } from './subscribe/health-streams.ts'
 import { limitHeapGrowth } from './telemetry/heap-growth.ts'
 import { watchMemory } from './telemetry/memory.ts'
 import { peersHost } from './tls/dial.ts'
+import { HealthStreams } from './views/health-streams.ts'
 import { Sources } from './views/sources.ts'
 import { Views } from './views/views.ts'
 import { WatchedReads } from './views/watched-reads.ts'

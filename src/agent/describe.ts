@@ -7,7 +7,7 @@ import type { RaftStatus } from '../core/raft/raft.ts'
 import type { Coordinate } from '../model/catalog/coordinate.ts'
 import type { Member } from '../serve/backend.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
-import { debugConfig } from './debug-config.ts'
+import { debugConfig } from './debug/debug-config.ts'
 import { BUILD_DATE, CONSUL_API_VERSION, PROCONSUL_VERSION } from './version.ts'
 
 export type Sections = Record<string, Record<string, string>>

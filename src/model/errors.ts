@@ -72,7 +72,7 @@ const KINDS = {
   'unknown-config-kind': /invalid config entry kind/,
   /** A refusal of admission control. Unlike other rate limit errors, agents do not retry it. */
   overloaded: /try again later(?: or against a different server)?: overloaded/,
-  /** A waiting read has outlasted any election (agent/dispatch/hold.ts). */
+  /** A waiting read has outlasted any election (agent/dispatch/servers/hold.ts). */
   'quorum-lost': /lost contact with a leader that has a quorum/,
   'peering-disabled': /peering must be enabled/,
   'mesh-disabled': /Connect must be enabled/,

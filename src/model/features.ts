@@ -54,7 +54,7 @@ export const FEATURES = {
   'kv-paging': { title: 'KV pages and counts', level: 2 },
   'cluster-peering': { title: 'cluster peerings', consul: [1, 14], level: 2 },
   agentless: { title: 'leases and external checks', level: 4 },
-  /** Reported instead of refused (agent/dispatch/ignored-selection.ts). */
+  /** Reported instead of refused (agent/dispatch/reads/ignored-selection.ts). */
   'instance-selection': { title: 'instance selection policies in prepared queries', level: 4 },
   'feature-gates': { title: 'feature gates', level: 6 },
   'token-names': { title: 'token names', consul: [2, 0], level: 6 },
@@ -62,7 +62,7 @@ export const FEATURES = {
   'virtual-ip-ranges': { title: 'configured networks of virtual IPs', level: 6 },
   /** Never refused: an agent renews with a write instead (agent/agentless/renewal.ts). */
   'lease-extension': { title: 'repeatable renewals of leases', level: 7 },
-  /** Never refused: an agent sends a write without an identity instead (agent/dispatch/identified-writes.ts). */
+  /** Never refused: an agent sends a write without an identity instead (agent/dispatch/writes/identified-writes.ts). */
   'exactly-once': { title: 'writes with an identity', level: 8 },
   'acl-cas': { title: 'conditional ACL writes' },
 } as const satisfies Record<string, FeatureInfo>

@@ -9,7 +9,7 @@ export interface Traits<M extends Method = Method> {
   /** The server that runs the call. Any other server forwards it. */
   readonly server: 'any' | 'leader' | 'leader-unless-stale'
   readonly datacenter: DatacenterRule
-  /** When a client agent sends the call straight to the leader (agent/dispatch/leader-route.ts). */
+  /** When a client agent sends the call straight to the leader (agent/dispatch/servers/leader-route.ts). */
   readonly direct: 'never' | 'when-busy' | 'always'
   readonly retry: Retry
   /**
@@ -38,7 +38,7 @@ export interface Traits<M extends Method = Method> {
   readonly isShareable: boolean
   /** In a mixed cluster, any server that has the method acts for all, so an agent tries the next if one lacks it. */
   readonly actsForAll: boolean
-  /** The caller loses its locks if the call fails, so it is held through an election (agent/dispatch/hold.ts). */
+  /** The caller loses its locks if the call fails, so it is held through an election (agent/dispatch/servers/hold.ts). */
   readonly keepsLock: boolean
   readonly changes: ChangeScope | undefined
 }

@@ -6,10 +6,10 @@
 
 import { authorizeWith, staticToken, UNRESTRICTED } from '../agent/acl/resolved-token.ts'
 import { Dispatch } from '../agent/dispatch/dispatch.ts'
-import { makeKvRestores } from '../agent/dispatch/kv-restore.ts'
+import { userSnapshot } from '../agent/dispatch/handlers/snapshots.ts'
 import type { Handlers } from '../agent/dispatch/routing.ts'
-import { userSnapshot } from '../agent/dispatch/snapshots.ts'
-import { writeQueue } from '../agent/dispatch/write-queue.ts'
+import { makeKvRestores } from '../agent/dispatch/writes/kv-restore.ts'
+import { writeQueue } from '../agent/dispatch/writes/write-queue.ts'
 import { kvHistoryDuty } from '../agent/leader/kv-history.ts'
 import { takeLeadership } from '../agent/leader/leadership.ts'
 import { type CommandDecoder, DEFAULT_DECODER, findUnreadableEntry } from '../agent/raft/apply.ts'
@@ -128,7 +128,7 @@ export interface Running {
   /** Callbacks that fail the RPCs in progress when the server crashes. */
   calls: Set<() => void>
   save(): Archive
-  /** Like agent/dispatch/snapshots.ts, without archive encoding and ACL checks. */
+  /** Like agent/dispatch/handlers/snapshots.ts, without archive encoding and ACL checks. */
   restore(archive: Archive): Promise<void>
 }
 

@@ -86,7 +86,7 @@ const MAY_IMPORT: Record<string, string[]> = {
     'agent/login',
   ],
   'agent/subscribe': [...AGENT_BASE, 'agent/live', 'serve', 'agent/rpc', 'agent/raft', 'agent/dispatch', 'agent/acl'],
-  'agent/views': [...AGENT_BASE, 'agent/live', 'agent/rpc', 'agent/dispatch', 'agent/acl', 'agent/subscribe'],
+  'agent/views': [...AGENT_BASE, 'agent/live', 'agent/rpc', 'agent/dispatch', 'agent/acl'],
   'agent/last-known': [...AGENT_BASE, 'agent/live', 'serve', 'agent/acl', 'agent/gossip', 'agent/views'],
   'agent/proxycfg': [...AGENT_BASE, 'agent/live', 'serve', 'agent/rpc', 'agent/acl', 'agent/version.ts'],
   'agent/xds': [...AGENT_BASE, 'agent/live', 'serve', 'agent/acl', 'agent/proxycfg'],

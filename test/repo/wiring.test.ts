@@ -10,7 +10,7 @@ const FILES = [
   'server-port.ts',
   'node.ts',
   'raft/open.ts',
-  'dispatch/forwarding.ts',
+  'dispatch/servers/forwarding.ts',
   'dispatch/server-acls.ts',
   'dispatch/open.ts',
   'leader/open.ts',

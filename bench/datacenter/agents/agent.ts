@@ -51,7 +51,7 @@ export class SimulatedAgent {
     )
   }
 
-  /** For this long, polls like an idle client agent of Proconsul (src/agent/dispatch/server-monitor.ts). */
+  /** For this long, polls like an idle client agent of Proconsul (src/agent/dispatch/servers/server-monitor.ts). */
   probe(durationMs: number): void {
     // The subscriptions have no IDs, so the server looks these up in vain.
     const Streams = this.subscriptions.views.map((_, n) => n + 1)

@@ -1,6 +1,6 @@
 /**
  * Resolves tokens through servers, for agents that do not store tokens. A result is cached until its TTL expires or a
- * server reports a change (dispatch/acl-watcher.ts). While no server is reachable, the down policy applies. Source:
+ * server reports a change (dispatch/servers/acl-watcher.ts). While no server is reachable, the down policy applies. Source:
  * Consul's agent/consul/acl.go.
  */
 

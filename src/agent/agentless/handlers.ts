@@ -11,7 +11,7 @@ import type { ExtendReply, RenewReply, RenewRequest } from '../../model/catalog/
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { ResolveToken } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import type { AgentlessHandlers } from '../dispatch/handlers.ts'
+import type { AgentlessHandlers } from '../dispatch/handlers/handlers.ts'
 import type { ImmediateHandlers } from '../dispatch/routing.ts'
 import type { RunningLeader } from '../leader/open.ts'
 import type { RaftState } from '../raft/open.ts'

@@ -17,19 +17,13 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Pool } from '../rpc/pool.ts'
 import type { DispatchMeters } from '../telemetry/meters.ts'
 import { dispatchMeters } from '../telemetry/meters.ts'
-import type { Condition } from './condition.ts'
-import { confirmLeadership } from './confirm-leadership.ts'
-import { failOver } from './failover.ts'
 import type { FeatureGate } from './feature-gate.ts'
-import type { Forwarding } from './forwarding.ts'
-import type { Freshness } from './freshness.ts'
-import { acceptsUnknownAge, makeFreshness, statusOf } from './freshness.ts'
-import { selectionWatcher, type WatchSelection } from './ignored-selection.ts'
-import type { LeaderCalls, RunLocal } from './leader-calls.ts'
-import { makeLeaderCalls } from './leader-calls.ts'
-import { LocalReads } from './local-reads.ts'
-import { LocalWrites, type LocalWritesDeps } from './local-writes.ts'
-import { type ClaimOf, claims, watchQueue } from './overload.ts'
+import { type ClaimOf, claims, watchQueue } from './gate/overload.ts'
+import type { Freshness } from './reads/freshness.ts'
+import { acceptsUnknownAge, makeFreshness, statusOf } from './reads/freshness.ts'
+import { selectionWatcher, type WatchSelection } from './reads/ignored-selection.ts'
+import { LocalReads } from './reads/local-reads.ts'
+import { globalUsage, isGlobalUsage } from './reads/usage.ts'
 import {
   belongsToPrimary,
   type Handlers,
@@ -38,9 +32,15 @@ import {
   remoteDatacenter,
   routeArgs,
 } from './routing.ts'
-import { type RunOnceDeps, runOnce } from './run-once.ts'
+import type { Condition } from './servers/condition.ts'
+import { failOver } from './servers/failover.ts'
+import type { Forwarding } from './servers/forwarding.ts'
+import type { LeaderCalls, RunLocal } from './servers/leader-calls.ts'
+import { makeLeaderCalls } from './servers/leader-calls.ts'
 import { timed } from './timed.ts'
-import { globalUsage, isGlobalUsage } from './usage.ts'
+import { confirmLeadership } from './writes/confirm-leadership.ts'
+import { LocalWrites, type LocalWritesDeps } from './writes/local-writes.ts'
+import { type RunOnceDeps, runOnce } from './writes/run-once.ts'
 
 /** Maximum time that a stale read waits for a leader. DNS clients give up after five seconds. */
 const STALE_HOLD_MS = 3_000

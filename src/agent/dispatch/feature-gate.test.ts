@@ -8,7 +8,7 @@ import { lanMember } from '../../core/gossip/members.ts'
 import type { FeatureUse } from '../../model/features.ts'
 import { staticToken } from '../acl/resolved-token.ts'
 import { makeFeatureGate } from './feature-gate.ts'
-import { REPEAT_MS, selectionWatcher } from './ignored-selection.ts'
+import { REPEAT_MS, selectionWatcher } from './reads/ignored-selection.ts'
 
 const LOCAL: FeatureUse = { feature: 'templated-policies' }
 const FEDERATED: FeatureUse = { ...LOCAL, federated: true }

@@ -12,8 +12,8 @@ import type { ResolverDeps } from '../acl/resolver.ts'
 import { serverResolver } from '../acl/resolver.ts'
 import type { Pools } from '../gossip/pools.ts'
 import type { RaftState } from '../raft/open.ts'
-import { watchAclChanges } from './acl-watcher.ts'
-import type { Forwarding } from './forwarding.ts'
+import { watchAclChanges } from './servers/acl-watcher.ts'
+import type { Forwarding } from './servers/forwarding.ts'
 
 export interface ServerAcls {
   resolveToken: ResolveToken

@@ -12,7 +12,7 @@ import { statusOf } from '../../serve/grpc/status.ts'
 import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
 import type { ResolvedToken, ResolveToken } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import type { Admit } from '../dispatch/request-limits.ts'
+import type { Admit } from '../dispatch/gate/request-limits.ts'
 import type { Pools } from '../gossip/pools.ts'
 import type { Replica } from '../raft/replica.ts'
 

@@ -36,7 +36,7 @@ export interface UpgradeDeps {
   host: Pick<Host, 'now' | 'wake' | 'scheduler'>
   store: Pick<Store, 'read' | 'snapshot'>
   propose(command: Command): Promise<{ result: Result }>
-  /** Runs a function serialized with intention writes (agent/dispatch/local-writes.ts). */
+  /** Runs a function serialized with intention writes (agent/dispatch/writes/local-writes.ts). */
   serialize<T>(run: () => Promise<T>): Promise<T>
   /** Returns the name of an older server that blocks the upgrade, if any. */
   blockingServer(): string | undefined

@@ -101,7 +101,7 @@ function unconditional(step: Command): Command {
   return op?.Verb === 'cas' ? txn({ Check: { ...op, Verb: 'set' } }) : step
 }
 
-/** The leader's steps of a write (agent/dispatch/local-writes.ts), with a log that is applied on demand. */
+/** The leader's steps of a write (agent/dispatch/writes/local-writes.ts), with a log that is applied on demand. */
 class Leader {
   now = 0
   readonly store = makeStore(memoryRows())

@@ -17,10 +17,10 @@ import { makeUnframe } from '../../wire/grpc/frames.ts'
 import { subscribeEvent } from '../../wire/grpc/subscribe.ts'
 import { decode } from '../../wire/protobuf/protobuf.ts'
 import { RevocableToken } from '../acl/resolved-token.ts'
+import { View } from '../views/stream-view.ts'
 import { guardPermissions } from './permission-guard.ts'
 import { Publisher, SNAPSHOTS } from './publisher.ts'
 import { Subscriber } from './subscriber.ts'
-import { View } from './view.ts'
 import { seesSame } from './visibility.ts'
 
 const WEB = { topic: SERVICE_HEALTH, service: 'web' } as const

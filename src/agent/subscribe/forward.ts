@@ -11,7 +11,7 @@ import type { StreamMark } from '../../model/watch-age.ts'
 import type { FramedCall } from '../../serve/grpc/call.ts'
 import type { ResponseListener } from '../../serve/grpc/methods.ts'
 import { frame, GRPC, GRPC_HEADERS, GrpcError, textOfHeader } from '../../wire/grpc/frames.ts'
-import type { Router } from '../dispatch/router.ts'
+import type { Router } from '../dispatch/servers/router.ts'
 import { makePeers } from '../rpc/peers.ts'
 import type { Pool } from '../rpc/pool.ts'
 

@@ -16,9 +16,9 @@ import { SERVICE_HEALTH } from '../../model/catalog/subscribe.ts'
 import { makeUnframe } from '../../wire/grpc/frames.ts'
 import { subscribeEvent } from '../../wire/grpc/subscribe.ts'
 import { decode } from '../../wire/protobuf/protobuf.ts'
+import { View } from '../views/stream-view.ts'
 import { Publisher } from './publisher.ts'
 import { Subscriber } from './subscriber.ts'
-import { View } from './view.ts'
 
 const SERVICES = ['web', 'db']
 /** More instances than are scanned or published in one step. */

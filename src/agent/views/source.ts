@@ -15,13 +15,8 @@ import type { Caller, CancelSignal } from '../../model/rpc.ts'
 import type { WatchAge } from '../../model/watch-age.ts'
 import { SharedResult } from '../live/store.ts'
 import { type FailedAttempt, failureOf, Watch, type Watcher } from '../live/watch.ts'
-import {
-  type HealthStream,
-  type HealthStreams,
-  StreamEnded,
-  type StreamedInstances,
-} from '../subscribe/health-streams.ts'
-import type { View } from '../subscribe/view.ts'
+import { type HealthStream, type HealthStreams, StreamEnded, type StreamedInstances } from './health-streams.ts'
+import type { View } from './stream-view.ts'
 
 export type SourceHost = Pick<Host, 'now' | 'wake' | 'scheduler' | 'random'>
 

@@ -17,7 +17,7 @@ import { World } from '../../sim/world.ts'
 import { frame, makeUnframe } from '../../wire/grpc/frames.ts'
 import { subscribeEvent, subscribeRequest } from '../../wire/grpc/subscribe.ts'
 import { decode, encode } from '../../wire/protobuf/protobuf.ts'
-import { HealthStreams } from '../subscribe/health-streams.ts'
+import { HealthStreams } from './health-streams.ts'
 import { Sources, type SourcesDeps } from './sources.ts'
 import { WatchedReads } from './watched-reads.ts'
 

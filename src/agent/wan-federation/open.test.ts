@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { silentLog } from '../../base/logging/log.ts'
 import { seededRandom } from '../../base/random.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
-import { type RouterDeps, runRouter } from '../dispatch/router.ts'
+import { type RouterDeps, runRouter } from '../dispatch/servers/router.ts'
 import { parseHostPort } from '../rpc/pool.ts'
 import { type FederationDeps, openFederation } from './open.ts'
 

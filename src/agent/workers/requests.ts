@@ -5,7 +5,7 @@ import type { HttpHandler, HttpRequest, HttpResponse } from '../../host/host.ts'
 import { makeRouter } from '../../serve/http/framework/router.ts'
 import { isGoClient } from '../../serve/http/framework/user-agent.ts'
 import { ROUTES } from '../../serve/http/routes.ts'
-import type { ReplicaStatus } from '../dispatch/freshness.ts'
+import type { ReplicaStatus } from '../dispatch/reads/freshness.ts'
 
 const WORKER_ROUTES = makeRouter(ROUTES.filter(({ endpoint }) => endpoint.readWorkers))
 

@@ -4,7 +4,7 @@
  */
 import { LEVELS, type Level } from '../../base/logging/log.ts'
 import type { Instant } from '../../base/text/units.ts'
-import type { ReplicaStatus } from '../dispatch/freshness.ts'
+import type { ReplicaStatus } from '../dispatch/reads/freshness.ts'
 
 /** Slots of the 64-bit array, in microseconds. */
 const LEASE_END = 0

@@ -111,7 +111,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
     leaveOn: { SIGINT: !config.skipLeaveOnInterrupt, SIGTERM: config.leaveOnTerminate },
     async start() {
       let bannerShown = false
-      const { debugConfig } = await import('../../agent/debug-config.ts')
+      const { debugConfig } = await import('../../agent/debug/debug-config.ts')
       const identified = (nodeId: string) => {
         showBanner(output, config, nodeId, debugConfig(config, nodeId))
         bannerShown = true

@@ -3,7 +3,7 @@
 import { type Access, Publisher } from '../../../src/agent/subscribe/publisher.ts'
 import { Subscriber } from '../../../src/agent/subscribe/subscriber.ts'
 import { makeTopicPublisher } from '../../../src/agent/subscribe/topic-publisher.ts'
-import { View } from '../../../src/agent/subscribe/view.ts'
+import { View } from '../../../src/agent/views/stream-view.ts'
 import type { Authorizer } from '../../../src/core/acl/authorizer.ts'
 import { withScheduler } from '../../../src/host/scheduler.ts'
 import type { CheckServiceNode } from '../../../src/model/catalog/health-methods.ts'

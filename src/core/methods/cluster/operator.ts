@@ -1,6 +1,6 @@
 /**
  * Operator RPC methods that read or write the replicated state. Those about Raft membership and server health are
- * handlers in agent/dispatch/operator.ts. Source: Consul's agent/consul/operator_*_endpoint.go.
+ * handlers in agent/dispatch/handlers/operator.ts. Source: Consul's agent/consul/operator_*_endpoint.go.
  */
 
 import { BACKUP_RECORD_KEY, parseBackupRecord, SNAPSHOT_LOCK_KEY } from '../../../model/cluster/backup.ts'

@@ -1,6 +1,6 @@
 /**
  * RPC methods of the KV history. A key's past needs the same permissions as its present. `KVS.Restore` has a handler
- * (agent/dispatch/kv-restore.ts), which runs `planRestore`.
+ * (agent/dispatch/writes/kv-restore.ts), which runs `planRestore`.
  */
 
 import { quoteGo } from '../../../base/go/quote.ts'

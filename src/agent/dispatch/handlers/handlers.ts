@@ -1,0 +1,135 @@
+/**
+ * The table of RPC handlers: the methods that use the server's runtime state instead of only the state store. Those for
+ * Raft status, datacenters, coordinates, events and session renewal are here.
+ */
+
+import type { RecentCallers } from '../../../base/metrics/callers.ts'
+import { datacenterMaps, datacentersByDistance } from '../../../core/gossip/servers.ts'
+import { coordinateUpdate } from '../../../core/methods/catalog/coordinate.ts'
+import { requirePermission } from '../../../core/methods/errors.ts'
+import { renewal } from '../../../core/methods/kv/session.ts'
+import type { Server } from '../../../core/raft/messages.ts'
+import type { Disk, Host } from '../../../host/host.ts'
+import type { AclReplicationStatus } from '../../../model/acl/methods.ts'
+import type { NodeCoordinate } from '../../../model/catalog/coordinate.ts'
+import type { OperatorHealthReply } from '../../../model/cluster/operator.ts'
+import type { Session } from '../../../model/kv/session.ts'
+import { aclHandlers } from '../../acl/handlers.ts'
+import type { RuntimeConfig } from '../../config/runtime.ts'
+import type { Pools } from '../../gossip/pools.ts'
+import { fireUserEvent } from '../../gossip/user-events.ts'
+import { loginHandlers } from '../../login/handlers.ts'
+import type { RaftState } from '../../raft/open.ts'
+import type { AgentTls } from '../../tls/tls.ts'
+import { clusterTop } from '../../top/cluster-top.ts'
+import type { OpenDispatch } from '../open.ts'
+import type { Handlers } from '../routing.ts'
+import type { ServerAcls } from '../server-acls.ts'
+import type { Forwarding } from '../servers/forwarding.ts'
+import { confirmLeadership } from '../writes/confirm-leadership.ts'
+import { bootstrapHandlers } from './bootstrap-handlers.ts'
+import { caHandlers, type LeaderCa } from './ca-handlers.ts'
+import { skipEntryHandlers } from './entry-steps.ts'
+import { keyringOperation } from './keyring-handlers.ts'
+import { operatorHandlers } from './operator.ts'
+import type { Snapshots } from './snapshots.ts'
+
+export type PeeringHandlers = Pick<Handlers, 'Peering.GenerateToken' | 'Peering.Establish'>
+export type AgentlessHandlers = Pick<Handlers, `Agentless.${'Renew' | 'Extend' | 'Poll' | 'Monitors' | 'Status'}`>
+
+/** Services of the leader, called only while this server leads. */
+export interface Leader {
+  /** See `LeaderTimers.renew`. */
+  renewSession(session: Session): Promise<unknown> | undefined
+  /** Queues a coordinate for the next batch update. */
+  queueCoordinate(coordinate: NodeCoordinate): void
+  health(): Promise<OperatorHealthReply>
+  aclReplication(): AclReplicationStatus
+  ca: LeaderCa
+}
+
+export interface HandlersDeps {
+  config: RuntimeConfig
+  host: Host
+  disk: Disk
+  callers: RecentCallers
+  tls: Pick<AgentTls, 'clientSettings'>
+}
+
+interface Components {
+  raft: RaftState
+  snapshots: Snapshots
+  pools: Pools
+  forwarding: Pick<Forwarding, 'router' | 'calls'>
+  acls: ServerAcls
+  rpc: OpenDispatch
+  leader: Leader
+  peering: { handlers: PeeringHandlers }
+  agentless: AgentlessHandlers
+}
+
+export function serverHandlers({ config, host, disk, tls, callers }: HandlersDeps, components: Components): Handlers {
+  const { raft, snapshots, pools, forwarding, acls, rpc, leader, peering, agentless } = components
+  const { datacenter, primaryDatacenter } = config
+  const { store, replica } = raft
+  const { resolveToken, authorize, feed } = acls
+  const { env, validators } = rpc
+  const { call } = rpc.dispatch
+  const { ca, health, aclReplication: replication } = leader
+  const log = host.log.named('server')
+  const members = pools.lanMembers
+  const gossipPools = pools.wan === undefined ? [pools.lan.serf] : [pools.lan.serf, pools.wan.serf]
+  const topDeps = {
+    host,
+    nodeName: config.nodeName,
+    callers,
+    resolveToken,
+    pool: forwarding.calls,
+    servers: pools.lanServers,
+  }
+  return {
+    ...operatorHandlers({ datacenter, store, replica, authorize, members, health, log: log.named('operator') }),
+    ...skipEntryHandlers({ datacenter, host, raft, snapshots, pool: forwarding.calls, members, authorize, log }),
+    ...aclHandlers({ config, host, disk, store, replica, resolveToken, feed, replication, log: log.named('acl') }),
+    ...loginHandlers({ primaryDatacenter, host, store, replica, validators, env, call, log: log.named('login') }),
+    ...bootstrapHandlers({ config, store, replica, pools, validators, env, authorize, ca, tls }),
+    ...caHandlers({ config, authorize, ca }),
+    ...agentless,
+    ...peering.handlers,
+    'KVS.Restore': rpc.kvRestores.restore,
+    'Operator.Top': (args) => clusterTop(topDeps, args),
+    'Status.Ping': () => ({}),
+    'Status.Leader': () => replica.role().leader?.address ?? '',
+    'Status.Peers': () => replica.status().configuration.servers.map(({ address }: Server) => address),
+    'Status.RaftStats': () => rpc.condition.stats(),
+    async 'Internal.EventFire'({ Name, Payload, Token }) {
+      requirePermission(await authorize(Token), 'event', 'write', Name)
+      await fireUserEvent(pools, Name, Payload ?? new Uint8Array(0))
+      return { Index: 0, LastContact: 0, KnownLeader: replica.role().leader !== null }
+    },
+    async 'Internal.KeyringOperation'(args) {
+      const keyringDeps = { datacenter, pools, datacenters: () => forwarding.router.datacenters(), call }
+      return keyringOperation(keyringDeps, args, await authorize(args.Token))
+    },
+    async 'Coordinate.Update'(args) {
+      const authorizer = await authorize(args.Token)
+      leader.queueCoordinate(store.read((txn) => coordinateUpdate(txn, args, pools.coordinate(), authorizer)))
+      return {}
+    },
+    'Catalog.ListDatacenters': () => datacentersByDistance(datacenter, gossipPools),
+    'Coordinate.ListDatacenters': () => datacenterMaps({ wan: pools.wan?.serf }, `${config.nodeName}.${datacenter}`),
+    async 'Session.Renew'(args) {
+      const authorizer = await authorize(args.Token)
+      for (;;) {
+        const found = store.read((txn) => renewal(txn, args, authorizer))
+        const session = found.Sessions?.[0]
+        const expiry = session && leader.renewSession(session)
+        // Consul leaves the leader metadata empty in this response.
+        if (expiry === undefined) return { ...found, LastContact: 0, KnownLeader: false }
+        await expiry
+        // If the leadership was lost meanwhile, the next leader may still commit the expiry.
+        await confirmLeadership(replica)
+      }
+    },
+  }
+}

@@ -1,0 +1,196 @@
+/**
+ * RPC dispatch on a client agent: sends each call to one server of its datacenter and fails over to the next. Source:
+ * Consul's agent/consul/client.go.
+ */
+
+import type { TokenBucket } from '../../../base/limits/token-bucket.ts'
+import type { Log } from '../../../base/logging/log.ts'
+import { messageOf } from '../../../base/message-of.ts'
+import type { Millis } from '../../../base/text/units.ts'
+import type { ServerInfo } from '../../../core/gossip/servers.ts'
+import { requestUse } from '../../../core/methods/feature-uses.ts'
+import type { Host } from '../../../host/host.ts'
+import { sleep } from '../../../host/sleep.ts'
+import type { SnapshotCaller } from '../../../model/cluster/snapshot.ts'
+import { ConsulError, isAclError } from '../../../model/errors.ts'
+import { traitsOf } from '../../../model/method-traits.ts'
+import type { QueryOptions, ToDatacenter } from '../../../model/query.ts'
+import type { Args, CallContext, Caller, Method, Reply } from '../../../model/rpc.ts'
+import type { OnReload } from '../../config/reload.ts'
+import type { RuntimeConfig } from '../../config/runtime.ts'
+import { ConnectionLost, Evicted, type Pool } from '../../rpc/pool.ts'
+import { requestSnapshot } from '../../rpc/snapshot-stream.ts'
+import type { FeatureGate } from '../feature-gate.ts'
+import { rateReporter } from '../gate/rate-limit.ts'
+import { selectionWatcher } from '../reads/ignored-selection.ts'
+import { inDatacenter } from '../routing.ts'
+import { IdentifiedWrites } from '../writes/identified-writes.ts'
+import { isNoLeader, QUORUM_LOSS_MS, waitMsOf } from './hold.ts'
+import { LeaderRoute } from './leader-route.ts'
+import { callWithRetries, forwarded, type RetryDeps, type Route } from './retry.ts'
+import type { Router } from './router.ts'
+
+type Gate = Pick<FeatureGate, 'check' | 'lacking'>
+type Gated = { gate: Gate; retry: RetryDeps }
+type ClientTimeouts = Pick<RuntimeConfig, 'defaultQueryTime' | 'maxQueryTime' | 'rpcHoldTimeout'>
+
+export interface ClientDispatchDeps {
+  config: ClientTimeouts & Pick<RuntimeConfig, 'datacenter' | 'rpcClientTimeout'>
+  onReload: OnReload
+  host: Pick<Host, 'now' | 'wake' | 'dial' | 'metrics' | 'random'>
+  pool: Pick<Pool, 'call' | 'link'>
+  /** Takes the place of the pool for the reads that callers can share (rpc/shared-reads.ts). */
+  sharedReads: Pick<Pool, 'call'>
+  router: Pick<Router, 'responsive' | 'failed' | 'send' | 'whileQuorum' | 'monitor'>
+  /** RPC rate limit. Every attempt counts. */
+  limit: TokenBucket
+  log: Log
+}
+
+export interface ClientDispatch {
+  /** For the token resolver, which only reads, and on which the feature gate depends. */
+  ungated: Pick<Caller, 'call'>
+  /** A caller whose writes the gate may refuse. */
+  gatedBy(features: Gate): Pick<Caller, 'call'>
+  snapshot: SnapshotCaller
+  /** Fails all further calls. */
+  stop(): void
+}
+
+export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
+  const { config, host, pool, sharedReads, router, limit, log } = deps
+  const reportExceeded = rateReporter({ now: () => host.now(), metrics: host.metrics, log })
+  const leaderRoute = new LeaderRoute({ host, datacenter: config.datacenter, pool })
+  const quorumAt = () => router.monitor.evidence(config.datacenter).quorumAt
+  let stopped = false
+  let { rpcClientTimeout } = config
+  deps.onReload((reloaded) => {
+    rpcClientTimeout = reloaded.rpcClientTimeout
+  })
+
+  function checkRateLimit(): void {
+    if (limit.take(host.now())) return
+    reportExceeded()
+    throw new ConsulError('rate-limited')
+  }
+
+  function call<M extends Method>(
+    gated: Gated | undefined,
+    method: M,
+    args: Args<M>,
+    context: CallContext = {},
+  ): Promise<Reply<M>> {
+    const request = inDatacenter(args, config.datacenter)
+    const route = routeOf(gated?.gate, method, request)
+    return router.whileQuorum(config.datacenter, args, context, (own) =>
+      callWithRetries(gated?.retry ?? deps, route, method, request, own),
+    )
+  }
+
+  /** Tries each server once without a pause, and then all in turn. */
+  function routeOf<M extends Method>(features: Gate | undefined, method: M, args: Args<M>): Route<M, ServerInfo> {
+    const options = args as QueryOptions & ToDatacenter
+    const use = requestUse(method, args)
+    const transport = traitsOf(method).isShareable ? sharedReads : pool
+    let servers: readonly ServerInfo[] = []
+    let tries = 0
+    /** How many servers lack the method. They keep their place in the router's list. */
+    let lacking = 0
+    let timeoutMs: Millis = 0
+    let reported: unknown
+
+    function choose(): ServerInfo | Promise<never> {
+      if (stopped) throw new ConsulError('shutting-down')
+      servers = router.responsive(config.datacenter)
+      const leader = tries++ === 0 ? leaderRoute.serverFor(method, options, servers) : undefined
+      const server = leader ?? servers[lacking] ?? servers[0]
+      if (server === undefined) throw new ConsulError('no-servers')
+      const refusal = use && features?.check(use, options)
+      if (refusal !== undefined) return refusal
+      checkRateLimit()
+      return server
+    }
+
+    return {
+      hop: 'server',
+      quorumAt,
+      choose() {
+        const lookup =
+          tries === 0 ? leaderRoute.prepare(method, options, router.responsive(config.datacenter)) : undefined
+        return lookup === undefined ? choose() : lookup.then(choose)
+      },
+      send(server, request, { signal, age, writeId }) {
+        timeoutMs = blockingTimeoutMs(request as QueryOptions, config) ?? rpcClientTimeout
+        const attempt = (to: ServerInfo) => {
+          if (to !== server) checkRateLimit()
+          return transport.call(to.address, method, request, { signal, age, writeId, timeoutMs })
+        }
+        return router.send(server, method, request, attempt)
+      },
+      onFailure(server, { error, failure, isRetryable, tookMs }) {
+        const isLost = error instanceof ConnectionLost
+        const lacksMethod = failure === 'unknown-method' && traitsOf(method).actsForAll
+        if (lacksMethod) lacking++
+        else if (!(error instanceof Evicted)) report(method, server, error)
+        if (isLost || isRetryable || isServerOverloaded(error)) router.failed(server)
+        if (isLost || isRetryable) leaderRoute.failed(server, error as Error)
+        // Gossip has marked all servers as failed. Each was tried once in case gossip is behind; do not wait for them.
+        if (server.failed && tries >= servers.length && failure === 'unsent')
+          throw new ConsulError('no-servers', undefined, { cause: error })
+        // The lack of a leader tells the caller more than a server that is down.
+        const hasBetterError = isNoLeader(reported) && isLost && isRetryable
+        if (!hasBetterError) reported = forwarded(error)
+        if (tookMs >= timeoutMs) throw reported
+        return reported
+      },
+      hasUntriedServer: () => (lacking > 0 ? lacking : tries) < servers.length,
+      backOff: (ms) => sleep(host, ms),
+    }
+  }
+
+  function report(method: Method, server: ServerInfo, error: unknown): void {
+    host.metrics.counter('client.rpc.failed', { server: server.name }).add(1)
+    // An ACL denial is not a server failure, and the caller reports it. A server reports its own overload.
+    const level =
+      error instanceof ConsulError && (isAclError(error.code) || error.kind === 'overloaded') ? 'debug' : 'error'
+    log[level]('RPC failed to server', { method, server: server.address, error: messageOf(forwarded(error)) })
+  }
+
+  return {
+    ungated: { call: (method, args, context) => call(undefined, method, args, context) },
+    gatedBy(features) {
+      const gated = { gate: features, retry: { host, config, writes: new IdentifiedWrites(host, features) } }
+      const watchSelection = selectionWatcher(host, features, log)
+      return { call: (method, args, context) => watchSelection(method, args, call(gated, method, args, context)) }
+    },
+
+    /** Not retried, because the archive of a restore can be read only once. */
+    async snapshot(request, archive) {
+      const server = router.responsive(config.datacenter)[0]
+      if (server === undefined) throw new ConsulError('no-servers')
+      checkRateLimit()
+      try {
+        return await requestSnapshot(host, server.address, request, archive)
+      } catch (error) {
+        if (error instanceof ConsulError && error.kind === 'server-failure') router.failed(server)
+        throw error
+      }
+    },
+
+    stop() {
+      stopped = true
+    },
+  }
+}
+
+/** Unlike the leader's queues, those of any other server may have room. */
+function isServerOverloaded(error: unknown): boolean {
+  return error instanceof ConsulError && error.kind === 'overloaded' && error.code === 'retry-elsewhere'
+}
+
+/** Timeout of a blocking query: its wait time, the jitter, and the time for which a server waits for a leader. */
+function blockingTimeoutMs(args: QueryOptions, timeouts: ClientTimeouts): Millis | undefined {
+  if (!args.MinQueryIndex) return undefined
+  const wait = waitMsOf(args, timeouts)
+  return wait + wait / 16 + Math.max(timeouts.rpcHoldTimeout, args.AllowStale ? 0 : QUORUM_LOSS_MS)
+}

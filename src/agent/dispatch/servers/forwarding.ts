@@ -1,0 +1,111 @@
+/** A server's connections to other servers, and its calls to other datacenters. */
+
+import type { Disposables } from '../../../base/disposables.ts'
+import { stop } from '../../../base/disposables.ts'
+import type { Env } from '../../../core/methods/table.ts'
+import type { Host } from '../../../host/host.ts'
+import { refused } from '../../../model/errors.ts'
+import type { Args, CallContext, Method, Reply } from '../../../model/rpc.ts'
+import type { AgentTokens } from '../../acl/tokens.ts'
+import type { RuntimeConfig } from '../../config/runtime.ts'
+import type { Pools } from '../../gossip/pools.ts'
+import type { RaftState } from '../../raft/open.ts'
+import { withGrpcMethods } from '../../rpc/grpc-calls.ts'
+import type { Pool } from '../../rpc/pool.ts'
+import { makePool } from '../../rpc/pool.ts'
+import type { RpcTunnel } from '../../rpc/protocols.ts'
+import { withSharedReads } from '../../rpc/shared-reads.ts'
+import { withSharedWatches } from '../../rpc/shared-watches.ts'
+import { withBootstrapCalls } from '../../tls/bootstrap-call.ts'
+import { peersHost } from '../../tls/dial.ts'
+import type { AgentTls } from '../../tls/tls.ts'
+import type { FeatureGate } from '../feature-gate.ts'
+import { IdentifiedWrites } from '../writes/identified-writes.ts'
+import type { LocalTokens } from './local-tokens.ts'
+import { makeLocalTokens } from './local-tokens.ts'
+import { callDatacenter } from './remote.ts'
+import type { GatewayRouting, Router } from './router.ts'
+import { runRouter } from './router.ts'
+
+export interface Forwarding {
+  /** A host whose `dial` reaches the servers of any datacenter, with TLS and through mesh gateways as configured. */
+  dialer: Host
+  pool: Pool
+  /** `pool` for forwarded RPCs: it shares identical reads, and can call without a certificate. */
+  calls: Pick<Pool, 'call'>
+  /** Selects servers in other datacenters. */
+  router: Router
+  localTokens: LocalTokens
+  /** Absent in dev mode, whose one server has no successor. */
+  writes: IdentifiedWrites | undefined
+  /** Which tokens this datacenter may write. */
+  writableTokens(): NonNullable<Env['tokens']>
+  callRemote<M extends Method>(datacenter: string, method: M, args: Args<M>, context?: CallContext): Promise<Reply<M>>
+}
+
+export interface ForwardingDeps {
+  config: Pick<
+    RuntimeConfig,
+    | 'acl'
+    | 'dev'
+    | 'bindAddr'
+    | 'datacenter'
+    | 'primaryDatacenter'
+    | 'defaultQueryTime'
+    | 'maxQueryTime'
+    | 'rpcHoldTimeout'
+  >
+  host: Host
+  tls: Pick<AgentTls, 'secure' | 'secureBootstrap' | 'clientSettings'>
+  tokens: Pick<AgentTokens, 'get'>
+  disposables: Disposables
+}
+
+interface Components {
+  raft: Pick<RaftState, 'store' | 'replica'>
+  pools: Pools
+  features: Pick<FeatureGate, 'lacking'>
+  /** Set if other datacenters are reached through mesh gateways. */
+  federation: (GatewayRouting & { tunnel: RpcTunnel }) | undefined
+}
+
+export function openForwarding(
+  { config, host, tls, tokens, disposables }: ForwardingDeps,
+  { raft: { store, replica }, pools, features, federation: gateways }: Components,
+): Forwarding {
+  const { datacenter, primaryDatacenter, acl, bindAddr } = config
+  // With federation through gateways, only this datacenter's servers are dialed directly.
+  const members = () => (gateways === undefined ? (pools.wan?.serf.members() ?? []) : [])
+  const dialer = { ...peersHost({ host, tls, datacenter, bindAddr, members }), tunnel: gateways?.tunnel }
+  const pool = disposables.adopt(withGrpcMethods(makePool(dialer), dialer), stop)
+  const log = host.log.named('server').named('manager')
+  const router = disposables.adopt(
+    runRouter({ host, pools, area: 'wan', datacenter, holdMs: config.rpcHoldTimeout, pool, gateways, log }),
+    stop,
+  )
+  const bootstrapping = withBootstrapCalls(pool, { host, tls, datacenter, bindAddr })
+  const calls = withSharedWatches(withSharedReads(bootstrapping, host), { host, config })
+
+  function writableTokens() {
+    if (datacenter === primaryDatacenter) return 'all'
+    return acl.tokenReplication && tokens.get('replication') !== '' ? 'local' : 'none'
+  }
+  const enabled = () => acl.enabled && writableTokens() !== 'none'
+  const localTokens = makeLocalTokens({ datacenter, store, replica, pool, enabled })
+
+  const writes = config.dev ? undefined : new IdentifiedWrites(host, features)
+
+  const callRemote: Forwarding['callRemote'] = async (target, method, args, context = {}) => {
+    // Only known datacenters are counted: the name comes from the caller and becomes a metric label.
+    if (router.of(target).length > 0) host.metrics.counter('rpc.cross-dc', { datacenter: target }).add(1)
+    // The sender of a write does not know the versions of another datacenter's servers.
+    if (context.writeId !== undefined && features.lacking('exactly-once', target) !== undefined)
+      throw refused(
+        `a server of ${target} runs a version without Proconsul.Write: upgrade the servers`,
+        'unknown-method',
+      )
+    const outgoing = await localTokens.outgoingArgs(method, args)
+    return callDatacenter({ host, config, router, pool: calls, writes }, target, method, outgoing, context)
+  }
+  return { dialer, pool, calls, router, localTokens, writableTokens, writes, callRemote }
+}

@@ -1,0 +1,36 @@
+/** The parts of a router that tests of its callers do not look at. */
+import { silentLog } from '../../../base/logging/log.ts'
+import type { ServerInfo } from '../../../core/gossip/servers.ts'
+import type { Host } from '../../../host/host.ts'
+import type { Pool } from '../../rpc/pool.ts'
+import type { Router } from './router.ts'
+import { ServerMonitor } from './server-monitor.ts'
+
+/** A router to one server. Its monitor never polls, so it sends only the probes that its callers ask for. */
+export function routerTo(
+  server: ServerInfo,
+  host: Pick<Host, 'now'>,
+  call: Pool['call'],
+): Pick<Router, 'of' | 'monitor'> {
+  const of = () => [server]
+  const monitor = new ServerMonitor({
+    host: { now: () => host.now(), wake: () => () => {}, soon() {} },
+    pool: { call, link: () => undefined, watchedAt: () => undefined, evict() {} },
+    all: of,
+    of,
+    responsive: of,
+    failed() {},
+    holdMs: 7_000,
+    log: silentLog,
+  })
+  return { of, monitor }
+}
+
+/** No hedging, no deadline, and no evidence of a leader. */
+export const PLAIN_ROUTING: Pick<Router, 'send' | 'whileQuorum' | 'monitor'> = {
+  send: (server, _method, _args, attempt) => attempt(server),
+  whileQuorum: (_datacenter, _args, context, run) => run(context),
+  monitor: {
+    evidence: () => ({ quorumAt: Number.NEGATIVE_INFINITY }),
+  } as unknown as ServerMonitor,
+}

@@ -1,0 +1,179 @@
+/**
+ * The one place that chooses a server, for calls, views and subscriptions. It keeps the server list
+ * (core/gossip/servers.ts) in sync with a gossip pool, and passes over a server while it is silent (hedging.ts). One that
+ * fails, falls silent repeatedly, is cut off or lags goes to the back of the list (core/servers/health.ts).
+ *
+ * It drops the connections to a server that gossip marks as failed. That leaves the outcome of writes in flight unknown,
+ * so a server that can still respond keeps its connection.
+ */
+
+import type { Log } from '../../../base/logging/log.ts'
+import { messageOf } from '../../../base/message-of.ts'
+import type { Millis } from '../../../base/text/units.ts'
+import type { SerfMember } from '../../../core/gossip/serf.ts'
+import {
+  makeServers,
+  type ServerInfo,
+  type Servers,
+  type ServersInput,
+  serverInfo,
+} from '../../../core/gossip/servers.ts'
+import { drive } from '../../../host/drive.ts'
+import type { Host } from '../../../host/host.ts'
+import { settledWithin } from '../../../host/sleep.ts'
+import { traitsOf } from '../../../model/method-traits.ts'
+import type { QueryMeta, QueryOptions, ToDatacenter } from '../../../model/query.ts'
+import type { CallContext, Method } from '../../../model/rpc.ts'
+import type { PoolName } from '../../gossip/pool.ts'
+import type { Pools } from '../../gossip/pools.ts'
+import { ConnectionLost, type Pool } from '../../rpc/pool.ts'
+import { Hedging } from './hedging.ts'
+import { isWaitingRead } from './hold.ts'
+import { type ProbeResult, ServerMonitor } from './server-monitor.ts'
+
+/** Minimum time from one probe to another that a watch asks for. */
+const REFRESH_INTERVAL_MS: Millis = 250
+/** How long a call waits for the probe of a server that gossip has marked as failed. */
+const FAILED_PROBE_MS: Millis = 1_000
+
+export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
+  readonly monitor: ServerMonitor
+  /** Like `of`, for the next call: a server that is silent at this moment comes after those that are not. */
+  responsive(datacenter: string): readonly ServerInfo[]
+  /**
+   * Makes one attempt of a call. If the server goes silent, a read or a renewal is also sent to another. A server that
+   * gossip has marked as failed must first respond to a probe, so that no write is sent to a frozen process.
+   */
+  send<R>(server: ServerInfo, method: Method, args: unknown, attempt: (to: ServerInfo) => Promise<R>): Promise<R>
+  /**
+   * Runs a call with all its attempts. A blocking read that is not stale fails once there has long been no evidence of a
+   * leader (core/servers/quorum-wait.ts).
+   * @param datacenter that of the servers which are called
+   */
+  whileQuorum<R>(
+    datacenter: string,
+    args: unknown,
+    context: CallContext,
+    run: (context: CallContext) => Promise<R>,
+  ): Promise<R>
+  stop(): void
+}
+
+export interface RouterDeps {
+  host: Pick<Host, 'now' | 'wake' | 'soon' | 'scheduler' | 'random'>
+  pools: Pick<Pools, 'onMember' | PoolName>
+  /** The pool whose servers are listed: LAN on a client agent, WAN on a server. */
+  area: PoolName
+  datacenter: string
+  /** The RPC hold timeout. */
+  holdMs: Millis
+  pool: Omit<Pool, 'stop'>
+  /** Set if other datacenters are reached through mesh gateways. */
+  gateways?: GatewayRouting | undefined
+  log: Log
+}
+
+export interface GatewayRouting {
+  /** Replaces a member's address with the one by which it is dialed. */
+  addressed(member: SerfMember): SerfMember
+  /** Whether a datacenter can be called although its gossip cannot reach this one. */
+  isOneWay(datacenter: string): boolean
+}
+
+export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateways, log }: RouterDeps): Router {
+  const addressed = (member: SerfMember) => gateways?.addressed(member) ?? member
+  const servers = makeServers({ random: host.random })
+  const driven = drive<ServersInput, { server: ServerInfo }>(servers, host, ({ server }) => {
+    const report = ({ status }: ProbeResult) => driven.send({ kind: 'pinged', server, alive: status?.degraded === '' })
+    void monitor.probe(server.address).then(report)
+  })
+  for (const member of pools[area]?.serf.members() ?? [])
+    driven.send({ kind: 'member', event: 'join', member: addressed(member) })
+  pools.onMember(area, (event, member) => {
+    driven.send({ kind: 'member', event, member: addressed(member) })
+    driven.send({ kind: 'cluster-size', nodes: pools[area]?.serf.roster.size ?? 0 })
+  })
+  for (const each of ['lan', 'wan'] as const) {
+    pools.onMember(each, (event, member) => {
+      // A server that is leaving responds to its calls before it exits.
+      if (event !== 'failed' || member.missedLeaveIntent) return
+      const server = serverInfo(addressed(member))
+      // This datacenter's servers are judged by the LAN alone: their WAN ports may be blocked.
+      if (server !== undefined && (each === 'lan' || server.datacenter !== datacenter)) pool.drop(server.address)
+    })
+  }
+
+  function of(wanted: string): readonly ServerInfo[] {
+    const known = servers.of(wanted)
+    // A server whose refutations cannot arrive may only seem to have failed.
+    const isDoubtful = gateways !== undefined && known.at(-1)?.failed === true && gateways.isOneWay(wanted)
+    return isDoubtful ? known.map((server) => ({ ...server, failed: false })) : known
+  }
+
+  function failed(server: ServerInfo): void {
+    servers.failed(server)
+    log.debug('cycled away from server', { server: server.name })
+  }
+
+  // Within its datacenter, a server calls only the leader.
+  const chosen = () => servers.datacenters().flatMap((each) => (area === 'wan' && each === datacenter ? [] : of(each)))
+  const monitor = new ServerMonitor({ host, pool, all: chosen, of, responsive, failed, holdMs, log })
+  pool.onOldWatch((address) => monitor.send({ kind: 'probe', address, toleratedMs: REFRESH_INTERVAL_MS }))
+  const isSuspect = ({ address }: ServerInfo) => pool.link(address)?.isSuspect === true
+
+  function responsive(wanted: string): readonly ServerInfo[] {
+    const known = of(wanted)
+    if (known.length < 2 || !isSuspect(known[0]!)) return known
+    const rank = (server: ServerInfo) => (server.failed ? 2 : Number(isSuspect(server)))
+    return known.toSorted((a, b) => rank(a) - rank(b))
+  }
+
+  async function requireResponse({ address }: ServerInfo): Promise<void> {
+    const probe = monitor.probe(address)
+    if (!(await settledWithin(host, FAILED_PROBE_MS, probe))) throw new ConnectionLost('i/o timeout', false)
+    const { status, error } = await probe
+    if (status === undefined) throw new ConnectionLost(messageOf(error), false, { cause: error })
+  }
+
+  const hedging = new Hedging(responsive)
+  pool.onSuspect((address, stage) => {
+    // Before DNS turns to its last known answer.
+    if (stage === 'stalled') return void (area === 'lan' && hedging.onStall(address))
+    const server = chosen().find((each) => each.address === address)
+    if (server === undefined) return
+    monitor.send({ kind: 'suspect', server })
+    hedging.onSuspect(address)
+    // Two servers rarely fail at once, but a firewall forgets all connections. Loss also stalls several, and dials above all.
+    const silent = of(server.datacenter).filter((each) => isSuspect(each) && pool.link(each.address)!.isOpen)
+    if (silent.length > 1 && silent.every((each) => pool.link(each.address)?.slowness === 1))
+      for (const each of silent) pool.redial(each.address)
+  })
+
+  return {
+    of,
+    responsive,
+    failed,
+    datacenters: servers.datacenters,
+    monitor,
+    async send(server, method, args, attempt) {
+      if (server.failed) await requireResponse(server)
+      const isHedged = !(args as QueryOptions).MinQueryIndex && traitsOf(method).retry === 'hedged'
+      const reply = await (isHedged
+        ? hedging.call(server, attempt, (args as QueryOptions).AllowStale)
+        : attempt(server))
+      monitor.onReply(server, reply as Partial<QueryMeta>)
+      return reply
+    },
+    whileQuorum(via, args, context, run) {
+      if (!isWaitingRead(args) || of(via).length === 0) return run(context)
+      // A read for another datacenter needs no leader in this one.
+      const needsLeader = ((args as ToDatacenter).Datacenter || via) === via
+      const isConsistent = (args as QueryOptions).RequireConsistent === true
+      return monitor.whileQuorum({ datacenter: via, needsLeader, isConsistent }, context, run)
+    },
+    stop() {
+      driven.stop()
+      monitor.stop()
+    },
+  }
+}

@@ -1,0 +1,121 @@
+/**
+ * Gives each write that this agent accepts an identity, with which retry.ts may send it again after an unknown outcome
+ * (docs/internals/exactly-once.md). Only this agent does that. The servers on the way pass the identity on, and report an
+ * unknown outcome instead of retrying it, so the sender knows of every copy that may exist.
+ */
+
+import { messageOf } from '../../../base/message-of.ts'
+import { uuid } from '../../../base/random.ts'
+import type { Instant, Millis } from '../../../base/text/units.ts'
+import type { Failure } from '../../../core/retry/rule.ts'
+import { type OpenWrite, WriteSender } from '../../../core/retry/sender.ts'
+import type { Host } from '../../../host/host.ts'
+import { settledWithin } from '../../../host/sleep.ts'
+import { ConsulError } from '../../../model/errors.ts'
+import { traitsOf } from '../../../model/method-traits.ts'
+import type { QueryOptions, ToDatacenter } from '../../../model/query.ts'
+import type { CallContext, Method } from '../../../model/rpc.ts'
+import { idRefusalOf, type WriteId } from '../../../model/write-id.ts'
+import type { FeatureGate } from '../feature-gate.ts'
+
+/** How long a write waits for one that has outlasted its caller. That takes so long only without a leader. */
+const OUTLASTING_WAIT_MS: Millis = 16_000
+
+export class IdentifiedWrites {
+  readonly #host: Pick<Host, 'now' | 'wake' | 'random'>
+  readonly #features: Pick<FeatureGate, 'lacking'>
+  #sender: WriteSender | undefined
+  /** By datacenter and token: resolves when the writes that have outlasted their callers have ended. */
+  readonly #outlasting = new Map<string, Promise<unknown>>()
+
+  constructor(host: Pick<Host, 'now' | 'wake' | 'random'>, features: Pick<FeatureGate, 'lacking'>) {
+    this.#host = host
+    this.#features = features
+  }
+
+  /** Whether the call is a write that has no identity yet, and whose servers are all known to understand one. */
+  accepts(method: Method, args: unknown, context: CallContext): boolean {
+    if (traitsOf(method).retry !== 'identified' || context.writeId !== undefined) return false
+    return this.#features.lacking('exactly-once', (args as ToDatacenter).Datacenter) === undefined
+  }
+
+  /**
+   * Runs the attempts of a write. A revocation goes on after its caller has left, and so cannot be given up. The later
+   * writes of that caller's token wait for it instead, or it might undo them.
+   */
+  run<R>(args: unknown, { callerLeft }: CallContext, attempts: (write: IdentifiedWrite) => Promise<R>): Promise<R> {
+    const begin = () => {
+      this.#sender ??= new WriteSender(uuid(this.#host.random))
+      return attempts(new IdentifiedWrite(this.#sender))
+    }
+    if (callerLeft === undefined && this.#outlasting.size === 0) return begin()
+    const { Datacenter = '', Token = '' } = args as QueryOptions & ToDatacenter
+    const key = `${Datacenter} ${Token}`
+    const earlier = this.#outlasting.get(key)
+    const reply = earlier === undefined ? begin() : this.#waitFor(earlier).then(begin)
+    if (callerLeft?.aborted) this.#addOutlasting(key, reply)
+    else callerLeft?.addEventListener('abort', () => this.#addOutlasting(key, reply))
+    return reply
+  }
+
+  async #waitFor(earlier: Promise<unknown>): Promise<void> {
+    if (!(await settledWithin(this.#host, OUTLASTING_WAIT_MS, earlier))) throw new ConsulError('no-leader')
+  }
+
+  #addOutlasting(key: string, reply: Promise<unknown>): void {
+    const ended: Promise<unknown> = Promise.allSettled([this.#outlasting.get(key), reply]).then(
+      () => this.#outlasting.get(key) === ended && this.#outlasting.delete(key),
+    )
+    this.#outlasting.set(key, ended)
+  }
+}
+
+/** One write, across its attempts. */
+export class IdentifiedWrite {
+  /** The error of the first copy whose outcome is unknown. Until the leader has answered, no other may replace it. */
+  doubt: unknown
+  readonly #sender: WriteSender
+  readonly #open: OpenWrite
+  /** That of the latest attempt. */
+  #id: WriteId | undefined
+  #isUnderstood = true
+
+  constructor(sender: WriteSender) {
+    this.#sender = sender
+    this.#open = sender.begin()
+  }
+
+  /** @returns undefined once a server has turned out to lack the feature */
+  nextId(): WriteId | undefined {
+    this.#id = this.#isUnderstood ? this.#sender.idOf(this.#open) : undefined
+    return this.#id
+  }
+
+  /** An attempt with an identity has failed. @returns the failure as the retry rule must see it */
+  onFailure(failure: Failure, error: unknown, sentAt: Instant, now: Instant): Failure {
+    switch (failure) {
+      case 'unknown-outcome':
+        this.doubt ??= error
+        this.#sender.onUnknownOutcome(this.#open, this.#id!, sentAt)
+        return failure
+      case 'unknown-method':
+        // Without its identity, a write may be sent only if no copy of it can have run.
+        this.#isUnderstood = false
+        return this.doubt === undefined ? 'outdated-id' : 'unrecognizable'
+      case 'outdated-id':
+        return this.#sender.onRefused(this.#open, idRefusalOf(messageOf(error))!, now) ? failure : 'unrecognizable'
+      default:
+        return failure
+    }
+  }
+
+  /** The caller has left while a copy was on its way. */
+  onCanceled(error: unknown): void {
+    this.doubt ??= error
+    this.#sender.onCanceled(this.#open)
+  }
+
+  end(): void {
+    this.#sender.end(this.#open)
+  }
+}

@@ -1,0 +1,229 @@
+/**
+ * Runs write methods on the leader, once the dispatch has confirmed its leadership. A write takes these steps, and returns to the second after any wait in the fifth,
+ * since the state, its token or the leader may have changed:
+ *
+ * 1. the method's `before`, and the turn of a serialized write;
+ * 2. resolve the token;
+ * 3. enter the write window (write-window.ts);
+ * 4. let the method turn its arguments into a command;
+ * 5. wait, outside the window, for whatever keeps that command from being proposed. Writes that conflict with a pending
+ *    command take turns, since all that woke at each commit but one would find a conflict again;
+ * 6. propose it, and build the reply from its outcome.
+ */
+
+import { startActivity } from '../../../base/metrics/activity.ts'
+import type { Instant } from '../../../base/text/units.ts'
+import type { Authorizer } from '../../../core/acl/authorizer.ts'
+import { PendingWork } from '../../../core/methods/pending-work.ts'
+import { weightOf } from '../../../core/methods/priority.ts'
+import type { Checked, Env, Proposal, Write } from '../../../core/methods/table.ts'
+import type { Store } from '../../../core/store/store.ts'
+import { Admission, type Leave } from '../../../host/admission.ts'
+import type { Host } from '../../../host/host.ts'
+import type { Command } from '../../../model/command.ts'
+import { ConsulError, kindFromText, refused } from '../../../model/errors.ts'
+import type { QueryOptions } from '../../../model/query.ts'
+import type { Args, CallContext, Method, Reply } from '../../../model/rpc.ts'
+import { type ResolveToken, sameAccess, tokenOfAuthorizer } from '../../acl/resolved-token.ts'
+import type { RuntimeConfig } from '../../config/runtime.ts'
+import type { LogRoom } from '../../raft/log-room.ts'
+import type { PendingTokenChanges, PendingWrites } from '../../raft/pending-writes.ts'
+import type { Replica } from '../../raft/replica.ts'
+import type { Outcome } from '../../raft/waiters.ts'
+import { finishWork } from '../finish-work.ts'
+import { type ClaimOf, claims, watchQueue } from '../gate/overload.ts'
+import type { LeaderCalls } from '../servers/leader-calls.ts'
+import type { KvRestores } from './kv-restore.ts'
+import { proposeInSteps } from './propose-in-steps.ts'
+import type { Serialize } from './write-queue.ts'
+import { WriteWindow } from './write-window.ts'
+
+const CONTENDED = 'write timed out: concurrent writes keep replacing the same entries, try again'
+
+export interface LocalWritesDeps {
+  host: Host
+  config: Pick<RuntimeConfig, 'rpcHoldTimeout'>
+  store: Store
+  replica: Replica
+  pendingWrites?: Pick<PendingWrites, 'conflict'> & PendingTokenChanges
+  /** Absent if the log's memory is not limited. */
+  logRoom?: Pick<LogRoom, 'delay'>
+  kvRestores: Pick<KvRestores, 'conflict'>
+  serialize: Serialize
+  resolveToken: ResolveToken
+  env: Env
+}
+
+/** A call, and what it keeps between its attempts. */
+interface WriteCall<M extends Method> {
+  readonly method: M
+  readonly definition: Write<M>
+  readonly args: Args<M>
+  readonly context: CallContext
+  checked?: Checked
+  /** Since when it has waited for other writes, and for room in the log. */
+  contendedSince?: Instant | undefined
+  delayedSince?: Instant
+  /** Set while it has the turn among conflicting writes. */
+  endTurn?: Leave | undefined
+  readonly onProposed?: (() => void) | undefined
+}
+
+export class LocalWrites {
+  readonly #deps: LocalWritesDeps
+  readonly #leader: Pick<LeaderCalls, 'ready'>
+  readonly #window: WriteWindow
+  readonly #windowClaim: ClaimOf
+  readonly #serialClaim: ClaimOf
+  readonly #conflicting: Admission
+  readonly #conflictClaim: ClaimOf
+
+  constructor(deps: LocalWritesDeps, leader: Pick<LeaderCalls, 'ready'>) {
+    const { host } = deps
+    this.#deps = deps
+    this.#leader = leader
+    this.#window = watchQueue(host, 'writes', new WriteWindow(host))
+    this.#windowClaim = claims(deps, 'writes', () => true)
+    this.#serialClaim = claims(deps, 'serialized_writes', () => true)
+    this.#conflicting = watchQueue(host, 'conflicting_writes', new Admission(host, { slots: 1 }))
+    this.#conflictClaim = claims(deps, 'conflicting_writes', () => true)
+  }
+
+  call<M extends Method>(method: M, definition: Write<M>, args: Args<M>, context: CallContext): Promise<Reply<M>> {
+    const write: WriteCall<M> = { method, definition, args, context }
+    return definition.before === undefined && !definition.serialized ? this.#attempt(write) : this.#prepare(write)
+  }
+
+  async #prepare<M extends Method>(write: WriteCall<M>): Promise<Reply<M>> {
+    const { store, env, serialize } = this.#deps
+    const { method, definition, args, context } = write
+    // Also keeps a token that must be fetched from holding up the serialized writes.
+    const { authorizer } = await this.#resolveToken(write)
+    await definition.before?.(store, args, authorizer, env)
+    if (!definition.serialized) return this.#attempt(write)
+    return serialize(
+      (onProposed) => this.#attempt({ ...write, onProposed }),
+      this.#serialClaim(method, args, context),
+      () => store.read((txn) => definition.subjectOf?.(txn, args)),
+    )
+  }
+
+  async #attempt<M extends Method>(write: WriteCall<M>): Promise<Reply<M>> {
+    const { host, store, env } = this.#deps
+    const { method, definition, args, context } = write
+    const weight = weightOf(method, args)
+    try {
+      for (;;) {
+        const found = this.#resolveToken(write)
+        let { authorizer } = found instanceof Promise ? await found : found
+        const atOnce = this.#window.tryEnter(weight)
+        const leave = atOnce ?? (await this.#window.wait({ ...this.#windowClaim(method, args, context), weight }))
+        let obstacle: Promise<unknown> | undefined
+        try {
+          if (atOnce === undefined) authorizer = (await this.#resolveToken(write)).authorizer
+          // A new leader's state lags until it is ready.
+          if (!this.#leader.ready) throw new ConsulError('no-leader')
+          startActivity(context.activity)
+          const steps = definition.proposeInSteps?.(store, args, authorizer, env)
+          const proposal = steps
+            ? await proposeInSteps(host, this.#leader, steps)
+            : store.read((txn) => definition.propose(txn, args, authorizer, env, write.checked))
+          if ('response' in proposal) return proposal.response
+          const isRevoked = steps !== undefined && !sameAccess(authorizer, (await this.#resolveToken(write)).authorizer)
+          obstacle = isRevoked ? this.#contend(write, Promise.resolve()) : this.#obstacle(write, proposal, authorizer)
+          if (obstacle === undefined) return await this.#commit(write, proposal, authorizer, weight)
+        } finally {
+          leave()
+        }
+        await obstacle
+      }
+    } finally {
+      write.endTurn?.()
+    }
+  }
+
+  #resolveToken<M extends Method>({ args }: WriteCall<M>): ReturnType<ResolveToken> {
+    return this.#deps.resolveToken((args as QueryOptions).Token ?? '')
+  }
+
+  /** @returns undefined if the command may be proposed now; otherwise, when to try again */
+  #obstacle<M extends Method>(
+    write: WriteCall<M>,
+    { command, check, copiedToken }: Proposal,
+    authorizer: Authorizer,
+  ): Promise<unknown> | undefined {
+    const { host, store, pendingWrites, kvRestores, logRoom } = this.#deps
+    if (check !== undefined && write.checked === undefined)
+      return finishWork(host, store.read(check)).then((checked) => Object.assign(write, { checked }))
+    const conflict =
+      pendingWrites?.conflict(command) ??
+      pendingWrites?.tokenConflict(tokenOfAuthorizer(authorizer)) ??
+      pendingWrites?.tokenConflict(copiedToken)
+    if (conflict !== undefined) return write.endTurn ? this.#contend(write, conflict) : this.#takeTurn(write)
+    write.endTurn?.()
+    write.endTurn = undefined
+    const restore = kvRestores.conflict(command)
+    if (restore !== undefined) return this.#contend(write, restore)
+    const room = logRoom?.delay(command, write.delayedSince)
+    if (room === undefined) return undefined
+    write.delayedSince ??= host.now()
+    write.contendedSince = undefined
+    return room.then(() => {
+      // Its caller may have written a newer value since it gave up.
+      if (write.context.signal?.aborted) throw new ConsulError('shutting-down')
+    })
+  }
+
+  async #takeTurn<M extends Method>(write: WriteCall<M>): Promise<void> {
+    const { method, args, context } = write
+    write.endTurn =
+      this.#conflicting.tryEnter() ?? (await this.#conflicting.wait(this.#conflictClaim(method, args, context)))
+  }
+
+  #contend<M extends Method>(write: WriteCall<M>, settled: Promise<unknown>): Promise<unknown> {
+    const { host, config } = this.#deps
+    write.contendedSince ??= host.now()
+    if (host.now() - write.contendedSince > config.rpcHoldTimeout) throw new ConsulError('refused', CONTENDED)
+    return settled
+  }
+
+  async #commit<M extends Method>(
+    { definition, args, context, onProposed }: WriteCall<M>,
+    proposal: Proposal & { done?: Reply<M> },
+    authorizer: Authorizer,
+    weight: number,
+  ): Promise<Reply<M>> {
+    const { host, replica } = this.#deps
+    const [proposedAt, usedBefore] = [host.now(), this.#window.used - weight]
+    const { writeId, signal } = context
+    const outcome = replica.propose(
+      proposal.command,
+      authorizer.accessor,
+      writeId && { writeId, signal, reply: proposal.done },
+    )
+    proposal.onProposed?.(outcome)
+    onProposed?.()
+    const { index, result } = await outcome
+    this.#window.onCommitted(host.now(), host.now() - proposedAt, weight, usedBefore)
+    return replyOf(this.#deps, definition, args, authorizer, {
+      command: proposal.command,
+      done: proposal.done,
+      index,
+      result,
+    })
+  }
+}
+
+/** Builds the reply to a write that has been applied. */
+export function replyOf<M extends Method>(
+  { host, store }: Pick<LocalWritesDeps, 'host' | 'store'>,
+  definition: Write<M>,
+  args: Args<M>,
+  authorizer: Authorizer,
+  { command, done, index, result }: Outcome & { command: Command; done: Reply<M> | undefined },
+): Reply<M> | Promise<Reply<M>> {
+  if (result.kind === 'failed')
+    throw refused((definition.errorPrefix ?? '') + result.message, kindFromText(result.message))
+  const reply = done ?? definition.reply(result, command, index, authorizer, store, args)
+  return reply instanceof PendingWork ? finishWork(host, reply) : reply
+}
