@@ -1,16 +1,7 @@
 /**
  * Assembles a client agent: gossip, RPC to the servers of its datacenter, and the node's own services and checks. It
  * has no replicated state. Components stop in reverse start order.
- *
- * A call from a listener crosses three layers:
- *
- * 1. views/views.ts serves repeated stale reads, and holds back the views that a write may change;
- * 2. dispatch/servers/client.ts chooses a server, and fails over to the next;
- * 3. the connection pool sends it (rpc/pool.ts; rpc/grpc-calls.ts for the methods that Consul has only over gRPC).
- *
- * The listeners send discovery reads through last-known/last-known.ts, which answers them while no server does.
- * Writes cross nothing else. Between 1 and 2, a blocking or cached read passes views/watched-reads.ts and
- * acl/revocable-reads.ts. Between 2 and 3, identical reads are merged (rpc/shared-*.ts).
+ * docs/architecture.md has the steps of a read and a write.
  */
 
 import { stop } from '../base/disposables.ts'
