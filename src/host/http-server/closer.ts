@@ -9,6 +9,8 @@ import type { Millis } from '../../base/text/units.ts'
 const DISCARD_BYTES_MAX = 16 << 20
 /** How long a client that has half-closed may wait for its response before it is considered disconnected. */
 const HALF_CLOSED_MS: Millis = 500
+/** A client that half-closes does so right after its request. One that closes later than this has timed out. */
+const HALF_CLOSE_DELAY_MS_MAX: Millis = 200
 /** How long a client gets to read the final response before the connection is destroyed. */
 const LINGER_MS: Millis = 500
 
@@ -17,6 +19,7 @@ export class Closer {
   lingers = false
   readonly #socket: Socket
   #discarded = 0
+  #handledAt = 0
   #timer: NodeJS.Timeout | undefined
 
   constructor(socket: Socket) {
@@ -42,6 +45,16 @@ export class Closer {
     this.#socket.end(() => {
       if (!this.#socket.destroyed) this.#destroyAfter(LINGER_MS)
     })
+  }
+
+  /** The handler has the whole request, and will respond later. */
+  onWaiting(): void {
+    this.#handledAt = performance.now()
+  }
+
+  /** Whether a client that closes its side now has stopped waiting. */
+  get hasClientLeft(): boolean {
+    return performance.now() - this.#handledAt > HALF_CLOSE_DELAY_MS_MAX
   }
 
   startHalfCloseTimer(): void {

@@ -343,6 +343,7 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
       result = internalError()
     }
     if (result instanceof Promise) {
+      this.#closer.onWaiting()
       if (this.#halfClosed) this.#closer.startHalfCloseTimer()
       result.then(this.#settle, this.#onHandlerError)
     } else this.#reply(result)
@@ -459,8 +460,12 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
   #halfClose(): void {
     this.#halfClosed = true
     if (this.#incoming !== undefined) this.#onTruncatedBody(this.#incoming)
-    if (!this.#responding) this.advance()
-    else if (!this.#sending) this.#closer.startHalfCloseTimer()
+    if (!this.#responding) return this.advance()
+    if (this.#sending) return
+    this.#closer.startHalfCloseTimer()
+    // The client's next write may follow at once, and this one must be given up before that.
+    const request = this.#request
+    if (request?.method !== 'GET' && request?.chunks === undefined && this.#closer.hasClientLeft) request?.abort()
   }
 
   /**

@@ -6,6 +6,7 @@ import { connect, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, suite, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { keepBusy } from '../../../test/support/busy-thread.ts'
 import type { HttpHandler, HttpLimits, HttpRequest, HttpResponse, Listener } from '../host.ts'
 import { ACCEPTS_PER_TICK } from '../net/accept-batches.ts'
@@ -339,6 +340,20 @@ suite('requests', () => {
     waits.socket.end(get('/never'))
     await Promise.all([aborted.promise, waits.closed])
     assert.equal(waits.seen(), '')
+  })
+
+  test('a write is aborted at once if its client closes long after sending it', async () => {
+    const handled = Promise.withResolvers<void>()
+    const listener = await listen((request) => {
+      handled.resolve()
+      return new Promise((respond) => request.onAbort(() => respond({ status: 500, headers: [], body: 'aborted' })))
+    })
+    const c = await client(listener)
+    c.socket.write('PUT /slow HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n')
+    await handled.promise
+    await sleep(250)
+    c.socket.end()
+    await c.until(/aborted$/)
   })
 
   test("a streamed body is read at the handler's pace, and throws if truncated", async () => {
