@@ -131,7 +131,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
         const isLost = error instanceof ConnectionLost
         const lacksMethod = failure === 'unknown-method' && traitsOf(method).actsForAll
         if (lacksMethod) lacking++
-        else if (!(error instanceof Evicted)) report(method, server, error)
+        else if (!(error instanceof Evicted)) report(method, server, error, isRetryable)
         if (isLost || isRetryable || isServerOverloaded(error)) router.failed(server)
         if (isLost || isRetryable) leaderRoute.failed(server, error as Error)
         // Gossip has marked all servers as failed. Each was tried once in case gossip is behind; do not wait for them.
@@ -148,11 +148,12 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
     }
   }
 
-  function report(method: Method, server: ServerInfo, error: unknown): void {
+  function report(method: Method, server: ServerInfo, error: unknown, isRetryable: boolean): void {
     host.metrics.counter('client.rpc.failed', { server: server.name }).add(1)
     // An ACL denial is not a server failure, and the caller reports it. A server reports its own overload.
-    const level =
-      error instanceof ConsulError && (isAclError(error.code) || error.kind === 'overloaded') ? 'debug' : 'error'
+    const isReported = error instanceof ConsulError && (isAclError(error.code) || error.kind === 'overloaded')
+    // A failover would log a line for each write in flight, although none of them fails.
+    const level = isReported || (isRetryable && traitsOf(method).retry === 'identified') ? 'debug' : 'error'
     log[level]('RPC failed to server', { method, server: server.address, error: messageOf(forwarded(error)) })
   }
 
