@@ -9,7 +9,7 @@ import { type ConsulError, refused } from './errors.ts'
 export interface WriteNumber {
   /** Random, and new at each start of the agent. Only that agent and the servers know it. */
   Sender: string
-  /** Counts the sender's writes from 1. Every attempt of a write has the same. It is 0 in a fence, which is no write. */
+  /** Counts the sender's writes from 1. Every attempt of a write has the same. It is 0 in a fence without a write. */
   Seq: number
   /** All writes with a lower number have ended. */
   Floor: number
@@ -31,7 +31,7 @@ export interface WriteId extends WriteNumber, GivenUp {
 }
 
 export interface LoggedWrite extends WriteNumber {
-  /** Only in a fence. */
+  /** Makes the entry a fence. */
   givenUp?: GivenUp | undefined
   /** The reply as JSON, if the leader made it before the proposal and no other server could derive it. */
   reply?: string | undefined

@@ -40,13 +40,13 @@ import { makeLeaderCalls } from './servers/leader-calls.ts'
 import { timed } from './timed.ts'
 import { confirmLeadership } from './writes/confirm-leadership.ts'
 import { LocalWrites, type LocalWritesDeps } from './writes/local-writes.ts'
-import { type RunOnceDeps, runOnce } from './writes/run-once.ts'
+import { runOnce } from './writes/run-once.ts'
 
 /** Maximum time that a stale read waits for a leader. DNS clients give up after five seconds. */
 const STALE_HOLD_MS = 3_000
 const LOGINS: AdmissionLimits = { slots: 128, leaseMs: 1_000 }
 
-export interface DispatchDeps extends LocalWritesDeps, Pick<RunOnceDeps, 'exactlyOnce'> {
+export interface DispatchDeps extends LocalWritesDeps {
   config: Pick<
     RuntimeConfig,
     'datacenter' | 'primaryDatacenter' | 'defaultQueryTime' | 'maxQueryTime' | 'rpcHoldTimeout'

@@ -44,16 +44,28 @@ export class ExactlyOnce {
   /**
    * Judges a copy on its arrival.
    * @param mayWrite whether the caller's token has any permission that the write could use
+   * @param defersFence the write's own entry will be the fence, or else it will call `fence` before it replies. That
+   *   suffices for the writes of callers who have left, and spares all other writes of their agent a second commit.
    * @returns what an earlier copy has done; undefined if this one must run
    * @throws ConsulError if it must not
    */
-  admit(id: WriteId, mayWrite: () => Promise<boolean>): Remembered | undefined | Promise<Remembered | undefined> {
+  admit(
+    id: WriteId,
+    mayWrite: () => Promise<boolean>,
+    defersFence: boolean,
+  ): Remembered | undefined | Promise<Remembered | undefined> {
     const { host, memory } = this.#deps
     this.requireCurrent(id)
-    if (memory.needsFence(id)) return this.#fence(id, mayWrite).then(() => this.admit(id, mayWrite))
+    const fence = defersFence && !memory.isNewEpoch(id) ? undefined : this.fence(id, mayWrite)
+    if (fence !== undefined) return fence.then(() => this.admit(id, mayWrite, defersFence))
     const remembered = memory.outcomeOf(id)
     if (remembered !== undefined) host.metrics.counter('rpc.write.repeated').add(1)
     return remembered
+  }
+
+  /** @returns undefined if what the sender has given up is fenced off; otherwise, when to ask again */
+  fence(id: WriteId, mayWrite: () => Promise<boolean>): Promise<unknown> | undefined {
+    return this.#deps.memory.needsFence(id) ? this.#proposeFence(id, mayWrite) : undefined
   }
 
   /** @throws ConsulError if the copy must have no further effect */
@@ -67,7 +79,7 @@ export class ExactlyOnce {
 
   /** Wraps the replica's `propose`. */
   readonly propose: Replica['propose'] = (command, accessor, call) => {
-    const { replica } = this.#deps
+    const { replica, memory } = this.#deps
     if (call?.writeId === undefined) return replica.propose(command, accessor)
     const { writeId, signal, reply } = call
     try {
@@ -78,14 +90,21 @@ export class ExactlyOnce {
       return Promise.reject(error)
     }
     const { Sender, Seq, Floor } = writeId
-    const write = { Sender, Seq, Floor, reply: reply === undefined ? undefined : JSON.stringify(reply) }
+    const givenUp = memory.needsFence(writeId) ? writeId : undefined
+    const write = { Sender, Seq, Floor, givenUp, reply: reply === undefined ? undefined : JSON.stringify(reply) }
     const outcome = replica.propose({ ...command, write }, accessor)
+    // The failure of this write is not that of the others that wait for its fence.
+    if (givenUp !== undefined)
+      this.#track(
+        writeId,
+        outcome.catch(() => {}),
+      )
     if (command.type === 'KVRestore') this.#restore = outcome.catch(() => {})
     return outcome
   }
 
   /** All copies that arrive with the same revision, as thousands do after a failover, share one fence. */
-  async #fence(id: WriteId, mayWrite: () => Promise<boolean>): Promise<unknown> {
+  async #proposeFence(id: WriteId, mayWrite: () => Promise<boolean>): Promise<unknown> {
     const { host, replica, memory } = this.#deps
     const isPermitted = await mayWrite()
     const pending = this.#fences.get(id.Sender)
@@ -93,10 +112,15 @@ export class ExactlyOnce {
     if (!memory.needsFence(id)) return undefined
     if (!isPermitted && !this.#unprivileged.take(host.now())) throw new ConsulError('retry-later')
     const command: Command = { ...EMPTY_COMMAND, write: { Sender: id.Sender, Seq: 0, Floor: id.Floor, givenUp: id } }
-    const applied = Promise.resolve(this.#restore)
-      .then(() => replica.propose(command))
-      .finally(() => this.#fences.get(id.Sender)?.applied === applied && this.#fences.delete(id.Sender))
-    this.#fences.set(id.Sender, { id, applied })
+    const applied = Promise.resolve(this.#restore).then(() => replica.propose(command))
+    this.#track(id, applied)
     return applied
+  }
+
+  #track(id: WriteId, applied: Promise<unknown>): void {
+    if ((this.#fences.get(id.Sender)?.id.Revision ?? 0) > id.Revision) return
+    const forget = () => this.#fences.get(id.Sender)?.applied === applied && this.#fences.delete(id.Sender)
+    this.#fences.set(id.Sender, { id, applied })
+    applied.then(forget, forget)
   }
 }

@@ -82,7 +82,7 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
   id: string
   replica: Replica
   marks: EntryMarks
-  exactlyOnce: Pick<ExactlyOnce, 'admit' | 'requireCurrent'>
+  exactlyOnce: Pick<ExactlyOnce, 'admit' | 'fence' | 'requireCurrent'>
   pendingWrites: Pick<PendingWrites, 'conflict'> & PendingTokenChanges
   lockDelays: Pick<LockDelays, 'isDelayed' | 'delayedHolders'>
   logRoom: LogRoom

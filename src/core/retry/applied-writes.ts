@@ -78,9 +78,8 @@ export class AppliedWrites<Outcome> {
     const sender = this.#sender(write.Sender, now)
     sender.last = { index, at: now }
     this.#raiseFloor(sender, write.Floor)
-    if (write.givenUp !== undefined) {
-      this.#fence(sender, write.givenUp)
-    } else if (write.Seq >= sender.floor) this.#put(sender, write.Seq, outcome, bytes)
+    if (write.givenUp !== undefined) this.#fence(sender, write.givenUp)
+    if (write.Seq > 0 && write.Seq >= sender.floor) this.#put(sender, write.Seq, outcome, bytes)
     this.#evict(now, write.Sender, sender)
   }
 
@@ -103,6 +102,11 @@ export class AppliedWrites<Outcome> {
   /** Whether a copy that this one's sender had given up may still be in the Raft pipeline, or reach a later leader. */
   needsFence({ Sender, Revision }: WriteId): boolean {
     return Revision > 0 && Revision > (this.#senders.get(Sender)?.fenced ?? 0)
+  }
+
+  /** Whether that copy may be one of this same write, so that `outcomeOf` means nothing until the fence is applied. */
+  isNewEpoch({ Sender, Epoch }: WriteId): boolean {
+    return Epoch > 0 && Epoch > (this.#senders.get(Sender)?.epoch ?? 0)
   }
 
   outcomeOf({ Sender, Seq }: WriteId): Outcome | undefined {
@@ -133,7 +137,8 @@ export class AppliedWrites<Outcome> {
   }
 
   #fence(sender: Sender<Outcome>, { Revision, Epoch, Canceled }: GivenUp): void {
-    sender.fenced = Math.max(sender.fenced, Revision)
+    if (Revision <= sender.fenced) return
+    sender.fenced = Revision
     sender.epoch = Math.max(sender.epoch, Epoch)
     for (const seq of Canceled ?? []) if (seq >= sender.floor) this.#put(sender, seq, undefined, 0)
   }

@@ -6,7 +6,7 @@ import type { LoggedWrite } from '../../model/write-id.ts'
 import { MsgpackError, type Reader, type Writer } from '../msgpack/msgpack.ts'
 import { int, list } from '../schema.ts'
 
-/** The sender, the sequence number and the floor; then the reply or nil; then, in a fence, what is given up. */
+/** The sender, the sequence number and the floor; then the reply, which may be empty; then, in a fence, what is given up. */
 const [PLAIN_FIELDS, REPLY_FIELDS, FENCE_FIELDS] = [3, 4, 7]
 const numbers = list(int)
 

@@ -14,6 +14,7 @@
 import { startActivity } from '../../../base/metrics/activity.ts'
 import type { Instant } from '../../../base/text/units.ts'
 import type { Authorizer } from '../../../core/acl/authorizer.ts'
+import { mayWrite } from '../../../core/acl/required-permissions.ts'
 import { PendingWork } from '../../../core/methods/pending-work.ts'
 import { weightOf } from '../../../core/methods/priority.ts'
 import type { Checked, Env, Proposal, Write } from '../../../core/methods/table.ts'
@@ -26,6 +27,7 @@ import type { QueryOptions } from '../../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../../model/rpc.ts'
 import { type ResolveToken, sameAccess, tokenOfAuthorizer } from '../../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
+import type { ExactlyOnce } from '../../raft/exactly-once.ts'
 import type { LogRoom } from '../../raft/log-room.ts'
 import type { PendingTokenChanges, PendingWrites } from '../../raft/pending-writes.ts'
 import type { Replica } from '../../raft/replica.ts'
@@ -49,6 +51,8 @@ export interface LocalWritesDeps {
   /** Absent if the log's memory is not limited. */
   logRoom?: Pick<LogRoom, 'delay'>
   kvRestores: Pick<KvRestores, 'conflict'>
+  /** Absent where no write has an identity. */
+  exactlyOnce?: Pick<ExactlyOnce, 'admit' | 'fence'>
   serialize: Serialize
   resolveToken: ResolveToken
   env: Env
@@ -128,10 +132,15 @@ export class LocalWrites {
           const proposal = steps
             ? await proposeInSteps(host, this.#leader, steps)
             : store.read((txn) => definition.propose(txn, args, authorizer, env, write.checked))
-          if ('response' in proposal) return proposal.response
-          const isRevoked = steps !== undefined && !sameAccess(authorizer, (await this.#resolveToken(write)).authorizer)
-          obstacle = isRevoked ? this.#contend(write, Promise.resolve()) : this.#obstacle(write, proposal, authorizer)
-          if (obstacle === undefined) return await this.#commit(write, proposal, authorizer, weight)
+          if ('response' in proposal) {
+            obstacle = this.#fence(write, authorizer)
+            if (obstacle === undefined) return proposal.response
+          } else {
+            const isRevoked =
+              steps !== undefined && !sameAccess(authorizer, (await this.#resolveToken(write)).authorizer)
+            obstacle = isRevoked ? this.#contend(write, Promise.resolve()) : this.#obstacle(write, proposal, authorizer)
+            if (obstacle === undefined) return await this.#commit(write, proposal, authorizer, weight)
+          }
         } finally {
           leave()
         }
@@ -144,6 +153,18 @@ export class LocalWrites {
 
   #resolveToken<M extends Method>({ args }: WriteCall<M>): ReturnType<ResolveToken> {
     return this.#deps.resolveToken((args as QueryOptions).Token ?? '')
+  }
+
+  /**
+   * A write that changes nothing has no entry that could be a fence, and a write that its agent has given up may yet change
+   * what it has read. A caller without permission needs none, since its reply acknowledges nothing.
+   */
+  #fence<M extends Method>(
+    { method, context: { writeId } }: WriteCall<M>,
+    authorizer: Authorizer,
+  ): Promise<unknown> | undefined {
+    if (writeId === undefined || !mayWrite(method, authorizer)) return undefined
+    return this.#deps.exactlyOnce!.fence(writeId, async () => true)
   }
 
   /** @returns undefined if the command may be proposed now; otherwise, when to try again */

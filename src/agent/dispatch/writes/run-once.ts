@@ -5,14 +5,11 @@ import type { MethodTable } from '../../../core/methods/table.ts'
 import { refused } from '../../../model/errors.ts'
 import type { QueryOptions } from '../../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../../model/rpc.ts'
-import type { ExactlyOnce } from '../../raft/exactly-once.ts'
 import type { Remembered } from '../../raft/remembered-writes.ts'
 import { type LocalWritesDeps, replyOf } from './local-writes.ts'
 
-export interface RunOnceDeps extends Pick<LocalWritesDeps, 'host' | 'store' | 'resolveToken'> {
+export interface RunOnceDeps extends Pick<LocalWritesDeps, 'host' | 'store' | 'resolveToken' | 'exactlyOnce'> {
   methods: MethodTable
-  /** Absent where no write has an identity. */
-  exactlyOnce?: Pick<ExactlyOnce, 'admit'>
 }
 
 export function runOnce<M extends Method>(
@@ -23,9 +20,8 @@ export function runOnce<M extends Method>(
   run: (context: CallContext) => Reply<M> | Promise<Reply<M>>,
 ): Reply<M> | Promise<Reply<M>> {
   if (context.writeId === undefined) return run(context)
-  const admitted = deps.exactlyOnce!.admit(context.writeId, async () =>
-    mayWrite(method, await authorizerOf(deps, args)),
-  )
+  const isPermitted = async () => mayWrite(method, await authorizerOf(deps, args))
+  const admitted = deps.exactlyOnce!.admit(context.writeId, isPermitted, deps.methods[method].kind === 'write')
   if (admitted === undefined) return run(context)
   return Promise.resolve(admitted).then(
     async (earlier) => (earlier && (await replay(deps, method, args, earlier))) ?? run(context),
