@@ -90,6 +90,13 @@ const CASES: Record<string, [...Parameters<typeof transcript>, expected: string[
     5_000,
     [...probes(1_000, 4_500), '4500 leave a (link) for b,c'],
   ],
+  'any probe that finds a watched server lagging starts a review': [
+    'lag',
+    true,
+    [need(1_000, 0)],
+    2_000,
+    ['1000 probe a', '1000 leave a (lag) for b,c'],
+  ],
   'reviews are a second apart': ['healthy', false, [review(0), review(999), review(1_000)], 2_000, probes(0, 1_000)],
   'a server that does not respond is demoted, and left for a suspect one last': [
     'refuses connections',
@@ -158,3 +165,14 @@ const CASES: Record<string, [...Parameters<typeof transcript>, expected: string[
 
 for (const [name, [behavior, isWatched, script, until, expected]] of Object.entries(CASES))
   test(name, () => assert.deepEqual(transcript(behavior, isWatched, script, until), expected))
+
+test('a server whose connection has gone silent has no known age until it responds again', () => {
+  const of = () => SERVERS
+  const topology = { all: of, of, responsive: of, isSteady: () => true, isWatched: () => true }
+  const core = new ServerHealth(0, topology, { pollMs: 4_500, quorumLossMs: 13_000, holdMs: 7_000 })
+  core.step(0, { kind: 'probed', address: 'a', status: statusOf('healthy', 0) })
+  core.step(800, { kind: 'suspect', server: A })
+  assert.equal(core.ageMs(900, 'a'), Number.POSITIVE_INFINITY)
+  core.step(1_000, { kind: 'probed', address: 'a', status: statusOf('healthy', 500) })
+  assert.equal(core.ageMs(1_000, 'a'), 500)
+})

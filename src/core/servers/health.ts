@@ -10,10 +10,10 @@
  *     views                               see `onViewRead`
  *     any other                           what it passes with the input `probe`
  *
- * Any probe updates a server's verdict, but only a review acts on it, so that frequent probes move no more agents than
- * the polls do. A review leaves a server only once another has proved to be better, so an election moves no agent.
+ * Any probe updates a server's verdict, but only a review acts on it, so that a short loss of contact moves no more
+ * agents than the polls see. A review leaves a server only once another has proved to be better, so an election moves no agent.
  *
- *     resting --(poll, old reply, new stream)--> judging --(bad verdict)--> leaving --(search ended)--> resting
+ *     resting --(poll, old reply, lag, new stream)--> judging --(bad verdict)--> leaving --(search ended)--> resting
  */
 import type { Core, Tick } from '../../base/core.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
@@ -45,6 +45,8 @@ interface Tracked {
   status: ServerStatus | undefined
   /** When the last probe was sent. */
   probedAt: Instant
+  /** When one last got a response. */
+  respondedAt: Instant
   isProbing: boolean
   review: { state: 'resting'; until: Instant } | { state: 'judging'; server: ServerInfo } | { state: 'leaving' }
   suspectAt: Instant
@@ -115,8 +117,9 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
 
   /** An upper bound of the age of the server's state; infinite if it knows no leader or does not respond. */
   ageMs(now: Instant, address: string): Millis {
-    const { verdict, status } = this.#tracked(address)
-    return verdict !== 'no response' && status?.knownLeader ? now - status.freshAt : Number.POSITIVE_INFINITY
+    const { verdict, status, suspectAt, respondedAt } = this.#tracked(address)
+    const isSilent = verdict === 'no response' || suspectAt > respondedAt
+    return !isSilent && status?.knownLeader ? now - status.freshAt : Number.POSITIVE_INFINITY
   }
 
   /**
@@ -186,7 +189,7 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
     let tracked = this.#servers.get(address)
     if (tracked === undefined) {
       const review = { state: 'resting', until: NEVER } as const
-      const health = { verdict: 'unknown', status: undefined, probedAt: NEVER } as const
+      const health = { verdict: 'unknown', status: undefined, probedAt: NEVER, respondedAt: NEVER } as const
       const views = { viewReads: 0, viewRate: new ReadRate(VIEW_RATE_WINDOW_MS) }
       tracked = { ...health, ...views, isProbing: false, review, suspectAt: NEVER, slowProbes: 0 }
       this.#servers.set(address, tracked)
@@ -236,6 +239,7 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
     const tracked = this.#tracked(address)
     tracked.isProbing = false
     tracked.status = status ?? tracked.status
+    if (status !== undefined) tracked.respondedAt = now
     tracked.slowProbes = status !== undefined && now - status.sentAt >= SLOW_PROBE_MS ? tracked.slowProbes + 1 : 0
     // A path that stalls loses packets, as all paths may. One that is only long does not.
     const isFar = tracked.slowProbes > 1 && this.#topology.isSteady(address)
@@ -244,6 +248,9 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
       if (server.address !== address) continue
       if (status === undefined) this.#effects.push({ kind: 'demote', server })
       else this.#addEvidence(server.datacenter, status)
+      // Calls may have moved to another server, so that no old reply shows that the streams here lag.
+      const isLagging = tracked.verdict === 'lag' && this.#topology.isWatched(address)
+      if (isLagging && this.#mayReview(now, tracked)) tracked.review = { state: 'judging', server }
     }
     if (tracked.review.state === 'judging') this.#judge(now, tracked, tracked.review.server)
   }
@@ -256,9 +263,13 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
     })
   }
 
+  #mayReview(now: Instant, { review }: Tracked): boolean {
+    return review.state === 'resting' && now >= review.until
+  }
+
   #review(now: Instant, server: ServerInfo): void {
     const tracked = this.#tracked(server.address)
-    if (tracked.review.state !== 'resting' || now < tracked.review.until) return
+    if (!this.#mayReview(now, tracked)) return
     tracked.review = { state: 'judging', server }
     this.#probe(now, server.address, 0)
   }
