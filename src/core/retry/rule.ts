@@ -3,8 +3,7 @@
  * agent/consul/rpc.go (canRetry, forwardDC) and client.go.
  *
  * A call is sent again only if that is safe: the attempt had no effect, a second copy can do no harm, or the leader recognizes one.
- * Every hop of a
- * call applies this rule, so a hop must never report "no effect" for a call that may have run.
+ * Every hop of a call applies this rule, so a hop must never report "no effect" for a call that may have run.
  */
 
 /** Why an attempt has failed. */
