@@ -16,7 +16,7 @@ import type { TransportEffect } from '../src/core/gossip/effects.ts'
 import { Memberlist } from '../src/core/gossip/memberlist.ts'
 import type { Delegate } from '../src/core/gossip/memberlist-context.ts'
 import type { PacketMessage } from '../src/core/gossip/messages.ts'
-import { type Node, type NodeTable, OUR_VSN } from '../src/core/gossip/nodes.ts'
+import { isUp, type Liveness, type Node, type NodeTable, OUR_VSN } from '../src/core/gossip/nodes.ts'
 import { type SimMember, Simulation } from '../src/core/gossip/simulation.suite.ts'
 import { suspicionMinMs } from '../src/core/gossip/suspicion.ts'
 import { GossipTimers } from '../src/core/gossip/timers.ts'
@@ -53,10 +53,12 @@ class SharedNodes implements NodeTable {
   readonly #added: Node[] = []
   readonly #random: Random
   #at: number
+  upCount: number
   readonly #stride: number
 
   constructor(base: readonly Node[], byName: ReadonlyMap<string, Node>, random: Random) {
     this.#base = base
+    this.upCount = base.length
     this.#byName = byName
     this.#random = random
     this.#at = random.int(base.length)
@@ -87,6 +89,14 @@ class SharedNodes implements NodeTable {
   add(node: Node): void {
     this.#own.set(node.name, node)
     this.#added.push(node)
+    if (isUp(node)) this.upCount += 1
+  }
+
+  setState(node: Node, state: Liveness, now: number): void {
+    if (isUp(node)) this.upCount -= 1
+    node.state = state
+    node.since = now
+    if (isUp(node)) this.upCount += 1
   }
 
   nextProbe(may: (node: Node) => boolean): Node | undefined {
@@ -98,7 +108,7 @@ class SharedNodes implements NodeTable {
     return undefined
   }
 
-  forget(): void {}
+  reap(): void {}
 
   pick(count: number, fits: (node: Node) => boolean): Node[] {
     const out: Node[] = []

@@ -84,7 +84,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     host,
     datacenter,
     nodeName: config.nodeName,
-    agentsPerServer: () => pools.lan.serf.roster.size / Math.max(1, router.of(datacenter).length),
+    agentsPerServer: () => pools.lan.serf.roster.upCount / Math.max(1, router.of(datacenter).length),
     sources,
     direct,
     watched,

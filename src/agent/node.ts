@@ -129,7 +129,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   const { pools, caller, resolveToken, features, clusterSize } = role
   const { datacenter } = config
   agent.callers.identityOf = (token, activity) => identityOf(resolveToken, token, activity)
-  const members = () => pools.lan.serf.roster.size
+  const members = () => pools.lan.serf.roster.upCount
   const stopping = new AbortController()
   const local = await runLocal({
     config,
@@ -158,7 +158,8 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
         host,
         datacenter,
         nodeName: config.nodeName,
-        members: pools.lanMembers,
+        servers: pools.lanServers,
+        clusterSize: members,
         coordinate: pools.coordinate,
         token: tokens.forAgent,
         accessor: (token) => accessorOf(resolveToken, token),

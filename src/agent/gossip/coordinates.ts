@@ -21,8 +21,10 @@ export interface CoordinatesDeps {
   host: Pick<Host, 'now' | 'wake' | 'random'>
   datacenter: string
   nodeName: string
-  /** Members of the LAN pool. */
-  members(): readonly SerfMember[]
+  /** The servers of the LAN pool. */
+  servers(): readonly SerfMember[]
+  /** The number of its members that are up. */
+  clusterSize(): number
   /** This node's LAN coordinate. */
   coordinate(): Coordinate
   /** The agent token. */
@@ -35,18 +37,18 @@ export interface CoordinatesDeps {
 
 /** @returns a function that stops the updates */
 export function sendCoordinates(deps: CoordinatesDeps): () => void {
-  const { host, datacenter, nodeName, members, coordinate, token, accessor, call, log } = deps
+  const { host, datacenter, nodeName, servers, clusterSize, coordinate, token, accessor, call, log } = deps
   let stopped = false
   let timer: Cancel | undefined
 
   function schedule(): void {
     if (stopped) return
-    const waitMs = updateIntervalMs(members().length)
+    const waitMs = updateIntervalMs(clusterSize())
     timer = host.wake(host.now() + waitMs * (1 + host.random.float()), () => void send().finally(schedule))
   }
 
   async function send(): Promise<void> {
-    if (!serversSupportCoordinates(members())) {
+    if (!serversSupportCoordinates(servers())) {
       log.debug('Skipping coordinate updates until servers are upgraded')
       return
     }
@@ -74,8 +76,7 @@ export function updateIntervalMs(nodes: number): Millis {
   return Math.max(INTERVAL_MS, (nodes * 1000) / UPDATES_PER_SECOND)
 }
 
-function serversSupportCoordinates(members: readonly SerfMember[]): boolean {
-  const servers = members.filter(({ tags }) => tags.role === 'consul')
+function serversSupportCoordinates(servers: readonly SerfMember[]): boolean {
   return (
     servers.length > 0 &&
     servers.every(({ tags }) => Number(tags.vsn_min) <= PROTOCOL && PROTOCOL <= Number(tags.vsn_max))

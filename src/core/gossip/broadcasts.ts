@@ -19,7 +19,8 @@ interface Item extends Broadcast {
 
 /** How many times each node retransmits a message. */
 export function retransmitLimit(mult: number, nodes: number): number {
-  return mult * Math.ceil(Math.log10(nodes + 1))
+  // A node that has left no longer counts itself, but still has its leave to send.
+  return mult * Math.ceil(Math.log10(Math.max(1, nodes) + 1))
 }
 
 export class Broadcasts {

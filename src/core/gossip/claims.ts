@@ -129,10 +129,7 @@ export class Claims {
     node.vsn = vsn
     node.address = address
     if (moves) node.pendingMove = undefined
-    if (node.state !== 'alive') {
-      node.state = 'alive'
-      node.since = timers.now
-    }
+    if (node.state !== 'alive') this.#list.nodes.setState(node, 'alive', timers.now)
     this.#list.meters.alive.add(1)
     this.#list.broadcast(claim)
     if (!isSelf) this.#list.startPeriodicTasks()
@@ -163,10 +160,9 @@ export class Claims {
   }
 
   #startSuspicion(node: Node, from: string): void {
-    node.state = 'suspect'
-    node.since = this.#list.timers.now
+    this.#list.nodes.setState(node, 'suspect', this.#list.timers.now)
     const { config } = this.#list.options
-    const size = this.#list.nodes.size
+    const size = this.#list.nodes.upCount
     const wanted = config.suspicionMult - 2
     // Expect no confirmations of the suspicion if the pool has too few other nodes to supply the number wanted.
     const expected = size - 2 < wanted ? 0 : wanted
@@ -239,8 +235,7 @@ export class Claims {
     this.#list.meters.dead.add(1)
     this.#list.broadcast({ type: 'dead', Incarnation, Node: node.name, From }, onSent)
     node.incarnation = Incarnation
-    node.state = From === node.name ? 'left' : 'dead'
-    node.since = this.#list.timers.now
+    this.#list.nodes.setState(node, From === node.name ? 'left' : 'dead', this.#list.timers.now)
     this.#delegate.left(node)
     const { pendingMove } = node
     node.pendingMove = undefined

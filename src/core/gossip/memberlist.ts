@@ -16,6 +16,7 @@ import { type MemberlistMeters, memberlistMeters } from './meters.ts'
 import {
   type GossipAddress,
   type GossipTarget,
+  isUp,
   LIVENESS,
   type Node,
   Nodes,
@@ -31,8 +32,6 @@ import type { GossipTimers, TimerCallback } from './timers.ts'
 const COMPOUND_COST = 2
 const COMPOUND_HEADER = 2
 const USER_TYPE = 8
-/** How long nodes that left are retained, so that a stale alive message cannot bring them back. */
-const LEFT_MS = 24 * 3_600_000
 
 export class Memberlist implements MemberlistContext {
   readonly options: MemberlistOptions
@@ -62,7 +61,7 @@ export class Memberlist implements MemberlistContext {
     this.awareness = new Awareness(options.config.awarenessMax)
     this.meters = memberlistMeters(options.metrics)
     this.#registerGauges()
-    this.#queue = new Broadcasts(() => retransmitLimit(options.config.retransmitMult, this.nodes.size))
+    this.#queue = new Broadcasts(() => retransmitLimit(options.config.retransmitMult, this.nodes.upCount))
     this.claims = new Claims(this, delegate)
     this.#prober = new Prober(this, delegate)
     this.#exchanges = new PushPullExchanger(this, this.claims, delegate)
@@ -85,13 +84,6 @@ export class Memberlist implements MemberlistContext {
 
   get hasOthers(): boolean {
     return this.nodes.all().some((node) => node.name !== this.options.name && isUp(node))
-  }
-
-  /** Number of alive or suspect nodes, including this one. */
-  get aliveCount(): number {
-    let count = 0
-    for (const node of this.nodes.all()) if (isUp(node)) count += 1
-    return count
   }
 
   get queued(): number {
@@ -247,14 +239,11 @@ export class Memberlist implements MemberlistContext {
     this.#prober.confirm(node, done)
   }
 
-  /** Removes nodes that died or left long ago. */
+  /** Removes the other nodes that died or left a while ago. */
   reapOld(): void {
     const { now } = this.timers
-    this.nodes.forget(
-      (node) =>
-        (node.state === 'dead' && now - node.since > this.options.config.gossipToTheDeadMs) ||
-        (node.state === 'left' && node.name !== this.options.name && now - node.since > LEFT_MS),
-    )
+    const { name, config } = this.options
+    this.nodes.reap(now, (node) => node.name !== name && now - node.since > config.gossipToTheDeadMs)
   }
 
   log(level: LogEffect['level'], message: string, fields: LogEffect['fields'] = {}): void {
@@ -307,10 +296,6 @@ export class Memberlist implements MemberlistContext {
     this.#prober.start()
     this.#exchanges.start()
   }
-}
-
-export function isUp(node: Node): boolean {
-  return node.state === 'alive' || node.state === 'suspect'
 }
 
 function userMessage(body: Uint8Array): Uint8Array {

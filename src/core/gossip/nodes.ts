@@ -1,6 +1,6 @@
 /** Memberlist's node table, with random selection. State transitions are in claims.ts. */
 import type { Random } from '../../base/random.ts'
-import type { Instant } from '../../base/text/units.ts'
+import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Alive, NodeState, Vsn } from './messages.ts'
 import type { Suspicion } from './suspicion.ts'
 import type { TimerCallback } from './timers.ts'
@@ -29,6 +29,7 @@ export interface Node {
   meta: Uint8Array | null
   vsn: Vsn
   incarnation: number
+  /** Changed only by `Nodes.setState`. */
   state: Liveness
   since: Instant
   suspicion: { timer: Suspicion; timeout: TimerCallback; isConfirming?: boolean } | undefined
@@ -44,13 +45,23 @@ export function protocolMax(node: Node): number {
 }
 
 /** The node table's interface. Large simulations supply an implementation that shares state between members. */
-export type NodeTable = Pick<Nodes, 'get' | 'size' | 'all' | 'add' | 'nextProbe' | 'forget' | 'pick'>
+export type NodeTable = Pick<Nodes, keyof Nodes>
+
+export function isUp(node: Node): boolean {
+  return node.state === 'alive' || node.state === 'suspect'
+}
+
+/** How long a node that left stays known by name, so that a stale alive message cannot bring it back. */
+const TOMBSTONE_MS: Millis = 24 * 3_600_000
 
 export class Nodes {
   readonly #byName = new Map<string, Node>()
   readonly #list: Node[] = []
+  /** Nodes that left a while ago, oldest first. Only `get` finds them. */
+  readonly #tombstones = new Set<Node>()
   readonly #random: Random
   #probeAt = 0
+  #upCount = 0
 
   constructor(random: Random) {
     this.#random = random
@@ -60,8 +71,14 @@ export class Nodes {
     return this.#byName.get(name)
   }
 
+  /** The length of `all`, which includes the nodes that have just died or left. */
   get size(): number {
     return this.#list.length
+  }
+
+  /** The number of alive or suspect nodes, including this one. Timeouts, intervals and retransmits scale by it. */
+  get upCount(): number {
+    return this.#upCount
   }
 
   all(): readonly Node[] {
@@ -71,10 +88,19 @@ export class Nodes {
   /** Inserts at a random position, so that new nodes are not always probed last. */
   add(node: Node): void {
     this.#byName.set(node.name, node)
+    if (isUp(node)) this.#upCount += 1
     const position = this.#random.int(this.#list.length + 1)
     this.#list.push(node)
     this.#list[this.#list.length - 1] = this.#list[position]!
     this.#list[position] = node
+  }
+
+  setState(node: Node, state: Liveness, now: Instant): void {
+    if (this.#tombstones.delete(node)) this.add(node)
+    if (isUp(node)) this.#upCount -= 1
+    node.state = state
+    node.since = now
+    if (isUp(node)) this.#upCount += 1
   }
 
   /** Returns the next eligible node, round-robin over a shuffled list, or undefined if there is none. */
@@ -92,13 +118,20 @@ export class Nodes {
     return undefined
   }
 
-  forget(shouldRemove: (node: Node) => boolean): void {
+  /** Removes the dead or left nodes that `isDue` selects, and keeps tombstones of those that left. */
+  reap(now: Instant, isDue: (node: Node) => boolean): void {
     let remaining = 0
     for (const node of this.#list) {
-      if (shouldRemove(node)) this.#byName.delete(node.name)
-      else this.#list[remaining++] = node
+      if (isUp(node) || !isDue(node)) this.#list[remaining++] = node
+      else if (node.state === 'left') this.#tombstones.add(node)
+      else this.#byName.delete(node.name)
     }
     this.#list.length = remaining
+    for (const node of this.#tombstones) {
+      if (now - node.since <= TOMBSTONE_MS) break
+      this.#tombstones.delete(node)
+      this.#byName.delete(node.name)
+    }
   }
 
   /** Picks up to `count` distinct random nodes. May return fewer than exist if many do not match. */

@@ -126,7 +126,7 @@ export class PushPullExchanger {
   #schedule(firstMs?: number): void {
     const { pushPullIntervalMs } = this.#list.options.config
     if (pushPullIntervalMs <= 0) return
-    const nodes = this.#list.nodes.size
+    const nodes = this.#list.nodes.upCount
     const scale = nodes <= SCALE_FROM ? 1 : Math.ceil(Math.log2(nodes) - Math.log2(SCALE_FROM)) + 1
     this.#list.timers.after(firstMs ?? pushPullIntervalMs * scale, () => {
       const [node] = this.#list.nodes.pick(

@@ -12,7 +12,7 @@ import { NANOS_PER_MS } from '../../base/text/units.ts'
 import type { SerfConfig } from './config.ts'
 import { QueryRing } from './events.ts'
 import { base64, type GossipKeyring } from './keyring.ts'
-import { isUp, type Memberlist } from './memberlist.ts'
+import type { Memberlist } from './memberlist.ts'
 import { poolMember } from './members.ts'
 import {
   type Filter,
@@ -25,7 +25,7 @@ import {
   type SerfMessage,
 } from './messages.ts'
 import type { SerfMeters } from './meters.ts'
-import { protocolMax, targetOf } from './nodes.ts'
+import { isUp, protocolMax, targetOf } from './nodes.ts'
 import type { Roster, SerfMember } from './roster.ts'
 import type { GossipTimers } from './timers.ts'
 
@@ -127,7 +127,11 @@ export class Queries {
 
   defaultTimeoutMs(): number {
     const { list, config } = this.#options
-    return list.options.config.gossipIntervalMs * config.queryTimeoutMult * Math.ceil(Math.log10(list.nodes.size + 1))
+    return (
+      list.options.config.gossipIntervalMs *
+      config.queryTimeoutMult *
+      Math.ceil(Math.log10(Math.max(1, list.nodes.upCount) + 1))
+    )
   }
 
   /** @returns whether the query is new and must be rebroadcast */

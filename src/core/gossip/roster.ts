@@ -62,6 +62,8 @@ interface Intent {
 const FLAP_MS = 60_000
 /** Maximum number of buffered intents for unknown members. */
 const INTENTS_MAX = 16_384
+/** In a small pool, this many failures count as the latest. */
+const LATEST_FAILURES_MIN = 4
 
 export class Roster {
   readonly #options: RosterOptions
@@ -71,14 +73,21 @@ export class Roster {
   readonly #servers = new Set<string>()
   readonly #intents = new Map<string, Intent>()
   #gone = 0
+  #picksLatest = false
   #reapTimer: TimerCallback | undefined
 
   constructor(options: RosterOptions) {
     this.#options = options
   }
 
+  /** Includes the members that failed or left, which are retained for days. */
   get size(): number {
     return this.#members.size
+  }
+
+  /** The number of members that have neither failed nor left: the size of the cluster, for all that scales by it. */
+  get upCount(): number {
+    return this.#members.size - this.#gone
   }
 
   get(name: string): SerfMember | undefined {
@@ -220,12 +229,18 @@ export class Roster {
     return true
   }
 
-  /** With probability (failed members / alive members), returns a random failed member; otherwise undefined. */
+  /**
+   * With probability (failed members / alive members), returns a random failed member; otherwise undefined. Every second
+   * pick is among the latest failures, so that members that are gone for good do not delay the healing of a partition.
+   */
   pickFailed(float: number, index: (bound: number) => number): SerfMember | undefined {
-    const failed = this.all().filter(({ status }) => status === 'failed')
-    const up = Math.max(1, this.size - failed.length - this.count('left'))
+    const failed = [...this.#members.values()].filter(({ status }) => status === 'failed')
+    const up = Math.max(1, this.upCount)
     if (failed.length === 0 || float > failed.length / up) return undefined
-    return failed[index(failed.length)]
+    this.#picksLatest = !this.#picksLatest
+    const latest = Math.max(up, LATEST_FAILURES_MIN)
+    if (!this.#picksLatest || failed.length <= latest) return failed[index(failed.length)]
+    return failed.sort((a, b) => b.goneSince - a.goneSince)[index(latest)]
   }
 
   get anyGone(): boolean {

@@ -100,7 +100,7 @@ export type SerfEffect =
 export interface Serf extends Core<SerfInput, SerfEffect> {
   /** A copy of the whole list. What runs for each event or request uses `roster`. */
   members(): SerfMember[]
-  readonly roster: Pick<Roster, 'size' | 'servers' | 'named'>
+  readonly roster: Pick<Roster, 'size' | 'upCount' | 'servers' | 'named'>
   /** Whether `members` may be incomplete: it is contacting those that it knew before a restart, or merging a peer's. */
   isRejoining(): boolean
   member(name: string): SerfMember | undefined

@@ -114,7 +114,7 @@ export class Pool implements Serf, Delegate {
       log: (level, message) => this.#log(level, message),
     })
     this.#broadcasts = new SerfBroadcasts({
-      transmits: () => retransmitLimit(options.memberlist.retransmitMult, this.#list.nodes.size),
+      transmits: () => retransmitLimit(options.memberlist.retransmitMult, this.#list.nodes.upCount),
       sizeMax: () => Math.max(serf.queueMin, 2 * this.#roster.size),
       onQueued: () => this.#list.scheduleGossip(),
       sent: meters.sent,
@@ -122,7 +122,7 @@ export class Pool implements Serf, Delegate {
     this.#keys = new KeyManager({
       queries: this.#queries,
       codec,
-      nodes: () => this.#list.aliveCount,
+      nodes: () => this.#list.nodes.upCount,
       warn: (message) => this.#log('warn', message),
     })
     this.#conflicts = new Conflicts({

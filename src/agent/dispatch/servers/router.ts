@@ -91,7 +91,7 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     driven.send({ kind: 'member', event: 'join', member: addressed(member) })
   pools.onMember(area, (event, member) => {
     driven.send({ kind: 'member', event, member: addressed(member) })
-    driven.send({ kind: 'cluster-size', nodes: pools[area]?.serf.roster.size ?? 0 })
+    driven.send({ kind: 'cluster-size', nodes: pools[area]?.serf.roster.upCount ?? 0 })
   })
   for (const each of ['lan', 'wan'] as const) {
     pools.onMember(each, (event, member) => {
