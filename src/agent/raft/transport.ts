@@ -46,7 +46,7 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportD
   /** Counts non-empty appends, to throttle snapshot transfers while the leader is busy. */
   let appends = 0
   const inbound = makeInbound({ host, sink, log }, () => core!)
-  const meters = new Map<ServerId, PeerMeters>()
+  const meters = host.metrics.instrumentCache<PeerMeters>()
 
   /** By peer and kind of connection, since only appends wait for the peer's disk. */
   const paths = host.paths ?? new Paths()

@@ -35,11 +35,14 @@ suite('dispatch metrics', () => {
     ])
   })
 
-  test('limit the number of distinct service names', () => {
+  test('count a new service and tag after any number of departed ones', () => {
     const { meters, counted } = make()
     const catalog = meters.lookup('Catalog.ServiceNodes')!
-    for (let i = 0; i < 3000; i++) catalog({ ServiceName: `made-up-${i}` }, { ServiceNodes: [] })
-    assert.equal(counted().filter(([name]) => name === 'catalog.service.query').length, 2000)
+    for (let i = 0; i < 8000; i++) catalog({ ServiceName: `gone-${i}`, ServiceTags: ['a'] }, { ServiceNodes: [] })
+    for (let i = 0; i < 200; i++) catalog({ ServiceName: 'web', ServiceTags: [`v${i}`] }, { ServiceNodes: [1] })
+    const web = counted().filter(([, service]) => service === 'web')
+    assert.deepEqual(web[0], ['catalog.service.query', 'web', 200])
+    assert.equal(web.length, 201)
   })
 
   test('time only selected methods', () => {

@@ -61,12 +61,6 @@ const LOOKUPS: Partial<Record<Method, 'catalog' | 'health'>> = {
   'Catalog.ServiceNodes': 'catalog',
   'Health.ServiceNodes': 'health',
 }
-/**
- * Maximum number of service names with their own lookup counters. Callers choose the names, so this bounds cardinality.
- */
-const SERVICES_MAX = 2_000
-/** Maximum number of tag counters per service. */
-const TAGS_MAX = 100
 /** Longer names and tags get no counters. */
 const LABEL_LENGTH_MAX = 256
 
@@ -153,47 +147,38 @@ export function dutyMeters(metrics: Metrics, sessions: () => number): DutyMeters
   }
 }
 
-/** The lookup counters of one service: total, not found, and by tag. */
-interface LookupCounters {
-  query: Instrument
-  missing: Instrument
-  tags: Map<string, Instrument>
-}
-
 /** Counts lookups per service: total, by tag, and without results. */
 function countLookups(metrics: Metrics, group: 'catalog' | 'health'): Lookup {
-  const counted = (kind: string) => {
-    const services = new Map<string, LookupCounters>()
-    return (service: string) => {
-      let found = services.get(service)
-      if (found === undefined && services.size < SERVICES_MAX && service.length <= LABEL_LENGTH_MAX) {
-        const counter = (what: string) => metrics.counter(`${group}.${kind}.${what}`, { service })
-        found = { query: counter('query'), missing: counter('not-found'), tags: new Map() }
-        services.set(detached(service), found)
+  const counted = (name: string) => {
+    const counters = metrics.instrumentCache<Instrument>()
+    return (service: string, tag?: string) => {
+      const key = tag === undefined ? service : `${service.length} ${service}${tag}`
+      let counter = counters.get(key)
+      if (counter === undefined) {
+        counter = metrics.counter(name, tag === undefined ? { service } : { service, tag })
+        if (counter !== NO_INSTRUMENT) counters.set(detached(key), counter)
       }
-      return found
+      counter.add(1)
     }
   }
-  const kinds = { service: counted('service'), connect: counted('connect'), ingress: counted('ingress') }
+  const ofKind = (kind: string) => ({
+    query: counted(`${group}.${kind}.query`),
+    tagged: counted(`${group}.${kind}.query-tags`),
+    missing: counted(`${group}.${kind}.not-found`),
+  })
+  const kinds = { service: ofKind('service'), connect: ofKind('connect'), ingress: ofKind('ingress') }
   const list = group === 'catalog' ? 'ServiceNodes' : 'Nodes'
   return (args, reply) => {
     const { ServiceName: service, ServiceTags: tags, Connect, Ingress } = args as LookupArgs
-    const kind = Ingress ? 'ingress' : Connect ? 'connect' : 'service'
-    const counters = kinds[kind](service)
-    if (counters === undefined) return
-    counters.query.add(1)
+    if (service.length > LABEL_LENGTH_MAX) return
+    const count = kinds[Ingress ? 'ingress' : Connect ? 'connect' : 'service']
+    count.query(service)
     if (tags?.length) {
       // With several tags, the label is the last one in sort order.
       const tag = tags.reduce((last, each) => (each > last ? each : last))
-      let counter = counters.tags.get(tag)
-      if (counter === undefined && counters.tags.size < TAGS_MAX && tag.length <= LABEL_LENGTH_MAX) {
-        counter = metrics.counter(`${group}.${kind}.query-tags`, { service, tag })
-        // Only the registry bounds the tags of all services together.
-        if (counter !== NO_INSTRUMENT) counters.tags.set(detached(tag), counter)
-      }
-      counter?.add(1)
+      if (tag.length <= LABEL_LENGTH_MAX) count.tagged(service, tag)
     }
-    if (!(reply as Record<string, readonly unknown[] | null>)[list]?.length) counters.missing.add(1)
+    if (!(reply as Record<string, readonly unknown[] | null>)[list]?.length) count.missing(service)
   }
 }
 

@@ -3,10 +3,10 @@
  * rarely needed, so it is not a dependency: users who configure an endpoint install it. Headers, timeouts and
  * certificates are set by its OTEL_EXPORTER_OTLP_* environment variables. Source: opentelemetry.io/docs/specs/otlp.
  */
-import type { Counter, Histogram, Meter } from '@opentelemetry/api'
-import { INTERVAL_MS, type Registry, type Series } from '../../base/metrics/metrics.ts'
+import { INTERVAL_MS, type Registry } from '../../base/metrics/metrics.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { dependencyOf } from '../../host/process/libraries.ts'
+import { otlpPoints } from './otlp-points.ts'
 
 /** Timeout of an export including retries, which bounds how long shutdown waits for an unreachable collector. */
 const EXPORT_TIMEOUT_MS = 2_000
@@ -27,7 +27,7 @@ export interface OtlpOptions {
  */
 export async function sendOtlp(options: OtlpOptions): Promise<() => void> {
   const { endpoint, registry, intervalMs = INTERVAL_MS } = options
-  const [{ MeterProvider, PeriodicExportingMetricReader }, { OTLPMetricExporter }] = await Promise.all([
+  const [sdk, { OTLPMetricExporter }] = await Promise.all([
     import('@opentelemetry/sdk-metrics'),
     import('@opentelemetry/exporter-metrics-otlp-http'),
   ]).catch((error: unknown) => {
@@ -35,28 +35,20 @@ export async function sendOtlp(options: OtlpOptions): Promise<() => void> {
     throw new Error(`proconsul.otlp_endpoint needs OpenTelemetry's library: npm install ${packages}`, { cause: error })
   })
   const exporter = new OTLPMetricExporter({ url: metricsUrl(endpoint), timeoutMillis: EXPORT_TIMEOUT_MS })
-  const reader = new PeriodicExportingMetricReader({
+  const resource = resourceOf(options)
+  const points = otlpPoints({ sdk, registry, temporalityOf: (type) => exporter.selectAggregationTemporality(type) })
+  const collect = async () => ({
+    resourceMetrics: { resource, scopeMetrics: [{ scope: { name: 'proconsul' }, metrics: points() }] },
+    errors: [],
+  })
+  const reader = new sdk.PeriodicExportingMetricReader({
     exporter,
+    metricProducers: [{ collect }],
     exportIntervalMillis: intervalMs,
     exportTimeoutMillis: Math.min(intervalMs, EXPORT_TIMEOUT_MS),
   })
-  const provider = new MeterProvider({ readers: [reader], resource: resourceOf(options) })
-  const meter = provider.getMeter('proconsul')
-  const counters = new Map<string, Counter>()
-  const histograms = new Map<string, Histogram>()
-  registry.tap(({ kind, nameWithoutHost: name, labels }, value) => {
-    if (kind === 'counter') getOrCreate(counters, name, () => meter.createCounter(name)).add(value, labels)
-    else getOrCreate(histograms, name, () => meter.createHistogram(name)).record(value, labels)
-  })
-  const gauges = new Map<string, Series[]>()
-  const watch = () => watchGauges(meter, registry, gauges)
-  watch()
-  // Components that start later register more gauges, so rescan periodically.
-  const timer = setInterval(watch, intervalMs).unref()
-  return () => {
-    clearInterval(timer)
-    provider.shutdown().catch(() => {})
-  }
+  const provider = new sdk.MeterProvider({ readers: [reader], resource })
+  return () => void provider.shutdown().catch(() => {})
 }
 
 /** Adds the default scheme (http) and the default path (/v1/metrics) if they are missing. */
@@ -72,33 +64,4 @@ function resourceOf({ nodeId, hostname }: OtlpOptions) {
   ) as typeof import('@opentelemetry/resources')
   const defaults = { 'service.name': 'consul', 'service.instance.id': nodeId, 'host.name': hostname }
   return resourceFromAttributes(defaults).merge(detectResources({ detectors: [envDetector] }))
-}
-
-function getOrCreate<T>(cache: Map<string, T>, name: string, make: () => T): T {
-  let one = cache.get(name)
-  if (one === undefined) {
-    one = make()
-    cache.set(name, one)
-  }
-  return one
-}
-
-/** Groups the registry's gauges by name in one pass, so that a collection need not scan it for each gauge. */
-function watchGauges(meter: Meter, registry: Registry, gauges: Map<string, Series[]>): void {
-  for (const group of gauges.values()) group.length = 0
-  for (const series of registry.series()) {
-    if (series.kind !== 'gauge') continue
-    getOrCreate(gauges, series.nameWithoutHost, () => observeGauge(meter, series.nameWithoutHost)).push(series)
-  }
-}
-
-function observeGauge(meter: Meter, name: string): Series[] {
-  const group: Series[] = []
-  meter.createObservableGauge(name).addCallback((result) => {
-    for (const series of group) {
-      const value = series.read()
-      if (!Number.isNaN(value)) result.observe(value, series.labels)
-    }
-  })
-  return group
 }

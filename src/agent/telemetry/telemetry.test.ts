@@ -241,11 +241,19 @@ test('a reloaded filter takes effect', async (t) => {
   assert.ok(!registry.series().some(({ name }) => name === 'consul.a'))
 })
 
+test('series expire after prometheus_retention_time', async (t) => {
+  const { registry } = await started(t, { prometheusRetention: 1 })
+  registry.counter('health.service.query', { service: 'web' }).add(1)
+  const isReported = () => registry.series().some(({ labels, total }) => labels.service === 'web' && total.count > 0)
+  assert.ok(isReported())
+  while (isReported()) await setTimeout(50)
+})
+
 test('an address without a port is rejected', async (t) => {
   await assert.rejects(started(t, { statsdAddress: 'nowhere' }), /not an address with a port: nowhere/)
 })
 
-test('an OpenTelemetry collector gets counters, histograms and gauges', async (t) => {
+test('an OpenTelemetry collector gets counters, histograms and gauges, and no expired series', async (t) => {
   let received = (_body: string) => {}
   const collector = createHttp((request, response) => {
     let body = ''
@@ -285,6 +293,23 @@ test('an OpenTelemetry collector gets counters, histograms and gauges', async (t
   assert.equal(exported.get('consul.raft.last_index')?.gauge?.dataPoints[0]?.asDouble, 7)
   const point = exported.get('consul.fsm.kvs')?.histogram?.dataPoints[0]
   assert.deepEqual([point?.count, point?.sum, point?.attributes?.[0]?.key], [1, 1.5, 'op'])
+
+  registry.expire(0, 60_000)
+  registry.expire(60_000, 60_000)
+  for (let i = 0; i < 2100; i++) registry.counter('health.service.query', { service: `web-${i}` }).add(1)
+  const later = await new Promise<Metric[]>((done) => {
+    received = (body) => {
+      const { metrics } = (JSON.parse(body) as Export).resourceMetrics[0].scopeMetrics[0]!
+      if (metrics.some(({ name }) => name === 'consul.health.service.query')) done(metrics)
+    }
+  })
+  assert.deepEqual(
+    later.map(({ name, sum, gauge }) => [name, (sum ?? gauge)?.dataPoints.length]),
+    [
+      ['consul.health.service.query', 2100],
+      ['consul.raft.last_index', 1],
+    ],
+  )
 })
 
 test('the OTLP endpoint may be a base address or a full metrics URL', () => {

@@ -7,8 +7,10 @@ import type { Disposables } from '../../base/disposables.ts'
 import { type Limit, limitReporter } from '../../base/limits/limits.ts'
 import { INTERVAL_MS, type MetricsNaming, Registry } from '../../base/metrics/metrics.ts'
 import { socketPath } from '../../base/net/host-port.ts'
+import type { Millis } from '../../base/text/units.ts'
 import type { Host } from '../../host/host.ts'
 import { measureProcess } from '../../host/process/process-stats.ts'
+import { every } from '../../host/sleep.ts'
 import type { TelemetryConfig } from '../config/blocks/telemetry.ts'
 import { dogstatsdFormat, sendDatagrams, sendStream, sendToSocket, statsdFormat } from './statsd.ts'
 
@@ -17,6 +19,11 @@ const LOG_BACKLOG: Limit = {
   message:
     'dropping log lines: their reader or disk has stalled; check journald, the log driver, the terminal or the disk',
 }
+
+/** How long a series without new values is kept if `prometheus_retention_time` is not set. */
+const DEFAULT_RETENTION_MS: Millis = 3_600_000
+const SWEEP_MS_MIN: Millis = 250
+const SWEEP_MS_MAX: Millis = 60_000
 
 /** The agent that is measured. */
 export interface TelemetrySubject {
@@ -69,6 +76,9 @@ export async function startTelemetry(
     disposables.defer(await sendOtlp({ endpoint: config.otlpEndpoint, registry, nodeId, hostname: host.hostname() }))
   }
   if (config.statsiteAddress !== '') disposables.defer(sendStream(registry, host, config.statsiteAddress))
+  const retentionMs = config.prometheusRetention > 0 ? config.prometheusRetention : DEFAULT_RETENTION_MS
+  const sweepMs = Math.min(Math.max(retentionMs / 4, SWEEP_MS_MIN), SWEEP_MS_MAX)
+  disposables.defer(every(host, sweepMs, () => registry.expire(host.now(), retentionMs)))
   let cancel = () => {}
   const arm = () => {
     // Intervals are aligned to the wall clock, so that those of different agents are comparable.

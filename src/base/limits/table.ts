@@ -241,4 +241,8 @@ export const STATSITE_BYTES_MAX = limit(
   'dropped (`statsite_backlog`)',
 )
 /** Some names derive from client input, and counters cannot be evicted. */
-export const SERIES_MAX = limit(20_000, 'series of metrics', 'further ones are dropped')
+export const SERIES_MAX = limit(
+  20_000,
+  'series of metrics',
+  'a new one replaces the least recently used of the most numerous kind',
+)

@@ -1,7 +1,8 @@
 /** Instruments, intervals, names and filters. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type MetricsNaming, quantiles, Registry, standardDeviation } from './metrics.ts'
+import { quantiles, standardDeviation } from './aggregate.ts'
+import { type MetricsNaming, Registry } from './metrics.ts'
 
 const NAMING: MetricsNaming = { prefix: 'consul', host: '', allow: [], block: [], allowByDefault: true }
 

@@ -6,11 +6,13 @@
  */
 
 import { detached } from '../cache/heap-size.ts'
-import { SERIES_MAX } from '../limits/table.ts'
+import type { Instant, Millis } from '../text/units.ts'
+import { type Aggregate, accumulate, emptyAggregate } from './aggregate.ts'
+import { SERIES_CHARS_MAX, SeriesTable, type TableEntry } from './series-table.ts'
 
 export type Labels = Readonly<Record<string, string>>
 
-/** Records a counter increment or a sample value. */
+/** Records a counter increment or a sample value. It stays valid when its series expires: the next value starts it again. */
 export interface Instrument {
   add(value: number): void
 }
@@ -26,6 +28,11 @@ export interface Metrics {
    * @param scope 'process' by default
    */
   gauge(name: string, read: () => number, labels?: Labels, scope?: GaugeScope): void
+  /**
+   * Returns a map for instruments by a name that comes and goes, such as that of a service. It is cleared when series are
+   * removed, so it needs no bound or expiry of its own. Call this once per component.
+   */
+  instrumentCache<T>(): Map<string, T>
   /** Removes a gauge whose subject is gone. Only the main thread's registry has it. */
   removeGauge?(name: string, labels: Labels): void
 }
@@ -43,6 +50,14 @@ export const NO_METRICS: Metrics = {
   counter: () => NO_INSTRUMENT,
   sample: () => NO_INSTRUMENT,
   gauge() {},
+  instrumentCache: () => new EmptyCache(),
+}
+
+/** Stores nothing, since nothing would clear it. */
+class EmptyCache<T> extends Map<string, T> {
+  override set(): this {
+    return this
+  }
 }
 
 /** Wraps `metrics` so that every instrument gets the `common` labels first. */
@@ -52,6 +67,7 @@ export function labelled(metrics: Metrics, common: Labels): Metrics {
     counter: (name, labels) => metrics.counter(name, all(labels)),
     sample: (name, labels) => metrics.sample(name, all(labels)),
     gauge: (name, read, labels, scope) => metrics.gauge(name, read, all(labels), scope),
+    instrumentCache: () => metrics.instrumentCache(),
   }
 }
 
@@ -63,15 +79,6 @@ export function both(one: Instrument, other: Instrument): Instrument {
       other.add(value)
     },
   }
-}
-
-/** Statistics of the values recorded in one interval. */
-export interface Aggregate {
-  count: number
-  sum: number
-  sumOfSquares: number
-  min: number
-  max: number
 }
 
 export type MetricKind = 'counter' | 'sample' | 'gauge'
@@ -102,7 +109,7 @@ export interface Series {
   readonly hasReader: boolean
   /** Aggregate of the current interval. Unused for gauges. */
   readonly current: Aggregate
-  /** Totals since startup. */
+  /** Totals since startup, or since the series last expired. */
   readonly total: { count: number; sum: number }
   /** The latest sample values of the current and previous intervals, unordered. Used for quantiles. */
   recent(): readonly number[]
@@ -164,11 +171,13 @@ export interface MetricsNaming {
 export const INTERVAL_MS = 10_000
 /** Maximum number of sample values retained per interval for quantiles. Newer values overwrite the oldest. */
 const RECENT_MAX = 512
-/** Maximum length of a series' name and labels together, and of those of all series. Counters cannot be evicted. */
-export const SERIES_CHARS_MAX = 512
-const ALL_SERIES_CHARS_MAX = 2 << 20
+/** An expired series stays listed until the sinks that collect once per interval have seen its last values. */
+const REMOVAL_MS_MIN: Millis = 2 * INTERVAL_MS
+/** Alerts look for these rare events long after they occurred. Their labels come from a fixed set. */
+const PERMANENT_METRICS = new Set(['limit.reached', 'exception.contained'])
 
-class SeriesState implements Series, Instrument {
+class SeriesState implements Series, Instrument, TableEntry {
+  readonly key: string
   readonly kind: MetricKind
   readonly baseName: string
   readonly labels: Labels
@@ -178,6 +187,10 @@ class SeriesState implements Series, Instrument {
   isDescribed = false
   hasReader = false
   allowed = true
+  isPermanent = false
+  isListed = false
+  seenCount = 0
+  usedAt: Instant | undefined = undefined
   current = emptyAggregate()
   readonly total = { count: 0, sum: 0 }
   #values: number[] = []
@@ -186,16 +199,24 @@ class SeriesState implements Series, Instrument {
   /** A gauge's latest value on each other thread. */
   shares: Map<object, number> | undefined = undefined
   readonly #taps: readonly Tap[]
+  /** Returns the listed series with the same key, which may be this one again. */
+  readonly #relist: (series: SeriesState) => SeriesState
 
-  constructor(kind: MetricKind, plain: string, labels: Labels, taps: readonly Tap[]) {
-    this.kind = kind
-    this.baseName = plain
-    this.labels = labels
+  constructor(id: SeriesId, taps: readonly Tap[], relist: (series: SeriesState) => SeriesState) {
+    this.kind = id.kind
+    this.baseName = detached(id.name)
+    this.labels = detachedLabels(id.labels)
+    this.key = seriesKey(this.kind, this.baseName, this.labels)
     this.#taps = taps
+    this.#relist = relist
   }
 
   add(value: number): void {
-    if (!this.allowed) return
+    const series = this.isListed ? this : this.#relist(this)
+    if (series.allowed) series.#record(value)
+  }
+
+  #record(value: number): void {
     const { current, total } = this
     if (this.kind === 'sample') this.#values[current.count % RECENT_MAX] = value
     accumulate(current, value)
@@ -251,7 +272,11 @@ class SeriesState implements Series, Instrument {
 }
 
 export class Registry implements Metrics {
-  readonly #seriesByKey = new Map<string, SeriesState>()
+  readonly #table = new SeriesTable<SeriesState>((change) => {
+    this.#sorted = undefined
+    if (change === 'removed') for (const cache of this.#caches) if (cache.size > 0) cache.clear()
+  })
+  readonly #caches: Map<string, unknown>[] = []
   readonly #taps: Tap[] = []
   readonly #collectors: Collector[] = []
   readonly #help = new Map<string, string>()
@@ -260,7 +285,6 @@ export class Registry implements Metrics {
   readonly #listeners = new Set<(interval: Interval) => void>()
   #naming: MetricsNaming
   #startedAt: number
-  #keyChars = 0
   #finished: Interval | undefined
 
   /** @param date the current Unix time in milliseconds */
@@ -284,12 +308,23 @@ export class Registry implements Metrics {
     series.hasReader = true
   }
 
-  /** Removes a gauge whose subject is gone, so that it no longer counts towards `SERIES_MAX`. */
   removeGauge(name: string, labels: Labels): void {
-    const key = seriesKey('gauge', name, labels)
-    if (!this.#seriesByKey.delete(key)) return
-    this.#keyChars -= key.length
-    this.#sorted = undefined
+    const series = this.#table.get(seriesKey('gauge', name, labels))
+    if (series !== undefined) this.#table.delete(series)
+  }
+
+  instrumentCache<T>(): Map<string, T> {
+    const cache = new Map<string, T>()
+    this.#caches.push(cache)
+    return cache
+  }
+
+  /**
+   * Expires the counters and samples that have had no value for `retentionMs`. A value counts as recorded at the first call
+   * after it.
+   */
+  expire(now: Instant, retentionMs: Millis): void {
+    this.#table.sweep(now, retentionMs, Math.max(retentionMs, REMOVAL_MS_MIN))
   }
 
   /**
@@ -316,8 +351,7 @@ export class Registry implements Metrics {
     for (const kind of ['gauge', 'counter', 'sample'] as const) {
       for (const [name, help] of Object.entries(descriptions[kind] ?? {})) {
         this.#help.set(name, help)
-        const series = this.#getOrCreate(kind, name, {})
-        if (series instanceof SeriesState) series.isDescribed = true
+        this.#getOrCreate(kind, name, {}, true)
       }
     }
   }
@@ -325,7 +359,7 @@ export class Registry implements Metrics {
   /** Applies new naming and filtering rules. Series that are now blocked stop recording. */
   rename(naming: MetricsNaming): void {
     this.#naming = naming
-    for (const series of this.#seriesByKey.values()) this.#name(series)
+    for (const series of this.#table.values()) this.#name(series)
     this.#sorted = undefined
   }
 
@@ -374,7 +408,7 @@ export class Registry implements Metrics {
   }
 
   #allowed(): readonly SeriesState[] {
-    this.#sorted ??= [...this.#seriesByKey.values()].filter(({ allowed }) => allowed).sort(byName)
+    this.#sorted ??= [...this.#table.values()].filter(({ allowed }) => allowed).sort(byName)
     return this.#sorted
   }
 
@@ -393,17 +427,24 @@ export class Registry implements Metrics {
     return interval
   }
 
-  #getOrCreate(kind: MetricKind, name: string, labels: Labels): Instrument {
+  #getOrCreate(kind: MetricKind, name: string, labels: Labels, isDescribed = false): Instrument {
     const key = seriesKey(kind, name, labels)
-    const existing = this.#seriesByKey.get(key)
+    const existing = this.#table.get(key)
     if (existing !== undefined) return existing
-    if (!hasRoomFor(key, this.#seriesByKey.size, this.#keyChars)) return NO_INSTRUMENT
-    this.#keyChars += key.length
-    const series = new SeriesState(kind, detached(name), detachedLabels(labels), this.#taps)
+    if (key.length > SERIES_CHARS_MAX) return NO_INSTRUMENT
+    const series = new SeriesState({ kind, name, labels }, this.#taps, this.#list)
     series.help = this.#help.get(name) ?? ''
+    series.isDescribed = isDescribed
+    // A gauge is read rather than recorded, so only its owner knows when it ends.
+    series.isPermanent = isDescribed || kind === 'gauge' || PERMANENT_METRICS.has(name)
+    return this.#list(series).isListed ? series : NO_INSTRUMENT
+  }
+
+  readonly #list = (series: SeriesState): SeriesState => {
+    const existing = this.#table.get(series.key)
+    if (existing !== undefined) return existing
     this.#name(series)
-    this.#sorted = undefined
-    this.#seriesByKey.set(key, series)
+    this.#table.add(series)
     return series
   }
 
@@ -430,44 +471,11 @@ export function seriesKey(kind: MetricKind, name: string, labels: Labels): strin
   return key
 }
 
-/** @param keyChars the length of the keys of the existing series */
-export function hasRoomFor(key: string, series: number, keyChars: number): boolean {
-  return series < SERIES_MAX && key.length <= SERIES_CHARS_MAX && keyChars + key.length <= ALL_SERIES_CHARS_MAX
-}
-
 /** A label's value may be a slice of a request. */
 export function detachedLabels(labels: Labels): Labels {
   return Object.fromEntries(Object.entries(labels).map(([name, value]) => [name, detached(value)]))
 }
 
-export function accumulate(aggregate: Aggregate, value: number): void {
-  aggregate.count += 1
-  aggregate.sum += value
-  aggregate.sumOfSquares += value * value
-  if (value < aggregate.min) aggregate.min = value
-  if (value > aggregate.max) aggregate.max = value
-}
-
-export function emptyAggregate(): Aggregate {
-  return { count: 0, sum: 0, sumOfSquares: 0, min: Number.POSITIVE_INFINITY, max: Number.NEGATIVE_INFINITY }
-}
-
 function byName(a: Series, b: Series): number {
   return a.name < b.name ? -1 : a.name > b.name ? 1 : 0
-}
-
-/** Returns the quantile for each fraction, or NaN if there are no values. */
-export function quantiles(values: readonly number[], fractions: readonly number[]): number[] {
-  // A typed array sorts ten times faster.
-  const sorted = Float64Array.from(values).sort()
-  const last = sorted.length - 1
-  return fractions.map(
-    (fraction) => sorted[Math.min(last, Math.max(0, Math.ceil(fraction * sorted.length) - 1))] ?? Number.NaN,
-  )
-}
-
-/** Sample standard deviation (divides by n - 1); 0 for fewer than two values. */
-export function standardDeviation({ count, sum, sumOfSquares }: Aggregate): number {
-  if (count < 2) return 0
-  return Math.sqrt(Math.max(0, (count * sumOfSquares - sum * sum) / (count * (count - 1))))
 }

@@ -2,12 +2,9 @@
  * Metrics of worker threads. A worker records locally and sends what is new to the main thread, which merges it into the
  * registry. Naming, filtering, intervals and sinks all stay with the registry.
  */
+import { type Aggregate, accumulate, emptyAggregate } from './aggregate.ts'
 import {
-  type Aggregate,
-  accumulate,
   detachedLabels,
-  emptyAggregate,
-  hasRoomFor,
   type Instrument,
   type Labels,
   type MetricKind,
@@ -17,6 +14,7 @@ import {
   type SeriesId,
   seriesKey,
 } from './metrics.ts'
+import { hasRoomFor, SERIES_CHARS_MAX } from './series-table.ts'
 
 /** What a worker has recorded since the previous delta. Structured-cloneable. */
 export interface MetricsDelta {
@@ -49,6 +47,9 @@ export const DELTA_VALUES_MAX = 16_384
 
 /** A statsd sink takes about a millisecond for this many values. */
 export const PART_VALUES_MAX = 1024
+
+/** A worker forgets the names of its series after this many deltas, which is about a minute. */
+export const DELTAS_REMEMBERED = 600
 
 const NO_VALUES = new Float64Array(0)
 
@@ -84,13 +85,24 @@ export function workerMetrics(): WorkerMetrics {
   const recorders = new Map<string, Recorder>()
   const changed = new Set<Recorder>()
   const gauges = new Map<string, { id: SeriesId; read(): number; sent?: number }>()
+  const caches: Map<string, unknown>[] = []
   let keyChars = 0
+  let deltas = 0
+
+  /** Loses nothing: a recorder holds no totals, and keeps working for whoever has it. */
+  function forgetNames(): void {
+    for (const cache of [recorders, ...caches]) cache.clear()
+    keyChars = 0
+    deltas = 0
+  }
 
   function recorder(kind: MetricKind, name: string, labels: Labels = {}): Instrument {
     const key = seriesKey(kind, name, labels)
     const existing = recorders.get(key)
     if (existing !== undefined) return existing
-    if (!hasRoomFor(key, recorders.size, keyChars)) return NO_INSTRUMENT
+    // The second bound holds while the main thread takes no deltas.
+    if (key.length > SERIES_CHARS_MAX || !hasRoomFor(key, changed.size, 0)) return NO_INSTRUMENT
+    if (!hasRoomFor(key, recorders.size, keyChars)) forgetNames()
     keyChars += key.length
     const created = new Recorder({ kind, name, labels: detachedLabels(labels) }, changed)
     recorders.set(key, created)
@@ -104,7 +116,13 @@ export function workerMetrics(): WorkerMetrics {
       if (scope === 'thread')
         gauges.set(seriesKey('gauge', name, labels), { id: { kind: 'gauge', name, labels }, read })
     },
+    instrumentCache<T>() {
+      const cache = new Map<string, T>()
+      caches.push(cache)
+      return cache
+    },
     take() {
+      if (++deltas >= DELTAS_REMEMBERED) forgetNames()
       const delta: MetricsDelta = { recorded: Array.from(changed, (each) => each.take()), gauges: [] }
       changed.clear()
       for (const gauge of gauges.values()) {

@@ -2,13 +2,8 @@
  * Formats the metrics dump that is printed to stderr on SIGUSR1. The format is that of github.com/armon/go-metrics
  * (inmem_signal.go): one line per gauge [G], counter [C] and sample [S].
  */
-import {
-  type Aggregate,
-  INTERVAL_MS,
-  type Interval,
-  type Series,
-  standardDeviation,
-} from '../../base/metrics/metrics.ts'
+import { type Aggregate, standardDeviation } from '../../base/metrics/aggregate.ts'
+import { INTERVAL_MS, type Interval, type Series } from '../../base/metrics/metrics.ts'
 
 const DIGITS = 3
 

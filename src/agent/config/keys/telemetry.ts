@@ -88,7 +88,7 @@ export const TELEMETRY_KEYS = [
   string('telemetry.metrics_prefix', 'Prefix of all metric names.', { default: 'consul', reload: 'telemetry' }),
   duration(
     'telemetry.prometheus_retention_time',
-    'Any value above 0 enables the Prometheus format of `/v1/agent/metrics`.',
+    'Any value above 0 enables the Prometheus format of `/v1/agent/metrics`. A series without a new value for this long expires.',
     { default: '0s' },
   ),
   string('telemetry.statsd_address', '`host:port` of a statsd server (UDP).'),

@@ -39,7 +39,7 @@ export function callMeter({ host, config, methods, onReload, leads }: CallMeterD
   onReload(({ telemetry }) => {
     meter.isOn = isEnabled(telemetry)
   })
-  const instruments = new Map<string, Instrument>()
+  const instruments = host.metrics.instrumentCache<Instrument>()
 
   function record(method: Method, args: Args<Method>, start: Instant, errored: boolean): void {
     const { AllowStale = false, MinQueryIndex = 0, Datacenter } = args as LabeledArgs
@@ -60,7 +60,6 @@ export function callMeter({ host, config, methods, onReload, leads }: CallMeterD
         target_datacenter: datacenter,
         locality: datacenter === config.datacenter ? 'local' : 'forwarded',
       })
-      // The caller chooses the datacenter, so only the registry bounds the number of keys.
       if (instrument !== NO_INSTRUMENT) instruments.set(key, instrument)
     }
     instrument.add(host.now() - start)

@@ -2,13 +2,8 @@
  * `/v1/agent/metrics`, as JSON or in Prometheus format (prometheus.ts); `/v1/agent/metrics/stream`, which sends each
  * interval as it ends; and `/v1/agent/metrics/certificates`.
  */
-import {
-  type Aggregate,
-  INTERVAL_MS,
-  type Interval,
-  type Series,
-  standardDeviation,
-} from '../../../../base/metrics/metrics.ts'
+import { type Aggregate, standardDeviation } from '../../../../base/metrics/aggregate.ts'
+import { INTERVAL_MS, type Interval, type Series } from '../../../../base/metrics/metrics.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import { indentJson, jsonText, jsonTextMap, jsonValue } from '../../../../wire/json/json.ts'
 import { type Exchange, jsonCompact, plain } from '../../framework/exchange.ts'

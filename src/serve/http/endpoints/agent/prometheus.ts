@@ -2,13 +2,8 @@
  * Formats the agent's metrics in the Prometheus text format 0.0.4, with cumulative totals and quantiles over the last
  * 10 to 20 seconds. Names follow github.com/armon/go-metrics, prometheus/prometheus.go.
  */
-import {
-  type CollectedGauges,
-  type GaugeValue,
-  type Labels,
-  quantiles,
-  type Series,
-} from '../../../../base/metrics/metrics.ts'
+import { quantiles } from '../../../../base/metrics/aggregate.ts'
+import type { CollectedGauges, GaugeValue, Labels, Series } from '../../../../base/metrics/metrics.ts'
 import type { Authorizer } from '../../../../core/acl/authorizer.ts'
 import { processText } from '../../../../host/process/prometheus.ts'
 
