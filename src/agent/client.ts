@@ -114,10 +114,8 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     const { startCertificateRenewal } = await import('./auto-config/renewal.ts')
     const servers = () => router.of(datacenter).map(({ address }) => address)
     const initial = bootstrap.certificate
-    disposables.adopt(
-      startCertificateRenewal({ config, host, leaves: leafCerts, cache, tokens, bootstrap, initial, servers }),
-      stop,
-    )
+    const renewal = { config, host, leaves: leafCerts, cache, tokens, bootstrap, initial, servers }
+    disposables.adopt(startCertificateRenewal({ ...renewal, onReconnect: local.leaderChanged }), stop)
   }
 
   return {

@@ -2,7 +2,7 @@
 
 import { Registry } from '../base/metrics/metrics.ts'
 import { seededRandom } from '../base/random.ts'
-import { TimerQueue } from '../base/time/timer-queue.ts'
+import { manualClock } from '../host/clock.testing.ts'
 import type { CertSigner } from '../host/x509/signer.ts'
 import { ConsulError, refused } from '../model/errors.ts'
 import type { CancelSignal } from '../model/rpc.ts'
@@ -16,8 +16,9 @@ const HOUR_MS = 3_600_000
 export const LIFE_MS = 72 * HOUR_MS
 
 export function setUpLeafCerts() {
-  let now = 0
-  const timers = new TimerQueue<() => unknown>()
+  const { clocks, advance, step } = manualClock()
+  /** How far the servers' clock is behind. */
+  let skewMs = 0
   const signed: string[] = []
   let root = { id: 'first', index: 5 }
   let limited = false
@@ -45,18 +46,7 @@ export function setUpLeafCerts() {
     request: ({ names }: { names: { value: string }[] }) => ({ request: names.at(-1)!.value, privateKey: 'key' }),
     factsOf: (pem: string) => JSON.parse(pem),
   }
-  const host = {
-    now: () => now,
-    date: () => now,
-    wake(at: number, run: () => void) {
-      let wanted = true
-      timers.add(at, () => wanted && run())
-      return () => {
-        wanted = false
-      }
-    },
-    random: seededRandom(1),
-  }
+  const host = { ...clocks, random: seededRandom(1) }
   const cache = { get: cached as never }
   const registry = new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0)
   const expiry = trackLeafExpiry({ host, registry, datacenter: 'dc1', config: CERTIFICATE_TELEMETRY })
@@ -74,6 +64,7 @@ export function setUpLeafCerts() {
         if (limited) throw refused('Rate limit reached, try again later', 'signing-rate-limited')
         signed.push(CSR)
         tokens.push(Token)
+        const now = host.date() - skewMs
         const facts = { signerId: root.id, notBefore: now, notAfter: now + LIFE_MS }
         const ModifyIndex = 10 + signed.length
         return { CertPEM: JSON.stringify(facts), ModifyIndex, ValidBefore: timeOf(facts.notAfter) }
@@ -103,15 +94,10 @@ export function setUpLeafCerts() {
       for (const notify of watchers) notify()
       await settle()
     },
-    async advance(ms: number) {
-      const until = now + ms
-      for (let at = timers.next(); at !== undefined && at <= until; at = timers.next()) {
-        now = Math.max(now, at)
-        timers.takeDue(now)?.()
-        await settle()
-      }
-      now = until
-      await settle()
+    setSkew(ms: number) {
+      skewMs = ms
     },
+    advance,
+    step,
   }
 }

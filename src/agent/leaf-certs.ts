@@ -10,6 +10,7 @@ import { NANOS_PER_MS } from '../base/text/units.ts'
 import { type MeshId, meshIdText } from '../core/mesh/ids.ts'
 import type { Host } from '../host/host.ts'
 import { sleep } from '../host/sleep.ts'
+import { wakeAtDate } from '../host/wall-steps.ts'
 import type { AlternativeName } from '../host/x509/names.ts'
 import type { CertSigner } from '../host/x509/signer.ts'
 import { ConsulError, isAclError } from '../model/errors.ts'
@@ -57,7 +58,7 @@ export interface LeafCerts {
 
 export interface LeafCertsDeps {
   datacenter: string
-  host: Pick<Host, 'now' | 'date' | 'wake' | 'random'>
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'wallSteps'>
   caller: Pick<Caller, 'call'>
   cache: Pick<AgentCache, 'get'>
   signer: CertSigner
@@ -156,6 +157,8 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
         Token: request.token,
       })
       await store(entry, { ...signed, PrivateKeyPEM: csr.privateKey })
+      // This clock is far ahead of the servers'. Without a pause, the renewals would never end.
+      if (entry.renewAt <= host.date()) entry.renewAt = host.date() + SPREAD_MS
     } catch (error) {
       if (entry.issued === undefined) throw error
       const reason = failureReason(error)
@@ -179,11 +182,11 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
     return Math.min(entry.renewAt, entry.rotateAt)
   }
 
-  /** Waits until the CA roots change, the entry is renewed, the timeout expires or the caller cancels. */
+  /** Waits until the CA roots change, the entry is due or renewed, the timeout expires or the caller cancels. */
   async function waitForChange(
     entry: Entry,
     known: IndexedCaRoots,
-    ms: Millis,
+    { due, leftMs }: { due: WallMs; leftMs: Millis },
     callerSignal: CancelSignal | undefined,
   ): Promise<void> {
     if (callerSignal?.aborted) return
@@ -191,10 +194,13 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
     const end = () => done.abort()
     for (const signal of [ended.signal, callerSignal]) signal?.addEventListener('abort', end)
     entry.waiters.add(end)
+    const cancelDue = wakeAtDate(host, due, end)
+    const ms = Math.min(leftMs, Math.max(0, due - host.date()))
     const change = roots(known.Index, ms, done.signal).catch(() => sleep(host, ms, done.signal))
     await Promise.race([change, sleep(host, ms, done.signal)])
     for (const signal of [ended.signal, callerSignal]) signal?.removeEventListener('abort', end)
     entry.waiters.delete(end)
+    cancelDue()
     done.abort()
   }
 
@@ -213,7 +219,7 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
         const left = until - host.now()
         if (issued.ModifyIndex > request.index || left <= 0)
           return { issued, hit: issued === before && request.index > 0 }
-        await waitForChange(entry, known, Math.min(left, Math.max(0, due - host.date())), callerSignal)
+        await waitForChange(entry, known, { due, leftMs: left }, callerSignal)
       }
     },
 

@@ -10,6 +10,7 @@ import type { Registry } from '../base/metrics/metrics.ts'
 import type { Disk, Host } from '../host/host.ts'
 import { hostInfo } from '../host/process/info.ts'
 import { GOOS } from '../host/process/platform/os.ts'
+import { onThaw } from '../host/wall-steps.ts'
 import type { CertSigner } from '../host/x509/signer.ts'
 import type { SnapshotCaller } from '../model/cluster/snapshot.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../model/rpc.ts'
@@ -148,6 +149,8 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   pools.onMember('lan', () => local.clusterChanged(members()))
   // Sync check results that could not be written while there was no leader.
   pools.onNewLeader(local.leaderChanged)
+  // The node may have been removed from the catalog meanwhile.
+  disposables.defer(onThaw(host, local.leaderChanged))
   onReload((fresh) => local.reload(fresh))
   const exec = disposables.adopt(makeRemoteExec({ config, host, caller, token: tokens.forAgent }), stop)
   const events = disposables.adopt(makeUserEvents({ config, host, caller, services: local.self.services, exec }), stop)

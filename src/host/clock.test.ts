@@ -51,6 +51,20 @@ test('a step of the wall clock moves nothing, and only a step has the boot clock
   assert.equal(state.bootReads, 1 + 10)
 })
 
+test('a step of the wall clock is reported, and a suspend is none', () => {
+  const { state, newClock, run } = machine()
+  const { now, wallSteps } = newClock()
+  const [start, steps] = [now(), [] as number[]]
+  wallSteps.onStep((ms) => steps.push(Math.round(ms / 1000)))
+  for (const change of [{ suspendedMs: 60_000 }, { stepMs: 3_600_000 }, { stepMs: 600_000 }]) {
+    Object.assign(state, change)
+    run(1)
+    now()
+    run(1)
+  }
+  assert.deepEqual([steps, Math.round(wallSteps.gainedSince(start) / 1000)], [[3600, -3000], 600])
+})
+
 test('timers count a suspend, and the overdue ones run in order', () => {
   const { state, newClock, run } = machine()
   const { now, wake } = newClock()

@@ -4,12 +4,14 @@
  * suspend as a pause of its process. The system's timers stand still too, so they are set again.
  *
  * The boot clock counts a suspend, but reading it takes a file operation. So it is read only when the wall clock has
- * moved against the monotonic one. A step of the wall clock alone changes nothing.
+ * moved against the monotonic one. A step of the wall clock alone moves no instant and no timer, and is only reported
+ * (wall-steps.ts).
  */
 import { uptime } from 'node:os'
 import { InFlightSet } from '../base/data/in-flight.ts'
 import type { Instant, Millis, WallMs } from '../base/text/units.ts'
 import { isLinux } from './process/platform/os.ts'
+import { StepLog } from './wall-steps.ts'
 
 /** The resolution of /proc/uptime. */
 const BOOT_TICK_MS: Millis = 10
@@ -42,6 +44,7 @@ interface Timer {
 }
 
 export class Clock {
+  readonly wallSteps: StepLog
   readonly #system: SystemClocks
   readonly #timers = new InFlightSet<Timer>()
   #shared = new BigInt64Array(new SharedArrayBuffer(16))
@@ -52,6 +55,7 @@ export class Clock {
   constructor(system: SystemClocks) {
     this.#system = system
     this.#wallOffsetMs = system.wall() - system.monotonic()
+    this.wallSteps = new StepLog(this.#wallOffsetMs, (run) => system.after(0, run))
     this.#shared[BOOT_OFFSET] = BigInt(this.#bootOffsetMs())
   }
 
@@ -82,6 +86,7 @@ export class Clock {
   join(memory: SharedArrayBuffer): void {
     this.#shared = new BigInt64Array(memory)
     this.#countSuspends()
+    this.wallSteps.restart(this.#wallOffsetMs - this.#suspendedMs)
   }
 
   #check(monotonic: Millis): void {
@@ -90,6 +95,7 @@ export class Clock {
     if (Math.abs(wallOffsetMs - this.#wallOffsetMs) < JUMP_MS_MIN) return
     this.#wallOffsetMs = wallOffsetMs
     this.#countSuspends()
+    this.wallSteps.observe(monotonic + this.#suspendedMs, wallOffsetMs - this.#suspendedMs)
   }
 
   /** The first thread that notices a suspend decides its length, rounded up. */

@@ -20,6 +20,7 @@ import type { Stall } from './process/stalls.ts'
 import type { Scheduler } from './scheduler.ts'
 import type { Disk, DiskEncryption, EventFile, EventFileOptions } from './storage.ts'
 import type { TlsServer } from './tls/options.ts'
+import type { WallSteps } from './wall-steps.ts'
 import type { CertSigner } from './x509/signer.ts'
 
 export type * from './storage.ts'
@@ -332,6 +333,8 @@ export interface Host {
   /** Monotonic, and counts the time for which the machine was suspended (clock.ts). */
   now(): Instant
   date(): WallMs
+  /** What expires by `date` is scheduled with `wakeAtDate` (wall-steps.ts), which needs this. */
+  wallSteps?: WallSteps
   random: Random
   /** Calls `run` once, at or after `at`. */
   wake(at: Instant, run: () => void): Cancel

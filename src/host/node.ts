@@ -45,6 +45,7 @@ export function nodeHost(log: Log): Host {
   return {
     now: threadClock.now,
     date: () => Date.now(),
+    wallSteps: threadClock.wallSteps,
     random: systemRandom,
     wake: threadClock.wake,
     soon: NODE_LOOP.soon,

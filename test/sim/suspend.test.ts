@@ -1,9 +1,13 @@
-/** A suspend stops a machine's monotonic clock. Leases and ages count it all the same, and TTLs do not. */
+/**
+ * A suspend stops a machine's monotonic clock. Leases and ages count it all the same, and TTLs do not. The freeze of a virtual
+ * machine shows only as a step of the wall clock.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Datacenter, runIn } from './agents/datacenter.ts'
 import { bodyOf, type Machine } from './agents/machine.ts'
 
+const WEEK_MS = 7 * 24 * 3_600_000
 /** The CA would take most of the CPU time. */
 const shared = { connect: { enabled: false } }
 
@@ -66,4 +70,61 @@ test('a leader expires no session and no lease for the time of its suspend', () 
     assert.deepEqual(await state(), [true, true])
     await dc.sleep(20_000)
     assert.deepEqual(await state(), [false, false])
+  }))
+
+test('after a freeze, DNS gives no answer that is older than max_age, from a view or otherwise', () =>
+  runIn(new Datacenter(1, { shared }), async (dc) => {
+    const resolve = (name: string) => dc.resolve(`${name}.service.consul`, dc.client, 3000)
+    for (const Service of ['rare', 'busy'])
+      await dc.json('PUT /v1/catalog/register', { Node: 'n', Address: '10.0.0.1', Service: { Service } })
+    await resolve('rare')
+    for (let i = 0; i < 60; i++) await Promise.all([resolve('busy'), dc.sleep(100)])
+    dc.servers[0]!.powerOff()
+    const both = () => Promise.all(['rare', 'busy'].map(async (name) => (await resolve(name)) ?? []))
+    dc.client.clockOffsetMs += 3_600_000
+    assert.deepEqual(await both(), [['10.0.0.1'], ['10.0.0.1']])
+    dc.client.clockOffsetMs += WEEK_MS
+    assert.deepEqual(await both(), [[], []])
+    await dc.sleep(10_000)
+    assert.deepEqual(await both(), [[], []])
+  }))
+
+test('a client agent that was reaped during its freeze is back in the catalog within seconds', () =>
+  runIn(new Datacenter(1, { shared }), async (dc) => {
+    const [at] = dc.servers as [Machine]
+    const isListed = async () =>
+      (await dc.send('GET /v1/health/service/web?passing', '', { at })).includes('serfHealth')
+    await dc.send('PUT /v1/agent/service/register', { Name: 'web' })
+    await dc.until('the service', isListed)
+    await dc.sleep(10_000)
+    dc.client.suspend()
+    await dc.until('the failure', async () => !(await isListed()))
+    await dc.send('PUT /v1/agent/force-leave/client?prune', '', { at })
+    await dc.sleep(120_000)
+    dc.client.wakeFrozen()
+    const wokeAt = dc.world.now
+    await dc.until('the service', isListed)
+    assert.ok(dc.world.now - wokeAt < 5000, `${dc.world.now - wokeAt} ms`)
+  }))
+
+test('a token ends its blocking queries and is deleted when the wall clock passes its expiry, and not before', () =>
+  runIn(new Datacenter(1, { shared }), async (dc) => {
+    const create = (ExpirationTTL: string) =>
+      dc.json<{ SecretID: string }>('PUT /v1/acl/token', { ExpirationTTL, Policies: [{ Name: 'global-management' }] })
+    const step = (ms: number) => {
+      for (const machine of dc.machines) machine.clockOffsetMs += ms
+    }
+    const logged: string[] = []
+    dc.onLog = (_, { message }) => logged.push(message)
+    const { SecretID: token } = await create('1m')
+    step(-3_600_000)
+    await dc.sleep(90_000)
+    assert.match(await dc.send('GET /v1/acl/token/self', '', { token }), /^200 /)
+    const watches = dc.machines.map((machine) => dc.send('GET /v1/kv/a?index=1000000', '', { at: machine, token }))
+    await dc.sleep(1000)
+    step(WEEK_MS)
+    const steppedAt = dc.world.now
+    for (const response of await Promise.all(watches)) assert.match(response, /^403 /)
+    await dc.until('the deletion', () => logged.includes('deleting expired ACL tokens'))
+    assert.ok(dc.world.now - steppedAt < 3000, `${dc.world.now - steppedAt} ms`)
   }))

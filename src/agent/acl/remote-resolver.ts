@@ -18,6 +18,7 @@ import { withoutTemplateLinks } from '../../core/acl/template-links.ts'
 import { Admission } from '../../host/admission.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { refusal } from '../../host/overloaded.ts'
+import { wakeAtDate } from '../../host/wall-steps.ts'
 import { type AclPolicy, type AclRole, type AclToken, DOWN_ACCESSOR } from '../../model/acl/acl.ts'
 import type { AclChanges } from '../../model/acl/methods.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -25,7 +26,7 @@ import type { Caller } from '../../model/rpc.ts'
 import type { AclConfig } from '../config/blocks/acl.ts'
 import { changeDigest } from './change-feed.ts'
 import { type CompileQueue, compileQueue } from './compile-queue.ts'
-import { expiryOf, onExpiry, type ResolvedToken, RevocableToken, UNRESTRICTED } from './resolved-token.ts'
+import { expiryOf, type ResolvedToken, RevocableToken, UNRESTRICTED } from './resolved-token.ts'
 import { type CacheEntry, TtlCache } from './ttl-cache.ts'
 
 /** Maximum number of entries in each cache (tokens, policies, roles). */
@@ -58,7 +59,7 @@ export interface RemoteResolverDeps {
   sourceDatacenter: string
   compile: Compile
   caller: Pick<Caller, 'call'>
-  host: Pick<Host, 'now' | 'scheduler' | 'date' | 'wake' | 'metrics'>
+  host: Pick<Host, 'now' | 'scheduler' | 'date' | 'wake' | 'metrics' | 'wallSteps'>
   log: Log
   /** Registers the secret of each resolved token for log redaction. */
   hide(secret: string): void
@@ -364,7 +365,7 @@ export class RemoteResolver {
       cancel = undefined
       if (!watched) return
       schedule()
-      cancelExpiry = onExpiry(host, expires, () => this.#evict(secret))
+      cancelExpiry = wakeAtDate(host, expires, () => this.#evict(secret))
     }
   }
 

@@ -4,7 +4,7 @@ import { guarded } from '../../base/containment.ts'
 import type { Index, WallMs } from '../../base/text/units.ts'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
 import type { Admission } from '../../host/admission.ts'
-import type { Cancel, Host } from '../../host/host.ts'
+import type { Cancel } from '../../host/host.ts'
 import { type AclToken, DOWN_ACCESSOR } from '../../model/acl/acl.ts'
 import { msOf } from '../../model/time.ts'
 
@@ -100,22 +100,6 @@ export class RevocableToken implements ResolvedToken {
     for (const run of listeners) guarded(run, (error) => errors.push(error))()
     if (errors.length > 0) throw errors[0]
   }
-}
-
-/**
- * Calls back when the wall clock reaches `expires`, even if that clock is set back meanwhile or the delay exceeds a
- * timer's maximum.
- * @param expires infinite for a token that never expires
- */
-export function onExpiry(host: Pick<Host, 'now' | 'date' | 'wake'>, expires: WallMs, run: () => void): Cancel {
-  if (expires === Number.POSITIVE_INFINITY) return noop
-  const arm = (): Cancel =>
-    host.wake(host.now() + expires - host.date(), () => {
-      if (host.date() >= expires) run()
-      else cancel = arm()
-    })
-  let cancel = arm()
-  return () => cancel()
 }
 
 export function expiryOf({ ExpirationTime: expires }: AclToken): WallMs {

@@ -12,9 +12,10 @@ import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import { exactKey, fold } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { wakeAtDate } from '../../host/wall-steps.ts'
 import type { AclToken } from '../../model/acl/acl.ts'
 import { compileQueue } from './compile-queue.ts'
-import { expiryOf, onExpiry, RevocableToken } from './resolved-token.ts'
+import { expiryOf, RevocableToken } from './resolved-token.ts'
 
 /** Maximum number of cached tokens. */
 const CACHE_SIZE_MAX = 65_536
@@ -27,7 +28,7 @@ export interface StateResolverDeps {
   store: Store
   datacenter: string
   compile: Compile
-  host: Pick<Host, 'now' | 'scheduler' | 'date' | 'wake'>
+  host: Pick<Host, 'now' | 'scheduler' | 'date' | 'wake' | 'wallSteps'>
   /** Registers the secret of each resolved token for log redaction. */
   hide(secret: string): void
 }
@@ -116,7 +117,7 @@ export function stateResolver({ store, datacenter, compile, host, hide }: StateR
     let cancelExpiry: Cancel | undefined
     const resolved = new RevocableToken(authorizer, token, (watched) => {
       cancelExpiry?.()
-      cancelExpiry = watched ? onExpiry(host, expires, () => evict(secret)) : undefined
+      cancelExpiry = watched ? wakeAtDate(host, expires, () => evict(secret)) : undefined
     })
     resolved.changedAt = changedAt
     const unwatchOwn = store.watch({ keys: new Set([ownRow]), prefixes: NO_PREFIXES }, () => evict(secret))

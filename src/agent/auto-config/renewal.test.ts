@@ -13,13 +13,14 @@ async function setup() {
   const fixture = setUpLeafCerts()
   const { host, leaves, cache, advance } = fixture
   const certificate = (signerId: string, ModifyIndex: number): IssuedCert => {
-    const [notBefore, notAfter] = [host.now(), host.now() + LIFE_MS]
+    const [notBefore, notAfter] = [host.date(), host.date() + LIFE_MS]
     const CertPEM = JSON.stringify({ signerId, notBefore, notAfter })
     return { CertPEM, ModifyIndex, ValidBefore: timeOf(notAfter) } as IssuedCert
   }
   const roots = { Index: 5, ActiveRootID: 'first' } as AgentCertificate['roots']
   const applied: AgentCertificate[] = []
   const bootstraps: number[] = []
+  const reconnects: number[] = []
   let token = 'first'
   let onTokenChange = () => {}
   const renewal = startCertificateRenewal({
@@ -40,6 +41,7 @@ async function setup() {
     },
     initial: { issued: certificate('first', 6), roots },
     servers: () => ['server:8300'],
+    onReconnect: () => reconnects.push(host.now()),
   })
   await advance(0)
   return {
@@ -47,6 +49,7 @@ async function setup() {
     renewal,
     applied,
     bootstraps,
+    reconnects,
     change(next: string) {
       token = next
       onTokenChange()
@@ -82,6 +85,30 @@ suite('a server-issued agent certificate', () => {
     assert.equal(signed.length, 0)
     await advance(0.45 * LIFE_MS)
     assert.deepEqual(tokens, ['second'])
+    renewal.stop()
+  })
+
+  test('is renewed at once if it has become due while the machine was frozen', async () => {
+    const { step, applied, bootstraps, renewal } = await setup()
+    await step(0.95 * LIFE_MS)
+    assert.deepEqual([applied.length, bootstraps], [1, []])
+    renewal.stop()
+  })
+
+  test('is bootstrapped again at once if it has expired while the machine was frozen', async () => {
+    const { step, setUnreachable, bootstraps, reconnects, renewal } = await setup()
+    setUnreachable(true)
+    await step(3 * LIFE_MS)
+    assert.deepEqual([bootstraps.length, reconnects.length], [1, 1])
+    renewal.stop()
+  })
+
+  test("is not renewed without end if the clock is far ahead of the servers'", async () => {
+    const { advance, step, setSkew, signed, renewal } = await setup()
+    setSkew(0.95 * LIFE_MS)
+    await step(0.95 * LIFE_MS)
+    await advance(100_000)
+    assert.equal(signed.length, 4)
     renewal.stop()
   })
 

@@ -28,7 +28,7 @@ const BACKOFF: BackoffPolicy = { firstMs: 1_000, maxMs: 60_000 }
 
 export interface RenewalDeps {
   config: Pick<RuntimeConfig, 'datacenter' | 'nodeName' | 'autoConfig'>
-  host: Pick<Host, 'now' | 'date' | 'wake' | 'log'>
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'log' | 'wallSteps'>
   leaves: Pick<LeafCerts, 'get' | 'put'>
   cache: Pick<AgentCache, 'get'>
   tokens: Pick<AgentTokens, 'forAgent' | 'onChange'>
@@ -36,6 +36,8 @@ export interface RenewalDeps {
   initial: AgentCertificate
   /** The servers known through gossip, as `host:port`. */
   servers(): string[]
+  /** Called when the agent has a valid certificate again. */
+  onReconnect(): void
 }
 
 export function startCertificateRenewal(deps: RenewalDeps): { stop(): void } {
@@ -123,6 +125,7 @@ export function startCertificateRenewal(deps: RenewalDeps): { stop(): void } {
 
   async function rebootstrap(): Promise<void> {
     current = (await bootstrap.rebootstrap(servers(), stopped.signal)) ?? current
+    deps.onReconnect()
   }
 
   tokens.onChange(cancelWaits)

@@ -12,6 +12,7 @@ import { seededRandom } from '../../base/random.ts'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
 import { pruneRootsCommand } from '../../core/leader/ca.ts'
 import { rootsAndConfig } from '../../core/store/mesh/connect-ca.ts'
+import { manualClock } from '../../host/clock.testing.ts'
 import type { Command } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { CaConfiguration, IndexedCaRoots } from '../../model/mesh/connect-ca.ts'
@@ -29,13 +30,9 @@ function setup(
   const written: Command[] = []
   const logged: string[] = []
   let onLog = () => {}
-  const host = {
-    now: () => 0,
-    metrics: NO_METRICS,
-    date: () => Date.UTC(2026, 0, 1),
-    wake: () => () => {},
-    random: seededRandom(1),
-  }
+  const { clocks, step } = manualClock()
+  const date = () => Date.UTC(2026, 0, 1) + clocks.date()
+  const host = { ...clocks, date, metrics: NO_METRICS, random: seededRandom(1) }
   const call = async (method: string, args: { MinQueryIndex?: number; CSR: string }) => {
     if (method === 'ConnectCA.SignIntermediate') return signAtPrimary!(args.CSR)
     // The second query blocks forever: the roots never change.
@@ -69,6 +66,7 @@ function setup(
     written,
     logged,
     newManager,
+    step,
     roots: () => cluster.call('ConnectCA.Roots', { Datacenter: 'dc1' }),
     /** Resolves with the next log line. */
     async next(): Promise<string> {
@@ -218,6 +216,13 @@ suite('the CA manager', { timeout: 60_000 }, () => {
       roots().Roots!.map(({ ID }) => ID),
       [ActiveRootID],
     )
+  })
+
+  test('catches up on its periodic work at once after the machine was frozen', async () => {
+    const { authority: ca, step, logged } = await ready()
+    await ca.configure({ ...CONFIGURATION, Config: { PrivateKeyBits: 384 } })
+    await step(7 * 86_400_000)
+    assert.ok(logged.includes('pruning old unused root CA'))
   })
 
   test('signs requests that arrive while the root is being replaced', async () => {

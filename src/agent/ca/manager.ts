@@ -15,6 +15,7 @@ import { initialConfiguration, pruneRootsCommand, stateOf } from '../../core/lea
 import { POLICIES } from '../../core/live/policies.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { wakeAtDate } from '../../host/wall-steps.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
 import type { Command, Result } from '../../model/command.ts'
 import { ConsulError, refused } from '../../model/errors.ts'
@@ -48,7 +49,7 @@ const RENEWAL_INTERVAL_MS: Millis = 3_600_000
 
 export interface CaManagerDeps {
   config: Pick<RuntimeConfig, 'datacenter' | 'primaryDatacenter' | 'connect'>
-  host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'fetch' | 'metrics'>
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'fetch' | 'metrics' | 'wallSteps'>
   store: Pick<Store, 'read'>
   caller: Pick<Caller, 'call'>
   /** The agent's tokens. The primary datacenter signs an intermediate only for a token with `operator:write`. */
@@ -302,12 +303,21 @@ export class CaManager {
   /** Schedules the periodic renewal of the intermediate that signs leaf certificates, if there is one. */
   #scheduleRenewal(startedTerm: object): void {
     const { host, log } = this.#deps
-    this.#cancelRenewal = host.wake(host.now() + RENEWAL_INTERVAL_MS, () => {
+    const renew = () => {
+      this.#cancelRenewal()
       this.#serialize(() => this.#renewIfDue(startedTerm)).catch((error: unknown) => {
         if (this.#term === startedTerm) log.error('error renewing intermediate certs', { error: messageOf(error) })
       })
       this.#scheduleRenewal(startedTerm)
-    })
+    }
+    // By whichever clock is first: certificates expire by the wall clock, but a step back must not delay the check.
+    const timers = [
+      host.wake(host.now() + RENEWAL_INTERVAL_MS, renew),
+      wakeAtDate(host, host.date() + RENEWAL_INTERVAL_MS, renew),
+    ]
+    this.#cancelRenewal = () => {
+      for (const cancel of timers) cancel()
+    }
   }
 
   async #renewIfDue(startedTerm: object): Promise<void> {

@@ -17,7 +17,7 @@ export interface VaultClient {
 }
 
 export interface VaultClientDeps {
-  host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'fetch'>
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'fetch' | 'wallSteps'>
   env: Environment
   filePolicy: FilePolicy
   logins: LoginCache

@@ -25,7 +25,7 @@ export interface LoginCache {
 }
 
 export interface VaultTokenDeps {
-  host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'fetch'>
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'fetch' | 'wallSteps'>
   env: Environment
   send: VaultConnection
   files: VaultFiles
@@ -149,8 +149,21 @@ export async function openToken(deps: VaultTokenDeps, settings: VaultSettings): 
     else await replace().then(() => schedule())
   }
 
+  /** After a step of the wall clock, only Vault can tell whether that time has really passed. */
+  function checkAfterStep(): void {
+    const checked = lease
+    lookUp(checked.token).then(
+      ({ expiresAt }) => {
+        checked.expiresAt = expiresAt
+        schedule()
+      },
+      () => schedule(checked === lease ? 0 : undefined),
+    )
+  }
+
   let lease = await (login === undefined ? lookUp(settings.token) : logInOrResume())
   schedule()
+  const unsubscribe = host.wallSteps?.onStep((stepMs) => stepMs > 0 && Number.isFinite(remaining()) && checkAfterStep())
   return {
     current: () => lease.token,
     async recover() {
@@ -166,6 +179,7 @@ export async function openToken(deps: VaultTokenDeps, settings: VaultSettings): 
     stop() {
       stopped = true
       cancel()
+      unsubscribe?.()
     },
   }
 }

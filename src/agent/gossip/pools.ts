@@ -5,11 +5,13 @@
 import { type Disposables, stop } from '../../base/disposables.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
+import { joinHostPort } from '../../base/net/host-port.ts'
 import { lanMember, wanMember } from '../../core/gossip/members.ts'
 import { isCutOff, lanAdmissionCheck, wanAdmissionCheck } from '../../core/gossip/pools.ts'
 import { reconnectTags } from '../../core/gossip/reconnect.ts'
 import type { KeyOutcome, KeyRequestParams, SerfMember } from '../../core/gossip/serf.ts'
 import type { Disk, Host } from '../../host/host.ts'
+import { onThaw } from '../../host/wall-steps.ts'
 import type { Coordinate } from '../../model/catalog/coordinate.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Member, Self } from '../../serve/backend.ts'
@@ -125,6 +127,15 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
       stopAgent,
     }),
     stop,
+  )
+
+  // The others may have reaped this member, and would not hear of it again before its next push/pull.
+  disposables.defer(
+    onThaw(host, () => {
+      const others = lan.serf.roster.servers().filter(({ name, status }) => name !== nodeName && status === 'alive')
+      const addresses = others.map(({ addr, port }) => joinHostPort(addr, port))
+      if (addresses.length > 0) joins.join(addresses, 'lan').catch(() => {})
+    }),
   )
 
   lan.rejoin()

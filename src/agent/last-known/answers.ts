@@ -4,11 +4,12 @@
  * when it is read again later.
  */
 import { detached, sizeOf } from '../../base/cache/heap-size.ts'
-import type { Instant, Millis, WallMs } from '../../base/text/units.ts'
+import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { RETENTIONS } from '../../core/live/policies.ts'
 import type { Removal, Retained } from '../../core/live/results.ts'
 import type { Host } from '../../host/host.ts'
+import { ageOf } from '../../host/wall-steps.ts'
 import { LiveStore } from '../live/store.ts'
 import type { Grant, Granted } from './grants.ts'
 import { instancesOf, mayRead, type Query, type Result, versionOf } from './queries.ts'
@@ -19,7 +20,7 @@ const REPEAT_MS: Millis = 1_000
 const SAME_FIRST_MIN = 8
 
 export interface AnswersDeps {
-  host: Pick<Host, 'now' | 'date' | 'wake'>
+  host: Pick<Host, 'now' | 'wake' | 'wallSteps'>
   maxAgeMs(): Millis
   /** The token may have lost its last answer. */
   onRemoved(grant: Grant, removal: Removal): void
@@ -33,8 +34,6 @@ export class Answer implements Retained, Granted {
   result: Result
   /** The result has every write that was acknowledged before this time. */
   freshAt: Instant = Number.NEGATIVE_INFINITY
-  /** The same on the wall clock, for an answer from the file: that clock may have been wrong at the start. */
-  freshDate: WallMs | undefined
   /** `freshAt` as the file has it. */
   savedFreshAt: Instant = Number.NEGATIVE_INFINITY
   /** Since this result, a filter of it has found nothing. So it does not stand in for filtered queries. */
@@ -60,8 +59,7 @@ export class Answer implements Retained, Granted {
 
   /** An upper bound. */
   get ageMs(): Millis {
-    const { host } = this.#answers.deps
-    return Math.max(host.now() - this.freshAt, this.freshDate === undefined ? 0 : host.date() - this.freshDate)
+    return ageOf(this.#answers.deps.host, this.freshAt)
   }
 
   isIdle(): boolean {
@@ -132,7 +130,6 @@ export class Answers {
     answer.version = version
     if (freshAt !== answer.freshAt) {
       answer.freshAt = freshAt
-      answer.freshDate = undefined
       answer.isContradicted = false
     }
     return (isSame && now - answer.measuredAt < REPEAT_MS) || this.#store(answer, now) ? answer : undefined

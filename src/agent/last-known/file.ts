@@ -222,7 +222,6 @@ export class AnswerFile {
         host.now() - ageMs,
       )
       if (answer === undefined) continue
-      answer.freshDate = freshDate
       answer.savedFreshAt = answer.freshAt
       answer.isContradicted = saved.IsContradicted
       answer.shuffles = Number(saved.IsShuffled)

@@ -7,6 +7,7 @@ import { ANSWER_BYTES_MAX } from '../../base/limits/table.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { type Instant, NANOS_PER_MS } from '../../base/text/units.ts'
 import type { Host } from '../../host/host.ts'
+import { ageOf } from '../../host/wall-steps.ts'
 import { UNKNOWN_AGE } from '../../model/query.ts'
 import type { Method } from '../../model/rpc.ts'
 import type { LastKnownConfig } from '../config/runtime.ts'
@@ -24,7 +25,7 @@ const BYTES: Limit = {
 }
 
 export interface RecorderDeps extends GrantsDeps {
-  host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'metrics'>
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'metrics' | 'wallSteps'>
   datacenter: string
   /** The current result of a read's view, if it has one. */
   viewed(method: Method, args: ReadArgs): Result | undefined
@@ -120,7 +121,7 @@ export class Recorder implements ViewsListener {
     if (mayBeOlder && freshAt < held.freshAt) return false
     if (!this.config.enabled) return true
     const grant = this.grants.find(token)
-    const isTooOld = this.#deps.host.now() - freshAt > this.config.maxAgeMs
+    const isTooOld = ageOf(this.#deps.host, freshAt) > this.config.maxAgeMs
     if (isEmpty(query, result)) {
       if (grant !== undefined) this.answers.remove(grant, query)
     } else if (!isTooOld && (grant === undefined || sentAt >= grant.changedAt))

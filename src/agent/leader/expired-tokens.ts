@@ -6,6 +6,7 @@ import type { Millis } from '../../base/text/units.ts'
 import { Deadlines } from '../../base/time/deadlines.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { wakeAtDate } from '../../host/wall-steps.ts'
 import type { AclToken } from '../../model/acl/acl.ts'
 import { msOf } from '../../model/time.ts'
 import type { Replica } from '../raft/replica.ts'
@@ -16,7 +17,7 @@ const ROUND_MS: Millis = 1_000
 const BATCH = 4_096
 
 export interface ExpiredTokensDeps {
-  host: Pick<Host, 'now' | 'wake' | 'date'>
+  host: Pick<Host, 'now' | 'wake' | 'date' | 'wallSteps'>
   store: Store
   replica: Pick<Replica, 'propose'>
   /** Whether this datacenter is responsible for deleting the token. */
@@ -25,7 +26,7 @@ export interface ExpiredTokensDeps {
 }
 
 export function expiredTokensDuty({ host, store, replica, mayDelete, log }: ExpiredTokensDeps): Duty & { end(): void } {
-  /** Expiry times by accessor ID. */
+  /** Expiry times on the wall clock, by accessor ID. */
   const deadlines = new Deadlines<string>()
   let leading = false
   let next: Cancel | undefined
@@ -34,7 +35,7 @@ export function expiredTokensDuty({ host, store, replica, mayDelete, log }: Expi
   function track(token: AclToken): void {
     const { ExpirationTime: expires } = token
     if (expires === null || !mayDelete(token)) return
-    deadlines.set(token.AccessorID, host.now() + Math.max(msOf(expires) - host.date(), 0))
+    deadlines.set(token.AccessorID, Math.max(msOf(expires), host.date()))
   }
 
   const unsubscribe = store.onCommit(({ changes }) => {
@@ -51,12 +52,12 @@ export function expiredTokensDuty({ host, store, replica, mayDelete, log }: Expi
     next?.()
     const at = deadlines.next()
     if (!leading || deleting || at === null) return
-    next = host.wake(at + ROUND_MS, () => void remove())
+    next = wakeAtDate(host, at + ROUND_MS, () => void remove())
   }
 
   async function remove(): Promise<void> {
     const TokenIDs: string[] = []
-    const now = host.now()
+    const now = host.date()
     for (let id = deadlines.takeDue(now); id !== undefined; id = deadlines.takeDue(now)) {
       TokenIDs.push(id)
       if (TokenIDs.length === BATCH) break

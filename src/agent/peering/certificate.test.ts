@@ -1,11 +1,10 @@
 /** The renewal of the certificate for peers, on a manual clock and with a CA that only records the requests. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setImmediate as tick } from 'node:timers/promises'
 import { makeCluster } from '../../../test/support/cluster.ts'
 import { makeLog } from '../../base/logging/log.ts'
 import { seededRandom } from '../../base/random.ts'
-import { TimerQueue } from '../../base/time/timer-queue.ts'
+import { manualClock } from '../../host/clock.testing.ts'
 import { SERVER_TOKEN } from '../../model/cluster/system-metadata.ts'
 import type { CaConfiguration, CaRoot } from '../../model/mesh/connect-ca.ts'
 import { type CertificateDeps, keepCertificate } from './certificate.ts'
@@ -15,26 +14,15 @@ const HOUR_MS = 3_600_000
 function setUp(fallbackToken: string | undefined) {
   const cluster = makeCluster()
   const { store } = cluster
-  const timers = new TimerQueue<() => unknown>()
-  let now = 0
+  const { clocks, advance: pass, step } = manualClock()
   const ca = { keyId: '', isDown: false, tokens: [] as string[] }
   const warnings: string[] = []
-  const host = {
-    now: () => now,
-    date: () => now,
-    random: seededRandom(1),
-    wake(at: number, run: () => void) {
-      let wanted = true
-      timers.add(at, () => wanted && run())
-      return () => {
-        wanted = false
-      }
-    },
-  }
+  const host = { ...clocks, random: seededRandom(1) }
   const tasks = { request: () => ({ request: 'csr', privateKey: 'key' }), factsOf: (pem: string) => JSON.parse(pem) }
   async function sign(_: string, { Token }: { Token: string }) {
     ca.tokens.push(Token)
     if (ca.isDown) throw new Error('the CA is down')
+    const now = host.date()
     return { CertPEM: JSON.stringify({ signerId: ca.keyId, notBefore: now, notAfter: now + 72 * HOUR_MS }) }
   }
 
@@ -45,17 +33,6 @@ function setUp(fallbackToken: string | undefined) {
       txn.put('ca-config', { ClusterID } as CaConfiguration)
       txn.put('ca-roots', { ID: SigningKeyID, Active: true, RootCert: '', SigningKeyID } as CaRoot)
     })
-  }
-
-  async function pass(ms: number): Promise<void> {
-    const end = now + ms
-    await tick()
-    for (let at = timers.next(); at !== undefined && at <= end; at = timers.next()) {
-      now = Math.max(now, at)
-      timers.takeDue(now)?.()
-      await tick()
-    }
-    now = end
   }
 
   restore('first', 'a')
@@ -76,7 +53,7 @@ function setUp(fallbackToken: string | undefined) {
     const Entry = { Key: SERVER_TOKEN, Value, CreateIndex: 0, ModifyIndex: 0 }
     cluster.apply({ type: 'SystemMetadata', body: { Datacenter: 'dc1', Op: 'upsert', Entry } })
   }
-  return { keeper, ca, warnings, pass, restore, storeToken }
+  return { keeper, ca, warnings, pass, step, restore, storeToken }
 }
 
 test('is renewed once, between 60 and 90 percent of its lifetime', async () => {
@@ -91,6 +68,14 @@ test('is renewed once, between 60 and 90 percent of its lifetime', async () => {
   keeper.stop()
   await pass(100 * HOUR_MS)
   assert.equal(ca.tokens.length, 2)
+})
+
+test('is replaced at once if it has expired while the machine was frozen', async () => {
+  const { keeper, step } = setUp('')
+  const first = await keeper.current()
+  await step(168 * HOUR_MS)
+  const second = await keeper.current()
+  assert.ok(second !== undefined && second.cert !== first?.cert)
 })
 
 test('while the CA is down it is used until it expires, and replaced within a minute afterwards', async () => {

@@ -15,6 +15,7 @@ import { type PeeringIdentity, peeringIdentity } from '../../core/peering/identi
 import { exactKey } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { wakeAtDate } from '../../host/wall-steps.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
 import { SERVER_TOKEN } from '../../model/cluster/system-metadata.ts'
 import type { Caller } from '../../model/rpc.ts'
@@ -25,8 +26,6 @@ const RENEWED_BY = 0.9
 const BACKOFF: BackoffPolicy = { firstMs: 250, maxMs: 60_000 }
 /** Failures are expected during an election, and are logged as warnings only from this one on. */
 const QUIET_FAILURES = 3
-/** The wall clock is checked at least this often, since it can jump. */
-const CHECK_MS: Millis = 600_000
 
 export interface PeeringCertificate {
   serverName: string
@@ -37,7 +36,7 @@ export interface PeeringCertificate {
 
 export interface CertificateDeps {
   datacenter: string
-  host: Pick<Host, 'now' | 'date' | 'wake' | 'random'>
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'wallSteps'>
   store: Pick<Store, 'read' | 'onCommit' | 'onReplace'>
   caller: Pick<Caller, 'call'>
   signer: Pick<CertSigner, 'run'>
@@ -81,7 +80,11 @@ export function keepCertificate(deps: CertificateDeps): CertificateKeeper {
   function check(): void {
     const wanted = identity()
     if (stopped.signal.aborted || signing !== undefined || wanted === undefined) return
-    if (isCurrent(wanted)) return schedule(Math.min(CHECK_MS, issued!.renewAt - host.date()))
+    if (isCurrent(wanted)) {
+      cancelTimer()
+      cancelTimer = wakeAtDate(host, issued!.renewAt, check)
+      return
+    }
     const token = store.read((txn) => txn.get('system-metadata', exactKey(SERVER_TOKEN)))?.Value ?? deps.fallbackToken()
     // The leader stores a token with the first peering, which brings this server back here.
     lacksToken = token === undefined

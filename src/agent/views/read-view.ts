@@ -13,6 +13,7 @@ import { sizeOf } from '../../base/cache/heap-size.ts'
 import { type Index, type Instant, type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import type { Retained } from '../../core/live/results.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { ageOf } from '../../host/wall-steps.ts'
 import { Cancellation } from '../../model/cancellation.ts'
 import { UNKNOWN_AGE } from '../../model/query.ts'
 import type { ResolvedToken } from '../acl/resolved-token.ts'
@@ -37,7 +38,7 @@ export const EVICTION_MS: Millis = 30_000
 const UNKNOWN_META = { LastContact: UNKNOWN_AGE, KnownLeader: false }
 
 export interface ReadViewDeps {
-  host: Pick<Host, 'now' | 'scheduler' | 'random'>
+  host: Pick<Host, 'now' | 'scheduler' | 'random' | 'wallSteps'>
   sources: Sources
   writes: Readonly<Writes>
   candidates: Pick<Candidates, 'keepOccasional' | 'onFrequent' | 'onViewRead'>
@@ -119,7 +120,7 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
     const serverAgeMs = this.#deps.sources.serverAgeMs(attached, weight)
     if (result.Index < this.#indexMin) return undefined
     const now = host.now()
-    const stalenessMs = Math.max(serverAgeMs, now - this.#freshAt())
+    const stalenessMs = Math.max(serverAgeMs, ageOf(host, this.#freshAt()))
     if (stalenessMs > STALENESS_MS_MAX) return undefined
     if (this.#confirmed < this.written || !this.#isVerified()) return undefined
     if (writes.mayHaveChanged(this.query, result, this.#confirmed)) return undefined

@@ -45,7 +45,7 @@ const BYTES: Limit = {
 }
 
 export interface ViewsDeps {
-  host: Pick<Host, 'now' | 'wake' | 'scheduler' | 'random' | 'metrics'>
+  host: Pick<Host, 'now' | 'wake' | 'scheduler' | 'random' | 'metrics' | 'wallSteps'>
   datacenter: string
   nodeName: string
   sources: Sources

@@ -58,6 +58,8 @@ export class Machine {
   #running: { agent: Agent; terminate(): Promise<unknown> } | undefined
   #http: HttpHandler | undefined
   #scheduler: Scheduler | undefined
+  #suspendedAt = 0
+  #frozenMs: Millis = 0
 
   constructor(
     network: IpNetwork,
@@ -134,6 +136,7 @@ export class Machine {
    */
   suspend(): void {
     this.#network.poweredOff.add(this.ip)
+    this.#suspendedAt = this.#network.world.now
     this.process.suspend()
   }
 
@@ -142,6 +145,12 @@ export class Machine {
     if (!this.process.isAlive) return
     this.#network.poweredOff.delete(this.ip)
     this.process.wake()
+  }
+
+  /** Like `wake`, but as after the freeze of a virtual machine: the boot clock has stood still too. */
+  wakeFrozen(): void {
+    this.#frozenMs += this.#network.world.now - this.#suspendedAt
+    this.wake()
   }
 
   /** Calls a method as the agent's HTTP handlers do. Rejects with `shutting-down` if the process exits. */
@@ -235,16 +244,17 @@ export class Machine {
       return { address, close: async () => void unbind() }
     }
     const date = () => EPOCH + world.now + this.clockOffsetMs
-    const { now, wake } = new Clock({
+    const { now, wake, wallSteps } = new Clock({
       monotonic: () => process.monotonic(),
       wall: date,
-      boot: () => world.now,
+      boot: () => world.now - this.#frozenMs,
       // As in Node, a timer takes at least 1 ms. Otherwise one that is always due would stop the clock.
       after: (ms, run) => process.timer(process.monotonic() + Math.max(Math.ceil(ms), 1), run),
     })
     return withScheduler<Omit<Host, 'scheduler'>>({
       now,
       date,
+      wallSteps,
       random: this.#random,
       wake,
       soon: (run) => void world.after(0, () => process.run(run)),
