@@ -137,7 +137,7 @@ test('described metrics exist from the start, with their help text', () => {
 
 test('limits the number of series', () => {
   const registry = makeRegistry()
-  for (let i = 0; i < 30_000; i++) registry.counter(`n${i}`).add(1)
+  for (let i = 0; i < 30_000; i++) registry.counter('n', { name: String(i) }).add(1)
   assert.equal(registry.series().length, 20_000)
 })
 

@@ -30,6 +30,8 @@ export interface TableEntry {
 /** The series whose names share their first two parts, such as `health.service`, least recently used first. */
 interface Family<T> {
   readonly entries: Set<T>
+  /** Where eviction continues. A new iterator would first have to skip the slots of all that were evicted. */
+  hand?: Iterator<T, undefined> | undefined
   keyChars: number
 }
 
@@ -58,6 +60,8 @@ export class SeriesTable<T extends TableEntry> {
     this.#byKey.set(entry.key, entry)
     this.#keyChars += entry.key.length
     entry.isListed = true
+    // Its first value does not show that it is in use.
+    entry.seenCount = 1
     entry.usedAt = undefined
     if (!entry.isPermanent) {
       const name = familyName(entry)
@@ -89,8 +93,10 @@ export class SeriesTable<T extends TableEntry> {
    */
   sweep(now: Instant, retentionMs: Millis, removalMs: Millis): void {
     for (const family of this.#families.values()) {
+      family.hand = undefined
       for (const entry of [...family.entries]) {
         refresh(family, entry)
+        entry.seenCount = entry.total.count
         entry.usedAt ??= now
         if (now - entry.usedAt >= removalMs) this.delete(entry)
         else if (now - entry.usedAt >= retentionMs) resetTotals(entry)
@@ -103,19 +109,18 @@ export class SeriesTable<T extends TableEntry> {
     let largest: Family<T> | undefined
     for (const family of this.#families.values()) if (family.keyChars > (largest?.keyChars ?? 0)) largest = family
     if (largest === undefined) return false
+    largest.hand ??= largest.entries.values()
     // One that was refreshed comes up again at the end.
-    for (const entry of largest.entries) {
-      if (refresh(largest, entry)) continue
-      this.delete(entry)
-      break
-    }
+    let entry = largest.hand.next().value!
+    while (refresh(largest, entry)) entry = largest.hand.next().value!
+    this.delete(entry)
     return true
   }
 }
 
 /** Moves an entry to the end of its family if it has new values. @returns whether it had */
 function refresh<T extends TableEntry>({ entries }: Family<T>, entry: T): boolean {
-  if (entry.total.count === entry.seenCount) return false
+  if (entry.total.count <= entry.seenCount) return false
   entry.seenCount = entry.total.count
   entry.usedAt = undefined
   entries.delete(entry)
