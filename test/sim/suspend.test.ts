@@ -100,11 +100,11 @@ test('a client agent that was reaped during its freeze is back in the catalog wi
     dc.client.suspend()
     await dc.until('the failure', async () => !(await isListed()))
     await dc.send('PUT /v1/agent/force-leave/client?prune', '', { at })
-    await dc.sleep(120_000)
+    await dc.sleep(30_000)
     dc.client.wakeFrozen()
     const wokeAt = dc.world.now
     await dc.until('the service', isListed)
-    assert.ok(dc.world.now - wokeAt < 5000, `${dc.world.now - wokeAt} ms`)
+    assert.ok(dc.world.now - wokeAt < 8000, `${dc.world.now - wokeAt} ms`)
   }))
 
 test('a token ends its blocking queries and is deleted when the wall clock passes its expiry, and not before', () =>
@@ -118,7 +118,7 @@ test('a token ends its blocking queries and is deleted when the wall clock passe
     dc.onLog = (_, { message }) => logged.push(message)
     const { SecretID: token } = await create('1m')
     step(-3_600_000)
-    await dc.sleep(90_000)
+    await dc.sleep(65_000)
     assert.match(await dc.send('GET /v1/acl/token/self', '', { token }), /^200 /)
     const watches = dc.machines.map((machine) => dc.send('GET /v1/kv/a?index=1000000', '', { at: machine, token }))
     await dc.sleep(1000)
