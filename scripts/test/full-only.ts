@@ -8,6 +8,10 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/packages',
   'test/system/sim/mutants.test.ts',
 
+  // Every duration at its extremes. test/repo/timers.test.ts stays in the gate.
+  'test/sim/durations.test.ts',
+  'test/e2e/http/durations.test.ts',
+
   // Outside suites, and third-party programs that only use the API or the protocols.
   'test/interop/clients/go-api.test.ts',
   'test/interop/clients/prometheus.test.ts',

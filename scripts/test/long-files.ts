@@ -72,6 +72,8 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/stalls.test.ts',
   'test/sim/hostile.test.ts',
   'test/sim/suspend.test.ts',
+  'test/sim/durations.test.ts',
+  'test/e2e/http/durations.test.ts',
   'src/agent/ca/aws-pca.test.ts',
   'src/base/bytes/arena.test.ts',
   'src/base/data/ordered-map.test.ts',

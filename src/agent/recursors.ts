@@ -23,6 +23,9 @@ const IN_FLIGHT_LIMIT: Limit = {
   message: 'failed DNS query: too many wait for recursors; check that the recursors respond',
 }
 
+/** For a `recursor_timeout` that is not positive. */
+const DEFAULT_TIMEOUT_MS = 2_000
+
 export type RecursorConfig = Pick<DnsConfig, 'recursors' | 'recursorStrategy' | 'recursorTimeout'>
 
 export interface Recursors {
@@ -79,7 +82,7 @@ export function makeRecursors(
     forward,
     async configure({ recursors, recursorStrategy, recursorTimeout }) {
       servers = await Promise.all(recursors.map((text) => recursorAddress(text, host.lookup)))
-      timeoutMs = recursorTimeout
+      timeoutMs = recursorTimeout > 0 ? recursorTimeout : DEFAULT_TIMEOUT_MS
       inOrder = recursorStrategy === 'sequential'
     },
   }

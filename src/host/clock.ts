@@ -10,6 +10,7 @@
 import { uptime } from 'node:os'
 import { InFlightSet } from '../base/data/in-flight.ts'
 import type { Instant, Millis, WallMs } from '../base/text/units.ts'
+import { clearTimeout, setTimeout } from '../base/time/timers.ts'
 import { isLinux } from './process/platform/os.ts'
 import { StepLog } from './wall-steps.ts'
 
@@ -21,9 +22,6 @@ const JUMP_MS_MIN: Millis = 30
 const CHECK_INTERVAL_MS: Millis = 0.02
 /** A thread can be preempted between its readings of two clocks. */
 const READ_ATTEMPTS_MAX = 5
-
-/** Node's timers are limited to 31 bits of milliseconds. A longer wait fires early, and its owner re-arms it. */
-const TIMER_MS_MAX = 2 ** 31 - 1
 
 /** Slots of the shared memory, in milliseconds: the boot clock minus the monotonic one at the start, and its growth. */
 const BOOT_OFFSET = 0
@@ -136,7 +134,7 @@ export const threadClock = new Clock({
   wall: () => Date.now(),
   boot: isLinux ? () => uptime() * 1000 : monotonic,
   after(ms, run) {
-    const timer = setTimeout(run, Math.min(TIMER_MS_MAX, Math.max(0, Math.ceil(ms))))
+    const timer = setTimeout(run, ms)
     return () => clearTimeout(timer)
   },
 })

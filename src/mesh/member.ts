@@ -7,6 +7,7 @@ import { createServer, type Server, type TLSSocket, type TlsOptions } from 'node
 import type { Consul } from '../api/index.ts'
 import { messageOf } from '../base/message-of.ts'
 import type { Millis } from '../base/text/units.ts'
+import { timeoutSignal } from '../base/time/timers.ts'
 import { type ConnectOptions, connect as connectAgent } from '../client/index.ts'
 import { parseMeshId } from '../core/mesh/ids.ts'
 import { type Credentials, meshContextOptions } from '../host/tls/contexts.ts'
@@ -159,7 +160,7 @@ async function connectTo(
   destination: Destination,
   { timeoutMs = CONNECT_MS, signal }: { timeoutMs?: Millis; signal?: AbortSignal } = {},
 ): Promise<MeshSocket> {
-  const timeout = AbortSignal.timeout(timeoutMs)
+  const timeout = timeoutSignal(timeoutMs)
   const deadline = signal === undefined ? timeout : AbortSignal.any([timeout, signal])
   let last: unknown
   for (const instance of await findInstances(consul, destination, deadline)) {

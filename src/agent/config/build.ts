@@ -137,8 +137,8 @@ function buildConfig(
     sessionTtlMin: read.duration('session_ttl_min'),
     leaveOnTerminate: read.boolean('leave_on_terminate') ?? !server,
     skipLeaveOnInterrupt: read.boolean('skip_leave_on_interrupt') ?? server,
-    defaultQueryTime: read.duration('default_query_time'),
-    maxQueryTime: read.duration('max_query_time'),
+    defaultQueryTime: queryTime(read, 'default_query_time'),
+    maxQueryTime: queryTime(read, 'max_query_time'),
     httpResponseHeaders: read.map('http_config.response_headers'),
     http: buildHttp(read, problems),
     ui: buildUi(read, settings),
@@ -329,6 +329,15 @@ function buildHttp(read: Reader, problems: string[]): RuntimeConfig['http'] {
       mode: read.string('unix_sockets.mode') ?? '',
     },
   }
+}
+
+/** With less, the agents' own blocking queries would spin. */
+const QUERY_TIME_MIN: Nanos = 50 * NANOS_PER_MS
+
+/** A negative value is left for validation to refuse. */
+function queryTime(read: Reader, key: string): Nanos {
+  const nanos = read.duration(key)
+  return nanos < 0 ? nanos : Math.max(nanos, QUERY_TIME_MIN)
 }
 
 const millis = (read: Reader, key: string) => read.duration(key) / NANOS_PER_MS

@@ -15,6 +15,9 @@ import { type DiscoverDeps, discover } from '../discover/discover.ts'
 import type { GossipPool } from './gossip.ts'
 import type { PoolName } from './pool.ts'
 
+/** The interval also paces the watch for being cut off, which never ends. */
+const RETRY_MS_MIN = 50
+
 export interface JoinsDeps {
   host: DiscoverDeps['host'] & Pick<Host, 'ready'>
   lan: Pick<GossipPool, 'join'>
@@ -113,7 +116,7 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: Join
 
     const later = (run: () => void) => {
       if (signal.aborted) return
-      const cancel = host.wake(host.now() + retryIntervalMs, () => {
+      const cancel = host.wake(host.now() + Math.max(retryIntervalMs, RETRY_MS_MIN), () => {
         retries.delete(cancel)
         run()
       })

@@ -35,6 +35,9 @@ const PAUSE_FACTOR = 2
  */
 const DEFERRALS_MAX = 3
 
+/** Consul refuses shorter intervals, and takes 0 for the default. */
+const CHECK_INTERVAL_MS_MIN = 5
+
 export type SnapshotSettings = Pick<RuntimeConfig, 'raftSnapshotInterval' | 'raftSnapshotThreshold'> &
   Partial<Pick<RuntimeConfig, 'raftTrailingLogs'>>
 
@@ -94,7 +97,7 @@ export function startSnapshotter(deps: SnapshotterDeps): () => Promise<void> {
   function schedule(): void {
     if (stopped) return
     const interval = Math.min(
-      config.raftSnapshotInterval,
+      Math.max(config.raftSnapshotInterval || CHECK_INTERVAL_MS_MAX, CHECK_INTERVAL_MS_MIN),
       replica.isDiskFull() ? DISK_FULL_CHECK_INTERVAL_MS_MAX : CHECK_INTERVAL_MS_MAX,
     )
     const wait = Math.max(interval * (1 + host.random.float()), pauseMs)

@@ -6,6 +6,7 @@
  * would keep its locks for up to twice its TTL.
  */
 import { parseGoDuration } from '../../base/go/duration.ts'
+import { clearTimeout, setTimeout, type Timer } from '../../base/time/timers.ts'
 import type { SessionRequest, Sessions } from '../endpoints/session.ts'
 import type { RequestOptions } from '../transport/client.ts'
 import { Backoff, isTransient, setBackgroundTimeout } from '../transport/retry.ts'
@@ -56,10 +57,10 @@ export async function holdSession(
   const later = { ...options, signal: undefined, timeoutMs: options?.timeoutMs ?? RETRIED_TIMEOUT_MS }
   const renewal = { ...later, timeoutMs: options?.timeoutMs ?? ttlMs }
   let isReleased = false
-  let destroyTimer: ReturnType<typeof setTimeout> | undefined
+  let destroyTimer: Timer | undefined
   let inFlight = 0
-  let renewTimer: ReturnType<typeof setTimeout>
-  let expiryTimer: ReturnType<typeof setTimeout>
+  let renewTimer: Timer
+  let expiryTimer: Timer
   resetTimers()
 
   function resetTimers(): void {

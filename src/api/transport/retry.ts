@@ -3,6 +3,7 @@
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { type BackoffPolicy, backoffMs } from '../../base/time/backoff.ts'
+import { clearTimeout, setTimeout, type Timer } from '../../base/time/timers.ts'
 import { LockConflict } from '../coordination/lock-format.ts'
 import { ApiDecodeError, ApiError } from './client.ts'
 import { UnsupportedFeatureError } from './features.ts'
@@ -58,7 +59,7 @@ export function pause(ms: Millis, signal?: AbortSignal): Promise<void> {
 }
 
 /** A timer that does not keep the process alive. */
-export function setBackgroundTimeout(run: () => void, ms: Millis): ReturnType<typeof setTimeout> {
+export function setBackgroundTimeout(run: () => void, ms: Millis): Timer {
   const timer = setTimeout(run, ms)
   // Browsers return a number.
   const handle: { unref?(): void } = Object(timer)

@@ -1,6 +1,7 @@
 /** How long the client waits for a response. */
 import { formatGoDuration } from '../../base/go/duration.ts'
 import type { Millis } from '../../base/text/units.ts'
+import { clearTimeout, setTimeout, type Timer } from '../../base/time/timers.ts'
 import { onAbort } from './signals.ts'
 
 /** An agent gives up on its servers after this long, so a later response is not to be expected. */
@@ -9,8 +10,6 @@ export const TIMEOUT_MS: Millis = 60_000
 export const RETRIED_TIMEOUT_MS: Millis = 10_000
 
 const NANOS_PER_MS = 1e6
-/** Timers fire at once above this delay. */
-const TIMER_MS_MAX = 2 ** 31 - 1
 /** The agent adds up to this share to the wait of a blocking query. */
 const WAIT_JITTER = 1 / 16
 
@@ -34,7 +33,7 @@ export function deadlineMs(request: Timing, clientTimeoutMs: Millis): Millis | u
   // Without a wait of its own, a query blocks for as long as the agent's configuration says.
   if (streams || !(timeoutMs > 0) || (blocks && waitMs <= 0)) return undefined
   const totalMs = Math.ceil(timeoutMs + (blocks ? waitMs * (1 + WAIT_JITTER) : 0))
-  return totalMs <= TIMER_MS_MAX ? totalMs : undefined
+  return Number.isFinite(totalMs) ? totalMs : undefined
 }
 
 /**
@@ -49,7 +48,7 @@ export async function withDeadline<T>(
 ): Promise<T> {
   const controller = new AbortController()
   const unlink = onAbort(signal, () => controller.abort(signal?.reason))
-  let timer: ReturnType<typeof setTimeout> | undefined
+  let timer: Timer | undefined
   try {
     return await new Promise<T>((resolve, reject) => {
       timer = setTimeout(() => {

@@ -8,7 +8,13 @@ const PART = /(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|μs|ms|s|m|h)/y
 /** Matches a number followed by any unit, valid or not. */
 const ANY_PART = /(?:\d+(?:\.\d*)?|\.\d+)([^\d.]*)/y
 /** Go stores durations as signed 64-bit nanoseconds. */
-const NANOS_MAX = 2 ** 63
+const INT64_END = 2n ** 63n
+/** The largest number that fits in 64 bits. It stands for Go's maximum, which is 1,023 ns more. */
+export const DURATION_MAX: Nanos = 2 ** 63 - 1024
+const MAX_TEXT = '2562047h47m16.854775807s'
+const MIN_TEXT = '-2562047h47m16.854775808s'
+/** Go ignores the digits of a fraction that do not fit in 64 bits. */
+const FRACTION_DIGITS_MAX = 18
 
 /** @returns nanoseconds, or undefined when `text` is not a duration (also "5" without a unit) or is too large. */
 export function parseGoDuration(text: string): Nanos | undefined {
@@ -17,16 +23,22 @@ export function parseGoDuration(text: string): Nanos | undefined {
   const body = negative || text.startsWith('+') ? text.slice(1) : text
   if (body === '0') return 0
   if (body === '') return undefined
-  let total = 0
+  let total = 0n
   PART.lastIndex = 0
   while (PART.lastIndex < body.length) {
     const part = PART.exec(body)
     if (part === null) return undefined
-    total += Number(part[1]) * UNIT_NS[part[2]!]!
+    total += nanosOf(part[1]!, UNIT_NS[part[2]!]!)
   }
-  if (total >= NANOS_MAX) return undefined
-  const nanos = Math.trunc(total)
-  return negative ? -nanos : nanos
+  if (negative) return total > INT64_END ? undefined : Number(-total)
+  return total >= INT64_END ? undefined : Math.min(Number(total), DURATION_MAX)
+}
+
+/** As in Go, only the fraction is multiplied in floating point. */
+function nanosOf(decimal: string, unit: number): bigint {
+  const [whole = '', fraction = ''] = decimal.split('.')
+  const digits = fraction.slice(0, FRACTION_DIGITS_MAX)
+  return BigInt(whole) * BigInt(unit) + BigInt(Math.trunc(Number(digits) * (unit / 10 ** digits.length)))
 }
 
 /** Returns Go's error message for an invalid duration. */
@@ -45,16 +57,18 @@ export function goDurationError(text: string): string {
   return `time: invalid duration ${quoted}`
 }
 
-/** Prints like Go's `Duration.String`: "0s", "1.5ms", "15s", "1m0s", "24h0m0s". */
+/** Prints like Go's `Duration.String`: "0s", "1.5ms", "15s", "1m0s", "24h0m0s". Values beyond Go's range become its ends. */
 export function formatGoDuration(nanos: Nanos): string {
   if (nanos === 0) return '0s'
+  if (Math.abs(nanos) >= DURATION_MAX) return nanos > 0 ? MAX_TEXT : MIN_TEXT
   const sign = nanos < 0 ? '-' : ''
-  const n = Math.abs(nanos)
+  // A duration that is computed from milliseconds may have a fraction, and must not become 0, which often means unlimited.
+  const n = Math.max(1, Math.round(Math.abs(nanos)))
   if (n < 1e3) return `${sign}${n}ns`
   if (n < 1e6) return `${sign}${trimZeros(n / 1e3, 3)}µs`
   if (n < 1e9) return `${sign}${trimZeros(n / 1e6, 6)}ms`
-  const totalSeconds = Math.floor(n / 1e9)
-  const fraction = n - totalSeconds * 1e9
+  const fraction = n % 1e9
+  const totalSeconds = Math.round((n - fraction) / 1e9)
   const hours = Math.floor(totalSeconds / 3600)
   const minutes = Math.floor(totalSeconds / 60) % 60
   const seconds = `${trimZeros((totalSeconds % 60) + fraction / 1e9, 9)}s`

@@ -55,7 +55,7 @@ export async function openLogFile(options: LogFileOptions): Promise<LogFile> {
   const active = join(folder, name)
   const extension = extname(name) || '.log'
   const stem = name.endsWith(extension) ? name.slice(0, -extension.length) : name
-  const rotateMs = options.rotateMs || DAY_MS
+  const rotateMs = options.rotateMs > 0 ? options.rotateMs : DAY_MS
   let lastNanos = 0n
   let mustReopen = false
   let file = await openActive(active, clock)

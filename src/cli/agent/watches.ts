@@ -10,6 +10,7 @@ import { parseGoDuration } from '../../base/go/duration.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withoutPassword } from '../../base/text/without-password.ts'
+import { timeoutSignal } from '../../base/time/timers.ts'
 import { nodeTransport } from '../../client/transport.ts'
 import type { Command } from '../../host/process/platform/commands.ts'
 import { runChild } from '../../host/process/run-child.ts'
@@ -203,7 +204,7 @@ async function sendRequest(
       url,
       headers: Object.fromEntries(all),
       body: `${writePlain(value)}\n`,
-      signal: AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]),
+      signal: AbortSignal.any([signal, timeoutSignal(timeoutMs)]),
     })
     const output = makeTail()
     output.add(response.body)

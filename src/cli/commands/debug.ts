@@ -6,12 +6,13 @@
 
 import { appendFileSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join, sep } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import { gzipSync } from 'node:zlib'
 import { ApiError, type Consul } from '../../api/index.ts'
+import { pause } from '../../api/transport/retry.ts'
 import { formatGoDuration } from '../../base/go/duration.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { NANOS_PER_MS, NANOS_PER_SECOND, type Nanos } from '../../base/text/units.ts'
+import { timeoutSignal } from '../../base/time/timers.ts'
 import { makeFolders } from '../../host/disk/folders.ts'
 import { rename } from '../../host/process/platform/files.ts'
 import { onSignals, STOP_SIGNALS } from '../../host/process/platform/signals.ts'
@@ -207,7 +208,7 @@ async function captureDynamic(
   targets: Target[],
   stop: AbortSignal,
 ): Promise<void> {
-  const done = AbortSignal.any([stop, AbortSignal.timeout(options.duration / NANOS_PER_MS + GRACE_MS)])
+  const done = AbortSignal.any([stop, timeoutSignal(options.duration / NANOS_PER_MS + GRACE_MS)])
   const onError = (error: unknown) => {
     if (!done.aborted) io.err(`==> Capture failure ${messageOf(error)}`)
   }
@@ -237,7 +238,7 @@ async function captureIntervals(
   for (let count = 0; !done.aborted; count++) {
     const at = Date.now()
     // Start the timer first, so that intervals stay regular even if captures fail immediately.
-    const intervalOver = pause(options.interval / NANOS_PER_MS, undefined, { signal: done }).catch(() => {})
+    const intervalOver = pause(options.interval / NANOS_PER_MS, done)
     if (targets.includes('pprof')) {
       const folder = join(options.output, folderName(at))
       await makeFolders(folder)

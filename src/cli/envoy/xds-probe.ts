@@ -8,6 +8,7 @@ import { addAbortSignal } from 'node:stream'
 import { messageOf } from '../../base/message-of.ts'
 import { joinHostPort } from '../../base/net/host-port.ts'
 import type { Millis } from '../../base/text/units.ts'
+import { timeoutSignal } from '../../base/time/timers.ts'
 import type { BootstrapOptions } from '../../core/xds/bootstrap/options.ts'
 import { alertOf } from '../../host/tls/alerts.ts'
 import { outboundContext } from '../../host/tls/contexts.ts'
@@ -25,7 +26,7 @@ const CLIENT_PREFACE = Buffer.concat([Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\
 /** Sends no token. @returns why Envoy will not reach the agent, or undefined if nothing is known to be wrong */
 export async function probeXds(target: Target, timeoutMs = TIMEOUT_MS): Promise<string | undefined> {
   const { agent, agentCa } = target
-  const signal = AbortSignal.timeout(timeoutMs)
+  const signal = timeoutSignal(timeoutMs)
   let socket = connect(agent).on('error', () => {})
   let isConnected = false
   try {

@@ -3,6 +3,7 @@
 import { type Log, makeLog } from '../../base/logging/log.ts'
 import { textLine } from '../../base/logging/log-lines.ts'
 import { messageOf } from '../../base/message-of.ts'
+import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import { readKeyFile } from '../../host/encryption/key-file.ts'
 import { nodeHost } from '../../host/node.ts'
 import { onSignals } from '../../host/process/platform/signals.ts'

@@ -6,6 +6,7 @@ import type { Consul } from '../../api/index.ts'
 import { openError } from '../../base/errno.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { textOfFile } from '../../base/text/file-text.ts'
+import { timeoutSignal } from '../../base/time/timers.ts'
 import { connect } from '../../client/index.ts'
 import type { SnapshotAgentConfig } from './config.ts'
 
@@ -25,7 +26,7 @@ export interface Connection {
 }
 
 export const timed = (signal: AbortSignal, extraMs = 0) => ({
-  signal: AbortSignal.any([signal, AbortSignal.timeout(REQUEST_MS + extraMs)]),
+  signal: AbortSignal.any([signal, timeoutSignal(REQUEST_MS + extraMs)]),
 })
 export const forCleanup = () => ({ signal: AbortSignal.timeout(CLEANUP_MS) })
 

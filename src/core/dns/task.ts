@@ -111,9 +111,12 @@ export function* callWithMaxStale<M extends 'Health.ServiceNodes' | 'Catalog.Nod
   return yield* callRpc(method, { ...args, AllowStale: false })
 }
 
+/** Resolvers take a greater TTL for 0 (RFC 2181, section 8). */
+export const TTL_SECONDS_MAX = 2 ** 31 - 1
+
 /** Converts a Go duration to whole seconds; 0 if it is empty or invalid. */
 export function secondsOf(text: string): number {
-  return Math.max(0, Math.floor((parseGoDuration(text) ?? 0) / NANOS_PER_SECOND))
+  return Math.min(Math.max(0, Math.floor((parseGoDuration(text) ?? 0) / NANOS_PER_SECOND)), TTL_SECONDS_MAX)
 }
 
 /**

@@ -4,6 +4,7 @@
  */
 import type { Log } from '../../base/logging/log.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
+import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import type { Cancel, Host } from '../host.ts'
 import { DiskError } from './error.ts'
 

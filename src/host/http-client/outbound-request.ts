@@ -3,6 +3,7 @@
  * Kubernetes TokenReview.
  */
 import { quoteGo } from '../../base/go/quote.ts'
+import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import type { OutboundRequest, OutboundResponse } from '../host.ts'
 import { openConnection } from './open.ts'
 import { prepareRequest, requestBytes, validateHeaders } from './request.ts'

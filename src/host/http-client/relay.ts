@@ -2,6 +2,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { messageOf } from '../../base/message-of.ts'
+import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import type { HttpResponse, RelayRequest } from '../host.ts'
 import { openConnection } from './open.ts'
 import { describeRequestError } from './request-error.ts'

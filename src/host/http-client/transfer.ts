@@ -4,6 +4,7 @@
  */
 import type { Socket } from 'node:net'
 import type { Millis } from '../../base/text/units.ts'
+import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import { openConnection } from './open.ts'
 import { prepareRequest, requestBytes, validateHeaders } from './request.ts'
 import { describeRequestError } from './request-error.ts'

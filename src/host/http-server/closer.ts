@@ -1,6 +1,7 @@
 /** Closes an HTTP/1 connection so that the client gets the final response, and bounds the time and input that this takes. */
 import type { Socket } from 'node:net'
 import type { Millis } from '../../base/text/units.ts'
+import { clearTimeout, setTimeout, type Timer } from '../../base/time/timers.ts'
 
 /**
  * Maximum bytes of an unwanted body that are drained so that the response gets through. Beyond it the connection is
@@ -20,7 +21,7 @@ export class Closer {
   readonly #socket: Socket
   #discarded = 0
   #handledAt = 0
-  #timer: NodeJS.Timeout | undefined
+  #timer: Timer | undefined
 
   constructor(socket: Socket) {
     this.#socket = socket

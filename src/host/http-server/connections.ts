@@ -7,6 +7,7 @@ import type { Socket } from 'node:net'
 import { IGNORE_LIMITS } from '../../base/limits/limits.ts'
 import { makeTransfers } from '../../base/limits/transfers.ts'
 import type { Millis } from '../../base/text/units.ts'
+import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import type { HttpHandler, HttpLimits, HttpTimeouts } from '../host.ts'
 import { afterUnref } from '../net/timer.ts'
 import { threadScheduler } from '../scheduler.ts'
@@ -55,7 +56,7 @@ export async function openConnections(
     closing: false,
   }
   const { serveHttps } = secure === undefined ? {} : await import('./https.ts')
-  let sweep: NodeJS.Timeout | undefined
+  let sweep: Timer | undefined
   let open = 0
   let wasIdle = new WeakSet<object>()
   let onEmpty = () => {}

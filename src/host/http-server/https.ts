@@ -4,6 +4,7 @@
  */
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
+import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import { Admission, HANDSHAKES } from '../admission.ts'
 import type { SecureHttp } from '../host.ts'
 import { afterUnref } from '../net/timer.ts'
@@ -50,7 +51,8 @@ export function serveHttps(
     if (rejection === undefined) listener.reportLimit(HTTP_LIMITS.handshakeTimeout, { client: socket.remoteAddress })
     socket.destroy()
   }
-  const timer = setTimeout(expire, rejection === undefined ? secure.handshakeMs : REJECT_TIMEOUT_MS)
+  const handshakeMs = secure.handshakeMs > 0 ? secure.handshakeMs : Number.POSITIVE_INFINITY
+  const timer = setTimeout(expire, rejection === undefined ? handshakeMs : REJECT_TIMEOUT_MS)
   const onFirstRequest = () => clearTimeout(timer)
   socket.once('close', () => {
     clearTimeout(timer)

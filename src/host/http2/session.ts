@@ -1,6 +1,7 @@
 /** What the agent's HTTP/2 sessions share: socket shutdown, and the options of short-lived clients. */
 import type { Duplex } from 'node:stream'
 import type { Millis } from '../../base/text/units.ts'
+import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 
 /** How long the peer has to close its side after ours, so that it can still read the GOAWAY. */
 const LINGER_MS: Millis = 500

@@ -8,6 +8,7 @@
 
 import { close } from 'node:fs'
 import { createServer, type Server } from 'node:net'
+import { clearTimeout, setTimeout, type Timer } from '../../base/time/timers.ts'
 import { isReserved } from '../process/descriptors.ts'
 import { threadScheduler } from '../scheduler.ts'
 import { BACKLOG } from './bind.ts'
@@ -30,7 +31,7 @@ const handleOf = (server: Server) => (server as unknown as { _handle: Handle | n
 /** @returns a function that closes the further listeners, which must precede `server.close` */
 export function acceptInBatches(server: Server, lingerMs = LINGER_MS): () => void {
   let others: Server[] = []
-  let linger: NodeJS.Timeout | undefined
+  let linger: Timer | undefined
   let busyAccepts = 0
   const stop = () => {
     clearTimeout(linger)

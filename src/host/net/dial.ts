@@ -6,6 +6,7 @@
 import { connect, isIP, type Socket } from 'node:net'
 import { PORT_MAX } from '../../base/net/host-port.ts'
 import type { Millis } from '../../base/text/units.ts'
+import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import { lookUp } from './lookup.ts'
 import { resolveName } from './resolver.ts'
 

@@ -4,6 +4,7 @@
  */
 import { createSocket } from 'node:dgram'
 import { connect, isIPv6 } from 'node:net'
+import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import type { Address } from '../host.ts'
 import { makeFrameReader } from './frame-reader.ts'
 

@@ -5,6 +5,7 @@
 
 import { once } from 'node:events'
 import { connect, createServer, isIP, type Server, type Socket } from 'node:net'
+import { clearTimeout, setTimeout, type Timer } from '../../base/time/timers.ts'
 import { threadClock } from '../clock.ts'
 import type { Address, Conn, ConnHandler, Listener, StreamLimits } from '../host.ts'
 import { lazyModule, shedConnection } from '../process/descriptors.ts'
@@ -19,8 +20,6 @@ const CONNECTIONS_MAX = 8192
 const DIAL_TIMEOUT_MS = 10_000
 /** As in Go: small writes are sent immediately, and TCP keepalive detects a dead peer within minutes. */
 const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 15_000 }
-/** Node's timers are limited to 31 bits of milliseconds. */
-const TIMER_MS_MAX = 2 ** 31 - 1
 
 /** Resolves when bound. Rejects with the system error (EADDRINUSE, EACCES, EADDRNOTAVAIL). */
 export async function listenStream(
@@ -124,7 +123,7 @@ export function makeConn(socket: Socket, tcp = socket): Conn {
   let handler: ConnHandler | undefined
   let closed = false
   let failure: Error | undefined
-  let timer: NodeJS.Timeout | undefined
+  let timer: Timer | undefined
 
   socket.on('error', (error) => {
     failure ??= error
@@ -176,7 +175,7 @@ export function makeConn(socket: Socket, tcp = socket): Conn {
       clearTimeout(timer)
       timer = undefined
       if (at === null || closed) return
-      const ms = Math.min(TIMER_MS_MAX, Math.max(0, Math.ceil(at - threadClock.now())))
+      const ms = at - threadClock.now()
       timer = setTimeout(() => {
         const error: NodeJS.ErrnoException = new Error('i/o timeout')
         error.code = 'ETIMEDOUT'

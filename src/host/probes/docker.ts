@@ -5,6 +5,7 @@
 
 import { request } from 'node:http'
 import { messageOf } from '../../base/message-of.ts'
+import { timeoutSignal } from '../../base/time/timers.ts'
 import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
 import { hostAndPort, parseUrl } from '../http-client/url.ts'
 import { dialTcp } from '../net/dial.ts'
@@ -29,7 +30,7 @@ interface Engine {
 export async function probeDocker(probe: DockerProbe, cancel: AbortSignal): Promise<ProbeResult> {
   const { container, args: Cmd, outputMax, timeout } = probe
   try {
-    const signal = AbortSignal.any([cancel, AbortSignal.timeout(timeout)])
+    const signal = AbortSignal.any([cancel, timeoutSignal(timeout)])
     const engine = { ...engineAt(process.env.DOCKER_HOST || DEFAULT_DOCKER_HOST), signal }
     const execConfig = { AttachStdin: false, AttachStdout: true, AttachStderr: true, Tty: false, Cmd }
     const created = await callEngine(engine, 'POST', `/containers/${encodeURIComponent(container)}/exec`, execConfig)

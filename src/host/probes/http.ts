@@ -7,6 +7,7 @@
 import type { Duplex } from 'node:stream'
 import { systemErrorMessage } from '../../base/errno.ts'
 import { quoteGo } from '../../base/go/quote.ts'
+import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
 import { dialTargetOf, type Opened, type OpenOptions, openConnection } from '../http-client/open.ts'
 import { prepareRequest, requestBytes, validateHeaders, validateMethod } from '../http-client/request.ts'

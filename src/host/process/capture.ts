@@ -1,5 +1,6 @@
 /** Runs a program for its standard output, within limits of time and size. */
 import { codeOf, isNotOnPath, systemErrorMessage } from '../../base/errno.ts'
+import { clearTimeout, setTimeout, type Timer } from '../../base/time/timers.ts'
 import type { CaptureRequest } from '../host.ts'
 import { killTree } from './platform/kill.ts'
 import { type RunningChild, runChild } from './run-child.ts'
@@ -16,7 +17,7 @@ export async function captureOutput(request: CaptureRequest): Promise<string> {
   const exceed = (reason: string) => limits.abort(new Error(`${program} ${reason}`))
   const stdout = collector(outputBytesMax, () => exceed(`printed more than ${outputBytesMax} bytes`))
   const stderr = collector(STDERR_BYTES_MAX, () => {})
-  let timer: NodeJS.Timeout | undefined
+  let timer: Timer | undefined
   let running: RunningChild | undefined
   const kill = () => {
     if (running?.child.pid === undefined) return

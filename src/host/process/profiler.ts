@@ -7,11 +7,12 @@
  */
 import type { Profiler as V8Profiler } from 'node:inspector'
 import type { Session } from 'node:inspector/promises'
-import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
 import { encodePprof, type Frame, type Profile, type ProfileSample } from '../../wire/pprof.ts'
+import { threadClock } from '../clock.ts'
 import type { ProfileRequest, Profiler } from '../host.ts'
+import { sleep } from '../sleep.ts'
 
 /** Go's sampling rates: 100 CPU samples per second, and one heap sample per 512 KiB allocated. */
 const CPU_INTERVAL_MICROS = 10_000
@@ -165,7 +166,7 @@ function profileText(kind: string, { types, samples }: Profile): string {
 }
 
 /** An abort ends the recording early, and is no error. */
-const pause = (ms: number, signal: AbortSignal) => delay(ms, undefined, { signal }).catch(() => {})
+const pause = (ms: number, signal: AbortSignal) => sleep(threadClock, ms, signal)
 
 /** Converts V8 call frames to deduplicated pprof frames. */
 class Frames {

@@ -4,6 +4,7 @@
  * left to do so, so only zombies that are still present in the next scan are reaped.
  */
 import { readdir, readFile } from 'node:fs/promises'
+import { setTimeout } from '../../base/time/timers.ts'
 import { loadLibc } from '../net/unix-datagram.ts'
 
 const SCAN_INTERVAL_MS = 10_000

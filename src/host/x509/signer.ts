@@ -10,6 +10,7 @@ import { isSea } from 'node:sea'
 import { fileURLToPath } from 'node:url'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
+import { clearTimeout, setTimeout, type Timer } from '../../base/time/timers.ts'
 import { ConsulError, refused } from '../../model/errors.ts'
 import { NO_INSPECTOR_FLAG } from '../process/inspector.ts'
 import { isLinux } from '../process/platform/os.ts'
@@ -39,7 +40,7 @@ export interface CertSigner {
 interface PendingTask {
   resolve(result: unknown): void
   reject(error: Error): void
-  timer: NodeJS.Timeout
+  timer: Timer
 }
 
 // IPC messages. Do not rename their fields: after an upgrade, the new binary may run as the child of an older process.
@@ -48,7 +49,7 @@ type TaskResponse = { id: number; made?: unknown; fault?: string }
 
 export function makeCertSigner(): CertSigner {
   let child: ChildProcess | undefined
-  let idle: NodeJS.Timeout | undefined
+  let idle: Timer | undefined
   let idleMs = IDLE_MS
   let lastUsedAt = Number.NEGATIVE_INFINITY
   let lastId = 0

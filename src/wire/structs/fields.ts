@@ -2,6 +2,7 @@
  * Derives MessagePack codecs from field tables (model/fields.ts). They preserve the unknown fields of newer versions.
  */
 import { assert } from '../../base/assert.ts'
+import { DURATION_MAX } from '../../base/go/duration.ts'
 import type { AnyStruct, Field, FieldTable, Infer, ScalarKind } from '../../model/fields.ts'
 import { type GoTime, isZeroTime } from '../../model/time.ts'
 import { time } from '../go-time.ts'
@@ -28,6 +29,9 @@ import {
   untyped,
 } from '../schema.ts'
 
+/** Go's maximum is read as 2^63, which Go would refuse when it is written again. */
+const duration: Codec<number> = { ...int, read: (r) => Math.min(r.int(), DURATION_MAX) }
+
 const SCALARS: Record<ScalarKind, Codec<unknown>> = {
   string: text,
   boolean: bool,
@@ -35,8 +39,8 @@ const SCALARS: Record<ScalarKind, Codec<unknown>> = {
   uint32: int,
   uint64: u64,
   float32,
-  nanos: int,
-  duration: int,
+  nanos: duration,
+  duration,
   bytes,
   time,
   untyped,

@@ -4,6 +4,7 @@ import { quoteGo } from '../../../base/go/quote.ts'
 import { socketPath } from '../../../base/net/host-port.ts'
 import { trimTrailing } from '../../../base/text/trim.ts'
 import { NANOS_PER_MS, NANOS_PER_SECOND, type Nanos } from '../../../base/text/units.ts'
+import { TTL_SECONDS_MAX } from '../../../core/dns/task.ts'
 import { ConfigError } from '../error.ts'
 import { readDuration } from '../input/duration.ts'
 import type { Reader } from '../input/reader.ts'
@@ -13,7 +14,7 @@ import type { DnsConfig } from '../runtime.ts'
 import { buildSelectionPolicies } from './selection.ts'
 
 export function buildDns(settings: Settings, read: Reader, reader: AddressReader, problems: string[]): DnsConfig {
-  const seconds = (nanos: Nanos) => Math.floor(nanos / NANOS_PER_SECOND)
+  const seconds = (nanos: Nanos) => Math.min(Math.floor(nanos / NANOS_PER_SECOND), TTL_SECONDS_MAX)
   const serviceTtls = settingAt(settings, 'dns_config.service_ttl') as Record<string, string> | undefined
   return {
     domain: canonicalDomain(read.string('domain') ?? ''),

@@ -100,7 +100,9 @@ export const SERVER_KEYS = [
     { default: 5, devDefault: 1 },
   ),
   duration('default_query_time', 'Timeout of a blocking query without `wait`.', { default: '300s' }),
-  duration('max_query_time', 'Maximum timeout of a blocking query.', { default: '600s' }),
+  duration('max_query_time', 'Maximum timeout of a blocking query; values below 50ms act as 50ms.', {
+    default: '600s',
+  }),
   duration('session_ttl_min', 'Minimum TTL of a session.', { defaultText: '`"10s"`' }),
   boolean('peering.enabled', 'Lets servers create and run [cluster peerings](../guides/peering.md).', {
     default: true,
@@ -145,10 +147,12 @@ export const SERVER_KEYS = [
     'Maximum concurrent RPC connections to a server from one IP address; 0 is unlimited.',
     { default: 100, reload: 'rpcMaxConnsPerClient' },
   ),
-  duration('limits.https_handshake_timeout', 'Time that an HTTPS client has for the TLS handshake.', { default: '5s' }),
+  duration('limits.https_handshake_timeout', 'Time that an HTTPS client has for the TLS handshake; 0 is unlimited.', {
+    default: '5s',
+  }),
   duration(
     'limits.rpc_client_timeout',
-    'Time that a client agent waits for an RPC response; blocking queries get more.',
+    'Time that a client agent waits for an RPC response; blocking queries get more. 0 is unlimited.',
     { default: '60s', reload: 'rpcClientTimeout' },
   ),
   duration(

@@ -120,7 +120,9 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
         return lookup === undefined ? choose() : lookup.then(choose)
       },
       send(server, request, { signal, age, writeId }) {
-        timeoutMs = blockingTimeoutMs(request as QueryOptions, config) ?? rpcClientTimeout
+        // As in Consul, less than a millisecond means no timeout.
+        const ownMs = rpcClientTimeout >= 1 ? rpcClientTimeout : Number.POSITIVE_INFINITY
+        timeoutMs = blockingTimeoutMs(request as QueryOptions, config) ?? ownMs
         const attempt = (to: ServerInfo) => {
           if (to !== server) checkRateLimit()
           return transport.call(to.address, method, request, { signal, age, writeId, timeoutMs })
