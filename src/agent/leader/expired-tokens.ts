@@ -57,7 +57,7 @@ export function expiredTokensDuty({ host, store, replica, mayDelete, log }: Expi
 
   async function remove(): Promise<void> {
     const TokenIDs: string[] = []
-    const now = host.date()
+    const now: number = host.date()
     for (let id = deadlines.takeDue(now); id !== undefined; id = deadlines.takeDue(now)) {
       TokenIDs.push(id)
       if (TokenIDs.length === BATCH) break

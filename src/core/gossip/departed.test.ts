@@ -28,7 +28,7 @@ function member(memberlist: MemberlistConfig, departed: number, how: 'left' | 'd
     const end = now + ms
     while (now < end) {
       now = Math.min(end, Math.max(now, serf.wakeAt() ?? end))
-      step({ kind: 'tick' })
+      serf.step(now, { kind: 'tick' })
       for (const effect of serf.take()) {
         const messages = effect.kind === 'send' ? effect.parts.flatMap((part) => decodePacket(part).messages) : []
         seen.push({ at: now, effect, messages })

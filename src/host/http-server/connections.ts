@@ -56,7 +56,7 @@ export async function openConnections(
     closing: false,
   }
   const { serveHttps } = secure === undefined ? {} : await import('./https.ts')
-  let sweep: Timer | undefined
+  let sweep: NodeJS.Timeout | undefined
   let open = 0
   let wasIdle = new WeakSet<object>()
   let onEmpty = () => {}

@@ -28,7 +28,7 @@ export async function captureOutput(request: CaptureRequest): Promise<string> {
   let status: Awaited<RunningChild['ended']>
   try {
     running = await runChild(args, { env, detached: true, onErrorOutput: stderr.add }, stdout.add)
-    timer = setTimeout(exceed, timeoutMs, `did not finish within ${timeoutMs / 1000}s`)
+    timer = setTimeout(() => exceed(`did not finish within ${timeoutMs / 1000}s`), timeoutMs)
     signal.addEventListener('abort', kill, { once: true })
     if (signal.aborted) kill()
     status = await running.ended

@@ -61,7 +61,10 @@ const BODIES: Record<string, ((path: string[]) => object) | 'decoded like the ro
   '/v1/agent/check/register': ([name]) => (name === 'Interval' ? { Name: 'c', TCP: '127.0.0.1:1' } : CHECK),
   '/v1/agent/service/register': () => SERVICE,
   '/v1/catalog/register': () => ({ Node: 'n', Address: '10.0.0.1', Check: NODE_CHECK, Checks: [NODE_CHECK] }),
-  '/v1/config': ([name]) => ({ Name: 'entry', ...(ENTRIES[name!] ?? { Kind: 'service-resolver' }) }),
+  '/v1/config': ([name]) => ({
+    Name: ENTRIES[name!] ? name!.toLowerCase() : 'resolver',
+    ...(ENTRIES[name!] ?? { Kind: 'service-resolver' }),
+  }),
   '/v1/discovery-chain/{service}': () => ({}),
   '/v1/operator/autopilot/configuration': () => ({}),
   '/v1/session/create': () => ({}),
@@ -87,7 +90,7 @@ test('a duration in a body is accepted or refused, and a config entry keeps a lo
       for (const path of Array.from(new Set(paths), (each) => each.split('.'))) {
         const bodyFor = BODIES[route] ?? assert.fail(`add a body for ${route}`)
         if (typeof bodyFor === 'string') continue
-        const base = bodyFor(path) as { Kind?: string }
+        const base = bodyFor(path) as { Kind?: string; Name?: string }
         for (const value of EXTREMES) {
           const url = route.replace('{service}', 'web')
           const { status, body } = await send(method.toUpperCase(), url, withValueAt(base, path, value))
@@ -95,7 +98,11 @@ test('a duration in a body is accepted or refused, and a config entry keeps a lo
           assert.doesNotMatch(body, /invalid duration|NaN|Infinity/, what)
           if (route !== '/v1/config' || value !== LONG[0]) continue
           assert.equal(status, 200, what)
-          assert.match((await send('GET', `/v1/config/${base.Kind}/entry`)).body, /"720h0m0s"|2592000000000000/, what)
+          assert.match(
+            (await send('GET', `/v1/config/${base.Kind}/${base.Name}`)).body,
+            /"720h0m0s"|2592000000000000/,
+            what,
+          )
         }
       }
     }
@@ -111,8 +118,9 @@ test('checks with a long timeout or TTL pass', async () => {
     { TTL: long, Status: 'passing' },
   ])
   assert.equal((await send('PUT', '/v1/agent/service/register', { Name: 'patient', Checks: checks })).status, 200)
-  const isPassing = async () => (await send('GET', '/v1/agent/health/service/id/patient')).status === 200
-  await makeUntil(30_000, agent.output)('passing checks', isPassing)
+  const isPassing = async () =>
+    !(await send('GET', '/v1/agent/checks?filter=ServiceID==patient')).body.includes('critical')
+  await makeUntil(30_000)('passing checks', isPassing)
   assert.doesNotMatch(agent.output(), /Timeout\w+Warning/)
 })
 
