@@ -5,6 +5,8 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { connect } from 'proconsul/api'
+import { CONFIG_KINDS, ENTRY_FIELDS } from '../../../src/model/config-entries/config-entry.ts'
+import type { FieldShape } from '../../../src/model/fields.ts'
 import { openApi } from '../../../src/serve/http/openapi/openapi.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
 import { EXTREMES, LONG, withValueAt } from '../../support/durations.ts'
@@ -40,18 +42,28 @@ function* durationsIn(schema: Schema | undefined, path: string[] = [], seen: str
 const CHECK = { Name: 'c', TTL: '1m' }
 const SERVICE = { Name: 'web', Port: 80, Check: CHECK, Checks: [CHECK] }
 const NODE_CHECK = { Node: 'n', CheckID: 'c', Name: 'c' }
+/** What an entry needs besides the duration. */
 const ENTRIES: Record<string, object> = {
-  UpstreamConfig: { Kind: 'service-defaults', UpstreamConfig: { Overrides: [{ Name: 'db' }] } },
-  Routes: { Kind: 'service-router' },
-  Listeners: { Kind: 'ingress-gateway', Listeners: [{ Port: 80, Protocol: 'http', Services: [{ Name: 'web' }] }] },
-  Defaults: { Kind: 'ingress-gateway' },
-  Rules: { Kind: 'http-route' },
-  JSONWebKeySet: { Kind: 'jwt-provider', JSONWebKeySet: { Remote: { URI: 'https://127.0.0.1:1/keys' } } },
-  LoadBalancer: {
-    Kind: 'service-resolver',
-    LoadBalancer: { Policy: 'maglev', HashPolicies: [{ Field: 'cookie', FieldValue: 'a' }] },
-  },
+  'service-defaults': { UpstreamConfig: { Overrides: [{ Name: 'db' }] } },
+  'service-resolver': { LoadBalancer: { Policy: 'maglev', HashPolicies: [{ Field: 'cookie', FieldValue: 'a' }] } },
+  'ingress-gateway': { Listeners: [{ Port: 80, Protocol: 'http', Services: [{ Name: 'web' }] }] },
+  'api-gateway': { Listeners: [{ Name: 'a', Port: 80, Protocol: 'http' }] },
+  'http-route': { Rules: [{ Services: [{ Name: 'web' }] }] },
+  'tcp-route': { Services: [{ Name: 'web' }] },
+  'jwt-provider': { JSONWebKeySet: { Remote: { URI: 'https://127.0.0.1:1/keys' } } },
 }
+
+function hasPath(field: FieldShape | undefined, path: readonly string[]): boolean {
+  if (field === undefined || path.length === 0) return field !== undefined
+  if (field.kind === 'struct') return hasPath(field.fields[path[0]!], path.slice(1))
+  return 'of' in field && hasPath(field.of, field.kind === 'pointer' ? path : path.slice(1))
+}
+
+function entryWith(path: string[]): object {
+  const Kind = CONFIG_KINDS.find((kind) => hasPath(ENTRY_FIELDS[kind], path)) ?? assert.fail(`no kind has ${path}`)
+  return { Kind, Name: Kind, ...ENTRIES[Kind] }
+}
+
 /** A body for each route, given the path of the duration in it. A route that is missing here fails the test. */
 const BODIES: Record<string, ((path: string[]) => object) | 'decoded like the route without an ID'> = {
   '/v1/acl/auth-method': () => ({ Name: 'm', Type: 'jwt', Config: { JWKSURL: 'https://127.0.0.1:1/keys' } }),
@@ -61,10 +73,7 @@ const BODIES: Record<string, ((path: string[]) => object) | 'decoded like the ro
   '/v1/agent/check/register': ([name]) => (name === 'Interval' ? { Name: 'c', TCP: '127.0.0.1:1' } : CHECK),
   '/v1/agent/service/register': () => SERVICE,
   '/v1/catalog/register': () => ({ Node: 'n', Address: '10.0.0.1', Check: NODE_CHECK, Checks: [NODE_CHECK] }),
-  '/v1/config': ([name]) => ({
-    Name: ENTRIES[name!] ? name!.toLowerCase() : 'resolver',
-    ...(ENTRIES[name!] ?? { Kind: 'service-resolver' }),
-  }),
+  '/v1/config': entryWith,
   '/v1/discovery-chain/{service}': () => ({}),
   '/v1/operator/autopilot/configuration': () => ({}),
   '/v1/session/create': () => ({}),
