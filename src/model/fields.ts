@@ -79,6 +79,8 @@ export interface FieldOptions<T> {
   readonly default?: unknown
   /** The name in HCL, where it is not the snake case of the field name. */
   readonly alias?: string
+  /** A spelling in another case, under which JSON repeats the value. In a request with both, the field's own name wins. */
+  readonly jsonSpelling?: string
 }
 
 export type Infer<F> = F extends FieldOptions<infer T> ? T : never
@@ -117,6 +119,7 @@ export const skipJson = <F extends Field>(field: F): F => ({ ...field, skipJson:
 export const skipFilter = <F extends Field>(field: F): F => ({ ...field, skipFilter: true })
 export const goType = <F extends Field>(name: string, field: F): F => ({ ...field, goType: name })
 export const alias = <F extends Field>(name: string, field: F): F => ({ ...field, alias: name })
+export const alsoSpelled = <F extends Field>(name: string, field: F): F => ({ ...field, jsonSpelling: name })
 export const defaultsTo = <F extends Field>(value: Infer<F>, field: F): F => ({ ...field, default: value })
 
 export function wireOmitEmpty<F extends FieldTable>(fields: F): F {

@@ -6,6 +6,7 @@ import type { Index } from '../../base/text/units.ts'
 import { RAFT_INDEX_FIELDS } from '../catalog/node.ts'
 import { omit } from '../field-tables.ts'
 import {
+  alsoSpelled,
   always,
   boolean,
   bytes,
@@ -59,7 +60,8 @@ export interface AclServiceIdentity extends Infer<typeof aclServiceIdentity> {}
 export const aclNodeIdentity = plainStruct('ACLNodeIdentity', { NodeName: always(string), Datacenter: always(string) })
 export interface AclNodeIdentity extends Infer<typeof aclNodeIdentity> {}
 
-export const aclTemplateVariables = plainStruct('ACLTemplatedPolicyVariables', { Name: string })
+/** Consul's agents respond with `name`; its documentation, its Go client and our earlier releases have `Name`. */
+export const aclTemplateVariables = plainStruct('ACLTemplatedPolicyVariables', { Name: alsoSpelled('name', string) })
 export interface AclTemplateVariables extends Infer<typeof aclTemplateVariables> {}
 
 export const aclTemplatedPolicy = plainStruct('ACLTemplatedPolicy', {

@@ -29,6 +29,7 @@ import {
   uint64,
   untyped,
 } from './decode.ts'
+import type { Json } from './values.ts'
 
 export interface FieldDecoding<F> {
   /** The fields that are also accepted in snake case. */
@@ -46,10 +47,18 @@ export interface DecoderOptions<F> extends FieldDecoding<F>, Partial<StructOptio
 export function decoderOf<F extends FieldTable, T>(shape: Struct<F, T>, options: DecoderOptions<F> = {}): Decode<T> {
   const { decoders, build } = decodingOf(shape.fields, options)
   const decode = struct<Row>({ ...decoders, ...options.ignored }, { type: goTypeOf(shape), ...options })
+  const respelled = Object.entries(shape.fields).filter(([, field]) => field.jsonSpelling !== undefined)
   return (value, at) => {
-    const given = decode(value, at)
+    const given = decode(respelled.length === 0 ? value : withoutOtherSpellings(value, respelled), at)
     return given && (build(given as Partial<Values<F>>) as T)
   }
+}
+
+/** A client that changes a field and sends the object back also sends the old value, in the field's other spelling. */
+function withoutOtherSpellings(value: Json, fields: [name: string, field: Field][]): Json {
+  if (!(value instanceof Map)) return value
+  const shadowed = fields.filter(([name]) => value.has(name)).map(([, field]) => field.jsonSpelling)
+  return new Map([...value].filter(([key]) => !shadowed.includes(key)))
 }
 
 type Row = Record<string, unknown>

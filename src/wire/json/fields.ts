@@ -71,6 +71,8 @@ type Row = Record<string, unknown>
 /** A struct field with everything that can be precomputed. */
 interface Slot {
   name: string
+  /** The name in JSON. */
+  key: string
   write: Write<unknown>
   /**
    * The field's zero value and its precomputed JSON, because most fields of most rows are zero. `zeroJson` is undefined
@@ -85,7 +87,12 @@ interface Slot {
 function structJson({ fields, jsonOrder = [] }: StructShape, others: boolean, overrides: Overrides): Write<Row> {
   const slots = [...new Set([...jsonOrder, ...Object.keys(fields)])]
     .filter((name) => !fields[name]!.skipJson)
-    .map((name) => slotOf(name, fields[name]!, overrides[name] ?? anyJsonOf(fields[name]!, others)))
+    .flatMap((name) => {
+      const field = fields[name]!
+      const slot = slotOf(name, field, overrides[name] ?? anyJsonOf(field, others))
+      // The field's own name comes last, and so wins in a Go program too.
+      return field.jsonSpelling === undefined ? slot : [{ ...slot, key: field.jsonSpelling }, slot]
+    })
   try {
     return compile(slots, others)
   } catch (error) {
@@ -100,9 +107,9 @@ function slotOf(name: string, field: Field, write: Write<unknown>): Slot {
   const isPointer = field.kind === 'struct' && field.sparse === true
   const zero = isPointer ? null : zeroOf(field)
   if (field.always || (field.kind === 'struct' && !isPointer)) {
-    return { name, write, zero, zeroJson: isPointer ? 'null' : write(zero), isEmpty: undefined }
+    return { name, key: name, write, zero, zeroJson: isPointer ? 'null' : write(zero), isEmpty: undefined }
   }
-  return { name, write, zero, zeroJson: undefined, isEmpty: emptinessOf(field) }
+  return { name, key: name, write, zero, zeroJson: undefined, isEmpty: emptinessOf(field) }
 }
 
 /**
@@ -110,9 +117,9 @@ function slotOf(name: string, field: Field, write: Write<unknown>): Slot {
  * megamorphic access. The source contains only names and zero values of field tables, never data.
  */
 function compile(slots: readonly Slot[], others: boolean): Write<Row> {
-  const statements = slots.map(({ name, zeroJson, isEmpty }, i) => {
+  const statements = slots.map(({ name, key, zeroJson, isEmpty }, i) => {
     const append = (json: string) =>
-      `json += json === '' ? ${quote(`{"${name}":${json}`)} : ${quote(`,"${name}":${json}`)}`
+      `json += json === '' ? ${quote(`{"${key}":${json}`)} : ${quote(`,"${key}":${json}`)}`
     return `value = row[${quote(name)}]
       if (value === undefined || value === zero${i}) { ${zeroJson === undefined ? '' : append(zeroJson)} }
       else if (${isEmpty ? `!isEmpty${i}(value)` : true}) { ${append('')}; json += write${i}(value) }`
@@ -132,10 +139,10 @@ function compile(slots: readonly Slot[], others: boolean): Write<Row> {
 function interpret(slots: readonly Slot[], others: boolean): Write<Row> {
   return (row) => {
     let json = ''
-    for (const { name, write, zero, zeroJson, isEmpty } of slots) {
+    for (const { name, key, write, zero, zeroJson, isEmpty } of slots) {
       const value = row[name]
       const text = value === undefined || value === zero ? zeroJson : isEmpty?.(value) ? undefined : write(value)
-      if (text !== undefined) json += `${json === '' ? '{' : ','}"${name}":${text}`
+      if (text !== undefined) json += `${json === '' ? '{' : ','}"${key}":${text}`
     }
     if (others && row.others !== undefined) json = appendOthers(json, row.others as Row)
     return json === '' ? '{}' : `${json}}`

@@ -1,9 +1,10 @@
 /** Known differences from Consul in the responses of the ACL API, with their reasons. */
-import type { KnownDifference } from '../harness/known-differences.ts'
+import { type KnownDifference, NOT_FOUND_META } from '../harness/known-differences.ts'
 import type { RawResponse } from '../harness/raw-http.ts'
 import type { Request } from '../harness/request-table.ts'
 
 export const ACL_EXPLAINED: readonly KnownDifference[] = [
+  NOT_FOUND_META,
   {
     request: /^PUT \/v1\/acl\/[^?]*\/\//,
     reason: 'Proconsul performs the write, while Consul redirects it and it is lost',

@@ -64,7 +64,17 @@ export const CACHED_AGE: KnownDifference = {
   exceptHeaders: /^X-Consul-Lastcontact: /,
 }
 
+const hasIndex = ({ headers }: RawResponse) => headers.some((line) => line.startsWith('X-Consul-Index: '))
+
+export const NOT_FOUND_META: KnownDifference = {
+  request: /^GET /,
+  reason: "a 404 always has the query's metadata; in Consul, some have it only if the client accepts gzip",
+  applies: (ours, theirs, { headers }) => ours.status === 404 && !hasIndex(theirs) && !headers?.['Accept-Encoding'],
+  exceptHeaders: /^X-Consul-(Index|Knownleader|Lastcontact|Query-Backend): /,
+}
+
 export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
+  NOT_FOUND_META,
   {
     request: /^PUT \/v1\/kv\//,
     reason: 'a key that Consul 1.22 would refuse gets its warning',
@@ -80,7 +90,11 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
   {
     request: /./,
     reason: 'errors have the same status, but their text and query metadata headers may differ',
-    applies: (ours, theirs) => ours.status === theirs.status && isErrorResponse(ours) && isErrorResponse(theirs),
+    applies: (ours, theirs) => {
+      // Clients read the index of a 404, since to them it is a result.
+      const lacksIndex = ours.status === 404 && hasIndex(theirs) && !hasIndex(ours)
+      return ours.status === theirs.status && isErrorResponse(ours) && isErrorResponse(theirs) && !lacksIndex
+    },
   },
   {
     request: /^GET \/v1\/catalog\/gateway-services\//,

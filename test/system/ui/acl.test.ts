@@ -100,7 +100,7 @@ suite('web UI: access control', { skip, timeout: 600_000 }, () => {
     assert.deepEqual(token.ServiceIdentities, [{ ServiceName: 'web', Datacenters: ['dc1'] }])
     assert.deepEqual(token.NodeIdentities, [{ NodeName: 'node-1', Datacenter: 'dc1' }])
     const { TemplateName, TemplateVariables } = token.TemplatedPolicies![0]!
-    assert.deepEqual([TemplateName, TemplateVariables], ['builtin/node', { Name: 'node-2' }])
+    assert.deepEqual([TemplateName, TemplateVariables], ['builtin/node', { name: 'node-2', Name: 'node-2' }])
     assert.equal(Date.parse(token.ExpirationTime!) - Date.parse(token.CreateTime), 24 * 3_600_000)
 
     await button(page, 'Copy Secret ID').click()

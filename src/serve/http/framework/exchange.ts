@@ -231,6 +231,16 @@ export function plain(status: number, text: string): HttpResponse {
   return { status, headers: ['Content-Type', 'text/plain; charset=utf-8', 'Vary', 'Accept-Encoding'], body: text }
 }
 
+/**
+ * Builds the 404 of a read that found nothing, with the index on which to wait for the object. For most objects Consul
+ * sends those headers only to clients that accept gzip, whose status line it delays; py-consul depends on them.
+ */
+export function notFoundWithMeta(meta: QueryMeta, text = ''): HttpResponse {
+  const response = plain(404, text)
+  pushMeta(response.headers, meta)
+  return response
+}
+
 /** Builds the empty 200 response of a write. */
 export function done(): HttpResponse {
   return plain(200, '')

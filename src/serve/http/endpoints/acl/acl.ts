@@ -40,6 +40,7 @@ import {
   type Handler,
   jsonCompact,
   jsonWithMeta,
+  notFoundWithMeta,
   refuseNamespace,
 } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
@@ -80,10 +81,7 @@ function readHandler<M extends IndexedMethod, Row>(
     exchange.metaOnFailure = true
     return callRpc(exchange, method, args, (_, reply) => {
       const row = rowOf(reply)
-      if (row === null) {
-        exchange.metaOnFailure = false
-        throw new HttpError(404, `Requested ${noun} does not exist: ACL not found`)
-      }
+      if (row === null) return notFoundWithMeta(reply as QueryMeta, `Requested ${noun} does not exist: ACL not found`)
       return withMeta(exchange, reply as QueryMeta, write(row))
     })
   }

@@ -10,7 +10,15 @@ import type {
 import { type Decode, float, list, struct, text } from '../../../../wire/json/decode.ts'
 import { atDepth, type Depth, jsonText } from '../../../../wire/json/json.ts'
 import { decodeBody } from '../../decode/bodies.ts'
-import { done, jsonCompact, jsonWithMeta, plain, type RpcExchange, refusePartition } from '../../framework/exchange.ts'
+import {
+  done,
+  jsonCompact,
+  jsonWithMeta,
+  notFoundWithMeta,
+  plain,
+  type RpcExchange,
+  refusePartition,
+} from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
 import { datacenter, readOptions, token } from '../../framework/options.ts'
 import { callRpc } from '../../framework/read.ts'
@@ -48,7 +56,7 @@ export function coordinateNode(exchange: RpcExchange): HttpResponse | Promise<Ht
     const found = inSegment(exchange, reply.Coordinates).map((entry) => ({ ...entry, Node: exchange.rest }))
     if (found.length > 0)
       return jsonWithMeta(exchange, reply, atDepth(`[${found.map(nodeCoordinateJson).join(',')}]`, exchange.depth))
-    return plain(404, '')
+    return notFoundWithMeta(reply)
   })
 }
 

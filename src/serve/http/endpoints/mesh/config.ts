@@ -20,7 +20,7 @@ import {
 } from '../../decode/config-bodies.ts'
 import { computeFromBody, readJson } from '../../decode/json-body.ts'
 import { badRequest, HttpError } from '../../framework/errors.ts'
-import { json, plain, pushMeta, type RpcExchange, refuseNamespace } from '../../framework/exchange.ts'
+import { json, notFoundWithMeta, type RpcExchange, refuseNamespace } from '../../framework/exchange.ts'
 import { documentWithMeta, listWithMeta } from '../../framework/lists.ts'
 import { consistencyOf, readFilter, readOptions, requireUint64, token } from '../../framework/options.ts'
 import { callCached, callCatalog, callRpc } from '../../framework/read.ts'
@@ -65,12 +65,8 @@ function readConfig(exchange: RpcExchange): HttpResponse | Promise<HttpResponse>
     )
   }
   return callRpc(exchange, 'ConfigEntry.Get', { ...options, Kind, Name }, (_, reply) => {
-    if (reply.Entry === null) {
-      const missing = plain(404, `Config entry not found for ${quoteGo(Kind)} / ${quoteGo(Name)}`)
-      pushMeta(missing.headers, reply)
-      return missing
-    }
     const { Entry } = reply
+    if (Entry === null) return notFoundWithMeta(reply, `Config entry not found for ${quoteGo(Kind)} / ${quoteGo(Name)}`)
     return documentWithMeta(exchange, reply, () => configEntryJson(Entry, exchange.depth))
   })
 }

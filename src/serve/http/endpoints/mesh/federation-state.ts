@@ -9,7 +9,7 @@ import { timeJson } from '../../../../wire/json/fields.ts'
 import { atDepth, type Depth, jsonMap, jsonText } from '../../../../wire/json/json.ts'
 import { bareInstanceJson } from '../../../../wire/json/rows.ts'
 import { badRequest } from '../../framework/errors.ts'
-import { type Exchange, jsonWithMeta, metaFields, plain } from '../../framework/exchange.ts'
+import { type Exchange, jsonWithMeta, metaFields, notFoundWithMeta } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
 import { readOptions } from '../../framework/options.ts'
 import { callRpc } from '../../framework/read.ts'
@@ -38,7 +38,7 @@ export function federationState(exchange: Exchange): HttpResponse | Promise<Http
   exchange.metaOnFailure = true
   const args = { ...options, TargetDatacenter, Datacenter: rest }
   return callRpc(exchange, 'FederationState.Get', args, (_, reply) => {
-    if (reply.State === null) return plain(404, '')
+    if (reply.State === null) return notFoundWithMeta(reply)
     const text = `{"State":${stateJson(reply.State, -1)},${metaFields(reply, '')}}`
     return jsonWithMeta(exchange, reply, atDepth(text, exchange.depth))
   })

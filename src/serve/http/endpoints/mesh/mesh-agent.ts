@@ -3,6 +3,7 @@
  * agent/agent_endpoint.go (AgentConnectCALeafCert), agent/connect_auth.go.
  */
 
+import { quoteGo } from '../../../../base/go/quote.ts'
 import { NANOS_PER_MS } from '../../../../base/text/units.ts'
 import { requirePermission } from '../../../../core/acl/denied.ts'
 import { parseMeshId } from '../../../../core/mesh/ids.ts'
@@ -15,7 +16,7 @@ import { issuedCertJson } from '../../../../wire/json/connect-ca.ts'
 import { struct, text } from '../../../../wire/json/decode.ts'
 import { jsonText } from '../../../../wire/json/json.ts'
 import { readJson } from '../../decode/json-body.ts'
-import { badRequest } from '../../framework/errors.ts'
+import { badRequest, HttpError } from '../../framework/errors.ts'
 import { contextOf, type Exchange, jsonCompact, refuseOtherNamespace } from '../../framework/exchange.ts'
 import { readOptions, token } from '../../framework/options.ts'
 import { authorizer } from '../../framework/permit.ts'
@@ -26,6 +27,7 @@ export async function leaf(exchange: Exchange): Promise<HttpResponse> {
   refuseOtherNamespace(exchange)
   const { backend, rest: service } = exchange
   const { MinQueryIndex: index = 0, MaxQueryTime = 0, Token = '' } = readOptions(exchange)
+  requireLeafName(service)
   // Check on every request, so that a cached certificate is not returned after the token has lost its permission.
   const check: AccessCheck = (authz) => requirePermission(authz, 'service', 'write', service)
   check(await authorizer(exchange))
@@ -34,6 +36,16 @@ export async function leaf(exchange: Exchange): Promise<HttpResponse> {
   const response = jsonCompact(exchange, issuedCertJson(issued))
   response.headers.push('X-Cache', hit ? 'HIT' : 'MISS', 'X-Consul-Index', String(issued.ModifyIndex))
   return response
+}
+
+/** The status and the first words are Consul's, which consul-template's tests match. */
+function requireLeafName(service: string): void {
+  if (service === '') throw new HttpError(500, 'URI must be either service, agent, server, or kind')
+  if (service.includes('/'))
+    throw new HttpError(
+      500,
+      `SPIFFE ID is not in the expected format: the service name ${quoteGo(service)} has a slash`,
+    )
 }
 
 interface AuthorizeBody {

@@ -13,7 +13,7 @@ import type { Args, Reply } from '../../../../model/rpc.ts'
 import { atDepth, type Depth, jsonItems, jsonText, jsonTextMap } from '../../../../wire/json/json.ts'
 import { bareCheckJson, bareServiceJson } from '../../../../wire/json/rows.ts'
 import { HttpError } from '../../framework/errors.ts'
-import { type Exchange, plain, refuseNamespace } from '../../framework/exchange.ts'
+import { type Exchange, notFoundWithMeta, refuseNamespace } from '../../framework/exchange.ts'
 import { documentWithMeta, listWithMeta } from '../../framework/lists.ts'
 import { readFilter, readOptions } from '../../framework/options.ts'
 import { callRpc, type IndexedMethod } from '../../framework/read.ts'
@@ -38,7 +38,7 @@ export function uiNode(exchange: Exchange): HttpResponse | Promise<HttpResponse>
   return callWithStaleFallback(exchange, 'Internal.NodeInfo', args, (reply) => {
     const [info] = reply.Dump ?? []
     if (info !== undefined) return documentWithMeta(exchange, reply, () => nodeInfoJson(info, exchange.depth))
-    return plain(404, '')
+    return notFoundWithMeta(reply)
   })
 }
 

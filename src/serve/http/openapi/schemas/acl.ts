@@ -31,7 +31,7 @@ import {
 } from './schema.ts'
 
 const links = list(ref('AclLink'))
-const variables = object({ Name: string }, ['Name'])
+const variables = object({ name: string, Name: string }, ['name', 'Name'])
 const identities = {
   ServiceIdentities: list(object({ ServiceName: string, Datacenters: list(string) }, ['Datacenters'])),
   NodeIdentities: list(object({ NodeName: string, Datacenter: string })),
