@@ -74,6 +74,7 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/suspend.test.ts',
   'test/sim/durations.test.ts',
   'test/e2e/http/durations.test.ts',
+  'test/sim/alias-checks.test.ts',
   'src/agent/ca/aws-pca.test.ts',
   'src/base/bytes/arena.test.ts',
   'src/base/data/ordered-map.test.ts',

@@ -201,7 +201,7 @@ const READS = {
   'Internal.IntentionUpstreamsDestination': READ,
   'Internal.ListImports': READ,
   'Internal.NodeDump': { ...READ, direct: 'always' },
-  'Internal.NodeInfo': READ,
+  'Internal.NodeInfo': SHAREABLE_READ,
   'Internal.PeeredUpstreams': READ,
   'Internal.ServiceDump': { ...READ, direct: 'always' },
   'Internal.ServiceGateways': READ,

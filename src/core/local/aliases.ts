@@ -127,7 +127,6 @@ function aggregate(
   let output = 'No checks found.'
   let found = false
   for (const check of checks) {
-    if (node !== '' && check.Node.toLowerCase() !== node.toLowerCase()) continue
     if (check.ServiceID !== '' && check.ServiceID !== service) continue
     if (check.ServiceID === service) found = true
     if (check.Status === 'critical' || check.Status === 'warning') {
