@@ -145,7 +145,7 @@ suite('a damaged archive is rejected', () => {
     const archiveBytes = await ours()
     await assertRejected(Buffer.concat([archiveBytes, Buffer.from('more')]), /gzip: invalid header/)
     await assertRejected(
-      gzipSync(Buffer.concat([gunzipSync(archiveBytes), new Uint8Array(512)])),
+      gzipSync(Buffer.concat([gunzipSync(archiveBytes), new Uint8Array(512), Buffer.from('x')])),
       /unread uncompressed bytes remain/,
     )
   })

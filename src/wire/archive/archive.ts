@@ -21,6 +21,15 @@ const META_BYTES_MAX = 1 << 20
 const SUMS_BYTES_MAX = 64 << 10
 /** A state too large for any memory is rejected by its tar header, before it is read. */
 const STATE_BYTES_MAX = 64 * 2 ** 30
+const BYTES_MAX = new Map([
+  [META, META_BYTES_MAX],
+  [STATE, STATE_BYTES_MAX],
+  [SUMS, SUMS_BYTES_MAX],
+])
+/** What macOS adds when an archive is unpacked and packed again. Such files are skipped. */
+const MACOS_FILE = /^(?:\._|\.DS_Store$)/
+const SKIPPED_MAX = 16
+const SKIPPED_BYTES_MAX = 1 << 20
 
 export interface ArchiveInput {
   meta: SnapshotMeta
@@ -107,22 +116,27 @@ class Contents {
   ])
   readonly #small = new Map<string, Uint8Array[]>()
   readonly #seen = new Set<string>()
-  #current = ''
+  /** Undefined while a file is skipped. */
+  #current: string | undefined
+  #skipped = 0
   #stateSize = 0
 
   /** @returns the part's bytes if they belong to the state */
   take(part: TarPart): Uint8Array | undefined {
     if (part.kind === 'file') this.#begin(part.name, part.size)
-    if (part.kind !== 'data') return undefined
+    if (part.kind !== 'data' || this.#current === undefined) return undefined
     this.#sums.get(this.#current)?.update(part.bytes)
     if (this.#current === STATE) return part.bytes
     this.#small.get(this.#current)!.push(part.bytes.slice())
     return undefined
   }
 
-  #begin(name: string, size: number): void {
-    const limit = { [META]: META_BYTES_MAX, [STATE]: STATE_BYTES_MAX, [SUMS]: SUMS_BYTES_MAX }[name]
-    if (limit === undefined) throw readError(`unexpected file ${JSON.stringify(name)} in snapshot`)
+  #begin(path: string, size: number): void {
+    const name = memberName(path)
+    this.#current = undefined
+    if (MACOS_FILE.test(name) && size <= SKIPPED_BYTES_MAX && ++this.#skipped <= SKIPPED_MAX) return
+    const limit = BYTES_MAX.get(name)
+    if (limit === undefined) throw readError(`unexpected file ${JSON.stringify(path)} in snapshot`)
     if (this.#seen.has(name)) throw readError(`duplicate file ${JSON.stringify(name)} in snapshot`)
     if (size > limit) throw readError(`${name} has ${size} bytes, and at most ${limit} are allowed`)
     this.#seen.add(name)
@@ -134,11 +148,12 @@ class Contents {
   finish(): ArchiveMeta {
     const text = Buffer.concat(this.#small.get(SUMS) ?? []).toString()
     const confirmed = new Set<string>()
-    for (const line of text.split('\n')) {
+    for (const line of text.split(/\r?\n/)) {
       if (line === '') continue
-      const found = /^([0-9a-fA-F]{64}) {2}(\S+)$/.exec(line)
+      const found = /^([0-9a-fA-F]{64}) [ *]?(\S+)$/.exec(line)
       if (found === null) throw integrityError('malformed line in SHA256SUMS')
-      const [, sum, name] = found as unknown as [string, string, string]
+      const [, sum, path] = found as unknown as [string, string, string]
+      const name = memberName(path)
       const ours = this.#sums.get(name)
       if (ours === undefined) throw integrityError(`list missing hash for ${JSON.stringify(name)}`)
       if (ours.copy().digest('hex') !== sum.toLowerCase())
@@ -154,6 +169,12 @@ class Contents {
     if (meta.size !== this.#stateSize) throw readError(`state.bin has ${this.#stateSize} bytes, not ${meta.size}`)
     return meta
   }
+}
+
+/** Drops the folder, such as `./`, from which an archive was packed again. A path that leaves the archive stays as it is. */
+function memberName(path: string): string {
+  const parts = path.split('/')
+  return parts[0] === '' || parts.includes('..') ? path : parts.at(-1)!
 }
 
 function readError(reason: string): SnapshotError {

@@ -113,10 +113,14 @@ export async function* gunzipChunks(
   let resume = (): void => {}
   plain.on('drain', () => resume()).on('close', () => resume())
   let fed = 0
+  /** The input's length without the zeros at its end. */
+  let unpadded = 0
   let sourceError: Error | undefined
   const feed = async (): Promise<void> => {
     for await (const chunk of chunks) {
       if (plain.destroyed) return
+      const last = chunk.findLastIndex((byte) => byte !== 0)
+      if (last >= 0) unpadded = fed + last + 1
       fed += chunk.length
       if (plain.write(chunk)) continue
       await new Promise<void>((resolve) => {
@@ -149,6 +153,6 @@ export async function* gunzipChunks(
     plain.destroy()
   }
   if (fed === 0) throw makeError('failed to decompress snapshot: EOF')
-  // Node ignores trailing bytes, but Go rejects them.
-  if (plain.bytesWritten < fed) throw makeError('failed to decompress snapshot: gzip: invalid header')
+  // Node ignores trailing bytes, but Go rejects them. BSD tar pads with zeros when it writes to a pipe.
+  if (plain.bytesWritten < unpadded) throw makeError('failed to decompress snapshot: gzip: invalid header')
 }
