@@ -72,6 +72,8 @@ export class LocalState {
   readonly listed = new Listed()
   /** IDs of the services that the agent took out of the catalog because it could not report their failure. */
   readonly withdrawn = new Set<string>()
+  /** IDs of the services that have lost a check to another owner since the last sync. */
+  readonly formerOwners = new Set<string>()
   /** IDs of the services with `EnableTagOverride` whose own tags are newer than the catalog's. */
   readonly retagged = new Set<string>()
   nodeDirty = true
@@ -156,6 +158,8 @@ export class LocalState {
   }
 
   setCheck(id: string, entry: CheckEntry): void {
+    const owner = this.checks.get(id)?.check?.ServiceID
+    if (owner && owner !== entry.check?.ServiceID) this.formerOwners.add(owner)
     this.#unlink(id)
     this.checks.set(id, entry)
     if (entry.check !== null) {

@@ -58,7 +58,8 @@ export function takePlan(deps: SyncDeps, taken: Ids): Plan {
   }
 
   for (const id of plan.uncovered) dirty.services.add(id)
-  const instances = new Set<string>()
+  // An instance that has lost a check is planned again, since that check may be what held its other writes back.
+  const instances = new Set(state.formerOwners)
   for (const id of dirty.services) {
     const entry = state.services.get(id)
     if (entry?.deleted) {
@@ -73,6 +74,7 @@ export function takePlan(deps: SyncDeps, taken: Ids): Plan {
     if (entry === undefined) continue
     const { check } = entry
     const row = state.listed.check(id)
+    if (entry.deleted && check !== null) instances.add(check.ServiceID)
     // A check whose ID differs only in case has taken its row.
     if (entry.deleted && state.checkIdLike(id) !== undefined) state.dropCheck(id)
     else if (entry.deleted || check === null) {
@@ -97,6 +99,7 @@ export function takePlan(deps: SyncDeps, taken: Ids): Plan {
   }
   dirty.services.clear()
   dirty.checks.clear()
+  state.formerOwners.clear()
   return plan
 }
 

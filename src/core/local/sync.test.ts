@@ -4,7 +4,7 @@ import { suite, test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
 import type { RegisterRequest } from '../../model/catalog/catalog.ts'
 import { NO_CHECK } from '../../model/catalog/health.ts'
-import { checkRegistration, Harness, service, ttl, unnamed, web } from './local.testing.ts'
+import { checkRegistration, Harness, type RequestInput, service, ttl, unnamed, web } from './local.testing.ts'
 import { sameCheck } from './same.ts'
 import { scaleFactor } from './sync.ts'
 
@@ -162,6 +162,34 @@ test('when an ID moves to another service, the agent removes the old row that th
   register('web', 'web1', ['moves'])
   assert.deepEqual(settle(), ['web', 'web1'])
 })
+
+for (const [name, request] of Object.entries<RequestInput>({
+  deregistered: { kind: 'deregister-check', id: 'c' },
+  'moved to another service': {
+    kind: 'register-check',
+    registration: { ...checkRegistration('c', ttl(60), { ServiceID: 'db' }), token: 'valid' },
+  },
+})) {
+  test(`a withdrawn instance returns as soon as the failing check of a deleted token is ${name}`, () => {
+    const bench = new Harness({ tokens: { agent: () => 'agent', user: () => '', configured: () => '' } })
+    const settle = () => {
+      for (let call = bench.calls.shift(); call !== undefined; call = bench.calls.shift()) {
+        if (call.args.Token !== 'deleted') bench.respond(call)
+        else bench.step({ kind: 'failed', id: call.id, code: 'acl-not-found', message: 'ACL not found' })
+      }
+      return ['db', 'web'].filter((id) => bench.catalog.services.has(id))
+    }
+    for (const each of ['web', 'db'])
+      bench.request({ kind: 'register-service', registration: web({ service: service(each), token: 'valid' }) })
+    bench.step({ kind: 'start' })
+    assert.deepEqual(settle(), ['db', 'web'])
+    const failing = checkRegistration('c', ttl(60), { ServiceID: 'web' })
+    bench.request({ kind: 'register-check', registration: { ...failing, token: 'deleted' } })
+    assert.deepEqual(settle(), ['db'])
+    bench.request(request)
+    assert.deepEqual(settle(), ['db', 'web'])
+  })
+}
 
 test("a check that the catalog holds under another spelling of the node's name is in sync", () => {
   const check = { ...NO_CHECK, Node: 'web-01', CheckID: 'disk' }

@@ -151,8 +151,16 @@ export class World {
     this.#history = this.#history.slice(-1)
     this.#checkHealth()
     assert.ok(!isInvalid(JSON.stringify([...this.#files.values()])), 'no refused row is persisted')
-    if (this.#servers.deletedTokens.size > 0) return
-    assert.deepEqual(differences(this.#listed, this.#history[0]!), [], 'the catalog equals the agent')
+    if (this.#servers.deletedTokens.size > 0) this.#checkNothingIsHeldBack()
+    else assert.deepEqual(differences(this.#listed, this.#history[0]!), [], 'the catalog equals the agent')
+  }
+
+  /** Even with deleted tokens, no instance has to wait for a full sync to be listed with its health. */
+  #checkNothingIsHeldBack(): void {
+    const { health } = this.#listed
+    this.#step({ kind: 'tokens-changed' })
+    this.#drain()
+    assert.deepEqual(this.#listed.health, health, 'a full sync at rest changes the health of no instance')
   }
 
   #step(input: LocalInput | { kind: 'tick' }): void {
