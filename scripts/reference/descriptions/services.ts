@@ -27,7 +27,7 @@ const CHECK_SETTINGS: Descriptions = {
   TCP: 'TCP check: the `host:port` that must accept a connection.',
   TCPUseTLS: 'The TCP check also completes a TLS handshake.',
   UDP: 'UDP check: the `host:port` to send a datagram to. A response or a timeout passes.',
-  GRPC: 'gRPC check, by the standard health protocol: `host:port`, optionally followed by `/service`.',
+  GRPC: 'gRPC check, by the standard health protocol: `host:port` or `unix:NAME`, optionally followed by `/service`, or `unix:/PATH`.',
   GRPCUseTLS: 'The gRPC check uses TLS.',
   H2PING: 'HTTP/2 check: the `host:port` that must respond to a ping.',
   H2PingUseTLS: 'The HTTP/2 check uses TLS; `true` by default.',

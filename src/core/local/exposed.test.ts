@@ -29,6 +29,7 @@ test('HTTP and gRPC checks without TLS are probed through the proxy', () => {
     check('c', { HTTP: 'http://user:$1@app', Interval }),
     check('https', { HTTP: 'https://10.0.0.1/', Interval }),
     check('tcp', { TCP: '10.0.0.1:80', Interval }),
+    check('unix', { GRPC: 'unix:g.sock', Interval }),
   ])
   assert.deepEqual(portsOf(agent), ['a:21500', 'b:21501', 'c:21502'])
   assert.deepEqual(

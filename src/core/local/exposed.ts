@@ -5,6 +5,7 @@
 import { joinHostPort } from '../../base/net/host-port.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import { type CheckSettings, checkType, type ExposedCheck } from '../../model/catalog/check-settings.ts'
+import { parseGrpcTarget } from '../../model/catalog/grpc-target.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { PortRange } from '../../model/mesh/sidecar.ts'
 import type { Checks } from './checks.ts'
@@ -80,10 +81,11 @@ function listenerHost({ Address, Proxy: { Config } }: NodeService): string {
   return typeof bound === 'string' && !WILDCARD_ADDRESSES.includes(bound) ? bound : Address || LOOPBACK
 }
 
-/** Exposed listeners speak plain text on both sides, so a check with TLS could never pass through one. */
+/** Exposed listeners speak plain TCP on both sides, so a check with TLS or a Unix socket could never pass through one. */
 function isExposable(run: CheckSettings): boolean {
   const type = checkType(run)
-  return (type === 'http' && HTTP_AUTHORITY.test(run.HTTP)) || (type === 'grpc' && !run.GRPCUseTLS)
+  if (type === 'grpc') return !run.GRPCUseTLS && parseGrpcTarget(run.GRPC).socket === undefined
+  return type === 'http' && HTTP_AUTHORITY.test(run.HTTP)
 }
 
 /**

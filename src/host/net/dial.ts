@@ -3,6 +3,7 @@
  * order, and the other address family is raced after a short delay (Happy Eyeballs, RFC 8305). Node's own client omits
  * IPv6 addresses if only the loopback interface has IPv6, and so misses services on ::1.
  */
+import { once } from 'node:events'
 import { connect, isIP, type Socket } from 'node:net'
 import { PORT_MAX } from '../../base/net/host-port.ts'
 import type { Millis } from '../../base/text/units.ts'
@@ -43,6 +44,25 @@ export async function dialTcp(
   }
   if (isIP(host) !== 0) return connectTo(host, port, signal)
   return dialAddresses(await untilAborted(resolve(host), signal), port, timeoutMs, signal)
+}
+
+/**
+ * @param path as in Go, a leading "@" stands for Linux's abstract namespace
+ * @throws the system error, or an AbortError
+ */
+export async function dialUnix(path: string, signal: AbortSignal): Promise<Socket> {
+  // Node would dial a TCP port instead.
+  if (path === '') throw Object.assign(new Error('missing address'), { syscall: 'connect' })
+  const isAbstract = path.startsWith('@') && process.platform === 'linux'
+  const socket = connect({ path: isAbstract ? `\0${path.slice(1)}` : path }).on('error', () => {})
+  try {
+    await once(socket, 'connect', { signal })
+    return socket
+  } catch (error) {
+    socket.destroy()
+    // Report the address as the caller specified it.
+    throw Object.assign(error as Error, { address: path })
+  }
 }
 
 function validatePort(port: number): void {

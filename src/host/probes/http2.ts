@@ -14,10 +14,11 @@ import { joinHostPort } from '../../base/net/host-port.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import type { Probe, ProbeResult, ProbeTls } from '../../model/catalog/check-settings.ts'
+import { parseGrpcTarget } from '../../model/catalog/grpc-target.ts'
 import * as protobuf from '../../wire/protobuf/protobuf.ts'
 import { openTunnel } from '../http-client/open.ts'
 import { CLIENT_OPTIONS, closeWithPeer } from '../http2/session.ts'
-import { type DialTarget, dialTcp } from '../net/dial.ts'
+import { type DialTarget, dialTcp, dialUnix } from '../net/dial.ts'
 import { upgradeToTls } from '../tls/tls.ts'
 import { dialErrorText, dialTarget, errorFields, handshakeErrorText } from './errors.ts'
 import type { Restriction } from './restriction.ts'
@@ -43,9 +44,7 @@ export function probeGrpc(
   cancel: AbortSignal,
   restriction?: Restriction,
 ): Promise<ProbeResult> {
-  const slash = target.indexOf('/')
-  const address = slash < 0 ? target : target.slice(0, slash)
-  const service = slash < 0 ? '' : target.slice(slash + 1)
+  const { address, socket, service } = parseGrpcTarget(target)
   const messages = {
     timedOut: 'rpc error: code = DeadlineExceeded desc = context deadline exceeded',
     broken: 'rpc error: code = Unavailable desc = error reading from server: EOF',
@@ -53,11 +52,12 @@ export function probeGrpc(
     failed: (reason: string) => `${UNAVAILABLE} = "transport: Error while dialing: ${reason}"`,
     handshakeFailed: (reason: string) => `${UNAVAILABLE} = "transport: authentication handshake failed: ${reason}"`,
   }
-  return withSession(address, { tls, timeout, cancel, messages, useProxy: true, restriction }, (session, end) => {
+  const options = { tls, timeout, cancel, messages, useProxy: true, restriction, socketPath: socket }
+  return withSession(address, options, (session, end) => {
     const stream = session.request({
       ':method': 'POST',
       ':scheme': tls === null ? 'http' : 'https',
-      ':authority': address,
+      ':authority': authorityOf(address, socket),
       ':path': METHOD,
       'content-type': 'application/grpc',
       'user-agent': 'proconsul',
@@ -99,6 +99,11 @@ export function probeGrpc(
     })
     stream.end(healthRequest(service))
   })
+}
+
+function authorityOf(address: string, socket: string | undefined): string {
+  if (socket !== undefined) return 'localhost'
+  return address.startsWith(':') ? `localhost${address}` : address
 }
 
 /**
@@ -157,6 +162,8 @@ interface SessionOptions {
   /** Whether to use HTTPS_PROXY, as gRPC's own client does. */
   useProxy: boolean
   restriction: Restriction | undefined
+  /** Dialed instead of the address. */
+  socketPath?: string | undefined
 }
 
 interface ErrorMessages {
@@ -173,12 +180,12 @@ interface ErrorMessages {
 /** Opens a session and passes it to `use`. Resolves when `use` ends the check, or on the first error. */
 async function withSession(
   address: string,
-  { tls, timeout, cancel, messages, useProxy, restriction }: SessionOptions,
+  { tls, timeout, cancel, messages, useProxy, restriction, socketPath }: SessionOptions,
   use: (session: ClientHttp2Session, end: (failure: string | undefined, passed?: string) => void) => void,
 ): Promise<ProbeResult> {
   let target: DialTarget
   try {
-    target = await dialTarget('tcp', address)
+    target = socketPath === undefined ? await dialTarget('tcp', address) : UNIX_PEER
   } catch (error) {
     return { status: 'critical', output: messages.failed(messageOf(error)) }
   }
@@ -200,12 +207,24 @@ async function withSession(
     const host = joinHostPort(target.host || 'localhost', target.port)
 
     async function dial(): Promise<Duplex> {
-      if (restriction !== undefined)
+      if (restriction !== undefined) {
+        if (socketPath !== undefined) throw restriction.refuseUnixSocket()
         return restriction.connect(target, { tls, protocol: 'h2', timeoutMs: timeout, signal })
-      const url = { scheme: 'https', host, path: '', opaque: '' }
-      const options = { tls: tls ?? NO_TLS, protocol: 'h2', timeoutMs: timeout, signal }
-      const socket = await (useProxy ? openTunnel(url, options) : dialTcp(target, timeout, signal))
+      }
+      const socket = await dialPlain()
       return tls === null ? socket : upgradeToTls(socket, { host: target.host, ...tls, protocol: 'h2' }, signal)
+    }
+
+    function dialPlain() {
+      if (socketPath !== undefined) return dialUnix(socketPath, signal)
+      if (!useProxy) return dialTcp(target, timeout, signal)
+      const url = { scheme: 'https', host, path: '', opaque: '' }
+      return openTunnel(url, { tls: tls ?? NO_TLS, protocol: 'h2', timeoutMs: timeout, signal })
+    }
+
+    function describe(error: unknown): string {
+      if (errorFields(error).syscall === undefined) return messages.handshakeFailed(handshakeErrorText(error))
+      return messages.failed(dialErrorText(socketPath === undefined ? 'tcp' : 'unix', socketPath ?? address, error))
     }
 
     function open(socket: Duplex): void {
@@ -228,22 +247,19 @@ async function withSession(
       opened.on('error', (error) => {
         if (connected) end(messages.broken)
         else if (errorFields(error).code?.startsWith('ERR_HTTP2')) end(messages.noPreface('http2: frame too large'))
-        else end(describeDialError(address, messages, error))
+        else end(describe(error))
       })
       opened.on('close', () => end(connected ? messages.broken : messages.noPreface('EOF')))
     }
     dial()
       .then(open)
-      .catch((error: unknown) => end(describeDialError(address, messages, error)))
+      .catch((error: unknown) => end(describe(error)))
   })
 }
 
 const NO_TLS: ProbeTls = { skipVerify: false, serverName: '' }
-
-function describeDialError(address: string, { failed, handshakeFailed }: ErrorMessages, error: unknown): string {
-  const isSystemError = errorFields(error).syscall !== undefined
-  return isSystemError ? failed(dialErrorText('tcp', address, error)) : handshakeFailed(handshakeErrorText(error))
-}
+/** Gives the default name for the certificate of a server on a Unix socket. */
+const UNIX_PEER: DialTarget = { host: 'localhost', port: 0 }
 
 const HEALTH_REQUEST = protobuf.message<{ service: string }>({ service: protobuf.text(1) })
 

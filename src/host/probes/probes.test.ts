@@ -389,6 +389,33 @@ suite('HTTP/2', () => {
     assert.match((await grpc({ target: nowhere })).output, /Unavailable.*dial tcp .*: connect: connection refused/)
   })
 
+  test('gRPC dials a Unix socket', async (t) => {
+    const [folder, cwd] = [mkdtempSync(join(tmpdir(), 'proconsul-grpc-')), process.cwd()]
+    process.chdir(folder)
+    t.after(() => {
+      process.chdir(cwd)
+      rmSync(folder, { recursive: true })
+    })
+    const path = join(folder, 'g.sock')
+    const listener = createTcp((socket) => server.emit('connection', socket))
+    await new Promise<void>((done) => listener.listen(path, done))
+    t.after(() => listener.close())
+    respondWith([0, 0, 0, 0, 2, 8, 1])
+    const [whole, shop] = ['0000000000', '00000000060a0473686f70']
+    for (const [target, request] of [
+      ['unix:g.sock', whole],
+      ['unix:g.sock/shop', shop],
+      [`unix:${encodeURIComponent(path)}/shop`, shop],
+      [`unix:${path}`, whole],
+      [`unix://${path}`, whole],
+    ] as const) {
+      assert.deepEqual(await grpc({ target }), { status: 'passing', output: `gRPC check ${target}: success` })
+      assert.equal(requested.at(-1), `/grpc.health.v1.Health/Check ${request}`)
+    }
+    assert.match((await grpc({ target: 'unix:none' })).output, /dial unix none: connect: no such file or directory/)
+    assert.match((await grpc({ target: 'unix:' })).output, /dial unix.*missing address/)
+  })
+
   test('H2PING passes only for an HTTP/2 server', async () => {
     const ping = (at: string) => run({ kind: 'h2ping', address: at, tls: null, timeout: LONG_TIMEOUT_MS })
     assert.deepEqual(await ping(address), { status: 'passing', output: 'HTTP2 ping was successful' })

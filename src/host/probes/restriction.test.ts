@@ -117,6 +117,18 @@ suite('allowed networks of probes', LINUX, () => {
     await assertUnreached()
   })
 
+  test('a Unix socket is refused', async (t) => {
+    const name = `proconsul-restriction-${process.pid}`
+    const server = createHttp2().on('stream', serveGrpc)
+    await once(server.listen(`\0${name}`), 'listening')
+    t.after(() => server.close())
+    const probe = { kind: 'grpc', target: `unix:@${name}`, tls: null, ...COMMON } as const
+    const { output, ...result } = await run(probe)
+    assert.deepEqual(result, { status: 'critical', refused: true })
+    assert.ok(output.endsWith(`: a Unix socket ${NOT_LISTED}`), output)
+    assert.equal((await run({ ...probe, networks: undefined })).status, 'passing')
+  })
+
   test('UDP sends only to an allowed address', async (t) => {
     for (const host of [ALLOWED, FORBIDDEN]) {
       let received = 0

@@ -62,6 +62,12 @@ export class Restriction {
     return tls === null ? stream : upgradeToTls(stream, { host, ...tls, protocol }, signal)
   }
 
+  /** A path on this machine is in no network. @returns the error to throw */
+  refuseUnixSocket(): Error {
+    this.#refusal = 'a Unix socket is not in proconsul.external_checks.allowed_networks'
+    return new Error(this.#refusal)
+  }
+
   /** Reports a refusal or an exceeded limit, however the protocol's client has worded the resulting failure. */
   explain(target: string, result: ProbeResult): ProbeResult {
     if (this.#refusal !== undefined) {

@@ -93,7 +93,7 @@ export type Probe =
   /** `address` is an IP address or a host name. */
   | { kind: 'icmp'; address: string; timeout: Millis; networks: AllowedNetworks }
   | { kind: 'os_service'; name: string; timeout: Millis }
-  /** `target` is "host:port", optionally followed by "/service". */
+  /** `target` is "host:port" or "unix:path", optionally followed by "/service" (grpc-target.ts). */
   | { kind: 'grpc'; target: string; tls: ProbeTls | null; timeout: Millis; networks?: AllowedNetworks }
   | { kind: 'h2ping'; address: string; tls: ProbeTls | null; timeout: Millis; networks?: AllowedNetworks }
 
