@@ -11,7 +11,7 @@ import { parseGoDuration } from '../../base/go/duration.ts'
 import type { CheckStatus } from '../../model/catalog/health.ts'
 import type { Agent, ServiceDefinition } from '../endpoints/agent.ts'
 import { ApiError, type RequestOptions, requestOptions } from '../transport/client.ts'
-import { Backoff, pause } from '../transport/retry.ts'
+import { Backoff, isOutage, pause, warnOnce } from '../transport/retry.ts'
 import { disposable } from '../transport/signals.ts'
 
 const NANOS_PER_MS = 1e6
@@ -22,7 +22,7 @@ const HEARTBEAT_TIMEOUT_MS_MIN = 1000
 export const DERIVED_ID_DEREGISTER_AFTER = '10m'
 const NOTES_PREFIX = 'Instance '
 
-/** The signal aborts only the first registration. */
+/** The signal ends only the wait for the first registration. */
 export interface AnnounceOptions extends RequestOptions {
   /**
    * Registers the service in the catalog, on this node without an agent, and with a lease as its check. Heartbeats may
@@ -35,7 +35,7 @@ export interface AnnounceOptions extends RequestOptions {
   deregisterAfter?: string
   /** Called before each heartbeat to get the status. Default: passing. */
   check?(): Health | Promise<Health>
-  /** Called when a heartbeat fails or times out. It is then retried with backoff. */
+  /** Called when the first registration or a heartbeat fails or times out. It is then retried with backoff. */
   onError?(error: unknown): void
 }
 
@@ -53,7 +53,7 @@ export interface Announced extends AsyncDisposable {
 /** One instance's entry, in an agent or in the catalog. */
 export interface Registration {
   readonly id: string
-  /** Runs once, before the first registration. */
+  /** Runs before each attempt at the first registration. */
   prepare(request: RequestOptions): Promise<void>
   register(request: RequestOptions): Promise<void>
   /** Sends a heartbeat, and calls `registerAgain` if the entry is gone. */
@@ -126,8 +126,7 @@ export async function keepAnnounced(registration: Registration, options: Announc
     return stopping
   }
 
-  await registration.prepare(requestOptions(options))
-  await registration.register(requestOptions(options))
+  await registerFirst(registration, options)
   void keepBeating(await heartbeat())
   const announced = {
     get id() {
@@ -137,6 +136,25 @@ export async function keepAnnounced(registration: Registration, options: Announc
     stop,
   }
   return disposable(announced, stop)
+}
+
+/**
+ * Waits for an agent that is not up yet, or has no leader.
+ * @throws the signal's reason, or an error that a retry would not cure
+ */
+async function registerFirst(registration: Registration, options: AnnounceOptions): Promise<void> {
+  const { signal, onError = warnOnce('announce', registration.id) } = options
+  for (const backoff = new Backoff(); ; await pause(backoff.next(), signal)) {
+    signal?.throwIfAborted()
+    try {
+      await registration.prepare(requestOptions(options))
+      return await registration.register(requestOptions(options))
+    } catch (error) {
+      signal?.throwIfAborted()
+      if (!isOutage(error)) throw error
+      onError(error)
+    }
+  }
 }
 
 export const checkIdOf = (id: string) => `proconsul:${id}`

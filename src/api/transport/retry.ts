@@ -12,12 +12,21 @@ import { onAbort } from './signals.ts'
 const BACKOFF: BackoffPolicy = { firstMs: 100, maxMs: 5000, jitter: 0.5 }
 /** Servers refuse an invalid filter or TTL with the status 500, so only the text tells that from an outage. */
 const INVALID_ARGUMENT = /Failed to create boolean expression evaluator|Session TTL '/
+/** What an agent responds with the status 500 while it has no server or no leader, or loses its connection to one. */
+const OUTAGE =
+  /No cluster leader|No known Consul servers|no server currently reachable|leadership lost|not the leader|Not ready to serve|rpc error getting client|(?:^|: )(?:EOF|i\/o timeout|session shutdown|shutting down|raft is already shutdown|connection reset by peer)$/
 
 /** True for a missing response, and for a status that may pass, such as that of a cluster without a leader. */
 export function isTransient(error: unknown): boolean {
   if (error instanceof ApiError)
     return error.status === 429 || (error.status >= 500 && !INVALID_ARGUMENT.test(error.body))
   return ![UnsupportedFeatureError, ApiDecodeError, LockConflict, SyntaxError].some((type) => error instanceof type)
+}
+
+/** Like `isTransient`, for writes to the catalog, which refuses any invalid field with the status 500. */
+export function isOutage(error: unknown): boolean {
+  if (error instanceof ApiError && error.status === 500) return OUTAGE.test(error.body.trim())
+  return isTransient(error) && !(error instanceof RangeError) && !(error instanceof ApiError && error.status === 501)
 }
 
 /** For a helper without `onError`, which would otherwise wait in silence, on a wrong address or CA for example. */

@@ -5,6 +5,9 @@ import { afterEach, beforeEach, mock, suite, test } from 'node:test'
 import { type ApiRequest, type ClientOptions, type Consul, connect } from '../index.ts'
 
 const HOUR_S = 3600
+const rethrow = (error: unknown): never => {
+  throw error
+}
 const settle = () => new Promise((done) => setImmediate(done))
 
 /** @returns the second in which a request to an agent that never responds is aborted; undefined if not in an hour */
@@ -42,7 +45,7 @@ suite('timeouts', () => {
     ['a profile', undefined, ({ agent }) => agent.profile('profile', { seconds: 120 })],
     ['a leave', undefined, ({ agent }) => agent.leave()],
     ['a leave with its own', 5, ({ agent }) => agent.leave({ timeoutMs: 5000 })],
-    ['a registration by announce', 10, (consul) => consul.announce({ Name: 'web' })],
+    ['a registration by announce', 10, (consul) => consul.announce({ Name: 'web' }, { onError: rethrow })],
   ]
   for (const [name, second, call, options] of cases) {
     test(name, async () => assert.equal(await abortedAt(call, options), second))

@@ -83,7 +83,8 @@ const proxy = command({
       io.out('==> Log data will now stream in as it occurs:\n')
       await interruptible(async (signal) => {
         const running = makeProxy(consul, log)
-        const registered = flags.register ? await register(consul, options, log) : undefined
+        const registered = flags.register ? await register(consul, options, log, signal) : undefined
+        if (flags.register && registered === undefined) return running.stop()
         await Promise.race([source.watch(running.set, log, signal), aborted(signal)])
         await aborted(signal)
         await registered?.stop().catch((error) => log.warn('service deregister failed', { error: messageOf(error) }))
@@ -174,16 +175,19 @@ function readUpstream(text: string) {
   return { name, query: type === 'query', host, port: Number(port) }
 }
 
-/** Registers the proxy under the name that Consul uses. */
-function register(consul: Consul, { service = '', listen = '', 'register-id': suffix }: ProxyFlags, log: Log) {
+/** Registers the proxy under the name that Consul uses. @returns undefined if the signal ends the wait for the agent */
+function register(consul: Consul, flags: ProxyFlags, log: Log, signal: AbortSignal) {
+  const { service = '', listen = '', 'register-id': suffix } = flags
   const { host, port } = splitHostPort(listen)
   const Name = `${service}-proxy`
   const ID = suffix ? `${Name}-${suffix}` : Name
-  const onError = (error: unknown) => log.warn('heartbeat failed', { error: messageOf(error) })
-  return consul.announce(
-    { Kind: 'connect-proxy', ID, Name, Address: host, Port: port, Proxy: { DestinationServiceName: service } },
-    { ttl: TTL, onError },
-  )
+  const onError = (error: unknown) => log.warn('registration or heartbeat failed', { error: messageOf(error) })
+  return consul
+    .announce(
+      { Kind: 'connect-proxy', ID, Name, Address: host, Port: port, Proxy: { DestinationServiceName: service } },
+      { ttl: TTL, onError, signal },
+    )
+    .catch((error: unknown) => (signal.aborted ? undefined : Promise.reject(error)))
 }
 
 export const commands = { 'connect proxy': proxy }

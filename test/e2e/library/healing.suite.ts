@@ -129,6 +129,18 @@ const REQUESTS: Cases = {
 }
 
 const ANNOUNCE: Cases = {
+  async 'announce waits for an agent that is not up yet'(fixture, context) {
+    const proxy = await proxied(context, fixture.agent)
+    await proxy.set('down')
+    const { onError, next } = errorEvents()
+    const announcing = connect({ address: proxy.url, token: fixture.token }).announce({ Name: 'early' }, { onError })
+    await Promise.race([next(), announcing])
+    await proxy.set('up')
+    const announced = await announcing
+    assert.equal((await fixture.direct.agent.health({ id: 'early' })).status, 'passing')
+    await announced.stop()
+  },
+
   async 'announce reports a frozen agent, its stop ends, and a lost registration returns'(fixture, context) {
     const proxy = await proxied(context, fixture.agent)
     const errors = errorEvents()
