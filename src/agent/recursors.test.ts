@@ -5,7 +5,7 @@ import { silentLog } from '../base/logging/log.ts'
 import { seededRandom } from '../base/random.ts'
 import { FLAG, type Message, RCODE } from '../core/dns/message.ts'
 import type { Address } from '../host/host.ts'
-import { encodeMessage } from '../wire/dns/dns.ts'
+import { decodeMessage, encodeMessage } from '../wire/dns/dns.ts'
 import { makeRecursors, recursorAddress } from './recursors.ts'
 
 const QUESTION: Message = {
@@ -63,6 +63,19 @@ suite('recursors', () => {
       assert.deepEqual(queried, ['udp 10.0.0.1 53 250', 'udp ::1 5353 250'])
       assert.notEqual(answer, undefined)
       assert.equal((await forward(['10.0.0.1'], { '10.0.0.1': bad })).answer, undefined)
+    }
+  })
+
+  test('a truncated response is passed on in valid form, wherever its records end', async () => {
+    const flags = FLAG.response | FLAG.truncated
+    const answers = [1, 2].map((address) => ({ type: 'A' as const, name: 'example.com.', ttl: 1, address }))
+    const whole = encodeMessage({ ...QUESTION, flags, answers })
+    const lengths = [...whole.keys(), whole.length].filter((at) => at === 12 || at >= encodeMessage(QUESTION).length)
+    for (const length of lengths) {
+      const { answer } = await forward(['10.0.0.1'], { '10.0.0.1': whole.subarray(0, length) })
+      assert.ok(answer, `${length} bytes`)
+      assert.deepEqual({ ...decodeMessage(answer), answers: [] }, { ...QUESTION, flags }, `${length} bytes`)
+      if (length === whole.length) assert.deepEqual(answer, whole)
     }
   })
 

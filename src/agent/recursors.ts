@@ -5,19 +5,18 @@
  */
 
 import { isIP, isIPv6 } from 'node:net'
+import { attempt } from '../base/attempt.ts'
 import { IGNORE_LIMITS, type Limit } from '../base/limits/limits.ts'
 import { DNS_RECURSIONS_MAX } from '../base/limits/table.ts'
 import { messageOf } from '../base/message-of.ts'
 import { joinHostPort } from '../base/net/host-port.ts'
 import { shuffle } from '../base/random.ts'
+import { FLAG, isConclusive, rcodeOf } from '../core/dns/message.ts'
 import type { Address, Host } from '../host/host.ts'
-import { decodeMessage } from '../wire/dns/dns.ts'
+import { decodeHeader, decodeMessage, encodeMessage } from '../wire/dns/dns.ts'
 import type { DnsConfig } from './config/runtime.ts'
 
 const DNS_PORT = 53
-const RCODE_MASK = 0xf
-const NO_ERROR = 0
-const NAME_ERROR = 3
 const IN_FLIGHT_LIMIT: Limit = {
   name: 'dns_max_recursions',
   message: 'failed DNS query: too many wait for recursors; check that the recursors respond',
@@ -29,7 +28,7 @@ const DEFAULT_TIMEOUT_MS = 2_000
 export type RecursorConfig = Pick<DnsConfig, 'recursors' | 'recursorStrategy' | 'recursorTimeout'>
 
 export interface Recursors {
-  /** Returns the first usable response unchanged, or undefined if all recursors fail. */
+  /** Returns the first usable response, or undefined if all recursors fail. */
   forward(message: Uint8Array, network: 'udp' | 'tcp'): Promise<Uint8Array | undefined>
   /**
    * Replaces the recursors.
@@ -59,14 +58,15 @@ export function makeRecursors(
       for (const server of inOrder ? servers : shuffle([...servers], host.random)) {
         const recursor = joinHostPort(server.host, server.port)
         try {
-          const answer = await host.exchange(network, server, message, timeoutMs)
+          const received = await host.exchange(network, server, message, timeoutMs)
+          const answer = network === 'udp' ? repairTruncated(received, message) : received
           // Decode the whole message, so that malformed responses are not forwarded.
-          const rcode = decodeMessage(answer).flags & RCODE_MASK
-          if (rcode === NO_ERROR || rcode === NAME_ERROR) {
+          const { flags } = decodeMessage(answer)
+          if (isConclusive(flags)) {
             log.debug('recurse succeeded for question', { recursor })
             return answer
           }
-          log.debug('recurse failed for question', { recursor, rcode })
+          log.debug('recurse failed for question', { recursor, rcode: rcodeOf(flags) })
         } catch (error) {
           log.error('recurse failed', { recursor, error: messageOf(error) })
         }
@@ -86,6 +86,19 @@ export function makeRecursors(
       inOrder = recursorStrategy === 'sequential'
     },
   }
+}
+
+/**
+ * A server may truncate a response at any byte. What remains of such a one is replaced by a well-formed response without
+ * records, which makes the client retry over TCP.
+ */
+function repairTruncated(response: Uint8Array, query: Uint8Array): Uint8Array {
+  const header = decodeHeader(response)
+  if (header === undefined || (header.flags & FLAG.truncated) === 0) return response
+  if (attempt(() => decodeMessage(response))?.questions.length === 1) return response
+  const { id, questions, edns } = decodeMessage(query)
+  const empty = { id, flags: header.flags, questions, answers: [], authority: [], additional: [] }
+  return encodeMessage(edns === undefined ? empty : { ...empty, edns: { udpSize: edns.udpSize } })
 }
 
 /**

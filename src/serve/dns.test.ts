@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import dnsPacket from 'dns-packet'
 import fc from '../../test/support/fast-check.ts'
 import { DNS_WAITING_MAX } from '../base/limits/table.ts'
 import { FLAG, type Message, RCODE, rcodeOf, TYPE } from '../core/dns/message.ts'
@@ -112,6 +113,23 @@ suite('DNS handler', () => {
     release()
     for (const reply of await Promise.all(waiting.map(asyncResponse))) assert.equal(reply.answers.length, 1)
     assert.equal((await asyncResponse(dns.udp(bytes))).answers.length, 1)
+  })
+
+  test('an unknown EDNS version gets BADVERS, and is not forwarded', () => {
+    const forward = () => assert.fail('forwarded')
+    const dns = makeDns(fakeBackend(CATALOG), { zone: { ...DEFAULT_ZONE, hasRecursors: true }, forward })
+    for (const name of ['web.service.consul', 'example.com']) {
+      const bytes = question(`${name}.`, TYPE.A, { edns: { udpSize: 1232 } })
+      // The version precedes the flags and the data length of the OPT record.
+      bytes[bytes.length - 5] = 1
+      const reply = dns.udp(bytes)
+      assert.ok(reply instanceof Uint8Array)
+      const { flags = 0, questions, answers, additionals } = dnsPacket.decode(Buffer.from(reply))
+      const [opt] = additionals ?? []
+      assert.ok(opt?.type === 'OPT')
+      assert.deepEqual([(opt.extendedRcode << 4) | rcodeOf(flags), opt.ednsVersion], [16, 0])
+      assert.deepEqual([questions?.[0]?.name, answers], [name, []])
+    }
   })
 
   test('the serial number is the time in seconds', () => {

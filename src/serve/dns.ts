@@ -8,6 +8,7 @@ import { containment } from '../base/containment.ts'
 import { currentActivity, startActivity } from '../base/metrics/activity.ts'
 import { CallerActivity } from '../base/metrics/callers.ts'
 import {
+  BAD_VERSION,
   type ClientSubnet,
   type Edns,
   ednsBytes,
@@ -171,7 +172,14 @@ function decodeQuery(bytes: Uint8Array): Message | Uint8Array | undefined {
     if (!(error instanceof DnsError)) throw error
     return errorResponse(id, formatError, RCODE.formatError, error.partial?.questions ?? [])
   }
-  return request.questions.length === 0 ? errorResponse(id, replyFlags(flags), RCODE.refused, []) : request
+  if (request.questions.length === 0) return errorResponse(id, replyFlags(flags), RCODE.refused, [])
+  return request.edns?.version === undefined ? request : badVersion(request, request.edns)
+}
+
+/** Tells the client to repeat its query with EDNS version 0 (RFC 6891 section 6.1.3). */
+function badVersion({ id, flags, questions }: Message, { udpSize }: Edns): Uint8Array {
+  const edns = { udpSize, extendedRcode: BAD_VERSION }
+  return encodeMessage({ id, flags: replyFlags(flags), questions, answers: [], authority: [], additional: [], edns })
 }
 
 /** Whether the section counts are acceptable for a query. Source: the default accept function of miekg/dns. */

@@ -101,8 +101,14 @@ export interface Edns {
   subnet?: ClientSubnet
   /** The info code of an extended DNS error (RFC 8914). It is only written. */
   extendedError?: number
+  /** Absent for version 0, the only one defined. It is only read. */
+  version?: number
+  /** The upper eight bits of the response code. It is only written. */
+  extendedRcode?: number
 }
 
+/** The response code 16, BADVERS, as an `extendedRcode`. */
+export const BAD_VERSION = 1
 export const STALE_ANSWER = 3
 /** Encoded size of the extended error option, without a text. */
 export const EXTENDED_ERROR_BYTES = 6
@@ -128,3 +134,8 @@ export interface Message {
 
 export const opcodeOf = (flags: number): number => (flags >>> 11) & 0xf
 export const rcodeOf = (flags: number): number => flags & 0xf
+
+/** Whether a response tells if the name exists, so that no other server need be asked. */
+export function isConclusive(flags: number): boolean {
+  return rcodeOf(flags) === RCODE.success || rcodeOf(flags) === RCODE.nameError
+}

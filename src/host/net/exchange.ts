@@ -1,18 +1,18 @@
 /**
  * Sends one DNS query and waits for its answer: over UDP from a fresh, unpredictable port, or over TCP with a 16-bit
- * length prefix. Does not interpret the answer and does not retry. Sources: RFC 1035 section 4.2, RFC 5452 section 9.2.
+ * length prefix. Does not interpret the records and does not retry. Sources: RFC 1035 section 4.2, RFC 5452 section 9.
  */
 import { createSocket } from 'node:dgram'
 import { connect, isIPv6 } from 'node:net'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
+import { isUnrelated } from '../../wire/dns/dns.ts'
 import type { Address } from '../host.ts'
 import { makeFrameReader } from './frame-reader.ts'
 
-const ID_BYTES = 2
 const LENGTH_BYTES = 2
 
 /**
- * @returns the first answer with the query's ID; others are ignored, since anyone could send them
+ * @returns the first answer with the query's ID and question; others are ignored, since anyone could send them
  * @throws the system error, ETIMEDOUT, or the signal's reason
  */
 export function exchangeMessage(
@@ -34,7 +34,7 @@ export function exchangeMessage(
     }
     const timer = setTimeout(() => end(() => reject(timeout(to))), timeoutMs)
     const onAnswer = (answer: Uint8Array) => {
-      if (hasSameId(message, answer)) end(() => resolve(answer))
+      if (!isUnrelated(message, answer)) end(() => resolve(answer))
     }
     const onError = (error: Error) => end(() => reject(error))
     const close = network === 'udp' ? overUdp(to, message, onAnswer, onError) : overTcp(to, message, onAnswer, onError)
@@ -87,10 +87,6 @@ function overTcp(
     socket.removeAllListeners('error').on('error', () => {})
     socket.destroy()
   }
-}
-
-function hasSameId(question: Uint8Array, answer: Uint8Array): boolean {
-  return answer.length > ID_BYTES && answer[0] === question[0] && answer[1] === question[1]
 }
 
 function timeout(to: Address): Error {

@@ -3,12 +3,15 @@
  * a reused buffer and returns a copy. Message semantics are in core/dns. See RFC 1035 section 4, RFC 3596 (AAAA), RFC
  * 2782 (SRV), RFC 6891 (EDNS), RFC 7871 (client subnet).
  */
+import { attempt } from '../../base/attempt.ts'
 import { slabCopy } from '../../base/bytes/slab.ts'
 import {
   CLASS_IN,
   type ClientSubnet,
   type Edns,
   ednsBytes,
+  FLAG,
+  isConclusive,
   MESSAGE_BYTES_MAX,
   type Message,
   type Question,
@@ -30,6 +33,7 @@ import { readNamedData } from './named-data.ts'
 
 export { DnsError } from './name.ts'
 
+const ID_BYTES = 2
 const HEADER_BYTES = 12
 const OPTION_CLIENT_SUBNET = 8
 const OPTION_EXTENDED_ERROR = 15
@@ -88,16 +92,43 @@ export function decodeMessage(bytes: Uint8Array): Message {
   return message
 }
 
+/**
+ * Whether a message that arrives for this query belongs to another one, or is forged (RFC 5452 section 9.1). A response
+ * may lack the question only if it reports a failure or truncation. A malformed one is left to its decoder.
+ */
+export function isUnrelated(query: Uint8Array, response: Uint8Array): boolean {
+  if (response.length <= ID_BYTES || u16(response, 0) !== u16(query, 0)) return true
+  const header = decodeHeader(response)
+  if (header === undefined) return false
+  const { flags, counts } = header
+  if ((flags & FLAG.response) === 0 || counts.questions > 1) return true
+  if (counts.questions === 0 || response.length === HEADER_BYTES)
+    return isConclusive(flags) && (flags & FLAG.truncated) === 0
+  const [asked, answered] = [firstQuestion(query), firstQuestion(response)]
+  return answered !== undefined && !sameQuestion(answered, asked)
+}
+
+/** @returns undefined if it is malformed */
+function firstQuestion(bytes: Uint8Array): Question | undefined {
+  return attempt(() => readQuestion({ bytes, at: HEADER_BYTES }))
+}
+
+function sameQuestion(a: Question, b: Question | undefined): boolean {
+  return a.type === b?.type && a.class === b.class && a.name.toLowerCase() === b.name.toLowerCase()
+}
+
 function readQuestions(reader: Reader, count: number, message: Message): void {
   const { bytes } = reader
   const questions: Question[] = []
-  for (let i = 0; i < count && reader.at < bytes.length; i++) {
-    const name = readName(reader)
-    if (bytes.length - reader.at === 1) throw new DnsError('question is truncated in its type field')
-    questions.push({ name, type: read16OrZero(reader), class: read16OrZero(reader) })
-  }
+  for (let i = 0; i < count && reader.at < bytes.length; i++) questions.push(readQuestion(reader))
   // Assigned only when complete, so that the response to a malformed question does not echo it.
   message.questions = questions
+}
+
+function readQuestion(reader: Reader): Question {
+  const name = readName(reader)
+  if (reader.bytes.length - reader.at === 1) throw new DnsError('question is truncated in its type field')
+  return { name, type: read16OrZero(reader), class: read16OrZero(reader) }
 }
 
 /** As in miekg/dns, a type or class that is cut off by the end of the message reads as 0. */
@@ -124,7 +155,7 @@ function readRecord(reader: Reader, section: Resource[], message: Message): void
   reader.at = at + 10
   need(reader, length, 'record data')
   const end = reader.at + length
-  if (type === TYPE.OPT && section === message.additional) message.edns = readEdns(reader, recordClass, end)
+  if (type === TYPE.OPT && section === message.additional) message.edns = readEdns(reader, recordClass, ttl, end)
   else section.push(readData(reader, name, type, recordClass, ttl, end))
   if (reader.at !== end) throw new DnsError(`record data of type ${type} does not match its declared length`)
 }
@@ -187,7 +218,13 @@ function readTexts(reader: Reader, end: number): string[] {
   return texts
 }
 
-function readEdns(reader: Reader, udpSize: number, end: number): Edns {
+function readEdns(reader: Reader, udpSize: number, ttl: number, end: number): Edns {
+  const version = (ttl >>> 16) & 0xff
+  if (version !== 0) {
+    // The format of its options is unknown.
+    reader.at = end
+    return { udpSize, version }
+  }
   const edns: Edns = { udpSize }
   const { bytes } = reader
   while (reader.at < end) {
@@ -350,13 +387,13 @@ function writeTexts(texts: string[]): void {
 }
 
 function writeEdns(edns: Edns): void {
-  const { subnet, extendedError } = edns
+  const { subnet, extendedError, extendedRcode = 0 } = edns
   const bytes = ednsBytes(edns)
   ensureSpace(writer, bytes)
   writer.bytes[writer.at++] = 0
   put16(TYPE.OPT)
   put16(edns.udpSize)
-  put32(0)
+  put32(extendedRcode << 24)
   put16(bytes - 11)
   if (extendedError !== undefined) {
     put16(OPTION_EXTENDED_ERROR)
