@@ -11,7 +11,8 @@ test('the 404 of a missing object has an index', async () => {
   for (const path of [
     ...['policy', 'role', 'binding-rule'].map((kind) => `acl/${kind}/${ID}`),
     ...['policy/name', 'role/name', 'auth-method'].map((kind) => `acl/${kind}/none`),
-    ...['coordinate/node', 'internal/ui/node', 'internal/federation-state', 'kv'].map((kind) => `${kind}/none`),
+    ...['coordinate/node', 'internal/ui/node', 'kv'].map((kind) => `${kind}/none`),
+    'internal/federation-state/dc1',
     'config/service-defaults/none',
   ]) {
     const response = await api.request('GET', `/v1/${path}`)
