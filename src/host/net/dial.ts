@@ -8,6 +8,7 @@ import { connect, isIP, type Socket } from 'node:net'
 import { PORT_MAX } from '../../base/net/host-port.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
+import { isLinux } from '../process/platform/os.ts'
 import { lookUp } from './lookup.ts'
 import { resolveName } from './resolver.ts'
 
@@ -53,7 +54,7 @@ export async function dialTcp(
 export async function dialUnix(path: string, signal: AbortSignal): Promise<Socket> {
   // Node would dial a TCP port instead.
   if (path === '') throw Object.assign(new Error('missing address'), { syscall: 'connect' })
-  const isAbstract = path.startsWith('@') && process.platform === 'linux'
+  const isAbstract = path.startsWith('@') && isLinux
   const socket = connect({ path: isAbstract ? `\0${path.slice(1)}` : path }).on('error', () => {})
   try {
     await once(socket, 'connect', { signal })
