@@ -40,6 +40,8 @@ export interface Command {
   /** Description for `--help`: one line per paragraph, separated by empty lines. Indented lines are not wrapped. */
   about: string
   flags: readonly Flag[]
+  /** The position, among the arguments after the flags, at which the command line of another program starts. */
+  childAt?: number | undefined
   /**
    * @param argv the arguments after the command name
    * @param help prints this command's help to stderr and returns the exit code

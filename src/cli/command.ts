@@ -14,6 +14,7 @@ export function command<const Flags extends readonly Flag[]>(spec: {
   usage: string
   about: string
   flags: Flags
+  childAt?: Command['childAt']
   /** Prefix with which Consul repeats a parse error after the list of flags. */
   parseErrorPrefix?: string
   /** @param help prints the command's help to stderr and returns the exit code */
@@ -23,6 +24,7 @@ export function command<const Flags extends readonly Flag[]>(spec: {
     usage: spec.usage,
     about: spec.about,
     flags: spec.flags,
+    childAt: spec.childAt,
     async run(io, argv, help) {
       const { parseGoFlags } = await import('../base/go/flags.ts')
       const parsed = parseGoFlags(spec.flags, argv)

@@ -107,6 +107,32 @@ suite('usage', () => {
   })
 })
 
+suite('a child command', () => {
+  const unreachable = { env: { CONSUL_HTTP_ADDR: 'unix:///nonexistent/consul.sock' } }
+  const commands = [['lock', '-n', '2', 'backup'], ['watch', '-type', 'nodes'], ['exec']]
+  for (const words of commands) {
+    test(`of ${words[0]} keeps its flags`, async () => {
+      for (const flag of ['-h', '-help', '--help', '-autocomplete-uninstall']) {
+        const { code, out, err } = await run([...words, 'echo', 'ran', flag, 'db'], unreachable)
+        assert.deepEqual([code, out], [1, ''], flag)
+        assert.match(err, /^Error querying Consul agent/)
+      }
+    })
+    test(`of ${words[0]} does not hide a help flag before it`, async () => {
+      const [name = '', ...rest] = words
+      for (const argv of [
+        ['-h', ...words, 'echo'],
+        [name, '-h', ...rest, 'echo'],
+        [...words, '-h'],
+      ]) {
+        const { code, out } = await run(argv, unreachable)
+        assert.equal(code, 0)
+        assert.ok(out.startsWith(`Usage: consul ${name}`), argv.join(' '))
+      }
+    })
+  }
+})
+
 suite('every command', () => {
   for (const name of NAMES) {
     const words = name.split(' ')

@@ -3,7 +3,8 @@
  * with its code. Commands are listed in table.ts, and only the selected one is loaded, to start quickly.
  *
  * Argument handling, output streams and exit codes match Consul (its main.go and mitchellh/cli): the longest known name
- * wins, a help flag anywhere before `--` prints help, and an unknown command exits with 127.
+ * wins, a help flag anywhere before `--` prints help, and an unknown command exits with 127. Unlike in Consul, the
+ * arguments of a child command, as in `consul lock backup mysqldump -h db`, are never taken for our own flags.
  */
 import { escapeControlsInLines } from '../base/text/controls.ts'
 import { writeToWindowsConsole } from '../host/process/platform/console.ts'
@@ -67,9 +68,10 @@ function longestName(words: string[]): string {
 
 /** @returns the exit code */
 export async function main(argv: readonly string[], io: Io): Promise<number> {
-  const autocomplete = autocompleteAction(argv)
-  if (autocomplete !== undefined) return (await import('./completion/install.ts')).setUpShells(io, autocomplete)
   const invocation = parseInvocation(argv)
+  const ownWords = await withoutChildCommand(argv, invocation)
+  const autocomplete = autocompleteAction(ownWords)
+  if (autocomplete !== undefined) return (await import('./completion/install.ts')).setUpShells(io, autocomplete)
   if (invocation.version) return (await load('version')).run(io, [], async () => 1)
   const entry = Object.hasOwn(TABLE, invocation.name)
   if (!entry) {
@@ -82,7 +84,7 @@ export async function main(argv: readonly string[], io: Io): Promise<number> {
   }
   const command = await load(invocation.name)
   const help = async () => (await import('./help.ts')).commandHelp(invocation.name, command, TABLE)
-  if (invocation.help) {
+  if (parseInvocation(ownWords).help) {
     io.out(await help())
     return 0
   }
@@ -98,6 +100,20 @@ export async function main(argv: readonly string[], io: Io): Promise<number> {
     if (word !== undefined && !word.startsWith('-')) await suggest(io, invocation.name, word)
     return 1
   })
+}
+
+/** Removes the command line that the command passes to another program. */
+async function withoutChildCommand(argv: readonly string[], invocation: Invocation): Promise<readonly string[]> {
+  const hasGlobalFlag = invocation.help || autocompleteAction(argv) !== undefined
+  if (!hasGlobalFlag || !Object.hasOwn(TABLE, invocation.name)) return argv
+  const { flags, childAt } = await load(invocation.name)
+  if (childAt === undefined) return argv
+  const { parseGoFlags } = await import('../base/go/flags.ts')
+  const { rest, errors, help } = parseGoFlags(flags, invocation.argv)
+  const child = rest.slice(childAt)
+  // No program's name starts with a dash: `consul lock prefix -h` asks for help.
+  const hasChild = !help && errors.length === 0 && child[0]?.startsWith('-') === false
+  return hasChild ? argv.slice(0, -child.length) : argv
 }
 
 /** Detects -autocomplete-install and -autocomplete-uninstall. */

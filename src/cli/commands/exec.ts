@@ -41,6 +41,7 @@ const exec: Command = command({
     durationFlag('wait', 'Stop after no node has responded for this long.', '2s'),
     durationFlag('wait-repl', 'Time to let the job replicate before nodes are notified.', '200ms'),
   ],
+  childAt: 0,
   async run(io, flags, args) {
     const { node = '', service = '', tag = '', shell = true } = flags
     const waitMs = flags.wait === undefined ? WAIT_MS : Number(flags.wait) / NANOS_PER_MS

@@ -33,6 +33,7 @@ export const commands = {
       durationFlag('try', 'Deprecated alias of -timeout.'),
       boolFlag('verbose', 'Print progress messages.'),
     ],
+    childAt: 1,
     async run(io, flags, args) {
       const limit = flags.n ?? 1
       const timeoutMs = Number(flags.timeout ?? flags.try ?? 0) / NANOS_PER_MS

@@ -38,6 +38,7 @@ const watchCommand: Command = command({
     stringsFlag('tag', 'A tag that instances must have. For the type service. May be repeated.'),
     stringFlag('type', 'What to watch: key, keyprefix, services, nodes, service, checks or event.'),
   ],
+  childAt: 0,
   async run(io, flags, args) {
     if (!flags.type) {
       io.err('Watch type must be specified')
