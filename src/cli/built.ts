@@ -2,6 +2,7 @@
  * Entry point of the bundled CLI: in the single executable, the published package, and a checkout whose sources have
  * not changed since the build.
  */
+import { WATCHDOG } from '../host/process/watchdog-name.ts'
 import { WORKER_MARKER } from '../host/workers/marker.ts'
 import { PROGRAM } from '../host/x509/program.ts'
 import { type Bundle, type BundleName, codeCacheFile, makeBundleLoader } from './bundles.ts'
@@ -65,8 +66,9 @@ declare const IN_CHECKOUT: boolean
 const load = makeBundleLoader(__filename, isSea() ? inExecutable : onDisk, require)
 
 const argv = process.argv.slice(2)
-// The certificate signer runs as a child process of this same program.
+// The certificate signer and the watchdog of `consul lock` run as child processes of this same program.
 if (argv[0] === PROGRAM && process.send !== undefined) load('signer')
+else if (argv[0] === WATCHDOG) load('child')
 else if (argv[0] === WORKER_MARKER && !process.getBuiltinModule('node:worker_threads').isMainThread) {
   void (load('large') as typeof large).readWorker()
 } else {

@@ -1,23 +1,32 @@
 /**
- * Child processes that commands run for the user, with or without a shell. They inherit this process's output, and
- * signals are forwarded to them. Source: Consul's agent/exec, agent/signal_unix.go.
+ * Child processes that commands run for the user, with or without a shell. They inherit this process's output, further
+ * descriptors and ignored signals. Source: Consul's agent/exec, agent/signal_unix.go.
  */
 
 import type { ChildProcess } from 'node:child_process'
+import { constants } from 'node:os'
 import { codeOf, errnoMessage, isNotOnPath } from '../base/errno.ts'
 import { messageOf } from '../base/message-of.ts'
 import { childInput, writeInput } from '../host/process/child-input.ts'
 import { commandLine } from '../host/process/command-line.ts'
+import { inheritance } from '../host/process/inheritance.ts'
 import { lineOf, spawnLine } from '../host/process/platform/commands.ts'
-import { type ProcessTree, processTree } from '../host/process/platform/process-tree.ts'
+import { catchesSignal, childTree, markerOf, type ProcessTree, refOf } from '../host/process/platform/process-tree.ts'
 import { onSignals } from '../host/process/platform/signals.ts'
+import { KILL_GRACE_MS, terminateTree } from '../host/process/terminate.ts'
+import type { Watchdog } from '../host/process/watchdog.ts'
 import type { Io } from './command.ts'
+
+// The watchdog process loads this module's bundle.
+export { SILENCE_MS_MAX, startWatchdog } from '../host/process/watchdog.ts'
 
 export interface Child {
   pid: number
   /** Resolves when the process has exited. */
   exited: Promise<{ code: number | null; signal: string | null }>
-  tree(): ProcessTree
+  /** Signals only the process itself. */
+  kill(signal: NodeJS.Signals): void
+  tree: ProcessTree
 }
 
 export interface ChildOptions {
@@ -27,29 +36,40 @@ export interface ChildOptions {
   env: Io['env']
   /** Standard input: a string, `inherit` for this process's stdin, or none if omitted. */
   stdin?: string | 'inherit'
+  /** Ties the child's life to that of this process. */
+  guard?: {
+    watchdog: Watchdog
+    /** The name of a variable in `env` whose value is unique to this child. It identifies orphaned descendants. */
+    variable: string
+  }
 }
 
-/** Time between SIGTERM and SIGKILL. */
-const KILL_GRACE_MS = 5_000
-
 /** Signals that are forwarded to the child; this process has no use of its own for them. */
-const FORWARDED = ['SIGHUP', 'SIGUSR2', 'SIGWINCH', 'SIGCONT'] as const
+const FORWARDED = ['SIGUSR2', 'SIGWINCH', 'SIGCONT'] as const
 
 /** Rejects with Go's error message if the process cannot be started. */
-export async function startChild({ args, shell, env, stdin }: ChildOptions): Promise<Child> {
+export async function startChild({ args, shell, env, stdin, guard }: ChildOptions): Promise<Child> {
   const command = shell ? { shell: args.join(' ') } : args
   const input = stdin === undefined || stdin === 'inherit' ? undefined : await childInput(stdin)
   const stdinMode = stdin === 'inherit' ? 'inherit' : stdin === undefined ? 'ignore' : (input?.fd ?? 'pipe')
   const notStarted = (error: unknown) => new Error(startError(error, lineOf(command, env).program), { cause: error })
+  // The commands handle SIGINT even if it was ignored, so their children get its default, as in Consul.
+  const ignoredSignals = inheritance().ignoredSignals.filter((signal) => signal !== 'SIGINT')
+  const marker = guard && markerOf(`${guard.variable}=${env[guard.variable]}`)
+  // Before the start, so that the child is never unguarded.
+  guard?.watchdog.guard({ marker })
   let child: ChildProcess
   try {
-    child = spawnLine(await commandLine(command, env), { env, stdio: [stdinMode, 'inherit', 'inherit'] })
+    child = spawnLine(await commandLine(command, env, ignoredSignals), {
+      env,
+      stdio: [stdinMode, 'inherit', 'inherit'],
+    })
   } catch (error) {
     throw notStarted(error)
   } finally {
     void input?.close()
   }
-  const stopForwarding = onSignals(FORWARDED, (signal) => child.kill(signal))
+  const stopForwarding = onSignals(FORWARDED, (signal) => forward(child, signal))
   const exited = new Promise<{ code: number | null; signal: string | null }>((resolve) => {
     child.once('close', (code, signal) => {
       stopForwarding()
@@ -61,9 +81,17 @@ export async function startChild({ args, shell, env, stdin }: ChildOptions): Pro
     child.on('error', (error) => reject(notStarted(error)))
     child.once('spawn', () => {
       if (stdin !== undefined) writeInput(child.stdin, stdin)
-      resolve({ pid: child.pid ?? 0, exited, tree: () => processTree(child) })
+      const pid = child.pid!
+      guard?.watchdog.guard({ root: refOf(pid), marker })
+      resolve({ pid, exited, kill: (signal) => void child.kill(signal), tree: childTree(child, marker) })
     })
   })
+}
+
+function forward(child: ChildProcess, signal: (typeof FORWARDED)[number]): void {
+  // It would end a child that does not expect it, whereas Consul ignores it.
+  const isFatal = signal === 'SIGUSR2' && catchesSignal(child.pid ?? 0, constants.signals.SIGUSR2) === false
+  if (!isFatal) child.kill(signal)
 }
 
 /** Sends SIGTERM to a child and its descendants, and SIGKILL to those that outlast the grace period. */
@@ -72,28 +100,17 @@ export async function terminateChild(
   logVerbose: (line: string) => void = () => {},
   failed: (failure: string) => void = () => {},
 ): Promise<void> {
-  const exited = child.exited.then(exitError)
   logVerbose(`Terminating child pid ${child.pid}`)
-  // Signal the whole tree: a shell's children outlive it.
-  const tree = child.tree()
-  tree.signal('SIGTERM')
-  let timer: NodeJS.Timeout | undefined
-  const grace = new Promise<'late'>((resolve) => {
-    timer = setTimeout(() => resolve('late'), KILL_GRACE_MS)
+  let wasKilled = false
+  await terminateTree(child.tree, () => {
+    wasKilled = true
+    logVerbose(`Child did not exit after grace period of ${KILL_GRACE_MS / 1000}s`)
+    logVerbose(`Killing child pid ${child.pid}`)
   })
-  const result = await Promise.race([exited.then((failure) => ({ failure })), grace])
-  if (result !== 'late') {
-    if (result.failure !== undefined) failed(result.failure)
-    await Promise.race([tree.exited(), grace])
-    clearTimeout(timer)
-    tree.signal('SIGKILL')
-    logVerbose('Child terminated')
-    return
-  }
-  logVerbose(`Child did not exit after grace period of ${KILL_GRACE_MS / 1000}s`)
-  logVerbose(`Killing child pid ${child.pid}`)
-  tree.signal('SIGKILL')
-  await exited
+  const failure = exitError(await child.exited)
+  if (wasKilled) return
+  if (failure !== undefined) failed(failure)
+  logVerbose('Child terminated')
 }
 
 function startError(error: unknown, program: string): string {

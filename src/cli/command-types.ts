@@ -11,6 +11,8 @@ export interface Io {
   err(line: string): void
   /** Whether stdout is a terminal. */
   isTerminal?: boolean
+  /** Whether `out` has found that its reader is gone, as `head` is after its last line. */
+  isOutClosed?(): boolean
   /** Shows a line of progress in place of the previous one; "" removes it. Absent unless stderr is a terminal. */
   status?(text: string): void
   /**

@@ -1,18 +1,44 @@
 /** Lets a command clean up when it is interrupted by a signal. */
+import { inheritance } from '../host/process/inheritance.ts'
 import { onSignals, STOP_SIGNALS } from '../host/process/platform/signals.ts'
 
-/** Runs `work` with a signal that aborts on SIGINT or SIGTERM, and waits for it to finish. */
+/** After a hangup, nobody is left to interrupt a cleanup that waits for an unreachable agent. */
+const HANGUP_CLEANUP_MS_MAX = 15_000
+/** What a shell reports for a process that SIGHUP has ended. */
+export const HANGUP_EXIT_CODE = 129
+
+/**
+ * Runs `work` with a signal that aborts on SIGINT, SIGTERM or SIGHUP, and waits for it to finish. After SIGHUP the process
+ * then ends by that signal, as Consul's does at once. If SIGHUP was ignored at the start, as under `nohup`, it has no effect.
+ * @param onHangup replaces the reaction to SIGHUP; calling `hangUp` causes it after all
+ */
 export async function interruptible<T>(
   work: (signal: AbortSignal) => Promise<T>,
-  extraSignals: readonly NodeJS.Signals[] = [],
+  onHangup: (hangUp: () => void) => void = (hangUp) => hangUp(),
 ): Promise<T> {
   const stop = new AbortController()
-  const stopListening = onSignals([...STOP_SIGNALS, ...extraSignals], () => stop.abort())
+  const hangUp = () => {
+    stop.abort()
+    process.once('exit', endByHangup)
+    setTimeout(() => process.exit(), HANGUP_CLEANUP_MS_MAX).unref()
+  }
+  const ignoresHangup = inheritance().ignoredSignals.includes('SIGHUP')
+  const stopListening = onSignals([...STOP_SIGNALS, 'SIGHUP'], (signal) => {
+    if (signal !== 'SIGHUP') stop.abort()
+    else if (!ignoresHangup) onHangup(hangUp)
+  })
   try {
     return await work(stop.signal)
   } finally {
     stopListening()
   }
+}
+
+function endByHangup(): void {
+  // PID 1 is immune to the signal.
+  process.exitCode = HANGUP_EXIT_CODE
+  process.removeAllListeners('SIGHUP')
+  process.kill(process.pid, 'SIGHUP')
 }
 
 /** Resolves when the signal aborts. */

@@ -7,9 +7,10 @@
  * arguments of a child command, as in `consul lock backup mysqldump -h db`, are never taken for our own flags.
  */
 import { escapeControlsInLines } from '../base/text/controls.ts'
+import { inheritance, recordInheritance } from '../host/process/inheritance.ts'
 import { writeToWindowsConsole } from '../host/process/platform/console.ts'
 import { isLinux } from '../host/process/platform/os.ts'
-import { onSignals } from '../host/process/platform/signals.ts'
+import { ignoreSignals, UNUSED_SIGNALS } from '../host/process/platform/signals.ts'
 import { enlargeThreadPool } from '../host/process/thread-pool.ts'
 import { type Command, fail, type Io } from './command.ts'
 import { type Output, type Outputs, queueOutputs } from './output-queue.ts'
@@ -22,6 +23,8 @@ const { fstatSync, readSync, realpathSync, writeFileSync, writeSync } = process.
 
 const HELP = new Set(['-h', '-help', '--help'])
 const VERSION = new Set(['-v', '-version', '--version'])
+/** The first words of the commands that run the user's programs. */
+const STARTS_PROGRAMS = new Set(['agent', 'connect', 'debug', 'lock', 'watch'])
 const NOT_FOUND = 127
 const TIGHT_MEMORY_BYTES = 2 ** 30
 
@@ -147,12 +150,13 @@ async function load(name: string): Promise<Command> {
 /** Writes to stdout and stderr synchronously, so that output stays in order and needs no flushing. */
 function processIo(encode: (text: string) => Uint8Array = Buffer.from): Io {
   let queues: Outputs = {}
+  let isOutClosed = false
   const terminals = { 1: isTerminal(1), 2: isTerminal(2) }
   const statusLine = terminals[2] ? makeStatusLine((text) => writeAll(2, encode(text))) : undefined
   const write = (fd: 1 | 2, bytes: Uint8Array, queue?: Output) => {
     statusLine?.before(bytes, terminals[fd])
-    if (queue === undefined) writeAll(fd, bytes)
-    else queue.write(bytes)
+    if (queue !== undefined) queue.write(bytes)
+    else if (!writeAll(fd, bytes) && fd === 1) isOutClosed = true
   }
   const writer = (fd: 1 | 2) => (line: string) =>
     write(fd, encode(`${terminals[fd] ? escapeControlsInLines(line) : line}\n`), queues[fd])
@@ -161,6 +165,7 @@ function processIo(encode: (text: string) => Uint8Array = Buffer.from): Io {
     outBytes: (bytes) => write(1, bytes),
     err: writer(2),
     isTerminal: terminals[1],
+    isOutClosed: () => isOutClosed,
     status: statusLine?.show,
     stopBlocking(log, dropped) {
       queues = queueOutputs(log, dropped)
@@ -205,19 +210,21 @@ function readAll(): Uint8Array {
   }
 }
 
-/** Discards the output if the pipe or descriptor is closed. */
-function writeAll(fd: 1 | 2, bytes: Uint8Array): void {
-  if (writeToWindowsConsole(fd, bytes)) return
+/** @returns false if the output was discarded, because the pipe or descriptor is closed, or the terminal has hung up */
+function writeAll(fd: 1 | 2, bytes: Uint8Array): boolean {
+  if (writeToWindowsConsole(fd, bytes)) return true
   for (let at = 0; at < bytes.length; ) {
     try {
       at += writeSync(fd, bytes, at)
     } catch (error) {
       const code = codeOf(error)
-      if (code === 'EPIPE' || code === 'EOF' || code === 'EBADF') return
+      if (code === 'EPIPE' || code === 'EOF' || code === 'EBADF') return false
+      if (code === 'EIO' && isTerminal(fd)) return false
       if (code !== 'EAGAIN') throw error
       pause()
     }
   }
+  return true
 }
 
 /**
@@ -258,11 +265,16 @@ async function complete(io: Io, line: string, argv: readonly string[]): Promise<
  * @returns the exit code
  */
 export async function start(argv: string[]): Promise<number> {
-  // Before anything is loaded, and never removed: a signal whose last listener is gone ends the process.
-  onSignals(argv[0] === 'agent' ? ['SIGHUP', 'SIGUSR1', 'SIGUSR2'] : ['SIGUSR1'], () => {})
-  if (argv[0] === 'agent') enlargeThreadPool(process.env)
-  // Other commands need the correction only under a small limit, which may be just a reservation.
+  // Other commands need the correction of the heap only under a small limit, which may be just a reservation.
   const isTight = (process.constrainedMemory() || TIGHT_MEMORY_BYTES) < TIGHT_MEMORY_BYTES
+  // Before anything is loaded.
+  ignoreSignals(UNUSED_SIGNALS)
+  recordInheritance(process.env, isTight || STARTS_PROGRAMS.has(argv[0] ?? ''))
+  ignoreSignals(inheritance().ignoredSignals)
+  if (argv[0] === 'agent') {
+    ignoreSignals(['SIGHUP'])
+    enlargeThreadPool(process.env)
+  }
   if (isLinux && (argv[0] === 'agent' || isTight)) (await import('../host/process/heap-limit.ts')).correctHeapLimit()
   restoreEnvironment(process.env)
   if (process.env.PROCONSUL_ENVIRON !== undefined)

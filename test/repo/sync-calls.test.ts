@@ -22,6 +22,7 @@ const ALLOWED = {
     'host/disk/page-file.ts',
     'host/old-log/lmdb-file.ts',
     'host/old-log/old-log.ts',
+    'host/process/inheritance.ts',
     'host/process/machine-id.ts',
   ],
   'only /proc, /sys, pipes and sockets': [
@@ -33,11 +34,11 @@ const ALLOWED = {
     'host/process/child-bytes.ts',
     'host/process/child-pipes.ts',
     'host/process/descriptors.ts',
+    'host/process/helper-process.ts',
     'host/process/platform/process-tree.ts',
     'host/process/prometheus.ts',
     'host/workers/shared-udp.ts',
     'host/workers/sockets.ts',
-    'host/x509/signer.ts',
   ],
   'only the disk of the system or of the program': [
     'host/net/resolver-files.ts',

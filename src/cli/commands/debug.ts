@@ -15,12 +15,12 @@ import { NANOS_PER_MS, NANOS_PER_SECOND, type Nanos } from '../../base/text/unit
 import { timeoutSignal } from '../../base/time/timers.ts'
 import { makeFolders } from '../../host/disk/folders.ts'
 import { rename } from '../../host/process/platform/files.ts'
-import { onSignals, STOP_SIGNALS } from '../../host/process/platform/signals.ts'
 import { startChild } from '../child.ts'
 import { withAgent } from '../client.ts'
 import { command, fail, type Io } from '../command.ts'
 import { boolFlag, durationFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
+import { interruptible } from '../interrupt.ts'
 
 const TARGETS = ['metrics', 'logs', 'pprof', 'host', 'agent', 'members'] as const
 type Target = (typeof TARGETS)[number]
@@ -71,23 +71,18 @@ export const commands = {
         archive: flags.archive ?? true,
         capture: flags.capture ?? [],
       }
-      const stop = new AbortController()
-      const end = () => stop.abort()
-      const stopListening = onSignals(STOP_SIGNALS, end)
-      try {
-        return await withAgent(
+      return interruptible((signal) =>
+        withAgent(
           io,
           flags,
           '==> Capture validation failed',
           (consul) => {
             checkTiming(options)
-            return gather(io, consul, options, stop.signal)
+            return gather(io, consul, options, signal)
           },
           '==> Error connecting to Consul agent',
-        )
-      } finally {
-        stopListening()
-      }
+        ),
+      )
     },
   }),
 }

@@ -77,7 +77,7 @@ const exec: Command = command({
           ? { datacenter: flags.datacenter!, by: `${Config?.NodeName}@${Config?.Datacenter}` }
           : undefined,
       }
-      return interruptible((signal) => runJob(io, consul, options, signal), ['SIGHUP'])
+      return interruptible((signal) => runJob(io, consul, options, signal))
     })
   },
 })

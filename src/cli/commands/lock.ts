@@ -1,17 +1,19 @@
 /**
  * `consul lock`: runs a command while holding a lock or semaphore (locking.ts), and terminates it if the lock is lost.
+ * If this process is killed or stopped, its watchdog (host/process/watchdog.ts) terminates the command instead.
  */
 
 import { LOCK_KEY } from '../../api/coordination/lock-format.ts'
 import type { Consul, Held } from '../../api/index.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { NANOS_PER_MS } from '../../base/text/units.ts'
-import { type Child, exitError, startChild, terminateChild } from '../child.ts'
+import type { Watchdog } from '../../host/process/watchdog.ts'
+import { type Child, exitError, SILENCE_MS_MAX, startChild, startWatchdog, terminateChild } from '../child.ts'
 import { withAgent } from '../client.ts'
 import { command, fail, type Io } from '../command.ts'
 import { boolFlag, durationFlag, intFlag, stringFlag } from '../flag-kinds.ts'
 import { HTTP_FLAGS } from '../http-flags.ts'
-import { aborted, interruptible } from '../interrupt.ts'
+import { aborted, HANGUP_EXIT_CODE, interruptible } from '../interrupt.ts'
 import { joinPath, makeLock } from '../locking.ts'
 
 const MONITOR_RETRY = 3
@@ -65,7 +67,16 @@ export const commands = {
           childExitCode: flags['child-exit-code'] ?? false,
           verbose: flags.verbose ?? false,
         }
-        return interruptible((signal) => runWithLock(io, consul, options, signal))
+        const job: Job = { child: undefined, hangUp: undefined }
+        return interruptible(
+          (signal) => runWithLock(io, consul, options, job, signal),
+          (hangUp) => {
+            if (job.child === undefined) return hangUp()
+            // The command decides: it may take the signal as a request to reload.
+            job.hangUp = hangUp
+            job.child.kill('SIGHUP')
+          },
+        )
       })
     },
   }),
@@ -84,7 +95,21 @@ interface LockCommandOptions {
   verbose: boolean
 }
 
-async function runWithLock(io: Io, consul: Consul, options: LockCommandOptions, signal: AbortSignal): Promise<number> {
+/** What the handler of SIGHUP shares with the code that runs the command. */
+interface Job {
+  /** Set while the command runs. */
+  child: Child | undefined
+  /** Set once SIGHUP has been forwarded. Makes this process end by that signal too. */
+  hangUp: (() => void) | undefined
+}
+
+async function runWithLock(
+  io: Io,
+  consul: Consul,
+  options: LockCommandOptions,
+  job: Job,
+  signal: AbortSignal,
+): Promise<number> {
   const { prefix, limit, verbose } = options
   const logVerbose = (line: string) => {
     if (verbose) io.out(line)
@@ -106,7 +131,7 @@ async function runWithLock(io: Io, consul: Consul, options: LockCommandOptions, 
   if (held === null) return fail(io, 'Shutdown triggered or timeout during lock acquisition')
   let code = 0
   if (signal.aborted) io.err('Shutdown triggered during lock acquisition')
-  else code = await runChild(io, options, held, signal, logVerbose)
+  else code = await runGuarded(io, options, { held, job, shutdown: signal, logVerbose })
   try {
     await held.release()
   } catch (error) {
@@ -117,41 +142,83 @@ async function runWithLock(io: Io, consul: Consul, options: LockCommandOptions, 
   } catch (error) {
     return fail(io, `Lock cleanup failed: ${lock.describe(error)}`)
   }
-  return options.childExitCode ? code : 0
+  return code
 }
 
-/** @returns 2 if the command failed without being killed, otherwise 0 */
-async function runChild(
+interface Run {
+  held: Held
+  job: Job
+  shutdown: AbortSignal
+  logVerbose(line: string): void
+}
+
+/**
+ * Runs the command under a watchdog. After an exception the watchdog stays, and ends the command when this process exits.
+ * @returns the exit code
+ */
+async function runGuarded(io: Io, options: LockCommandOptions, run: Run): Promise<number> {
+  const watchdog = startWatchdog((reason) =>
+    io.err(`Warning: the command will keep running if this process is killed, because the watchdog failed: ${reason}`),
+  )
+  const child = await startJob(io, options, run, watchdog)
+  const hasFailed = child === undefined || (await superviseJob(io, child, run))
+  if (await watchdog.dismiss()) {
+    // The watchdog may not have finished.
+    if (child !== undefined) await terminateChild(child)
+    const seconds = SILENCE_MS_MAX / 1000
+    return fail(io, `The command was terminated because this process was stopped or stalled for ${seconds}s`)
+  }
+  return hasFailed && options.childExitCode ? 2 : 0
+}
+
+/** @returns undefined if the command cannot be started */
+async function startJob(
   io: Io,
   { child: args, shell, passStdin }: LockCommandOptions,
-  held: Held,
-  shutdown: AbortSignal,
-  logVerbose: (line: string) => void,
-): Promise<number> {
+  { held, logVerbose }: Run,
+  watchdog: Watchdog,
+): Promise<Child | undefined> {
   logVerbose('Starting handler')
   if (passStdin) logVerbose('Stdin passed to handler process')
-  let child: Child
-  try {
+  const env = {
+    ...io.env,
+    CONSUL_LOCK_HELD: 'true',
+    CONSUL_LOCK_SESSION: held.session,
     // Without a token the variable is unset, so that the child does not take that of an enclosing `consul lock`.
-    const env = { ...io.env, CONSUL_LOCK_HELD: 'true', CONSUL_LOCK_FENCING_TOKEN: held.fencingToken?.toString() }
-    child = await startChild({ args, shell, env, stdin: passStdin ? 'inherit' : undefined })
+    CONSUL_LOCK_FENCING_TOKEN: held.fencingToken?.toString(),
+  }
+  const guard = { watchdog, variable: 'CONSUL_LOCK_SESSION' }
+  try {
+    return await startChild({ args, shell, env, stdin: passStdin ? 'inherit' : undefined, guard })
   } catch (error) {
     io.err(`Error starting handler: ${messageOf(error)}`)
     logVerbose('Child terminated, releasing lock')
-    return 2
+    return undefined
   }
-  const exited = child.exited.then(exitError)
+}
+
+/** @returns whether the command failed without being terminated by this process */
+async function superviseJob(io: Io, child: Child, { held, job, shutdown, logVerbose }: Run): Promise<boolean> {
+  const reportFailure = (failure: string) => io.err(`Error running handler: ${failure}`)
+  job.child = child
   const first = await Promise.race([
-    exited.then((failure) => ({ kind: 'ended' as const, failure })),
+    child.exited.then((status) => ({ kind: 'ended' as const, status })),
     aborted(held.lost).then(() => ({ kind: 'lost' as const })),
     aborted(shutdown).then(() => ({ kind: 'shutdown' as const })),
   ])
-  if (first.kind === 'ended') {
-    if (first.failure !== undefined) io.err(`Error running handler: ${first.failure}`)
-    logVerbose('Child terminated, releasing lock')
-    return first.failure === undefined ? 0 : 2
+  job.child = undefined
+  if (first.kind !== 'ended') {
+    logVerbose(first.kind === 'lost' ? 'Lock lost, killing child' : 'Shutdown triggered, killing child')
+    await terminateChild(child, logVerbose, reportFailure)
+    return false
   }
-  logVerbose(first.kind === 'lost' ? 'Lock lost, killing child' : 'Shutdown triggered, killing child')
-  await terminateChild(child, logVerbose, (failure) => io.err(`Error running handler: ${failure}`))
-  return 0
+  const { code, signal } = first.status
+  // A shell that traps the signal, or whose last command died of it, reports it in its exit code.
+  if (signal === 'SIGHUP' || code === HANGUP_EXIT_CODE) job.hangUp?.()
+  // A command that finishes may leave processes behind on purpose. One that is killed leaves its unfinished work.
+  if (signal !== null || shutdown.aborted) await terminateChild(child)
+  const failure = exitError(first.status)
+  if (failure !== undefined) reportFailure(failure)
+  logVerbose('Child terminated, releasing lock')
+  return failure !== undefined
 }

@@ -1,9 +1,9 @@
 /** `consul monitor`: streams an agent's log. */
-import { onSignals, STOP_SIGNALS } from '../../host/process/platform/signals.ts'
 import { withAgent } from '../client.ts'
 import { command, type Io } from '../command.ts'
 import { boolFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
+import { interruptible } from '../interrupt.ts'
 
 const ENDED = 'Remote side ended the monitor! This usually means that the\nremote side has exited or crashed.'
 
@@ -23,21 +23,16 @@ export const commands = {
     async run(io, flags) {
       const json = flags['log-json'] ?? false
       const level = flags['log-level'] ?? 'INFO'
-      const stop = new AbortController()
-      const end = () => stop.abort()
-      const stopListening = onSignals(STOP_SIGNALS, end)
-      try {
-        return await withAgent(io, flags, `Error starting ${json ? 'JSON ' : ''}monitor`, async (consul) => {
-          const log = await consul.agent.monitor({ level, json }, { signal: stop.signal })
+      return interruptible((signal) =>
+        withAgent(io, flags, `Error starting ${json ? 'JSON ' : ''}monitor`, async (consul) => {
+          const log = await consul.agent.monitor({ level, json }, { signal })
           await printLines(io, log).catch(() => {})
-          if (stop.signal.aborted) return 0
+          if (signal.aborted || io.isOutClosed?.()) return 0
           io.out('')
           io.out(ENDED)
           return 1
-        })
-      } finally {
-        stopListening()
-      }
+        }),
+      )
     },
   }),
 }
@@ -49,5 +44,6 @@ async function printLines(io: Io, log: AsyncIterable<Uint8Array>): Promise<void>
     const lines = (rest + decoder.decode(bytes, { stream: true })).split('\n')
     rest = lines.pop() ?? ''
     for (const line of lines) io.out(line)
+    if (io.isOutClosed?.()) return
   }
 }

@@ -7,13 +7,13 @@ import { type Consul, type Plain, parseWatch, type WatchPlan, writePlain } from 
 import { pause } from '../../api/transport/retry.ts'
 import { parseGoBool } from '../../base/go/flags.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { onSignals, STOP_SIGNALS } from '../../host/process/platform/signals.ts'
 import { textLine } from '../agent/output.ts'
 import { type Child, exitError, startChild, terminateChild } from '../child.ts'
 import { withAgent } from '../client.ts'
 import { type Command, command, type Io } from '../command.ts'
 import { boolFlag, namedFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { HTTP_FLAGS } from '../http-flags.ts'
+import { aborted, interruptible } from '../interrupt.ts'
 
 const INDENT = '    '
 
@@ -51,7 +51,8 @@ const watchCommand: Command = command({
     if (plan === undefined) return 1
     return withAgent(io, flags, 'Error querying Consul agent', async (consul, warnIfFiltered) => {
       await consul.status.leader()
-      return watch(io, consul, plan, args, flags.shell ?? true, warnIfFiltered)
+      const handler = { args, shell: flags.shell ?? true }
+      return interruptible((signal) => watch(io, consul, plan, handler, warnIfFiltered, signal))
     })
   },
 })
@@ -99,9 +100,9 @@ async function watch(
   io: Io,
   consul: Consul,
   plan: WatchPlan,
-  args: string[],
-  shell: boolean,
+  { args, shell }: { args: string[]; shell: boolean },
   warnIfFiltered: () => Promise<void>,
+  shutdown: AbortSignal,
 ): Promise<number> {
   let warned: Promise<void> | undefined
   const stop = new AbortController()
@@ -109,46 +110,42 @@ async function watch(
   let terminated: Promise<void> | undefined
   /** The running handler, if any. */
   let handler: Promise<Child> | undefined
-  const stopListening = onSignals(STOP_SIGNALS, () => {
+  void aborted(shutdown).then(() => {
     stop.abort()
-    terminated ??= handler?.then(terminateChild, () => {})
+    terminated = handler?.then(terminateChild, () => {})
   })
   const fail = (reason: string) => {
     io.err(reason)
     code = 1
     stop.abort()
   }
-  try {
-    await consul.watch(plan, {
-      signal: stop.signal,
-      async changed(index, value) {
-        if (args.length === 0) {
-          io.out(writePlain(value, INDENT))
-          stop.abort()
-          return
-        }
-        // With a handler, the command may never end.
-        warned ??= warnIfFiltered()
-        try {
-          const env = { ...io.env, CONSUL_INDEX: index }
-          handler = startChild({ args, shell, env, stdin: `${writePlain(value)}\n` })
-          const failure = exitError(await (await handler).exited)
-          if (failure !== undefined && !stop.signal.aborted) fail(`Error executing handler: ${failure}`)
-        } catch (error) {
-          fail(`Error starting handler: ${messageOf(error)}`)
-        }
-        handler = undefined
-      },
-      failed(error, retryMs) {
-        const fields = { type: plan.type, error: messageOf(error), retry: `${retryMs / 1000}s` }
-        io.err(textLine({ level: 'error', name: 'watch.watch', message: 'Watch errored', fields }, Date.now()))
-      },
-      pause,
-    })
-    await terminated
-    await warned
-    return code
-  } finally {
-    stopListening()
-  }
+  await consul.watch(plan, {
+    signal: stop.signal,
+    async changed(index, value) {
+      if (args.length === 0) {
+        io.out(writePlain(value, INDENT))
+        stop.abort()
+        return
+      }
+      // With a handler, the command may never end.
+      warned ??= warnIfFiltered()
+      try {
+        const env = { ...io.env, CONSUL_INDEX: index }
+        handler = startChild({ args, shell, env, stdin: `${writePlain(value)}\n` })
+        const failure = exitError(await (await handler).exited)
+        if (failure !== undefined && !stop.signal.aborted) fail(`Error executing handler: ${failure}`)
+      } catch (error) {
+        fail(`Error starting handler: ${messageOf(error)}`)
+      }
+      handler = undefined
+    },
+    failed(error, retryMs) {
+      const fields = { type: plan.type, error: messageOf(error), retry: `${retryMs / 1000}s` }
+      io.err(textLine({ level: 'error', name: 'watch.watch', message: 'Watch errored', fields }, Date.now()))
+    },
+    pause,
+  })
+  await terminated
+  await warned
+  return code
 }

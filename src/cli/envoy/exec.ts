@@ -11,7 +11,8 @@ import { constants, tmpdir } from 'node:os'
 import { delimiter, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { messageOf } from '../../base/message-of.ts'
-import { findProgram, isPath } from '../../host/process/platform/commands.ts'
+import { keepInheritanceAcrossExec } from '../../host/process/inheritance.ts'
+import { findProgram, isPath, withInheritedDescriptors } from '../../host/process/platform/commands.ts'
 import { isWindows } from '../../host/process/platform/os.ts'
 import { onSignals } from '../../host/process/platform/signals.ts'
 import { isEnvoyTooOld, OLDEST_ENVOY } from '../../model/envoy/version.ts'
@@ -62,14 +63,17 @@ export async function runEnvoy(
 ): Promise<number> {
   const keepHotRestart = args.some((arg) => HOT_RESTART.test(arg) || arg === '--disable-hot-restart')
   const argv = ['--config-path', '/dev/fd/0', ...(keepHotRestart ? [] : ['--disable-hot-restart']), ...args]
-  // Only the standard streams survive execve. A new file gets the lowest free descriptor.
+  // Of the files that Node.js opens, only the standard streams survive execve. A new file gets the lowest free descriptor.
   if (process.execve !== undefined) closeSync(0)
   const fd = unnamedFile(bootstrap)
-  if (fd === 0) process.execve?.(binary, [binary, ...argv], env)
+  if (fd === 0 && process.execve !== undefined) {
+    keepInheritanceAcrossExec()
+    process.execve(binary, [binary, ...argv], env)
+  }
 
   // The arguments may include -token.
   process.title = 'consul connect envoy'
-  const child = spawn(binary, argv, { env, stdio: [fd, 'inherit', 'inherit'] })
+  const child = spawn(binary, argv, { env, stdio: withInheritedDescriptors([fd, 'inherit', 'inherit']) })
   onSignals(FORWARDED, (signal) => child.kill(signal))
   const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals]
   return code ?? 128 + constants.signals[signal]

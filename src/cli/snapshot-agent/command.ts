@@ -6,8 +6,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import { readKeyFile } from '../../host/encryption/key-file.ts'
 import { nodeHost } from '../../host/node.ts'
-import { onSignals } from '../../host/process/platform/signals.ts'
-import { openSyslog } from '../agent/syslog.ts'
+import { openSyslog, type Syslog } from '../agent/syslog.ts'
 import { command, fail, type Io } from '../command.ts'
 import { interruptible } from '../interrupt.ts'
 import { loadSnapshotAgentConfig, type SnapshotAgentConfig } from './config.ts'
@@ -32,14 +31,19 @@ The token needs acl:write. A daemon also needs write access to the lock key, to 
   async run(io, flags, args) {
     if (args.length > 0) return fail(io, `Too many arguments (expected 0, got ${args.length})`)
     let log: Log | undefined
+    let syslog: Syslog | undefined
     try {
       const config = loadSnapshotAgentConfig(flags)
       if (config.backup.keyFile !== '') await readKeyFile(config.backup.keyFile)
-      log = openLog(io, config)
+      syslog = syslogOf(io, config)
+      log = openLog(io, config, syslog)
       const deps = { config, log, env: io.env, host: nodeHost(log) }
-      return await interruptible((signal) => (config.backup.intervalMs === 0 ? runOnce : runUntilStopped)(deps, signal))
+      if (config.backup.intervalMs === 0) return await interruptible((signal) => runOnce(deps, signal))
+      return await runUntilStopped(deps)
     } catch (error) {
       return fail(io, `Error running the snapshot agent: ${log?.secrets.redact(messageOf(error)) ?? messageOf(error)}`)
+    } finally {
+      await syslog?.flush()
     }
   },
 })
@@ -51,22 +55,24 @@ async function runOnce(deps: SnapshotAgentDeps, signal: AbortSignal): Promise<nu
   return 0
 }
 
-async function runUntilStopped(deps: SnapshotAgentDeps, signal: AbortSignal): Promise<number> {
+async function runUntilStopped(deps: SnapshotAgentDeps): Promise<number> {
   // Service managers send it to reload. By default it would end the process, and with it the backups.
-  const stopListening = onSignals(['SIGHUP'], () =>
-    deps.log.warn('Ignoring SIGHUP: restart to change the configuration'),
-  )
-  await runDaemon(deps, signal).finally(stopListening)
+  const onHangup = () => deps.log.warn('Ignoring SIGHUP: restart to change the configuration')
+  await interruptible((signal) => runDaemon(deps, signal), onHangup)
   return 0
 }
 
-function openLog(io: Io, { logLevel, syslogFacility: facility, secrets }: SnapshotAgentConfig): Log {
+function syslogOf(io: Io, { syslogFacility: facility }: SnapshotAgentConfig): Syslog | undefined {
   const after = (ms: number, run: () => void) => {
     const timer = setTimeout(run, ms).unref()
     return () => clearTimeout(timer)
   }
   const onError = (reason: string) => io.err(`failed to write to syslog: ${reason}`)
-  const syslog = facility === undefined ? undefined : openSyslog({ facility, onError, after, clock: Date.now })
+  const resumed = (lines: number) => onError(`${lines} lines were dropped`)
+  return facility === undefined ? undefined : openSyslog({ facility, onError, resumed, after, clock: Date.now })
+}
+
+function openLog(io: Io, { logLevel, secrets }: SnapshotAgentConfig, syslog: Syslog | undefined): Log {
   const log = makeLog(
     'snapshot',
     (record) => {

@@ -1,6 +1,6 @@
 /**
- * Passes non-UTF-8 arguments and environment variables to child processes. Node accepts only strings, so in that case a
- * shell inserts the raw bytes and then execs the program. Valid text passes through the shell uninterpreted.
+ * Gives child processes what Node cannot: arguments and environment variables that are not UTF-8, and ignored signals. In
+ * those cases a shell sets them up and then execs the program. Valid text passes through the shell uninterpreted.
  */
 import { readFileSync } from 'node:fs'
 import { bytesFromText, isAscii } from '../../base/text/text.ts'
@@ -12,14 +12,16 @@ const NAME = /^[A-Za-z_]\w*$/
 /**
  * @param args may contain raw bytes, encoded as in base/text/text.ts
  * @param env the child's environment; values inherited from this process keep their original bytes
- * @returns a command line that starts the same program with those bytes
+ * @returns a command line that starts the same program with those bytes, ignoring those signals
  */
-export async function withRawBytes(
+export async function withShellSetup(
   args: readonly string[],
-  env: Environment = process.env,
+  env: Environment,
+  ignoredSignals: readonly NodeJS.Signals[],
 ): Promise<readonly string[]> {
   const variables = nonUtf8Variables(env)
-  if (variables.length === 0 && args.every((text) => text.isWellFormed())) return args
+  const hasRawBytes = variables.length > 0 || !args.every((text) => text.isWellFormed())
+  if (!hasRawBytes && ignoredSignals.length === 0) return args
   // Do not wrap a missing program: spawning it directly gives a better error.
   if (!(await isProgram(args[0] ?? ''))) return args
   const words = args.map((text, at) => (text.isWellFormed() ? `"\${${at + 1}}"` : quoted(bytesFromText(text))))
@@ -27,7 +29,11 @@ export async function withRawBytes(
   const others = Object.entries(env).filter(([name, value]) => !NAME.test(name) && value !== undefined)
   if (others.length > 0)
     words.unshift('env', ...others.map(([name, value]) => quoted(bytesFromText(`${name}=${value}`))))
-  const script = [...variables.map(([name, bytes]) => `export ${name}=${quoted(bytes)}`), `exec ${words.join(' ')}`]
+  const script = [
+    ...ignoredSignals.map((signal) => `trap '' ${signal.slice('SIG'.length)}`),
+    ...variables.map(([name, bytes]) => `export ${name}=${quoted(bytes)}`),
+    `exec ${words.join(' ')}`,
+  ]
   return [POSIX_SHELL, '-c', script.join('\n'), 'sh', ...args.map((text) => text.toWellFormed())]
 }
 

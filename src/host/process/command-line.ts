@@ -1,12 +1,19 @@
 /** Turns a user's command into the command line to spawn, with the wrappers that this system needs. */
-import { withRawBytes } from './child-bytes.ts'
+import { withShellSetup } from './child-bytes.ts'
 import { withOriginalFileLimit } from './open-files.ts'
 import { type Command, type CommandLine, type Environment, lineOf, resolveOnWindows } from './platform/commands.ts'
 import { isWindows } from './platform/os.ts'
 
 /** On Windows, rejects with ENOENT if the program is missing. Elsewhere `spawnLine` reports that. */
-export async function commandLine(command: Command, env: Environment = process.env): Promise<CommandLine> {
+export async function commandLine(
+  command: Command,
+  env: Environment = process.env,
+  ignoredSignals: readonly NodeJS.Signals[] = [],
+): Promise<CommandLine> {
   const line = lineOf(command, env)
   if (isWindows) return resolveOnWindows(line, env)
-  return lineOf(await withOriginalFileLimit(await withRawBytes([line.program, ...line.args], env)), env)
+  return lineOf(
+    await withOriginalFileLimit(await withShellSetup([line.program, ...line.args], env, ignoredSignals)),
+    env,
+  )
 }

@@ -5,6 +5,7 @@
 import { constants, totalmem } from 'node:os'
 import { memoryLimitBytes } from './capacity.ts'
 import { loadFfi } from './ffi.ts'
+import { inheritanceVariables, keepInheritanceAcrossExec } from './inheritance.ts'
 
 /** As in bin/consul. */
 const PERCENT = 75
@@ -30,9 +31,11 @@ export function correctHeapLimit(): void {
   const start = isExecutable
     ? [`--node-options=${wanted}`]
     : [...execArgv.map((flag) => (flag === given ? wanted : flag)), argv[1]!]
-  ignoreMetricsSignal()
   // Node.js before 22.15 lacks it.
-  process.execve?.(execPath, [process.argv0, ...start, ...argv.slice(2)], env)
+  if (process.execve === undefined) return
+  ignoreMetricsSignal()
+  keepInheritanceAcrossExec()
+  process.execve(execPath, [process.argv0, ...start, ...argv.slice(2)], { ...env, ...inheritanceVariables() })
 }
 
 /** execve resets a handled signal, which would end the process until Node.js has started again. An ignored one stays. */

@@ -5,16 +5,12 @@
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { existsSync } from 'node:fs'
-import { isSea } from 'node:sea'
-import { fileURLToPath } from 'node:url'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { clearTimeout, setTimeout, type Timer } from '../../base/time/timers.ts'
 import { ConsulError, refused } from '../../model/errors.ts'
-import { NO_INSPECTOR_FLAG } from '../process/inspector.ts'
-import { isLinux } from '../process/platform/os.ts'
-import { onSignals } from '../process/platform/signals.ts'
+import { helperCommand, helperEnvironment, isHelperProcess } from '../process/helper-process.ts'
+import { ignoreSignals, UNUSED_SIGNALS } from '../process/platform/signals.ts'
 import * as quick from './fast-path.ts'
 import type * as mesh from './mesh.ts'
 import { PROGRAM } from './program.ts'
@@ -57,14 +53,9 @@ export function makeCertSigner(): CertSigner {
 
   function start(): ChildProcess {
     idleMs = performance.now() - lastUsedAt < RECURRING_IDLE_MS ? RECURRING_IDLE_MS : IDLE_MS
-    // The executable contains its flags.
-    const [program, ...script] = isSea()
-      ? [ownFile()]
-      : [process.execPath, NO_INSPECTOR_FLAG, fileURLToPath(import.meta.url)]
-    const started = spawn(program!, [...script, PROGRAM], {
+    const started = spawn(...helperCommand(PROGRAM, import.meta.url), {
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
-      // Do not pass on the user's NODE_* variables, which are meant for their own programs.
-      env: Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('NODE_'))),
+      env: helperEnvironment(),
     })
     const onExit = (reason: string, errorOf?: (message: string) => Error) => {
       if (child !== started) return
@@ -133,12 +124,6 @@ export function makeCertSigner(): CertSigner {
   }
 }
 
-/** On Linux, /proc/self/exe is the running binary even after an upgrade has replaced the file. */
-function ownFile(): string {
-  const running = '/proc/self/exe'
-  return isLinux && existsSync(running) ? running : process.execPath
-}
-
 const FAST_PATHS: { [T in Task]?: (input: TaskInput<T>) => Promise<TaskResult<T> | undefined> } = {
   makeRoot: quick.makeRoot,
   request: quick.request,
@@ -163,7 +148,8 @@ function respond(response: TaskResponse): void {
 }
 
 async function serve(): Promise<void> {
-  onSignals(['SIGUSR1'], () => {})
+  // The agent survives these, also when they are sent to its process group.
+  ignoreSignals([...UNUSED_SIGNALS, 'SIGHUP'])
   const tasks = import('./mesh.ts')
   process.on('message', async (request) => {
     const { id, task, wish: input } = request as TaskRequest
@@ -176,6 +162,4 @@ async function serve(): Promise<void> {
   })
 }
 
-// In a single executable, argv[1] is the executable's path, which may no longer exist.
-const isMain = () => isSea() || process.argv[1] === fileURLToPath(import.meta.url)
-if (process.argv[2] === PROGRAM && isMain()) void serve()
+if (isHelperProcess(PROGRAM, import.meta.url)) void serve()

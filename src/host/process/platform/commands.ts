@@ -1,7 +1,8 @@
 /** Finds and starts the user's programs: directly, or through the system's shell. Source: Consul's agent/exec. */
-import { type ChildProcess, type SpawnOptions, type StdioOptions, spawn } from 'node:child_process'
+import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
 import { access, constants, stat } from 'node:fs/promises'
 import { delimiter, join, resolve } from 'node:path'
+import { inheritance } from '../inheritance.ts'
 import { isWindows } from './os.ts'
 import * as windows from './windows-commands.ts'
 
@@ -64,8 +65,20 @@ export function scriptFile(folder: string): { path: string; command: Command } {
   return { path, command: { shell: `'${path.replaceAll("'", `'\\''`)}'` } }
 }
 
+type Stdio = number | 'ignore' | 'inherit' | 'pipe'
+
+/** Appends the descriptors that this process has inherited, each under its own number. */
+export function withInheritedDescriptors(standardStreams: readonly Stdio[]): Stdio[] {
+  const stdio = [...standardStreams]
+  for (const fd of inheritance().descriptors) {
+    while (stdio.length < fd) stdio.push('ignore')
+    stdio.push(fd)
+  }
+  return stdio
+}
+
 export interface StartOptions extends Pick<SpawnOptions, 'env' | 'signal'> {
-  stdio: StdioOptions
+  stdio: Stdio[]
   /** Keeps the terminal's signals from the child. `killTree` needs it. */
   detached?: boolean
 }
@@ -74,7 +87,7 @@ export function spawnLine(
   { program, args, verbatim }: windows.CommandLine,
   { detached, ...options }: StartOptions,
 ): ChildProcess {
-  if (!isWindows) return spawn(program, args, { ...options, detached })
+  if (!isWindows) return spawn(program, args, { ...options, detached, stdio: withInheritedDescriptors(options.stdio) })
   // A detached process has no console, so each of its children would open a window. A hidden console serves instead.
   const argv0 = verbatim && program.includes(' ') ? `"${program}"` : program
   return spawn(program, args, { ...options, argv0, windowsHide: detached, windowsVerbatimArguments: verbatim })

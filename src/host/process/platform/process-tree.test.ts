@@ -1,28 +1,76 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
+import { once } from 'node:events'
 import { existsSync } from 'node:fs'
-import { test } from 'node:test'
-import { descendants, signalTree, waitForExit } from './process-tree.ts'
+import { suite, type TestContext, test } from 'node:test'
+import { terminateTree } from '../terminate.ts'
+import { childTree, markerOf, processTree, refOf } from './process-tree.ts'
 
 const skip = !existsSync(`/proc/${process.pid}/stat`) && 'requires /proc'
+const WAIT_MS = 60_000
 
-test('signals a shell and all its descendants', { skip }, async () => {
-  const child = spawn('sh', ['-c', 'sh -c "sleep 60; true" & echo; sleep 60; true'], {
-    stdio: ['ignore', 'pipe', 'ignore'],
+/** Waits for the script's first output. Its pipe closes only when every process that has inherited it is gone. */
+async function start(t: TestContext, script: string) {
+  const id = randomUUID()
+  const child = spawn('sh', ['-c', script], { stdio: 'pipe', env: { ...process.env, TREE: id } })
+  const tree = childTree(child, markerOf(`TREE=${id}`))
+  t.after(() => tree.signal('SIGKILL'))
+  const exited = once(child, 'exit')
+  const closed = once(child, 'close')
+  const [output] = await once(child.stdout, 'data')
+  return { child, tree, exited, closed, output: String(output) }
+}
+
+suite('a process tree', { skip }, () => {
+  test('includes descendants without the marker', async (t) => {
+    const { tree, closed } = await start(t, `env -u TREE sh -c 'echo; exec sleep 600'; true`)
+    tree.signal('SIGTERM')
+    assert.equal(await tree.exited(WAIT_MS), true)
+    assert.deepEqual(await closed, [null, 'SIGTERM'])
   })
-  const exited = new Promise((done) => child.once('exit', (_, signal) => done(signal)))
-  await new Promise((done) => child.stdout.once('data', done))
-  let tree = descendants(child.pid!)
-  while (tree.length < 4) {
-    await new Promise((done) => setTimeout(done, 5))
-    tree = descendants(child.pid!)
-  }
-  assert.equal(tree[0]!.pid, child.pid)
-  // A reused PID is not signalled.
-  signalTree([{ pid: tree[1]!.pid, startTime: '1' }], 'SIGKILL')
-  assert.equal(descendants(child.pid!).length, 4)
-  signalTree(tree, 'SIGTERM')
-  await waitForExit(tree)
-  assert.equal(await exited, 'SIGTERM')
-  assert.deepEqual(descendants(child.pid!).slice(1), [])
+
+  test('includes the orphans of a root that has exited', async (t) => {
+    const { tree, exited, closed } = await start(t, `sh -c 'echo; exec sleep 600' &`)
+    await exited
+    assert.equal(await tree.exited(0), false)
+    await terminateTree(tree)
+    await closed
+  })
+
+  test('excludes a daemon', async (t) => {
+    const { tree, exited, output } = await start(t, `setsid sh -c 'echo $$; exec sleep 600' &`)
+    const daemon = processTree({ root: refOf(Number(output)) })
+    t.after(() => daemon.signal('SIGKILL'))
+    await exited
+    await terminateTree(tree)
+    assert.equal(await daemon.exited(0), false)
+  })
+
+  test('excludes a process that has reused a PID', async (t) => {
+    const { child } = await start(t, 'echo; exec sleep 600')
+    assert.equal(await processTree({ root: { pid: child.pid!, startTime: '1' } }).exited(0), true)
+  })
+
+  test('includes what is started during the grace period', async (t) => {
+    const { child, tree, closed } = await start(t, `trap 'sleep 600 & echo; wait' TERM; echo; read line`)
+    tree.signal('SIGTERM')
+    await once(child.stdout, 'data')
+    tree.signal('SIGKILL')
+    await closed
+  })
+
+  test('is killed if it ignores SIGTERM', async (t) => {
+    const { tree, closed } = await start(t, `trap '' TERM; echo; sleep 600; true`)
+    const onKill = t.mock.fn()
+    await terminateTree(tree, onKill, 10)
+    assert.deepEqual([await closed, onKill.mock.callCount()], [[null, 'SIGKILL'], 1])
+  })
+
+  test('may clean up although it was stopped', async (t) => {
+    const { child, tree, closed } = await start(t, `trap 'exit 7' TERM; echo; read line`)
+    child.kill('SIGSTOP')
+    await terminateTree(tree, undefined, WAIT_MS)
+    assert.deepEqual(await closed, [7, null])
+  })
 })

@@ -3,10 +3,9 @@
  * /proc on Linux, and found by `taskkill` on Windows; on other systems the tree holds only the root.
  */
 import type { ChildProcess } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { attempt } from '../../../base/attempt.ts'
-import { pushAll } from '../../../base/data/lists.ts'
 import { killTree } from './kill.ts'
 import { isWindows } from './os.ts'
 
@@ -14,66 +13,116 @@ import { isWindows } from './os.ts'
 const POLL_INTERVAL_MS = 50
 
 export interface ProcessTree {
-  /** Signals the processes that are still running. Windows has no signals: there it kills them. */
+  /** Signals the processes that are running now. Windows has no signals: there it kills them. */
   signal(signal: NodeJS.Signals): void
-  /** Resolves when the descendants have exited. */
-  exited(): Promise<void>
+  /** @returns whether all processes have exited in that time */
+  exited(withinMs: number): Promise<boolean>
+}
+
+/** Identifies a tree, also to another process. */
+export interface TreeSpec {
+  root?: ProcessRef | undefined
+  marker?: Marker | undefined
 }
 
 interface ProcessRef {
   pid: number
-  /** Start time in clock ticks since boot, to detect PID reuse. */
-  startTime: string
+  /** Start time in clock ticks since boot, to detect PID reuse. Undefined without /proc. */
+  startTime: string | undefined
 }
 
-/** The child and its descendants at this moment. */
-export function processTree(child: ChildProcess): ProcessTree {
-  if (isWindows) return { signal: () => void killTree(child), exited: () => killTree(child) }
-  const tree = child.pid === undefined ? [] : descendants(child.pid)
-  return { signal: (signal) => signalTree(tree, signal), exited: () => waitForExit(tree) }
+/**
+ * Finds the processes whose parent has exited, by a variable that they have inherited. A daemon leaves the session, and
+ * thereby the tree.
+ */
+interface Marker {
+  /** `NAME=value` */
+  variable: string
+  session: number | undefined
 }
 
-/** Returns the process and its descendants, in breadth-first order. */
-export function descendants(pid: number): ProcessRef[] {
-  const tree: ProcessRef[] = []
-  for (const queue = [pid]; queue.length > 0; ) {
-    const next = queue.shift()!
-    const began = startTimeOf(next)
-    if (began === undefined && next !== pid) continue
-    tree.push({ pid: next, startTime: began ?? '' })
-    pushAll(queue, childrenOf(next))
+interface ProcessInfo extends ProcessRef {
+  parent: number
+  session: number
+  hasExited: boolean
+}
+
+export const refOf = (pid: number): ProcessRef => ({ pid, startTime: infoOf(pid)?.startTime })
+
+/** For the children of this process that get the variable. */
+export const markerOf = (variable: string): Marker => ({ variable, session: infoOf(process.pid)?.session })
+
+/** Call it as soon as the child has started. */
+export function childTree(child: ChildProcess, marker?: Marker): ProcessTree {
+  if (isWindows) return { signal: () => void killTree(child), exited: () => killTree(child).then(() => true) }
+  return processTree({ root: refOf(child.pid!), marker })
+}
+
+/** A process that was once seen in the tree stays in it, even if its parent exits. */
+export function processTree({ root, marker }: TreeSpec): ProcessTree {
+  let members: ProcessRef[] = root === undefined ? [] : [root]
+
+  function refresh(): ProcessRef[] {
+    const all = allProcesses()
+    const found = new Map(members.filter(isRunning).map((member) => [member.pid, member]))
+    for (const each of all) if (marker !== undefined && isMarked(each, marker)) found.set(each.pid, each)
+    // The iteration includes the entries that it adds.
+    for (const pid of found.keys()) for (const each of all) if (each.parent === pid) found.set(each.pid, each)
+    members = [...found.values()]
+    return members
   }
-  return tree
-}
 
-export function signalTree(tree: readonly ProcessRef[], signal: NodeJS.Signals): void {
-  for (const { pid, startTime } of tree) {
-    if ((startTimeOf(pid) ?? '') !== startTime) continue
-    try {
-      process.kill(pid, signal)
-    } catch {
-      // The process has just exited, or belongs to another user.
-    }
+  return {
+    signal(signal) {
+      // A process may have just exited, or belong to another user.
+      for (const { pid } of refresh()) attempt(() => process.kill(pid, signal))
+    },
+    exited: (ms) => pollUntil(() => !members.some(isRunning) && refresh().length === 0, ms),
   }
 }
 
-export async function waitForExit(tree: readonly ProcessRef[]): Promise<void> {
-  while (tree.some(({ pid, startTime }) => startTime !== '' && startTimeOf(pid) === startTime)) {
-    await delay(POLL_INTERVAL_MS)
+/** Whether the process has a handler for the signal. Undefined without /proc. */
+export function catchesSignal(pid: number, signalNumber: number): boolean | undefined {
+  const mask = /^SigCgt:\s(\w+)$/m.exec(read(`/proc/${pid}/status`) ?? '')?.[1]
+  return mask === undefined ? undefined : ((BigInt(`0x${mask}`) >> BigInt(signalNumber - 1)) & 1n) === 1n
+}
+
+async function pollUntil(isDone: () => boolean, withinMs: number): Promise<boolean> {
+  const deadline = performance.now() + withinMs
+  for (let pauseMs = 1; !isDone(); pauseMs = Math.min(2 * pauseMs, POLL_INTERVAL_MS)) {
+    if (performance.now() >= deadline) return false
+    await delay(pauseMs)
   }
+  return true
 }
 
-function childrenOf(pid: number): number[] {
-  const text = read(`/proc/${pid}/task/${pid}/children`)
-  return text === undefined ? [] : (text.match(/\d+/g) ?? []).map(Number)
+function isRunning({ pid, startTime }: ProcessRef): boolean {
+  const info = infoOf(pid)
+  // The system may lack /proc, or hide a program like sudo there.
+  if (info === undefined) return attempt(() => process.kill(pid, 0)) === true
+  return !info.hasExited && info.startTime === startTime
 }
 
-function startTimeOf(pid: number): string | undefined {
+function isMarked({ pid, session }: ProcessInfo, marker: Marker): boolean {
+  return session === marker.session && (read(`/proc/${pid}/environ`)?.split('\0').includes(marker.variable) ?? false)
+}
+
+/** The `children` files would be cheaper, but each has only those of one thread, and not every kernel has them. */
+function allProcesses(): ProcessInfo[] {
+  const names = attempt(() => readdirSync('/proc')) ?? []
+  const all = names.flatMap((name) => (/^\d+$/.test(name) ? (infoOf(Number(name)) ?? []) : []))
+  return all.filter(({ hasExited }) => !hasExited)
+}
+
+/** Source: proc_pid_stat(5). */
+function infoOf(pid: number): ProcessInfo | undefined {
   // The command name is in parentheses and may contain any character. The state is the first field after it.
-  const fields = read(`/proc/${pid}/stat`)
-    ?.replace(/^.*\) /s, '')
-    .split(' ')
-  return fields === undefined || fields[0] === 'Z' ? undefined : fields[19]
+  const line = read(`/proc/${pid}/stat`)
+  const fields = line?.slice(line.lastIndexOf(')') + 2).split(' ')
+  if (fields === undefined) return undefined
+  // A process whose main thread has exited is a zombie too.
+  const hasExited = fields[0] === 'Z' && Number(fields[17]) <= 1
+  return { pid, parent: Number(fields[1]), session: Number(fields[3]), startTime: fields[19], hasExited }
 }
 
 function read(path: string): string | undefined {
