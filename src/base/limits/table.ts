@@ -231,7 +231,7 @@ export const CACHE_ENTRIES_MAX = limit(10_000, 'entries of the agent cache', 'on
 /** A slow disk must neither block the agent nor fill its memory. Includes the batch that is being written. */
 export const LINE_QUEUE_BYTES_MAX = limit(
   16 << 20,
-  'bytes of lines that wait for a log file; a quarter for a pipe',
+  'bytes of lines that wait for a log file; a quarter for a pipe or syslog',
   'dropped (`log_backlog`)',
 )
 /** A sink that does not read must not fill the memory. */

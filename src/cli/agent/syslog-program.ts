@@ -4,6 +4,9 @@
  */
 import { spawn } from 'node:child_process'
 import type { Writable } from 'node:stream'
+import { SYSTEM_CLOCK } from '../../host/disk/hang-watch.ts'
+import { FLUSH_MS } from '../../host/disk/line-queue.ts'
+import { settledWithin } from '../../host/sleep.ts'
 
 const SEVERITY = 'notice'
 /** Lines are dropped beyond this many buffered bytes, so that a stuck `logger` cannot exhaust memory. */
@@ -30,6 +33,11 @@ export function openLogger(facility: string, tag: string, onError: (reason: stri
   return {
     write(line: string) {
       if (open && stdin !== undefined && stdin.writableLength < BUFFERED_BYTES_MAX) stdin.write(`${line}\n`)
+    },
+    /** Waits until the lines are in the pipe, from which `logger` reads them even after this process has exited. */
+    async flush() {
+      if (!open || !stdin?.writableLength) return
+      await settledWithin(SYSTEM_CLOCK, FLUSH_MS, new Promise((written) => stdin.write('', written)))
     },
     close() {
       open = false

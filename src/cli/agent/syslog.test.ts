@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
+import { createServer, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { after, suite, test } from 'node:test'
 import { AF_UNIX, loadLibc, SOCK_DGRAM, unixAddress } from '../../host/net/unix-datagram.ts'
 import { openSyslog } from './syslog.ts'
@@ -36,20 +39,30 @@ suite('syslog', { skip: library === undefined && 'this Node.js cannot call the C
 
   function open(path: string) {
     const errors: string[] = []
+    const losses = { dropped: 0, reported: 0 }
     let wake = () => {}
+    let waitedMs = 0
     const log = openSyslog({
       facility: 'local3',
       onError: (why) => errors.push(why),
       clock: () => new Date(2026, 0, 2, 15, 4, 5).getTime(),
-      after(_, run) {
-        wake = run
+      dropped: () => losses.dropped++,
+      resumed(lines) {
+        losses.reported += lines
+      },
+      after(ms, run) {
+        wake = () => {
+          wake = () => {}
+          waitedMs += ms
+          run()
+        }
         return () => {
           wake = () => {}
         }
       },
       sockets: ['/nowhere/at/all', path],
     })
-    return { log, errors, wake: () => wake() }
+    return { log, errors, losses, wake: () => wake(), waitedMs: () => waitedMs }
   }
 
   test('sends each line untruncated, with its severity and PID', () => {
@@ -91,10 +104,10 @@ suite('syslog', { skip: library === undefined && 'this Node.js cannot call the C
     close()
   })
 
-  test('loses no lines in a burst that fills the socket buffer', () => {
+  test('delivers a burst that fills the socket buffer at the pace of the reader', () => {
     const path = join(folder, 'busy')
     const { received, close } = listen(path)
-    const { log, wake } = open(path)
+    const { log, wake, waitedMs } = open(path)
     const lines = Array.from({ length: 2000 }, (_, i) => `line-${i}`)
     for (const line of lines) log.write(line, 'info')
     const got: string[] = []
@@ -103,8 +116,51 @@ suite('syslog', { skip: library === undefined && 'this Node.js cannot call the C
       wake()
     }
     assert.deepEqual(got, lines)
+    assert.ok(waitedMs() <= lines.length / 10, `waited ${waitedMs()} ms`)
     log.close()
     close()
+  })
+
+  test('drops and counts the oldest lines beyond its bound while syslog does not read', () => {
+    const path = join(folder, 'stalled')
+    const { received, close } = listen(path)
+    const { log, errors, losses, wake } = open(path)
+    const count = 200
+    for (let i = 1; i <= count; i++) log.write(`${'x'.repeat(50_000)} ${i}`, 'info')
+    for (let i = 0; i < 20; i++) wake()
+    assert.deepEqual(errors, ['syslog is not reading; queueing recent log lines until it is'])
+    const got: string[] = []
+    for (let more = received(); more.length > 0; more = received()) {
+      got.push(...more)
+      wake()
+    }
+    assert.ok(got.length < count / 2)
+    assert.ok(got.at(-1)!.endsWith(` ${count}\n`))
+    assert.deepEqual(losses, { dropped: count - got.length, reported: count - got.length })
+    log.close()
+    close()
+  })
+
+  test('writes whole lines to a stream socket, flushes them, and reconnects', async (t) => {
+    const path = join(folder, 'stream')
+    const server = createServer().listen(path)
+    t.after(() => server.close())
+    await once(server, 'listening')
+    const accepted = async () => ((await once(server, 'connection')) as [Socket])[0]
+    const { log, errors } = open(path)
+    log.write('first', 'info')
+    const first = await accepted()
+    assert.match(String(await once(first, 'data')), /: first\n$/)
+    await once(first.destroy(), 'close')
+
+    // More than the socket buffer holds, and each longer than a message may be.
+    const names = Array.from({ length: 20 }, (_, i) => `line-${i}`)
+    for (const name of names) log.write(`${name} ${'x'.repeat(70_000)}`, 'info')
+    const all = text(await accepted())
+    await log.flush()
+    log.close()
+    const lines = (await all).split('\n').map((line) => /^<\d+>[^<]*: (\S+) x+$/.exec(line)?.[1] ?? line)
+    assert.deepEqual([lines, errors], [[...names, ''], []])
   })
 
   test('rejects an unknown facility', () => {

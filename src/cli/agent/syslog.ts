@@ -1,11 +1,13 @@
 /**
- * Sends the agent's log to syslog, with Consul's format and priorities. Lines are queued while syslog is unavailable,
- * since it may start after the agent or restart. Source: Consul's logging/logger.go, logging/syslog.go; go-syslog.
+ * Sends the agent's log to syslog, with Consul's format and priorities. Lines are queued while syslog is behind, and while
+ * it is unavailable, since it may start after the agent or restart. Source: Consul's logging/logger.go, logging/syslog.go; go-syslog.
  */
 
+import { setTimeout as delay } from 'node:timers/promises'
+import { LINE_QUEUE_BYTES_MAX } from '../../base/limits/table.ts'
 import type { Level } from '../../base/logging/log.ts'
-import { messageOf } from '../../base/message-of.ts'
-import { loadLibc, openDatagrams } from '../../host/net/unix-datagram.ts'
+import { FLUSH_MS } from '../../host/disk/line-queue.ts'
+import { openUnixSender, type SendResult, type UnixSender } from '../../host/net/unix-sender.ts'
 import { isWindows } from '../../host/process/platform/os.ts'
 import { openLogger } from './syslog-program.ts'
 
@@ -19,12 +21,21 @@ const SOCKETS = ['/dev/log', '/var/run/syslog', '/var/run/log']
 /** Maximum message size. The kernel rejects datagrams above about 200 kB. */
 const LINE_BYTES_MAX = 64 * 1024
 /** Maximum size of the queue; the oldest lines are dropped beyond it. */
-const QUEUE_BYTES_MAX = 1024 * 1024
-/** Retry interval when the socket buffer is full or syslog is not running. */
-const RETRY_MS = 1000
+const QUEUE_BYTES_MAX = LINE_QUEUE_BYTES_MAX / 4
+/** By default the kernel holds only ten datagrams for syslog (`max_dgram_qlen`), so a burst needs many quick retries. */
+const RETRY_MS_MIN = 1
+/** The interval doubles up to this while syslog accepts nothing. */
+const RETRY_MS_MAX = 1000
+/** Takes a few milliseconds. */
+const LINES_PER_TICK = 500
+/** How long an exit waits for a syslog that keeps reading. For one that does not, it waits `FLUSH_MS`. */
+const FLUSH_MS_MAX = 5_000
+const NEWLINE = 0x0a
 
 export interface Syslog {
   write(line: string, level: Level): void
+  /** Waits for the queued lines, but not for a syslog that is absent or stalled. */
+  flush(): Promise<void>
   close(): void
 }
 
@@ -32,10 +43,14 @@ export interface SyslogOptions {
   facility: string
   /** Called when the queue is stalled or lines cannot be sent at all. */
   onError(reason: string): void
+  /** Called for each line that is dropped. */
+  dropped?(): void
+  /** Called when syslog has caught up, with the number of lines that it has missed. */
+  resumed?(lines: number): void
   clock(): number
   /** @returns a function that cancels the timer */
   after(ms: number, run: () => void): () => void
-  /** Socket paths, tried in order for each line. */
+  /** Socket paths, tried in order for each connection. */
   sockets?: readonly string[]
 }
 
@@ -44,53 +59,121 @@ export function openSyslog(options: SyslogOptions): Syslog {
   const facility = FACILITIES[options.facility.toUpperCase()]
   if (facility === undefined) throw new Error(`invalid syslog facility: ${options.facility}`)
   if (isWindows) throw new Error('syslog is not supported on Windows: use log_file')
-  const library = loadLibc()
-  if (library === undefined) return openLogger(options.facility, `${TAG}[${process.pid}]`, options.onError)
-  return openSender({ ...options, number: facility, socket: openDatagrams(library) })
-}
-
-function openSender(options: SyslogOptions & { number: number; socket: ReturnType<typeof openDatagrams> }): Syslog {
-  const { number, socket, sockets = SOCKETS, onError, clock, after } = options
-  const queue: Uint8Array[] = []
-  let queuedBytes = 0
-  let retry: (() => void) | undefined
-  let reported = false
-
-  const trySend = (bytes: Uint8Array) => sockets.some((path) => socket.send(path, bytes))
-
-  function drain(): void {
-    const before = queue.length
-    for (let next = queue[0]; next !== undefined && trySend(next); next = queue[0]) {
-      queuedBytes -= next.length
-      queue.shift()
-    }
-    retry = queue.length === 0 ? undefined : after(RETRY_MS, drain)
-    // Report only if nothing was sent: a full socket buffer still makes progress.
-    const stuck = queue.length === before
-    if (stuck && !reported)
-      onError(`syslog is not reachable at ${sockets.join(', ')}; queueing recent log lines until it is`)
-    reported = stuck
-  }
-
+  const { sockets = SOCKETS, onError, clock } = options
+  const sender = openUnixSender(sockets)
+  if (sender === undefined) return openLogger(options.facility, `${TAG}[${process.pid}]`, onError)
+  const queue = new SyslogQueue(sender, options)
   return {
     write(line, level) {
-      const head = `<${number * 8 + SEVERITIES[level]}>${stamp(clock())} ${TAG}[${process.pid}]: `
-      const bytes = Buffer.from(`${head}${withoutTime(line)}\n`).subarray(0, LINE_BYTES_MAX)
-      try {
-        if (retry === undefined && trySend(bytes)) return
-      } catch (error) {
-        return onError(messageOf(error))
-      }
-      queue.push(bytes)
-      queuedBytes += bytes.length
-      while (queuedBytes > QUEUE_BYTES_MAX) queuedBytes -= queue.shift()?.length ?? queuedBytes
-      retry ??= after(RETRY_MS, drain)
+      const head = `<${facility * 8 + SEVERITIES[level]}>${stamp(clock())} ${TAG}[${process.pid}]: `
+      const bytes = Buffer.from(`${head}${withoutTime(line)}\n`)
+      const message = bytes.length > LINE_BYTES_MAX ? Buffer.from(bytes.subarray(0, LINE_BYTES_MAX)) : bytes
+      // On a stream, only the newline separates messages.
+      message[message.length - 1] = NEWLINE
+      queue.write(message)
     },
-    close() {
-      for (const bytes of queue) if (!trySend(bytes)) break
-      retry?.()
-      socket.close()
-    },
+    flush: () => queue.flush(),
+    close: () => queue.close(),
+  }
+}
+
+class SyslogQueue {
+  readonly #sender: UnixSender
+  readonly #options: SyslogOptions
+  /** The message that is being sent. It is never dropped, since a stream may have a part of it. */
+  #current: Uint8Array | undefined
+  /** The messages after it, as two stacks: `older` has the oldest on top, `newer` the newest. */
+  #older: Uint8Array[] = []
+  #newer: Uint8Array[] = []
+  #bytes = 0
+  #dropped = 0
+  #lastResult: SendResult = 'sent'
+  #retryMs = RETRY_MS_MIN
+  #cancelRetry: (() => void) | undefined
+  #isReported = false
+
+  constructor(sender: UnixSender, options: SyslogOptions) {
+    this.#sender = sender
+    this.#options = options
+  }
+
+  write(message: Uint8Array): void {
+    this.#newer.push(message)
+    this.#bytes += message.length
+    // No timer runs during a burst, although syslog makes room meanwhile.
+    if (this.#lastResult !== 'unreachable') this.#send()
+    this.#scheduleRetry()
+    while (this.#bytes > QUEUE_BYTES_MAX && this.#takeOldest() !== undefined) {
+      this.#dropped += 1
+      this.#options.dropped?.()
+    }
+  }
+
+  async flush(): Promise<void> {
+    const startedAt = performance.now()
+    for (let progressAt = startedAt; ; await delay(RETRY_MS_MIN)) {
+      const now = performance.now()
+      if (this.#send()) progressAt = now
+      const isHopeless = this.#lastResult === 'unreachable' || now - progressAt > FLUSH_MS
+      if (this.#current === undefined || isHopeless || now - startedAt > FLUSH_MS_MAX) return
+    }
+  }
+
+  close(): void {
+    this.#send()
+    this.#cancelRetry?.()
+    this.#sender.close()
+  }
+
+  /** @returns whether syslog has accepted a message */
+  #send(): boolean {
+    let sent = 0
+    this.#current ??= this.#takeOldest()
+    for (; this.#current !== undefined && sent < LINES_PER_TICK; sent++) {
+      this.#lastResult = this.#sender.send(this.#current)
+      if (this.#lastResult !== 'sent') break
+      this.#current = this.#takeOldest()
+    }
+    if (sent === 0) return false
+    this.#isReported = false
+    if (this.#retryMs > RETRY_MS_MIN) {
+      this.#cancelRetry?.()
+      this.#cancelRetry = undefined
+      this.#retryMs = RETRY_MS_MIN
+    }
+    const lost = this.#dropped
+    if (this.#current === undefined && lost > 0) {
+      this.#dropped = 0
+      this.#options.resumed?.(lost)
+    }
+    return true
+  }
+
+  #takeOldest(): Uint8Array | undefined {
+    if (this.#older.length === 0) [this.#older, this.#newer] = [this.#newer.reverse(), this.#older]
+    const message = this.#older.pop()
+    this.#bytes -= message?.length ?? 0
+    return message
+  }
+
+  #scheduleRetry(): void {
+    if (this.#current === undefined || this.#cancelRetry !== undefined) return
+    if (this.#lastResult === 'unreachable') this.#retryMs = RETRY_MS_MAX
+    this.#cancelRetry = this.#options.after(this.#retryMs, () => {
+      this.#cancelRetry = undefined
+      const isStuck = !this.#send() && this.#current !== undefined
+      if (isStuck && this.#retryMs === RETRY_MS_MAX) this.#reportStall()
+      if (isStuck) this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX)
+      this.#scheduleRetry()
+    })
+  }
+
+  #reportStall(): void {
+    if (this.#isReported) return
+    this.#isReported = true
+    const { sockets = SOCKETS, onError } = this.#options
+    const problem = this.#lastResult === 'busy' ? 'is not reading' : `is not reachable at ${sockets.join(', ')}`
+    onError(`syslog ${problem}; queueing recent log lines until it is`)
   }
 }
 
