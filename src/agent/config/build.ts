@@ -24,7 +24,7 @@ import { buildUi } from './blocks/ui.ts'
 import { buildDefinitions, sidecarWarnings, toleratedErrors } from './definitions/definitions.ts'
 import { ConfigError } from './error.ts'
 import { SYNC_INTERVAL_MS } from './input/defaults.ts'
-import { type ConfigDisk, nodeConfigDisk } from './input/files.ts'
+import { type ConfigDisk, isConfigFile, nodeConfigDisk } from './input/files.ts'
 import { makeReader, type Reader } from './input/reader.ts'
 import { type Settings, settingAt } from './input/settings.ts'
 import { gatherSettings } from './input/sources.ts'
@@ -60,19 +60,27 @@ export interface LoadedConfig {
   tolerated: string[]
   /** The configuration files and directories, and the certificate paths. */
   paths: readonly string[]
+  /** Whether a file in one of those directories is read. @param target its path, with links resolved */
+  reads(folder: string, target: string): boolean
 }
 
 /** @throws ConfigError */
 export function loadConfig(sources: ConfigSources): LoadedConfig {
   const disk = sources.disk ?? nodeConfigDisk
-  const { settings, dev, warnings, given, paths } = gatherSettings(sources, disk)
+  const { settings, dev, warnings, given, paths, format } = gatherSettings(sources, disk)
   const problems: string[] = []
   const certificateProblems: string[] = []
   const config = buildConfig(settings, dev, { ...sources, disk }, { problems, certificateProblems, warnings })
   validateConfig({ config, settings, given, problems, certificateProblems, warnings, disk })
   pushAll(warnings, sidecarWarnings(config.services))
   const tolerated = toleratedErrors(settings)
-  return { config, warnings: [...warnings, ...tolerated], tolerated, paths: [...paths, ...config.tls.paths] }
+  return {
+    config,
+    warnings: [...warnings, ...tolerated],
+    tolerated,
+    paths: [...paths, ...config.tls.paths],
+    reads: (folder, target) => config.tls.paths.includes(folder) || isConfigFile(target, format),
+  }
 }
 
 function buildConfig(

@@ -1,8 +1,21 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  closeSync,
+  createReadStream,
+  lstatSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { after, before, suite, test } from 'node:test'
 import { silentLog } from '../../base/logging/log.ts'
 import { type LogFileOptions, openLogFile } from './log-file.ts'
@@ -100,6 +113,38 @@ suite('log file', () => {
       ['a.log', 'new\n'],
       ['b', 'old\n'],
     ])
+  })
+
+  /** Writes two lines, of which the first makes rotation due. */
+  async function writeTwice(folder: string): Promise<void> {
+    const { file } = await open('out', { rotateBytes: 1, maxFiles: 1 }, folder)
+    for (const line of ['one', 'two']) file.write(line)
+    await file.close()
+  }
+
+  test('does not rotate a named pipe', async () => {
+    const folder = mkdtempSync(join(root, 'x-'))
+    spawnSync('mkfifo', [join(folder, 'out')])
+    const [read] = await Promise.all([text(createReadStream(join(folder, 'out'))), writeTwice(folder)])
+    assert.deepEqual([read, readdirSync(folder)], ['one\ntwo\n', ['out']])
+  })
+
+  test('does not rotate a link to a descriptor, as /dev/stdout is, even if that is a regular file', async () => {
+    const folder = mkdtempSync(join(root, 'x-'))
+    const fd = openSync(join(folder, 'redirected'), 'a')
+    symlinkSync(`/dev/fd/${fd}`, join(folder, 'out'))
+    await writeTwice(folder).finally(() => closeSync(fd))
+    assert.deepEqual(readdirSync(folder).sort(), ['out', 'redirected'])
+    assert.equal(readFileSync(join(folder, 'redirected'), 'utf8'), 'one\ntwo\n')
+  })
+
+  test('rotates the target of a link, and keeps the link', async () => {
+    const [folder, other] = [mkdtempSync(join(root, 'x-')), mkdtempSync(join(root, 'x-'))]
+    symlinkSync(join(other, 'real.log'), join(folder, 'out'))
+    await writeTwice(folder)
+    assert.ok(lstatSync(join(folder, 'out')).isSymbolicLink())
+    assert.equal(readFileSync(join(folder, 'out'), 'utf8'), 'two\n')
+    assert.match(readdirSync(other).sort().join(' '), /^real-\d+\.log real\.log$/)
   })
 
   test('has the last lines before an uncaught exception', () => {

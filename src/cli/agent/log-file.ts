@@ -1,14 +1,16 @@
 /**
  * The agent's log file, with rotation. The active file always has the configured name and is appended to across
  * restarts. When it reaches its size or age limit it is renamed with a timestamp, and the oldest rotated files are
- * deleted. Neither a write error nor a hung disk stops the agent. Source: Consul's logging/logfile.go.
+ * deleted. If the path is a link, its target is rotated; a device, a pipe or /dev/stdout never is.
+ * Neither a write error nor a hung disk stops the agent. Source: Consul's logging/logfile.go.
  */
 
 import { type FileHandle, open, readdir } from 'node:fs/promises'
-import { basename, dirname, extname, join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { codeOf, openError } from '../../base/errno.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { FLUSH_MS, LineQueue, writeLines } from '../../host/disk/line-queue.ts'
+import { regularFileAt, rotatedNames } from '../../host/disk/log-path.ts'
 import { endsWithSeparator, rename, rm } from '../../host/process/platform/files.ts'
 
 export interface LogFileOptions {
@@ -39,36 +41,38 @@ export interface LogFile {
 
 interface ActiveFile {
   handle: FileHandle
+  /** The path after following links; undefined if the file must not be rotated. */
+  target: string | undefined
   since: number
   bytes: number
 }
 
 const DAY_MS = 86_400_000
 const DEFAULT_NAME = 'consul.log'
+/** For the rotated files of a log whose name has no extension. */
+export const LOG_EXTENSION = '.log'
 const MODE = 0o640
+
+export const logFilePath = (path: string) => (endsWithSeparator(path) ? join(path, DEFAULT_NAME) : path)
 
 /** @throws Error when the file cannot be opened */
 export async function openLogFile(options: LogFileOptions): Promise<LogFile> {
   const { path, rotateBytes, maxFiles, clock, log, dropped } = options
-  const folder = endsWithSeparator(path) ? path : dirname(path)
-  const name = endsWithSeparator(path) ? DEFAULT_NAME : basename(path)
-  const active = join(folder, name)
-  const extension = extname(name) || '.log'
-  const stem = name.endsWith(extension) ? name.slice(0, -extension.length) : name
+  const active = logFilePath(path)
   const rotateMs = options.rotateMs > 0 ? options.rotateMs : DAY_MS
   let lastNanos = 0n
   let mustReopen = false
   let file = await openActive(active, clock)
-  await prune()
+  if (file.target !== undefined) await prune(file.target)
 
-  async function rotate(): Promise<void> {
+  async function rotate(target: string): Promise<void> {
     const nanos = BigInt(Math.round(clock() * 1000)) * 1000n
     lastNanos = nanos > lastNanos ? nanos : lastNanos + 1000n
-    await rename(active, join(folder, `${stem}-${lastNanos}${extension}`)).catch((error: unknown) => {
+    await rename(target, rotatedNames(target, LOG_EXTENSION).pathAt(lastNanos)).catch((error: unknown) => {
       // The file may have been moved or deleted.
       if (codeOf(error) !== 'ENOENT') throw error
     })
-    await prune()
+    await prune(target)
     await reopen()
   }
 
@@ -80,19 +84,12 @@ export async function openLogFile(options: LogFileOptions): Promise<LogFile> {
   }
 
   /** Deletes the oldest rotated files. Their names have equal length, so they sort by time. */
-  async function prune(): Promise<void> {
+  async function prune(target: string): Promise<void> {
     if (maxFiles === 0) return
+    const { folder, includes: isRotated } = rotatedNames(target, LOG_EXTENSION)
     const old = (await readdir(folder)).filter(isRotated).sort()
     const stale = maxFiles < 0 ? old.length : old.length - maxFiles
     for (const one of old.slice(0, Math.max(0, stale))) await rm(join(folder, one), { force: true })
-  }
-
-  function isRotated(one: string): boolean {
-    return (
-      one.startsWith(`${stem}-`) &&
-      one.endsWith(extension) &&
-      /^\d+$/.test(one.slice(stem.length + 1, -extension.length))
-    )
   }
 
   /** If the directory is missing or not writable, the open file stays in use. */
@@ -100,7 +97,8 @@ export async function openLogFile(options: LogFileOptions): Promise<LogFile> {
     if (mustReopen) await reopen().catch(() => {})
     for (let from = 0; from < lines.length; ) {
       const isFull = rotateBytes > 0 && file.bytes >= rotateBytes
-      if (isFull || clock() - file.since >= rotateMs) await rotate().catch(() => {})
+      const isDue = isFull || clock() - file.since >= rotateMs
+      if (isDue && file.target !== undefined) await rotate(file.target).catch(() => {})
       let room = rotateBytes > file.bytes ? rotateBytes - file.bytes : Number.POSITIVE_INFINITY
       const start = from
       while (from < lines.length && room > 0) room -= lines[from++]!.length
@@ -109,7 +107,7 @@ export async function openLogFile(options: LogFileOptions): Promise<LogFile> {
   }
 
   const resumed = (lines: number) => log.warn('dropped log lines while the disk was too slow', { path: active, lines })
-  const queue = new LineQueue<Uint8Array>({ path: folder, log, write, dropped, resumed })
+  const queue = new LineQueue<Uint8Array>({ path: dirname(active), log, write, dropped, resumed })
   const cancelAtExit = queue.writeAtExit(() => file.handle.fd)
   return {
     write: (line) => queue.write(Buffer.from(`${line}\n`)),
@@ -130,8 +128,9 @@ async function openActive(path: string, clock: () => number): Promise<ActiveFile
   try {
     const handle = await open(path, 'a', MODE)
     const { size, birthtimeMs } = await handle.stat()
+    const target = await regularFileAt(path)
     // An existing file keeps its age, so that agents that restart daily still rotate.
-    return { handle, since: size === 0 ? clock() : birthtimeMs || clock(), bytes: size }
+    return { handle, target, since: size === 0 ? clock() : birthtimeMs || clock(), bytes: size }
   } catch (error) {
     throw new Error(`Failed to setup logging: ${openError(error, path)}`, { cause: error })
   }

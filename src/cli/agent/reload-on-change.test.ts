@@ -18,6 +18,7 @@ suite('reloadOnChange', () => {
     let waiting = Promise.withResolvers<() => void>()
     const stop = reloadOnChange({
       paths: () => paths,
+      isWatched: (_folder, _name, target) => !target.endsWith('.log'),
       changed: () => {
         changes += 1
       },
@@ -61,6 +62,22 @@ suite('reloadOnChange', () => {
       assert.equal(await look(), done + 1)
       assert.equal(await look(), done + 1)
     }
+    stop()
+  })
+
+  test('a busy log file or subdirectory neither causes nor prevents a reload', async () => {
+    const conf = mkdtempSync(join(folder, 'busy-'))
+    mkdirSync(join(conf, 'data'))
+    const { look, stop } = watch(conf)
+    const seen = [await look()]
+    for (let step = 0; step < 4; step++) {
+      writeFileSync(join(conf, 'consul.log'), 'x'.repeat(step))
+      writeFileSync(join(conf, 'data', String(step)), '')
+      if (step === 2) writeFileSync(join(conf, 'a.hcl'), '')
+      seen.push(await look())
+      if (step === 0) seen.push(await look())
+    }
+    assert.deepEqual(seen, [0, 0, 0, 0, 0, 1])
     stop()
   })
 })

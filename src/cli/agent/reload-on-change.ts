@@ -3,7 +3,7 @@
  * notifications do not work on network mounts and miss directories swapped by symlink, as Kubernetes does. Source of
  * the behaviour: Consul's agent/config/file_watcher.go.
  */
-import { readdir, stat } from 'node:fs/promises'
+import { readdir, realpath, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 
 /** Polling interval. A change is detected after half of it on average, and reported one interval later. */
@@ -12,6 +12,11 @@ const POLL_INTERVAL_MS = 700
 export interface ReloadOnChangeOptions {
   /** Files and directories: those on the command line, and the certificates that the configuration names now. */
   paths(): readonly string[]
+  /**
+   * Whether an entry of one of the directories is watched. A busy file would cause endless reloads, or prevent them all.
+   * @param target the entry's path, with links resolved
+   */
+  isWatched(folder: string, name: string, target: string): boolean
   /** Called once the files are unchanged between two polls, so that no partly written file is read. */
   changed(): void
   /** @returns a function that cancels the timer */
@@ -19,13 +24,13 @@ export interface ReloadOnChangeOptions {
 }
 
 /** @returns a function that stops polling */
-export function reloadOnChange({ paths, changed, after }: ReloadOnChangeOptions): () => void {
+export function reloadOnChange({ paths, isWatched, changed, after }: ReloadOnChangeOptions): () => void {
   let stopped = false
   let cancel = () => {}
   let known: string | undefined
   let previous: string | undefined
   const poll = async () => {
-    const now = await fingerprint(paths())
+    const now = await fingerprint(paths(), isWatched)
     if (stopped) return
     known ??= now
     if (now !== known && now === previous) {
@@ -46,17 +51,23 @@ export function reloadOnChange({ paths, changed, after }: ReloadOnChangeOptions)
  * Returns a string that changes when any file changes, appears or disappears. It makes one call at a time, since each
  * holds a thread of the pool if the disk hangs.
  */
-async function fingerprint(paths: readonly string[]): Promise<string> {
+async function fingerprint(paths: readonly string[], isWatched: ReloadOnChangeOptions['isWatched']): Promise<string> {
   const fingerprints: string[] = []
   for (const path of paths) {
     const names = await readdir(path).catch(() => undefined)
-    const files = names === undefined ? [path] : names.sort().map((name) => join(path, name))
-    for (const file of files) fingerprints.push(await fileFingerprint(file))
+    if (names === undefined) fingerprints.push(await fileFingerprint(path))
+    for (const name of names?.sort() ?? []) {
+      const file = join(path, name)
+      const target = await realpath(file).catch(() => file)
+      if (isWatched(path, name, target)) fingerprints.push(await fileFingerprint(file))
+    }
   }
   return fingerprints.join('\n')
 }
 
 async function fileFingerprint(path: string): Promise<string> {
   const found = await stat(path, { bigint: true }).catch(() => undefined)
+  // What happens inside a subdirectory, such as `data_dir`, matters only if that is watched itself.
+  if (found?.isDirectory()) return `${path}/`
   return found === undefined ? path : `${path} ${found.ino} ${found.size} ${found.mtimeNs}`
 }

@@ -3,32 +3,31 @@
  * on signals. The agent itself is in src/agent; the process lifecycle is in cli/agent/lifecycle.ts.
  */
 
-import { rm, writeFile } from 'node:fs/promises'
-import { loadConfig } from '../../agent/config/build.ts'
+import { join } from 'node:path'
+import { type LoadedConfig, loadConfig } from '../../agent/config/build.ts'
 import { ConfigError } from '../../agent/config/error.ts'
 import { asyncLoader } from '../../agent/config/input/async-disk.ts'
 import type { ConfigDisk } from '../../agent/config/input/files.ts'
 import { AGENT_FLAGS } from '../../agent/config/input/flags.ts'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { CONSUL_API_VERSION } from '../../agent/version.ts'
-import { openError } from '../../base/errno.ts'
 import { type Level, type Log, makeLog } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Interval } from '../../base/metrics/metrics.ts'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import { makeWallClock } from '../../base/time/wall-clock.ts'
-import { FLUSH_MS } from '../../host/disk/line-queue.ts'
 import type { Host } from '../../host/host.ts'
 import { nodeHost } from '../../host/node.ts'
 import { skipThreadPoolAtExit } from '../../host/process/exit.ts'
 import { isWindows } from '../../host/process/platform/os.ts'
 import { onSignals } from '../../host/process/platform/signals.ts'
-import { settledWithin } from '../../host/sleep.ts'
 import { type RunningAgent, runLifecycle } from '../agent/lifecycle.ts'
 import { type LogFile, openLogFile } from '../agent/log-file.ts'
 import { type AgentOutput, type BannerInfo, makeAgentOutput, uiUrlOf } from '../agent/output.ts'
+import { isOutput, makeOutputFolders } from '../agent/output-paths.ts'
+import { withPidFile } from '../agent/pid-file.ts'
 import { KEY_REMEDIES, startRemedy } from '../agent/start-remedies.ts'
-import { openSyslog } from '../agent/syslog.ts'
+import { openSyslog, type Syslog } from '../agent/syslog.ts'
 import { makeWatchManager } from '../agent/watch-manager.ts'
 import { type Command, type Io, suggestFlag } from '../command.ts'
 
@@ -56,7 +55,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
   if (io.env.PROCONSUL_RESOURCES_FD) {
     const { reportResources } = await import('../agent/resource-reports.ts')
     baseHost = reportResources(baseHost, Number(io.env.PROCONSUL_RESOURCES_FD), () => latestMetrics?.())
-    // Unset the variable, since child processes do not inherit the file descriptor that it names.
+    // Unset the variable, so that an agent among the child processes does not report too.
     delete process.env.PROCONSUL_RESOURCES_FD
   }
   let countDrop = () => {}
@@ -67,7 +66,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
     },
     ...(io.env.NOTIFY_SOCKET && { ready: () => void notifyReady(io.env.NOTIFY_SOCKET, baseHost.log) }),
   }
-  let loaded: ReturnType<typeof loadConfig>
+  let loaded: LoadedConfig
   const introToken = io.env.CONSUL_INTRO_TOKEN
   const load = (given?: Record<string, unknown>, disk?: ConfigDisk) =>
     loadConfig({
@@ -85,7 +84,6 @@ async function run(io: Io, argv: string[]): Promise<number> {
     return reportConfigError(io, error)
   }
   const { config, warnings } = loaded
-  let { paths } = loaded
   let level = config.logLevel
   const logWriters = await openLogWriters(config, io, host.log, () => countDrop())
   if (logWriters === undefined) return 1
@@ -122,7 +120,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
       const reread = async (given?: Record<string, unknown>) => {
         logWriters.reopen()
         const fresh = await loadAsync((disk) => load(given, disk))
-        paths = fresh.paths
+        loaded = fresh
         await watches.compile(fresh.config).catch((error: unknown) => {
           throw new Error(`Failed reloading watches: ${messageOf(error)}`)
         })
@@ -148,7 +146,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
             signal: starting.signal,
           })
           watches.start(agent.http)
-          const stopAutoReload = config.autoReload ? await startAutoReload(agent, () => paths, host) : () => {}
+          const stopAutoReload = config.autoReload ? await startAutoReload(agent, config, () => loaded, host) : () => {}
           return {
             ended: agent.ended,
             leave: () => agent.leave(),
@@ -190,12 +188,14 @@ async function run(io: Io, argv: string[]): Promise<number> {
  */
 async function startAutoReload(
   agent: Pick<RunningAgent, 'reload'>,
-  paths: () => readonly string[],
+  config: RuntimeConfig,
+  latest: () => LoadedConfig,
   host: Pick<Host, 'now' | 'wake' | 'log'>,
 ): Promise<() => void> {
   const { reloadOnChange } = await import('../agent/reload-on-change.ts')
   return reloadOnChange({
-    paths,
+    paths: () => latest().paths,
+    isWatched: (folder, name, target) => latest().reads(folder, target) && !isOutput(config, join(folder, name)),
     after: (ms, run) => host.wake(host.now() + ms, run),
     changed() {
       host.log.info('configuration files changed, reloading')
@@ -238,7 +238,7 @@ interface LogWriters {
   flush(): Promise<unknown>
 }
 
-/** Opens the additional log destinations: the log file and syslog. */
+/** Creates the folders of the agent's output files, and opens the additional log destinations: the log file and syslog. */
 async function openLogWriters(
   config: RuntimeConfig,
   io: Io,
@@ -247,15 +247,19 @@ async function openLogWriters(
 ): Promise<LogWriters | undefined> {
   const writers: WriteLine[] = []
   let file: LogFile | undefined
+  let syslog: Syslog | undefined
   try {
+    await makeOutputFolders(config)
     if (config.logFile.path !== '') {
       file = await openLogFile({ ...config.logFile, clock: wallClock, log, dropped })
       writers.push(file.write)
     }
     if (config.syslogFacility !== undefined) {
-      const syslog = openSyslog({
+      syslog = openSyslog({
         facility: config.syslogFacility,
         onError: (reason) => io.err(`==> failed to write to syslog: ${reason}`),
+        dropped,
+        resumed: (lines) => log.warn('dropped log lines while syslog was too slow or unavailable', { lines }),
         clock: wallClock,
         after(ms, run) {
           const timer = setTimeout(run, ms).unref()
@@ -270,7 +274,7 @@ async function openLogWriters(
   }
   return {
     reopen: () => file?.reopen(),
-    flush: async () => file?.flush(),
+    flush: () => Promise.all([file?.flush(), syslog?.flush()]),
     write(line, level) {
       for (const write of writers) write(line, level)
     },
@@ -305,33 +309,6 @@ function showBanner(
     reporting: (debugConfig.Reporting as { License: { Enabled: boolean } }).License.Enabled,
     tls: debugConfig.TLS as BannerInfo['tls'],
   })
-}
-
-/** Keeps the PID file in place while the agent runs. */
-async function withPidFile(
-  path: string,
-  host: Pick<Host, 'now' | 'wake'>,
-  start: () => Promise<RunningAgent>,
-): Promise<RunningAgent> {
-  if (path === '') return start()
-  try {
-    await writeFile(path, String(process.pid))
-  } catch (error) {
-    throw new Error(`Could not open pid file: ${openError(error, path)}`, { cause: error })
-  }
-  const remove = () => settledWithin(host, FLUSH_MS, rm(path, { force: true }))
-  try {
-    const agent = await start()
-    return {
-      ended: agent.ended,
-      leave: () => agent.leave(),
-      reload: () => agent.reload(),
-      stop: () => agent.stop().finally(remove),
-    }
-  } catch (error) {
-    await remove()
-    throw error
-  }
 }
 
 export const commands = { agent }

@@ -77,8 +77,8 @@ export async function openDisk(
 
     async function openSnapshots() {
       const folder = join(raft, 'snapshots')
-      await makeFolder(raft)
-      await makeFolder(folder)
+      await makeDataFolder(raft)
+      await makeDataFolder(folder)
       const { openSnapshotDisk } = await import('./snapshots.ts')
       return openSnapshotDisk(folder, log, sealing)
     }
@@ -90,7 +90,7 @@ export async function openDisk(
       removeFile: files.remove,
       listFiles: files.list,
       async openLog() {
-        await makeFolder(raft)
+        await makeDataFolder(raft)
         await upgradeLayout()
         // Imported lazily, because client agents have no Raft log.
         const { openRaftLog } = await import('../log/open.ts')
@@ -137,7 +137,8 @@ async function rejectConsulDataDir(path: string, what: string): Promise<void> {
   }
 }
 
-async function makeFolder(path: string): Promise<void> {
+/** Creates the data directory, or a folder in it. @throws DiskError */
+export async function makeDataFolder(path: string): Promise<void> {
   try {
     await makeFoldersDurably(path, FOLDER_MODE)
   } catch (error) {

@@ -1,5 +1,16 @@
 import assert from 'node:assert/strict'
-import { existsSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs'
+import {
+  closeSync,
+  existsSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
@@ -39,6 +50,19 @@ suite('an event file', () => {
     for (const line of lines) file.write(line)
     await file.flush()
   }
+
+  test('neither rotates nor changes the mode of a link to a descriptor, as /dev/stdout is', async () => {
+    const own = mkdtempSync(join(folder, 'x-'))
+    const redirected = join(own, 'redirected')
+    const fd = openSync(redirected, 'a', 0o600)
+    symlinkSync(`/dev/fd/${fd}`, join(own, 'out'))
+    const file = await open(join(own, 'out'), { rotateBytes: 1, mode: 0o644 })
+    for (const line of ['one', 'two']) await write(file, line)
+    await file.close()
+    closeSync(fd)
+    assert.deepEqual(readdirSync(own).sort(), ['out', 'redirected'])
+    assert.deepEqual([readFileSync(redirected, 'utf8'), statSync(redirected).mode & 0o777], ['one\ntwo\n', 0o600])
+  })
 
   test('fails promptly at a path that cannot be created', { timeout: 10_000 }, () =>
     assert.rejects(open('/proc/new/events.json'), { code: /^E(NOENT|ACCES|ROFS)$/ }),

@@ -1,16 +1,18 @@
 /**
  * An append-only file of lines, written asynchronously in batches. With a size or age limit, the file is rotated and
  * each file is named by its start time. Without one, an external tool may move the file away, and a new one is created.
+ * A device, a pipe or /dev/stdout is only written to.
  */
 import { constants } from 'node:fs'
 import { type FileHandle, open, readdir, rm, stat } from 'node:fs/promises'
-import { basename, dirname, extname, join } from 'node:path'
+import { dirname, join } from 'node:path'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis, WallMs } from '../../base/text/units.ts'
 import type { EventFile, EventFileOptions } from '../host.ts'
 import { makeFolders } from './folders.ts'
 import { FLUSH_MS, LineQueue } from './line-queue.ts'
+import { regularFileAt, rotatedNames } from './log-path.ts'
 
 /** How long closing waits for the disk. */
 const CLOSE_MS: Millis = 5_000
@@ -23,22 +25,21 @@ interface OpenFile {
   path: string
   since: number
   bytes: number
-  /** False for special files such as /dev/stdout, which are never moved. */
-  isRegular: boolean
 }
 
 /**
  * @param log receives the report of a hung disk
  * @throws Error when the file cannot be opened
  */
-export function openEventFile(options: EventFileOptions, log: Log): Promise<EventFile> {
-  return new RotatingFile(options, log).open()
+export async function openEventFile(options: EventFileOptions, log: Log): Promise<EventFile> {
+  const isRegular = (await regularFileAt(options.path)) !== undefined
+  return new RotatingFile(options, isRegular, log).open()
 }
 
 class RotatingFile implements EventFile {
   readonly #options: EventFileOptions
-  readonly #extension: string
-  readonly #stem: string
+  readonly #rotated: ReturnType<typeof rotatedNames>
+  readonly #isRegular: boolean
   readonly #folder: string
   readonly #rotates: boolean
   readonly #queue: LineQueue<string>
@@ -53,13 +54,13 @@ class RotatingFile implements EventFile {
   #lastName = 0n
   #current: OpenFile | undefined
 
-  constructor(options: EventFileOptions, log: Log) {
+  constructor(options: EventFileOptions, isRegular: boolean, log: Log) {
     const { path, rotateMs, rotateBytes, clock } = options
     this.#options = options
-    this.#extension = extname(path)
-    this.#stem = basename(path, this.#extension)
+    this.#rotated = rotatedNames(path)
+    this.#isRegular = isRegular
     this.#folder = dirname(path)
-    this.#rotates = rotateBytes > 0 || rotateMs > 0
+    this.#rotates = isRegular && (rotateBytes > 0 || rotateMs > 0)
     this.#checkedAt = clock()
     this.#queue = new LineQueue({
       path: this.#folder,
@@ -105,12 +106,12 @@ class RotatingFile implements EventFile {
     const { clock, path, mode } = this.#options
     await makeFolders(this.#folder, FOLDER_MODE)
     const now = clock()
-    const name = this.#rotates ? join(this.#folder, `${this.#stem}-${this.#nameOf(now)}${this.#extension}`) : path
+    const name = this.#rotates ? this.#rotated.pathAt(this.#nameOf(now)) : path
     const file = await open(name, constants.O_APPEND | constants.O_CREAT | constants.O_WRONLY, mode)
     const found = await file.stat()
     // Apply the mode regardless of the umask.
-    if (found.isFile() && found.size === 0) await file.chmod(mode)
-    return { file, path: name, since: now, bytes: found.size, isRegular: found.isFile() }
+    if (this.#isRegular && found.size === 0) await file.chmod(mode)
+    return { file, path: name, since: now, bytes: found.size }
   }
 
   /** Returns a strictly increasing timestamp in nanoseconds. */
@@ -123,12 +124,8 @@ class RotatingFile implements EventFile {
   async #prune(): Promise<void> {
     const { maxFiles } = this.#options
     if (maxFiles === 0) return
-    const own = (name: string) =>
-      name.startsWith(`${this.#stem}-`) &&
-      name.endsWith(this.#extension) &&
-      /^\d+$/.test(name.slice(this.#stem.length + 1, -this.#extension.length || undefined))
     const old = (await readdir(this.#folder))
-      .filter((name) => own(name) && join(this.#folder, name) !== this.#current?.path)
+      .filter((name) => this.#rotated.includes(name) && join(this.#folder, name) !== this.#current?.path)
       .sort()
     const stale = maxFiles < 0 ? old : old.slice(0, Math.max(0, old.length - maxFiles))
     for (const name of stale) await rm(join(this.#folder, name), { force: true })
@@ -146,7 +143,7 @@ class RotatingFile implements EventFile {
   async #currentFile(): Promise<OpenFile> {
     if (this.#current === undefined || (await this.#wasMoved(this.#current))) await this.#rotate()
     // If rotation fails, keep writing to the current file.
-    else if (this.#isDueForRotation(this.#current)) await this.#rotate().catch(() => {})
+    else if (this.#rotates && this.#isDueForRotation(this.#current)) await this.#rotate().catch(() => {})
     return this.#current!
   }
 
@@ -155,9 +152,9 @@ class RotatingFile implements EventFile {
     return (rotateBytes > 0 && bytes >= rotateBytes) || (rotateMs > 0 && clock() - since >= rotateMs)
   }
 
-  async #wasMoved({ path: name, isRegular, file }: OpenFile): Promise<boolean> {
+  async #wasMoved({ path: name, file }: OpenFile): Promise<boolean> {
     const now = this.#options.clock()
-    if (!isRegular || now - this.#checkedAt < MOVE_CHECK_MS) return false
+    if (!this.#isRegular || now - this.#checkedAt < MOVE_CHECK_MS) return false
     this.#checkedAt = now
     const [here, ours] = await Promise.all([stat(name).catch(() => undefined), file.stat()])
     return here === undefined || here.ino !== ours.ino || here.dev !== ours.dev

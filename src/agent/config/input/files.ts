@@ -35,6 +35,14 @@ export interface SourceText {
 
 export type ConfigFormat = '' | 'json' | 'hcl'
 
+/** The files of a data directory that look like configuration. */
+export const STATE_FILES = ['acl-tokens.json', 'auto-config.json', 'proconsul.json', 'server_metadata.json']
+/** One of them shows that a configuration directory is a data directory too (host/disk/lock.ts). */
+const LOCK_FILES = ['proconsul.lock', 'proconsul.flock']
+
+/** Whether a file in a configuration directory is read. @param path with links resolved */
+export const isConfigFile = (path: string, format: ConfigFormat) => format !== '' || formatOf(path) !== ''
+
 /**
  * @param format '' detects it from each file's extension; other files in a directory are skipped with a warning
  * @throws ConfigError if a path cannot be read
@@ -69,7 +77,9 @@ export function readSources(
       continue
     }
     const names = attempt(`config: Readdir failed on ${path}. `, () => disk.list(path))
+    const isDataDir = names.some((name) => LOCK_FILES.includes(name))
     for (const name of names.sort(byBytes)) {
+      if (isDataDir && STATE_FILES.includes(name)) continue
       const entry = `${trimTrailing(path, '/')}/${name}`
       const inner = attempt(`lstat ${entry}: `, () => disk.resolve(entry))
       if (attempt(`config: Stat failed on ${inner}. `, () => disk.kind(inner)) !== 'folder') add(inner, false)

@@ -32,6 +32,7 @@ export interface Gathered {
   given: readonly string[]
   /** The configuration files and directories given. */
   paths: readonly string[]
+  format: ConfigFormat
 }
 
 /** See `ConfigSources` in build.ts. */
@@ -108,7 +109,7 @@ export function gatherSettings(sources: Sources, disk: ConfigDisk): Gathered {
     settings = mergeSettings(settings, settingOf('auto_config.intro_token', introToken))
   }
   pushAll(warnings, supportWarnings(keys, settings))
-  return { settings, dev, warnings, given, paths }
+  return { settings, dev, warnings, given, paths, format }
 }
 
 /** @throws ConfigError with the source position of each error, where it can be found */
