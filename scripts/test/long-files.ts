@@ -22,6 +22,8 @@ export const LONG_FILES: readonly string[] = [
 
   'src/agent/raft/pending-locks.test.ts',
   'test/e2e/cli/metrics-signal.test.ts',
+  'test/e2e/cli/lock-job.test.ts',
+  'test/e2e/cli/one-directory.test.ts',
   'test/sim/last-known-failover.test.ts',
   'test/sim/lock-delay.test.ts',
   'test/e2e/acl/advisories.test.ts',

@@ -14,8 +14,8 @@ const EFFECT_MS = 60_000
 
 /** Consul's outcome, unless it is a known difference. */
 function expectedOutcome(trial: string, consuls: Outcome): Outcome {
-  // Go prints its stacks and exits with 2. Node.js leaves these signals to the system.
-  if (consuls === 'exit 2') return trial
+  // Go prints its stacks and exits with 2, or crashes while printing them. Node.js leaves these signals to the system.
+  if (consuls === 'exit 2' || consuls === 'SIGSEGV') return trial
   // Node.js cannot listen for them, and reports such an end of a child as exit code 0.
   if (trial === 'real-time') return 'exit 0'
   return consuls
