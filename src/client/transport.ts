@@ -266,7 +266,7 @@ function checkPort(port: string): void {
 
 function goReason(error: unknown, host: string, socket: string | undefined): string {
   if (!(error instanceof Error)) return String(error)
-  if (error.name === 'ProxyFault') return `proxyconnect tcp: ${goReason(error.cause, host, socket)}`
+  if (error.name === 'ProxyError') return `proxyconnect tcp: ${goReason(error.cause, host, socket)}`
   const { code, syscall, address, port } = error as NodeJS.ErrnoException & { address?: string; port?: number }
   if (syscall === 'getaddrinfo') return `dial tcp: lookup ${host}: ${systemErrorMessage(error)}`
   if (syscall === 'connect') {

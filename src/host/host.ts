@@ -111,13 +111,18 @@ export interface OutboundRequest {
   serverName?: string
   /** Skip verification of the server's certificate. */
   skipVerify?: boolean
-  /** Return redirects to the caller. By default, redirects of GET requests are followed. */
+  /**
+   * Return redirects to the caller. By default they are followed, but a request with a body or an Authorization header
+   * fails rather than leave its server.
+   */
   manualRedirect?: boolean
   /** Takes precedence over the proxy environment variables. */
   proxyUrl?: string
   /** Bypass any proxy, as a request to a metadata service must. */
   noProxy?: boolean
-  /** Maximum size of the response body. Defaults to 4 MiB. */
+  /** Connect to this Unix socket instead of the URL's host. */
+  socketPath?: string
+  /** Maximum size of the decompressed response body. Defaults to 4 MiB. */
   bodyBytesMax?: number
   timeoutMs: number
   signal?: AbortSignal
@@ -137,7 +142,7 @@ export interface OutboundResponse {
 export interface RelayRequest {
   /** The upstream URL, `http` or `https`. */
   url: string
-  /** Alternating names and values. */
+  /** Alternating names and values, with one character for each byte. */
   headers: readonly string[]
   /** Timeout for the response headers, and idle timeout between body chunks. */
   timeoutMs: Millis
@@ -376,7 +381,7 @@ export interface Host {
   lookupSrv?(name: string): Promise<{ name: string; port: number }[]>
   /**
    * Sends an HTTP request, honoring the proxy environment variables. Rejects with Go's error message if there is no
-   * response. If absent, no outbound requests are made.
+   * complete response. If absent, no outbound requests are made.
    */
   fetch?(request: OutboundRequest): Promise<OutboundResponse>
   /**

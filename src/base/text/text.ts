@@ -146,3 +146,8 @@ function lowerIrregular(text: string): string {
   }
   return fromCodeUnits(units)
 }
+
+/** One character for each byte of the text, for Node's HTTP clients, which write headers as Latin-1. */
+export function utf8AsLatin1(text: string): string {
+  return isAscii(text) ? text : Array.from(bytesFromText(text), (byte) => String.fromCharCode(byte)).join('')
+}

@@ -84,6 +84,13 @@ suite('configured watches', () => {
     assert.deepEqual(requests.map(({ path }) => path).sort(), ['/one', '/three'])
   })
 
+  test('a path and headers that are not ASCII are sent as UTF-8', async () => {
+    const [request] = await replace([watch('通知', { 'X-Team': ['运维'], 'X-Room': ['Büro'] })], 1)
+    const { path, headers } = request!
+    const decoded = [headers['x-team'], headers['x-room']].map((value) => Buffer.from(`${value}`, 'latin1').toString())
+    assert.deepEqual([path, ...decoded, headers['user-agent']], ['/%E9%80%9A%E7%9F%A5', '运维', 'Büro', 'Proconsul'])
+  })
+
   test('credentials in the URL are sent as basic auth', async () => {
     const secret = watch('secret')
     secret.http_handler_config.path = secret.http_handler_config.path.replace('//', '//me:pw@')

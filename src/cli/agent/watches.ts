@@ -7,11 +7,12 @@
 import { type Consul, type Plain, parseWatch, type WatchPlan, writePlain } from '../../api/index.ts'
 import { pause } from '../../api/transport/retry.ts'
 import { parseGoDuration } from '../../base/go/duration.ts'
+import { canonicalHeaderName } from '../../base/go/header.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withoutPassword } from '../../base/text/without-password.ts'
-import { timeoutSignal } from '../../base/time/timers.ts'
-import { nodeTransport } from '../../client/transport.ts'
+import { send } from '../../host/http-client/client.ts'
+import { authorizationOf, parseUrl } from '../../host/http-client/url.ts'
 import type { Command } from '../../host/process/platform/commands.ts'
 import { runChild } from '../../host/process/run-child.ts'
 import { exitError } from '../child.ts'
@@ -106,7 +107,7 @@ function readRequest(given: Plain | undefined): Handler {
   return {
     kind: 'request',
     url,
-    method: text('method') || 'POST',
+    method: (text('method') || 'POST').toUpperCase(),
     headers,
     timeoutMs: nanos / 1e6,
     verify: one.tls_skip_verify !== true,
@@ -194,27 +195,40 @@ async function sendRequest(
   signal: AbortSignal,
 ): Promise<void> {
   const watch = withoutPassword(url)
-  const send = nodeTransport(url.startsWith('https:') ? { tls: { verify } } : {})
+  const output = makeTail()
   try {
-    const all = new Headers(headers)
-    if (!all.has('Content-Type')) all.set('Content-Type', 'application/json')
-    all.set('X-Consul-Index', index)
-    const response = await send({
-      method: method as 'POST',
-      url,
-      headers: Object.fromEntries(all),
-      body: `${writePlain(value)}\n`,
-      signal: AbortSignal.any([signal, timeoutSignal(timeoutMs)]),
-    })
-    const output = makeTail()
-    output.add(response.body)
-    if (response.status >= 200 && response.status <= 299) {
-      log.trace('http watch handler output', { watch, output: output.text() })
-    } else {
-      log.error('http watch handler failed with output', { watch, status: response.status, output: output.text() })
-    }
+    const { status } = await send(
+      { method, url, headers: requestHeaders(url, headers, index), body: `${writePlain(value)}\n` },
+      {
+        tls: { skipVerify: !verify, serverName: '' },
+        timeoutMs,
+        signal,
+        redirects: { credentialHeader: 'x-consul-token' },
+        allowPartialBody: true,
+        onBody: output.add,
+      },
+    )
+    if (status >= 200 && status <= 299) log.trace('http watch handler output', { watch, output: output.text() })
+    else log.error('http watch handler failed with output', { watch, status, output: output.text() })
   } catch (error) {
     if (!signal.aborted) log.error('Failed to invoke http watch handler', { watch, error: messageOf(error) })
+  }
+}
+
+/** The configured headers override the defaults, except for the index. */
+function requestHeaders(url: string, configured: [string, string][], index: string): Record<string, string[]> {
+  const headers = new Map<string, string[]>()
+  for (const [name, value] of configured) {
+    const canonical = canonicalHeaderName(name)
+    headers.set(canonical, [...(headers.get(canonical) ?? []), value.trim()])
+  }
+  // As a header, the URL's credentials outlast a redirect on the same host.
+  const authorization = authorizationOf(parseUrl(url))
+  return {
+    'Content-Type': ['application/json'],
+    ...(authorization !== '' && { Authorization: [authorization] }),
+    ...Object.fromEntries(headers),
+    'X-Consul-Index': [index],
   }
 }
 

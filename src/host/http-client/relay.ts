@@ -6,7 +6,7 @@ import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import type { HttpResponse, RelayRequest } from '../host.ts'
 import { openConnection } from './open.ts'
 import { describeRequestError } from './request-error.ts'
-import { authorizationOf, type HttpUrl, parseUrl, requestTarget } from './url.ts'
+import { asciiHost, authorizationOf, type HttpUrl, parseUrl, requestTarget } from './url.ts'
 
 /** Maximum size of the status line and headers. */
 const HEAD_BYTES_MAX = 64 << 10
@@ -59,7 +59,7 @@ function send(
 ): Promise<IncomingMessage> {
   const sent = endToEndHeaders(headers)
   const has = (name: string) => sent.some((each, i) => i % 2 === 0 && each.toLowerCase() === name)
-  if (!has('host')) sent.unshift('Host', url.host)
+  if (!has('host')) sent.unshift('Host', asciiHost(url.host))
   if (!has('authorization') && url.user !== undefined) sent.push('Authorization', authorizationOf(url))
   if (proxy !== undefined && proxy.authorization !== '') sent.push('Proxy-Authorization', proxy.authorization)
   sent.push('Connection', 'close')

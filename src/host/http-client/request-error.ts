@@ -4,7 +4,17 @@ import { ProxyError } from './open.ts'
 import { fullAddress } from './proxies.ts'
 import type { HttpUrl } from './url.ts'
 
+/** The headers of a response arrived, but not its whole body; see `cause`. */
+export class BodyError extends Error {
+  override name = 'BodyError'
+
+  constructor(cause: unknown) {
+    super('failed to read the response body', { cause })
+  }
+}
+
 export function describeRequestError(url: HttpUrl, error: unknown): string {
+  if (error instanceof BodyError) return describeRequestError(url, error.cause)
   if (error instanceof ProxyError) return `proxyconnect tcp: ${describeRequestError(url, error.cause)}`
   const { syscall } = errorFields(error)
   if (isNotTls(error)) return 'http: server gave HTTP response to HTTPS client'

@@ -2,17 +2,24 @@
  * Serializes a request as Go's client does (net/http/request.go): the caller's headers plus the missing defaults. Also
  * validates methods and headers against line injection. Pure.
  */
-import { domainToASCII } from 'node:url'
 import { quoteGo } from '../../base/go/quote.ts'
 import { bytesFromText, isAscii } from '../../base/text/text.ts'
-import { authorizationOf, type HttpUrl, hostAndPort, requestTarget } from './url.ts'
+import { trimmed } from './response-reader.ts'
+import { asciiHost, authorizationOf, type HttpUrl, requestTarget } from './url.ts'
 
 export interface HttpRequest {
   method: string
   url: HttpUrl
   /** Header names keep their original case. */
   headers: Record<string, string[]>
-  body: string
+  body: string | Uint8Array
+}
+
+/** Sent unless the caller sets its own: common firewall rules block requests without one. */
+export const USER_AGENT = 'Proconsul'
+
+export function headerLists(headers: Record<string, string>): HttpRequest['headers'] {
+  return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, [value]]))
 }
 
 /** An RFC 9110 token: the syntax of methods and header names. */
@@ -47,17 +54,24 @@ export interface PreparedRequest {
   acceptsGzip: boolean
 }
 
-/** @param mayCompress whether to ask for a compressed response */
-export function prepareRequest({ method, url, headers, body }: HttpRequest, mayCompress = true): PreparedRequest {
+/**
+ * @param mayCompress whether to ask for a compressed response
+ * @param uploadSize the size of a body that is sent separately
+ */
+export function prepareRequest(
+  { method, url, headers, body }: HttpRequest,
+  mayCompress: boolean,
+  uploadSize?: number,
+): PreparedRequest {
   const provided = new Map(Object.entries(headers).map(([name, values]) => [name.toLowerCase(), values[0] ?? '']))
-  const content = bytesFromText(body)
+  const content = typeof body === 'string' ? bytesFromText(body) : body
+  const size = uploadSize ?? content.length
   const fields: PreparedRequest['fields'] = []
-  const agent = provided.get('user-agent')?.trim()
-  if (agent !== undefined && agent !== '') fields.push(['User-Agent', agent])
-  if (content.length > 0 || ['POST', 'PUT', 'PATCH'].includes(method))
-    fields.push(['Content-Length', `${content.length}`])
+  const agent = trimmed(provided.get('user-agent') ?? USER_AGENT)
+  if (agent !== '') fields.push(['User-Agent', agent])
+  if (size > 0 || ['POST', 'PUT', 'PATCH'].includes(method)) fields.push(['Content-Length', `${size}`])
   for (const [name, values] of Object.entries(headers)) {
-    if (!GENERATED_HEADERS.has(name.toLowerCase())) for (const value of values) fields.push([name, value.trim()])
+    if (!GENERATED_HEADERS.has(name.toLowerCase())) for (const value of values) fields.push([name, trimmed(value)])
   }
   const authorization = authorizationOf(url)
   if (authorization !== '' && !provided.get('authorization')) fields.push(['Authorization', authorization])
@@ -85,18 +99,11 @@ export function requestBytes(
   return content.length === 0 ? head : Buffer.concat([head, content])
 }
 
-/** More than any name that fits into DNS, with a port. */
-const IDN_LENGTH_MAX = 1024
 const HOST = /^[\w!$%&'()*+,\-.:;=[\]~]*$/
 
 /** Returns the Host header value, without an IPv6 zone; empty for an invalid host. */
 function hostHeader(host: string): string {
-  if (!isAscii(host)) {
-    // Punycode takes quadratic time.
-    if (host.length > IDN_LENGTH_MAX) return ''
-    const { name, port } = hostAndPort({ host })
-    return domainToASCII(name) + (port === '' ? '' : `:${port}`)
-  }
+  if (!isAscii(host)) return asciiHost(host)
   const withoutZone = host.replace(/^(\[[^%]*)%[^\]]*\]/, '$1]')
   return HOST.test(withoutZone) ? withoutZone : ''
 }

@@ -63,9 +63,9 @@ suite('ResponseReader', () => {
       ],
       'no body': ['HTTP/1.1 204 No Content\r\nContent-Length: 5\r\n\r\n', { status: 204, body: '', complete: true }],
       'names with spaces': ['HTTP/1.1 200 OK\r\nContent-Length : 99\r\nContent-Length: 5\r\n\r\nhello', ok],
-      'a broken chunk': [
+      'a broken chunk, up to which the body is passed on': [
         'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhe\r\nzz\r\nllo',
-        { status: 200, body: 'he', complete: true },
+        { status: 200, body: 'he', complete: false, failure: 'invalid byte in chunk length' },
       ],
     }
     for (const [what, [response, expected]] of Object.entries(table)) {

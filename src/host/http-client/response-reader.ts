@@ -61,7 +61,7 @@ export class ResponseReader implements ResponseHead {
   /** Bytes remaining in the body or in the current chunk. */
   #remaining = 0
 
-  /** @param onChunk receives the body in chunks, each valid only during the call */
+  /** @param onChunk receives the body in chunks, which are slices of the input */
   constructor(method: string, onChunk: (chunk: Uint8Array) => void, limits = GO_LIMITS) {
     this.#limits = limits
     this.#bodiless = method === 'HEAD'
@@ -72,15 +72,21 @@ export class ResponseReader implements ResponseHead {
     return this.#headers.get(name)
   }
 
-  /** @returns true when the response is complete. @throws ResponseError, only while `headersDone` is false */
+  /** Whether the body has no framing, so that the end of the input completes it. */
+  get endsAtEof(): boolean {
+    return this.#state === 'unsized'
+  }
+
+  /** @returns true when the response is complete. @throws ResponseError */
   add(bytes: Buffer): boolean {
     let at = 0
     while (at < bytes.length && this.#state !== 'done') at = this.#step(bytes, at)
     return this.#state === 'done'
   }
 
-  /** Call when the input ends before the headers are complete. @returns the error to report */
+  /** Call when the input ends before the response is complete. @returns the error to report */
   eofError(): ResponseError {
+    if (this.headersDone) return new ResponseError('unexpected EOF')
     if (this.#headBytes === 0) return new ResponseError('EOF')
     try {
       if (this.#line !== '') this.#parseLine(this.#line)
@@ -121,13 +127,13 @@ export class ResponseReader implements ResponseHead {
       if (this.#headBytes > headBytesMax) {
         throw new ResponseError(`net/http: server response headers exceeded ${headBytesMax} bytes; aborted`)
       }
-    } else if (this.#lineBytes > CHUNK_LINE_BYTES_MAX) this.#state = 'done'
+    } else if (this.#lineBytes > CHUNK_LINE_BYTES_MAX) throw new ResponseError('header line too long')
     if (newline < 0) return end
     const line = this.#line.endsWith('\r') ? this.#line.slice(0, -1) : this.#line
     this.#line = ''
     this.#lineBytes = 0
     if (++this.#lines <= linesMax) this.#parseLine(line)
-    else if (this.headersDone) this.#state = 'done'
+    else if (this.headersDone) throw new ResponseError(`chunked encoding exceeded ${linesMax} lines`)
     else throw new ResponseError(`net/http: server response headers exceeded ${linesMax} lines; aborted`)
     return newline + 1
   }
@@ -135,14 +141,17 @@ export class ResponseReader implements ResponseHead {
   #parseLine(line: string): void {
     if (this.#state === 'status') this.#readStatus(line)
     else if (this.#state === 'headers') this.#readHeader(line)
-    else if (this.#state === 'chunk-end') this.#state = line === '' ? 'chunk' : 'done'
-    else if (this.#state === 'chunk') {
-      // The final, empty chunk ends the body. So does a malformed size line, without an error: the status is already
-      // known.
-      const size = /^([\da-f]{1,12})[ \t]*(?:;.*)?$/i.exec(line)?.[1]
-      this.#remaining = Number.parseInt(size ?? '0', 16)
-      this.#state = this.#remaining === 0 ? 'done' : 'chunk-data'
-    }
+    else if (this.#state === 'chunk') this.#readChunkSize(line)
+    else if (line === '') this.#state = 'chunk'
+    else throw new ResponseError('malformed chunked encoding')
+  }
+
+  /** The final, empty chunk completes the body (RFC 9112 section 8). Trailers are not read. */
+  #readChunkSize(line: string): void {
+    const size = /^([\da-f]{1,16})[ \t]*(?:;.*)?$/i.exec(line)?.[1]
+    if (size === undefined) throw new ResponseError('invalid byte in chunk length')
+    this.#remaining = Number.parseInt(size, 16)
+    this.#state = this.#remaining === 0 ? 'done' : 'chunk-data'
   }
 
   #readStatus(line: string): void {
@@ -237,7 +246,8 @@ function brokenConnection(reason: string): ResponseError {
   return new ResponseError(`net/http: HTTP/1.x transport connection broken: ${reason}`)
 }
 
-function trimmed(text: string): string {
+/** Removes the spaces and tabs around a header value. */
+export function trimmed(text: string): string {
   let [from, to] = [0, text.length]
   while (from < to && isBlank(text, from)) from += 1
   while (to > from && isBlank(text, to - 1)) to -= 1

@@ -1,11 +1,12 @@
 /** Sends one request over HTTP/2, for servers that do not support HTTP/1. The connection is closed afterwards. */
 import { STATUS_CODES } from 'node:http'
-import { connect, type IncomingHttpHeaders } from 'node:http2'
-import type { Duplex } from 'node:stream'
+import { connect, constants, type IncomingHttpHeaders } from 'node:http2'
+import type { Duplex, Readable } from 'node:stream'
+import { utf8AsLatin1 } from '../../base/text/text.ts'
 import { CLIENT_OPTIONS } from '../http2/session.ts'
 import type { HttpRequest, PreparedRequest } from './request.ts'
 import type { ResponseHead } from './response-reader.ts'
-import type { RoundTripOptions } from './round-trip.ts'
+import type { Received, RoundTripOptions } from './round-trip.ts'
 import { requestTarget } from './url.ts'
 
 /** Connection-specific headers, which HTTP/2 forbids. */
@@ -16,9 +17,9 @@ export function roundTripHttp2(
   socket: Duplex,
   { method, url }: HttpRequest,
   { host, fields, content }: PreparedRequest,
-  onChunk: (chunk: Uint8Array, response: ResponseHead) => void,
+  onChunk: (chunk: Uint8Array, response: ResponseHead, source: Readable) => void,
   { signal, skipBody }: RoundTripOptions,
-): Promise<ResponseHead> {
+): Promise<Received> {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted()
     const session = connect('https://localhost', { ...CLIENT_OPTIONS, createConnection: () => socket })
@@ -27,7 +28,7 @@ export function roundTripHttp2(
       signal.removeEventListener('abort', stop)
       session.destroy()
       if (response === undefined) reject(error ?? new Error('unexpected EOF'))
-      else resolve(response)
+      else resolve({ response, bodyError: error })
     }
     const stop = () => end(signal.reason)
     signal.addEventListener('abort', stop, { once: true })
@@ -35,18 +36,36 @@ export function roundTripHttp2(
     const headers: Record<string, string[]> = {}
     for (const [name, value] of fields) {
       const lower = name.toLowerCase()
-      if (!HTTP1_ONLY_HEADERS.test(name)) headers[lower] = [...(headers[lower] ?? []), value]
+      if (!HTTP1_ONLY_HEADERS.test(name)) headers[lower] = [...(headers[lower] ?? []), utf8AsLatin1(value)]
     }
-    const pseudoHeaders = { ':method': method, ':path': requestTarget(url), ':scheme': 'https', ':authority': host }
+    const path = utf8AsLatin1(requestTarget(url))
+    const pseudoHeaders = { ':method': method, ':path': path, ':scheme': 'https', ':authority': host }
     const stream = session.request({ ...pseudoHeaders, ...headers }, { endStream: content.length === 0 })
     stream.on('response', (received) => {
       response = toResponseHead(received)
       if (skipBody(response)) end()
     })
-    stream.on('data', (chunk: Uint8Array) => response !== undefined && onChunk(chunk, response))
-    stream.on('error', end).on('close', () => end())
+    let size = 0
+    stream.on('data', (chunk: Uint8Array) => {
+      size += chunk.length
+      try {
+        if (response !== undefined) onChunk(chunk, response, stream)
+      } catch (error) {
+        end(error)
+      }
+    })
+    stream.on('error', end).on('close', () => {
+      // Node ends the stream without an error when the connection is lost, or the server cancels the stream.
+      const isComplete = stream.rstCode === constants.NGHTTP2_NO_ERROR && size >= announcedSize(method, response)
+      end(isComplete ? undefined : new Error('unexpected EOF'))
+    })
     if (content.length > 0) stream.end(content)
   })
+}
+
+function announcedSize(method: string, response: ResponseHead | undefined): number {
+  const hasBody = method !== 'HEAD' && response?.status !== 204 && response?.status !== 304
+  return hasBody ? Number(response?.header('content-length') ?? 0) : 0
 }
 
 function toResponseHead(headers: IncomingHttpHeaders & { ':status'?: number }): ResponseHead {

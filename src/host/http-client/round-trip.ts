@@ -8,26 +8,33 @@ export interface RoundTripOptions {
   skipBody(response: ResponseHead): boolean
 }
 
+export interface Received {
+  response: ResponseHead
+  /** Why the body is incomplete; undefined if it is complete or was skipped. */
+  bodyError: unknown
+}
+
 /**
- * Resolves when the response is complete or its body is skipped, and also on an error or abort after the headers. The
- * connection stays open; the caller closes or reuses it.
- * @throws ResponseError, the system error, or the signal's reason
+ * Resolves once the response has ended, in whatever way, after its headers. The connection stays open; the caller
+ * closes or reuses it.
+ * @throws ResponseError, the system error, or the signal's reason, if the headers are incomplete
  */
 export function roundTrip(
   socket: Duplex,
   request: Uint8Array,
   reader: ResponseReader,
   { signal, skipBody }: RoundTripOptions,
-): Promise<void> {
+): Promise<Received> {
   return new Promise((resolve, reject) => {
     const end = (error?: unknown) => {
-      socket.off('data', data).off('error', end).off('end', closed).off('close', closed)
+      socket.off('data', data).off('error', end).off('end', ended).off('close', closed)
       signal.removeEventListener('abort', stop)
       socket.pause()
-      if (error === undefined || reader.headersDone) resolve()
+      if (reader.headersDone) resolve({ response: reader, bodyError: error })
       else reject(error)
     }
     const stop = () => end(signal.reason)
+    const ended = () => end(reader.endsAtEof ? undefined : reader.eofError())
     const closed = () => end(reader.eofError())
     const data = (chunk: Buffer) => {
       const hadHeaders = reader.headersDone
@@ -38,7 +45,7 @@ export function roundTrip(
       }
     }
     signal.addEventListener('abort', stop, { once: true })
-    socket.on('data', data).on('error', end).on('end', closed).on('close', closed)
+    socket.on('data', data).on('error', end).on('end', ended).on('close', closed)
     socket.resume()
     socket.write(request)
     if (signal.aborted) stop()

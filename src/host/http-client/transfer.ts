@@ -1,15 +1,14 @@
 /**
- * Sends one HTTP/1.1 request whose body or response is too large to buffer. It may take any time while it makes
+ * Sends one request whose body or response is too large to buffer. It may take any time while it makes
  * progress. Redirects are not followed.
  */
-import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
 import type { Millis } from '../../base/text/units.ts'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
-import { openConnection } from './open.ts'
-import { prepareRequest, requestBytes, validateHeaders } from './request.ts'
+import { exchange } from './exchange.ts'
+import { headerLists } from './request.ts'
 import { describeRequestError } from './request-error.ts'
-import { ResponseReader } from './response-reader.ts'
-import { roundTrip } from './round-trip.ts'
+import type { ResponseReader } from './response-reader.ts'
 import { type HttpUrl, parseUrl } from './url.ts'
 
 /** How long an upload waits for `100 Continue`, or for a refusal, which the body could otherwise cut off. */
@@ -37,7 +36,6 @@ export async function transfer(request: Transfer): Promise<number> {
   const signal = AbortSignal.any([failure.signal, request.signal])
   const timer = setTimeout(() => failure.abort(new Error(`no progress for ${request.idleMs / 1000}s`)), request.idleMs)
   try {
-    signal.throwIfAborted()
     return await send(request, url, signal, { progress: () => void timer.refresh(), fail: (e) => failure.abort(e) })
   } catch (error) {
     throw new Error(describeRequestError(url, signal.aborted ? signal.reason : error), { cause: error })
@@ -54,45 +52,29 @@ interface Monitor {
 async function send(transfer: Transfer, url: HttpUrl, signal: AbortSignal, monitor: Monitor): Promise<number> {
   const { method, body, onBody, idleMs } = transfer
   const given = { 'Accept-Encoding': 'identity', ...transfer.headers, ...(body && { Expect: '100-continue' }) }
-  const headers = Object.fromEntries(Object.entries(given).map(([name, value]) => [name, [value]]))
-  const invalid = validateHeaders(headers)
-  if (invalid !== undefined) throw new Error(invalid)
-  const request = { method, url, headers, body: '' }
-  const prepared = prepareRequest(request)
-  for (const field of prepared.fields) if (field[0] === 'Content-Length') field[1] = String(body?.size ?? 0)
-  const tls = { skipVerify: false, serverName: '' }
-  const { socket, proxy } = await openConnection(url, { tls, timeoutMs: idleMs, signal, protocol: 'http/1.1' })
-  // Errors reach `roundTrip` while they matter.
-  socket.on('error', () => {})
-  try {
-    let received = 0
-    const reader = new ResponseReader(method, (chunk) => {
-      monitor.progress()
-      received += chunk.length
-      // One chunk per event loop tick: a fast server would otherwise deliver megabytes at once.
-      socket.pause()
-      setImmediate(() => socket.resume())
-      try {
-        onBody(chunk, reader.status)
-      } catch (error) {
-        monitor.fail(error)
-      }
-    })
-    const response = roundTrip(socket, requestBytes(request, prepared, proxy), reader, {
+  const { status } = await exchange(
+    { method, url, headers: headerLists(given), body: '' },
+    {
+      tls: { skipVerify: false, serverName: '' },
+      timeoutMs: idleMs,
       signal,
-      skipBody: () => false,
-    })
-    if (body !== undefined) upload(socket, body.chunks, reader, monitor).catch(monitor.fail)
-    await response
-    signal.throwIfAborted()
-    if (received < Number(reader.header('content-length') ?? 0)) throw new Error('unexpected EOF')
-    return reader.status
-  } finally {
-    socket.destroy()
-  }
+      upload: body && {
+        size: body.size,
+        start: (socket, reader) => void upload(socket, body.chunks, reader, monitor).catch(monitor.fail),
+      },
+      onBody(chunk, response, source) {
+        monitor.progress()
+        // One chunk per event loop tick: a fast server would otherwise deliver megabytes at once.
+        source.pause()
+        setImmediate(() => source.resume())
+        onBody(chunk, response.status)
+      },
+    },
+  )
+  return status
 }
 
-async function upload(socket: Socket, chunks: AsyncIterable<Uint8Array>, reader: ResponseReader, monitor: Monitor) {
+async function upload(socket: Duplex, chunks: AsyncIterable<Uint8Array>, reader: ResponseReader, monitor: Monitor) {
   await new Promise<void>((resolve) => {
     const proceed = () => {
       clearTimeout(timer)

@@ -3,8 +3,9 @@
  * normalized, and hosts such as `0x7f.1` are not reinterpreted as IP addresses. The WHATWG parser, `new URL`, rewrites
  * some URLs that users have in their checks and rejects others. Pure.
  */
+import { domainToASCII } from 'node:url'
 import { quoteGo } from '../../base/go/quote.ts'
-import { bytesFromText } from '../../base/text/text.ts'
+import { bytesFromText, isAscii } from '../../base/text/text.ts'
 
 export interface HttpUrl {
   /** Lower case; "" for a relative reference. */
@@ -133,11 +134,20 @@ export function authorizationOf({ user }: HttpUrl): string {
 }
 
 /** Formats the URL for display, with the password redacted. */
-export function urlText({ scheme, user, host, path, query, opaque }: HttpUrl): string {
+export function urlText(url: HttpUrl): string {
+  return formatUrl(url, url.user?.password === undefined ? undefined : '***', url.host)
+}
+
+/** The inverse of `parseUrl`. */
+export function serializeUrl(url: HttpUrl): string {
+  return formatUrl(url, url.user?.password, url.host.replaceAll('%', '%25'))
+}
+
+function formatUrl({ scheme, user, path, query, opaque }: HttpUrl, password: string | undefined, host: string): string {
   const front = scheme === '' ? '' : `${scheme}:`
   const end = query === undefined ? '' : `?${query}`
   if (opaque !== '') return front + opaque + end
-  const secret = user?.password === undefined ? '' : ':***'
+  const secret = password === undefined ? '' : `:${password}`
   const authority = scheme === '' && host === '' ? '' : `//${user === undefined ? '' : `${user.name}${secret}@`}${host}`
   return front + authority + path + end
 }
@@ -153,6 +163,19 @@ export function hostAndPort({ host }: Pick<HttpUrl, 'host'>): { name: string; po
   // The port follows the last colon.
   const name = match?.[1] ?? host
   return { name: name.startsWith('[') && name.endsWith(']') ? name.slice(1, -1) : name, port: match?.[2] ?? '' }
+}
+
+/** More than any name that fits into DNS, with a port. */
+const IDN_LENGTH_MAX = 1024
+
+/** Converts an internationalized host to Punycode, and keeps its port. @returns "" for an invalid one */
+export function asciiHost(host: string): string {
+  if (isAscii(host)) return host
+  // Punycode takes quadratic time.
+  if (host.length > IDN_LENGTH_MAX) return ''
+  const { name, port } = hostAndPort({ host })
+  const ascii = domainToASCII(name)
+  return ascii === '' || port === '' ? ascii : `${ascii}:${port}`
 }
 
 /** Resolves `location` against `base` (RFC 3986 section 5.2). @throws UrlError */

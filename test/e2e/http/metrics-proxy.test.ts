@@ -52,6 +52,7 @@ function defineTests(command: string | undefined): void {
         add_headers: [
           { name: 'Authorization', value: 'Bearer of-the-agent' },
           { name: 'X-Org', value: 'ours' },
+          { name: 'X-Team', value: '运维, Büro' },
         ],
       },
     })
@@ -83,6 +84,7 @@ function defineTests(command: string | undefined): void {
       [authorization, cookie, accept, from, org],
       ['Bearer of-the-agent', 'c=1', 'a/b', '127.0.0.1', 'ours'],
     )
+    assert.equal(Buffer.from(String(got['x-team']), 'latin1').toString(), '运维, Büro')
     assert.equal(got['x-consul-token'], undefined)
     assert.equal((await get('/api/v1/query?bad')).status, 422)
     const moved = await get('/api/v1/query?moved')

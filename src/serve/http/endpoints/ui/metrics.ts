@@ -2,6 +2,8 @@
  * `/v1/internal/ui/metrics-proxy/…`: proxies the web UI's requests to the metrics backend. Only allowlisted paths can
  * be read, and the client's ACL token is never forwarded (agent/ui_endpoint.go, `UIMetricsProxy`).
  */
+
+import { utf8AsLatin1 } from '../../../../base/text/text.ts'
 import type { Millis } from '../../../../base/text/units.ts'
 import { requirePermission } from '../../../../core/acl/denied.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
@@ -69,5 +71,5 @@ function forwardedHeaders(incoming: readonly string[], from: string, added: Metr
   const forwardedFor = incoming.flatMap((name, i) =>
     i % 2 === 0 && name.toLowerCase() === 'x-forwarded-for' ? [incoming[i + 1]!] : [],
   )
-  return [...forwarded, 'X-Forwarded-For', [...forwardedFor, from].join(', '), ...added.flat()]
+  return [...forwarded, 'X-Forwarded-For', [...forwardedFor, from].join(', '), ...added.flat().map(utf8AsLatin1)]
 }

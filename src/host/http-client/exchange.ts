@@ -1,0 +1,95 @@
+/**
+ * Sends one request on a new connection and reads its response: chooses the HTTP version, decompresses the body, and
+ * fails if the body is incomplete. `client.ts` adds the timeout and redirects.
+ */
+import type { Duplex, Readable } from 'node:stream'
+import { quoteGo } from '../../base/go/quote.ts'
+import { GzipBody } from './gzip-body.ts'
+import { type OpenOptions, openConnection } from './open.ts'
+import { type HttpRequest, prepareRequest, requestBytes, validateHeaders } from './request.ts'
+import { BodyError } from './request-error.ts'
+import { type ResponseHead, type ResponseLimits, ResponseReader } from './response-reader.ts'
+import { type Received, roundTrip } from './round-trip.ts'
+import { asciiHost, type HttpUrl } from './url.ts'
+
+export interface Connection {
+  socket: Duplex
+  proxy?: { authorization: string }
+}
+
+export interface ExchangeOptions extends Omit<OpenOptions, 'protocol'> {
+  /** Receives the decompressed body, in chunks that it may keep. Throwing fails the body. */
+  onBody(chunk: Uint8Array, response: ResponseHead, source: Readable): void
+  /** @returns true to skip the body */
+  skipBody?(response: ResponseHead): boolean
+  /** For callers that judge a response by its status alone: a body that fails or times out just ends there. */
+  allowPartialBody?: boolean
+  /** Does not ask for a compressed response. */
+  disableCompression?: boolean
+  /** Replaces `openConnection`. */
+  connect?: ((url: HttpUrl, options: OpenOptions) => Promise<Connection>) | undefined
+  limits?: ResponseLimits | undefined
+  /** A body that the caller writes to the socket itself, after the headers. It needs HTTP/1. */
+  upload?: { size: number; start(socket: Duplex, response: ResponseReader): void } | undefined
+}
+
+/** @throws BodyError, or an error for `describeRequestError` if there is no response */
+export async function exchange(request: HttpRequest, options: ExchangeOptions): Promise<ResponseHead> {
+  const { signal, limits, upload, skipBody = () => false } = options
+  signal.throwIfAborted()
+  const invalid = validateHeaders(request.headers) ?? validateTarget(request.url)
+  if (invalid !== undefined) throw new Error(invalid)
+  const prepared = prepareRequest(request, !options.disableCompression, upload?.size)
+  // Try HTTP/1.1 first: most servers support both versions, and it is much cheaper.
+  const http1 = await open(request.url, options, 'http/1.1').catch((error: unknown) => {
+    if (upload !== undefined || !isAlpnError(error)) throw error
+  })
+  const { socket, proxy } = http1 ?? (await open(request.url, options, 'h2'))
+  // Errors reach the round trip while they matter.
+  socket.on('error', ignore)
+  let gzip: GzipBody | undefined
+  const onChunk = (chunk: Uint8Array, response: ResponseHead, source: Readable) => {
+    // The start of a skipped body can arrive together with the headers.
+    if (skipBody(response)) return
+    const isGzip = prepared.acceptsGzip && response.header('content-encoding')?.toLowerCase() === 'gzip'
+    if (!isGzip) return options.onBody(chunk, response, source)
+    gzip ??= new GzipBody(source, (plain, output) => options.onBody(plain, response, output))
+    gzip.add(chunk)
+  }
+  let received: Received
+  try {
+    if (http1 === undefined) {
+      const { roundTripHttp2 } = await import('./round-trip-http2.ts')
+      received = await roundTripHttp2(socket, request, prepared, onChunk, { signal, skipBody })
+    } else {
+      const reader: ResponseReader = new ResponseReader(request.method, (c) => onChunk(c, reader, socket), limits)
+      const pending = roundTrip(socket, requestBytes(request, prepared, proxy), reader, { signal, skipBody })
+      upload?.start(socket, reader)
+      received = await pending
+    }
+  } finally {
+    socket.destroy()
+  }
+  const gzipError = gzip === undefined ? undefined : await gzip.end(signal)
+  const cause = received.bodyError ?? gzipError
+  if (cause !== undefined && !options.allowPartialBody) throw new BodyError(cause)
+  return received.response
+}
+
+function ignore(): void {}
+
+function open(url: HttpUrl, options: ExchangeOptions, protocol: string): Promise<Connection> {
+  const { tls, timeoutMs, signal, selectProxy, connect = openConnection } = options
+  // Resolvers, proxies and certificates know an internationalized name by its ASCII form.
+  const host = asciiHost(url.host) || url.host
+  return connect({ ...url, host }, { tls, timeoutMs, signal, selectProxy, protocol })
+}
+
+function isAlpnError(error: unknown): boolean {
+  return error instanceof Error && error.message === 'remote error: tls: no application protocol'
+}
+
+function validateTarget({ scheme, host }: HttpUrl): string | undefined {
+  if (scheme !== 'http' && scheme !== 'https') return `unsupported protocol scheme ${quoteGo(scheme)}`
+  return host === '' ? 'http: no Host in request URL' : undefined
+}
