@@ -1,13 +1,20 @@
 /** Fetches and caches a JSON Web Key Set (RFC 7517). */
+import type { Log } from '../../base/logging/log.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
+import { withoutPassword } from '../../base/text/without-password.ts'
 import type { OutboundRequest, OutboundResponse } from '../../host/host.ts'
+import { threadScheduler } from '../../host/scheduler.ts'
 import { JsonError } from '../../wire/json/decode.ts'
-import { headerOf, isSignedBy, type JWK, jsonOf, jwtFormatError } from './signatures.ts'
+import { noUsableKeyError, type PublishedKey, readJwks, usableKeys } from './jwk.ts'
+import { headerOf, isSignedBy, jsonOf, jwtFormatError } from './signatures.ts'
 
 export type SendRequest = (request: OutboundRequest) => Promise<OutboundResponse>
 
 /** Request timeout, far above the response time of a healthy server. */
 const TIMEOUT_MS = 30_000
+
+/** Kubernetes serves its keys only as the second type, and responds with 406 to a request for the first alone. */
+const ACCEPT = 'application/json, application/jwk-set+json, */*;q=0.1'
 
 /** Maximum length of an error response body quoted in a message. */
 const ERROR_BODY_MAX = 500
@@ -21,14 +28,14 @@ export interface JsonResponse {
 
 /** @throws Error if the request fails; JsonError if the response is not valid JSON */
 export async function getJson(send: SendRequest, url: string, ca: string): Promise<JsonResponse> {
-  const request = { method: 'GET', url, headers: { Accept: 'application/json' }, body: '' } as const
+  const request = { method: 'GET', url, headers: { Accept: ACCEPT }, body: '' } as const
   const { status, reason, headers, body } = await send({ ...request, timeoutMs: TIMEOUT_MS, ...(ca !== '' && { ca }) })
   if (status === 200) return { json: jsonOf(body), headers }
   return { failure: { reason, text: Buffer.from(body).toString().slice(0, ERROR_BODY_MAX) }, json: {}, headers }
 }
 
 export interface KeySet {
-  /** Fetches the keys now. @throws Error if they are unavailable */
+  /** Fetches the keys now. @throws Error if they are unavailable, or none of them is usable */
   load(): Promise<void>
   /** @throws Error if the signature is invalid or cannot be checked */
   verify(token: string): Promise<void>
@@ -37,6 +44,7 @@ export interface KeySet {
 export interface KeySetDeps {
   send: SendRequest
   now(): Instant
+  log: Pick<Log, 'error'>
 }
 
 /** Cache lifetime of keys if the response has no `max-age`, and its upper bound. */
@@ -52,8 +60,8 @@ const FRESH_MISS_INTERVAL_MS: Millis = 30_000
 
 const UNKNOWN_KEY = 'failed to verify id token signature'
 
-export function remoteKeySet({ send, now }: KeySetDeps, url: string, ca: string): KeySet {
-  let keys: JWK[] = []
+export function remoteKeySet({ send, now, log }: KeySetDeps, url: string, ca: string): KeySet {
+  let keys: PublishedKey[] = []
   let expiresAt = Number.NEGATIVE_INFINITY
   let nextMissFetchAt = Number.NEGATIVE_INFINITY
   let lastError: Error | undefined
@@ -67,8 +75,7 @@ export function remoteKeySet({ send, now }: KeySetDeps, url: string, ca: string)
     if (failure !== undefined) {
       throw new Error(`fetching keys oidc: get keys failed: ${failure.reason} ${failure.text}`)
     }
-    const published: unknown[] = Array.isArray(json.keys) ? json.keys : []
-    keys = published.filter((key): key is JWK => typeof key === 'object' && key !== null).map(normalized)
+    keys = await threadScheduler.run(readJwks(json.keys))
     const ttl = freshnessOf(headers)
     expiresAt = now() + Math.min(ttl ?? DEFAULT_TTL_MS, TTL_MS_MAX)
     if (ttl) nextMissFetchAt = Math.max(nextMissFetchAt, now() + Math.min(ttl, FRESH_MISS_INTERVAL_MS))
@@ -80,6 +87,9 @@ export function remoteKeySet({ send, now }: KeySetDeps, url: string, ca: string)
     inFlight ??= fetchKeys()
       .catch((error: Error) => {
         lastError = error
+        // Logins with the cached keys succeed, so nothing else would show that a withdrawn key stays valid.
+        const fields = { url: withoutPassword(url), error: error.message }
+        if (keys.length > 0) log.error('failed to refresh the keys of an auth method: using the cached keys', fields)
         expiresAt = Math.max(expiresAt, now() + ERROR_BACKOFF_MS)
       })
       .finally(() => {
@@ -98,18 +108,22 @@ export function remoteKeySet({ send, now }: KeySetDeps, url: string, ca: string)
     async load() {
       await refresh()
       if (lastError !== undefined) throw lastError
+      const problem = noUsableKeyError(keys)
+      if (problem !== undefined) throw new Error(problem)
     },
 
     async verify(token) {
       const problem = jwtFormatError(token)
       if (problem !== undefined) throw new Error(`oidc: malformed jwt: ${problem}`)
       const { kid = '' } = headerOf(token)
-      const verifiesWith = (all: JWK[]) => isSignedBy(token, kid === '' ? all : all.filter((key) => key.kid === kid))
+      const named = (all: PublishedKey[]) => (kid === '' ? all : all.filter(({ id }) => id === kid))
+      const verifiesWith = (all: PublishedKey[]) => isSignedBy(token, usableKeys(named(all)))
       const cached = keys
       const hit = await verifiesWith(cached)
       if (hit ? now() >= expiresAt : inFlight !== undefined || allowMissFetch()) await refresh()
       if (keys === cached ? hit : await verifiesWith(keys)) return
-      throw lastError ?? new Error(UNKNOWN_KEY)
+      const reason = noUsableKeyError(named(keys))
+      throw lastError ?? new Error(reason === undefined ? UNKNOWN_KEY : `${UNKNOWN_KEY}: ${reason}`)
     },
   }
 }
@@ -122,14 +136,4 @@ function freshnessOf(headers: OutboundResponse['headers']): Millis | undefined {
   if (maxAge === undefined) return undefined
   const age = Number(/^\d{1,12}$/.exec(headers?.age ?? '')?.[0] ?? 0)
   return Math.max(0, Number(maxAge) - age) * 1000
-}
-
-/**
- * Normalizes a JWK, because `jose` rejects empty fields and a public key whose `key_ops` lists "sign", both of which
- * providers publish.
- */
-function normalized({ use, alg, key_ops, ...key }: JWK): JWK {
-  const operations = Array.isArray(key_ops) ? key_ops : []
-  const isForSignatures = operations.length === 0 || operations.includes('verify') || operations.includes('sign')
-  return { ...key, ...(use && { use }), ...(alg && { alg }), ...(!isForSignatures && { key_ops: operations }) }
 }

@@ -4,6 +4,7 @@
  */
 
 import { quoteGo } from '../../base/go/quote.ts'
+import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { trimTrailing } from '../../base/text/trim.ts'
 import type { Millis } from '../../base/text/units.ts'
@@ -24,6 +25,7 @@ const HAS_SCHEME = /^[a-z][a-z\d+.-]*:\/\//i
 
 export interface KubernetesDeps extends Pick<Host, 'now' | 'wake'> {
   send: SendRequest
+  log: Pick<Log, 'error'>
 }
 
 /** The fields of a Kubernetes API response that are used here. */
@@ -75,9 +77,12 @@ async function call(deps: KubernetesDeps, config: KubernetesConfig, path: string
   })
   const reply = parseReply(response.body)
   if (response.status >= 200 && response.status <= 299 && reply !== undefined) return reply
-  throw refused(
-    typeof reply?.message === 'string' ? reply.message : `the Kubernetes API responded with ${response.reason}`,
-  )
+  const error =
+    typeof reply?.message === 'string' ? reply.message : `the Kubernetes API responded with ${response.reason}`
+  if (response.status === 401 || response.status === 403) {
+    deps.log.error("the Kubernetes API rejected an auth method's ServiceAccountJWT", { error })
+  }
+  throw refused(error)
 }
 
 async function sendWithRetries(
@@ -112,7 +117,9 @@ function parseReply(body: Uint8Array): Reply | undefined {
 export function hostError(host: string): string | undefined {
   try {
     const { path } = parseUrl(withScheme(host))
-    return HAS_SCHEME.test(host) || path === '' ? undefined : `host must be a URL or a host:port pair: ${quoteGo(host)}`
+    return HAS_SCHEME.test(host) || path === '' || path === '/'
+      ? undefined
+      : `host must be a URL or a host:port pair: ${quoteGo(host)}`
   } catch (error) {
     return messageOf(error)
   }

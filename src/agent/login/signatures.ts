@@ -1,21 +1,40 @@
 /**
- * Parses JWTs and public keys and verifies signatures. `jose` does the cryptography; error texts follow go-jose, which
- * Consul uses.
+ * Parses JWTs and public keys and verifies signatures (RFC 7515, 7518). Error texts follow go-jose, which Consul uses.
+ * `jose` is not used here, because it rejects keys and signatures that Consul accepts.
  */
 
-import { createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
-import type { JWK } from 'jose'
+import { constants, createPublicKey, type KeyObject, type SigningOptions, verify, X509Certificate } from 'node:crypto'
 import { messageOf } from '../../base/message-of.ts'
 import { pemBlocks } from '../../base/text/pem.ts'
 import { type Payload, type RegisteredClaims, registeredOf } from '../../core/login/claims.ts'
 import { threadScheduler } from '../../host/scheduler.ts'
 import { decodeJson, untypedMap } from '../../wire/json/decode.ts'
 
-export type { JWK } from 'jose'
-export type Key = KeyObject | JWK
+interface Algorithm {
+  /** The type of its keys, or their curve. */
+  keyType: string
+  hash: string | null
+  options?: SigningOptions
+}
 
+const PSS = { padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_AUTO }
+const ECDSA = { dsaEncoding: 'ieee-p1363' } as const
 /** Only asymmetric algorithms are accepted, no HMAC. */
-const ALGORITHMS = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512', 'ES256', 'ES384', 'ES512', 'EdDSA', 'Ed25519']
+const ALGORITHMS = new Map<unknown, Algorithm>([
+  ['RS256', { keyType: 'rsa', hash: 'sha256' }],
+  ['RS384', { keyType: 'rsa', hash: 'sha384' }],
+  ['RS512', { keyType: 'rsa', hash: 'sha512' }],
+  ['PS256', { keyType: 'rsa', hash: 'sha256', options: PSS }],
+  ['PS384', { keyType: 'rsa', hash: 'sha384', options: PSS }],
+  ['PS512', { keyType: 'rsa', hash: 'sha512', options: PSS }],
+  ['ES256', { keyType: 'prime256v1', hash: 'sha256', options: ECDSA }],
+  ['ES384', { keyType: 'secp384r1', hash: 'sha384', options: ECDSA }],
+  ['ES512', { keyType: 'secp521r1', hash: 'sha512', options: ECDSA }],
+  ['EdDSA', { keyType: 'ed25519', hash: null }],
+  ['Ed25519', { keyType: 'ed25519', hash: null }],
+])
+/** Shorter moduli have been factored. */
+const RSA_BITS_MIN = 1024
 
 const NO_KEY = 'data does not contain any valid RSA, ECDSA, or ED25519 public keys'
 
@@ -38,6 +57,16 @@ export function readKey(pem: string): KeyObject | string {
     }
   }
   return ['rsa', 'ec', 'ed25519'].includes(key.asymmetricKeyType ?? '') ? key : NO_KEY
+}
+
+const typeOf = (key: KeyObject) => key.asymmetricKeyDetails?.namedCurve ?? key.asymmetricKeyType
+
+/** @returns why no token can be verified with the key, if that is so */
+export function unusableKeyError(key: KeyObject): string | undefined {
+  const type = typeOf(key)
+  if (![...ALGORITHMS.values()].some(({ keyType }) => keyType === type)) return `no JWT algorithm uses ${type} keys`
+  const bits = key.asymmetricKeyDetails?.modulusLength ?? RSA_BITS_MIN
+  return bits < RSA_BITS_MIN ? `it has ${bits} bits, and RSA keys need at least ${RSA_BITS_MIN}` : undefined
 }
 
 /** Like go-jose, ignore whitespace anywhere in a JWT: token files usually end with a newline. */
@@ -63,7 +92,7 @@ export function jwtFormatError(token: string): string | undefined {
 }
 
 /** @throws JsonError */
-export function headerOf(token: string): { alg?: unknown; kid?: unknown } {
+export function headerOf(token: string): { alg?: unknown; kid?: unknown; crit?: unknown; b64?: unknown } {
   return jsonOf(Buffer.from(token.split('.', 1)[0]!, 'base64url'))
 }
 
@@ -88,18 +117,30 @@ export function jsonOf(bytes: Uint8Array): Record<string, unknown> {
   return decodeJson(bytes, untypedMap) ?? {}
 }
 
-/** Whether one of the keys verifies the token's signature. */
-export async function isSignedBy(token: string, keys: readonly Key[]): Promise<boolean> {
-  const { compactVerify } = await import('jose')
+/**
+ * Whether one of the keys verifies the token's signature.
+ * @param token has passed `jwtFormatError`
+ * @param keys have passed `unusableKeyError`
+ */
+export async function isSignedBy(token: string, keys: readonly KeyObject[]): Promise<boolean> {
+  const header = headerOf(token)
+  const algorithm = ALGORITHMS.get(header.alg)
+  if (algorithm === undefined || needsExtension(header)) return false
+  const dot = token.lastIndexOf('.')
+  const signed = Buffer.from(token.slice(0, dot))
+  const signature = Buffer.from(token.slice(dot + 1), 'base64url')
   for (const [n, key] of keys.entries()) {
-    // Each attempt parses the header again, and one with a key of another type fails without leaving this tick.
     if (n > 0) await threadScheduler.turn('requests')
-    try {
-      await compactVerify(token, key, { algorithms: ALGORITHMS })
-      return true
-    } catch {
-      // The key does not match or is unusable: try the next one.
-    }
+    if (typeOf(key) !== algorithm.keyType) continue
+    const isValid = await new Promise<boolean>((resolve) => {
+      verify(algorithm.hash, signed, { key, ...algorithm.options }, signature, (error, ok) => resolve(!error && ok))
+    }).catch(() => false)
+    if (isValid) return true
   }
   return false
+}
+
+/** Whether the header marks an extension as critical (RFC 7515 section 4.1.11), other than `b64` with its default. */
+function needsExtension({ crit, b64 }: ReturnType<typeof headerOf>): boolean {
+  return crit !== undefined && !(Array.isArray(crit) && crit.length === 1 && crit[0] === 'b64' && b64 === true)
 }

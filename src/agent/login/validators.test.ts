@@ -1,6 +1,6 @@
 /** Auth method validators on a virtual clock: the JWKS cache, Kubernetes retries and provider quirks. */
 import assert from 'node:assert/strict'
-import { generateKeyPairSync } from 'node:crypto'
+import { constants, generateKeyPairSync, type KeyObject, sign as signBytes } from 'node:crypto'
 import { suite, test } from 'node:test'
 import { selfSigned } from '../../../test/support/certificates.ts'
 import { newKey, publicJwk, type SigningKey, sign } from '../../../test/support/identity-providers.ts'
@@ -40,15 +40,16 @@ function setUp(
       return { status, reason: String(status), headers, contentType: 'application/json', body }
     },
   }
+  const logged: string[] = []
   const log = makeLog(
     'test',
-    () => {},
+    ({ message, fields }) => void logged.push(`${message}: ${fields?.error}`),
     () => 'error',
   )
   const validators = makeValidators(host, log)
   const method = { Name: 'm', Type, Config, DisplayName: '', Description: '', MaxTokenTTL: 0, TokenLocality: '' }
   const validator = (ModifyIndex = 1) => validators.get({ ...method, CreateIndex: 1, ModifyIndex })
-  return { clock, requests, validator, login: async (jwt: string) => (await validator()).identify(jwt) }
+  return { clock, requests, logged, validator, login: async (jwt: string) => (await validator()).identify(jwt) }
 }
 
 const BAD_SIGNATURE = /failed to verify id token signature/
@@ -140,12 +141,105 @@ suite('the JWKS cache', () => {
   })
 
   test('accepts signature keys with loose metadata, and no other keys', async () => {
-    for (const members of [{ key_ops: ['sign', 'verify'] }, { key_ops: [] }, { use: '' }, { alg: '' }, { use: null }]) {
+    for (const members of [
+      { key_ops: ['sign', 'verify'] },
+      { key_ops: [] },
+      { use: '' },
+      { alg: '' },
+      { use: null },
+      { d: null, p: null, x5c: null },
+      { alg: 'ES384' },
+    ]) {
       await withKeys({}, members).login(one)
     }
-    for (const members of [{ key_ops: ['encrypt'] }, { use: 'enc' }, { alg: 'ES384' }]) {
-      await assert.rejects(withKeys({}, members).login(one), BAD_SIGNATURE)
+    for (const members of [{ key_ops: ['encrypt'] }, { use: 'enc' }, { d: 'AQAB' }, { x: null }, { kty: 'oct' }]) {
+      await assert.rejects(withKeys({}, members).validator(), /JWKSURL: key "one" cannot verify signatures: it/)
     }
+  })
+
+  test('accepts the media type of a key set', async () => {
+    const { login } = setUp('jwt', { JWKSURL: 'http://127.0.0.1/openid/v1/jwks' }, ({ headers }) =>
+      headers.Accept?.includes('application/jwk-set+json')
+        ? { json: { keys: [publicJwk(one)] } }
+        : { status: 406, json: {} },
+    )
+    await login(await sign(one, {}))
+  })
+
+  test('logs a failed refresh, although logins succeed', async () => {
+    const { login, server, clock, logged } = withKeys()
+    await login(one)
+    server.status = 403
+    clock.now = 300_000
+    await login(one)
+    assert.match(logged.join('\n'), /^failed to refresh the keys of an auth method: .*get keys failed: 403/)
+  })
+})
+
+suite('signatures', () => {
+  const rsa = (modulusLength: number) => generateKeyPairSync('rsa', { modulusLength })
+  const ec = (namedCurve: string) => generateKeyPairSync('ec', { namedCurve })
+  const short = rsa(1024)
+  const jwkOf = (key: KeyObject, kid = 'one') => ({ ...key.export({ format: 'jwk' }), kid })
+  const pemOf = (key: KeyObject) => String(key.export({ type: 'spki', format: 'pem' }))
+  const withJwks = (...keys: object[]) => setUp('jwt', { JWKSURL: 'http://127.0.0.1/keys' }, () => ({ json: { keys } }))
+  const withPems = (...keys: KeyObject[]) =>
+    setUp('jwt', { JWTValidationPubKeys: keys.map(pemOf) }, () => assert.fail())
+
+  /** `jose` refuses to make most of these tokens. */
+  function token(header: object, signature: (signed: Buffer) => Buffer): string {
+    const parts = [header, { iat: Math.floor(Date.now() / 1000) }]
+    const signed = parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.')
+    return `${signed}.${signature(Buffer.from(signed)).toString('base64url')}`
+  }
+  const byRsa = (header: object, key = short.privateKey) => token(header, (signed) => signBytes('sha256', signed, key))
+
+  test("verify with each algorithm of the key's type, and only if they are intact", async () => {
+    const [long, edwards] = [rsa(2048), generateKeyPairSync('ed25519')]
+    const pairs = { RS256: long, RS384: long, RS512: long, PS256: long, PS384: long, PS512: long, EdDSA: edwards }
+    const curves = { ES256: ec('P-256'), ES384: ec('P-384'), ES512: ec('P-521') }
+    for (const [algorithm, { publicKey, privateKey }] of Object.entries({ ...pairs, ...curves })) {
+      const key = { id: 'one', secret: privateKey, algorithm, pem: '' }
+      const [jwt, other] = [await sign(key, {}), await sign(key, { sub: 'other' })]
+      for (const { login } of [withPems(publicKey), withJwks({ ...jwkOf(publicKey), alg: 'RS256' })]) {
+        await login(jwt)
+        await assert.rejects(login(other.replace(/[^.]+$/, jwt.split('.')[2]!)), /signature/, algorithm)
+        await assert.rejects(login(jwt.replace(/[^.]+$/, '')), /signature/, algorithm)
+      }
+    }
+  })
+
+  test('verify with an RSA key of 1,024 bits, and with the longest PSS salt', async () => {
+    const pss = { padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_MAX_SIGN }
+    for (const { login } of [withPems(short.publicKey), withJwks(jwkOf(short.publicKey))]) {
+      await login(byRsa({ alg: 'RS256' }))
+      await login(token({ alg: 'PS256' }, (signed) => signBytes('sha256', signed, { key: short.privateKey, ...pss })))
+    }
+  })
+
+  test('do not verify with another type of algorithm, or with a critical extension', async () => {
+    const { login } = withPems(short.publicKey)
+    for (const header of [
+      ...['none', 'HS256', 'ES256', 'EdDSA', 'toString', undefined].map((alg) => ({ alg })),
+      { alg: 'RS256', crit: ['exp'], exp: 1 },
+      { alg: 'RS256', crit: ['b64'], b64: false },
+    ]) {
+      await assert.rejects(login(byRsa(header)), /no known key/, JSON.stringify(header))
+    }
+  })
+
+  test('name the reason if a key is unusable, and need one usable key', async () => {
+    const weak = rsa(512)
+    const reason = /cannot verify signatures: it has 512 bits, and RSA keys need at least 1024/
+    await assert.rejects(withPems(weak.publicKey).validator(), reason)
+    await assert.rejects(withJwks(jwkOf(weak.publicKey)).validator(), reason)
+    await assert.rejects(withPems(ec('secp256k1').publicKey).validator(), /no JWT algorithm uses secp256k1 keys/)
+    const pems = withPems(weak.publicKey, short.publicKey)
+    const jwks = withJwks(jwkOf(weak.publicKey, 'weak'), jwkOf(short.publicKey))
+    for (const { login } of [pems, jwks]) await login(byRsa({ alg: 'RS256' }))
+    const forged = byRsa({ alg: 'RS256', kid: 'weak' }, weak.privateKey)
+    await assert.rejects(pems.login(forged), /no known key/)
+    await assert.rejects(jwks.login(forged), reason)
   })
 })
 
@@ -176,6 +270,22 @@ suite('the Kubernetes API', () => {
     assert.deepEqual(await loginAfter([after(429, '3600')]), ['try later', 1, 0])
     assert.deepEqual(await loginAfter([{ status: 500 }]), ['try later', 1, 0])
     assert.deepEqual(await loginAfter([after(403, '1')]), ['try later', 1, 0])
+  })
+
+  test('may be a host with a trailing slash, and its failures are logged', async () => {
+    const jwt = await sign(newKey(), {})
+    const Config = { Host: '127.0.0.1:6443/', CACert: (await selfSigned()).cert, ServiceAccountJWT: jwt }
+    const statuses = [404, 401, 500]
+    const { login, logged, requests } = setUp('kubernetes', Config, () =>
+      statuses.length > 0 ? { status: statuses.shift()!, json: { message: 'no' } } : Promise.reject(new Error('EOF')),
+    )
+    for (let i = 0; i < 4; i++) await assert.rejects(login(jwt))
+    assert.equal(requests[0]!.url, 'https://127.0.0.1:6443/apis/authentication.k8s.io/v1/tokenreviews')
+    assert.deepEqual(logged, [
+      "the Kubernetes API rejected an auth method's ServiceAccountJWT: no",
+      "request to an auth method's provider failed: 500",
+      "request to an auth method's provider failed: EOF",
+    ])
   })
 })
 

@@ -2,12 +2,14 @@
  * Auth method validators, which turn a bearer token into an identity. A validator, with its keys and provider metadata,
  * is created once and cached until its auth method changes.
  */
+import type { KeyObject } from 'node:crypto'
 import { deepEqual } from '../../base/data/deep-equal.ts'
 import { quoteGo } from '../../base/go/quote.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Slices } from '../../base/slices.ts'
 import type { Instant } from '../../base/text/units.ts'
+import { withoutPassword } from '../../base/text/without-password.ts'
 import { claimsError, claimsFrom, type Payload, refused } from '../../core/login/claims.ts'
 import { configOf, type KubernetesConfig, type TokenConfig } from '../../core/login/config.ts'
 import { type Identity, identityOfAccount, identityOfClaims } from '../../core/login/identity.ts'
@@ -22,10 +24,10 @@ import { discover, type Provider, verifyIdToken } from './provider.ts'
 import {
   isSignedBy,
   jwtFormatError,
-  type Key,
   type ParsedClaims,
   readClaims,
   readKey,
+  unusableKeyError,
   withoutWhitespace,
 } from './signatures.ts'
 
@@ -50,11 +52,8 @@ export function makeValidators(host: Pick<Host, 'fetch' | 'date' | 'now' | 'wake
   /** By name, in least-recently-used order. */
   const cache = new Map<string, { method: AclAuthMethod; validator: Promise<Validator> }>()
   const now = () => host.date() / 1000
-  const send: SendRequest = (request) => {
-    if (host.fetch === undefined) return Promise.reject(new Error('outbound HTTP requests are not available'))
-    return host.fetch(request)
-  }
-  const deps = { send, now: () => host.now(), wake: (at: Instant, run: () => void) => host.wake(at, run) }
+  const send = loggingFailures(host, log)
+  const deps = { send, log, now: () => host.now(), wake: (at: Instant, run: () => void) => host.wake(at, run) }
 
   /** Creates a validator. Rejects if the configuration is invalid or a server is unreachable. */
   async function open(method: AclAuthMethod): Promise<Validator> {
@@ -63,7 +62,9 @@ export function makeValidators(host: Pick<Host, 'fetch' | 'date' | 'now' | 'wake
     if (config.type === 'kubernetes') return kubernetesValidator(config)
     if (config.type === 'aws-iam') {
       const { awsIamValidator } = await import('./aws-iam.ts')
-      return { identify: await awsIamValidator(host, config) }
+      return {
+        identify: await awsIamValidator({ ...deps, date: () => host.date(), random: host.random, fetch: send }, config),
+      }
     }
     const { OIDCDiscoveryURL: provider, OIDCDiscoveryCACert, JWKSURL, JWKSCACert } = config
     if (provider !== '') {
@@ -154,12 +155,28 @@ export function makeValidators(host: Pick<Host, 'fetch' | 'date' | 'now' | 'wake
       } catch (error) {
         // Failures are not cached: the server may be reachable at the next login.
         if (cache.get(Name)?.validator === validator) cache.delete(Name)
+        log.error('failed to initialize an auth method', { method: Name, error: messageOf(error) })
         throw refused(
           `auth method validator for ${quoteGo(Name)} could not be initialized: ${messageOf(error)}`,
           'server-failure',
         )
       }
     },
+  }
+}
+
+/** A failed login reaches only its client, so the leader logs when the provider is the cause. */
+function loggingFailures(host: Pick<Host, 'fetch'>, log: Log): SendRequest {
+  return async (request) => {
+    if (host.fetch === undefined) throw new Error('outbound HTTP requests are not available')
+    const server = withoutPassword(/^[^/]*\/\/[^/?#]*/.exec(request.url)?.[0] ?? '')
+    const report = (error: string) => log.error("request to an auth method's provider failed", { server, error })
+    const response = await host.fetch(request).catch((error: unknown) => {
+      report(messageOf(error))
+      throw error
+    })
+    if (response.status >= 500) report(response.reason)
+    return response
   }
 }
 
@@ -173,14 +190,19 @@ function jwtValidator(config: TokenConfig, verify: (bearer: string) => Promise<P
   }
 }
 
-function* readKeys(pems: readonly string[]): Slices<Key[]> {
-  const keys: Key[] = []
+/** @throws Error if a key is malformed, or none is usable */
+function* readKeys(pems: readonly string[]): Slices<KeyObject[]> {
+  const keys: KeyObject[] = []
+  let problem: string | undefined
   for (const [i, pem] of pems.entries()) {
     if (i > 0) yield
     const key = readKey(pem)
     if (typeof key === 'string') throw new Error(`error parsing public key JWTValidationPubKeys[${i}]: ${key}`)
-    keys.push(key)
+    const reason = unusableKeyError(key)
+    if (reason === undefined) keys.push(key)
+    else problem ??= `JWTValidationPubKeys[${i}] cannot verify signatures: ${reason}`
   }
+  if (keys.length === 0 && problem !== undefined) throw new Error(problem)
   return keys
 }
 
