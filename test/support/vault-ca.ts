@@ -50,7 +50,8 @@ export function makeCaServer(primary?: PrimaryCa) {
   const network = { down: false }
   /** The way to the primary datacenter. */
   const wan = { down: false, signs: true }
-  const clock = { aheadMs: 0 }
+  /** Timers with a delay of up to `skipsWaitsUpToMs` fire at once. */
+  const clock = { aheadMs: 0, skipsWaitsUpToMs: -1 }
   const hooks = { beforeCommit: async (_: Command) => {} }
   let now = 0
   let authority: CaManager | undefined
@@ -60,6 +61,10 @@ export function makeCaServer(primary?: PrimaryCa) {
     date: () => Date.now() + clock.aheadMs,
     random: seededRandom(1),
     wake(at: number, run: () => void) {
+      if (at - now <= clock.skipsWaitsUpToMs) {
+        const immediate = setImmediate(run)
+        return () => clearImmediate(immediate)
+      }
       const timer = { at, run }
       timers.add(timer)
       return () => void timers.delete(timer)

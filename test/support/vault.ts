@@ -36,14 +36,14 @@ const COMMON = {
 
 /**
  * Starts Vault in dev mode.
- * @param listeners in addition to the plain HTTP one
+ * @param listeners in addition to the plain HTTP one: the settings of a TCP listener, or `{ unix: settings }`
  */
 export async function startVault(listeners: object[] = [], env: Record<string, string> = {}): Promise<VaultServer> {
   const address = `127.0.0.1:${(await freePorts()).http}`
   const args = ['-dev', '-dev-no-store-token', `-dev-root-token-id=${DEV_TOKEN}`, `-dev-listen-address=${address}`]
   const config = {
     disable_clustering: true,
-    ...(listeners.length > 0 && { listener: listeners.map((tcp) => ({ tcp })) }),
+    ...(listeners.length > 0 && { listener: listeners.map((each) => ('unix' in each ? each : { tcp: each })) }),
   }
   // Dev mode mounts this last.
   return launch(address, args, config, 'sys/mounts/secret/tune', env)

@@ -9,12 +9,17 @@ import { type LoginCache, openToken } from './vault-token.ts'
 export interface VaultClient {
   /** @param path below the mount. @returns the response's `data`; rejects with Vault's error message */
   read(mount: VaultMount, path: string): Promise<VaultData>
+  list(mount: VaultMount, path: string): Promise<VaultData>
   write(mount: VaultMount, path: string, data: VaultData): Promise<VaultData>
+  /** A write that creates a key, and so is not retried after a server error. */
+  generate(mount: VaultMount, path: string, data: VaultData): Promise<VaultData>
   delete(mount: VaultMount, path: string): Promise<void>
   /** The raw body, such as PEM. @returns undefined if nothing is mounted there */
   text(mount: VaultMount, path: string): Promise<string | undefined>
   stop(): void
 }
+
+type RequestOptions = Pick<VaultRequest, 'query' | 'data' | 'isNotRepeatable'>
 
 export interface VaultClientDeps {
   host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'fetch' | 'wallSteps'>
@@ -28,11 +33,12 @@ export interface VaultClientDeps {
 export async function openVault(settings: VaultSettings, deps: VaultClientDeps): Promise<VaultClient> {
   const { host, env, filePolicy, logins, log } = deps
   const files = await restrictedFiles(settings, filePolicy, log)
-  const send = await connectToVault(host, settings, files, env)
+  const stopping = new AbortController()
+  const send = await connectToVault(settings, { host, files, env, stopped: stopping.signal })
   const token = await openToken({ host, env, send, files, logins, log }, settings)
 
-  async function request(method: VaultRequest['method'], mount: VaultMount, path: string, data?: VaultData) {
-    const first = { method, namespace: mount.namespace, path: mount.path + path, token: token.current(), data }
+  async function request(method: VaultRequest['method'], mount: VaultMount, path: string, options?: RequestOptions) {
+    const first = { method, namespace: mount.namespace, path: mount.path + path, token: token.current(), ...options }
     try {
       return await send(first)
     } catch (error) {
@@ -46,12 +52,17 @@ export async function openVault(settings: VaultSettings, deps: VaultClientDeps):
   const dataOf = (body: string): VaultData => (JSON.parse(body || '{}') as { data?: VaultData }).data ?? {}
   return {
     read: (mount, path) => request('GET', mount, path).then(dataOf),
-    write: (mount, path, data) => request('POST', mount, path, data).then(dataOf),
+    list: (mount, path) => request('GET', mount, path, { query: 'list=true' }).then(dataOf),
+    write: (mount, path, data) => request('POST', mount, path, { data }).then(dataOf),
+    generate: (mount, path, data) => request('POST', mount, path, { data, isNotRepeatable: true }).then(dataOf),
     delete: async (mount, path) => void (await request('DELETE', mount, path)),
     text: (mount, path) =>
       request('GET', mount, path).catch((error: unknown) =>
         hasStatus(error, 404) ? undefined : Promise.reject(error),
       ),
-    stop: token.stop,
+    stop() {
+      stopping.abort()
+      token.stop()
+    },
   }
 }

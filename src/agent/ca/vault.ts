@@ -127,7 +127,7 @@ async function setUpIntermediate({ vault, intermediate, intermediateMs, leafMs, 
 /** Generates and installs a new intermediate. @param sign signs its CSR */
 async function renewIntermediate(pki: Pki, sign: (request: string) => Promise<string>): Promise<string> {
   const { vault, intermediate } = pki
-  const generated = await vault.write(intermediate, 'intermediate/generate/internal', pki.newCa())
+  const generated = await vault.generate(intermediate, 'intermediate/generate/internal', pki.newCa())
   const certificate = await sign(textOf(generated, 'csr')).catch(async (error: unknown) => {
     // The leader retries for as long as signing fails, and each attempt would leave a key in the mount.
     if (typeof generated.key_id === 'string')
@@ -175,12 +175,15 @@ async function readRoot({ vault, root, signer }: Pki): Promise<CertificateInfo |
 }
 
 async function createRoot({ vault, root, rootMs, signer, newCa }: Pki): Promise<CertificateInfo> {
-  if ((await certificateAt(vault, root)) === undefined) {
+  const existing = await certificateAt(vault, root)
+  // Vault would add a second root to the mount.
+  if (existing) throw new ConsulError('refused', `a root has just appeared in ${root.path} in Vault: try again`)
+  if (existing === undefined) {
     const config = { max_lease_ttl: duration(rootMs), default_lease_ttl: duration(rootMs) }
     const body = { type: 'pki', description: 'root CA backend for Consul Connect', config }
     await vault.write(mounts(root), nameOf(root), body)
   }
-  const generated = await vault.write(root, 'root/generate/internal', newCa())
+  const generated = await vault.generate(root, 'root/generate/internal', newCa())
   return signer.run('factsOf', `${textOf(generated, 'certificate')}\n`)
 }
 
@@ -192,7 +195,7 @@ async function issuerPath({ vault, root, signer }: Pki, certificate: string): Pr
   const { id } = await signer.run('factsOf', certificate)
   const isWanted = async (pem: unknown) => !!pem && (await signer.run('factsOf', String(pem))).id === id
   if (await isWanted(await certificateAt(vault, root))) return 'root'
-  const { keys } = await vault.read(root, 'issuers?list=true')
+  const { keys } = await vault.list(root, 'issuers')
   for (const issuer of Array.isArray(keys) ? keys : []) {
     if (await isWanted((await vault.read(root, `issuer/${issuer}/json`)).certificate)) return `issuer/${issuer}`
   }
