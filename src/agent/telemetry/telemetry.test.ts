@@ -6,10 +6,12 @@ import { createServer as createHttp } from 'node:http'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
+import { gunzipSync } from 'node:zlib'
 import { Disposables } from '../../base/disposables.ts'
-import { silentLog } from '../../base/logging/log.ts'
+import { makeLog, silentLog } from '../../base/logging/log.ts'
 import { Registry } from '../../base/metrics/metrics.ts'
 import type { Host } from '../../host/host.ts'
 import { AF_UNIX, loadLibc, SOCK_DGRAM, unixAddress } from '../../host/net/unix-datagram.ts'
@@ -270,7 +272,7 @@ test('an OpenTelemetry collector gets counters, histograms and gauges, and no ex
   const registry = new Registry({ prefix: 'consul', host: 'web1', allow: [], block: [], allowByDefault: true }, 0)
   registry.gauge('raft.last_index', () => 7)
   const endpoint = `http://127.0.0.1:${port}/v1/metrics`
-  const stop = await sendOtlp({ endpoint, registry, intervalMs: 50, nodeId: 'f0e1', hostname: 'web1' })
+  const stop = await sendOtlp({ endpoint, registry, log: silentLog, intervalMs: 50, nodeId: 'f0e1', hostname: 'web1' })
   t.after(() => {
     // Close the collector after the final export.
     received = () => collector.close()
@@ -310,6 +312,39 @@ test('an OpenTelemetry collector gets counters, histograms and gauges, and no ex
       ['consul.raft.last_index', 1],
     ],
   )
+})
+
+test('OTLP follows its variables, and logs a lasting failure once, and its end', async (t) => {
+  const variables = { OTEL_EXPORTER_OTLP_HEADERS: 'x-team=B%C3%BCro', OTEL_EXPORTER_OTLP_METRICS_COMPRESSION: 'gzip' }
+  Object.assign(process.env, variables)
+  const requests: string[] = []
+  const collector = createHttp(async (request, response) => {
+    const team = Buffer.from(String(request.headers['x-team']), 'latin1')
+    requests.push(`${team} ${Object.keys(JSON.parse(String(gunzipSync(await buffer(request)))))}`)
+    response.writeHead(requests.length <= 3 ? 401 : 200).end('who?')
+  })
+  await new Promise<void>((done) => collector.listen(0, '127.0.0.1', done))
+  const endpoint = `127.0.0.1:${(collector.address() as { port: number }).port}`
+  const registry = new Registry({ prefix: 'consul', host: '', allow: [], block: [], allowByDefault: true }, 0)
+  registry.gauge('raft.last_index', () => 7)
+  const logged: unknown[] = []
+  let recovered = () => {}
+  const log = makeLog(
+    'test',
+    ({ level, fields }) => {
+      logged.push(fields?.error ?? level)
+      if (level === 'info') recovered()
+    },
+    () => 'info',
+  )
+  const stop = await sendOtlp({ endpoint, registry, log, intervalMs: 20, nodeId: 'f0e1', hostname: 'web1' })
+  t.after(() => {
+    for (const name of Object.keys(variables)) delete process.env[name]
+    stop()
+    collector.unref()
+  })
+  await new Promise<void>((done) => (recovered = done))
+  assert.deepEqual([logged, requests[0]], [['401 Unauthorized: who?', 'info'], 'Büro resourceMetrics'])
 })
 
 test('the OTLP endpoint may be a base address or a full metrics URL', () => {

@@ -73,7 +73,8 @@ export async function startTelemetry(
   }
   if (config.otlpEndpoint !== '') {
     const { sendOtlp } = await import('./otlp.ts')
-    disposables.defer(await sendOtlp({ endpoint: config.otlpEndpoint, registry, nodeId, hostname: host.hostname() }))
+    const endpoint = config.otlpEndpoint
+    disposables.defer(await sendOtlp({ endpoint, registry, log: host.log, nodeId, hostname: host.hostname() }))
   }
   if (config.statsiteAddress !== '') disposables.defer(sendStream(registry, host, config.statsiteAddress))
   const retentionMs = config.prometheusRetention > 0 ? config.prometheusRetention : DEFAULT_RETENTION_MS
