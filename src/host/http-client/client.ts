@@ -2,7 +2,9 @@
  * The outbound HTTP client of checks, watches, logins, Vault, cloud APIs and exports. It sends what Go's client would
  * send, and fails with its messages (`test/e2e/http-client` compares the two). Each request has its own connection.
  */
+
 import { quoteGo } from '../../base/go/quote.ts'
+import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import { type ExchangeOptions, exchange } from './exchange.ts'
 import { locationOf, type RedirectPolicy, redirected } from './redirects.ts'
 import { type HttpRequest, validateMethod } from './request.ts'
@@ -11,8 +13,6 @@ import type { ResponseHead } from './response-reader.ts'
 import { parseUrl, urlText } from './url.ts'
 
 const REDIRECTS_MAX = 10
-/** A timer with a longer delay fires at once. */
-const TIMER_MS_MAX = 2 ** 31 - 1
 const HEADERS_TIMEOUT = 'context deadline exceeded (Client.Timeout exceeded while awaiting headers)'
 const BODY_TIMEOUT = 'context deadline exceeded (Client.Timeout or context cancellation while reading body)'
 
@@ -34,8 +34,7 @@ export async function send(
   const invalid = validateMethod(method)
   if (invalid !== undefined) throw new Error(invalid)
   const first = parseUrl(url)
-  const { redirects, signal } = options
-  const timeoutMs = Math.min(options.timeoutMs, TIMER_MS_MAX)
+  const { redirects, signal, timeoutMs } = options
   const controller = new AbortController()
   let timeout: Error | undefined
   const timer = setTimeout(() => {
@@ -46,7 +45,7 @@ export async function send(
   signal?.addEventListener('abort', stop, { once: true })
   if (signal?.aborted) stop()
   const skipBody = (response: ResponseHead) => redirects !== undefined && locationOf(response) !== undefined
-  const each = { ...options, timeoutMs, signal: controller.signal, skipBody }
+  const each = { ...options, signal: controller.signal, skipBody }
   let request: HttpRequest = { method, url: first, headers, body }
   let lastLocation: string | undefined
   try {

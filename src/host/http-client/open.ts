@@ -2,11 +2,10 @@
  * Opens the connection for an HTTP request: directly to the URL's host, or to the proxy selected by the environment.
  * HTTPS requests tunnel through the proxy. Sources: Go's net/http/transport.go (dialConn); RFC 1928, 1929.
  */
-import { once } from 'node:events'
-import { connect, type Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import type { Millis } from '../../base/text/units.ts'
 import type { ProbeTls } from '../../model/catalog/check-settings.ts'
-import { type DialTarget, dialTcp } from '../net/dial.ts'
+import { type DialTarget, dialTcp, dialUnix } from '../net/dial.ts'
 import { dialErrorText } from '../probes/errors.ts'
 import { upgradeToTls } from '../tls/tls.ts'
 import { DEFAULT_PORTS, fullAddress, type ProxySelector, proxyFor } from './proxies.ts'
@@ -71,12 +70,9 @@ export async function openTunnel(url: HttpUrl, options: OpenOptions): Promise<So
 
 /** Opens a Unix socket or a named pipe, on which HTTP is spoken without TLS. @throws Error with Go's message */
 export async function openUnixSocket(path: string, { signal }: Pick<OpenOptions, 'signal'>): Promise<Opened> {
-  const socket = connect({ path })
   try {
-    await once(socket, 'connect', { signal })
-    return { socket }
+    return { socket: await dialUnix(path, signal) }
   } catch (error) {
-    socket.on('error', () => {}).destroy()
     signal.throwIfAborted()
     throw new Error(dialErrorText('unix', path, error), { cause: error })
   }
