@@ -20,6 +20,7 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/peering.test.ts',
   'test/sim/acknowledgements.test.ts',
 
+  'src/agent/ca/promotion.test.ts',
   'src/agent/raft/pending-locks.test.ts',
   'test/e2e/cli/metrics-signal.test.ts',
   'test/e2e/cli/lock-job.test.ts',

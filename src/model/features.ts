@@ -22,6 +22,8 @@ export interface FeatureInfo {
 export const FEATURE_TAG = 'proconsul_ft'
 /** The Serf tag of a server with `proconsul.agentless.leases`. */
 export const LEASES_TAG = 'proconsul_leases'
+/** A server's `primary_datacenter`, if its configuration sets one. */
+export const PRIMARY_TAG = 'proconsul_primary'
 /** Raise it with the first release that adds a feature below. */
 export const FEATURE_LEVEL = 8
 /** From this level on, every change of a result raises its index, and wakes its blocking queries and streams. */

@@ -40,9 +40,8 @@ interface PrimaryCa {
   signIntermediate(request: string): Promise<string>
 }
 
-/** @param primary makes this the CA of the secondary datacenter dc2, whose start does not wait for anything */
-export function makeCaServer(primary?: PrimaryCa) {
-  const datacenter = primary === undefined ? 'dc1' : 'dc2'
+/** @param primary makes this the CA of a secondary datacenter, whose start does not wait for anything */
+export function makeCaServer(primary?: PrimaryCa, datacenter = primary === undefined ? 'dc1' : 'dc2') {
   const cluster = makeCluster()
   const logged: string[] = []
   const requests: OutboundRequest[] = []
@@ -108,7 +107,7 @@ export function makeCaServer(primary?: PrimaryCa) {
     if (outcome()!.startsWith('Failed')) throw new Error(outcome())
   }
 
-  return {
+  const server = {
     logged,
     requests,
     timers,
@@ -134,7 +133,7 @@ export function makeCaServer(primary?: PrimaryCa) {
         store: cluster.store,
         signer: inProcessSigner,
         tokens: { get: () => '' },
-        config: { datacenter, primaryDatacenter: 'dc1', connect },
+        config: { datacenter, primaryDatacenter: primary === undefined ? datacenter : 'primary', connect },
         caller: { call: callPrimary } as unknown as Caller,
         propose: (command) => hooks.beforeCommit(command).then(() => cluster.apply(command)),
         log: makeLog(
@@ -144,6 +143,25 @@ export function makeCaServer(primary?: PrimaryCa) {
         ),
       })
       return reelect()
+    },
+
+    /** Restarts as a secondary of another datacenter, or as the primary. */
+    follow(next: PrimaryCa | undefined, options?: LeaderOptions): Promise<void> {
+      primary = next
+      return server.start(options)
+    },
+
+    store: cluster.store,
+    apply: (command: Command) => cluster.apply(command),
+
+    /** Writes the stored configuration again, with these changes and `ForceWithoutCrossSigning`. */
+    force(changes: CaConfig = {}) {
+      const stored = state().config!
+      return authority!.configure({
+        ...stored,
+        Config: { ...stored.Config, ...changes },
+        ForceWithoutCrossSigning: true,
+      })
     },
 
     configure: (Config: CaConfig, Provider = 'vault', ModifyIndex = 0) =>
@@ -178,6 +196,7 @@ export function makeCaServer(primary?: PrimaryCa) {
       return elapsed
     },
   }
+  return server
 }
 
 /** Whether signatures lead from the first certificate of the chain, through any of the others, to the root. */

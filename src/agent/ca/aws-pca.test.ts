@@ -83,7 +83,7 @@ function datacenter(t: TestContext, aws: Aws, caProvider = 'aws-pca', caConfig: 
     stop: () => manager!.stop(),
 
     /** Leads as a new process on the same replicated state, until the outcome is logged. */
-    async lead(outcome = /^initialized primary/) {
+    async lead(outcome = /^initialized primary/, primaryDatacenter = 'dc1') {
       manager?.stop()
       const connect = { enabled: true, clusterId: '', vaultCredentialDirs: [], caProvider, caConfig }
       manager = new CaManager({
@@ -92,7 +92,7 @@ function datacenter(t: TestContext, aws: Aws, caProvider = 'aws-pca', caConfig: 
         signer: inProcessSigner,
         tokens: { get: () => '' },
         env: { ...awsEnvironment(aws.url), ...TEST_KEYS, AWS_REGION: 'us-west-2', AWS_MAX_ATTEMPTS: '1' },
-        config: { datacenter: name, primaryDatacenter: 'dc1', connect },
+        config: { datacenter: name, primaryDatacenter, connect },
         caller: { call } as unknown as Caller,
         propose: async (command) => cluster.apply(command),
         log: makeLog(
@@ -340,4 +340,17 @@ test('a secondary datacenter switches to it and back without a new root', async 
   await ca.configure('consul')
   assert.ok(chainsTo(await ca.leaf(), primary.root().RootCert))
   assert.deepEqual([ca.state().config!.State, ca.state().roots.length], [null, 1])
+})
+
+test('a promoted secondary signs with its subordinate CA, which never becomes the root', async (t) => {
+  const { aws, ca: primary } = await leading(t)
+  const ca = datacenter(t, aws, 'aws-pca', undefined, primary)
+  await ca.lead(/^received new intermediate/)
+  await ca.lead(undefined, 'dc2')
+  await assert.rejects(ca.configure('aws-pca', {}, true), /is an intermediate of the active root/)
+  assert.equal(ca.root().ID, primary.root().ID)
+  assert.ok(chainsTo(await ca.leaf(), primary.root().RootCert))
+
+  await ca.configure('aws-pca', { ExistingARN: aws.authorities[0]!.Arn })
+  assert.deepEqual([ca.root().ID, ca.root().SigningKeyID], [primary.root().ID, primary.root().SigningKeyID])
 })

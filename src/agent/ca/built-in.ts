@@ -10,39 +10,59 @@ import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
 import { bitsOf } from '../../host/x509/keys.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
-import { ConsulError } from '../../model/errors.ts'
-import type { CaConfiguration, CaProviderState, CaRequest } from '../../model/mesh/connect-ca.ts'
-import type { Provider } from './provider.ts'
+import type { CaKeyPair } from '../../host/x509/types.ts'
+import { refused } from '../../model/errors.ts'
+import type { CaConfiguration, CaProviderState } from '../../model/mesh/connect-ca.ts'
+import { NO_ROOT_KEY, type Provider } from './provider.ts'
+import type { CaState } from './state.ts'
 
 export interface BuiltInDeps {
   host: Pick<Host, 'date'>
   store: Pick<Store, 'read'>
-  /** @returns the command's numeric result, such as the next serial number */
-  write(request: Partial<CaRequest> & Pick<CaRequest, 'Op'>): Promise<number>
+  rows: Pick<CaState, 'active' | 'write'>
   signer: CertSigner
   isPrimary: boolean
 }
 
 export function builtInProvider(deps: BuiltInDeps, configuration: CaConfiguration): Provider {
-  const { host, store, write, signer, isPrimary } = deps
+  const { host, store, rows, signer, isPrimary } = deps
+  const { write } = rows
   const settings = caSettings(configuration)
   const { crossSigns, leafMs, intermediateMs } = settings
   const { ClusterID: clusterId } = configuration
   const rowOf = (id: string) => store.read((txn) => txn.get('ca-provider-state', exactKey(id)))
   const id = rowId(settings, isPrimary, rowOf)
+  /** The row from the time before this datacenter was promoted to primary, or demoted to secondary. */
+  const formerId = rowId(settings, !isPrimary, rowOf)
 
   const stored = () => rowOf(id)
   const save = (changed: Partial<CaProviderState>) =>
     write({ Op: 'set-provider-state', ProviderState: { ...(stored() ?? newRow(id)), ...changed } })
   const nextSerial = () => write({ Op: 'increment-provider-serial' })
 
-  function authority() {
-    const row = stored()
-    const certificate = (isPrimary ? row?.RootCert : row?.IntermediateCert) ?? ''
-    if (row === undefined || row.PrivateKey === '' || certificate === '') {
-      throw new ConsulError('refused', 'provider not initialized')
-    }
-    return { certificate, privateKey: row.PrivateKey }
+  const activeRoot = () => rows.active()?.RootCert ?? ''
+  const keyUnder = (root: string) =>
+    keyPairOf([stored(), rowOf(formerId)].find((row) => isSamePem(row?.RootCert, root)))
+
+  /** After a change of role, the former key signs until there is a new one under the active root. */
+  function leafAuthority(): CaKeyPair {
+    const found = keyUnder(activeRoot()) ?? keyPairOf(stored())
+    if (found === undefined) throw refused('provider not initialized')
+    return found
+  }
+
+  /** An intermediate cannot sign other CA certificates. */
+  function rootAuthority(root: string): CaKeyPair {
+    const found = keyUnder(root)
+    if (found === undefined || !isSamePem(found.certificate, root)) throw refused(NO_ROOT_KEY)
+    return found
+  }
+
+  async function storedIssuer() {
+    const active = activeRoot()
+    const isConfigured = isSamePem(settings.certificate, active)
+    const found = isConfigured ? undefined : keyUnder(active)
+    return found === undefined ? root() : signer.run('factsOf', found.certificate)
   }
 
   async function root() {
@@ -65,24 +85,27 @@ export function builtInProvider(deps: BuiltInDeps, configuration: CaConfiguratio
 
   return {
     root,
+    storedIssuer,
     signingCert: async () => (isPrimary ? stored()?.RootCert : stored()?.IntermediateCert) ?? '',
 
     async signLeaf(request, names) {
       const serial = await nextSerial()
-      const options = { request, names, authority: authority(), serial, now: host.date(), lifeMs: leafMs }
+      const options = { request, names, authority: leafAuthority(), serial, now: host.date(), lifeMs: leafMs }
       return signer.run('signLeaf', options)
     },
 
     async signIntermediate(request) {
+      const authority = rootAuthority(activeRoot())
       const serial = await nextSerial()
-      const options = { request, authority: authority(), serial, now: host.date(), lifeMs: intermediateMs }
+      const options = { request, authority, serial, now: host.date(), lifeMs: intermediateMs }
       return signer.run('signAuthority', options)
     },
 
     ...(crossSigns && {
-      async crossSign(certificate: string) {
+      async crossSign(certificate: string, by: string) {
+        const authority = rootAuthority(by)
         const serial = await nextSerial()
-        return signer.run('crossSign', { certificate, authority: authority(), serial, now: host.date() })
+        return signer.run('crossSign', { certificate, authority, serial, now: host.date() })
       },
     }),
 
@@ -99,9 +122,21 @@ export function builtInProvider(deps: BuiltInDeps, configuration: CaConfiguratio
 
     async cleanup() {
       const row = stored()
-      if (row !== undefined) await write({ Op: 'delete-provider-state', ProviderState: row })
+      // Two configurations can share a row, if it did not exist when their providers were created.
+      if (row === undefined || isSamePem(row.RootCert, activeRoot())) return
+      await write({ Op: 'delete-provider-state', ProviderState: row })
     },
   }
+}
+
+/** A secondary datacenter's row has the key of its intermediate, and a primary's has that of the root. */
+function keyPairOf(row: CaProviderState | undefined): CaKeyPair | undefined {
+  const certificate = row?.IntermediateCert || row?.RootCert
+  return certificate && row.PrivateKey !== '' ? { certificate, privateKey: row.PrivateKey } : undefined
+}
+
+function isSamePem(one: string | undefined, other: string): boolean {
+  return other !== '' && one?.trim() === other.trim()
 }
 
 function newRow(ID: string): CaProviderState {

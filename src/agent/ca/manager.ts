@@ -33,6 +33,7 @@ import {
   maintainSigningCert,
   type PrimaryDeps,
   reconfigurePrimary,
+  requireOwnRoot,
 } from './primary.ts'
 import type { Provider } from './provider.ts'
 import { adoptPrimaryRoot } from './secondary.ts'
@@ -156,7 +157,11 @@ export class CaManager {
       // `State` is read-only, but a caller doing a read-modify-write may send it back unchanged.
       const isStateUnchanged = isEmpty(requested.State) || isDeepStrictEqual(requested.State, before.State)
       if (!isStateUnchanged) throw refused('CA Provider State is read-only', 'ca-state-read-only')
-      if (isSameConfiguration(requested, before)) return this.#syncRoot(startedTerm)
+      if (isSameConfiguration(requested, before)) {
+        if (!requested.ForceWithoutCrossSigning || !this.#isPrimary || this.#provider === undefined)
+          return this.#syncRoot(startedTerm)
+        return requireOwnRoot({ ...this.#primaryDeps(startedTerm), permit }, this.#provider, before)
+      }
       const tooLarge = providerConfigError(requested.Config)
       if (tooLarge !== undefined) throw refused(`error configuring provider: ${tooLarge}`)
       // The cluster ID is immutable, and callers need not send it.
@@ -205,7 +210,7 @@ export class CaManager {
       }
       return name === 'vault'
         ? await vaultProvider({ ...common, logins: this.#logins, filePolicy: this.#filePolicy() }, configuration)
-        : builtInProvider({ ...common, store, write: this.#rows.write }, configuration)
+        : builtInProvider({ ...common, store, rows: this.#rows }, configuration)
     } catch (error) {
       throw new ConsulError('refused', `error configuring provider: ${messageOf(error)}`, { cause: error })
     }

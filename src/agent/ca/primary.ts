@@ -3,17 +3,25 @@
  * certificates of the old root stay trusted until they expire, and cross-signing makes those of the new root valid for
  * peers that know only the old one. Source: Consul's agent/consul/leader_connect_ca.go (primaryInitialize,
  * UpdateConfiguration).
+ *
+ * A promoted secondary has an intermediate, but not the root's key. It goes on signing with that until the operator forces
+ * a rotation, since a root of its own would cut it off from every datacenter that does not follow it yet.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
+import type { Millis } from '../../base/text/units.ts'
 import { rootOf, setRootCommand } from '../../core/leader/ca.ts'
 import type { Store } from '../../core/store/store.ts'
-import { ConsulError } from '../../model/errors.ts'
+import type { CertificateInfo } from '../../host/x509/mesh.ts'
+import { ConsulError, refused } from '../../model/errors.ts'
 import type { CaConfiguration, CaRoot } from '../../model/mesh/connect-ca.ts'
 import { type IntermediateDeps, isIntermediateDue, withIntermediate } from './intermediate.ts'
-import { type MakeProvider, type Provider, withState } from './provider.ts'
+import { type MakeProvider, NO_ROOT_KEY, type Provider, withState } from './provider.ts'
 import type { CaState } from './state.ts'
+
+/** A promoted secondary creates a root this long before its intermediate expires. The leader checks hourly. */
+const EXPIRY_MARGIN_MS: Millis = 2 * 3_600_000
 
 export interface PrimaryDeps extends IntermediateDeps {
   store: Pick<Store, 'read'>
@@ -46,26 +54,60 @@ export async function initializePrimary(
   return provider
 }
 
-/** Creates the first root, adopts one that was rotated in the provider, and renews the intermediate when it is due. */
+/**
+ * Creates the first root, adopts one that was rotated in the provider, replaces one whose key is lost, and renews the
+ * intermediate when it is due.
+ */
 export async function maintainSigningCert(
   deps: PrimaryDeps,
   provider: Provider,
   configuration: CaConfiguration,
 ): Promise<void> {
-  const { rows, log } = deps
+  const { host, rows, log } = deps
   const active = rows.active()
-  if (active === undefined) return activate(deps, provider, await rootFrom(provider, configuration))
+  if (active === undefined) return activate(deps, provider, await rootFrom(deps, provider, configuration))
   const isDue = provider.generateIntermediate !== undefined && (await isIntermediateDue(deps, provider, active))
   // A root that has vanished from the provider is replaced only once a new intermediate is needed.
-  const current = isDue ? await provider.root() : await provider.externalRoot?.()
-  if (current !== undefined && current.id !== active.ID) {
-    const root = rootOf(current, configuration.Provider, configuration.ClusterID)
+  const current = isDue ? await provider.root() : await (provider.externalRoot ?? provider.storedIssuer)?.()
+  if (current === undefined) return
+  if (await isIntermediateOf(deps, active, current)) {
+    if (host.date() > current.notAfter - EXPIRY_MARGIN_MS) return requireOwnRoot(deps, provider, configuration)
+    return log.warn(NO_ROOT_KEY, { intermediate_expires: new Date(current.notAfter).toISOString() })
+  }
+  const root = rootOf(current, configuration.Provider, configuration.ClusterID)
+  if (root.ID !== active.ID) {
     const IntermediateCerts = await crossSignedIfPossible(provider, root, active, log)
     await activate(deps, provider, { ...root, IntermediateCerts })
     log.info('CA rotated to the new root found in the provider', { provider: configuration.Provider, id: root.ID })
   } else if (isDue) {
     await activate(deps, provider, active)
+  } else if (hasUnusedIntermediate(provider, active, root)) {
+    await activate(deps, provider, root)
   }
+}
+
+/** Rotates to the provider's own root without cross-signing, unless that is the active one already. */
+export async function requireOwnRoot(
+  deps: PrimaryDeps,
+  provider: Provider,
+  configuration: CaConfiguration,
+): Promise<void> {
+  const root = await rootFrom(deps, provider, configuration)
+  if (root.ID === deps.rows.active()?.ID) return
+  await activate(deps, provider, root)
+  deps.log.warn('CA rotated to a new root without cross-signing', { provider: configuration.Provider, id: root.ID })
+}
+
+async function isIntermediateOf({ signer }: PrimaryDeps, root: CaRoot, { id }: CertificateInfo): Promise<boolean> {
+  if (id === root.ID) return false
+  const intermediates = await Promise.all((root.IntermediateCerts ?? []).map((pem) => signer.run('factsOf', pem)))
+  return intermediates.some((each) => each.id === id)
+}
+
+/** Whether the root signs leaf certificates itself, while its row still names an intermediate, whose expiry would stop that. */
+function hasUnusedIntermediate(provider: Provider, active: CaRoot, root: CaRoot): boolean {
+  const hasIntermediates = (active.IntermediateCerts ?? []).length > 0
+  return !provider.generateIntermediate && hasIntermediates && active.SigningKeyID !== root.SigningKeyID
 }
 
 /** @returns the new provider. @throws ConsulError, leaving the previous configuration in effect */
@@ -77,7 +119,7 @@ export async function reconfigurePrimary(
   const { rows, makeProvider, assertLeader, log } = deps
   const next = await makeProvider(configuration)
   try {
-    const root = await rootFrom(next, configuration)
+    const root = await rootFrom(deps, next, configuration)
     await deps.permit?.()
     const requested = withState(configuration, next)
     const active = rows.active()
@@ -88,7 +130,8 @@ export async function reconfigurePrimary(
     }
     // The root is unchanged, but its intermediate may have moved to another mount or provider.
     const isOtherProvider = rows.configuration()?.Provider !== requested.Provider
-    if (isOtherProvider && !next.generateIntermediate) await activate(deps, next, root, requested)
+    if ((isOtherProvider && !next.generateIntermediate) || hasUnusedIntermediate(next, active, root))
+      await activate(deps, next, root, requested)
     else if (next.generateIntermediate && (await isIntermediateDue(deps, next, active)))
       await activate(deps, next, active, requested)
     else await rows.write({ Op: 'set-config', Config: requested })
@@ -123,8 +166,12 @@ async function rotate(
 
 const CLEANUP_FAILED = 'failed to clean up CA provider'
 
-async function rootFrom(provider: Provider, { Provider: name, ClusterID }: CaConfiguration): Promise<CaRoot> {
-  return rootOf(await provider.root(), name, ClusterID)
+async function rootFrom(deps: PrimaryDeps, provider: Provider, configuration: CaConfiguration): Promise<CaRoot> {
+  const [root, active] = [await provider.root(), deps.rows.active()]
+  if (active !== undefined && (await isIntermediateOf(deps, active, root))) {
+    throw refused("The provider's CA is an intermediate of the active root: configure a root CA, or another provider")
+  }
+  return rootOf(root, configuration.Provider, configuration.ClusterID)
 }
 
 /** Commits the root as the active one, with a new intermediate if the provider uses one. */

@@ -12,6 +12,11 @@ export interface Provider {
    * creates one.
    */
   externalRoot?(): Promise<CertificateInfo | undefined>
+  /**
+   * Primary datacenter only, for providers without an external root: the certificate with which the provider signs under
+   * the active root. In a former secondary datacenter that is an intermediate. If it has no such key, this is `root`.
+   */
+  storedIssuer?(): Promise<CertificateInfo>
   /** The certificate (PEM) that signs leaf certificates; '' if there is none yet. */
   signingCert(): Promise<string>
   /**
@@ -39,6 +44,10 @@ export interface Provider {
   /** Stops background work, for example when this server loses leadership. */
   stop?(): void
 }
+
+export const NO_ROOT_KEY =
+  'This datacenter lacks the key of the active root, as a former secondary does. ' +
+  'Rotate the CA with ForceWithoutCrossSigning (-force-without-cross-signing) once all other datacenters follow this one'
 
 /** @throws ConsulError for an invalid configuration */
 export type MakeProvider = (configuration: CaConfiguration) => Promise<Provider>

@@ -157,6 +157,7 @@ function buildConfig(
     sidecarPorts: ranges.sidecar,
     exposePorts: ranges.expose,
     primaryDatacenter: (read.string('primary_datacenter') || read.string('datacenter') || '').toLowerCase(),
+    configuredPrimary: (read.string('primary_datacenter') ?? '').toLowerCase(),
     bootstrapEntries: entries,
     featureGates: buildFeatureGates(settings, problems),
     acl: buildAcl(read, problems),

@@ -325,6 +325,8 @@ export interface RuntimeConfig extends Definitions {
   connect: ConnectConfig
   /** The datacenter that is authoritative for config entries and intentions; defaults to this one. */
   primaryDatacenter: string
+  /** Empty where `primaryDatacenter` is the default. */
+  configuredPrimary: string
   /** Minimum time between publications of this datacenter's mesh gateways. */
   federationSyncMs: Millis
   /** Config entries that the primary datacenter's leader creates if they do not exist. */

@@ -13,6 +13,7 @@ import { serverOf } from '../../core/leader/autopilot.ts'
 import type { Host } from '../../host/host.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
 import type { AclToken } from '../../model/acl/acl.ts'
+import type { Caller } from '../../model/rpc.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import { CaManager } from '../ca/manager.ts'
 import type { OnReload } from '../config/reload.ts'
@@ -36,6 +37,7 @@ import type { Leadership } from './leadership.ts'
 import { type Duty, takeLeadership } from './leadership.ts'
 import { listedServicesDuty } from './listed-services.ts'
 import { endedPeeringsDuty } from './peerings.ts'
+import { primaryCaller } from './primary-caller.ts'
 import { reconcileDuty } from './reconcile.ts'
 import type { ConfigReplicationDuty } from './replication.ts'
 import { replicationDuty } from './replication.ts'
@@ -70,11 +72,12 @@ export interface RunningLeader extends Leader, Pick<Leadership, 'reassert'> {
 
 export function openLeader(agent: LeaderDeps, components: Components): RunningLeader {
   const { config, host, tokens, signer, reloads, disposables } = agent
-  const { raft, pools, forwarding, dispatch: caller, ownStats, serialize } = components
+  const { raft, pools, forwarding, dispatch, ownStats, serialize } = components
   const { id: nodeId, store, replica } = raft
   const { pool } = forwarding
   const { propose } = replica
   const members = pools.lanServers
+  const caller = primaryCaller({ config, caller: dispatch, servers: members })
   const isRejoining = () => pools.lan.serf.isRejoining()
   const log = host.log.named('server')
   const adopt = <T extends { stop(): void; end?(): void }>(duty: T) =>
@@ -105,7 +108,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
       log,
     }),
   )
-  const { replication, federation, aclReplication } = openReplication(agent, components)
+  const { replication, federation, aclReplication } = openReplication(agent, components, caller)
   const knowsPrimary = () => pools.members('wan').some(({ Tags }) => Tags.dc === config.primaryDatacenter)
   const aclInit = new AclInitDuty({
     config,
@@ -153,7 +156,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
     host,
     store,
     replica,
-    dispatch: caller,
+    dispatch,
     prepare: [() => aclInit.prepare(), upgrade.prepare],
     duties: duties.concat(components.duties, { start: pools.announceLeader, stop() {} }),
     reconcile: catalog.all,
@@ -178,8 +181,9 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
 }
 
 /** The duties that copy data from the primary datacenter. */
-function openReplication({ config, host, tokens, disposables }: LeaderDeps, components: Components) {
-  const { raft, pools, dispatch: caller, internalToken } = components
+function openReplication(agent: LeaderDeps, components: Components, caller: Pick<Caller, 'call'>) {
+  const { config, host, tokens, disposables } = agent
+  const { raft, pools, internalToken } = components
   const { store, replica } = raft
   const { propose } = replica
   const log = host.log.named('server').named('replication')

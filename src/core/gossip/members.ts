@@ -4,7 +4,7 @@
  */
 
 import type { Member } from '../../model/cluster/member.ts'
-import { FEATURE_LEVEL, FEATURE_TAG, LEASES_TAG } from '../../model/features.ts'
+import { FEATURE_LEVEL, FEATURE_TAG, LEASES_TAG, PRIMARY_TAG } from '../../model/features.ts'
 import { LOG_LEVEL, LOG_TAG } from './log-format.ts'
 import type { SerfMember } from './roster.ts'
 
@@ -26,6 +26,8 @@ export interface MemberIdentity {
   speaksTls?: boolean
   /** Whether it holds leases when it leads. */
   hasLeases?: boolean
+  /** The `primary_datacenter` of its configuration, if any. */
+  configuredPrimary?: string
   ports: { server: number; serfLan: number; serfWan: number; grpc?: number; grpcTls?: number }
 }
 
@@ -55,6 +57,7 @@ const VERSIONS = { ProtocolMin: 1, ProtocolMax: 5, ProtocolCur: 2, DelegateMin: 
 export function lanMember(self: MemberIdentity, build: string): Member {
   const tags = self.server ? serverTags(self, build) : clientTags(self, build)
   if (self.server && self.ports.serfWan > 0) tags.wan_join_port = String(self.ports.serfWan)
+  if (self.server && self.configuredPrimary) tags[PRIMARY_TAG] = self.configuredPrimary
   return {
     Name: self.nodeName,
     Addr: self.advertiseAddr,

@@ -437,6 +437,24 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
       assert.ok(chainsTo(await server.leaf(), primary.activeRoot().RootCert))
       assert.equal(await keysIn(local.IntermediatePKIPath), 1)
     })
+
+    for (const isShared of [true, false]) {
+      test(`of a promoted secondary with ${isShared ? "the primary's" : 'its own'} root path serve it`, async () => {
+        const first = configWith()
+        const primary = await startLeader({ local: first })
+        const server = makeCaServer(primary)
+        const local = { ...configWith(), ...(isShared && { RootPKIPath: first.RootPKIPath }) }
+        await server.start({ local })
+        await until('it signs', async () => chainsTo(await server.leaf(), primary.activeRoot().RootCert))
+        await server.follow(undefined, { local })
+        assert.ok(chainsTo(await server.leaf(), primary.activeRoot().RootCert))
+        await server.force()
+        assert.equal(server.activeRoot().ID === primary.activeRoot().ID, isShared)
+        for (const chain of [await server.leaf(), await server.signIntermediate()])
+          assert.ok(chainsTo(chain, server.activeRoot().RootCert))
+        server.stop()
+      })
+    }
   })
 
   suite('environment variables', () => {

@@ -94,7 +94,8 @@ suite('the Vault CA', { timeout: 120_000, skip: NO_VAULT }, () => {
   test('signs the intermediate of a secondary datacenter that uses the built-in CA', async () => {
     const provider = await open({ RootPKIPath: 'shared-root', IntermediatePKIPath: 'shared' })
     const root = await provider.root()
-    const deps = { host: { date: Date.now }, signer: inProcessSigner, store: { read: () => undefined }, write() {} }
+    const state = { store: { read: () => undefined }, rows: { write() {} } }
+    const deps = { host: { date: Date.now }, signer: inProcessSigner, ...state }
     const secondary = builtInProvider(deps as never, { ClusterID: CLUSTER, Config: {} } as CaConfiguration)
     const certificate = await secondary.renew(root.certificate, (csr) => {
       // Some versions of Vault refuse a CSR with basic constraints.

@@ -40,8 +40,9 @@ export interface MeshAgent extends SecuredAgent {
   /**
    * Stops the agent if it runs, starts it again, and waits until it knows a leader.
    * @param signal by default the agent is checked for leaks and killed
+   * @param changes apply from now on; `acl` and `settings` are merged
    */
-  restart(signal?: NodeJS.Signals): Promise<void>
+  restart(signal?: NodeJS.Signals, changes?: Pick<SecuredAgentOptions, 'acl' | 'settings' | 'wan'>): Promise<void>
   /** Replaces a Consul agent by Proconsul, with `consul migrate data`. `kind` stays as it is. */
   migrate(): Promise<void>
 }
@@ -132,8 +133,12 @@ export async function startDatacenter(
       },
       request: (...args) => current.request(...args),
       must: (...args) => current.must(...args),
-      async restart(signal) {
+      async restart(signal, changes = {}) {
         await current.agent.kill(signal)
+        Object.assign(agentOptions, changes, {
+          acl: { ...agentOptions.acl, ...changes.acl },
+          settings: { ...agentOptions.settings, ...changes.settings },
+        })
         const lan = servers.filter((other) => other.name !== node)
         current = await cluster.start({ ...agentOptions, lan, after: current })
         await serving(current)
