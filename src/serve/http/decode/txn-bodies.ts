@@ -23,11 +23,23 @@ import {
 } from '../../../model/catalog/service.ts'
 import { omit } from '../../../model/field-tables.ts'
 import { nanos, plainStruct, zeroOf } from '../../../model/fields.ts'
-import { type Decode, text, textOf, uint } from '../../../wire/json/decode.ts'
-import { decoderOf } from '../../../wire/json/decode-fields.ts'
+import { type Decode, JsonError, text, textOf, uint } from '../../../wire/json/decode.ts'
+import { decoderOf, decodingOf } from '../../../wire/json/decode-fields.ts'
 import { proxy } from './proxy-bodies.ts'
 
 export const txnNode: Decode<Node> = decoderOf(node, { type: 'api.Node' })
+
+/** For a field that Consul's transactions ignore: programs may send anything there, so an invalid value counts as unset. */
+function ifValid<T>(decode: Decode<T>): Decode<T> {
+  return (value, at) => {
+    try {
+      return decode(value, at)
+    } catch (error) {
+      if (error instanceof JsonError) return undefined
+      throw error
+    }
+  }
+}
 
 /** Only an agent expands a sidecar definition. */
 const connect = decoderOf(plainStruct(serviceConnect.name, omit(serviceConnect.fields, 'SidecarService')), {
@@ -35,16 +47,28 @@ const connect = decoderOf(plainStruct(serviceConnect.name, omit(serviceConnect.f
   ignoreUnknown: true,
 })
 
+const validConnect = ifValid(connect)
+
 export const txnService: Decode<NodeService> = decoderOf(nodeService, {
   type: 'api.AgentService',
   overrides: {
     Kind: textOf('api.ServiceKind'),
     Weights: decoderOf(weights, { type: 'api.AgentWeights' }),
     Proxy: proxy,
-    Connect: (value, at) => ({ ...NO_CONNECT, ...connect(value, at) }),
+    Connect: (value, at) => ({ ...NO_CONNECT, ...validConnect(value, at) }),
   },
   ignored: { ContentHash: text, Namespace: text },
 })
+
+/** The settings that `api.HealthCheckDefinition` has. */
+const API_SETTINGS = new Set([
+  ...['HTTP', 'Header', 'Method', 'Body', 'TLSServerName', 'TLSSkipVerify', 'TCP', 'TCPUseTLS', 'UDP', 'GRPC'],
+  ...['GRPCUseTLS', 'OSService', 'Interval', 'Timeout', 'DeregisterCriticalServiceAfter'],
+])
+
+const otherSettings = Object.entries<Decode<unknown>>(
+  decodingOf(healthCheckDefinition.fields, { overrides: { OutputMaxSize: uint } }).decoders,
+).filter(([name]) => !API_SETTINGS.has(name))
 
 const apiDefinition = decoderOf(
   plainStruct(healthCheckDefinition.name, {
@@ -57,7 +81,7 @@ const apiDefinition = decoderOf(
     type: 'api.HealthCheckDefinition',
     customUnmarshaler: true,
     ignoreUnknown: true,
-    overrides: { OutputMaxSize: uint },
+    overrides: Object.fromEntries(otherSettings.map(([name, decode]) => [name, ifValid(decode)])),
   },
 )
 
@@ -86,7 +110,9 @@ export function nodeOf(decoded: Node | undefined, datacenter: string): Node {
 }
 
 export function serviceOf(decoded: NodeService = NO_SERVICE): NodeService {
-  return { ...decoded, Weights: decoded.Weights ?? zeroOf(weights), CreateIndex: 0 }
+  // A proxy cannot be native, but Consul does not read the field here.
+  const Connect = decoded.Kind === 'connect-proxy' ? { ...decoded.Connect, Native: false } : decoded.Connect
+  return { ...decoded, Connect, Weights: decoded.Weights ?? zeroOf(weights), CreateIndex: 0 }
 }
 
 export function checkOf(decoded: HealthCheck = NO_CHECK): HealthCheck {

@@ -3,6 +3,7 @@ import { bytesFromText } from '../../../base/text/text.ts'
 import { isInUse } from '../../../model/config-entries/later-uses.ts'
 import { type Field, hclName, type Infer, type ScalarKind } from '../../../model/fields.ts'
 import { ZERO_TIME } from '../../../model/time.ts'
+import { isZeroValue } from '../../../wire/json/unset.ts'
 import {
   untypedValue,
   type Weak,
@@ -45,12 +46,17 @@ export function weakOf<F extends Field>(
   return anyWeakOf(field, overrides) as Weak<Infer<F>>
 }
 
-/** A field of a later version is left out unless it is set. */
+/** A field of a later version is left out unless it is set. Like an unknown field, it accepts an empty value of any type. */
 function memberOf(field: Field): Weak<unknown> {
   const read = anyWeakOf(field)
   if (field.since === undefined) return read
   return (value, at, found) => {
-    const decoded = value === undefined ? undefined : read(value, at, found)
+    const isZero = isZeroValue(value)
+    // Only behind a pointer does a zero differ from no value.
+    if (value === undefined || (isZero && field.kind !== 'pointer' && field.kind !== 'struct')) return undefined
+    const findings = isZero ? { errors: [], unused: [] } : found
+    const decoded = read(value, at, findings)
+    if (isZero && findings.errors.length > 0) return undefined
     return isInUse(field, decoded) ? decoded : undefined
   }
 }
