@@ -137,7 +137,7 @@ for (const kind of ['ours', '1.16.4'] as const) {
       await Promise.all([second, third].map((at) => signsUnder(at, root)))
       // A new proxy has a certificate of the new root, and calls one that may still have that of the old.
       const upstreams = [{ DestinationName: 'api', Datacenter: 'dc3' }]
-      const renewed = await mesh.service('web', { agent: second, upstreams })
+      const renewed = await mesh.service('web', { agent: second, token: web.token, upstreams })
       const { headers } = await mesh.reaches(renewed.upstream('api'), 'api')
       const [, pem] = /Cert="([^"]+)"/.exec(String(headers['x-forwarded-client-cert']))!
       assert.ok(new X509Certificate(decodeURIComponent(pem!)).verify(new X509Certificate(root).publicKey))
