@@ -90,9 +90,9 @@ describe('features of later versions', { skip: NO_ENVOY }, () => {
   })
   after(() => mesh?.stop().finally(() => sds?.stop()))
 
-  test('default_intention_policy decides, and the application does not get the caller header', async () => {
+  test('default_intention_policy decides, and the application learns its caller', async () => {
     const { headers } = await mesh.reaches(web.upstream('api'), 'api', { headers: { [XFCC]: 'URI=forged' } })
-    assert.equal(headers[XFCC], undefined)
+    assert.match(String(headers[XFCC]), /^By=[^,]+;URI=[^,;]+\/svc\/web$/)
   })
 
   test("an API gateway's route does not lead out of its prefix", async () => {
@@ -345,7 +345,8 @@ describe('features of later versions', { skip: NO_ENVOY }, () => {
     renameSync(files.next, files.ca)
     const request = { path: '/a/../b', headers: { host: 'kept.test' } }
     const { path, headers } = await mesh.reaches(port, 'billing', request)
-    assert.deepEqual([path, headers.host, headers[XFCC]], ['/b', 'localhost', undefined])
+    assert.deepEqual([path, headers.host], ['/b', 'localhost'])
+    assert.match(String(headers[XFCC]), /^By=[^,]+;URI=[^,;]+\/svc\/web$/)
     await link({ DisableAutoHostRewrite: true })
     await mesh.until('the kept host', async () => (await http(port, request)).echo?.headers.host === 'kept.test')
   })

@@ -118,10 +118,7 @@ export function peeredMeshTests(kinds: PeeredKinds): void {
     ;[eastGateway, westGateway, api, db, web, batch] = await Promise.all([
       east.gateway('mesh', { rules: PEERING_READ }),
       west.gateway('mesh', { rules: PEERING_READ }),
-      east.service('api', {
-        proxy: { Config: { proconsul_forward_client_cert: true } },
-        envoyArgs: ['--drain-strategy', 'immediate'],
-      }),
+      east.service('api', { envoyArgs: ['--drain-strategy', 'immediate'] }),
       east.service('db', { app: 'tcp', version: 'oldest' }),
       west.register('web', { upstreams: [...upstreams, 'backend'] }).then(startSidecar),
       west
@@ -226,7 +223,8 @@ export function peeredMeshTests(kinds: PeeredKinds): void {
     await east.gateway('terminating', {
       rules: Services.map(({ Name }) => `service "${Name}" { policy = "write" }`).join('\n'),
     })
-    await west.reaches(web.upstream('rpc'), 'rpc')
+    const { headers } = await west.reaches(web.upstream('rpc'), 'rpc')
+    assert.match(String(headers[XFCC]), /^By=[^,]+;URI=[^,;]+\/svc\/web,By=[^,]+;URI=[^,;]+\/gateway\/mesh\/dc\/dc1$/)
     // Consul's terminating gateways do not know the SNI of a peer's TCP connections.
     if (isOurs(kinds.east)) await west.reachesTcp(web.upstream('legacy'), 'legacy')
   })
@@ -353,7 +351,7 @@ export function peeredMeshTests(kinds: PeeredKinds): void {
       const [eastDomain, westDomain] = await Promise.all([trustDomainOf(east), trustDomainOf(west)])
       const id = (domain: string, service: string) => `spiffe://${domain}/ns/default/dc/dc1/svc/${service}`
       await east.config(intentions('inline', fromWest('web'), { Name: 'batch', Action: 'allow' }))
-      await east.service('inline', { proxy: { Config: { protocol: 'http', proconsul_forward_client_cert: true } } })
+      await east.service('inline', { proxy: { Config: { protocol: 'http' } } })
       const claim = { [XFCC]: `URI=${id(eastDomain, 'batch')}` }
       const { headers } = await west.reaches(web.upstream('inline'), 'inline', { headers: claim })
       assert.deepEqual(String(headers[XFCC]).match(/URI=[^,;]+/g), [`URI=${id(westDomain, 'web')}`])

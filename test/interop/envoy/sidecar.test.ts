@@ -39,7 +39,7 @@ describe('sidecars', { skip: NO_ENVOY }, () => {
     const version = (version: string) => ({ id: `api-${version}`, sidecar: { Meta: { version } } })
     const query = { DestinationName: 'any-backup', DestinationType: 'prepared_query' }
     ;[v1, v2, backup, db] = await Promise.all([
-      mesh.service('api', { ...version('1'), proxy: { Config: { proconsul_forward_client_cert: true } } }),
+      mesh.service('api', version('1')),
       mesh.service('api', { ...version('2'), version: 'oldest' }),
       mesh.service('backup'),
       mesh.service('db', { app: 'tcp' }),

@@ -50,7 +50,7 @@ describe('transparent proxy with IPv6', { skip: podsUnavailable('ip6tables', 'nf
       serverSettings: { connect: { virtual_ip_cidr_v6: 'fd64::/64' } },
       clientSettings: { client_addr: `127.0.0.1 ${hostOf(254)} fd63::fe` },
     })
-    const Config = { protocol: 'http', proconsul_forward_client_cert: true }
+    const Config = { protocol: 'http' }
     await mesh.config({ Kind: 'proxy-defaults', Name: 'global', Mode: 'transparent', Config })
     await mesh.client.must('PUT', '/v1/agent/token/default', { Token: await mesh.token({ services: ['dns'] }) })
     await Promise.all([mesh.allow('web', 'api'), mesh.allow('api', 'web')])

@@ -81,7 +81,7 @@ describe('transparent proxy', { skip }, () => {
       Kind: 'proxy-defaults',
       Name: 'global',
       Mode: 'transparent',
-      Config: { protocol: 'http', proconsul_forward_client_cert: true },
+      Config: { protocol: 'http' },
     })
     await mesh.client.must('PUT', '/v1/agent/token/default', { Token: await mesh.token({ services: ['dns'] }) })
     await mesh.allow('web', 'api')

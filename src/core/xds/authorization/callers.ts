@@ -47,8 +47,11 @@ export function byCertificate(issuer: Issuer): Callers {
   }
 }
 
+/** The SPIFFE ID of a mesh gateway, without its datacenter. */
+export const meshGatewayPrefix = (trustDomain: string) => `spiffe://${trustDomain}/gateway/mesh/dc/`
+
 export function meshGateway(trustDomain: string): Principal {
-  return { authenticated: { principal_name: { prefix: `spiffe://${trustDomain}/gateway/mesh/dc/` } } }
+  return { authenticated: { principal_name: { prefix: meshGatewayPrefix(trustDomain) } } }
 }
 
 const forwarded = (pattern: string): Principal => ({ header: { name: XFCC, string_match: regex(pattern) } })

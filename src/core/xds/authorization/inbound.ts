@@ -11,21 +11,12 @@ import type { JwtRequirement } from '../../../model/config-entries/intentions.ts
 import { pack } from '../../../model/envoy/any.ts'
 import type { Any, Filter, HttpFilter, Permission, Principal } from '../../../model/envoy/types.ts'
 import type { Intention } from '../../../model/mesh/intention.ts'
-import type { HttpOptions } from '../common/listeners.ts'
 import { adsSource } from '../common/values.ts'
 import { isAtLeast } from '../common/versions.ts'
 import type { ProxyConfig, ProxyInput } from '../proxy.ts'
 import type { PeerBundle, ProxyReader } from '../reader.ts'
 import { eachInSteps, eachWithSteps } from '../steps.ts'
-import {
-  byCertificate,
-  byGateway,
-  byPeerCertificate,
-  type Callers,
-  meshGateway,
-  SEVERAL_URIS,
-  XFCC,
-} from './callers.ts'
+import { byCertificate, byGateway, byPeerCertificate, type Callers, meshGateway, SEVERAL_URIS } from './callers.ts'
 import { ALWAYS, NEVER, withSourcedMetadata } from './conditions.ts'
 import { headerCopier } from './headers.ts'
 import { JWT_FILTER, jwtVerification } from './jwt.ts'
@@ -69,7 +60,7 @@ export function* networkAuthorization(
 /**
  * The HTTP filters that go first in the connection manager, after the gRPC filters. Adds their configurations and the
  * JWKS clusters to `config`, once per service.
- * @param peers those whose requests a local mesh gateway may forward; see `forwardedIdentity`
+ * @param peers those whose requests a local mesh gateway may forward; see forwarded-identity.ts
  */
 export function* httpAuthorization(
   reader: ProxyReader,
@@ -164,32 +155,6 @@ function* httpFilters(
       pack('envoy.extensions.filters.http.rbac.v3.RBAC', { rules }),
     ),
   ]
-}
-
-const REMOVE_XFCC: HttpFilter = {
-  name: 'consul.intentions.sanitize',
-  typed_config: pack('envoy.extensions.filters.http.header_to_metadata.v3.Config', {
-    request_rules: [
-      {
-        header: XFCC,
-        remove: true,
-        on_header_present: { metadata_namespace: 'consul.intentions', key: 'forwarded', value: '1' },
-      },
-    ],
-  }),
-}
-
-/**
- * The settings of a connection manager for `x-forwarded-client-cert`. The intentions of peers need the header, so if the
- * application must not get it, a filter right after those of `httpAuthorization` removes it.
- */
-export function forwardedIdentity(
-  peers: readonly PeerBundle[],
-  reachesApplication: boolean,
-): { forwardClientCert: HttpOptions['forwardClientCert']; filters: HttpFilter[] } {
-  if (reachesApplication) return { forwardClientCert: 'APPEND_FORWARD', filters: [] }
-  if (peers.length === 0) return { forwardClientCert: undefined, filters: [] }
-  return { forwardClientCert: 'APPEND_FORWARD', filters: [REMOVE_XFCC] }
 }
 
 const headersOf = ({ HTTP }: NonNullable<Intention['Permissions']>[number]) => HTTP?.Header ?? []

@@ -29,8 +29,8 @@ export interface ProxySettings {
   listenerTracingJson: string
   collectorSocketDir: string
   requestHeadersKb: number | undefined
-  /** Whether the application gets `x-forwarded-client-cert`. */
-  forwardsClientCert: boolean
+  /** Whether the application gets all of `x-forwarded-client-cert`, or none. By default it gets the verified part. */
+  forwardsClientCert: boolean | undefined
   /** A field of the service's defaults for which it must accept no connections. */
   unknownField: string
 }
@@ -52,7 +52,7 @@ export function parseProxyConfig(config: ConfigMap, warn: Warn): ProxySettings {
     listenerTracingJson: settings.string('envoy_listener_tracing_json') ?? '',
     collectorSocketDir: settings.string('envoy_telemetry_collector_bind_socket_dir') ?? '',
     requestHeadersKb: settings.integer('max_request_headers_kb'),
-    forwardsClientCert: settings.boolean('proconsul_forward_client_cert') ?? false,
+    forwardsClientCert: settings.boolean('proconsul_forward_client_cert'),
     unknownField: settings.string(UNKNOWN_FIELD_KEY) ?? '',
   }
 }

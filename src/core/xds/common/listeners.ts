@@ -77,6 +77,8 @@ export interface HttpOptions {
   filters?: readonly HttpFilter[]
   /** Describes the client's certificate in `x-forwarded-client-cert`. */
   forwardClientCert?: 'APPEND_FORWARD' | 'SANITIZE_SET' | undefined
+  /** Adds its subject and DNS names. They are free text, which can be made to look like another identity. */
+  forwardsCertNames?: boolean
   /** The size limit of a request's headers; Envoy's default is 60. */
   requestHeadersKb?: number | undefined
   /** Further fields, such as path normalization. */
@@ -85,6 +87,9 @@ export interface HttpOptions {
 
 /** Consul's limit. */
 const REQUEST_HEADERS_KB_MAX = 96
+
+/** The verified parts of a client's certificate, for `x-forwarded-client-cert`. */
+export const CERT_DETAILS = { cert: true, chain: true, uri: true }
 
 const ROUTER: HttpFilter = {
   name: 'envoy.filters.http.router',
@@ -122,7 +127,9 @@ export function httpConnectionManager(options: HttpOptions): Filter {
       ...(requestHeadersKb > 0 && { max_request_headers_kb: Math.min(requestHeadersKb, REQUEST_HEADERS_KB_MAX) }),
       ...(forwardClientCert && {
         forward_client_cert_details: forwardClientCert,
-        set_current_client_cert_details: { subject: true, cert: true, chain: true, dns: true, uri: true },
+        set_current_client_cert_details: options.forwardsCertNames
+          ? { ...CERT_DETAILS, subject: true, dns: true }
+          : CERT_DETAILS,
       }),
       ...listField('access_log', accessLogs(options.accessLogs)),
       ...options.fields,

@@ -1,10 +1,9 @@
-/** How the listeners that authorize or route by path treat requests: normalization, and the caller's certificate header. */
+/** How the listeners that authorize or route by path normalize requests. */
 import type { RequestNormalization } from '../../../model/config-entries/proxy.ts'
 import { NORMALIZATION_ACTIONS } from '../../../model/config-entries/rules-proxy.ts'
 import type { HttpConnectionManager, Route } from '../../../model/envoy/types.ts'
 import { escapeRegex } from '../authorization/conditions.ts'
 import type { CatalogReader } from '../reader.ts'
-import type { ProxySettings } from './config.ts'
 
 const SLASH = '(?:/|%(?:25)*(?:2f|5c))'
 /** A `..` to the end of its segment, in the forms that normalization leaves but an application may resolve. */
@@ -54,9 +53,4 @@ export function normalization(reader: CatalogReader, byDefault: boolean): HttpCo
       },
     }),
   }
-}
-
-/** Filters see `x-forwarded-client-cert`. The application does not by default: a caller can prepend any identity to it. */
-export function withoutClientCert({ forwardsClientCert }: Pick<ProxySettings, 'forwardsClientCert'>): Route {
-  return forwardsClientCert ? {} : { request_headers_to_remove: ['x-forwarded-client-cert'] }
 }

@@ -73,8 +73,6 @@ export function* addExports(
         fetchTimeoutMs,
         requestHeadersKb: context.settings.requestHeadersKb,
         forwardClientCert: 'SANITIZE_SET',
-        // The subject and DNS names are free text of the peer's CA, which could be made to look like another identity.
-        fields: { set_current_client_cert_details: { cert: true, chain: true, uri: true } },
       })
       const transport_socket = downstreamTls(reader, protocol, LEAF_SECRET, peerCallersSecret(bundle.peer))
       return [{ filter_chain_match, filters: [manager], transport_socket }]

@@ -10,7 +10,8 @@ import { closingField, unknownReason } from '../../../model/config-entries/unkno
 import type { Cluster, FilterChain, RouteAction, TransportSocket } from '../../../model/envoy/types.ts'
 import type { GatewayService } from '../../../model/mesh/gateway.ts'
 import { isHttpLike } from '../../discovery-chain/discovery-chain.ts'
-import { forwardedIdentity, httpAuthorization, networkAuthorization } from '../authorization/inbound.ts'
+import { forwardedIdentity } from '../authorization/forwarded-identity.ts'
+import { httpAuthorization, networkAuthorization } from '../authorization/inbound.ts'
 import { hashPolicies, routeConfiguration, timeouts } from '../common/chain-routes.ts'
 import {
   edsDiscovery,
@@ -25,7 +26,7 @@ import { type ServiceEndpoints, serviceEndpoints, serviceHostnames, staticAssign
 import { baseListener, httpConnectionManager, TLS_INSPECTOR, type Tracing, tcpProxy } from '../common/listeners.ts'
 import { destinationSni, exportedSni, type Scope, serviceSni, upstreamStatPrefix } from '../common/names.ts'
 import { parseTracing } from '../common/overrides.ts'
-import { normalization, withoutClientCert } from '../common/requests.ts'
+import { normalization } from '../common/requests.ts'
 import { addFileSecret, addMeshSecrets, downstreamTls, secretRef, sniField } from '../common/tls.ts'
 import { duration, isIp, listField, socketAddress } from '../common/values.ts'
 import { addPeerCallersSecret, callingPeers, peerCallersSecret } from '../peering/trust.ts'
@@ -182,10 +183,8 @@ function* filterChain(
     const filters = [yield* networkAuthorization(reader, proxy, service, peer), tcpProxy({ ...common, cluster: name })]
     return { filters, transport_socket }
   }
-  const routes = [{ match: { prefix: '/' }, route: routeAction(target), ...withoutClientCert(context.own) }]
+  const { routes, filters, options } = forwardedIdentity(reader, context.own, peers, routeAction(target))
   config.routes.push(routeConfiguration(name, [{ name, domains: ['*'], routes }]))
-  const sanitize = reader.read('meshConfig', {})?.HTTP?.SanitizeXForwardedClientCert === true
-  const { forwardClientCert, filters } = forwardedIdentity(peers, !sanitize)
   const manager = httpConnectionManager({
     ...common,
     protocol,
@@ -193,7 +192,7 @@ function* filterChain(
     tracing,
     fetchTimeoutMs: settings.fetchTimeoutMs,
     filters: [...(yield* httpAuthorization(reader, proxy, config, service, peers)), ...filters],
-    forwardClientCert,
+    ...options,
     requestHeadersKb: settings.requestHeadersKb,
     fields: normalization(reader, true),
   })

@@ -5,16 +5,13 @@ import { unknownReason } from '../../../model/config-entries/unknown-fields.ts'
 import { pack, unpack } from '../../../model/envoy/any.ts'
 import type { Cluster, Filter, FilterChain, HttpFilter, Listener } from '../../../model/envoy/types.ts'
 import { isHttpLike } from '../../discovery-chain/discovery-chain.ts'
-import {
-  forwardedIdentity,
-  httpAuthorization,
-  networkAuthorization,
-  peerHttpAuthorization,
-} from '../authorization/inbound.ts'
+import { forwardedIdentity } from '../authorization/forwarded-identity.ts'
+import { httpAuthorization, networkAuthorization, peerHttpAuthorization } from '../authorization/inbound.ts'
 import { circuitBreakers, protocolOptions } from '../common/clusters.ts'
 import { staticAssignment } from '../common/endpoints.ts'
 import {
   baseListener,
+  CERT_DETAILS,
   httpConnectionManager,
   ORIGINAL_DESTINATION,
   TLS_INSPECTOR,
@@ -22,7 +19,7 @@ import {
 } from '../common/listeners.ts'
 import { exportedSni, LOCAL_APP_CLUSTER, PERMISSIVE_STAT_PREFIX, PUBLIC_LISTENER } from '../common/names.ts'
 import { parseCluster, parseListener } from '../common/overrides.ts'
-import { normalization, withoutClientCert } from '../common/requests.ts'
+import { normalization } from '../common/requests.ts'
 import { downstreamTls, LEAF_SECRET } from '../common/tls.ts'
 import { durationMs, isIp, socketAddress } from '../common/values.ts'
 import { addPeerCallersSecret, callingPeers, peerCallersSecret } from '../peering/trust.ts'
@@ -186,7 +183,7 @@ function* peerFilters(sidecar: Sidecar, chain: FilterChain, peer: PeerBundle): S
     // The peer's own header, and the subject and DNS names of its certificates, could look like another identity.
     ...((manager.forward_client_cert_details ?? 'SANITIZE') !== 'SANITIZE' && {
       forward_client_cert_details: 'SANITIZE_SET',
-      set_current_client_cert_details: { cert: true, chain: true, uri: true },
+      set_current_client_cert_details: CERT_DETAILS,
     }),
   })
   return filters.with(-1, { ...filters.at(-1), typed_config })
@@ -209,29 +206,22 @@ function inboundHttp(
   authorization: readonly HttpFilter[],
 ): Filter {
   const { protocol, localRequestTimeoutMs, localIdleTimeoutMs } = settings
-  const forwardsCaller = !reader.read('meshConfig', {})?.HTTP?.SanitizeXForwardedClientCert
   const route = {
     cluster,
     ...(localRequestTimeoutMs !== undefined && { timeout: durationMs(localRequestTimeoutMs) }),
     ...(localIdleTimeoutMs !== undefined && { idle_timeout: durationMs(localIdleTimeoutMs) }),
   }
-  const { forwardClientCert, filters } = forwardedIdentity(peers, forwardsCaller)
+  const { routes, filters, reachesFilters, options } = forwardedIdentity(reader, settings, peers, route)
   return httpConnectionManager({
     ...shared,
     statPrefix: PUBLIC_LISTENER,
     protocol,
     routes: {
       name: PUBLIC_LISTENER,
-      virtual_hosts: [
-        {
-          name: PUBLIC_LISTENER,
-          domains: ['*'],
-          routes: [{ match: { prefix: '/' }, route, ...withoutClientCert(settings) }],
-        },
-      ],
+      virtual_hosts: [{ name: PUBLIC_LISTENER, domains: ['*'], routes }],
     },
-    filters: [...authorization, ...filters, ...(forwardsCaller ? [CALLER_METADATA] : [])],
-    forwardClientCert,
+    filters: [...authorization, ...filters, ...(reachesFilters ? [CALLER_METADATA] : [])],
+    ...options,
     fields: normalization(reader, false),
   })
 }

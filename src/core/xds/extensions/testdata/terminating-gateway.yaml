@@ -43,6 +43,4 @@ routes:
               prefix: /
             route:
               cluster: function.default.dc1.internal.TD
-            request_headers_to_remove:
-              - x-forwarded-client-cert
     validate_clusters: true

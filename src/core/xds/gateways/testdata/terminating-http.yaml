@@ -50,12 +50,10 @@ firstChain:
         upgrade_configs:
           - upgrade_type: websocket
         http2_protocol_options: {}
-        forward_client_cert_details: APPEND_FORWARD
+        forward_client_cert_details: SANITIZE_SET
         set_current_client_cert_details:
-          subject: true
           cert: true
           chain: true
-          dns: true
           uri: true
         normalize_path: true
   transport_socket:
@@ -157,8 +155,6 @@ routes:
               hash_policy:
                 - header:
                     header_name: x-user
-            request_headers_to_remove:
-              - x-forwarded-client-cert
     validate_clusters: true
   - name: v1.api.default.dc1.internal.TD
     virtual_hosts:
@@ -175,8 +171,6 @@ routes:
               hash_policy:
                 - header:
                     header_name: x-user
-            request_headers_to_remove:
-              - x-forwarded-client-cert
     validate_clusters: true
 endpoints:
   - cluster_name: api.default.dc1.internal.TD

@@ -94,8 +94,6 @@ listeners:
                           cluster: local_app
                           timeout: 2s
                           idle_timeout: 0s
-                        request_headers_to_remove:
-                          - x-forwarded-client-cert
               http_filters:
                 - consul.intentions.headers
                 - envoy.filters.http.jwt_authn
