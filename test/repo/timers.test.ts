@@ -10,8 +10,11 @@ const CONSTANT = /^([A-Z][A-Z_]*|[\d_]+)$/
 const ALLOWED = {
   'base/time/timers.ts': 'the replacement',
   'host/http-server/connections.ts': 'sweeps at least once per SWEEP_INTERVAL_MS',
+  'host/otlp-transport.ts': 'at most half of EXPORT_TIMEOUT_MS',
   'host/process/platform/files.ts': 'a fixed list of delays',
+  'host/process/platform/process-tree.ts': 'at most POLL_INTERVAL_MS',
   'host/process/stalls.ts': 'one of two constants',
+  'host/process/watchdog.ts': 'SILENCE_MS_MAX, which only tests replace',
 }
 
 /** The arguments of the call whose first one starts at `from`. */
