@@ -50,6 +50,20 @@ suite('ordered map', () => {
     )
   })
 
+  test('deleteUnder leaves no empty nodes behind', () => {
+    type Tree = { leaf: boolean; items: unknown[] }
+    const nodesOf = ({ leaf, items }: Tree): number =>
+      leaf ? 1 : items.reduce((sum: number, child) => sum + nodesOf(child as Tree), 1)
+    const random = seededRandom(1)
+    const map = new OrderedMap<number>()
+    for (const kept of ['a', 'z']) map.set(kept, 0)
+    for (let job = 1000; job < 1200; job++) {
+      for (let n = job % 50 === 0 ? 6000 : random.int(300); n > 0; n--) map.set(`jobs/${job}/${n}`, n)
+      map.deleteUnder(`jobs/${job}/`)
+    }
+    assert.deepEqual([map.size, nodesOf(map.root)], [2, 1])
+  })
+
   test('deleteUnder matches a sorted model and does not affect snapshots', () => {
     const step = fc.record({ op: fc.constantFrom('fill', 'fill', 'set', 'delete', 'under'), key, value: fc.nat(4000) })
     fc.assert(

@@ -213,7 +213,10 @@ export class OrderedMap<V> extends OrderedView<V> {
   /** Removes all keys with the prefix. Subtrees entirely inside the range are dropped without reading their keys. */
   deleteUnder(prefix: string): void {
     const root = this.writable(this.root)
-    this.prune(root, prefix, prefixEnd(prefix), undefined, undefined)
+    const end = prefixEnd(prefix)
+    this.prune(root, prefix, end, undefined, undefined)
+    this.mergeAlong(root, prefix)
+    if (end !== undefined) this.mergeAlong(root, end)
     this.root = root
     while (!this.root.leaf && this.root.items.length === 1) this.root = this.writable(this.root.items[0] as Node<V>)
     this.version += 1
@@ -349,10 +352,27 @@ export class OrderedMap<V> extends OrderedView<V> {
     const child = this.writable(node.items[at] as Node<V>)
     node.items[at] = child
     if (!this.remove(child, key, lowOf(node, at, low), highOf(node, at, high))) return false
-    if (child.keys.length > WIDTH_MERGE || node.items.length === 1) return true
+    this.mergeIfSmall(node, at, low, high)
+    return true
+  }
+
+  /** Merges the small nodes on the path to a key. Otherwise each `prune` would leave empty nodes behind for good. */
+  private mergeAlong(node: Node<V>, key: string, low?: string, high?: string): void {
+    if (node.leaf) return
+    while (this.mergeIfSmall(node, childAt(node, key), low, high));
+    const at = childAt(node, key)
+    const child = this.writable(node.items[at] as Node<V>)
+    node.items[at] = child
+    this.mergeAlong(child, key, lowOf(node, at, low), highOf(node, at, high))
+  }
+
+  /** @returns whether the child at `at` was merged with a sibling */
+  private mergeIfSmall(node: Node<V>, at: number, low: string | undefined, high: string | undefined): boolean {
+    if ((node.items[at] as Node<V>).keys.length > WIDTH_MERGE || node.items.length === 1) return false
     const left = at > 0 ? at - 1 : at
     const sum = (node.items[left] as Node<V>).keys.length + (node.items[left + 1] as Node<V>).keys.length
-    if (sum <= WIDTH_MAX) this.merge(node, left, low, high)
+    if (sum > WIDTH_MAX) return false
+    this.merge(node, left, low, high)
     return true
   }
 
