@@ -116,6 +116,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/resources/datacenter.test.ts',
   'test/system/resources/descriptor-exhaustion.test.ts',
   'test/system/resources/memory-limit.test.ts',
+  'test/system/resources/returned-memory.test.ts',
   'test/system/sim/large-commands.test.ts',
   'test/system/storage/backup-faults.test.ts',
   'test/system/storage/full-disk.test.ts',

@@ -31,6 +31,7 @@ import { withSharedReads } from './rpc/shared-reads.ts'
 import { withSharedWatches } from './rpc/shared-watches.ts'
 import { limitHeapGrowth } from './telemetry/heap-growth.ts'
 import { watchMemory } from './telemetry/memory.ts'
+import { releaseUnusedMemory } from './telemetry/unused-memory.ts'
 import { peersHost } from './tls/dial.ts'
 import { HealthStreams } from './views/health-streams.ts'
 import { Sources } from './views/sources.ts'
@@ -57,8 +58,9 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     log: log.named('manager'),
   } as const
   const router = disposables.adopt(runRouter(routing), stop)
-  disposables.adopt(watchMemory({ host, config, onReload, log }), stop)
+  disposables.adopt(watchMemory({ host, config, onReload, isServer: false, log }), stop)
   disposables.defer(limitHeapGrowth(host))
+  disposables.defer(releaseUnusedMemory({ host }))
   const limit = reloadableLimit(config, host, onReload)
   const sharedReads = withSharedWatches(withSharedReads(pool, host), { host, config })
   const dispatch = disposables.adopt(

@@ -25,6 +25,7 @@ import type { ReloadableConfig, Reloads } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { type MemoryWatch, watchMemory } from '../telemetry/memory.ts'
 import { restoreMeter } from '../telemetry/raft-meters.ts'
+import { releaseUnusedMemory } from '../telemetry/unused-memory.ts'
 import { findUnreadableEntry } from './apply.ts'
 import { type EntryMarks, loadEntryMarks } from './entry-marks.ts'
 import { ExactlyOnce } from './exactly-once.ts'
@@ -111,7 +112,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   const store = disposables.adopt(makeStore(rows), close)
   const contain = containment(host, log)
   store.onListenerError((error) => contain('commit', error))
-  const memory = disposables.adopt(watchMemory({ host, config, onReload: reloads.onReload, rows, log }), stop)
+  const memory = disposables.adopt(watchMemory({ host, config, onReload: reloads.onReload, isServer: true, log }), stop)
   const restored = restoreMeter(host.metrics)
   const opened = await openState(store, disk, log, {
     meter: { now: host.now, restored },
@@ -136,6 +137,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
     now: host.now(),
   })
   memory.watchRaftLog(raft.logSize)
+  disposables.defer(releaseUnusedMemory({ host, rows, logBytes: () => raft.logSize().bytes }))
   const { logDisk, snapshots, retained, chunks } = opened
   const peers = gossipedPeers(config.datacenter)
   const isExact = () => peers.loadExactSnapshots(raft.status(host.now()).configuration.servers)
@@ -189,7 +191,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
       chunks,
       isExact,
       logDisk,
-      logMemory: { size: raft.logSize, bytesMax: memory.logBytesMax },
+      logMemory: { size: raft.logSize, bytesMax: memory.logBytesMax, oldBytesMax: memory.oldLogBytesMax },
       config: snapshotSettings,
       marks,
       replica,

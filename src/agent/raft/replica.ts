@@ -106,6 +106,8 @@ export interface Replica {
   fastForward(meta: SnapshotMeta, commit: () => void): void
   /** Call after storing a snapshot, so that the core compacts the log. */
   snapshotTaken(meta: SnapshotMeta, trailingLogs?: number): void
+  /** Drops the entries that the newest snapshot covers, except for the last `trailingLogs` of the log. */
+  compact(trailingLogs: number): void
   /** Does not close the log, which belongs to the caller. */
   stop(): void
 }
@@ -165,6 +167,7 @@ export function makeReplica(deps: ReplicaDeps): Replica {
       applier.snapshotIndex = meta.index
       driver.driven.send({ kind: 'snapshot-taken', meta, ...(trailingLogs !== undefined && { trailingLogs }) })
     },
+    compact: (trailingLogs) => driver.driven.send({ kind: 'compact', trailingLogs }),
     onReplaced: (listener) => void applier.replacedListeners.push(listener),
     stalled: () => applier.stall,
     onStalled: (listener) => void applier.stallListeners.push(listener),

@@ -17,6 +17,7 @@ import { type SnapshotMeters, snapshotMeters } from '../telemetry/raft-meters.ts
 import type { EntryMarks } from './entry-marks.ts'
 import { type InstallDeps, yieldingBetween } from './install.ts'
 import type { RetainedSnapshots } from './open-state.ts'
+import { RecentLog } from './recent-log.ts'
 import type { Replica } from './replica.ts'
 
 /** A snapshot is due after this much log however few the entries, because the log is held in memory. */
@@ -41,6 +42,15 @@ const CHECK_INTERVAL_MS_MIN = 5
 export type SnapshotSettings = Pick<RuntimeConfig, 'raftSnapshotInterval' | 'raftSnapshotThreshold'> &
   Partial<Pick<RuntimeConfig, 'raftTrailingLogs'>>
 
+/** The size of the log in memory, and its limits. */
+interface LogMemory {
+  size(): LogSize
+  /** Beyond it, a snapshot is taken at once. */
+  bytesMax(): number
+  /** For the entries that are not recent (recent-log.ts). Beyond it, the next check drops some. */
+  oldBytesMax(): number
+}
+
 export interface SnapshotterDeps extends Pick<InstallDeps, 'isExact'> {
   /** Updated in place on reload. */
   config: SnapshotSettings
@@ -52,8 +62,7 @@ export interface SnapshotterDeps extends Pick<InstallDeps, 'isExact'> {
   retained: RetainedSnapshots
   chunks: ChunkAssembler
   marks?: EntryMarks
-  /** The size of the log in memory, and its limit. Beyond the limit, a snapshot is taken at once. */
-  logMemory?: { size(): LogSize; bytesMax(): number }
+  logMemory?: LogMemory
   log: Log
 }
 
@@ -71,26 +80,30 @@ export function startSnapshotter(deps: SnapshotterDeps): () => Promise<void> {
   let isCheckEarly = false
 
   const isLogTooLarge = () => logMemory !== undefined && logMemory.size().bytes > logMemory.bytesMax()
+  const recent = new RecentLog(() => logMemory?.size() ?? { bytes: 0, droppedBytes: 0 })
+  const hasOldExcess = () => logMemory !== undefined && logMemory.size().bytes > recent.bytes + logMemory.oldBytesMax()
+
+  /** How many entries the log may keep. They fill only half of each limit, so that it is not reached again at once. */
+  function trailingLogs(): number | undefined {
+    const { raftTrailingLogs } = config
+    if (logMemory === undefined || raftTrailingLogs === undefined) return raftTrailingLogs
+    const bytesMax = Math.min(logMemory.bytesMax() / 2, recent.bytes + logMemory.oldBytesMax() / 2)
+    return Math.min(raftTrailingLogs, logMemory.size().entriesWithin(bytesMax))
+  }
 
   function due(): boolean {
     const { entries, bytes } = replica.sinceSnapshot()
     if (failed?.entries === entries && host.now() < failed.retryAt) return false
     if (failed !== undefined || replica.isDiskFull() || isLogTooLarge() || hasSkipped(deps)) return entries > 0
-    if (entries < config.raftSnapshotThreshold && bytes < LOG_BYTES_MAX) return false
+    const isLogLong = entries >= config.raftSnapshotThreshold || bytes >= LOG_BYTES_MAX
+    if (!isLogLong && !(entries > 0 && hasOldExcess())) return false
     deferrals = deps.chunks.pending().length > 0 && deferrals < DEFERRALS_MAX ? deferrals + 1 : 0
     return deferrals === 0
   }
 
   function snapshot(): Promise<void> {
     const isFull = replica.isDiskFull()
-    const trailingLogs = () => {
-      const { raftTrailingLogs } = config
-      if (isFull) return 0
-      if (logMemory === undefined || raftTrailingLogs === undefined) return raftTrailingLogs
-      // The trailing entries may fill only half of the limit, so that the next snapshot is not due at once.
-      return Math.min(raftTrailingLogs, logMemory.size().entriesWithin(logMemory.bytesMax() / 2))
-    }
-    const take = () => takeSnapshot({ ...deps, meters, trailingLogs }, isFull)
+    const take = () => takeSnapshot({ ...deps, meters, trailingLogs: isFull ? () => 0 : trailingLogs }, isFull)
     return isFull && logDisk.withReserve !== undefined ? logDisk.withReserve(take) : take()
   }
 
@@ -107,6 +120,9 @@ export function startSnapshotter(deps: SnapshotterDeps): () => Promise<void> {
   function check(): void {
     isCheckEarly = false
     pauseMs = 0
+    recent.sample(host.now())
+    // A snapshot is needed only if the last one does not cover the excess.
+    if (hasOldExcess()) replica.compact(trailingLogs() ?? Number.POSITIVE_INFINITY)
     if (!due()) return schedule()
     const startedAt = host.now()
     const { entries } = replica.sinceSnapshot()

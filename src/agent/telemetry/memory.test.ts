@@ -11,7 +11,7 @@ const MB = 1 << 20
 
 /** A process with a limit of 100 MB, on a clock that the test advances. */
 function setUp() {
-  const state = { now: 0, heap: 10, buffers: 0, free: 0, collections: 0, collected() {} }
+  const state = { now: 0, heap: 10, buffers: 0, collections: 0, collected() {} }
   const timers = new Set<{ at: number; run(): void }>()
   const raftLog = { bytes: 0, droppedBytes: 0 }
   const records: LogRecord[] = []
@@ -39,7 +39,7 @@ function setUp() {
     config: { memoryLimitMb: 100 },
     onReload() {},
     caches,
-    rows: { freeBytes: () => state.free * MB, reclaim: () => false },
+    isServer: true,
     log: makeLog(
       'agent',
       (record) => records.push(record),
@@ -112,13 +112,13 @@ test('the Raft log gets the room until the warning, and up to a fifth of the lim
   assert.equal(liveAt(50), 'full')
 })
 
-test('a full server keeps requesting collections, and memory of deleted values counts as free', () => {
+test('a full server keeps requesting collections, until deleted values are freed', () => {
   const { state, watch, timers, advance, liveAt } = setUp()
   state.buffers = 75
   assert.equal(liveAt(10), 'full')
   advance(1000)
   assert.equal(state.collections, 1)
-  state.free = 75
+  state.buffers = 0
   advance(1000)
   assert.equal(watch.pressure(), 'normal')
   watch.stop()
@@ -134,6 +134,13 @@ function setUpServer() {
   server.liveAt(10)
   return { ...server, growth }
 }
+
+test('old log entries get as much room as the state takes, and at least 32 MB', () => {
+  const { watch, growth } = setUpServer()
+  assert.equal(watch.oldLogBytesMax(), 32 * MB)
+  growth.packedBytes = 50 * MB
+  assert.equal(watch.oldLogBytesMax(), 60 * MB)
+})
 
 test('what requests hold causes no refusal, in buffers or on the heap, but shortens their grace period', () => {
   const { state, records, liveAt } = setUpServer()

@@ -12,7 +12,6 @@ import { TRANSFER_LIMITS, transferLimitsOf } from '../../base/limits/transfer-bu
 import type { Fields, Log } from '../../base/logging/log.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { LogSize } from '../../core/raft/log.ts'
-import type { Rows } from '../../core/store/engine/rows.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { Memory, MemoryUsage } from '../../host/process/memory.ts'
 import type { OnReload } from '../config/reload.ts'
@@ -32,6 +31,8 @@ const REDUCED_CACHE_SHARE = 1 / 128
 
 /** The Raft log may always take this fraction of the limit before a snapshot shortens it. */
 const LOG_SHARE_MIN = 1 / 32
+/** However small the state. Half of it holds the default `raft_trailing_logs` of ordinary writes. */
+const OLD_LOG_BYTES_MIN = 32 << 20
 /** The log does not count as used up to this fraction, so that writes go on while that snapshot is taken. */
 const UNCOUNTED_LOG_SHARE = 1 / 5
 /** Large writes wait once the log is this many times its room. */
@@ -59,7 +60,6 @@ const POLL_MS: Millis = 1_000
  */
 const SWEEP_MS: Millis = 50
 const WARN_INTERVAL_MS: Millis = 300_000
-const RECLAIM_SLICE_MS: Millis = 2
 const MB = 1 << 20
 
 type RaftLogSize = Pick<LogSize, 'bytes' | 'droppedBytes'>
@@ -68,8 +68,7 @@ export interface MemoryWatchDeps {
   host: Pick<Host, 'now' | 'wake' | 'metrics' | 'memory'>
   config: Pick<RuntimeConfig, 'memoryLimitMb'>
   onReload: OnReload
-  /** The state store, on servers. */
-  rows?: Pick<Rows, 'freeBytes' | 'reclaim'>
+  isServer: boolean
   caches?: CacheBudget
   log: Log
 }
@@ -79,6 +78,8 @@ export interface MemoryWatch {
   pressure(): Pressure
   /** The room for the Raft log: what remains until the pressure would be high. */
   logBytesMax(): number
+  /** The room for its older entries: about the size of the state, beyond which a snapshot is cheaper to send. */
+  oldLogBytesMax(): number
   /** Call on a server once its log is loaded. */
   watchRaftLog(size: () => RaftLogSize): void
   /** Whether the log has so far outgrown its room that it counts as used memory. */
@@ -91,6 +92,7 @@ export interface MemoryWatch {
 const UNMEASURED: MemoryWatch = {
   pressure: () => 'normal',
   logBytesMax: () => Number.POSITIVE_INFINITY,
+  oldLogBytesMax: () => Number.POSITIVE_INFINITY,
   watchRaftLog() {},
   isLogOverfull: () => false,
   watchState() {},
@@ -153,6 +155,9 @@ class MeasuredMemory implements MemoryWatch {
   readonly logBytesMax = (): number =>
     Math.max(this.#limit * LOG_SHARE_MIN, this.#limit * THRESHOLDS.high - totalOf(this.#live))
 
+  readonly oldLogBytesMax = (): number =>
+    Math.max(OLD_LOG_BYTES_MIN, this.#live.heapBytes + (this.#growth?.().packedBytes ?? 0))
+
   watchRaftLog(size: () => RaftLogSize): void {
     this.#raftLog = size
   }
@@ -184,10 +189,7 @@ class MeasuredMemory implements MemoryWatch {
 
   #poll(): void {
     const { host } = this.#deps
-    const reclaiming = this.#livePressure !== 'normal' && this.#reclaimSlice()
-    this.#cancelPoll = host.wake(host.now() + (reclaiming ? RECLAIM_SLICE_MS : POLL_MS), () => this.#poll())
-    if (reclaiming) return
-    this.#memory.trim?.()
+    this.#cancelPoll = host.wake(host.now() + POLL_MS, () => this.#poll())
     const current = this.#measure()
     this.#update(lowerOf(this.#live, current))
     if (isAtLeast(this.#livePressure, 'full') || this.#pressureOf(current) !== this.#livePressure)
@@ -203,26 +205,16 @@ class MeasuredMemory implements MemoryWatch {
     else this.#cancelSweep = host.wake(host.now() + SWEEP_MS, () => this.#update(lowerOf(collected, this.#measure())))
   }
 
-  /**
-   * Frees deleted KV trees for one time slice. Later writes normally do that, but under memory pressure writes may be
-   * rejected. @returns whether more remain
-   */
-  #reclaimSlice(): boolean {
-    const { host, rows } = this.#deps
-    const end = host.now() + RECLAIM_SLICE_MS
-    while (rows?.reclaim()) if (host.now() >= end) return true
-    return false
-  }
-
   /** Also updates the lasting memory. */
   #measure(): MemoryUsage {
     const { heapBytes, bufferBytes } = this.#memory.usage()
     const { bytes, droppedBytes } = this.#raftLog()
-    const usedBytes = bufferBytes - (this.#deps.rows?.freeBytes() ?? 0)
     if (this.#growth !== undefined)
-      this.#lastingBytes = totalOf(this.#lasting.update({ heapBytes, bufferBytes: usedBytes - bytes }, this.#growth()))
+      this.#lastingBytes = totalOf(
+        this.#lasting.update({ heapBytes, bufferBytes: bufferBytes - bytes }, this.#growth()),
+      )
     const logBytes = Math.min(bytes + droppedBytes - this.#collectedLogBytes, this.#limit * UNCOUNTED_LOG_SHARE)
-    return { heapBytes, bufferBytes: Math.max(0, usedBytes - logBytes) }
+    return { heapBytes, bufferBytes: Math.max(0, bufferBytes - logBytes) }
   }
 
   #shareOf(usage: MemoryUsage): number {
@@ -257,7 +249,7 @@ class MeasuredMemory implements MemoryWatch {
   }
 
   #update(usage: MemoryUsage): void {
-    const { host, log, rows } = this.#deps
+    const { host, log, isServer } = this.#deps
     const before = this.#pressure
     this.#live = this.#fitCaches(usage)
     this.#livePressure = this.#pressureOf(this.#live)
@@ -265,7 +257,7 @@ class MeasuredMemory implements MemoryWatch {
     TRANSFER_LIMITS.isMemoryFull = isAtLeast(this.#livePressure, 'full')
     if (this.#pressure === before && (before === 'normal' || host.now() < this.#warnAt)) return
     this.#warnAt = host.now() + WARN_INTERVAL_MS
-    logPressure(log, this.#pressure, rows !== undefined, {
+    logPressure(log, this.#pressure, isServer, {
       used_mb: Math.round(totalOf(this.#live) / MB),
       limit_mb: Math.round(this.#limit / MB),
       heap_mb: Math.round(this.#live.heapBytes / MB),

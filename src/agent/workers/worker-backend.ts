@@ -14,6 +14,7 @@ import { identityOf } from '../acl/identity.ts'
 import { authorizeWith } from '../acl/resolved-token.ts'
 import { serverResolver } from '../acl/resolver.ts'
 import { methodTable } from '../dispatch/method-table.ts'
+import { releaseUnusedMemory } from '../telemetry/unused-memory.ts'
 import { applyPacked } from './entries.ts'
 import type { FeedMessage, MainApi, Settings, WorkerApi, WorkerData } from './protocol.ts'
 import type { SharedStatus } from './shared-status.ts'
@@ -37,7 +38,9 @@ export function workerBackend({ data, host, status, channel }: WorkerBackendDeps
     reloadHandlers.push(handler)
     handler(settings.reloadable)
   }
-  const store = makeStore(memoryRows())
+  const rows = memoryRows()
+  const store = makeStore(rows)
+  const stopReleasing = releaseUnusedMemory({ host, rows })
   const chunks = new ChunkAssembler()
   /** Resolves once the first copy of the state is loaded. */
   const loaded = new Promise<void>((resolve) => store.onReplace(resolve))
@@ -112,6 +115,7 @@ export function workerBackend({ data, host, status, channel }: WorkerBackendDeps
     /** Ends blocking queries. */
     stop() {
       caller.stop()
+      stopReleasing()
       stopping.abort()
     },
   }

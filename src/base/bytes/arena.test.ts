@@ -4,6 +4,7 @@ import { seededRandom } from '../random.ts'
 import { Arena, sizeClass } from './arena.ts'
 
 const MIB = 1 << 20
+const SLAB_BYTES = 128 << 10
 
 suite('arena', () => {
   test('a size class fits its sizes and wastes at most a fifth', () => {
@@ -23,7 +24,7 @@ suite('arena', () => {
     }
   })
 
-  test('records never overlap under random allocation and release', () => {
+  test('records keep their bytes under random allocation, release and compaction', () => {
     const random = seededRandom(4)
     const arena = new Arena()
     const live: { handle: number; bytes: number; mark: number }[] = []
@@ -32,13 +33,15 @@ suite('arena', () => {
       const at = arena.offset(handle)
       for (let i = 0; i < bytes; i++) if (u8[at + i] !== mark) assert.fail(`byte ${i} of ${bytes} was overwritten`)
     }
-    for (let step = 0; step < 4000; step++) {
-      if (live.length > 300 || (live.length > 0 && random.int(3) === 0)) {
+    for (let step = 0; step < 12_000; step++) {
+      const isShrinking = step % 3000 > 1800
+      if (random.int(10) === 0) arena.compact()
+      if (live.length > 0 && random.int(10) < (isShrinking ? 9 : 2)) {
         const [record] = live.splice(random.int(live.length), 1)
         check(record!)
-        arena.release(record!.handle, record!.bytes)
+        arena.release(record!.handle)
       } else {
-        const bytes = 1 + random.int([40, 3000, 200_000][random.int(3)]!)
+        const bytes = random.int(20) === 0 ? random.int(200_000) : [40, 3000, 9000][random.int(3)]! - random.int(30)
         const record = { handle: arena.allocate(bytes), bytes, mark: step & 0xff }
         arena.page(record.handle).u8.fill(record.mark, arena.offset(record.handle), arena.offset(record.handle) + bytes)
         live.push(record)
@@ -49,13 +52,24 @@ suite('arena', () => {
 
   test('a freed slot is reused, and a dedicated page is released', () => {
     const arena = new Arena()
-    for (let i = 0; i < 100_000; i++) arena.release(arena.allocate(100), 100)
-    assert.equal(arena.bytes, MIB)
+    for (let i = 0; i < 100_000; i++) arena.release(arena.allocate(128))
+    assert.equal(arena.bytes, SLAB_BYTES)
     const large = arena.allocate(3 * MIB)
-    assert.equal(arena.bytes, 4 * MIB)
-    arena.release(large, 3 * MIB)
-    assert.equal(arena.bytes, MIB)
+    assert.equal(arena.bytes, SLAB_BYTES + 3 * MIB)
+    arena.release(large)
+    assert.equal(arena.bytes, SLAB_BYTES)
     assert.equal(arena.allocate(3 * MIB), large)
+  })
+
+  test('a packed slab is filled again before a new one is made', () => {
+    const arena = new Arena()
+    const handles = Array.from({ length: 10 * 1024 }, () => arena.allocate(128))
+    const freed = handles.filter((_, n) => n % 16 > 0)
+    for (const handle of freed) arena.release(handle)
+    while (arena.compact());
+    assert.ok(arena.bytes < 2 * SLAB_BYTES, `${arena.bytes} bytes`)
+    assert.deepEqual(new Set(freed.map(() => arena.allocate(128))), new Set(freed))
+    assert.deepEqual([arena.bytes, arena.usedBytes], [10 * SLAB_BYTES, 10 * SLAB_BYTES])
   })
 
   test('a record is replaced in place by one of its size class, or by one that nearly fills its dedicated page', () => {
@@ -69,12 +83,12 @@ suite('arena', () => {
     assert.deepEqual(fitting(70_000, [65_536, 65_537]), [65_537])
   })
 
-  test('holds more large records than it has shared pages', () => {
+  test('holds tens of thousands of large records', () => {
     const arena = new Arena()
     // The pages are never written, so they take address space but no memory.
     const handles = Array.from({ length: 2 ** 15 + 1 }, () => arena.allocate(2 ** 16 + 1))
     assert.equal(new Set(handles.map((handle) => arena.page(handle | 0))).size, handles.length)
     assert.equal(arena.offset(handles.at(-1)!), 0)
-    assert.equal(arena.page(arena.allocate(100)).u8.length, MIB)
+    assert.equal(arena.page(arena.allocate(128)).u8.length, SLAB_BYTES)
   })
 })

@@ -1,41 +1,29 @@
 /**
  * Slab allocator for small byte records outside the JavaScript heap. A million separate typed arrays cause garbage
- * collection pauses of most of a second (docs/architecture.md); a few hundred large pages do not.
+ * collection pauses of most of a second (docs/internals/design-choices.md); a thousand pages do not.
  *
- * Records are identified by an integer handle and freed explicitly. Sizes are rounded up to a size class, and a freed
- * slot is reused by the next record of that class. Pages are released only with the whole arena, except for the
- * dedicated pages of large records.
+ * Records are identified by an integer handle and freed explicitly. Sizes are rounded up to a size class, and each slab
+ * holds records of one class. A large record has a page of its own.
+ *
+ * The memory follows the records: an empty slab is dropped at once, and `compact` packs the sparse ones. A handle never
+ * changes, but its page and offset are valid only until the next `allocate` or `compact`.
  */
 import { assert } from '../assert.ts'
+import { Page, SLOT_BITS, Slab, SlabList } from './arena-slab.ts'
 
-const PAGE_BYTES = 1 << 20
 /** Size of a unit, the granularity and alignment of slots, so that records can hold aligned numbers. */
 const UNIT_BYTES = 16
-const UNITS_PER_PAGE = PAGE_BYTES / UNIT_BYTES
 /** Larger records get a dedicated page. */
 const SHARED_BYTES_MAX = 1 << 16
 /** Handles stay below 2^31, which V8 stores unboxed. The last 2^24 of them number the dedicated pages: 1 TiB or more. */
 const DEDICATED_PAGES_MAX = 2 ** 24
 const FIRST_DEDICATED = 2 ** 31 - 1 - DEDICATED_PAGES_MAX
-/** Limits the small records to just under 32 GiB. */
-const PAGES_MAX = Math.floor(FIRST_DEDICATED / UNITS_PER_PAGE)
+/** Any other handle is a slab's number and a slot. That limits the small records to about 120 GiB. */
+const SLABS_MAX = FIRST_DEDICATED >>> SLOT_BITS
+const SLOT_MASK = (1 << SLOT_BITS) - 1
 /** Size classes are exact up to this many units and grow by 25% above it, so at most a fifth of a slot is wasted. */
 const EXACT_UNITS_MAX = 32
 const CLASS_GROWTH = 1.25
-
-/** Byte, 32-bit and 64-bit views of one page. */
-export class Page {
-  readonly u8: Uint8Array
-  readonly u32: Uint32Array
-  readonly f64: Float64Array
-
-  constructor(bytes: number) {
-    const memory = new ArrayBuffer(bytes)
-    this.u8 = new Uint8Array(memory)
-    this.u32 = new Uint32Array(memory)
-    this.f64 = new Float64Array(memory)
-  }
-}
 
 const CLASS_UNITS: number[] = []
 for (let units = 1; units * UNIT_BYTES <= SHARED_BYTES_MAX; ) {
@@ -63,33 +51,32 @@ export function classBytesUpTo(bytes: number): number {
   return CLASS_UNITS[CLASS_UNITS[kind]! * UNIT_BYTES > bytes ? kind - 1 : kind]! * UNIT_BYTES
 }
 
+/** The slabs of one size class that are not full. */
+interface Vacancies {
+  open: SlabList
+  packed: SlabList
+}
+
 export class Arena {
-  private readonly pages: Page[] = []
-  private readonly free: number[][] = CLASS_UNITS.map(() => [])
-  private readonly dedicated: Page[] = []
+  private readonly slabs: (Slab | undefined)[] = []
+  private readonly freeSlabs: number[] = []
+  /** By size class. */
+  private readonly vacancies: Vacancies[] = CLASS_UNITS.map(() => ({ open: new SlabList(), packed: new SlabList() }))
+  /** The slabs that `compact` has yet to look at. */
+  private readonly sparse = new Set<Slab>()
+  private readonly dedicated: (Page | undefined)[] = []
   private readonly freeDedicated: number[] = []
-  /**
-   * Index of the page being filled. `filled` is its used size in units, and starts as full to force the first
-   * allocation.
-   */
-  private current = 0
-  private filled = UNITS_PER_PAGE
-  private reserved = 0
-  private freed = 0
+  private held = 0
+  private used = 0
 
-  /** Total size of all pages. */
+  /** All memory that the arena holds outside the heap, with its free slots. */
   get bytes(): number {
-    return this.reserved
+    return this.held
   }
 
-  /** Bytes in records, after rounding. The ends of full pages count too. */
+  /** Bytes in records, after rounding. */
   get usedBytes(): number {
-    return this.reserved - this.freed - (UNITS_PER_PAGE - this.filled) * UNIT_BYTES
-  }
-
-  /** Bytes on the free lists: still allocated, and available to new records. */
-  get freeBytes(): number {
-    return this.freed
+    return this.used
   }
 
   /**
@@ -99,21 +86,12 @@ export class Arena {
   allocate(bytes: number): number {
     const kind = sizeClass(bytes)
     if (kind < 0) return this.allocateDedicated(bytes)
-    const handle = this.free[kind]!.pop()
-    const units = CLASS_UNITS[kind]!
-    if (handle !== undefined) {
-      this.freed -= units * UNIT_BYTES
-      return handle
-    }
-    if (this.filled + units > UNITS_PER_PAGE) {
-      assert(this.pages.length < PAGES_MAX, 'the arena is full')
-      this.current = this.pages.push(new Page(PAGE_BYTES)) - 1
-      this.reserved += PAGE_BYTES
-      this.filled = 0
-    }
-    const fresh = this.current * UNITS_PER_PAGE + this.filled
-    this.filled += units
-    return fresh
+    const { open } = this.vacancies[kind]!
+    const slab = open.last ?? this.openSlab(kind)
+    const slot = slab.allocate()
+    if (slab.isFull) open.remove(slab)
+    this.used += slab.slotBytes
+    return (slab.number << SLOT_BITS) | slot
   }
 
   /** Whether a record of `newBytes` may take the place of this one, and be released with its own size. */
@@ -125,27 +103,82 @@ export class Arena {
     return newBytes <= capacity && newBytes * CLASS_GROWTH >= capacity
   }
 
-  /** @param bytes the size that was passed to `allocate` */
-  release(handle: number, bytes: number): void {
-    const kind = sizeClass(bytes)
-    if (kind >= 0) {
-      this.free[kind]!.push(handle)
-      this.freed += CLASS_UNITS[kind]! * UNIT_BYTES
-      return
-    }
-    const number = handle - FIRST_DEDICATED
-    this.reserved -= this.dedicated[number]!.u8.length
-    this.dedicated[number] = NO_PAGE
-    this.freeDedicated.push(number)
+  /** The record must not be read afterwards. */
+  release(handle: number): void {
+    if (handle >= FIRST_DEDICATED) return this.releaseDedicated(handle - FIRST_DEDICATED)
+    const slab = this.slabs[handle >>> SLOT_BITS]!
+    const list = this.listOf(slab)
+    if (slab.isFull) list.add(slab)
+    slab.release(handle & SLOT_MASK)
+    this.used -= slab.slotBytes
+    if (!slab.isSparse || this.isOnlyOpen(slab)) return
+    if (slab.used > 0) this.sparse.add(slab)
+    else this.drop(slab)
+  }
+
+  /**
+   * Packs one sparse slab, in up to 0.2 ms. After the last, less than an eighth of the memory is free, besides one slab
+   * of each size class.
+   * @returns whether more may remain
+   */
+  compact(): boolean {
+    const [slab] = this.sparse
+    if (slab === undefined) return false
+    this.sparse.delete(slab)
+    if (slab.isSparse && !this.isOnlyOpen(slab)) this.reshape(slab, () => slab.pack())
+    return this.sparse.size > 0
   }
 
   page(handle: number): Page {
-    return handle < FIRST_DEDICATED ? this.pages[handle >>> 16]! : this.dedicated[handle - FIRST_DEDICATED]!
+    return handle < FIRST_DEDICATED ? this.slabs[handle >>> SLOT_BITS]!.page : this.dedicated[handle - FIRST_DEDICATED]!
   }
 
   /** Byte offset of the record in its page; a multiple of 16. */
   offset(handle: number): number {
-    return handle < FIRST_DEDICATED ? (handle & 0xffff) << 4 : 0
+    return handle < FIRST_DEDICATED ? this.slabs[handle >>> SLOT_BITS]!.offset(handle & SLOT_MASK) : 0
+  }
+
+  /** Packed slabs are filled before new ones are made, so that their number stays bounded. */
+  private openSlab(kind: number): Slab {
+    const { open, packed } = this.vacancies[kind]!
+    const reused = packed.last
+    if (reused !== undefined) {
+      this.reshape(reused, () => reused.unpack())
+      return reused
+    }
+    const number = this.freeSlabs.pop() ?? this.slabs.length
+    assert(number < SLABS_MAX, 'the arena is full')
+    const slab = new Slab(number, CLASS_UNITS[kind]! * UNIT_BYTES)
+    this.slabs[number] = slab
+    this.held += slab.bytes
+    open.add(slab)
+    return slab
+  }
+
+  private reshape(slab: Slab, change: () => void): void {
+    this.listOf(slab).remove(slab)
+    this.held -= slab.bytes
+    change()
+    this.held += slab.bytes
+    this.listOf(slab).add(slab)
+  }
+
+  private drop(slab: Slab): void {
+    this.listOf(slab).remove(slab)
+    this.sparse.delete(slab)
+    this.slabs[slab.number] = undefined
+    this.freeSlabs.push(slab.number)
+    this.held -= slab.bytes
+  }
+
+  /** Such a slab stays as it is, since the next record of its class would need it. */
+  private isOnlyOpen(slab: Slab): boolean {
+    return !slab.isPacked && this.listOf(slab).size === 1
+  }
+
+  private listOf(slab: Slab): SlabList {
+    const { open, packed } = this.vacancies[CLASS_OF[slab.slotBytes / UNIT_BYTES]!]!
+    return slab.isPacked ? packed : open
   }
 
   private allocateDedicated(bytes: number): number {
@@ -153,9 +186,16 @@ export class Arena {
     assert(number < DEDICATED_PAGES_MAX, 'the arena is full')
     const page = new Page(Math.ceil(bytes / UNIT_BYTES) * UNIT_BYTES)
     this.dedicated[number] = page
-    this.reserved += page.u8.length
+    this.held += page.u8.length
+    this.used += page.u8.length
     return FIRST_DEDICATED + number
   }
-}
 
-const NO_PAGE = new Page(0)
+  private releaseDedicated(number: number): void {
+    const { length } = this.dedicated[number]!.u8
+    this.held -= length
+    this.used -= length
+    this.dedicated[number] = undefined
+    this.freeDedicated.push(number)
+  }
+}

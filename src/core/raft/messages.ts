@@ -233,6 +233,8 @@ export type RaftInput =
    * overrides `RaftOptions.trailingLogs`.
    */
   | { kind: 'snapshot-taken'; meta: SnapshotMeta; trailingLogs?: number }
+  /** Compacts the log further, without a new snapshot. */
+  | { kind: 'compact'; trailingLogs: number }
   /** The result of a `restore` effect. */
   | { kind: 'restored'; id: number; ok: boolean }
   /** All entries up to `index` have been applied. */

@@ -12,7 +12,7 @@
  * - leader-state.ts     the leader lease, and what it assumes
  * - leader-requests.ts  read confirmation, leadership transfer, and restores of user-supplied snapshots
  * - state-age.ts        the age of a follower's state
- * - raft.ts             compaction (`snapshotTaken`) and abstaining (`abstain`)
+ * - raft.ts             compaction (`compact`) and abstaining (`abstain`)
  * - messages.ts         the vote floor after a lost log (`HardState.floor`), which agent/raft/lost-log.ts sets
  *
  * "The paper" is Ongaro and Ousterhout (2014), and "the thesis" is Ongaro's. docs/internals/raft.md has the protocol.
@@ -194,6 +194,9 @@ function step(raft: RaftState, now: Instant, input: RaftInput): void {
     case 'snapshot-taken':
       snapshotTaken(raft, input.meta, input.trailingLogs ?? raft.trailingLogs)
       break
+    case 'compact':
+      compact(raft, input.trailingLogs)
+      break
     case 'restored':
       onSnapshotRestored(raft, input.id, input.ok)
       break
@@ -374,24 +377,30 @@ function persistFailed(raft: RaftState, write: number, reason: string): void {
   else raft.becomeFollower(raft.term, 'disk')
 }
 
-/** Compaction never passes the snapshot, so each entry is either in the log or in a snapshot that followers can get. */
 function snapshotTaken(raft: RaftState, meta: SnapshotMeta, trailingLogs: number): void {
   if (raft.role === 'shutdown') return
   // Ignore an outdated snapshot: one from the leader may have been installed meanwhile, even over a diverged state.
   if (raft.snapshot !== null && (meta.index <= raft.snapshot.index || meta.term < raft.snapshot.term)) return
   assert(meta.index <= raft.appliedIndex, 'snapshot beyond the applied index')
   raft.snapshot = meta
+  if (!compact(raft, trailingLogs)) raft.emitLog('info', 'no logs to truncate', {})
+}
+
+/**
+ * Compaction never passes the snapshot, so each entry is either in the log or in a snapshot that followers can get.
+ * @returns whether any entry was dropped
+ */
+function compact(raft: RaftState, trailingLogs: number): boolean {
+  if (raft.role === 'shutdown' || raft.snapshot === null) return false
   const from = raft.log.firstIndex
   // A single server has no slow followers to retain entries for.
   const trailing = raft.configurations.latest.servers.length > 1 ? trailingLogs : 0
-  const to = Math.min(meta.index, raft.log.lastIndex - trailing)
-  if (to < from) {
-    raft.emitLog('info', 'no logs to truncate', {})
-    return
-  }
+  const to = Math.min(raft.snapshot.index, raft.log.lastIndex - trailing)
+  if (to < from) return false
   raft.emitLog('info', 'compacting logs', { from, to })
   raft.log.compactTo(to)
   raft.writes.compacted(to)
+  return true
 }
 
 function request(raft: RaftState, id: number, body: RaftRequest): void {

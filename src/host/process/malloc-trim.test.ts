@@ -9,7 +9,8 @@ import { residentBytes } from './process-stats.ts'
 const MB = 1 << 20
 const until = makeUntil(30_000)
 
-test('trims once after growth, when the process has become idle', () => {
+/** @returns a function that lets one second pass, and tells whether the process was trimmed */
+function trimmerInSeconds() {
   const state = { mb: 0, active: 0, idle: 0, trimmed: false }
   const poll = makeTrimmer({
     residentBytes: () => state.mb * MB,
@@ -18,6 +19,15 @@ test('trims once after growth, when the process has become idle', () => {
       state.trimmed = true
     },
   })
+  return (mb: number, activeMs: number, bufferMb = 0): boolean => {
+    Object.assign(state, { mb, active: state.active + activeMs, idle: state.idle + 1000 - activeMs, trimmed: false })
+    poll(bufferMb * MB)
+    return state.trimmed
+  }
+}
+
+test('trims once after growth, when the process has become idle', () => {
+  const second = trimmerInSeconds()
   const seconds: [mb: number, activeMs: number, trims: boolean][] = [
     [80, 400, false],
     [82, 5, false],
@@ -31,11 +41,20 @@ test('trims once after growth, when the process has become idle', () => {
     [121, 5, false],
     [123, 5, true],
   ]
-  for (const [at, [mb, activeMs, trims]] of seconds.entries()) {
-    Object.assign(state, { mb, active: state.active + activeMs, idle: state.idle + 1000 - activeMs, trimmed: false })
-    poll()
-    assert.equal(state.trimmed, trims, `second ${at}`)
-  }
+  for (const [at, [mb, activeMs, trims]] of seconds.entries()) assert.equal(second(mb, activeMs), trims, `second ${at}`)
+})
+
+test('trims again when buffers are freed after the trim that followed their growth', () => {
+  const second = trimmerInSeconds()
+  const trims = [second(80, 5), second(500, 900, 400), second(500, 5, 400), second(500, 5, 400), second(500, 5, 10)]
+  assert.deepEqual([...trims, second(110, 5, 10)], [false, false, true, false, true, false])
+})
+
+test('trims a busy process once it has not reused its freed buffers for 30 s', () => {
+  const second = trimmerInSeconds()
+  for (let n = 0; n < 100; n++) assert.equal(second(500, 900, n % 10 === 9 ? 400 : 100), false)
+  const trims = Array.from({ length: 100 }, () => second(500, 900, 100))
+  assert.deepEqual([trims.indexOf(true), trims.lastIndexOf(true)], [29, 29])
 })
 
 const trim = loadMallocTrim()

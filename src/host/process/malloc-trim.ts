@@ -11,6 +11,9 @@ const GROWTH_BYTES_MIN = 2 << 20
 const FIRST_GROWTH_BYTES_MIN = 6 << 20
 /** Event loop utilization below which the process is idle. Under load, freed memory is about to be reused. */
 const IDLE_UTILIZATION = 0.1
+/** A busy process is trimmed too, if it has not reused this much freed memory in so many calls. */
+const BUSY_FREED_BYTES_MIN = 64 << 20
+const BUSY_CALLS_MIN = 30
 
 /** The process. Tests replace it. */
 export interface TrimmerDeps {
@@ -21,21 +24,33 @@ export interface TrimmerDeps {
   trim(): void
 }
 
-/** @returns a function to call periodically, which trims if the process has grown and was idle since the last call */
-export function makeTrimmer(deps: TrimmerDeps = PROCESS): () => void {
+/**
+ * @returns a function to call periodically with the size of the thread's buffers. It trims if the process has grown or
+ *   has freed buffers, and was idle since the last call
+ */
+export function makeTrimmer(deps: TrimmerDeps = PROCESS): (bufferBytes: number) => void {
   let previous = { active: 0, idle: 0 }
-  /** The least resident memory since the last trim. */
+  /** Since the last trim: the least resident memory, and the largest size of the buffers. */
   let lowest = Number.POSITIVE_INFINITY
+  let bufferPeak = 0
+  let unreusedCalls = 0
   let growthMin = FIRST_GROWTH_BYTES_MIN
-  return () => {
+  return (bufferBytes) => {
     const times = deps.loopTimes()
     const [active, idle] = [times.active - previous.active, times.idle - previous.idle]
     previous = times
     const resident = deps.residentBytes()
     if (resident === 0) return
     lowest = Math.min(lowest, resident)
-    if (resident - lowest < growthMin || active >= (active + idle) * IDLE_UTILIZATION) return
+    bufferPeak = Math.max(bufferPeak, bufferBytes)
+    const freed = bufferPeak - bufferBytes
+    unreusedCalls = freed >= BUSY_FREED_BYTES_MIN ? unreusedCalls + 1 : 0
+    const isIdle = active < (active + idle) * IDLE_UTILIZATION
+    const isDue = isIdle ? Math.max(resident - lowest, freed) >= growthMin : unreusedCalls >= BUSY_CALLS_MIN
+    if (!isDue) return
     lowest = resident
+    bufferPeak = bufferBytes
+    unreusedCalls = 0
     growthMin = GROWTH_BYTES_MIN
     deps.trim()
   }

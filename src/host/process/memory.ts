@@ -21,8 +21,11 @@ export interface Memory {
   onCollected(listener: () => void): () => void
   /** Requests a full, incremental collection. */
   collect(): void
-  /** Returns freed native memory to the operating system when that is worthwhile. Call it about once a second. */
-  trim?(): void
+  /**
+   * Returns freed native memory to the operating system when that is worthwhile. Call it about once a second.
+   * @param bufferBytes as of `usage`
+   */
+  trim?(bufferBytes: number): void
 }
 
 /**

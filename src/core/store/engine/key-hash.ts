@@ -47,7 +47,7 @@ class Shard {
 
   add(hash: number, address: number): void {
     // Keep the load factor at or below 3/4, so that probes stay short.
-    if ((this.count + 1) * 8 > this.slots.length * 3) this.grow()
+    if ((this.count + 1) * 8 > this.slots.length * 3) this.resize(this.slots.length * 2)
     this.put(hash, address + 1)
     this.count += 1
   }
@@ -66,6 +66,8 @@ class Shard {
     }
     slots[gap * 2 + 1] = EMPTY
     this.count -= 1
+    // Halve the table below a load factor of 1/8.
+    if (this.count * 16 < slots.length && slots.length > INITIAL_SLOTS * 2) this.resize(slots.length / 2)
   }
 
   private put(hash: number, entry: number): void {
@@ -77,9 +79,9 @@ class Shard {
     slots[at * 2 + 1] = entry
   }
 
-  private grow(): void {
+  private resize(length: number): void {
     const old = this.slots
-    this.slots = new Int32Array(old.length * 2)
+    this.slots = new Int32Array(length)
     for (let i = 0; i < old.length; i += 2) if (old[i + 1] !== EMPTY) this.put(old[i]!, old[i + 1]!)
   }
 }

@@ -264,7 +264,7 @@ class MemoryRows implements Rows {
     assert(!this.writing, 'write transactions cannot be nested')
     assert(changes.length === 0, 'the list of changes must start empty')
     const { writer } = this
-    this.reclaim()
+    this.freeDeadRows()
     this.writing = true
     writer.changes = changes
     try {
@@ -287,12 +287,13 @@ class MemoryRows implements Rows {
     return (this.tables.kvs.packedBytes ?? 0) + this.history.versions.records.packedBytes
   }
 
-  freeBytes(): number {
-    return (this.tables.kvs.freeBytes ?? 0) + this.history.versions.records.freeBytes
-  }
-
   reclaim(): boolean {
     assert(!this.writing, 'cannot reclaim during a write')
+    return this.freeDeadRows() || (this.tables.kvs.compact?.() ?? false) || this.history.versions.compact()
+  }
+
+  /** @returns whether more remain */
+  private freeDeadRows(): boolean {
     // The ranges in the changes of a frozen command must stay readable until it is published.
     if (this.frozen !== undefined) return false
     const hasMoreRecords = this.history.reclaim()

@@ -30,10 +30,10 @@ export interface RowMap<R> extends RowMapView<R> {
   deleteRange?(prefix: string): DeletedRange | undefined
   /** Frees some of the rows that `deleteRange` detached. @returns whether more remain */
   reclaim?(): boolean
-  /** Off-heap memory of the rows. */
+  /** Gives up some of the memory that freed rows have left. @returns whether more may remain */
+  compact?(): boolean
+  /** The memory that the table holds outside the heap. */
   readonly packedBytes?: number
-  /** Off-heap memory of deleted rows that new rows will reuse. */
-  readonly freeBytes?: number
   snapshot(): RowMapSnapshot<R>
 }
 

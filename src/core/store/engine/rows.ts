@@ -237,13 +237,12 @@ export interface Rows {
   write<T>(run: (txn: WriteTxn) => T, changes?: Change[]): T
   /** Returns the number of rows in a table. */
   count(table: TableName): number
-  /** Off-heap memory of the KV entries and their history. */
+  /** The memory that the KV entries and their history hold outside the heap, with its free space. */
   packedBytes(): number
-  /** Off-heap memory of deleted rows that new rows will reuse. */
-  freeBytes(): number
   /**
-   * Frees a few rows of KV prefixes that were deleted in bulk, as each write also does.
-   * @returns whether more remain
+   * One short step of housekeeping, which no read can notice. It frees rows that were deleted in bulk or kept for a
+   * snapshot, as each write also does. Once none are left, it gives up the memory between the remaining rows.
+   * @returns whether more may remain
    */
   reclaim(): boolean
   /** Returns an immutable view that later writes do not affect. Must not be called inside a write. */

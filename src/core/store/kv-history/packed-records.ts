@@ -73,11 +73,12 @@ export class PackedRecords {
   }
 
   get packedBytes(): number {
-    return this.arena.usedBytes
+    return this.arena.bytes
   }
 
-  get freeBytes(): number {
-    return this.arena.freeBytes
+  /** @returns whether more may remain */
+  compact(): boolean {
+    return this.arena.compact()
   }
 
   /** Copies the record, except for its key. The caller sets the links. */
@@ -86,6 +87,7 @@ export class PackedRecords {
     const hasExtras = before !== undefined && (before.Flags !== 0n || before.LockIndex !== 0 || before.Session !== '')
     const head = hasExtras ? HEADER_BYTES + EXTRA_BYTES : HEADER_BYTES
     const length = value === null ? 0 : value.length
+    const firstPiece = value === null || isInline(head, length) ? NONE : this.addPieces(value)
     const address = this.arena.allocate(sizeOf(head, length))
     const { u8, u32, f64 } = this.arena.page(address)
     const at = this.arena.offset(address)
@@ -112,9 +114,8 @@ export class PackedRecords {
       u32[(extras >>> 2) + 3] = Number(before.Flags >> 32n)
       u32[(extras >>> 2) + 4] = this.names.acquire(before.Session)
     }
-    if (value === null) return address
-    if (isInline(head, length)) u8.set(value, at + head)
-    else u32[(at + head) >>> 2] = this.addPieces(value)
+    if (firstPiece !== NONE) u32[(at + head) >>> 2] = firstPiece
+    else if (value !== null) u8.set(value, at + head)
     return address
   }
 
@@ -124,10 +125,8 @@ export class PackedRecords {
     this.names.release(this.word(address, ACCESSOR))
     this.names.release(this.word(address, PREVIOUS_ACCESSOR))
     if (head > HEADER_BYTES) this.names.release(this.word(address, (HEADER_BYTES >>> 2) + 4))
-    if (!isInline(head, length)) {
-      this.eachPiece(address, (piece, _, bytes) => this.arena.release(piece, ADDRESS_BYTES + bytes))
-    }
-    this.arena.release(address, sizeOf(head, length))
+    if (!isInline(head, length)) this.eachPiece(address, (piece) => this.arena.release(piece))
+    this.arena.release(address)
   }
 
   link(address: number, which: LinkWord): number {
@@ -218,11 +217,12 @@ export class PackedRecords {
   /** A piece is the address of the next one and a part of the value. @returns the address of the first */
   private addPieces(value: Uint8Array, from = 0): number {
     const bytes = pieceBytes(value.length - from)
+    const next = from + bytes < value.length ? this.addPieces(value, from + bytes) : NONE
     const piece = this.arena.allocate(ADDRESS_BYTES + bytes)
     const { u8, u32 } = this.arena.page(piece)
     const at = this.arena.offset(piece)
     u8.set(value.subarray(from, from + bytes), at + ADDRESS_BYTES)
-    u32[at >>> 2] = from + bytes < value.length ? this.addPieces(value, from + bytes) : NONE
+    u32[at >>> 2] = next
     return piece
   }
 

@@ -18,6 +18,11 @@ const NEWEST = 0
 const OLDEST = 1
 const COUNT = 2
 const SLOT_WORDS = 3
+/** `compact` leaves this many slots for each key, and a few more. */
+const SLOTS_PER_KEY_MAX = 2
+const SLOTS_KEPT = 64
+/** A key with more records stays in its slot, since relinking them would block for too long. */
+const MOVED_RECORDS_MAX = 1 << 16
 
 interface List {
   first: number
@@ -187,7 +192,7 @@ export class VersionView {
 }
 
 export class VersionLog extends VersionView {
-  private readonly unusedSlots: number[] = []
+  private unusedSlots: number[] = []
   private readonly retired = new RetiredRecords<Index>({
     sees: (upTo, address) => this.records.index(address) <= upTo,
     free: (address) => this.free(address),
@@ -269,6 +274,52 @@ export class VersionLog extends VersionView {
     return this.retired.reclaim(limit)
   }
 
+  /**
+   * One step of giving up the memory that freed records and their keys have left.
+   * @returns whether more may remain
+   */
+  compact(): boolean {
+    return this.dropLastSlot() || this.records.compact()
+  }
+
+  /**
+   * Shortens the table of slots if much of it is unused. A key in the last slot moves to an unused one.
+   * @returns whether it did
+   */
+  private dropLastSlot(): boolean {
+    const { shared, unusedSlots } = this
+    const { keys, slots } = shared
+    if (keys.length <= SLOTS_KEPT + shared.slotOf.size * SLOTS_PER_KEY_MAX) return false
+    const last = keys.length - 1
+    const isUsed = slots[last * SLOT_WORDS + NEWEST] !== NONE
+    if (isUsed && slots[last * SLOT_WORDS + COUNT]! > MOVED_RECORDS_MAX) return false
+    if (isUsed) this.moveSlot(last, this.takeUnusedSlot()!)
+    keys.pop()
+    if (keys.length * SLOT_WORDS * 2 < slots.length) {
+      shared.slots = slots.slice(0, keys.length * SLOT_WORDS)
+      this.unusedSlots = unusedSlots.filter((slot) => slot < keys.length)
+    }
+    return true
+  }
+
+  private moveSlot(from: number, to: number): void {
+    const { records, keys, slots, slotOf } = this.shared
+    slots.copyWithin(to * SLOT_WORDS, from * SLOT_WORDS, (from + 1) * SLOT_WORDS)
+    keys[to] = keys[from]!
+    slotOf.set(keys[to], to)
+    for (let at = slots[to * SLOT_WORDS + NEWEST]!; at !== NONE; at = records.link(at, Link.older)) {
+      records.setLink(at, Link.slot, to)
+    }
+  }
+
+  /** Skips the slots that `dropLastSlot` has removed. The table grows again only when none of those is left. */
+  private takeUnusedSlot(): number | undefined {
+    for (;;) {
+      const slot = this.unusedSlots.pop()
+      if (slot === undefined || slot < this.shared.keys.length) return slot
+    }
+  }
+
   private free(address: number): void {
     const { records, shared } = this
     if (shared.dropped.size > 0) shared.dropped.delete(address)
@@ -304,7 +355,7 @@ export class VersionLog extends VersionView {
     const { shared } = this
     const existing = shared.slotOf.get(key)
     if (existing !== undefined) return existing
-    const slot = this.unusedSlots.pop() ?? shared.keys.length
+    const slot = this.takeUnusedSlot() ?? shared.keys.length
     if ((slot + 1) * SLOT_WORDS > shared.slots.length) {
       const grown = new Int32Array(Math.max(64, slot + (slot >>> 1)) * SLOT_WORDS)
       grown.set(shared.slots)

@@ -13,7 +13,8 @@
  */
 
 import { assert } from '../../../base/assert.ts'
-import { Arena, Page } from '../../../base/bytes/arena.ts'
+import { Arena } from '../../../base/bytes/arena.ts'
+import { Page } from '../../../base/bytes/arena-slab.ts'
 import { type Cursor, OrderedMap, type OrderedSnapshot, type OrderedView } from '../../../base/data/ordered-map.ts'
 import { SliceCounter, type Slices } from '../../../base/slices.ts'
 import { byteKey, isAscii, textFromByteKey } from '../../../base/text/text.ts'
@@ -97,7 +98,7 @@ export class PackedEntries implements RowMap<DirEntry>, EntriesView, Keyed {
     sees: (view, address) => view.get(this.reader.key(address)) === address,
     free: (address) => {
       this.reader.forget(address)
-      this.arena.release(address, this.reader.size(address))
+      this.arena.release(address)
     },
   })
 
@@ -234,11 +235,11 @@ export class PackedEntries implements RowMap<DirEntry>, EntriesView, Keyed {
   }
 
   get packedBytes(): number {
-    return this.arena.usedBytes
+    return this.arena.bytes
   }
 
-  get freeBytes(): number {
-    return this.arena.freeBytes
+  compact(): boolean {
+    return this.arena.compact()
   }
 
   reclaim(): boolean {
