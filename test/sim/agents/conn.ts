@@ -38,6 +38,7 @@ export class SimConn implements Conn {
   bytesWritten = 0
   /** Hands an event to the process that owns this end. */
   inProcess = (event: () => void) => event()
+  onClosed = () => {}
   readonly #network: Network
   #outbound: Segment[] = []
   #lastArrival = 0
@@ -195,6 +196,7 @@ export class SimConn implements Conn {
   #close(error: Error | undefined): void {
     if (this.#isClosed) return
     this.#isClosed = true
+    this.onClosed()
     this.#cancelDeadline()
     this.#network.world.after(0, () => this.inProcess(() => this.#handler?.close(error)))
   }

@@ -118,7 +118,11 @@ export function inDatacenter(size: number, script: (dc: Datacenter) => Promise<v
 }
 
 /** Starts the agents, and runs the script once they accept writes. */
-export async function runIn<D extends Datacenter>(dc: D, script: (dc: D) => Promise<void>): Promise<void> {
+export async function runIn<D extends Datacenter>(
+  dc: D,
+  script: (dc: D) => Promise<void>,
+  limitMs = 900_000,
+): Promise<void> {
   await prepareProcess()
   const failures: unknown[] = []
   const fail = (error: unknown) => void failures.push(error)
@@ -132,7 +136,7 @@ export async function runIn<D extends Datacenter>(dc: D, script: (dc: D) => Prom
   }
   await watched(() => {
     play().catch(fail)
-    return dc.world.run(900_000, () => isOver || failures.length > 0)
+    return dc.world.run(limitMs, () => isOver || failures.length > 0)
   }, fail)
   for (const machine of dc.machines) machine.crash()
   if (failures.length > 0) throw failures[0]

@@ -18,6 +18,7 @@ export class DataDirectory {
   readonly #world: World
   readonly #raft: SimDisk
   readonly #smallFiles = memoryDisk()
+  readonly #written = new Set<string>()
   #busyUntil: Instant = 0
 
   constructor(world: World, random: Random) {
@@ -28,6 +29,16 @@ export class DataDirectory {
   /** Makes all further writes fail. */
   fill(): void {
     this.#raft.full = true
+  }
+
+  /** The size of each file. */
+  async fileSizes(): Promise<number[]> {
+    const small = await Promise.all([...this.#written].map((name) => this.#smallFiles.readFile(name)))
+    return [
+      ...small.map((bytes) => bytes?.length ?? 0),
+      ...[...this.#raft.logFiles.files.values()].map(({ stored }) => stored.length),
+      ...this.#raft.snapshots.map(({ state }) => state.reduce((sum, { length }) => sum + length, 0)),
+    ]
   }
 
   crash(): void {
@@ -43,9 +54,18 @@ export class DataDirectory {
         process.completed(this.#afterDelay(process, () => write(...args)))
     return {
       ...files,
-      writeFile: delayed(files.writeFile),
-      appendFile: delayed(files.appendFile),
-      removeFile: delayed(files.removeFile),
+      writeFile: delayed((...args: Parameters<Disk['writeFile']>) => {
+        this.#written.add(args[0])
+        return files.writeFile(...args)
+      }),
+      appendFile: delayed((name: string, bytes: Uint8Array) => {
+        this.#written.add(name)
+        return files.appendFile(name, bytes)
+      }),
+      removeFile: delayed((name: string) => {
+        this.#written.delete(name)
+        return files.removeFile(name)
+      }),
       openLog: async () => {
         const log = await raft.openLog()
         return {

@@ -232,8 +232,10 @@ export class Machine {
     const { world } = network
     const own = (conn: SimConn) => {
       conn.inProcess = process.run
-      if (process.isAlive) process.onExit.add(() => conn.kill())
-      else conn.kill()
+      const kill = () => conn.kill()
+      conn.onClosed = () => void process.onExit.delete(kill)
+      if (process.isAlive) process.onExit.add(kill)
+      else kill()
       return conn
     }
     const bind = <T>(table: Map<string, T>, { port }: Address, value: T) => {

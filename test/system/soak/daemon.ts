@@ -65,10 +65,10 @@ export class Daemon {
     this.launched?.child.kill(signal)
   }
 
-  async kill(): Promise<void> {
+  async kill(signal?: NodeJS.Signals): Promise<void> {
     const { launched } = this
     this.launched = undefined
-    await launched?.kill()
+    await launched?.kill(signal)
   }
 
   /** @returns what each open file descriptor refers to */

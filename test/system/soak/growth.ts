@@ -8,11 +8,11 @@ import type { Datacenter } from './datacenter.ts'
 
 export const MIB = 2 ** 20
 /** Pooled connections between agents, the Go client's shared connection, and log segments. */
-const DESCRIPTORS_ALLOWED = 25
+export const DESCRIPTORS_ALLOWED = 25
 /** Compiled code and bounded caches, which still fill up after the warm-up. */
-const HEAP_ALLOWED = 6 * MIB
+export const HEAP_ALLOWED = 6 * MIB
 /** For a sidecar, which does not report its heap. Resident memory includes garbage and V8's young generation. */
-const RESIDENT_ALLOWED = 64 * MIB
+export const RESIDENT_ALLOWED = 64 * MIB
 const CLOSE_TIMEOUT_MS = 30_000
 const POLL_MS = 100
 

@@ -13,9 +13,9 @@ import { isInstalled, PLATFORMS } from '../../../scripts/package/platforms.ts'
 import { buildAssets, buildProgram } from '../../../scripts/package/program.ts'
 import { NO_ENVOY } from '../../support/envoy/binaries.ts'
 import { GO_OFFLINE, NO_GO } from '../../support/programs.ts'
+import { parseDuration } from './duration.ts'
 import type { SoakOptions } from './soak.ts'
 
-const UNIT_MS: Record<string, number> = { s: 1000, m: 60_000, h: 3_600_000 }
 const REQUIRED_PROGRAMS = [
   ['go', 'version'],
   ['curl', '--version'],
@@ -47,12 +47,6 @@ try {
   process.exitCode = code ?? 1
 } finally {
   rmSync(work, { recursive: true, force: true })
-}
-
-function parseDuration(text: string): number {
-  const [, count, unit] = /^(\d+)([smh])$/.exec(text) ?? []
-  if (unit === undefined) throw new Error(`invalid --duration ${text}: use a number and s, m or h, such as 90s or 1h`)
-  return Number(count) * UNIT_MS[unit]!
 }
 
 function succeeds(command: string, ...args: string[]): boolean {
