@@ -75,6 +75,8 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/stalls.test.ts',
   'test/sim/hostile.test.ts',
   'test/sim/suspend.test.ts',
+  'test/sim/churn.test.ts',
+  'test/sim/log-memory.test.ts',
   'test/sim/durations.test.ts',
   'test/e2e/http/durations.test.ts',
   'test/sim/alias-checks.test.ts',

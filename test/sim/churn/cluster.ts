@@ -104,6 +104,10 @@ class SimulatedCluster implements ChurnCluster {
     await this.sleep(WAKING_MS)
   }
 
+  outside<T>(task: () => Promise<T>): Promise<T> {
+    return this.#dc.world.outside(() => unwatched(task))
+  }
+
   async resources(label: string): Promise<Figure[]> {
     const figures: Figure[] = []
     for (const { name, disk } of this.#dc.machines) {

@@ -59,6 +59,8 @@ export interface ChurnCluster {
   startVisitor(name: string, nodeId: string): Promise<Visitor>
   /** Lets so much time pass at once. Real processes cannot. */
   skip?(ms: Millis): Promise<void>
+  /** Runs a task of the soak itself that takes real time. */
+  outside<T>(task: () => Promise<T>): Promise<T>
   /** Memory, after a garbage collection, and disk. @param label names the moment */
   resources(label: string): Promise<Figure[]>
 }

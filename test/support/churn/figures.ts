@@ -38,7 +38,7 @@ export async function series(cluster: ChurnCluster): Promise<Figure[]> {
 /** The replicated state, by the type of its records in a snapshot. */
 export async function snapshotRecords(cluster: ChurnCluster): Promise<Figure[]> {
   const archive = await call(cluster, cluster.client, 'GET /v1/snapshot')
-  const { tally } = await inspectArchive(each([archive]))
+  const { tally } = await cluster.outside(() => inspectArchive(each([archive])))
   return tally.records
     .filter(({ name }) => cluster.skip !== undefined || name !== 'Tombstone')
     .map(({ name, count }) => ({ name: `records of type ${name}`, value: count, unit: 'count', allowance: 0 }))

@@ -100,6 +100,10 @@ class ProcessCluster implements ChurnCluster {
     return { leave: () => remove('SIGTERM'), crash: () => remove('SIGKILL') }
   }
 
+  outside<T>(task: () => Promise<T>): Promise<T> {
+    return task()
+  }
+
   /** In turn: simultaneous garbage collections starve the leader on a small machine. */
   async resources(): Promise<Figure[]> {
     const figures: Figure[] = []
