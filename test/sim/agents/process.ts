@@ -42,7 +42,8 @@ export class SimProcess {
     let isCancelled = false
     const fire = () => {
       if (this.#suspend !== undefined) this.#suspend.timers.push(fire)
-      else if (this.monotonic() < at) cancel = this.#world.at(at + this.#stoppedMs, fire)
+      // In the world's time: after years, rounding can keep the monotonic clock just short of `at` for good.
+      else if (this.#world.now < at + this.#stoppedMs) cancel = this.#world.at(at + this.#stoppedMs, fire)
       else this.#runOrQueue(() => isCancelled || event(), this.#dueTimers)
     }
     let cancel = this.#world.at(at + this.#stoppedMs, fire)

@@ -23,11 +23,13 @@ export async function series(cluster: ChurnCluster): Promise<Figure[]> {
     const text = String(await call(cluster, agent, 'GET /v1/agent/metrics?format=prometheus'))
     lines.push(...text.split('\n').filter((line) => /^\w/.test(line)))
   }
-  const ofRemoved = lines.filter((line) => line.includes('churn-'))
+  // The gauge of a leaf certificate lasts as long as the certificate, which is days.
+  const isDue = (line: string) => cluster.skip !== undefined || !line.startsWith('consul_leaf_certs_')
+  const ofRemoved = lines.filter((line) => line.includes('churn-') && isDue(line))
   return [
     {
       name: 'series',
-      value: new Set(lines.map((line) => line.replace(/ \S+$/, ''))).size,
+      value: new Set(lines.filter(isDue).map((line) => line.replace(/ \S+$/, ''))).size,
       unit: 'count',
       allowance: SERIES_ALLOWANCE,
     },
@@ -39,6 +41,7 @@ export async function series(cluster: ChurnCluster): Promise<Figure[]> {
 export async function snapshotRecords(cluster: ChurnCluster): Promise<Figure[]> {
   const archive = await call(cluster, cluster.client, 'GET /v1/snapshot')
   const { tally } = await cluster.outside(() => inspectArchive(each([archive])))
+  // Tombstones last 15 minutes.
   return tally.records
     .filter(({ name }) => cluster.skip !== undefined || name !== 'Tombstone')
     .map(({ name, count }) => ({ name: `records of type ${name}`, value: count, unit: 'count', allowance: 0 }))
