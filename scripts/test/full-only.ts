@@ -100,6 +100,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/e2e/http/bad-input.test.ts',
   'test/e2e/http/expensive-requests.test.ts',
   'test/e2e/http/large-responses.test.ts',
+  'test/sim/churn.test.ts',
   'test/sim/log-memory.test.ts',
   'test/system/authorization/properties.test.ts',
   'test/system/chaos/client-partition.test.ts',

@@ -58,6 +58,8 @@ suite('arena', () => {
     assert.equal(arena.bytes, SLAB_BYTES + 3 * MIB)
     arena.release(large)
     assert.equal(arena.bytes, SLAB_BYTES)
+    arena.compact()
+    assert.equal(arena.bytes, 0)
     assert.equal(arena.allocate(3 * MIB), large)
   })
 

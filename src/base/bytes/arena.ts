@@ -111,13 +111,14 @@ export class Arena {
     if (slab.isFull) list.add(slab)
     slab.release(handle & SLOT_MASK)
     this.used -= slab.slotBytes
-    if (!slab.isSparse || this.isOnlyOpen(slab)) return
-    if (slab.used > 0) this.sparse.add(slab)
+    if (slab.used > 0) {
+      if (slab.isSparse && !this.isOnlyOpen(slab)) this.sparse.add(slab)
+    } else if (this.isOnlyOpen(slab)) this.sparse.add(slab)
     else this.drop(slab)
   }
 
   /**
-   * Packs one sparse slab, in up to 0.2 ms. After the last, less than an eighth of the memory is free, besides one slab
+   * Packs or drops one sparse slab. After the last, less than an eighth of the memory is free, besides one slab
    * of each size class.
    * @returns whether more may remain
    */
@@ -125,7 +126,8 @@ export class Arena {
     const [slab] = this.sparse
     if (slab === undefined) return false
     this.sparse.delete(slab)
-    if (slab.isSparse && !this.isOnlyOpen(slab)) this.reshape(slab, () => slab.pack())
+    if (slab.used === 0) this.drop(slab)
+    else if (slab.isSparse && !this.isOnlyOpen(slab)) this.reshape(slab, () => slab.pack())
     return this.sparse.size > 0
   }
 
@@ -171,7 +173,7 @@ export class Arena {
     this.held -= slab.bytes
   }
 
-  /** Such a slab stays as it is, since the next record of its class would need it. */
+  /** Such a slab is not packed, and only `compact` drops it, since the next record of its class would need it. */
   private isOnlyOpen(slab: Slab): boolean {
     return !slab.isPacked && this.listOf(slab).size === 1
   }

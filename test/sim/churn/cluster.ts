@@ -20,7 +20,7 @@ const KIB = 1 << 10
 const MIB = 1 << 20
 /** For all four agents: tables with a fixed bound that have yet to fill up, and what V8 learns about hot functions. */
 const HEAP_ALLOWANCE = 8 * MIB
-/** Each server keeps one slab for each size of value that it has seen. */
+/** The simulated disks, and the pools of small buffers. */
 const BUFFER_ALLOWANCE = 2 * MIB
 /** A few segments of the log. */
 const DISK_ALLOWANCE = 128 * KIB
