@@ -1,5 +1,5 @@
 /** Churn of client agents, which leave or fail. */
-import type { Visitor } from './cluster.ts'
+import { until, type Visitor } from './cluster.ts'
 import type { Churn, Cycle } from './cycle.ts'
 
 const isEmpty = (list: unknown[]) => list.length === 0
@@ -21,7 +21,8 @@ export async function detectFailure(cycle: Cycle, name: string): Promise<number>
   const crashedAt = cluster.now()
   await untilStatus(cycle, name, 'critical')
   const detectionMs = cluster.now() - crashedAt
-  await cycle.call(`PUT /v1/agent/force-leave/${name}`)
+  // Gossip may not have told every agent of so short a visit.
+  await until(cluster, `${name} is removed`, () => cycle.call(`PUT /v1/agent/force-leave/${name}`).then(() => true))
   await cycle.until(`/v1/health/node/${name}`, isEmpty)
   return detectionMs
 }
