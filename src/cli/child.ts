@@ -11,7 +11,7 @@ import { childInput, writeInput } from '../host/process/child-input.ts'
 import { commandLine } from '../host/process/command-line.ts'
 import { inheritance } from '../host/process/inheritance.ts'
 import { lineOf, spawnLine } from '../host/process/platform/commands.ts'
-import { catchesSignal, childTree, markerOf, type ProcessTree, refOf } from '../host/process/platform/process-tree.ts'
+import { catchesSignal, childTree, markerOf, type ProcessTree } from '../host/process/platform/process-tree.ts'
 import { onSignals } from '../host/process/platform/signals.ts'
 import { KILL_GRACE_MS, terminateTree } from '../host/process/terminate.ts'
 import type { Watchdog } from '../host/process/watchdog.ts'
@@ -81,9 +81,8 @@ export async function startChild({ args, shell, env, stdin, guard }: ChildOption
     child.on('error', (error) => reject(notStarted(error)))
     child.once('spawn', () => {
       if (stdin !== undefined) writeInput(child.stdin, stdin)
-      const pid = child.pid!
-      guard?.watchdog.guard({ root: refOf(pid), marker })
-      resolve({ pid, exited, kill: (signal) => void child.kill(signal), tree: childTree(child, marker) })
+      const tree = childTree(child, marker, guard?.watchdog.guard)
+      resolve({ pid: child.pid!, exited, kill: (signal) => void child.kill(signal), tree })
     })
   })
 }

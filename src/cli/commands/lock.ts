@@ -215,8 +215,10 @@ async function superviseJob(io: Io, child: Child, { held, job, shutdown, logVerb
   const { code, signal } = first.status
   // A shell that traps the signal, or whose last command died of it, reports it in its exit code.
   if (signal === 'SIGHUP' || code === HANGUP_EXIT_CODE) job.hangUp?.()
-  // A command that finishes may leave processes behind on purpose. One that is killed leaves its unfinished work.
-  if (signal !== null || shutdown.aborted) await terminateChild(child)
+  // A command that finishes may leave processes behind on purpose. One that a signal has ended leaves its unfinished
+  // work, whatever exit code its trap reports.
+  const wasSignaled = signal !== null || shutdown.aborted || job.hangUp !== undefined
+  if (wasSignaled) await terminateChild(child)
   const failure = exitError(first.status)
   if (failure !== undefined) reportFailure(failure)
   logVerbose('Child terminated, releasing lock')

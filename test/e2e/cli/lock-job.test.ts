@@ -47,16 +47,33 @@ suite('the job of consul lock', { skip: process.platform !== 'linux' && 'needs L
   })
 
   test('gets the signals that it handles, and may leave a process behind when it finishes', async (t) => {
-    const traps = `trap 'echo reloaded' HUP; trap 'echo reopened' USR2`
+    const traps = `trap 'echo reopened' USR2`
     const leave = 'exec 4<&0; { read line <&4; echo $line; } &'
     const job = await lock(t, `${traps}; echo started; until read line; do :; done; ${leave}`)
-    job.child.kill('SIGHUP')
-    await job.printed(/reloaded/)
     job.child.kill('SIGUSR2')
     await job.printed(/reopened/)
     // Node.js closes the input when the process exits, so the process that is left prints an empty line.
     job.child.stdin!.write('finish\n')
-    assert.deepEqual([await job.closed, job.output()], [0, 'started\nreloaded\nreopened\n\n'])
+    assert.deepEqual([await job.closed, job.output()], [0, 'started\nreopened\n\n'])
+  })
+
+  test('decides what a hangup means, and leaves no process behind if it ends afterwards', async (t) => {
+    const trap = `trap 'trap "exit 1" HUP; echo reloaded' HUP`
+    const job = await lock(t, `${trap}; sleep 600 & echo started; wait; wait`)
+    job.child.kill('SIGHUP')
+    await job.printed(/reloaded/)
+    job.child.kill('SIGHUP')
+    await job.closed
+    assert.ok(await job.isReleased())
+  })
+
+  test('ends with the orphans of a SIGTERM when consul lock is killed during the grace period', async (t) => {
+    const worker = `trap "echo survived; trap - TERM" TERM; echo started; while :; do sleep 1 & wait; done`
+    const job = await lock(t, `env -i /bin/sh -c '${worker}'; true`)
+    job.child.kill('SIGTERM')
+    await job.printed(/survived/)
+    job.child.kill('SIGKILL')
+    assert.equal(await job.closed, 'SIGKILL')
   })
 
   test('ends with its orphans when consul lock is killed, before the lock is free', async (t) => {

@@ -40,7 +40,7 @@ suite('a process tree', { skip }, () => {
 
   test('excludes a daemon', async (t) => {
     const { tree, exited, output } = await start(t, `setsid sh -c 'echo $$; exec sleep 600' &`)
-    const daemon = processTree({ root: refOf(Number(output)) })
+    const daemon = processTree({ members: [refOf(Number(output))] })
     t.after(() => daemon.signal('SIGKILL'))
     await exited
     await terminateTree(tree)
@@ -49,7 +49,7 @@ suite('a process tree', { skip }, () => {
 
   test('excludes a process that has reused a PID', async (t) => {
     const { child } = await start(t, 'echo; exec sleep 600')
-    assert.equal(await processTree({ root: { pid: child.pid!, startTime: '1' } }).exited(0), true)
+    assert.equal(await processTree({ members: [{ pid: child.pid!, startTime: '1' }] }).exited(0), true)
   })
 
   test('includes what is started during the grace period', async (t) => {

@@ -21,7 +21,8 @@ export interface ProcessTree {
 
 /** Identifies a tree, also to another process. */
 export interface TreeSpec {
-  root?: ProcessRef | undefined
+  /** The processes that are known to belong to it. */
+  members?: readonly ProcessRef[] | undefined
   marker?: Marker | undefined
 }
 
@@ -53,22 +54,26 @@ export const refOf = (pid: number): ProcessRef => ({ pid, startTime: infoOf(pid)
 export const markerOf = (variable: string): Marker => ({ variable, session: infoOf(process.pid)?.session })
 
 /** Call it as soon as the child has started. */
-export function childTree(child: ChildProcess, marker?: Marker): ProcessTree {
+export function childTree(child: ChildProcess, marker?: Marker, onSeen?: (tree: TreeSpec) => void): ProcessTree {
   if (isWindows) return { signal: () => void killTree(child), exited: () => killTree(child).then(() => true) }
-  return processTree({ root: refOf(child.pid!), marker })
+  return processTree({ members: [refOf(child.pid!)], marker }, onSeen)
 }
 
-/** A process that was once seen in the tree stays in it, even if its parent exits. */
-export function processTree({ root, marker }: TreeSpec): ProcessTree {
-  let members: ProcessRef[] = root === undefined ? [] : [root]
+/**
+ * A process that was once seen in the tree stays in it, even if its parent exits.
+ * @param onSeen gets the tree at the start, and after each search. A signal may orphan members, so it comes afterwards.
+ */
+export function processTree({ members = [], marker }: TreeSpec, onSeen?: (tree: TreeSpec) => void): ProcessTree {
+  onSeen?.({ members, marker })
 
-  function refresh(): ProcessRef[] {
+  function refresh(): readonly ProcessRef[] {
     const all = allProcesses()
     const found = new Map(members.filter(isRunning).map((member) => [member.pid, member]))
     for (const each of all) if (marker !== undefined && isMarked(each, marker)) found.set(each.pid, each)
     // The iteration includes the entries that it adds.
     for (const pid of found.keys()) for (const each of all) if (each.parent === pid) found.set(each.pid, each)
     members = [...found.values()]
+    onSeen?.({ members, marker })
     return members
   }
 
