@@ -74,10 +74,7 @@ export async function main(argv: readonly string[], io: Io): Promise<number> {
   const invocation = parseInvocation(argv)
   const ownWords = await withoutChildCommand(argv, invocation)
   const autocomplete = autocompleteAction(ownWords)
-  if (autocomplete !== undefined) {
-    const { setUpShells } = await (await import('./large.ts')).installCompletion()
-    return setUpShells(io, autocomplete)
-  }
+  if (autocomplete !== undefined) return (await import('./completion/install.ts')).setUpShells(io, autocomplete)
   if (invocation.version) return (await load('version')).run(io, [], async () => 1)
   const entry = Object.hasOwn(TABLE, invocation.name)
   if (!entry) {

@@ -112,7 +112,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   mesh: ['client', 'api', 'core/mesh', 'host', 'base'],
   /** Code shared by the commands. */
   cli: ['api', 'client', 'agent/*', 'host', 'wire/json', 'base', 'model', 'cli/table.ts'],
-  'cli/agent': ['cli', 'client', 'api', 'host', 'base'],
+  'cli/agent': ['cli', 'client', 'api', 'agent/config', 'host', 'base'],
   'cli/snapshot-agent': ['cli', 'cli/agent', 'client', 'api', 'agent/*', 'core/backup', 'host', 'base', 'model'],
   'cli/envoy': ['cli', 'client', 'api', 'agent/config', 'core/xds', 'host', 'base', 'model'],
   'cli/commands': ['mesh', 'cli', 'cli/agent', 'cli/envoy', 'api', 'agent/*', 'core/xds', 'host', 'base', 'model'],

@@ -86,7 +86,8 @@ suite('the CA of a secondary datacenter', { timeout: 60_000 }, () => {
     const secondary = makeCaServer(primary)
     secondary.wan.down = true
     await secondary.start()
-    await until('the request has failed', async () => secondary.timers.size === 2)
+    // The renewal has a timer on each clock, and the third is the retry's.
+    await until('the request has failed', async () => secondary.timers.size === 3)
     secondary.wan.down = false
     const [retry] = [...secondary.timers].sort((a, b) => a.at - b.at)
     retry!.run()

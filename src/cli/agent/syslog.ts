@@ -6,6 +6,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { LINE_QUEUE_BYTES_MAX } from '../../base/limits/table.ts'
 import type { Level } from '../../base/logging/log.ts'
+import { type BackoffPolicy, backoffMs } from '../../base/time/backoff.ts'
 import { FLUSH_MS } from '../../host/disk/line-queue.ts'
 import { openUnixSender, type SendResult, type UnixSender } from '../../host/net/unix-sender.ts'
 import { isWindows } from '../../host/process/platform/os.ts'
@@ -23,13 +24,12 @@ const LINE_BYTES_MAX = 64 * 1024
 /** Maximum size of the queue; the oldest lines are dropped beyond it. */
 const QUEUE_BYTES_MAX = LINE_QUEUE_BYTES_MAX / 4
 /** By default the kernel holds only ten datagrams for syslog (`max_dgram_qlen`), so a burst needs many quick retries. */
-const RETRY_MS_MIN = 1
-/** The interval doubles up to this while syslog accepts nothing. */
-const RETRY_MS_MAX = 1000
+const RETRY: BackoffPolicy = { firstMs: 1, maxMs: 1000 }
 /** Takes a few milliseconds. */
 const LINES_PER_TICK = 500
 /** How long an exit waits for a syslog that keeps reading. For one that does not, it waits `FLUSH_MS`. */
 const FLUSH_MS_MAX = 5_000
+const FLUSH_POLL_MS = 1
 const NEWLINE = 0x0a
 
 export interface Syslog {
@@ -88,7 +88,8 @@ class SyslogQueue {
   #bytes = 0
   #dropped = 0
   #lastResult: SendResult = 'sent'
-  #retryMs = RETRY_MS_MIN
+  /** How many retries in a row have sent nothing. */
+  #futileRetries = 0
   #cancelRetry: (() => void) | undefined
   #isReported = false
 
@@ -111,7 +112,7 @@ class SyslogQueue {
 
   async flush(): Promise<void> {
     const startedAt = performance.now()
-    for (let progressAt = startedAt; ; await delay(RETRY_MS_MIN)) {
+    for (let progressAt = startedAt; ; await delay(FLUSH_POLL_MS)) {
       const now = performance.now()
       if (this.#send()) progressAt = now
       const isHopeless = this.#lastResult === 'unreachable' || now - progressAt > FLUSH_MS
@@ -136,10 +137,10 @@ class SyslogQueue {
     }
     if (sent === 0) return false
     this.#isReported = false
-    if (this.#retryMs > RETRY_MS_MIN) {
+    if (this.#futileRetries > 0) {
       this.#cancelRetry?.()
       this.#cancelRetry = undefined
-      this.#retryMs = RETRY_MS_MIN
+      this.#futileRetries = 0
     }
     const lost = this.#dropped
     if (this.#current === undefined && lost > 0) {
@@ -158,12 +159,13 @@ class SyslogQueue {
 
   #scheduleRetry(): void {
     if (this.#current === undefined || this.#cancelRetry !== undefined) return
-    if (this.#lastResult === 'unreachable') this.#retryMs = RETRY_MS_MAX
-    this.#cancelRetry = this.#options.after(this.#retryMs, () => {
+    if (this.#lastResult === 'unreachable') this.#futileRetries = Number.POSITIVE_INFINITY
+    const waitMs = backoffMs(RETRY, this.#futileRetries + 1)
+    this.#cancelRetry = this.#options.after(waitMs, () => {
       this.#cancelRetry = undefined
       const isStuck = !this.#send() && this.#current !== undefined
-      if (isStuck && this.#retryMs === RETRY_MS_MAX) this.#reportStall()
-      if (isStuck) this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX)
+      if (isStuck && waitMs === RETRY.maxMs) this.#reportStall()
+      if (isStuck) this.#futileRetries += 1
       this.#scheduleRetry()
     })
   }

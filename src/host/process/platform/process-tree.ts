@@ -6,6 +6,7 @@ import type { ChildProcess } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { attempt } from '../../../base/attempt.ts'
+import { backoffMs } from '../../../base/time/backoff.ts'
 import { killTree } from './kill.ts'
 import { isWindows } from './os.ts'
 
@@ -94,9 +95,9 @@ export function catchesSignal(pid: number, signalNumber: number): boolean | unde
 
 async function pollUntil(isDone: () => boolean, withinMs: number): Promise<boolean> {
   const deadline = performance.now() + withinMs
-  for (let pauseMs = 1; !isDone(); pauseMs = Math.min(2 * pauseMs, POLL_INTERVAL_MS)) {
+  for (let polls = 1; !isDone(); polls++) {
     if (performance.now() >= deadline) return false
-    await delay(pauseMs)
+    await delay(backoffMs({ firstMs: 1, maxMs: POLL_INTERVAL_MS }, polls))
   }
   return true
 }
