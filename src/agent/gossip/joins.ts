@@ -15,8 +15,8 @@ import { type DiscoverDeps, discover } from '../discover/discover.ts'
 import type { GossipPool } from './gossip.ts'
 import type { PoolName } from './pool.ts'
 
-/** The interval also paces the watch for being cut off, which never ends. */
-const RETRY_MS_MIN = 50
+/** Replaces an interval below a millisecond, since that also paces the watch for being cut off, which never ends. */
+const ZERO_RETRY_MS = 50
 
 export interface JoinsDeps {
   host: DiscoverDeps['host'] & Pick<Host, 'ready'>
@@ -116,7 +116,7 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: Join
 
     const later = (run: () => void) => {
       if (signal.aborted) return
-      const cancel = host.wake(host.now() + Math.max(retryIntervalMs, RETRY_MS_MIN), () => {
+      const cancel = host.wake(host.now() + (retryIntervalMs >= 1 ? retryIntervalMs : ZERO_RETRY_MS), () => {
         retries.delete(cancel)
         run()
       })
