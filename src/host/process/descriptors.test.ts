@@ -15,6 +15,8 @@ import { makeCertSigner } from '../x509/signer.ts'
 import { isProgram } from './platform/commands.ts'
 
 const CHILD = 'exhaust-descriptors'
+/** A DNS header whose echo counts as a response. */
+const SERVFAIL = Uint8Array.of(0, 0, 0x80, 2, 0, 0, 0, 0, 0, 0, 0, 0)
 
 async function exhaust(): Promise<void> {
   const host = nodeHost(silentLog)
@@ -28,7 +30,7 @@ async function exhaust(): Promise<void> {
       (await host.probe({ kind: 'script', args: ['true'], timeout: 60_000, outputMax: 9 }, never)).status === 'passing',
     exec: async () => (await host.run(script, () => {}, never)) === 0,
     recursor: () =>
-      host.exchange!('udp', echo.address, new Uint8Array(12), 60_000).then(
+      host.exchange!('udp', echo.address, SERVFAIL, 60_000).then(
         () => true,
         () => false,
       ),
