@@ -9,7 +9,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/sim/mutants.test.ts',
 
   // Every duration at its extremes. test/repo/timers.test.ts stays in the gate.
-  'test/sim/durations.test.ts',
+  'test/system/sim/durations.test.ts',
   'test/e2e/http/durations.test.ts',
 
   // Outside suites, and third-party programs that only use the API or the protocols.
@@ -100,8 +100,8 @@ export const FULL_ONLY: readonly string[] = [
   'test/e2e/http/bad-input.test.ts',
   'test/e2e/http/expensive-requests.test.ts',
   'test/e2e/http/large-responses.test.ts',
-  'test/sim/churn.test.ts',
-  'test/sim/log-memory.test.ts',
+  'test/system/sim/churn.test.ts',
+  'test/system/sim/log-memory.test.ts',
   'test/system/authorization/properties.test.ts',
   'test/system/chaos/client-partition.test.ts',
   'test/system/chaos/failover-benchmark.test.ts',

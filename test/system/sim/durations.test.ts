@@ -1,7 +1,7 @@
 /** All durations of the configuration at once, at each extreme value (durations.suite.ts). */
 import { test } from 'node:test'
-import { BELOW_A_MILLISECOND, LONG, NOT_POSITIVE } from '../support/durations.ts'
-import { DURATION_KEYS, runWith } from './durations.suite.ts'
+import { DURATION_KEYS, runWith } from '../../sim/durations.suite.ts'
+import { BELOW_A_MILLISECOND, LONG, NOT_POSITIVE } from '../../support/durations.ts'
 
 /** Together, these would keep the agents from finding each other. Each works alone. */
 const GOSSIP = /^gossip_|^retry_interval$/

@@ -1,8 +1,8 @@
 /** The Raft log keeps large entries in memory while they are recent, and then no more of them than the state is worth. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Memory } from '../../src/host/process/memory.ts'
-import { Datacenter, runIn } from './agents/datacenter.ts'
+import type { Memory } from '../../../src/host/process/memory.ts'
+import { Datacenter, runIn } from '../../sim/agents/datacenter.ts'
 
 const MB = 1 << 20
 const VALUE = 'x'.repeat(MB / 2 - 1024)

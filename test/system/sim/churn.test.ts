@@ -1,7 +1,7 @@
 /** A short run of the churn soak, over three years of virtual time. `npm run soak -- --churn` runs a long one. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { simulateChurn } from './churn/cluster.ts'
+import { simulateChurn } from '../../sim/churn/cluster.ts'
 
 const SEED = Number(process.env.PROCONSUL_SIM_SEED ?? 1)
 const YEAR_MS = 365 * 86_400_000
