@@ -200,7 +200,8 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
       assert.deepEqual([server.sentTo('/login').length, server.sentTo('/renew-self').length], [1, 3])
 
       await server.configure({ ...local, LeafCertTTL: '48h' })
-      assert.equal(server.timers.size, 2, 'the replaced provider has stopped renewing')
+      // One for the token, and one on each clock for the intermediate.
+      assert.equal(server.timers.size, 3, 'the replaced provider has stopped renewing')
       rmSync(files.secret_id)
       await server.reelect()
       await server.signs()
