@@ -31,7 +31,7 @@ suite('consul lock', { skip: process.platform !== 'linux' && 'needs Linux', conc
       const holder = lock(STUBBORN)
       await holder.printed(/started .*\n/)
       const [, pid, session] = /started (\d+) (\S+)/.exec(holder.output())!
-      const job = processTree({ root: refOf(Number(pid)) })
+      const job = processTree({ members: [refOf(Number(pid))] })
       cause(holder)
       // The worst case: the session ends at once, so that only the lock delay is left.
       await agent.http('PUT', `/v1/session/destroy/${session}`)

@@ -147,7 +147,7 @@ export const COORDINATE_ENDPOINTS: readonly Endpoint[] = [
     parameters: BLOCKING_PARAMS,
     response: 'NodeCoordinate[]',
     headers: QUERY_HEADERS,
-    statuses: { 404: { description: 'The node was not found' } },
+    statuses: { 404: { description: 'The node was not found', headers: QUERY_HEADERS } },
     blocking: true,
   }),
   put('/v1/coordinate/update', coordinateUpdate, SMALL_BODY, {

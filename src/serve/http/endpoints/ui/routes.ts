@@ -23,7 +23,7 @@ export const UI_ENDPOINTS: readonly Endpoint[] = [
     parameters: BLOCKING_PARAMS,
     response: 'UiNode',
     headers: QUERY_HEADERS,
-    statuses: { 404: { description: 'The node was not found' } },
+    statuses: { 404: { description: 'The node was not found', headers: QUERY_HEADERS } },
     blocking: true,
   }),
   get('/v1/internal/ui/services', uiServices, {
