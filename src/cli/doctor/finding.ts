@@ -1,0 +1,34 @@
+/** What `consul doctor` reports. `-format=json` prints these fields under these names. */
+import { shellWord } from '../kv/display.ts'
+
+/** An `info` finding is advice, and does not affect the exit code. */
+export type Severity = 'critical' | 'warning' | 'info'
+
+export interface Finding {
+  Severity: Severity
+  /** Identifies the kind of trouble, such as `agent-token`. */
+  Check: string
+  /** One sentence that names the cause. */
+  Summary: string
+  /** What was observed, one fact per line. */
+  Evidence: string[]
+  /** What to do, in words. */
+  Remedy?: string
+  /** Shell commands that cure the trouble when they are run as printed. */
+  Commands?: string[]
+  /** A page of the manual, relative to `docs`, such as `guides/ports.md`. */
+  Manual: string
+}
+
+/** Something that could not be examined. */
+export interface Unchecked {
+  Subject: string
+  Reason: string
+  /** The permission that the token lacks, if that is the reason. */
+  Permission?: string
+}
+
+/** A template tag for a command. It quotes each value, since names and paths may be chosen by others. */
+export function shell(parts: TemplateStringsArray, ...values: readonly (string | number)[]): string {
+  return String.raw({ raw: parts }, ...values.map((value) => shellWord(String(value))))
+}
