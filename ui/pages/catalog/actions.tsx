@@ -5,13 +5,13 @@
 import { Wrench } from 'lucide-preact'
 import { useState } from 'preact/hooks'
 import type { UiNode } from '../../../src/api/index.ts'
+import { NODE_MAINTENANCE, SERF_HEALTH, SERVICE_MAINTENANCE } from '../../../src/api/overview/health.ts'
 import { agentOf, reasonOf } from '../../agent.ts'
 import { Button, type Confirmation, confirm, TextField, toast } from '../../components/kit/index.ts'
 import { usePermissionState } from '../../permissions.ts'
 import { settings } from '../../settings.ts'
 import { useActionTexts } from './action-texts.ts'
 import { sourceOf } from './filters.ts'
-import { NODE_MAINTENANCE, SERF_HEALTH, SERVICE_MAINTENANCE } from './health.ts'
 import type { Instance } from './instances.ts'
 
 /** The agent of a node: the one that serves the page, another one, one that is unreachable, or none. */

@@ -1,7 +1,7 @@
 /** Shows the availability of a service, and how many of its instances are healthy. */
 import { Wrench } from 'lucide-preact'
+import { type Availability, type InstanceHealth, totalOf } from '../../../src/api/overview/availability.ts'
 import { Badge, HEALTH_ICONS, Status } from '../../components/kit/index.ts'
-import { type Availability, type InstanceHealth, totalOf } from './availability.ts'
 import { ConditionStatus } from './parts.tsx'
 import { useTexts } from './texts.ts'
 

@@ -2,6 +2,8 @@
 import { HeartPulse } from 'lucide-preact'
 import { useState } from 'preact/hooks'
 import type { HealthCheck, Monitor } from '../../../src/api/index.ts'
+import type { Failures } from '../../../src/api/overview/failures.ts'
+import { conditionOf, HEALTHS, healthOfCheck } from '../../../src/api/overview/health.ts'
 import {
   Badge,
   Button,
@@ -18,9 +20,7 @@ import {
   useQuery,
   useQueryList,
 } from '../../components/kit/index.ts'
-import type { Failures } from './failures.ts'
 import { CHECK_SEARCH, isSelected, tally, typeOfCheck } from './filters.ts'
-import { conditionOf, HEALTHS, healthOfCheck } from './health.ts'
 import { checkLink } from './links.ts'
 import { IncompleteNotice, MonitorFacts, PausedNotice, useMonitors } from './monitors.tsx'
 import {

@@ -1,6 +1,7 @@
 /** Search and filters of the catalog's lists. Parameter values and property names are those of Consul's URLs. */
 import type { CheckServiceNode, HealthCheck, UiService } from '../../../src/api/index.ts'
-import { type BriefNode, type Health, SERF_HEALTH } from './health.ts'
+import { availabilityOfService } from '../../../src/api/overview/availability.ts'
+import { type BriefNode, type Health, SERF_HEALTH } from '../../../src/api/overview/health.ts'
 
 /** The texts of a row that can be searched, by the name that `searchproperty` uses. */
 export type Searchable<T> = Readonly<Record<string, (row: T) => readonly (string | undefined)[] | null | undefined>>
@@ -29,6 +30,13 @@ export function tally<T>(rows: readonly T[], valuesOf: (row: T) => readonly stri
 /** Consul calls a lack of checks `empty`; earlier releases of this UI called it `none`. */
 export const statusValues = (health: Health | 'maintenance'): string[] =>
   health === 'none' ? ['empty', 'none'] : [health]
+
+/** The values of the health filter that match a service. */
+export function statusValuesOf(service: UiService): string[] {
+  const availability = availabilityOfService(service)
+  const values = statusValues(availability === 'down' || availability === 'degraded' ? 'critical' : availability)
+  return availability !== 'maintenance' && service.InstanceHealth?.Maintenance ? [...values, 'maintenance'] : values
+}
 
 const pairs = (meta: Record<string, string> | null) => Object.entries(meta ?? {}).map((pair) => pair.join('='))
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { HealthCheck, NodeService, UiService } from '../../../src/api/index.ts'
-import { availabilityOfService, rankOfService } from './availability.ts'
-import { type FailingCheck, Failures, proxyFinder } from './failures.ts'
+import { availabilityOfService, rankOfService } from '../../../src/api/overview/availability.ts'
+import { type FailingCheck, Failures, proxyFinder } from '../../../src/api/overview/failures.ts'
+import { healthOfNode } from '../../../src/api/overview/health.ts'
 import { SERVICE_SEARCH, searcher } from './filters.ts'
-import { healthOfNode } from './health.ts'
 
 const check = (CheckID: string, Status: string, ServiceID = '') => ({ CheckID, Status, ServiceID }) as HealthCheck
 

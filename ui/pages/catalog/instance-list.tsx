@@ -1,5 +1,7 @@
 /** The instances of a service or of a node, the unhealthy ones first. */
 import { useMemo } from 'preact/hooks'
+import type { Failures } from '../../../src/api/overview/failures.ts'
+import { causesOf, conditionOf, countChecks, isFailing, rankOfChecks } from '../../../src/api/overview/health.ts'
 import {
   type Column,
   NoMatch,
@@ -11,9 +13,7 @@ import {
   useCommonTexts,
   useQueryList,
 } from '../../components/kit/index.ts'
-import type { Failures } from './failures.ts'
 import { addressOf, INSTANCE_SEARCH, isSelected, sourceOf, sourceValues, statusValues, tally } from './filters.ts'
-import { causesOf, conditionOf, countChecks, isFailing, rankOfChecks } from './health.ts'
 import type { Instance } from './instances.ts'
 import { instanceLink, nodeLink, serviceLink } from './links.ts'
 import {

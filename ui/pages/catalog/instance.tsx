@@ -2,6 +2,8 @@
 
 import { Route as RouteIcon, SearchX } from 'lucide-preact'
 import type { CheckServiceNode } from '../../../src/api/index.ts'
+import { isProxy } from '../../../src/api/overview/failures.ts'
+import { conditionOf } from '../../../src/api/overview/health.ts'
 import {
   Badge,
   Card,
@@ -21,9 +23,7 @@ import {
 import { linkTo } from '../../router.ts'
 import { InstanceActions } from './actions.tsx'
 import { CheckList } from './check-list.tsx'
-import { isProxy } from './failures.ts'
 import { addressOf, hostPort, type Searchable } from './filters.ts'
-import { conditionOf } from './health.ts'
 import { InstanceBadges } from './instance-list.tsx'
 import type { Instance } from './instances.ts'
 import { instanceLink, nodeLink, serviceLink } from './links.ts'

@@ -1,6 +1,6 @@
 /** Joins service instances with their sidecar proxies, whose checks must pass too for mesh traffic. */
 import type { CheckServiceNode, UiNode } from '../../../src/api/index.ts'
-import { isProxy } from './failures.ts'
+import { isProxy } from '../../../src/api/overview/failures.ts'
 
 export interface Instance extends CheckServiceNode {
   proxy: CheckServiceNode | undefined

@@ -1,10 +1,10 @@
 /** How a node is described in the list and on its page. */
 import { Crown, Server } from 'lucide-preact'
 import type { RaftServer, UiNode } from '../../../src/api/index.ts'
+import type { Onset } from '../../../src/api/overview/failures.ts'
+import { type BriefNode, type Condition, type NodeHealth, SERF_HEALTH } from '../../../src/api/overview/health.ts'
 import { Badge, Status } from '../../components/kit/index.ts'
-import type { Onset } from './failures.ts'
 import { hostPort } from './filters.ts'
-import { type BriefNode, type Condition, type NodeHealth, SERF_HEALTH } from './health.ts'
 import { ConditionStatus, PeerBadge, Since } from './parts.tsx'
 import { useLeader, useRead } from './reads.ts'
 import { useTexts } from './texts.ts'

@@ -2,6 +2,13 @@
 import { Server } from 'lucide-preact'
 import { useMemo } from 'preact/hooks'
 import {
+  type BriefNode,
+  causesOf,
+  checksOfBriefNode,
+  healthOfBriefNode,
+  type NodeHealth,
+} from '../../../src/api/overview/health.ts'
+import {
   type Column,
   Empty,
   LiveValue,
@@ -17,7 +24,6 @@ import {
 import type { Live } from '../../live.ts'
 import type { Route } from '../../router.ts'
 import { isSelected, NODE_SEARCH, statusValues, tally, versionOf } from './filters.ts'
-import { type BriefNode, causesOf, checksOfBriefNode, healthOfBriefNode, type NodeHealth } from './health.ts'
 import { nodeLink } from './links.ts'
 import { NodeBadges, NodeServices, NodeStatus, useServers } from './node-parts.tsx'
 import {

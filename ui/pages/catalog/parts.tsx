@@ -1,6 +1,8 @@
 /** What the catalog's pages share: badges, statuses, the time of a failure, and the controls of their lists. */
 import { DoorOpen, Handshake, Import, Unplug, Waypoints, Wrench } from 'lucide-preact'
 import { useMemo } from 'preact/hooks'
+import type { Onset } from '../../../src/api/overview/failures.ts'
+import type { Condition, Counts } from '../../../src/api/overview/health.ts'
 import {
   Badge,
   Card,
@@ -17,9 +19,7 @@ import {
   useQueryList,
 } from '../../components/kit/index.ts'
 import type { Live } from '../../live.ts'
-import type { Onset } from './failures.ts'
 import { type Searchable, searcher } from './filters.ts'
-import type { Condition, Counts } from './health.ts'
 import { useLeader } from './reads.ts'
 import { useTexts } from './texts.ts'
 

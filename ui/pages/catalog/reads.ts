@@ -1,8 +1,8 @@
 /** Live reads of the catalog. They go to the leader, or to any server while there is none. */
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks'
 import type { HealthHistory } from '../../../src/api/index.ts'
+import { Failures } from '../../../src/api/overview/failures.ts'
 import { type Live, useLive } from '../../live.ts'
-import { Failures } from './failures.ts'
 
 type Params = Readonly<Record<string, string | undefined>>
 

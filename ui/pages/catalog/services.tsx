@@ -1,7 +1,17 @@
 /** Lists the services of a datacenter, the unhealthy ones first. */
+
 import { Boxes } from 'lucide-preact'
 import { useMemo } from 'preact/hooks'
 import type { Peering, UiService } from '../../../src/api/index.ts'
+import {
+  availabilityOfService,
+  rankOfService,
+  severityOf,
+  UNKNOWN_RANK,
+  WITH_INSTANCE_HEALTH,
+} from '../../../src/api/overview/availability.ts'
+import { isProxy, proxyFinder } from '../../../src/api/overview/failures.ts'
+import { countsOfService, withoutMaintenance } from '../../../src/api/overview/health.ts'
 import {
   type Column,
   Empty,
@@ -21,18 +31,16 @@ import {
 } from '../../components/kit/index.ts'
 import type { Live } from '../../live.ts'
 import type { Route } from '../../router.ts'
-import {
-  availabilityOfService,
-  rankOfService,
-  severityOf,
-  statusValuesOf,
-  UNKNOWN_RANK,
-  WITH_INSTANCE_HEALTH,
-} from './availability.ts'
 import { AvailabilityStatus, HealthyCount, MaintenanceBadge } from './availability-status.tsx'
-import { isProxy, proxyFinder } from './failures.ts'
-import { GATEWAY_KINDS, isSelected, kindValues, SERVICE_SEARCH, sourceValues, tally } from './filters.ts'
-import { countsOfService, withoutMaintenance } from './health.ts'
+import {
+  GATEWAY_KINDS,
+  isSelected,
+  kindValues,
+  SERVICE_SEARCH,
+  sourceValues,
+  statusValuesOf,
+  tally,
+} from './filters.ts'
 import { serviceLink } from './links.ts'
 import {
   CheckCounts,

@@ -2,6 +2,7 @@
 import { DoorOpen } from 'lucide-preact'
 import { useMemo } from 'preact/hooks'
 import type { GatewayServiceRow, UiService } from '../../../src/api/index.ts'
+import { availabilityOfService, rankOfService } from '../../../src/api/overview/availability.ts'
 import {
   Badge,
   Button,
@@ -23,7 +24,6 @@ import {
 } from '../../components/kit/index.ts'
 import { useLive } from '../../live.ts'
 import { linkTo } from '../../router.ts'
-import { availabilityOfService, rankOfService } from '../catalog/availability.ts'
 import { AvailabilityStatus } from '../catalog/availability-status.tsx'
 import { serviceLink } from '../catalog/links.ts'
 import { Listeners } from './listeners.tsx'

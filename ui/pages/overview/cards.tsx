@@ -1,10 +1,10 @@
 /** The overview's certificates, peerings and backups. */
 import { Archive, FileKey, Handshake } from 'lucide-preact'
 import type { Peering } from '../../../src/api/index.ts'
+import { type Certificate, severityOfPeering } from '../../../src/api/overview/assess.ts'
 import { Card, Loading, RelativeTime, Status } from '../../components/kit/index.ts'
 import { linkTo } from '../../router.ts'
 import { CheckOutput } from '../catalog/parts.tsx'
-import { type Certificate, severityOfPeering } from './assess.ts'
 import type { Backups, Certificates, Peerings } from './reads.ts'
 import { useTexts } from './texts.ts'
 import { ReadFailure, Unchecked } from './unchecked.tsx'

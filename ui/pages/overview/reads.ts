@@ -9,13 +9,6 @@ import type {
   Peering,
   UiService,
 } from '../../../src/api/index.ts'
-import { type Live, useConnected, useLive } from '../../live.ts'
-import { usePreference } from '../../session.ts'
-import { settings } from '../../settings.ts'
-import { availabilityOfService, rankOfService, severityOf, WITH_INSTANCE_HEALTH } from '../catalog/availability.ts'
-import { type FailingCheck, Failures, isProxy, proxyFinder, untimed } from '../catalog/failures.ts'
-import { conditionOf, healthOfCheck, isMaintenance, NODE_MAINTENANCE, withoutMaintenance } from '../catalog/health.ts'
-import { useHealthHistory, useLeader, useOptionalRead, useRead } from '../catalog/reads.ts'
 import {
   assessCertificates,
   assessQuorum,
@@ -24,15 +17,14 @@ import {
   stateOf,
   type Verdict,
   worstVerdict,
-} from './assess.ts'
-
-/** Selects instances, including those that fail only by a check of their node. */
-const FAILING_INSTANCES = 'Checks.Status == "critical" or Checks.Status == "warning"'
-
-export interface FailingService {
-  service: UiService
-  checks: readonly FailingCheck[]
-}
+} from '../../../src/api/overview/assess.ts'
+import { attribute, FAILING_INSTANCES } from '../../../src/api/overview/attribute.ts'
+import { WITH_INSTANCE_HEALTH } from '../../../src/api/overview/availability.ts'
+import { untimed } from '../../../src/api/overview/failures.ts'
+import { type Live, useConnected, useLive } from '../../live.ts'
+import { usePreference } from '../../session.ts'
+import { settings } from '../../settings.ts'
+import { useHealthHistory, useLeader, useOptionalRead, useRead } from '../catalog/reads.ts'
 
 /** While nothing fails, this is one small read, whatever the size of the catalog. */
 export function useChecks(datacenter: string) {
@@ -46,25 +38,16 @@ export function useChecks(datacenter: string) {
   const isWhole = history.value === undefined || history.value.Failing.length === history.value.FailingCount
   const isFailing = reported.length > 0
   const summaries = useSummaries(datacenter, isFailing)
-  const { failures, services, maintenance } = useMemo(
+  const { failures, services, nodes, maintenance, verdict } = useMemo(
     () => attribute(reported, isWhole, summaries.value ?? []),
     [reported, isWhole, summaries.value],
   )
-  const nodes = useMemo(() => {
-    const rank = (checks: FailingCheck[]) => ['unreachable', 'critical', 'warning'].indexOf(conditionOf(checks))
-    return failures.nodes().sort((a, b) => rank(a) - rank(b))
-  }, [failures])
 
   const reads: Live<unknown>[] = history.unsupported ? [critical, warning] : [history]
   // The agent reports filtered results only to callers with a token.
   const isAnonymous = usePreference('token') === '' && settings.acl
   const isComplete = history.value?.Complete ?? !(isAnonymous || reads.some(({ filtered }) => filtered))
   const state = worstVerdict(reads.map(stateOf))
-  const found = [
-    ...failures.checks.map((check) => healthOfCheck(check) as Verdict),
-    // The list of checks may be cut short, and hold only maintenance.
-    ...services.flatMap(({ service }) => severityOf(availabilityOfService(service)) ?? []),
-  ]
   // Without a leader, no failure reaches the catalog, not even that of a dead server.
   const isLeaderless = useLeader(datacenter).value === ''
   const isStale = !useConnected() || isLeaderless
@@ -82,7 +65,7 @@ export function useChecks(datacenter: string) {
     servicesState: isFailing ? worstVerdict([state, stateOf(summaries)]) : state,
     problem: [...reads, summaries].find(({ failure }) => failure !== undefined),
     coverage,
-    verdict: worstVerdict([coverage, ...found]),
+    verdict: worstVerdict([coverage, verdict]),
   }
 }
 
@@ -95,40 +78,6 @@ function useSummaries(datacenter: string, isWanted: boolean): Live<UiService[]> 
     brief: 'true',
   })
   return all.refresh ? failing : all
-}
-
-/** Separates failures from maintenance, and finds the services of each. Outages come first. */
-function attribute(reported: readonly FailingCheck[], isWhole: boolean, summaries: readonly UiService[]) {
-  const proxiesOf = proxyFinder(summaries)
-  const listed = summaries.filter((service) => !isProxy(service))
-  const isFailing = (service: UiService) => severityOf(availabilityOfService(service)) !== undefined
-  const withChecks =
-    (of: Failures) =>
-    (service: UiService): FailingService => ({ service, checks: of.ofService(service, proxiesOf(service)) })
-  // The sidecar of an instance that was stopped for maintenance fails too.
-  const idleProxies = new Set(
-    listed
-      .filter((service) => service.InstanceHealth?.Maintenance && !isFailing(service))
-      .flatMap(proxiesOf)
-      .map(({ PeerName = '', Name }) => `${PeerName}/${Name}`),
-  )
-  const unplanned = withoutMaintenance(reported).filter(
-    (each) => !idleProxies.has(`${each.PeerName}/${each.ServiceName}`),
-  )
-  const failures = new Failures(unplanned, isWhole)
-  const planned = new Failures(reported.filter(isMaintenance), isWhole)
-  const paused =
-    planned.checks.length === 0 ? [] : listed.map(withChecks(planned)).filter(({ checks }) => checks.length > 0)
-  const isPaused = new Set(paused.map(({ service }) => service))
-  const ownFirst = ({ checks }: FailingService) => (checks[0]?.ServiceID ? 0 : 1)
-  const services = listed
-    .filter(isFailing)
-    .map(withChecks(failures))
-    // Without counts of instances, maintenance looks critical in a summary.
-    .filter(({ service, checks }) => checks.length > 0 || service.InstanceHealth || !isPaused.has(service))
-    .sort((a, b) => rankOfService(a.service) - rankOfService(b.service) || ownFirst(a) - ownFirst(b))
-  const nodes = planned.checks.filter(({ CheckID }) => CheckID === NODE_MAINTENANCE)
-  return { failures, services, maintenance: { planned, nodes, services: paused } }
 }
 
 export function useQuorum(datacenter: string) {

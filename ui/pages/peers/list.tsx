@@ -1,7 +1,9 @@
 /** The peers of the agent's datacenter, failing ones first, with since when and why. */
+
 import { KeyRound, Network, Plug } from 'lucide-preact'
 import { useState } from 'preact/hooks'
 import type { Peering } from '../../../src/api/index.ts'
+import { healthOfPeering } from '../../../src/api/overview/assess.ts'
 import {
   Button,
   type Column,
@@ -23,7 +25,7 @@ import { usePermission } from '../../permissions.ts'
 import { linkTo } from '../../router.ts'
 import { settings } from '../../settings.ts'
 import { EstablishDialog, GenerateDialog } from './dialogs.tsx'
-import { healthOf, isState, STATES, urgencyOf } from './model.ts'
+import { isState, STATES, urgencyOf } from './model.ts'
 import { PeerState } from './state.tsx'
 import { useTexts } from './texts.ts'
 import { usePeerings } from './use-peerings.ts'
@@ -130,7 +132,7 @@ function PeerTable({ all }: { all: readonly Peering[] }) {
         keyOf={({ ID }) => ID}
         defaultSort="State:asc"
         wrap
-        toneOf={(each) => (['critical', 'warning'] as const).find((tone) => tone === healthOf(each))}
+        toneOf={(each) => (['critical', 'warning'] as const).find((tone) => tone === healthOfPeering(each))}
         empty={<NoMatch />}
       />
     </>

@@ -1,7 +1,9 @@
 /** The tabs of a peer: the services that it shares, those shared with it, and its servers. */
+
 import { Download, Server, Upload } from 'lucide-preact'
 import { useMemo } from 'preact/hooks'
 import type { Peering, UiService } from '../../../src/api/index.ts'
+import { availabilityOfService, rankOfService } from '../../../src/api/overview/availability.ts'
 import {
   Button,
   Card,
@@ -23,9 +25,8 @@ import {
 import { useLive } from '../../live.ts'
 import { linkTo } from '../../router.ts'
 import { settings } from '../../settings.ts'
-import { availabilityOfService, rankOfService, statusValuesOf } from '../catalog/availability.ts'
 import { AvailabilityStatus } from '../catalog/availability-status.tsx'
-import { isSelected, tally } from '../catalog/filters.ts'
+import { isSelected, statusValuesOf, tally } from '../catalog/filters.ts'
 import { serviceLink } from '../catalog/links.ts'
 import { HealthFilter } from '../catalog/parts.tsx'
 import { writeAccess } from '../config/kinds.ts'

@@ -1,5 +1,5 @@
 /** The health of services, instances and nodes, derived from their checks. */
-import type { UiNode, UiService } from '../../../src/api/index.ts'
+import type { UiNode, UiService } from '../index.ts'
 
 export type Health = 'critical' | 'warning' | 'passing' | 'none'
 

@@ -1,5 +1,5 @@
 /** Attributes failing checks to services and nodes, and finds since when each has been failing. */
-import type { HealthCheck, TimedCheck, UiService } from '../../../src/api/index.ts'
+import type { HealthCheck, TimedCheck, UiService } from '../index.ts'
 
 /** Servers that keep no health history give no time. */
 export type FailingCheck = Omit<TimedCheck<string>, 'Time' | 'Exact'> & Partial<Onset>

@@ -1,8 +1,6 @@
 /** How much of a service is available, by the health of its instances. */
-import type { UiService } from '../../../src/api/index.ts'
-import { statusValues } from './filters.ts'
+import type { HealthCheck, UiService } from '../index.ts'
 import { conditionOf, countsOfService, type Health, healthOfService, rankOf } from './health.ts'
-import type { Instance } from './instances.ts'
 
 export type InstanceHealth = NonNullable<UiService['InstanceHealth']>
 
@@ -26,13 +24,6 @@ export function availabilityOfService(service: UiService): Availability {
   return availabilityOf(service.InstanceHealth, healthOfService(service))
 }
 
-/** The values of the health filter that match a service. */
-export function statusValuesOf(service: UiService): string[] {
-  const availability = availabilityOfService(service)
-  const values = statusValues(availability === 'down' || availability === 'degraded' ? 'critical' : availability)
-  return availability !== 'maintenance' && service.InstanceHealth?.Maintenance ? [...values, 'maintenance'] : values
-}
-
 export function severityOf(availability: Availability): 'critical' | 'warning' | undefined {
   if (availability === 'warning') return 'warning'
   return availability === 'down' || availability === 'degraded' || availability === 'critical' ? 'critical' : undefined
@@ -42,7 +33,7 @@ export function totalOf({ Passing, Warning, Critical, Maintenance }: InstanceHea
   return Passing + Warning + Critical + Maintenance
 }
 
-export function countInstances(instances: readonly Instance[]): InstanceHealth {
+export function countInstances(instances: readonly { Checks: readonly HealthCheck[] }[]): InstanceHealth {
   const counts = { Passing: 0, Warning: 0, Critical: 0, Maintenance: 0 }
   for (const { Checks } of instances) counts[COUNTED_AS[conditionOf(Checks)]] += 1
   return counts

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { AutopilotState } from '../../../src/api/endpoints/operator.ts'
-import type { BackupStatus, CaRoots, CertificateReport, Peering } from '../../../src/api/index.ts'
+import type { AutopilotState } from '../endpoints/operator.ts'
+import type { BackupStatus, CaRoots, CertificateReport, Peering } from '../index.ts'
 import { assessCertificates, assessQuorum, severityOfBackup, severityOfPeering, worstVerdict } from './assess.ts'
 
 const read = <T>(value: T | undefined, failure?: string) => ({ value, missing: false, failure })

@@ -1,8 +1,10 @@
-/** Judges the parts of the overview. What could not be read is `unchecked`, and never counts as healthy. */
+/**
+ * Judges the parts of a datacenter's overview, for the web UI and `consul status`. What could not be read is
+ * `unchecked`, and never counts as healthy.
+ */
 
-import type { AutopilotState } from '../../../src/api/endpoints/operator.ts'
-import type { BackupStatus, CaRoots, CertificateReport, Peering } from '../../../src/api/index.ts'
-import { healthOf } from '../peers/model.ts'
+import type { AutopilotState } from '../endpoints/operator.ts'
+import type { BackupStatus, CaRoots, CertificateReport, Peering } from '../index.ts'
 
 /** Worst first. */
 const VERDICTS = ['critical', 'warning', 'loading', 'unchecked', 'passing'] as const
@@ -109,9 +111,16 @@ export function assessCertificates(
     .sort((a, b) => Date.parse(a.notAfter) - Date.parse(b.notAfter))
 }
 
+/** An active peering with an error has a stream, but fails to replicate something. */
+export function healthOfPeering({ State, StreamStatus }: Peering): Severity | 'none' {
+  if (State === 'FAILING') return 'critical'
+  if (State === 'ACTIVE') return StreamStatus?.LastError ? 'warning' : 'passing'
+  return State === 'TERMINATED' ? 'warning' : 'none'
+}
+
 /** A peering that waits for its peer, or is being deleted, is no problem. */
 export function severityOfPeering(peering: Peering): Severity {
-  const health = healthOf(peering)
+  const health = healthOfPeering(peering)
   return health === 'none' ? 'passing' : health
 }
 
