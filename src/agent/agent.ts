@@ -4,6 +4,7 @@
  */
 
 import { close, Disposables, stop as stopPart } from '../base/disposables.ts'
+import { keepRecentProblems } from '../base/logging/recent-problems.ts'
 import { limitRepeatedErrors } from '../base/logging/repeated-errors.ts'
 import { messageOf } from '../base/message-of.ts'
 import type { Interval } from '../base/metrics/metrics.ts'
@@ -96,6 +97,7 @@ export async function startAgentOn(
   const lifecycle = makeLifecycle(config, baseHost)
   const { disposables, ended, stop } = lifecycle
   try {
+    const problems = disposables.adopt(keepRecentProblems(baseHost.log, baseHost.now), stopPart)
     const disk = watchDisk(
       await baseHost.disk(config.dataDir, config.encryption),
       config.dataDir,
@@ -152,6 +154,7 @@ export async function startAgentOn(
       reloads,
       registry,
       callers,
+      problems,
       disposables,
       expiry,
       bootstrap,

@@ -101,6 +101,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     pools,
     caller: makeGate(views, { host, resolveToken, boundsUnverified }),
     snapshot: views.snapshot,
+    servers: pool,
     resolveToken,
     features,
     knowsLeader: () => router.monitor.knowsLeader(datacenter),

@@ -5,6 +5,7 @@
 
 import { arch, cpus } from 'node:os'
 import { type Disposables, stop } from '../base/disposables.ts'
+import type { RecentProblems } from '../base/logging/recent-problems.ts'
 import type { RecentCallers } from '../base/metrics/callers.ts'
 import type { Registry } from '../base/metrics/metrics.ts'
 import type { Disk, Host } from '../host/host.ts'
@@ -25,6 +26,7 @@ import { rpcCertFile } from './config/blocks/tls.ts'
 import type { Reloads } from './config/reload.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { type AgentInfo, describeSelf, infoSections, type RoleInfo } from './describe.ts'
+import type { Diagnostician } from './diagnostics/diagnostics.ts'
 import type { FeatureGate } from './dispatch/feature-gate.ts'
 import { LockWatches } from './dispatch/reads/lock-watches.ts'
 import { sendCoordinates } from './gossip/coordinates.ts'
@@ -32,6 +34,7 @@ import type { Pools } from './gossip/pools.ts'
 import { makeUserEvents } from './gossip/user-events.ts'
 import type { GrpcPorts } from './grpc/ports.ts'
 import { type LeafCerts, makeLeafCerts } from './leaf-certs.ts'
+import type { Pool } from './rpc/pool.ts'
 import { type RunningLocal, runLocal } from './services/local.ts'
 import { makeRemoteExec } from './services/remote-exec.ts'
 import { certificateReporter } from './telemetry/certificate-report.ts'
@@ -69,6 +72,8 @@ export interface NodeDeps {
   registry: Registry
   /** The record behind `host.callers`. */
   callers: RecentCallers
+  /** The latest warnings and errors of the log. */
+  problems: RecentProblems
   /** Each component registers its cleanup here as soon as it has started. */
   disposables: Disposables
 }
@@ -100,6 +105,8 @@ export interface Role {
   /** Sends RPCs to the cluster. */
   caller: Caller
   snapshot: SnapshotCaller
+  /** Sends RPCs to one server. */
+  servers: Pick<Pool, 'call'>
   /** Resolves callers' ACL tokens. */
   resolveToken: ResolveToken
   /** Refuses the features that a server lacks. */
@@ -119,6 +126,7 @@ export interface Common {
   cache: AgentCache
   leafCerts: LeafCerts
   local: RunningLocal
+  ownReport: Diagnostician['report']
   leave(): Promise<void>
   /** Ends blocking queries on the cache and on local state. */
   rejectRequests(): void
@@ -188,7 +196,15 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
     await (role.leaveCluster?.(leaveGossip) ?? leaveGossip())
   }
 
-  const self = makeSelf(agent, role, { local, events, cache, leafExpiry: observer, leave })
+  let diagnostician: Promise<Diagnostician> | undefined
+  const diagnose = () => {
+    diagnostician ??= import('./diagnostics/diagnostics.ts').then(({ makeDiagnostician }) =>
+      makeDiagnostician({ ...agent, ...role, services: self.services, describe: self.describe }),
+    )
+    return diagnostician
+  }
+  const ownReport: Common['ownReport'] = async (token, from) => (await diagnose()).report(token, from)
+  const self: Self = makeSelf(agent, role, { local, events, cache, leafExpiry: observer, leave, diagnose })
   const lockWatches = disposables.adopt(new LockWatches(host, caller), stop)
   const backend = makeBackend(agent, role, { self, cache, leafCerts, lockWatches, stopping: stopping.signal })
   let { xdsUpdatesPerSecond } = config
@@ -203,7 +219,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
     cache.stop()
     stopping.abort()
   }
-  return { backend, cache, leafCerts, local, leave, rejectRequests }
+  return { backend, cache, leafCerts, local, ownReport, leave, rejectRequests }
 }
 
 interface BackendComponents extends Pick<Common, 'cache' | 'leafCerts'>, Pick<Backend, 'self' | 'stopping'> {
@@ -252,12 +268,13 @@ function makeBackend(
 interface Components extends Pick<Common, 'local' | 'cache' | 'leave'> {
   events: ReturnType<typeof makeUserEvents>
   leafExpiry: ReturnType<typeof trackLeafExpiry>
+  diagnose(): Promise<Diagnostician>
 }
 
 /** The operations behind `/v1/agent`: those of the components, and the agent's description of itself. */
 function makeSelf(agent: NodeDeps, { pools, roleInfo, resolveToken }: Role, components: Components): Self {
   const { config, nodeId, host, reloads, expiry, callers } = agent
-  const { local, events, cache, leafExpiry, leave } = components
+  const { local, events, cache, leafExpiry, leave, diagnose } = components
   const { nodeName, datacenter } = config
   let reloadedConfig = config
   reloads.onReread((fresh) => {
@@ -286,6 +303,7 @@ function makeSelf(agent: NodeDeps, { pools, roleInfo, resolveToken }: Role, comp
     describe: () => describeSelf(info()),
     stats: () => infoSections(info()),
     top: (query) => agentTop({ host, nodeName, callers, resolveToken }, query),
+    diagnostics: async (token) => (await diagnose()).withServers(token),
     hostInfo: () => hostInfo(host.date()),
     certificates: certificateReporter({
       host,

@@ -96,6 +96,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     pools,
     caller: rpc.gate.forOwnCalls(reloadableLimit(agent.config, host, reloads.onReload)),
     snapshot: snapshots.call,
+    servers: forwarding.calls,
     resolveToken,
     features,
     knowsLeader: () => raft.replica.role().leader !== null,
@@ -121,7 +122,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
         log: host.log.named('server'),
       }),
   })
-  const { backend, local } = node
+  const { backend, local, ownReport } = node
   disposables.defer(raft.store.onReplace(node.cache.expire))
 
   // The leader's duties, and the RPC handlers, many of which call them.
@@ -140,7 +141,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   monitor.onCoordinate(leader.queueCoordinate)
   const agentless = agentlessHandlers(agent, { raft, monitor, resolveToken, leader })
   dispatch.register(
-    serverHandlers(agent, { raft, snapshots, pools, forwarding, acls, rpc, leader, peering, agentless }),
+    serverHandlers(agent, { raft, snapshots, pools, forwarding, acls, rpc, leader, peering, agentless, ownReport }),
     immediateRenewals({ raft, monitor, resolveToken }),
   )
   openChecker(agent, { caller: dispatch, token: () => serverManagementToken(raft.store) })

@@ -21,6 +21,16 @@ export type {
 export type { ServicePort } from '../model/catalog/service.ts'
 export type { BackupSource, BackupStatus, SavedBackup } from '../model/cluster/backup.ts'
 export type * from '../model/cluster/certificates.ts'
+export type {
+  AgentReport,
+  DeniedService,
+  Diagnostics,
+  LinkReport,
+  LoggedProblem,
+  OwnCertificate,
+  ServerReport,
+  TokenState,
+} from '../model/cluster/diagnostics.ts'
 export type { FeatureGate, FeatureGateSetResponse } from '../model/cluster/feature-gates.ts'
 export type { SkipEntryResult } from '../model/cluster/skip-entry.ts'
 export type { TopAgent, TopCaller, TopDimension, TopReport, TopSort, TopUsage } from '../model/cluster/top.ts'

@@ -323,6 +323,7 @@ const HANDLERS = {
   'Operator.RaftRemovePeerByID': { ...SINGLE_ATTEMPT, ...DIAGNOSTIC },
   'Operator.RaftSkipEntry': { ...OPERATOR_READ, server: 'any', retry: 'repeatable', actsForAll: true },
   'Operator.ServerHealth': { ...OPERATOR_READ, server: 'leader', retry: 'repeatable' },
+  'Operator.Diagnose': { ...OPERATOR_READ, server: 'any', retry: 'never', size: 'small' },
   'Operator.Top': { ...OPERATOR_READ, server: 'any', retry: 'repeatable', actsForAll: true },
   'Operator.TransferLeader': { ...SINGLE_ATTEMPT, ...DIAGNOSTIC },
   'Peering.Establish': SINGLE_ATTEMPT,

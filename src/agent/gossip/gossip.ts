@@ -10,6 +10,7 @@ import { shuffle } from '../../base/random.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { type MemberlistConfig, SERF } from '../../core/gossip/config.ts'
 import { poolMember } from '../../core/gossip/members.ts'
+import type { GossipTarget } from '../../core/gossip/nodes.ts'
 import {
   type Candidate,
   type GossipAddress,
@@ -27,12 +28,13 @@ import { type Driven, drive } from '../../host/drive.ts'
 import type { Cancel, Conn, Host, Listener, UdpPort } from '../../host/host.ts'
 import type { Member } from '../../serve/backend.ts'
 import { SEAL_BYTES, seal } from '../../wire/gossip/crypto.ts'
-import { decodePacket, encodePacket } from '../../wire/gossip/gossip.ts'
+import { decodePacket, encodeMessage, encodePacket } from '../../wire/gossip/gossip.ts'
 import { gossipCodec } from '../../wire/gossip/serf.ts'
 import { poolMeters } from '../telemetry/pool-meters.ts'
 import { parseJoin, resolveJoin } from './addresses.ts'
 import { bindBoth } from './bind.ts'
 import type { PoolKeys } from './keyring.ts'
+import { Pings } from './pings.ts'
 import type { GossipTunnel, MemberEvent, PoolName, QueryResults } from './pool.ts'
 import type { SerfSnapshot } from './serf-snapshot.ts'
 import { makeStreams } from './streams.ts'
@@ -96,6 +98,7 @@ export class GossipPool {
   readonly #driven: Driven<SerfInput>
   readonly #waiting = new Map<number, Waiter>()
   readonly #keyRequests = new Map<number, (outcome: KeyOutcome) => void>()
+  #pings: Pings | undefined
   #nextId = 1
   #stopped = false
   #cancelQueues: Cancel = () => {}
@@ -225,7 +228,21 @@ export class GossipPool {
     this.#meters.packetIn.add(bytes.length)
     if (errors.length > 0) this.#meters.decodeError.add(errors.length)
     for (const error of errors) this.#logs.memberlist.error(`memberlist: ${error} from=${from.host}:${from.port}`)
+    this.#pings?.receive(messages)
     if (messages.length > 0) this.#driven.send({ kind: 'packet', from, messages })
+  }
+
+  /** Pings a member from this pool's own UDP port, which is the one that firewalls let through. See `Pings`. */
+  ping(to: GossipTarget, timeoutMs: Millis): Promise<boolean> {
+    this.#pings ??= new Pings(this.#deps.host, (message, to) => {
+      if (!this.#stopped) this.#perform({ kind: 'send', to, parts: [encodeMessage(message)], crc: false })
+    })
+    return this.#pings.ping(to, timeoutMs)
+  }
+
+  /** What it takes to exchange messages with the members. */
+  encryption(): { key: Uint8Array | undefined; keyring: GossipKeyring; verifyIncoming: boolean } {
+    return { ...this.#options, key: this.#sealingKey() }
   }
 
   /** Like `receivePacket`, for a stream. */

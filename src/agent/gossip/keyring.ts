@@ -65,7 +65,8 @@ async function readKeyring(pool: PoolName, { gossip, dataDir }: Config, disk: Di
   }
 }
 
-function parseKeys(bytes: Uint8Array, path: string): Uint8Array[] {
+/** @throws Error if the bytes are not those of a keyring file */
+export function parseKeys(bytes: Uint8Array, path: string): Uint8Array[] {
   const found: unknown = JSON.parse(Buffer.from(bytes).toString())
   if (!Array.isArray(found) || !found.every((key) => typeof key === 'string')) {
     throw new Error(`${path} is not a list of keys`)

@@ -34,8 +34,8 @@ export interface Pools extends PoolSubscriptions {
   /** The servers among them, at a cost that does not grow with the number of client agents. */
   lanServers(): SerfMember[]
   /** The pools themselves. A client agent has no WAN. */
-  readonly lan: Pick<GossipPool, 'serf' | 'key'>
-  readonly wan: Pick<GossipPool, 'serf' | 'receivePacket' | 'acceptStream'> | undefined
+  readonly lan: Pick<GossipPool, 'serf' | 'key' | 'encryption' | 'ping'>
+  readonly wan: Pick<GossipPool, 'serf' | 'encryption' | 'ping' | 'receivePacket' | 'acceptStream'> | undefined
   stats(pool: PoolName): Record<string, string>
   coordinate(): Coordinate
   /** Broadcasts a user event in the LAN. */

@@ -6,6 +6,7 @@ import type { CheckSettings } from '../../model/catalog/check-settings.ts'
 import type { CheckStatus, HealthCheck } from '../../model/catalog/health.ts'
 import type { ServiceSettings } from '../../model/catalog/service.ts'
 import type { CertificateReport } from '../../model/cluster/certificates.ts'
+import type { Diagnostics } from '../../model/cluster/diagnostics.ts'
 import type { TopReport } from '../../model/cluster/top.ts'
 import type { Covers } from '../../model/field-tables.ts'
 import type { ConnectProxyConfig, Upstream } from '../../model/mesh/proxy.ts'
@@ -207,6 +208,8 @@ export interface Agent {
   certificates(options?: RequestOptions): Promise<CertificateReport>
   /** The callers that recently caused the most load on this agent. */
   top(options?: TopOptions): Promise<TopReport>
+  /** What the agent and the servers observe about their ports, tokens and resources. It can take 7 seconds. */
+  diagnostics(options?: RequestOptions): Promise<Diagnostics>
   version(options?: RequestOptions): Promise<AgentVersion>
   /**
    * All metrics in the Prometheus text format. Requires Prometheus retention in the agent's telemetry configuration.
@@ -301,6 +304,7 @@ export function makeAgent(caller: Caller): Agent {
     metricsStream: (options) => stream('/v1/agent/metrics/stream', options),
     certificates: (options) => read('/v1/agent/metrics/certificates', options),
     top: (options) => read('/v1/agent/top', options, topParameters(options)),
+    diagnostics: (options) => read('/v1/agent/diagnostics', options),
     version: (options) => read('/v1/agent/version', options),
     async prometheus(options) {
       return bodyText(expectOk(await caller.send('GET', '/v1/agent/metrics', options, { format: 'prometheus' })))

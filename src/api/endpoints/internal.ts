@@ -34,6 +34,9 @@ export interface UiNode {
   Checks: HealthCheck[]
 }
 
+/** Asks the list of services for `InstanceHealth`, and for only the failing ones of its `Nodes`. */
+export const WITH_INSTANCE_HEALTH = { 'instance-health': 'true', brief: 'true' }
+
 /** A summary of all instances of a service. */
 export interface UiService {
   Kind?: string
@@ -119,7 +122,8 @@ export interface Ui {
   nodes(options?: ReadOptions): Promise<Reply<UiNode[]>>
   /** null if the node does not exist. */
   node(name: string, options?: ReadOptions): Promise<UiNode | null>
-  services(options?: ReadOptions): Promise<Reply<UiService[]>>
+  /** @param options `brief`: with `InstanceHealth`, and with only the failing ones of `Nodes`. Consul ignores it */
+  services(options?: ReadOptions & { brief?: boolean }): Promise<Reply<UiService[]>>
   /** Services behind a gateway. */
   gatewayServices(gateway: string, options?: ReadOptions): Promise<Reply<UiService[]>>
   /** Intentions whose destinations are behind a gateway. */
@@ -185,7 +189,7 @@ export function makeUi(caller: Caller): Ui {
       const path = '/v1/internal/service-virtual-ip'
       return decodeJson<AssignVirtualIpsResponse>(expectOk(await caller.send('PUT', path, options, {}, body)))
     },
-    services: (options) => caller.read(`${path}/services`, options),
+    services: (options) => caller.read(`${path}/services`, options, options?.brief ? WITH_INSTANCE_HEALTH : {}),
     gatewayServices: (gateway, options) =>
       caller.read(`${path}/gateway-services-nodes/${escapePath(gateway)}`, options),
   }

@@ -50,11 +50,11 @@ export function assessQuorum(leader: Read<string>, autopilot: Read<AutopilotStat
   if (leader.value === '') return { verdict: 'critical', state: 'leaderless' }
   const reads = worstVerdict([stateOf(leader), stateOf(autopilot)])
   if (autopilot.value === undefined || reads !== 'passing') return { verdict: reads }
-  const { FailureTolerance: tolerance, Healthy } = autopilot.value
+  const { FailureTolerance: tolerance, Healthy, Missing = [] } = autopilot.value
   const servers = Object.values(autopilot.value.Servers)
-  const isDegraded = !Healthy || servers.some((server) => !server.Healthy)
+  const isDegraded = !Healthy || Missing.length > 0 || servers.some((server) => !server.Healthy)
   let state: QuorumState = isDegraded ? 'degraded' : 'healthy'
-  if (servers.length === 1) state = isDev ? 'dev' : 'single'
+  if (servers.length === 1 && Missing.length === 0) state = isDev ? 'dev' : 'single'
   else if (tolerance < 1) state = 'exhausted'
   return { verdict: state === 'exhausted' && isDegraded ? 'critical' : QUORUM_VERDICTS[state], state, tolerance }
 }

@@ -4,8 +4,7 @@ import { conditionOf, countsOfService, type Health, healthOfService, rankOf } fr
 
 export type InstanceHealth = NonNullable<UiService['InstanceHealth']>
 
-/** Asks the list of services for `InstanceHealth`, and for only the failing ones of its `Nodes`. */
-export const WITH_INSTANCE_HEALTH = { 'instance-health': 'true', brief: 'true' }
+export { WITH_INSTANCE_HEALTH } from '../endpoints/internal.ts'
 
 /** `down` and `degraded` have critical instances: without and with others that are still in discovery. */
 export type Availability = Health | 'down' | 'degraded' | 'maintenance'

@@ -54,11 +54,15 @@ export function makeLog(name: string, sink: Sink, threshold: () => Level): Log {
 
 function makeLogger(name: string, sink: Sink, threshold: () => Level, taps: Set<Tap>, secrets: Secrets): Log {
   const isEnabled = (level: Level) => LEVELS.indexOf(level) >= LEVELS.indexOf(threshold())
+  const isTapped = (level: Level) => {
+    for (const tap of taps) if (LEVELS.indexOf(level) >= tap.level) return true
+    return false
+  }
   const at =
     (level: Level) =>
     (message: string, fields: Fields = {}) => {
       const enabled = isEnabled(level)
-      if (!enabled && taps.size === 0) return
+      if (!enabled && !isTapped(level)) return
       const record = { level, name, message: loggable(message, secrets), fields: redactFields(fields, secrets) }
       if (enabled) sink(record)
       for (const tap of taps) if (LEVELS.indexOf(level) >= tap.level) tap.sink(record)
@@ -69,7 +73,7 @@ function makeLogger(name: string, sink: Sink, threshold: () => Level, taps: Set<
     info: at('info'),
     warn: at('warn'),
     error: at('error'),
-    on: (level) => isEnabled(level) || (taps.size > 0 && [...taps].some((tap) => LEVELS.indexOf(level) >= tap.level)),
+    on: (level) => isEnabled(level) || isTapped(level),
     named: (part) => makeLogger(name === '' ? part : `${name}.${part}`, sink, threshold, taps, secrets),
     secrets,
     tap(level, other) {

@@ -308,6 +308,11 @@ export class Registry implements Metrics {
     series.hasReader = true
   }
 
+  /** The current value of a gauge without labels, also if it is filtered; NaN if there is none. */
+  gaugeValue(name: string): number {
+    return this.#table.get(seriesKey('gauge', name, {}))?.reader?.() ?? Number.NaN
+  }
+
   removeGauge(name: string, labels: Labels): void {
     const series = this.#table.get(seriesKey('gauge', name, labels))
     if (series !== undefined) this.#table.delete(series)

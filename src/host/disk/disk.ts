@@ -125,7 +125,8 @@ async function prepare(path: string): Promise<void> {
 
 const CONSUL_SERVER_FILES = ['raft/raft.db', 'raft/wal']
 
-async function rejectConsulDataDir(path: string, what: string): Promise<void> {
+/** @throws DiskError `foreign` */
+export async function rejectConsulDataDir(path: string, what: string): Promise<void> {
   const isOurs = await exists(join(path, LAYOUT_FILE))
   for (const name of CONSUL_SERVER_FILES) {
     if (!(await exists(join(path, name)))) continue

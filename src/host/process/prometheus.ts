@@ -61,9 +61,9 @@ function read<T>(of: () => T): T | undefined {
   return attempt(of)
 }
 
-const openFiles = () => read(() => readdirSync('/proc/self/fd').length)
+export const openFiles = () => read(() => readdirSync('/proc/self/fd').length)
 
-function limitOf(name: string): number | undefined {
+export function limitOf(name: string): number | undefined {
   const limits = read(() => readFileSync('/proc/self/limits', 'utf8')) ?? ''
   const soft = limits
     .split('\n')

@@ -6,6 +6,7 @@ import type { FederationState } from '../mesh/federation-state.ts'
 import type { QueryMeta, ToDatacenter, WriteRequest } from '../query.ts'
 import type { AutopilotConfig, AutopilotSetConfigRequest } from './autopilot.ts'
 import type { BackupRecords } from './backup.ts'
+import type { DiagnoseReply, DiagnoseRequest } from './diagnostics.ts'
 import type { FeatureGateMethods } from './feature-gates.ts'
 import type { EntryStatus, EntryStepRequest, SkipEntryRequest, SkipEntryResult } from './skip-entry.ts'
 import type { TopReport, TopRequest } from './top.ts'
@@ -139,6 +140,8 @@ export interface OperatorMethods extends FeatureGateMethods {
   'Operator.Backups': { args: DCSpecificRequest; reply: BackupRecords }
   /** A Proconsul extension. */
   'Operator.Top': { args: TopRequest; reply: TopReport }
+  /** A Proconsul extension: the report of the server that is called. */
+  'Operator.Diagnose': { args: DiagnoseRequest; reply: DiagnoseReply }
   'Operator.RaftSkipEntry': { args: SkipEntryRequest; reply: SkipEntryResult }
   'Operator.RaftEntryStep': { args: EntryStepRequest; reply: EntryStatus }
   'Operator.Usage': { args: UsageRequest; reply: Usage }

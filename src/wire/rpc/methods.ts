@@ -65,6 +65,7 @@ import {
 } from '../structs/config-entry.ts'
 import { caConfiguration, caRequest, caSignRequest, indexedCaRoots, issuedCert } from '../structs/connect-ca.ts'
 import { coordinateUpdateRequest, datacenterMap, nodeCoordinate } from '../structs/coordinate.ts'
+import { diagnoseReply, diagnoseRequest } from '../structs/diagnostics.ts'
 import { discoveryChainRequest, discoveryChainResponse } from '../structs/discovery-chain.ts'
 import {
   featureGateSetResponse,
@@ -335,6 +336,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   'Operator.AutopilotSetConfiguration': { args: autopilotSetConfigRequest, reply: bool },
   'Internal.KeyringOperation': { args: keyringRequest, reply: keyringResponses },
   'Operator.ServerHealth': { args: dcSpecific, reply: operatorHealthReply },
+  'Operator.Diagnose': { args: diagnoseRequest, reply: diagnoseReply },
   'Operator.Top': { args: topRequest, reply: topReport },
   'Operator.RaftSkipEntry': { args: skipEntryRequest, reply: skipEntryResult },
   'Operator.RaftEntryStep': { args: entryStepRequest, reply: entryStatus },

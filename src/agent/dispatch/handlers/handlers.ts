@@ -12,6 +12,7 @@ import type { Server } from '../../../core/raft/messages.ts'
 import type { Disk, Host } from '../../../host/host.ts'
 import type { AclReplicationStatus } from '../../../model/acl/methods.ts'
 import type { NodeCoordinate } from '../../../model/catalog/coordinate.ts'
+import type { AgentReport } from '../../../model/cluster/diagnostics.ts'
 import type { OperatorHealthReply } from '../../../model/cluster/operator.ts'
 import type { Session } from '../../../model/kv/session.ts'
 import { aclHandlers } from '../../acl/handlers.ts'
@@ -66,6 +67,7 @@ interface Components {
   leader: Leader
   peering: { handlers: PeeringHandlers }
   agentless: AgentlessHandlers
+  ownReport(token: string, from: string): Promise<AgentReport>
 }
 
 export function serverHandlers({ config, host, disk, tls, callers }: HandlersDeps, components: Components): Handlers {
@@ -97,6 +99,9 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
     ...agentless,
     ...peering.handlers,
     'KVS.Restore': rpc.kvRestores.restore,
+    'Operator.Diagnose': async ({ Token = '', From }) => ({
+      Report: JSON.stringify(await components.ownReport(Token, From)),
+    }),
     'Operator.Top': (args) => clusterTop(topDeps, args),
     'Status.Ping': () => ({}),
     'Status.Leader': () => replica.role().leader?.address ?? '',

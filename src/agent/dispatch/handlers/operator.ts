@@ -21,7 +21,7 @@ import type { SkipEntryHandlers } from './entry-steps.ts'
 
 export type OperatorHandlers = Pick<
   Handlers,
-  Exclude<Extract<keyof Handlers, `Operator.${string}`>, 'Operator.Top' | keyof SkipEntryHandlers>
+  Exclude<Extract<keyof Handlers, `Operator.${string}`>, 'Operator.Top' | 'Operator.Diagnose' | keyof SkipEntryHandlers>
 >
 
 export interface OperatorDeps {

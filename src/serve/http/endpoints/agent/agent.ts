@@ -328,3 +328,7 @@ export async function hostInfo(exchange: Exchange): Promise<HttpResponse> {
   await permit(exchange, 'operator', 'read')
   return jsonCompact(exchange, jsonValue(await exchange.backend.self.hostInfo(), true))
 }
+
+export async function diagnostics(exchange: Exchange): Promise<HttpResponse> {
+  return jsonCompact(exchange, JSON.stringify(await exchange.backend.self.diagnostics(token(exchange))))
+}

@@ -15,6 +15,7 @@ import {
   checks,
   checkUpdate,
   checkWarn,
+  diagnostics,
   forceLeave,
   hostInfo,
   join,
@@ -102,6 +103,11 @@ export const AGENT_ENDPOINTS: readonly Endpoint[] = [
     permission: requires('operator:read'),
     parameters: ['group-by', 'sort', 'limit'],
     response: 'TopReport',
+  }),
+  get('/v1/agent/diagnostics', diagnostics, {
+    summary: "Test this agent's and the servers' ports, tokens and resources, for consul doctor",
+    permission: requires('agent:read'),
+    response: 'Diagnostics',
   }),
   get('/v1/agent/version', version, {
     summary: "Read the agent's version",

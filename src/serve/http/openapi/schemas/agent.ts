@@ -160,6 +160,50 @@ export const AGENT_SCHEMAS = {
     Samples: list(ref('MetricSummary')),
   }),
   MetricSummary: object(summary),
+  Diagnostics: object({
+    Agent: ref('AgentReport'),
+    Servers: list(
+      object({ Node: string, Error: string, Report: ref('AgentReport'), ClockOffsetMs: number }, ['Report']),
+    ),
+  }),
+  AgentReport: object(
+    {
+      Node: string,
+      Time: number,
+      Self: map(map(anything)),
+      Tokens: map(ref('TokenState')),
+      IsDefaultTokenPrivileged: boolean,
+      DeniedServices: list(object({ ID: string, Service: string, IsConfigured: boolean, Token: ref('TokenState') })),
+      Certificates: list(
+        object({ File: string, NotBefore: string, NotAfter: string, LimitedBy: map(string) }, ['LimitedBy']),
+      ),
+      Disk: object({ Path: string, UsedPercent: number, AvailableBytes: number, Error: string }),
+      Memory: object({ UsedPercent: number, LimitBytes: number }),
+      Files: object({ Open: integer, Max: number }),
+      Links: list(ref('LinkReport')),
+      Log: list(
+        object({ Level: string, Logger: string, Message: string, Fields: map(string), Count: integer, AgeMs: number }),
+      ),
+    },
+    ['Disk', 'Memory', 'Files'],
+  ),
+  TokenState: object({
+    Source: string,
+    Status: string,
+    AccessorID: string,
+    ExpirationTime: string,
+    Lacks: list(string),
+  }),
+  LinkReport: object({
+    Node: string,
+    Pool: string,
+    Address: string,
+    GossipPort: integer,
+    GossipTcp: string,
+    GossipUdp: string,
+    RpcPort: integer,
+    Rpc: string,
+  }),
   CertificateReport: object({
     certificates: list(ref('CertificateStatus')),
     summary: object({

@@ -1,0 +1,146 @@
+/**
+ * Builds the reports behind `/v1/agent/diagnostics`: this agent's, and by RPC those of the servers. It needs no leader,
+ * changes nothing, and is loaded on first use.
+ */
+
+import type { RecentProblems } from '../../base/logging/recent-problems.ts'
+import { messageOf } from '../../base/message-of.ts'
+import type { Registry } from '../../base/metrics/metrics.ts'
+import type { Millis } from '../../base/text/units.ts'
+import { requirePermission } from '../../core/acl/denied.ts'
+import type { SerfMember } from '../../core/gossip/roster.ts'
+import { serverInfo } from '../../core/gossip/servers.ts'
+import { diskUsage, fileDescriptors } from '../../host/process/usage.ts'
+import type { AgentReport, Diagnostics, OwnCertificate, ServerReport } from '../../model/cluster/diagnostics.ts'
+import { kindOf } from '../../model/errors.ts'
+import type { Pool } from '../rpc/pool.ts'
+import type { ExpiryMonitor } from '../tls/expiry.ts'
+import { type LinksDeps, linkTester, otherServers } from './links.ts'
+import { PROBE_MS, within } from './probes.ts'
+import { examineTokens, type TokensDeps } from './tokens.ts'
+
+/** A server's report includes its own probes. */
+const REPORT_MS: Millis = PROBE_MS + 3_000
+
+export interface DiagnosticsDeps extends LinksDeps, Omit<TokensDeps, 'host'> {
+  registry: Pick<Registry, 'gaugeValue'>
+  problems: Pick<RecentProblems, 'list'>
+  /** Calls one server, whether or not there is a leader. */
+  servers: Pick<Pool, 'call'>
+  /** The body of `/v1/agent/self`. */
+  describe(): Record<string, unknown>
+  expiry: Pick<ExpiryMonitor, 'current'>
+}
+
+/** Both functions reject unless the token has `agent:read` on this agent. */
+export interface Diagnostician {
+  /** @param from the name of the agent that asks */
+  report(token: string, from: string): Promise<AgentReport>
+  withServers(token: string): Promise<Diagnostics>
+}
+
+export function makeDiagnostician(deps: DiagnosticsDeps): Diagnostician {
+  const { config, host, resolveToken } = deps
+  const testLinks = linkTester(deps)
+
+  async function authorize(token: string) {
+    const { authorizer } = await resolveToken(token)
+    requirePermission(authorizer, 'agent', 'read', config.nodeName)
+    return authorizer
+  }
+
+  async function report(token: string, from: string): Promise<AgentReport> {
+    const viewer = await authorize(token)
+    const [tokens, Links, Disk] = await Promise.all([examineTokens(deps, viewer), testLinks(from), diskOf(deps)])
+    const Files = fileDescriptors()
+    return {
+      Node: config.nodeName,
+      Self: settingsOf(deps.describe()),
+      ...tokens,
+      Certificates: certificatesOf(deps),
+      ...(Disk && { Disk }),
+      ...memoryOf(deps),
+      ...(Files && { Files }),
+      Links,
+      Log: logOf(deps),
+      Time: host.date(),
+    }
+  }
+
+  return {
+    report,
+    async withServers(token) {
+      await authorize(token)
+      const servers = Promise.all(otherServers(deps).map((member) => serverReport(deps, member, token)))
+      const [Agent, Servers] = await Promise.all([report(token, config.nodeName), servers])
+      return { Agent: { ...Agent, Time: host.date() }, Servers }
+    },
+  }
+}
+
+async function serverReport(
+  { config, host, servers }: DiagnosticsDeps,
+  member: SerfMember,
+  Token: string,
+): Promise<ServerReport> {
+  const { name: Node, address, proconsul } = serverInfo(member)!
+  const without = (reason: string): ServerReport => ({ Node, Error: reason, ClockOffsetMs: 0 })
+  if (!proconsul) return without('it runs Consul, which does not report on itself')
+  const args = { Datacenter: config.datacenter, Token, From: config.nodeName }
+  const sentAt = host.date()
+  try {
+    // The timeout of a call does not cover connecting.
+    const reply = await within(
+      host,
+      servers.call(address, 'Operator.Diagnose', args, { timeoutMs: REPORT_MS }),
+      REPORT_MS,
+    )
+    const Report = JSON.parse(reply.Report) as AgentReport
+    // The server read its clock between these two times.
+    const ClockOffsetMs = Report.Time - Math.min(Math.max(Report.Time, sentAt), host.date())
+    return { Node, Error: '', Report, ClockOffsetMs }
+  } catch (error) {
+    return without(kindOf(error) === 'unknown-method' ? 'its version does not report on itself' : messageOf(error))
+  }
+}
+
+/** Leaves out the definitions of services and checks, which may be many. */
+function settingsOf(self: Record<string, unknown>): AgentReport['Self'] {
+  const { Config = {}, DebugConfig = {}, Stats = {} } = self as Partial<AgentReport['Self']>
+  const { Services: _services, Checks: _checks, ...settings } = DebugConfig
+  return { Config, DebugConfig: settings, Stats }
+}
+
+function certificatesOf({ expiry }: DiagnosticsDeps): OwnCertificate[] {
+  return expiry.current().map(({ certificate, file = '', limitedBy }) => ({
+    File: file,
+    NotBefore: new Date(certificate.validFrom).toISOString(),
+    NotAfter: new Date((limitedBy?.certificate ?? certificate).validTo).toISOString(),
+    ...(limitedBy && { LimitedBy: { Subject: limitedBy.certificate.subject, File: limitedBy.file } }),
+  }))
+}
+
+async function diskOf({ config: { dataDir: Path }, host }: DiagnosticsDeps): Promise<AgentReport['Disk']> {
+  if (Path === '') return undefined
+  return within(host, diskUsage(Path)).then(
+    (usage) => ({ Path, ...usage, Error: '' }),
+    (error: unknown) => ({ Path, UsedPercent: 0, AvailableBytes: 0, Error: messageOf(error) }),
+  )
+}
+
+function memoryOf({ registry }: DiagnosticsDeps): Pick<AgentReport, 'Memory'> {
+  const LimitBytes = registry.gaugeValue('runtime.memory_limit_bytes')
+  const UsedPercent = 100 * registry.gaugeValue('runtime.memory_utilization')
+  return LimitBytes > 0 && UsedPercent >= 0 ? { Memory: { UsedPercent, LimitBytes } } : {}
+}
+
+function logOf({ problems, host }: DiagnosticsDeps): AgentReport['Log'] {
+  return problems.list().map(({ record: { level, name, message, fields }, count, at }) => ({
+    Level: level,
+    Logger: name,
+    Message: message,
+    Fields: Object.fromEntries(Object.entries(fields).map(([key, value]) => [key, String(value ?? '')])),
+    Count: count,
+    AgeMs: Math.round(host.now() - at),
+  }))
+}

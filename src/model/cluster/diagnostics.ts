@@ -1,0 +1,112 @@
+/**
+ * The response of `/v1/agent/diagnostics`: what only an agent can observe about itself and its way to the servers. It
+ * has facts and no secrets, and `consul doctor` judges them. Consul has neither the endpoint nor the RPC method.
+ */
+import type { Millis, WallMs } from '../../base/text/units.ts'
+import type { ToDatacenter } from '../query.ts'
+
+/** The token that an agent uses for one purpose. */
+export interface TokenState {
+  /** The key in `acl.tokens` that supplies it, `service` for a service's own token, or `anonymous` if none is set. */
+  Source: string
+  /** `unresolved` means that no server could be asked. */
+  Status: 'valid' | 'not-found' | 'unresolved'
+  /** "" unless the token is valid. */
+  AccessorID: string
+  /** RFC 3339; "" if it does not expire. */
+  ExpirationTime: string
+  /** The permissions that the purpose needs and the token lacks, such as `node:write`. */
+  Lacks: string[]
+}
+
+/** A local service that its token cannot register. */
+export interface DeniedService {
+  ID: string
+  Service: string
+  /** Whether the configuration files define it. */
+  IsConfigured: boolean
+  Token: TokenState
+}
+
+/** The result of contacting another agent on new connections. Each field is an error, or "" for success. */
+export interface LinkReport {
+  /** The name of the other agent in its gossip pool. */
+  Node: string
+  Pool: 'lan' | 'wan'
+  Address: string
+  GossipPort: number
+  GossipTcp: string
+  GossipUdp: string
+  /** 0 unless the other agent is a server of this datacenter. */
+  RpcPort: number
+  Rpc: string
+}
+
+/** The latest of the log records that have one logger and message. */
+export interface LoggedProblem {
+  Level: string
+  Logger: string
+  Message: string
+  Fields: Record<string, string>
+  Count: number
+  AgeMs: Millis
+}
+
+export interface OwnCertificate {
+  /** "" if the servers issue it. */
+  File: string
+  /** RFC 3339. */
+  NotBefore: string
+  /** RFC 3339: the first expiry in its chain. */
+  NotAfter: string
+  /** Set if that is the expiry of a CA. */
+  LimitedBy?: { Subject: string; File: string }
+}
+
+export interface AgentReport {
+  Node: string
+  /** The agent's clock when it finished the report. */
+  Time: WallMs
+  /** The sections `Config`, `DebugConfig` and `Stats` of `/v1/agent/self`, without services and checks. */
+  Self: Record<string, Record<string, unknown>>
+  /** Empty without ACLs. `replication` is only reported by the servers of a secondary datacenter. */
+  Tokens: { agent?: TokenState; dns?: TokenState; replication?: TokenState }
+  /** Whether requests without a token may change ACLs, through the default or the anonymous token. */
+  IsDefaultTokenPrivileged: boolean
+  DeniedServices: DeniedService[]
+  Certificates: OwnCertificate[]
+  /** The file system of the data directory. Absent in dev mode. `Error` is set if it cannot be examined. */
+  Disk?: { Path: string; UsedPercent: number; AvailableBytes: number; Error: string }
+  Memory?: { UsedPercent: number; LimitBytes: number }
+  /** File descriptors; absent unless the system reports them. */
+  Files?: { Open: number; Max: number }
+  Links: LinkReport[]
+  /** The warnings and errors of the last hour, newest first. */
+  Log: LoggedProblem[]
+}
+
+export interface ServerReport {
+  Node: string
+  /** Why there is no report; "" if there is one. */
+  Error: string
+  Report?: AgentReport
+  /** The least by which that server's clock is ahead of the agent's, or if negative, behind it. */
+  ClockOffsetMs: Millis
+}
+
+export interface Diagnostics {
+  Agent: AgentReport
+  /** The other servers of the agent's datacenter. */
+  Servers: ServerReport[]
+}
+
+export interface DiagnoseRequest extends ToDatacenter {
+  Token?: string
+  /** The name of the calling agent. If it is a member of the LAN pool, the server tests its link to it too. */
+  From: string
+}
+
+export interface DiagnoseReply {
+  /** An `AgentReport` as JSON. */
+  Report: string
+}
