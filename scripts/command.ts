@@ -22,6 +22,7 @@ const ENTRIES: Record<BundleName, string> = {
   large: 'src/cli/large.ts',
   acl: 'src/cli/acl-commands.ts',
   kv: 'src/cli/kv-commands.ts',
+  doctor: 'src/cli/doctor-commands.ts',
   signer: 'src/host/x509/signer.ts',
   envoy: 'src/agent/xds/envoy.ts',
   aws: 'src/host/aws/aws-client.ts',
@@ -78,6 +79,7 @@ const lazyBundles: Plugin = {
     context.onResolve({ filter: /^\.\.?\/large\.ts$/ }, () => ({ path: './large.cjs', external: true }))
     context.onResolve({ filter: /^\.\/acl-commands\.ts$/ }, () => ({ path: './acl.cjs', external: true }))
     context.onResolve({ filter: /^\.\/kv-commands\.ts$/ }, () => ({ path: './kv.cjs', external: true }))
+    context.onResolve({ filter: /^\.\/doctor-commands\.ts$/ }, () => ({ path: './doctor.cjs', external: true }))
     context.onResolve({ filter: /^\.\/envoy\.ts$/ }, ({ importer }) =>
       /agent.xds.methods\.ts$/.test(importer) ? { path: './envoy.cjs', external: true } : undefined,
     )

@@ -12,6 +12,7 @@ export type BundleName =
   | 'large'
   | 'acl'
   | 'kv'
+  | 'doctor'
   | 'signer'
   | 'regexps'
   | 'envoy'

@@ -69,7 +69,7 @@ const UNEXPECTED_RESPONSE =
 const isShapeError = (error: unknown) => error instanceof TypeError && !('code' in error)
 
 /** @throws ClientConfigError */
-function agentClient(flags: HttpFlagValues, io: Io, options: ConnectOptions): Consul {
+export function agentClient(flags: HttpFlagValues, io: Io, options: ConnectOptions): Consul {
   return connect({
     ...options,
     address: flags['http-addr'],

@@ -33,6 +33,7 @@ const catalog = () => import('./commands/catalog.ts')
 const config = () => import('./commands/config.ts')
 const connect = () => import('./commands/connect.ts')
 const connectProxy = () => import('./commands/connect-proxy.ts')
+const doctor = async (): Promise<Module> => (await import('./doctor-commands.ts')).doctor()
 const event = () => import('./commands/event.ts')
 const forceLeave = () => import('./commands/force-leave.ts')
 const info = () => import('./commands/info.ts')
@@ -51,6 +52,7 @@ const members = () => import('./commands/members.ts')
 const operator = () => import('./commands/operator.ts')
 const operatorFeature = () => import('./commands/operator-feature.ts')
 const reload = () => import('./commands/reload.ts')
+const status = async (): Promise<Module> => (await import('./doctor-commands.ts')).status()
 const tls = () => import('./commands/tls.ts')
 const version = () => import('./commands/version.ts')
 const watch = () => import('./commands/watch.ts')
@@ -158,6 +160,7 @@ export const TABLE: Readonly<Record<string, Entry>> = {
     module: connectRedirect,
   },
   debug: { synopsis: 'Records a debugging archive for operators', module: debug },
+  doctor: { synopsis: 'Find out what is wrong, and what to do about it', module: doctor },
   event: { synopsis: 'Fire a new event', module: event },
   exec: { synopsis: 'Executes a command on Consul nodes', module: exec },
   'force-leave': { synopsis: 'Forces a member of the cluster to enter the "left" state', module: forceLeave },
@@ -239,6 +242,7 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'snapshot inspect': { synopsis: 'Summarize the contents of a snapshot file', module: snapshotInspect },
   'snapshot restore': { synopsis: 'Replace the cluster state with a snapshot', module: snapshot },
   'snapshot save': { synopsis: 'Write the cluster state to a snapshot file', module: snapshot },
+  status: { synopsis: 'Show the state of the datacenter on one screen', module: status },
   tls: { synopsis: 'Builtin helpers for creating CAs and certificates', module: tls },
   'tls ca': { synopsis: 'Manage a CA for agent TLS', module: tls },
   'tls ca create': { synopsis: 'Generate a CA certificate and key', module: tlsCa },

@@ -73,6 +73,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   'agent/live': [...AGENT_BASE, 'agent/acl'],
   'agent/login': [...AGENT_BASE, 'agent/raft'],
   'agent/top': [...AGENT_BASE, 'agent/rpc', 'agent/acl'],
+  'agent/diagnostics': [...AGENT_BASE, 'serve', 'agent/rpc', 'agent/tls', 'agent/gossip', 'agent/acl'],
   'agent/dispatch': [
     ...AGENT_BASE,
     'agent/top',
@@ -114,6 +115,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   cli: ['api', 'client', 'agent/*', 'host', 'wire/json', 'base', 'model', 'cli/table.ts'],
   'cli/agent': ['cli', 'client', 'api', 'agent/config', 'host', 'base'],
   'cli/snapshot-agent': ['cli', 'cli/agent', 'client', 'api', 'agent/*', 'core/backup', 'host', 'base', 'model'],
+  'cli/doctor': ['cli', 'api', 'agent/*', 'core/gossip', 'wire/gossip', 'host', 'base', 'model'],
   'cli/envoy': ['cli', 'client', 'api', 'agent/config', 'core/xds', 'host', 'base', 'model'],
   'cli/commands': ['mesh', 'cli', 'cli/agent', 'cli/envoy', 'api', 'agent/*', 'core/xds', 'host', 'base', 'model'],
   'cli/commands/login.ts': ['cli', 'cli/large.ts', 'api', 'host', 'base'],
@@ -126,11 +128,13 @@ const MAY_IMPORT: Record<string, string[]> = {
     'cli/large.ts',
     'cli/acl-commands.ts',
     'cli/kv-commands.ts',
+    'cli/doctor-commands.ts',
   ],
   /** The entry point of the bundles. */
   'cli/built.ts': ['cli', 'cli/large.ts', 'host'],
   'cli/acl-commands.ts': ['cli/commands'],
   'cli/kv-commands.ts': ['cli/commands'],
+  'cli/doctor-commands.ts': ['cli/commands'],
   'cli/large.ts': ['cli/commands', 'agent'],
   '': ['agent/*', 'host', 'base', 'model', 'core/store', 'api'],
 }

@@ -1,0 +1,204 @@
+/** Checks of the datacenter: gossip keys, backups, federation, peerings, nodes and services. */
+import { severityOfBackup, severityOfPeering } from '../../../api/overview/assess.ts'
+import { availabilityOfService } from '../../../api/overview/availability.ts'
+import { type Check, hasFailed, isServer } from '../facts.ts'
+import { shell } from '../finding.ts'
+import { listOf, oneLine, relativeTime } from '../wording.ts'
+import { REPLICATION } from './tokens.ts'
+
+const EVIDENCE_MAX = 5
+
+/** It counts keys, and never prints one. */
+export const gossipKeys: Check = function* ({ keyring = [] }) {
+  for (const { WAN, Keys, PrimaryKeys, NumNodes } of keyring) {
+    const counts = Object.values(Keys ?? {})
+    const primaries = Object.keys(PrimaryKeys ?? {}).length
+    const isUneven = primaries > 1 || counts.some((count) => count !== Math.max(counts[0]!, NumNodes))
+    if (WAN || counts.length < 2) continue
+    yield {
+      Severity: isUneven ? 'warning' : 'info',
+      Check: 'keyring',
+      Summary: isUneven
+        ? 'A rotation of the gossip key has reached only some agents.'
+        : 'The agents still accept an old gossip key.',
+      Evidence: [
+        `of ${NumNodes} agents, ${counts.join(' and ')} have the ${counts.length} keys; ${primaries} are used to encrypt`,
+      ],
+      Remedy:
+        'See "consul keyring -list". Finish the rotation with -install and -use of the new key, and -remove of the old one.',
+      Manual: 'guides/tls.md#rotate-the-gossip-key',
+    }
+  }
+}
+
+export const backups: Check = function* ({ backups, nowMs, agents: [own] }) {
+  const base = { Check: 'backups', Manual: 'guides/backups.md#monitoring' }
+  if (backups?.length === 0 && !own?.DebugConfig.DevMode) {
+    const Remedy = 'Unless you take snapshots in another way, add the block proconsul.backup to the servers.'
+    yield {
+      ...base,
+      Severity: 'info',
+      Summary: 'No backups are scheduled.',
+      Evidence: [],
+      Remedy,
+      Manual: 'guides/backups.md#on-the-servers',
+    }
+  }
+  for (const backup of backups ?? []) {
+    const { Writer, LastSuccess, LastFailure, Failures } = backup
+    const severity = severityOfBackup(backup, nowMs)
+    if (severity === 'passing' || (LastSuccess === null && Failures === 0 && severity === 'warning')) continue
+    yield {
+      ...base,
+      Severity: severity,
+      Summary:
+        Failures > 0 && LastFailure
+          ? `Backups fail on ${Writer}: ${oneLine(LastFailure.Error)}`
+          : 'The scheduled backups are overdue.',
+      Evidence: [
+        LastSuccess === null
+          ? 'none has succeeded yet'
+          : `the last good one was taken ${relativeTime(LastSuccess.Time, nowMs)}`,
+      ],
+      Remedy:
+        Failures > 0
+          ? 'Repair the destination, or its permissions. The next attempt follows by itself.'
+          : `Check that ${Writer} runs.`,
+    }
+  }
+}
+
+export const federation: Check = function* ({ datacenters, wanMembers = [], agents }, explained) {
+  const base = { Check: 'federation', Manual: 'guides/datacenters.md#join-a-second-datacenter' }
+  const Remedy =
+    'Check that its servers run, that retry_join_wan names them, and that TCP port 8300 and TCP and UDP port 8302 are open between all servers.'
+  const isExplained = (datacenter: string) => [...explained].some((name) => name.endsWith(`.${datacenter}`))
+  const { Datacenter, PrimaryDatacenter } = agents[0]?.Config ?? {}
+  const wanJoin = agents.flatMap(
+    ({ report }) => report?.Log.find(({ Message }) => /\(WAN\) couldn't join/.test(Message)) ?? [],
+  )
+  const lacksPrimary =
+    PrimaryDatacenter &&
+    PrimaryDatacenter !== Datacenter &&
+    datacenters?.every(({ name }) => name !== PrimaryDatacenter)
+  const hasNotJoined = datacenters?.length === 0 && wanJoin.length > 0
+  if (lacksPrimary || hasNotJoined) {
+    const Summary = `The servers have not joined ${lacksPrimary ? `the primary datacenter ${PrimaryDatacenter}` : 'the datacenters in retry_join_wan'}.`
+    const Evidence = wanJoin.slice(0, 1).map(({ Fields }) => oneLine(Fields.error ?? ''))
+    yield { ...base, Severity: 'critical', Summary, Evidence, Remedy, explains: [REPLICATION] }
+  }
+  for (const { name, error } of datacenters ?? []) {
+    if (error === '' || isExplained(name)) continue
+    const failed = wanMembers.filter((member) => member.Tags.dc === name && hasFailed(member)).map(({ Name }) => Name)
+    const Evidence = [oneLine(error), ...(failed.length > 0 ? [`gossip has marked ${listOf(failed)} as failed`] : [])]
+    const isPrimary = name === PrimaryDatacenter
+    yield {
+      ...base,
+      Severity: isPrimary ? 'critical' : 'warning',
+      Summary: `Requests to the datacenter ${name} fail.`,
+      Evidence,
+      Remedy,
+      explains: isPrimary ? [REPLICATION] : [],
+    }
+  }
+}
+
+export const aclReplication: Check = function* ({ replication, nowMs }, explained) {
+  if (replication === undefined || explained.has(REPLICATION)) return
+  const { Enabled, Running, SourceDatacenter, LastError, LastSuccess } = replication
+  if (Enabled && Running && !(Date.parse(LastError) > Date.parse(LastSuccess))) return
+  yield {
+    Severity: 'warning',
+    Check: 'replication-token',
+    Summary:
+      Enabled && Running
+        ? `The replication of ACLs from ${SourceDatacenter} fails.`
+        : 'ACLs are not replicated from the primary datacenter.',
+    Evidence: [
+      Date.parse(LastSuccess) > 0 ? `it last succeeded ${relativeTime(LastSuccess, nowMs)}` : 'it has never succeeded',
+    ],
+    Remedy: "Check acl.tokens.replication on the servers. The leader's log has the error.",
+    Manual: 'guides/datacenters.md#what-is-replicated',
+  }
+}
+
+export const peerings: Check = function* ({ peerings = [] }) {
+  for (const peering of peerings) {
+    const { Name, State, StreamStatus, PeerServerAddresses = [] } = peering
+    const severity = severityOfPeering(peering)
+    if (severity === 'passing') continue
+    const isEnded = State === 'TERMINATED'
+    yield {
+      Severity: severity,
+      Check: 'peering',
+      Summary: isEnded
+        ? `The peer ${Name} has deleted its side of the peering.`
+        : `The peering with ${Name} is failing.`,
+      Evidence: [StreamStatus?.LastError ?? [], PeerServerAddresses.map((address) => `it dials ${address}`)]
+        .flat()
+        .map(oneLine),
+      Remedy: isEnded
+        ? 'Delete this side too. To peer again, start with a new token.'
+        : "Check that the peer's servers run, and that the dialing side reaches their port grpc_tls.",
+      Commands: isEnded ? [shell`consul peering delete -name=${Name}`] : [],
+      Manual: 'guides/peering.md#check-a-peering',
+    }
+  }
+}
+
+export const failedNodes: Check = function* ({ members = [] }, explained) {
+  const failed = members.filter((member) => hasFailed(member) && !isServer(member) && !explained.has(member.Name))
+  if (failed.length === 0) return
+  yield {
+    Severity: 'warning',
+    Check: 'failed-nodes',
+    Summary: `The client ${failed.length === 1 ? 'agent' : 'agents'} ${listOf(failed.map(({ Name }) => Name))} failed, so ${failed.length === 1 ? 'its' : 'their'} services are out of discovery.`,
+    Evidence: failed.slice(0, EVIDENCE_MAX).map(({ Name, Addr }) => `${Name} at ${Addr} does not respond to gossip`),
+    Remedy:
+      'Run this command on such a machine to see why. If it is gone for good, run "consul force-leave -prune NAME".',
+    Manual: 'guides/operations.md#client-agents',
+    explains: failed.map(({ Name }) => Name),
+  }
+}
+
+/** Maintenance is deliberate, so only that of the examined agent's own node is a finding. */
+export const maintenance: Check = function* ({ failing, agents: [own], nowMs }) {
+  for (const { Node, ServiceID, Time } of failing?.maintenance.planned.checks ?? []) {
+    if (Node !== own?.name) continue
+    yield {
+      Severity: 'warning',
+      Check: 'maintenance',
+      Summary:
+        ServiceID === ''
+          ? `${Node} is in maintenance, so all its services are out of discovery.`
+          : `${ServiceID} on ${Node} is in maintenance, and so out of discovery.`,
+      Evidence:
+        Time === undefined ? [] : [`it began ${relativeTime(Time, nowMs)} or earlier; "consul maint" shows the reason`],
+      Remedy: 'End the maintenance if the work is done.',
+      Commands: [ServiceID === '' ? 'consul maint -disable' : shell`consul maint -disable -service=${ServiceID}`],
+      Manual: 'guides/services.md#take-an-instance-out-of-service',
+    }
+  }
+}
+
+/** It leaves out the checks' output, which applications write and which may hold their secrets. */
+export const servicesDown: Check = function* ({ failing }, explained) {
+  const down = failing?.services.filter(
+    ({ service, checks }) =>
+      availabilityOfService(service) === 'down' && checks.some(({ Node }) => !explained.has(Node)),
+  )
+  if (!down?.length) return
+  yield {
+    Severity: 'warning',
+    Check: 'services',
+    Summary: `No instance of ${listOf(down.map(({ service }) => service.Name))} passes its health checks.`,
+    Evidence: down
+      .slice(0, EVIDENCE_MAX)
+      .map(
+        ({ service, checks: [first] }) =>
+          `${service.Name}: the check "${first?.Name}" on ${first?.Node} is ${first?.Status}`,
+      ),
+    Remedy: '"consul status" shows the output of the checks, and "consul doctor NAME.service.consul" each instance.',
+    Manual: 'guides/troubleshooting.md#my-service-is-not-in-dns',
+  }
+}

@@ -1,0 +1,187 @@
+/** Checks of the links between agents: servers that are down, closed ports, and TLS handshakes that fail. */
+import type { LinkReport } from '../../../api/index.ts'
+import { joinHostPort } from '../../../base/net/host-port.ts'
+import { type Check, type Diagnosis, type Facts, hasLeader, reportsOf } from '../facts.ts'
+import type { Severity } from '../finding.ts'
+import { listOf, oneLine, systemctl } from '../wording.ts'
+
+type Link = LinkReport & { from: string }
+type RpcLink = Pick<Link, 'from' | 'Node' | 'Address' | 'RpcPort' | 'Rpc'>
+
+const PORTS = 'guides/ports.md#firewall-rules'
+
+function linksOf(facts: Facts, explained: ReadonlySet<string>, pool: Link['Pool']): Link[] {
+  const all = reportsOf(facts).flatMap(({ name, report }) => report.Links.map((link) => ({ ...link, from: name })))
+  return all.filter(({ Pool, Node, from }) => Pool === pool && !explained.has(Node) && !explained.has(from))
+}
+
+const isDead = ({ GossipTcp, GossipUdp, Rpc, RpcPort }: Link) =>
+  GossipTcp !== '' && GossipUdp !== '' && (Rpc !== '' || RpcPort === 0)
+
+export const severityOf = (facts: Facts): Severity => (hasLeader(facts) ? 'warning' : 'critical')
+
+/** "a and b cannot reach c", for links that fail in the same way. */
+const whoAndWhom = (links: readonly RpcLink[]) => [
+  listOf(links.map(({ from }) => from)),
+  listOf(links.map(({ Node }) => Node)),
+]
+
+const EVIDENCE_MAX = 6
+
+function evidenceOf<L extends RpcLink>(links: readonly L[], detail: (link: L) => string): string[] {
+  return links.slice(0, EVIDENCE_MAX).map((link) => `${link.from} to ${link.Node}: ${oneLine(detail(link))}`)
+}
+
+/** A server that nobody reaches on any port. */
+export const serversDown: Check = function* (facts, explained) {
+  const links = linksOf(facts, explained, 'lan').filter(({ RpcPort }) => RpcPort > 0)
+  const isInRaft = (name: string) => facts.raft?.some(({ Node }) => Node === name) ?? true
+  const isDown = (name: string) =>
+    links.every((link) => link.Node !== name || isDead(link)) && !facts.agents.some((agent) => agent.name === name)
+  // A failed server that is no longer in Raft was removed, and is reported as missing unless it has been replaced.
+  const down = links.filter(({ Node }) => isDown(Node))
+  const members = down.filter(({ Node }) => isInRaft(Node) || facts.raft?.length === 0)
+  if (members.length === 0) return
+  const byName = [...new Map(members.map((link) => [link.Node, link])).values()]
+  const areStopped = byName.every(({ Rpc }) => /refused/.test(Rpc))
+  const subject = `${listOf(byName.map(({ Node }) => Node))} ${byName.length === 1 ? 'is' : 'are'}`
+  const consequence = hasLeader(facts) ? '' : ', so the datacenter has no leader'
+  yield {
+    Severity: severityOf(facts),
+    Check: 'server-down',
+    Summary: `${subject} ${areStopped ? 'not running' : 'not responding on any port'}${consequence}.`,
+    Evidence: evidenceOf(byName, ({ Rpc }) => Rpc),
+    Remedy: areStopped
+      ? 'Start the agent there. If it does not start, run "sudo consul doctor" on its machine. If it is lost for good, replace it.'
+      : 'Check whether the machine is off, the process is paused, or a firewall drops all its traffic.',
+    Commands: areStopped ? byName.flatMap(({ Address }) => systemctl(facts, 'start', Address)) : [],
+    Manual: hasLeader(facts) ? 'guides/failures.md#find-the-unhealthy-server' : 'guides/recovery.md#loss-of-quorum',
+    explains: down.map(({ Node }) => Node),
+  }
+}
+
+/** By the error of an RPC connection: the check, the cause with `%` for the agents that dial, and the remedy. */
+const TLS_CAUSES: readonly [error: RegExp, check: string, cause: string, remedy: string][] = [
+  [
+    /has expired|not yet valid/,
+    'certificate',
+    'has expired or is not yet valid by the clock of %',
+    "Compare the machines' clocks. If they are right, renew the certificate and send the server SIGHUP, since consul reload may fail without a leader.",
+  ],
+  [
+    /unknown authority/,
+    'tls',
+    'is signed by a CA that % does not trust',
+    'Put the same CA in ca_file on all agents, or issue the certificate from that CA. Then send the agent SIGHUP.',
+  ],
+  [
+    /is valid for .*not|not valid for any|legacy Common Name/,
+    'tls',
+    'lacks the name server.DATACENTER.DOMAIN, which % requires',
+    'Issue it with "consul tls cert create -server -dc=DATACENTER", and send the server SIGHUP.',
+  ],
+  [
+    /x509/,
+    'tls',
+    'is refused by %',
+    'Issue a new one with "consul tls cert create -server", and send the server SIGHUP.',
+  ],
+]
+/** The server accepted the connection and then ended it. */
+const HUNG_UP = /tls:|EOF|closed|reset/i
+
+/** One finding for each way in which connections to RPC ports fail. */
+export function* rpcFindings(failed: readonly RpcLink[], Severity: Severity): Iterable<Diagnosis> {
+  let rest = failed
+  function take(pattern: RegExp) {
+    const links = rest.filter(({ Rpc }) => pattern.test(Rpc))
+    rest = rest.filter((link) => !links.includes(link))
+    const [from = '', to = ''] = whoAndWhom(links)
+    const base = { Severity, Evidence: evidenceOf(links, ({ Rpc }) => Rpc), explains: links.map(({ Node }) => Node) }
+    return links.length === 0 ? [] : [{ from, to, port: links[0]!.RpcPort, base }]
+  }
+  for (const [pattern, Check, cause, Remedy] of TLS_CAUSES) {
+    for (const { from, to, base } of take(pattern)) {
+      const Summary = `The certificate of ${to} ${cause.replace('%', () => from)}.`
+      yield { ...base, Check, Summary, Remedy, Manual: 'guides/tls.md#renew-certificates' }
+      // That server's own connections are refused for the same reason.
+      rest = rest.filter((link) => !base.explains.includes(link.from))
+    }
+  }
+  for (const { from, to, base } of take(HUNG_UP)) {
+    const Summary = `The RPC connections of ${from} are rejected by ${to}, whose TLS settings they do not meet.`
+    const Remedy =
+      'A server with verify_incoming needs the other agent to have verify_outgoing, and a valid certificate from a CA in its ca_file. Its log has the exact reason.'
+    yield { ...base, Check: 'tls', Summary, Remedy, Manual: 'guides/troubleshooting.md#tls' }
+  }
+  for (const { from, to, port, base } of take(/./)) {
+    const Remedy = `Open TCP port ${port} of the servers to all agents.`
+    yield {
+      ...base,
+      Check: 'rpc-port',
+      Summary: `${from} cannot reach the RPC port ${port} of ${to}.`,
+      Remedy,
+      Manual: PORTS,
+    }
+  }
+}
+
+/** Links to a server that is not in Raft and does not respond at all are the remains of a removed server. */
+function linksToMembers(facts: Facts, explained: ReadonlySet<string>): Link[] {
+  const links = linksOf(facts, explained, 'lan')
+  const responds = (name: string) => links.some((link) => link.Node === name && !isDead(link))
+  return links.filter(({ Node }) => responds(Node) || facts.agents.some(({ name }) => name === Node))
+}
+
+export const rpcPorts: Check = (facts, explained) =>
+  rpcFindings(
+    linksToMembers(facts, explained).filter(({ Rpc }) => Rpc !== ''),
+    severityOf(facts),
+  )
+
+/** The servers reach the agent on neither protocol, although it reaches them. */
+export const advertisedAddress: Check = function* (facts, explained) {
+  const [own] = facts.agents
+  const inbound = linksOf(facts, explained, 'lan').filter(({ Node }) => Node === own?.name)
+  if (inbound.length === 0 || !inbound.every(isDead)) return
+  const { Node, Address, GossipPort } = inbound[0]!
+  yield {
+    Severity: 'critical',
+    Check: 'gossip-port',
+    Summary: `No server can reach ${Node} at the address that it advertises, ${joinHostPort(Address, GossipPort)}.`,
+    Evidence: evidenceOf(inbound, ({ GossipTcp }) => GossipTcp),
+    Remedy: `Set bind_addr or advertise_addr to an address that the servers can reach, and open its TCP and UDP port ${GossipPort}.`,
+    Manual: PORTS,
+    explains: [Node],
+  }
+}
+
+function* gossipFindings(links: readonly Link[], Check: string): Iterable<Diagnosis> {
+  const failed = links.filter(({ GossipTcp, GossipUdp }) => GossipTcp !== '' || GossipUdp !== '')
+  if (failed.length === 0) return
+  const [from, to] = whoAndWhom(failed)
+  const base = { Severity: 'warning', explains: failed.flatMap(({ Node, from }) => [Node, from]) } as const
+  if (failed.some(({ GossipTcp }) => /decrypt|encrypt/i.test(GossipTcp))) {
+    const Summary = `${from} and ${to} do not have each other's gossip key.`
+    const Remedy =
+      'Give all agents the same keys: copy serf/*.keyring in data_dir from a working agent to the other, and restart it.'
+    const Evidence = evidenceOf(failed, ({ GossipTcp }) => GossipTcp)
+    yield { ...base, Check: 'keyring', Summary, Evidence, Remedy, Manual: 'guides/tls.md#rotate-the-gossip-key' }
+    return
+  }
+  const protocolsOf = ({ GossipTcp, GossipUdp }: Link) => [...(GossipTcp ? ['TCP'] : []), ...(GossipUdp ? ['UDP'] : [])]
+  const port = failed[0]!.GossipPort
+  yield {
+    ...base,
+    Check,
+    Summary: `${from} cannot reach the gossip port ${port} of ${to} over ${listOf(failed.flatMap(protocolsOf))}.`,
+    Evidence: evidenceOf(failed, (link) => `${protocolsOf(link).join(' and ')}: ${link.GossipTcp || link.GossipUdp}`),
+    Remedy: `Open TCP and UDP port ${port} between these machines in both directions, and check that the agents run.`,
+    Manual: PORTS,
+  }
+}
+
+export const gossipPorts: Check = (facts, explained) => gossipFindings(linksToMembers(facts, explained), 'gossip-port')
+
+export const wanGossipPorts: Check = (facts, explained) =>
+  gossipFindings(linksOf(facts, explained, 'wan'), 'federation')

@@ -1,0 +1,143 @@
+/** Checks of what the agents have logged. They cover the features that have no state to examine. */
+import type { LoggedProblem } from '../../../api/index.ts'
+import { type Check, reportsOf } from '../facts.ts'
+import { oneLine, spanOf } from '../wording.ts'
+
+/** A failure that lasts is logged again within this time. After it, the trouble may be over. */
+const CURRENT_MS = 45_000
+
+/** By a record's message: the check, what fails, the remedy, and the page of the manual. */
+const FAILURES: readonly [message: RegExp, check: string, what: string, remedy: string, manual: string][] = [
+  [
+    /failed to write the raft log|failed to take snapshot|failed to write to the data directory/,
+    'disk',
+    'cannot write to its data directory',
+    'Free space there, or repair the disk.',
+    'guides/recovery.md#full-and-damaged-disks',
+  ],
+  [
+    /is reserved by node/,
+    'node-conflict',
+    'cannot register a node, because a live node has its name and another ID',
+    'If the old agent is gone, run "consul force-leave -prune NAME". Otherwise set a unique node_name.',
+    'guides/troubleshooting.md#joining-and-gossip',
+  ],
+  [
+    /Name conflict for|conflicting node ID/,
+    'node-conflict',
+    'sees two agents with the same name or node ID',
+    'Run this command on the newer of the two.',
+    'guides/troubleshooting.md#joining-and-gossip',
+  ],
+  [
+    /Failed to initialize Connect CA|error renewing intermediate|failed to get an intermediate|token for Vault provider|Vault token is no longer valid/,
+    'mesh-ca',
+    "cannot run the mesh's CA",
+    'Correct the CA\'s configuration or its provider; "consul connect ca get-config" shows it.',
+    'reference/ca-providers.md',
+  ],
+  [
+    /failed to renew the agent certificate/,
+    'certificate',
+    'cannot renew its certificate',
+    "Check its agent token, and the servers' CA.",
+    'guides/tls.md#certificates-for-client-agents',
+  ],
+  [
+    /replication of .* failed/,
+    'federation',
+    'cannot replicate from the primary datacenter',
+    "Check the replication token's permissions, and the path to the primary.",
+    'guides/datacenters.md#what-is-replicated',
+  ],
+  [
+    /recurse failed|all resolvers failed/,
+    'recursors',
+    'gets no answer from its DNS recursors',
+    'Correct "recursors", and reload the agent.',
+    'reference/dns.md',
+  ],
+  [
+    /Cannot discover address/,
+    'join-address',
+    'cannot look up the addresses in retry_join',
+    "Check the provider's settings and credentials.",
+    'reference/cloud-auto-join.md',
+  ],
+  [
+    /auth method/,
+    'auth-method',
+    "cannot use an auth method's provider",
+    "Check the method's configuration, and that the servers reach the provider.",
+    'reference/auth-methods.md',
+  ],
+  [
+    /Audit events are being lost/,
+    'audit',
+    'loses audit events',
+    "Repair the sink's file or disk.",
+    'guides/audit-log.md',
+  ],
+  [
+    /failed to export metrics|metrics sink|connecting to statsite/,
+    'telemetry',
+    'cannot send its metrics',
+    'Check the address in "telemetry", and the collector.',
+    'reference/telemetry.md',
+  ],
+]
+
+function evidenceOf({ Message, Fields, Count, AgeMs }: LoggedProblem): string {
+  const fields = Object.entries(Fields).map(([name, value]) => ` ${name}=${value}`)
+  return `${oneLine(Message + fields.join(''))} (${Count === 1 ? '' : `${Count} times, last `}${spanOf(AgeMs)} ago)`
+}
+
+/** A server logs this once, and stays stalled until an operator acts. */
+export const stalledServers: Check = function* (facts) {
+  for (const { name, report, Stats } of reportsOf(facts)) {
+    const stall = report.Log.find(({ Message }) => /^this server .* has stalled/.test(Message))
+    if (stall === undefined || Stats.raft?.applied_index === Stats.raft?.commit_index) continue
+    const Summary = `${name} has stalled, because it cannot apply an entry of its log.`
+    const Remedy = 'Follow the advice in that message.'
+    yield {
+      Severity: 'critical',
+      Check: 'stalled',
+      Summary,
+      Evidence: [evidenceOf(stall)],
+      Remedy,
+      Manual: 'guides/recovery.md#a-stalled-server',
+      explains: [name],
+    }
+  }
+}
+
+export const loggedFailures: Check = function* (facts, explained) {
+  for (const { name, report } of reportsOf(facts)) {
+    if (explained.has(name)) continue
+    for (const [pattern, Check, what, Remedy, Manual] of FAILURES) {
+      const logged = report.Log.find(({ Message, Fields }) => pattern.test(`${Message} ${Fields.error}`))
+      if (logged === undefined) continue
+      const isCurrent = logged.AgeMs < CURRENT_MS
+      const Summary = `${isCurrent ? '' : 'By its log of the last hour, '}${name} ${what}.`
+      yield { Severity: isCurrent ? 'warning' : 'info', Check, Summary, Evidence: [evidenceOf(logged)], Remedy, Manual }
+    }
+  }
+}
+
+export const reachedLimits: Check = function* (facts) {
+  for (const { name, report } of reportsOf(facts)) {
+    for (const logged of report.Log) {
+      const { limit } = logged.Fields
+      if (!/^[a-z][\w.]*$/.test(limit ?? '') || logged.Fields.count === undefined) continue
+      const isCurrent = logged.AgeMs < CURRENT_MS
+      yield {
+        Severity: isCurrent ? 'warning' : 'info',
+        Check: 'limits',
+        Summary: `${name} ${isCurrent ? 'has reached' : 'reached'} the limit ${limit}${isCurrent ? '' : ' within the last hour'}.`,
+        Evidence: [evidenceOf(logged)],
+        Remedy: 'Find the caller with "consul operator top" and slow it down, or raise the limit.',
+        Manual: 'reference/limits.md#what-a-refusal-means',
+      }
+    }
+  }
+}

@@ -1,0 +1,225 @@
+/** Checks of the servers as a group: their bootstrap, quorum, health, versions and replicas. */
+import { FEATURE_TAG } from '../../../model/features.ts'
+import { type Check, type Facts, hasFailed, hasLeader, isAlive, isServer, THIS_AGENT } from '../facts.ts'
+import { shell } from '../finding.ts'
+import { listOf, relativeTime, systemctl } from '../wording.ts'
+import { severityOf } from './links.ts'
+
+const OPERATIONS = 'guides/operations.md#servers'
+
+const aliveServers = ({ members = [] }: Facts) => members.filter((member) => isServer(member) && isAlive(member))
+const hostOf = (address: string) => address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
+
+export const bootstrap: Check = function* (facts, explained) {
+  const servers = aliveServers(facts)
+  const names = servers.map(({ Name }) => Name)
+  const base = {
+    Severity: 'critical',
+    Check: 'bootstrap',
+    Manual: OPERATIONS,
+    explains: [THIS_AGENT, ...names],
+  } as const
+  const alone = servers.filter(({ Tags }) => Tags.bootstrap === '1').map(({ Name }) => Name)
+  const leaders = facts.agents.filter(({ Stats }) => Stats.consul?.leader === 'true')
+  const isOutsideRaft = (name: string) => facts.raft?.every(({ Node }) => Node !== name) === true
+  if (alone.length > 1 || (alone.length === 1 && (leaders.length > 1 || alone.some(isOutsideRaft)))) {
+    const Summary = `${listOf(alone)} started with bootstrap = true, and formed a separate cluster.`
+    const Remedy =
+      'Keep the cluster that has your data. On the other server, replace bootstrap by bootstrap_expect, empty data_dir, and restart it.'
+    yield { ...base, Summary, Evidence: leaders.map(({ name }) => `${name} is a leader`), Remedy }
+  }
+  const wasNeverFormed =
+    facts.leader === '' && !facts.raft?.length && !facts.members?.some((each) => isServer(each) && hasFailed(each))
+  if (!wasNeverFormed || servers.length === 0 || explained.size > 0) return
+  const expected = new Set(servers.map(({ Tags }) => Number(Tags.expect ?? 0)).filter((count) => count > 0))
+  const [count = 0] = expected
+  const Evidence = servers.map(({ Name, Tags }) => `${Name} has bootstrap_expect = ${Tags.expect ?? 0}`)
+  const setExpect = 'Set bootstrap_expect to the number of servers on each of them, and restart them.'
+  if (expected.size > 1)
+    yield {
+      ...base,
+      Summary: 'There is no leader, because the servers differ in bootstrap_expect.',
+      Evidence,
+      Remedy: setExpect,
+    }
+  else if (count === 0)
+    yield {
+      ...base,
+      Summary: 'There is no leader, because no server has bootstrap_expect.',
+      Evidence,
+      Remedy: setExpect,
+    }
+  else if (servers.length < count) {
+    const Summary = `There is no leader, because only ${servers.length} of the ${count} servers of bootstrap_expect have joined.`
+    yield {
+      ...base,
+      Summary,
+      Evidence,
+      Remedy: 'Start the other servers. If they run, run this command there to see why they cannot join.',
+    }
+  }
+}
+
+/** By gossip, for agents that cannot test their links, such as Consul's. */
+export const failedServers: Check = function* (facts, explained) {
+  const isInRaft = (name: string) => facts.raft?.some(({ Node }) => Node === name) ?? true
+  const failed = facts.members?.filter(
+    (each) => isServer(each) && hasFailed(each) && isInRaft(each.Name) && !explained.has(each.Name),
+  )
+  if (!failed?.length) return
+  yield {
+    Severity: severityOf(facts),
+    Check: 'server-down',
+    Summary: `${listOf(failed.map(({ Name }) => Name))} failed${hasLeader(facts) ? '' : ', so the datacenter has no leader'}.`,
+    Evidence: failed.map(({ Name, Addr }) => `gossip has marked ${Name} (${Addr}) as failed`),
+    Remedy: 'Start the agent there, or repair its network. If most servers are lost for good, recover the quorum.',
+    Manual: 'guides/recovery.md#loss-of-quorum',
+    explains: failed.map(({ Name }) => Name),
+  }
+}
+
+export const missingServers: Check = function* (facts, explained) {
+  for (const { Name, Address, RemovedAt, Problem } of facts.autopilot?.Missing ?? []) {
+    if (explained.has(Name)) continue
+    const dismiss = shell`consul operator autopilot dismiss ${Name}`
+    yield {
+      Severity: 'warning',
+      Check: Problem?.Kind === 'certificate' ? 'certificate' : 'server-down',
+      Summary: `${Name} is missing: ${Problem?.Detail ?? 'it failed'}, and autopilot removed it.`,
+      Evidence: [
+        `removed ${relativeTime(RemovedAt, facts.nowMs)}; the datacenter now tolerates ${facts.autopilot?.FailureTolerance} failures`,
+      ],
+      Remedy: `Start or replace it. If it is meant to be gone, run "${dismiss}".`,
+      Commands: Problem === undefined ? systemctl(facts, 'start', hostOf(Address)) : [],
+      Manual: 'guides/operations.md#autopilot',
+      explains: [Name],
+    }
+  }
+}
+
+const PROBLEM_REMEDIES: Partial<Record<string, string>> = {
+  certificate: 'Renew its certificate, and send it SIGHUP.',
+  disk: 'Check the disk of its data directory.',
+  cpu: "Check its machine's load, and its CPU limit.",
+  link: 'Check that it runs, and its ports 8300 and 8301.',
+  lag: 'Wait if it has just started. Otherwise check its disk and its network.',
+}
+
+export const unhealthyServers: Check = function* (facts, explained) {
+  for (const { Name, Healthy, Problem, NodeStatus, LastContact } of Object.values(facts.autopilot?.Servers ?? {})) {
+    if ((Healthy && Problem === undefined) || explained.has(Name)) continue
+    yield {
+      Severity: 'warning',
+      Check: Problem?.Kind === 'certificate' || Problem?.Kind === 'disk' ? Problem.Kind : 'server-health',
+      Summary: `${Name} is unhealthy${Problem === undefined ? '' : `: ${Problem.Detail}`}.`,
+      Evidence: [`its gossip status is ${NodeStatus}, and its last contact with the leader was ${LastContact} ago`],
+      Remedy: PROBLEM_REMEDIES[Problem?.Kind ?? ''] ?? 'Run this command on that server, and read its log.',
+      Manual: 'guides/failures.md#find-the-unhealthy-server',
+      explains: [Name],
+    }
+  }
+}
+
+/** Entries of the Raft configuration that no agent has, as after a server returned with a new ID or address. */
+export const stalePeers: Check = function* (facts) {
+  for (const { ID, Address } of facts.raft?.filter(({ Node }) => Node === '(unknown)') ?? []) {
+    yield {
+      Severity: severityOf(facts),
+      Check: 'server-down',
+      Summary: `Raft still counts on a server at ${Address}, which is not a member${hasLeader(facts) ? '' : ', so the datacenter has no leader'}.`,
+      Evidence: [`the Raft configuration has ${facts.raft?.length} servers, among them the ID ${ID}`],
+      Remedy: hasLeader(facts)
+        ? 'Start that server, or remove it from Raft.'
+        : 'Start that server at that address. If it is lost for good, recover the quorum.',
+      Commands: hasLeader(facts) ? [shell`consul operator raft remove-peer -id=${ID}`] : [],
+      Manual: 'guides/recovery.md#loss-of-quorum',
+      explains: [ID],
+    }
+  }
+}
+
+/** The last resort for a datacenter without a leader. */
+export const noLeader: Check = function* ({ leader, leaderError, tokenError, connectionError, raft = [] }, explained) {
+  if (leader || connectionError !== undefined || explained.size > 0) return
+  yield {
+    Severity: 'critical',
+    Check: 'server-down',
+    Summary: leaderError === undefined ? 'The datacenter has no leader.' : 'The agent reaches no server.',
+    Evidence: [
+      leaderError ?? [],
+      tokenError ?? [],
+      raft.map(({ Node, Address }) => `Raft has ${Node} at ${Address}`),
+    ].flat(),
+    Remedy: 'An election takes up to 15 seconds. If it lasts, run "sudo consul doctor -config-dir=DIR" on each server.',
+    Manual: 'guides/troubleshooting.md#servers-and-the-leader',
+  }
+}
+
+export const serverCount: Check = function* ({ autopilot, agents: [own] }, explained) {
+  const count = autopilot?.Voters?.length ?? 0
+  if (count === 0 || own?.DebugConfig.DevMode || explained.size > 0 || (count > 1 && count % 2 === 1)) return
+  yield {
+    Severity: 'info',
+    Check: 'server-count',
+    Summary:
+      count < 3
+        ? 'The datacenter does not survive the loss of a server.'
+        : `${count} servers tolerate no more failures than ${count - 1}.`,
+    Evidence: [`it has ${count} voting ${count === 1 ? 'server' : 'servers'}`],
+    Remedy: 'Run three or five servers.',
+    Manual: OPERATIONS,
+  }
+}
+
+/** What all servers must have in common, by their gossip tags. */
+export const serverSettings: Check = function* (facts) {
+  const servers = aliveServers(facts)
+  const versionOf = (tags: Record<string, string>) =>
+    tags[FEATURE_TAG] === undefined
+      ? `Consul ${tags.build?.split(':')[0]}`
+      : `Proconsul with feature level ${tags[FEATURE_TAG]}`
+  if (new Set(servers.map(({ Tags }) => versionOf(Tags))).size > 1) {
+    const Evidence = servers.map(({ Name, Tags }) => `${Name} runs ${versionOf(Tags)}`)
+    const Remedy = 'Finish the upgrade, one server at a time. Until then, the newer features are refused.'
+    yield {
+      Severity: 'warning',
+      Check: 'versions',
+      Summary: 'The servers run different versions.',
+      Evidence,
+      Remedy,
+      Manual: 'guides/upgrade.md',
+    }
+  }
+  const [own] = facts.agents
+  const without = servers.filter(({ Tags }) => Tags.acls === '0').map(({ Name }) => Name)
+  if (servers.length === without.length) return
+  if (own?.DebugConfig.ACLsEnabled === false) without.push(own.name)
+  if (without.length === 0) return
+  yield {
+    Severity: 'critical',
+    Check: 'insecure',
+    Summary: `ACLs are disabled on ${listOf(without)}, although the datacenter uses them.`,
+    Evidence: ['an agent without ACLs lets every caller manage it'],
+    Remedy: 'Set acl.enabled and the same acl.default_policy on every agent, and restart it.',
+    Manual: 'guides/access-control.md#enable-acls',
+  }
+}
+
+export const replicas: Check = function* ({ replicas, nowMs }) {
+  const different = replicas?.Servers.filter(({ Status }) => Status === 'different') ?? []
+  if (replicas === undefined || different.length === 0) return
+  yield {
+    Severity: 'critical',
+    Check: 'replicas',
+    Summary: `The state of ${listOf(different.map(({ Name }) => Name))} differs from that of the other servers.`,
+    Evidence: [
+      ...different.map(({ Name, Tables = [] }) => `${Name} differs in ${Tables.join(', ')}`),
+      `compared at index ${replicas.Index}, ${relativeTime(replicas.Time, nowMs)}`,
+    ],
+    Remedy: replicas.Majority
+      ? "Replace its state with the majority's, and report this as a bug."
+      : 'No majority agrees, so decide which server is right, and rebuild the others from it. Report this as a bug.',
+    Commands: replicas.Majority ? different.map(({ Name }) => shell`consul operator replicas rebuild ${Name}`) : [],
+    Manual: 'guides/recovery.md#replicas-that-differ',
+  }
+}

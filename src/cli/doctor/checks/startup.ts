@@ -1,0 +1,184 @@
+/** Checks of an agent that does not start or does not respond, and of the caller's address and token. */
+import { ApiError } from '../../../api/index.ts'
+import { codeOf } from '../../../base/errno.ts'
+import { messageOf } from '../../../base/message-of.ts'
+import { type Check, type Facts, THIS_AGENT } from '../facts.ts'
+import { shell } from '../finding.ts'
+import { oneLine, systemctl } from '../wording.ts'
+
+const DOES_NOT_START = 'guides/troubleshooting.md#the-agent-does-not-start'
+const STOPS_THE_AGENT = { Severity: 'critical', explains: [THIS_AGENT] } as const
+
+export const configuration: Check = function* (facts) {
+  const { local, connectionError } = facts
+  if (local?.configError === undefined) return
+  const isUnreadable = /permission denied/i.test(local.configError)
+  const commands = correctionsOf(local.configError)
+  yield {
+    ...STOPS_THE_AGENT,
+    Check: 'config',
+    Summary: `The configuration is invalid: ${oneLine(local.configError).replace(/ \d+ errors? occurred:/, '')}`,
+    Evidence: [connectionError ? 'the agent does not respond' : 'the agent still runs, but would not start again'],
+    Remedy: isUnreadable
+      ? "Run this command as root or as the agent's user. If that fails too, let the agent's user read the file."
+      : 'Correct the file, and start or reload the agent. If the agent gets the missing setting as a flag, add that flag after "--".',
+    Commands: commands.length > 0 && connectionError ? [...commands, ...systemctl(facts, 'restart')] : commands,
+    Manual: 'reference/configuration.md',
+  }
+}
+
+/** A command for each misspelled key, if these are all the errors and each key is in the right block. */
+function correctionsOf(error: string): string[] {
+  const [, file, count] = /^failed to parse (.+): (\d+) errors? occurred:/.exec(error) ?? []
+  const typos = error.matchAll(/At (\d+):\d+: invalid config key ((?:\S+\.)?)(\w+): did you mean \2(\w+)\?/g)
+  const edits = Array.from(typos, ([, line, , wrong, right]) => `${line}s/${wrong}/${right}/`)
+  return file !== undefined && edits.length === Number(count) ? [shell`sudo sed -i ${edits.join(';')} ${file}`] : []
+}
+
+/** Editors' backups, certificates and the like are in a configuration directory on purpose. */
+const MEANT_AS_CONFIGURATION =
+  /^skipping file (.+\.(?:conf|cfg|config|ya?ml|toml|(?:hcl|json)\.txt|HCL|JSON)), extension/
+
+export const ignoredFiles: Check = function* ({ local }) {
+  for (const warning of local?.warnings ?? []) {
+    const file = MEANT_AS_CONFIGURATION.exec(warning)?.[1]
+    if (file === undefined) continue
+    yield {
+      Severity: 'critical',
+      Check: 'config-ignored',
+      Summary: `The agent ignores ${file}, because its name does not end in .hcl or .json.`,
+      Evidence: [warning],
+      Remedy: 'Rename the file after its format and restart the agent, or move it out of the directory.',
+      Manual: 'reference/configuration.md',
+    }
+  }
+}
+
+export const obstacles: Check = function* (facts) {
+  const seen = new Set<string>()
+  for (const { Commands, ...obstacle } of facts.local?.obstacles ?? []) {
+    if (seen.has(obstacle.Summary)) continue
+    seen.add(obstacle.Summary)
+    yield { ...obstacle, ...STOPS_THE_AGENT, Commands: Commands && [...Commands, ...systemctl(facts, 'restart')] }
+  }
+}
+
+/** By the error of a request: what is wrong with the caller's settings, and how to correct them. */
+const ADDRESS_MISTAKES: readonly [error: RegExp, problem: string, remedy: string][] = [
+  [
+    /HTTP request to an HTTPS server/,
+    'is an HTTPS port, but was contacted with plain HTTP',
+    'Begin CONSUL_HTTP_ADDR with https://.',
+  ],
+  [
+    /HTTP response to HTTPS client/,
+    'is a plain HTTP port, but was contacted with HTTPS',
+    'Use http://, or the port in ports.https.',
+  ],
+  [
+    /certificate has expired|not yet valid/,
+    'has a certificate that has expired or is not yet valid',
+    "Check this machine's clock. Then renew the agent's certificate, and send it SIGHUP.",
+  ],
+  [
+    /unknown authority/,
+    'has a certificate from a CA that this command does not trust',
+    "Set CONSUL_CACERT to the file of the agents' CA.",
+  ],
+  [
+    /certificate is valid for|any IP SANs|not valid for any names/,
+    'has a certificate for other names',
+    'Use one of those names in the address, or set CONSUL_TLS_SERVER_NAME to one.',
+  ],
+  [
+    /tls: (?:bad certificate|certificate required)|rejected this|socket hang up|EOF$/,
+    'closed the connection, as it does if it requires a client certificate',
+    'Set CONSUL_CLIENT_CERT and CONSUL_CLIENT_KEY.',
+  ],
+]
+
+export const callerAddress: Check = function* ({ connectionError, address }, explained) {
+  if (connectionError === undefined || explained.has(THIS_AGENT)) return
+  const error = messageOf(connectionError)
+  const base = { ...STOPS_THE_AGENT, Evidence: [oneLine(error)] }
+  if (connectionError instanceof ApiError && connectionError.status === 429) {
+    const Remedy =
+      'Find the program with "ss -tnp", or raise limits.http_max_conns_per_client and send the agent SIGHUP.'
+    const Summary =
+      'The agent refuses connections from this address, which has reached limits.http_max_conns_per_client.'
+    yield { ...base, Check: 'limits', Summary, Remedy, Manual: 'reference/limits.md#what-to-set' }
+  }
+  const [, problem, Remedy] = ADDRESS_MISTAKES.find(([pattern]) => pattern.test(error)) ?? []
+  if (problem === undefined) return
+  yield {
+    ...base,
+    Check: 'address',
+    Summary: `${address} ${problem}.`,
+    Remedy,
+    Manual: 'guides/troubleshooting.md#tls',
+  }
+}
+
+/** The last resort for an agent that does not respond. The checks of its join come first. */
+export const agentDown: Check = function* (facts, explained) {
+  const { connectionError, address, local } = facts
+  if (connectionError === undefined || explained.has(THIS_AGENT)) return
+  const base = {
+    ...STOPS_THE_AGENT,
+    Check: 'agent-down',
+    Evidence: [oneLine(messageOf(connectionError))],
+    Manual: DOES_NOT_START,
+  }
+  if (!isRefused(facts)) {
+    const isSilent = /timed? ?out|deadline|no response/i.test(messageOf(connectionError))
+    const Summary = isSilent ? `The agent at ${address} does not respond.` : `No agent could be reached at ${address}.`
+    const Remedy = 'Check the address and the firewall. If the process is paused, resume it with kill -CONT.'
+    yield { ...base, Summary, Remedy }
+  } else if (local?.inUse !== undefined) {
+    const Summary = `Nothing listens at ${address}, but the data directory is in use ${local.inUse}.`
+    const Remedy =
+      'If that is this agent, it is still starting: read its log. Otherwise give each agent its own data_dir.'
+    yield { ...base, Check: 'data-dir', Summary, Remedy }
+  } else if (local === undefined) {
+    const Remedy =
+      'Start the agent, or set CONSUL_HTTP_ADDR. If it does not start, run "consul doctor -config-dir=DIR".'
+    yield { ...base, Summary: `No agent listens at ${address}.`, Remedy }
+  } else {
+    const Remedy = 'Start it. If it stops again, its log has the reason: journalctl -u consul.'
+    yield {
+      ...base,
+      Summary: 'The agent is not running, and nothing was found that would keep it from starting.',
+      Remedy,
+      Commands: systemctl(facts, 'start'),
+    }
+  }
+}
+
+function isRefused({ connectionError }: Facts): boolean {
+  return ['ECONNREFUSED', 'ENOENT'].includes(codeOf(connectionError?.cause) ?? '')
+}
+
+export const callerToken: Check = function* ({ tokenError, isAnonymous, leader }, explained) {
+  // Without servers, no token can be looked up.
+  if (explained.has(THIS_AGENT) || !leader) return
+  const base = { Severity: 'critical', Check: 'caller-token', Manual: 'guides/troubleshooting.md#acls' } as const
+  const Remedy = "Set CONSUL_HTTP_TOKEN_FILE or CONSUL_HTTP_TOKEN to a token's secret ID. The file takes precedence."
+  if (tokenError?.includes('must be bootstrapped')) {
+    const Summary = 'ACLs are enabled, but the first token has not been created.'
+    yield {
+      ...base,
+      Summary,
+      Evidence: [tokenError],
+      Remedy: 'Create it with "consul acl bootstrap", and keep it safe.',
+    }
+  } else if (tokenError?.includes('ACL not found')) {
+    const Summary =
+      "This command's token does not exist: it was deleted, has expired, or is an accessor ID instead of a secret ID."
+    yield { ...base, Summary, Evidence: [tokenError], Remedy }
+  } else if (tokenError !== undefined) {
+    yield { ...base, Summary: "The agent could not check this command's token.", Evidence: [tokenError], Remedy }
+  } else if (isAnonymous) {
+    const Summary = 'This command has no token, so it can examine next to nothing.'
+    yield { ...base, Severity: 'warning', Summary, Evidence: ['the anonymous token lacks agent:read'], Remedy }
+  }
+}

@@ -1,0 +1,179 @@
+/** Checks of the tokens that agents use for themselves, for DNS, for their services and for replication. */
+import type { TokenState } from '../../../api/index.ts'
+import { FEATURE_TAG } from '../../../model/features.ts'
+import { type Check, type Examined, type Facts, isAlive, isServer, reportsOf } from '../facts.ts'
+import { type Finding, shell } from '../finding.ts'
+import { dnsTokenCommands } from '../name/token-commands.ts'
+import { listOf, newTokenCommand, relativeTime } from '../wording.ts'
+
+const AGENT_TOKENS = 'guides/access-control.md#give-each-agent-its-tokens'
+const EXPIRY_WARNING_MS = 7 * 86_400_000
+
+/** @returns what is wrong with a token, to follow "its agent token"; undefined if nothing is, or it is not known */
+function problemOf({ Source, Status, Lacks }: TokenState): string | undefined {
+  if (Status === 'not-found') return 'was deleted, has expired or never existed'
+  if (Lacks.length === 0) return undefined
+  return Source === 'anonymous' ? 'is not set' : `lacks ${Lacks.join(' and ')}`
+}
+
+function evidenceOf({ Source, AccessorID, Lacks }: TokenState): string[] {
+  if (Source === 'anonymous') return [`the anonymous token is used instead, and lacks ${Lacks.join(' and ')}`]
+  const origin = Source === 'service' ? "the service's own token" : `acl.tokens.${Source}`
+  return [
+    `${origin} is used${AccessorID === '' ? ', and the servers do not know it' : `, with the accessor ID ${AccessorID}`}`,
+  ]
+}
+
+/** The commands go to the examined agent, so a server's token is set by running this command there. */
+function remedyOf(
+  facts: Facts,
+  agent: Examined,
+  kind: string,
+  Commands: string[],
+): Pick<Finding, 'Remedy' | 'Commands'> {
+  if (agent.name !== facts.agents[0]?.name)
+    return { Remedy: `Run this command on ${agent.name}, where it prints the commands that set a new token.` }
+  const persistence = agent.DebugConfig.ACLTokens?.EnablePersistence
+    ? ''
+    : ` To keep it after a restart, set acl.enable_token_persistence first, or put it in acl.tokens.${kind}.`
+  return { Remedy: `Give the agent a new token.${persistence}`, Commands }
+}
+
+export const agentTokens: Check = function* (facts) {
+  for (const agent of reportsOf(facts)) {
+    const { name, Config, report } = agent
+    const token = report.Tokens.agent
+    const problem = token && problemOf(token)
+    if (token === undefined || problem === undefined) continue
+    const flags = shell`-description=${`agent ${name}`} -node-identity=${`${name.toLowerCase()}:${Config.Datacenter}`}`
+    yield {
+      Severity: Config.Server ? 'warning' : 'critical',
+      Check: 'agent-token',
+      Summary: `${name} cannot update its own node in the catalog, because its agent token ${problem}.`,
+      Evidence: evidenceOf(token),
+      ...remedyOf(facts, agent, 'agent', [newTokenCommand('agent', flags)]),
+      Manual: AGENT_TOKENS,
+    }
+  }
+}
+
+export const dnsTokens: Check = function* (facts) {
+  const hasTemplatedPolicies = !facts.members?.some(
+    (each) => isServer(each) && isAlive(each) && !each.Tags[FEATURE_TAG],
+  )
+  for (const agent of reportsOf(facts)) {
+    const { name, Config, DebugConfig, report } = agent
+    const token = report.Tokens.dns
+    const problem = token && problemOf(token)
+    if (token === undefined || problem === undefined || !DebugConfig.DNSAddrs?.length) continue
+    // Servers listen for DNS by default, but most are never asked.
+    const hasDenied = report.Log.some(({ Logger, Fields }) => /\.dns$/.test(Logger) && Fields.token !== undefined)
+    const isUnused = Config.Server && token.Source === 'anonymous' && !hasDenied
+    if (isUnused && name !== facts.agents[0]?.name) continue
+    yield {
+      Severity: isUnused ? 'info' : 'warning',
+      Check: 'dns-token',
+      Summary: `${name} ${isUnused ? 'would resolve' : 'resolves'} no names in DNS, because its DNS token ${problem}.`,
+      Evidence: evidenceOf(token),
+      ...remedyOf(facts, agent, 'dns', dnsTokenCommands({ hasTemplatedPolicies })),
+      Manual: AGENT_TOKENS,
+    }
+  }
+}
+
+export const serviceTokens: Check = function* (facts) {
+  for (const agent of reportsOf(facts)) {
+    const { DeniedServices } = agent.report
+    const base = { Severity: 'critical', Check: 'service-token', Manual: 'guides/troubleshooting.md#acls' } as const
+    const summary = (services: string, token: TokenState) =>
+      `${agent.name} cannot register ${services} in the catalog, because the token for that ${problemOf(token)}.`
+    // The services of the configuration files that have no token of their own share one.
+    const sharing = DeniedServices.filter(({ IsConfigured, Token }) => IsConfigured && Token.Source !== 'service')
+    if (sharing.length > 0) {
+      const names = [...new Set(sharing.map(({ Service }) => Service))]
+      const kind = 'config_file_service_registration'
+      const flags = [
+        shell`-description=${`services of ${agent.name}`}`,
+        ...names.map((name) => shell`-service-identity=${name}`),
+      ]
+      // A new token would take the permissions of the present one away from the other services.
+      const isInUse = sharing[0]!.Token.Source === kind && sharing[0]!.Token.Status === 'valid'
+      const { AccessorID } = sharing[0]!.Token
+      const extend = [
+        shell`consul acl token update -accessor-id=${AccessorID}`,
+        ...names.map((name) => shell`-append-service-identity=${name}`),
+        '>/dev/null',
+      ]
+      const remedy = isInUse
+        ? { Remedy: 'Add the services to that token.', Commands: [extend.join(' ')] }
+        : remedyOf(facts, agent, kind, [newTokenCommand(kind, flags.join(' '))])
+      yield {
+        ...base,
+        Summary: summary(listOf(names), sharing[0]!.Token),
+        Evidence: evidenceOf(sharing[0]!.Token),
+        ...remedy,
+      }
+    }
+    for (const { Service, IsConfigured, Token } of DeniedServices.filter((each) => !sharing.includes(each))) {
+      const use = IsConfigured
+        ? 'put it in "token" of the service\'s definition, and run "consul reload"'
+        : 'register the service again with it'
+      const Remedy = `Create a token with "${shell`consul acl token create -service-identity=${Service}`}", ${IsConfigured ? '' : 'and '}${use}.`
+      yield { ...base, Summary: summary(Service, Token), Evidence: evidenceOf(Token), Remedy }
+    }
+  }
+}
+
+export const replicationTokens: Check = function* (facts) {
+  for (const { name, Config, report } of reportsOf(facts)) {
+    const token = report.Tokens.replication
+    const problem = token && (token.Source === 'anonymous' ? 'is not set' : problemOf(token))
+    if (token === undefined || problem === undefined) continue
+    yield {
+      Severity: 'critical',
+      Check: 'replication-token',
+      Summary: `${name} cannot replicate from ${Config.PrimaryDatacenter}, because its replication token ${problem}.`,
+      Evidence: token.Source === 'anonymous' ? ['acl.tokens.replication is empty'] : evidenceOf(token),
+      Remedy:
+        'Create a token with acl:write, operator:write, and read access to all services and intentions in the primary datacenter. Set it on each server with "consul acl set-agent-token replication".',
+      Manual: 'guides/datacenters.md#join-a-second-datacenter',
+      explains: [REPLICATION],
+    }
+  }
+}
+
+/** In `explains`: why ACL replication fails has been found. */
+export const REPLICATION = '(replication)'
+
+export const expiringTokens: Check = function* (facts) {
+  for (const { name, report } of reportsOf(facts)) {
+    for (const [use, token] of Object.entries(report.Tokens)) {
+      if (token.ExpirationTime === '' || Date.parse(token.ExpirationTime) - report.Time > EXPIRY_WARNING_MS) continue
+      yield {
+        Severity: 'info',
+        Check: `${use}-token`,
+        Summary: `The ${use} token of ${name} expires ${relativeTime(token.ExpirationTime, report.Time)}.`,
+        Evidence: evidenceOf(token),
+        Remedy: 'Unless another program replaces it in time, set one that does not expire.',
+        Manual: AGENT_TOKENS,
+      }
+    }
+  }
+}
+
+export const policies: Check = function* ({ policies = [] }) {
+  for (const { Name, words } of policies) {
+    if (words.length === 0) continue
+    yield {
+      Severity: 'warning',
+      Check: 'policy',
+      Summary: `The policy ${Name} has rules without effect, because of the unknown word ${listOf(words.map(({ word }) => `"${word}"`))}.`,
+      Evidence: words.map(
+        ({ word, line, likely }) =>
+          `${line ? `line ${line}: ` : ''}"${word}"${likely ? ` is probably meant as "${likely}"` : ''}`,
+      ),
+      Remedy: `Correct the rules, and store them with "${shell`consul acl policy update -name=${Name} -rules=@FILE`}".`,
+      Manual: 'guides/access-control.md#write-rules',
+    }
+  }
+}

@@ -1,0 +1,102 @@
+/** Decides what `consul doctor` looks at: the agent's API, and if that is not enough, its configuration files. */
+import { existsSync, readdirSync } from 'node:fs'
+import { networkInterfaces } from 'node:os'
+import type { Consul } from '../../api/index.ts'
+import { attempt } from '../../base/attempt.ts'
+import { silentLog } from '../../base/logging/log.ts'
+import { withoutPassword } from '../../base/text/without-password.ts'
+import { nodeHost } from '../../host/node.ts'
+import { Reads } from '../status/read.ts'
+import { runChecks } from './checks/index.ts'
+import type { Facts } from './facts.ts'
+import type { Finding, Unchecked } from './finding.ts'
+import { contactAgent, gatherFacts } from './gather.ts'
+import type { LocalConfig } from './local.ts'
+
+/** Where the package, and Consul's, keep the configuration. */
+const USUAL_DIRECTORY = '/etc/consul.d'
+const UNIT_FILES = ['/etc', '/lib', '/usr/lib'].map((root) => `${root}/systemd/system/consul.service`)
+
+export interface Target {
+  /** The address from the flag or the environment, if any. */
+  address: string | undefined
+  /** The agent's configuration files and directories. */
+  paths: readonly string[]
+  /** Further flags of the agent. */
+  agentFlags: readonly string[]
+  /** @param overrides replace the caller's settings */
+  connect(overrides: { address: string; token?: string }): Consul
+}
+
+export interface Examination {
+  /** What was examined, as a phrase. */
+  subject: string
+  /** Set if the address came from the configuration. */
+  address?: string
+  findings: Finding[]
+  unchecked: Unchecked[]
+}
+
+/** The secrets of the configuration are registered with `silentLog.secrets`. */
+export async function examine(target: Target): Promise<Examination> {
+  const host = nodeHost(silentLog)
+  const load = async (paths: readonly string[]): Promise<LocalConfig> => {
+    const args = [...paths.map((path) => `-config-file=${path}`), ...target.agentFlags]
+    return (await import('./local.ts')).loadLocal(host, paths, args)
+  }
+  let local = target.paths.length + target.agentFlags.length > 0 ? await load(target.paths) : undefined
+  const configured =
+    !target.address && local?.config ? (await import('./local.ts')).httpAddressOf(local.config) : undefined
+  const address = target.address || configured || '127.0.0.1:8500'
+  let consul = target.connect({ address })
+  let contact = await contactAgent(consul)
+
+  const isInTrouble = !contact.leader
+  const isOnThisMachine = /^(?:unix:|(?:https?:\/\/)?(?:127\.|localhost\b|\[::1\]))/.test(address)
+  const hasUsualDirectory = () =>
+    attempt(() => readdirSync(USUAL_DIRECTORY))?.some((name) => /\.(hcl|json)$/.test(name))
+  // On other ports it is another agent than that of the usual directory.
+  if (local === undefined && isInTrouble && isOnThisMachine && /:850[01]$/.test(address) && hasUsualDirectory())
+    local = await load([USUAL_DIRECTORY])
+
+  const reads = new Reads()
+  const hasUnit = UNIT_FILES.some((file) => existsSync(file))
+  const responds = contact.connectionError === undefined
+  const machine =
+    local && isInTrouble ? (await import('./local.ts')).examineMachine(host, local, responds, hasUnit) : local?.facts
+  // An agent without servers can check no token but this one, which whoever reads the configuration has anyway.
+  const recoveryToken = local?.config?.acl.tokens.agent_recovery
+  if (responds && isInTrouble && contact.self === undefined && recoveryToken) {
+    consul = target.connect({ address, token: recoveryToken })
+    const self = await consul.agent.self({ timeoutMs: 1_000 }).catch(() => undefined)
+    if (self !== undefined) contact = { ...contact, self: self as never, selfError: undefined, tokenError: undefined }
+  }
+  const gathered = responds ? await gatherFacts(consul, contact, reads) : {}
+  if (!responds) reads.skipped('the running agent and its datacenter', 'the agent does not respond')
+  else if (contact.tokenError !== undefined)
+    reads.skipped('the agent and its datacenter', 'the agent could not check the token')
+  const facts: Facts = {
+    nowMs: Date.now(),
+    address: withoutPassword(address),
+    ownAddresses: [
+      '127.0.0.1',
+      ...Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address)),
+    ],
+    hasUnit,
+    agents: [],
+    serverReports: [],
+    ...contact,
+    ...gathered,
+    local: await machine,
+  }
+  return { subject: subjectOf(facts), address: configured, findings: runChecks(facts), unchecked: reads.unchecked }
+}
+
+function subjectOf({ agents: [own], address, local }: Facts): string {
+  const kind = own?.Config.Server ? 'server' : 'client agent'
+  const agent =
+    own === undefined
+      ? `the agent at ${address}`
+      : `the ${kind} ${own.name} and its datacenter ${own.Config.Datacenter}`
+  return local?.paths.length ? `${agent}, with the configuration in ${local.paths.join(', ')}` : agent
+}

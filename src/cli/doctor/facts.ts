@@ -1,0 +1,141 @@
+/** What `consul doctor` has observed. gather.ts and local.ts collect it, and the checks only judge it. */
+import type { AutopilotState } from '../../api/endpoints/operator.ts'
+import type {
+  AclReplicationStatus,
+  AgentMember,
+  AgentReport,
+  BackupStatus,
+  CaRoots,
+  KeyringResponse,
+  Peering,
+  RaftServer,
+  ReplicaComparison,
+  ServerReport,
+} from '../../api/index.ts'
+import type { UnknownRuleWord } from '../../model/acl/rule-words.ts'
+import type { Failing } from '../status/read.ts'
+import type { Finding } from './finding.ts'
+
+/** The fields of `/v1/agent/self` that the checks use. Consul has them too, but older versions not all of them. */
+export interface AgentSelf {
+  Config: { NodeName: string; Datacenter: string; PrimaryDatacenter?: string; Server: boolean }
+  DebugConfig: {
+    DevMode?: boolean
+    AdvertiseAddrLAN?: string
+    HTTPAddrs?: string[] | null
+    HTTPSAddrs?: string[] | null
+    DNSAddrs?: string[] | null
+    RetryJoinLAN?: string[] | null
+    RetryJoinWAN?: string[] | null
+    ACLsEnabled?: boolean
+    ACLResolverSettings?: { ACLDefaultPolicy: string }
+    ACLTokens?: { EnablePersistence?: boolean }
+    EnableRemoteScriptChecks?: boolean
+    AllowWriteHTTPFrom?: string[] | null
+    DisableRemoteExec?: boolean
+    TLS?: Record<'InternalRPC' | 'HTTPS', Record<'VerifyIncoming' | 'VerifyOutgoing' | 'VerifyServerHostname', boolean>>
+  }
+  Stats: Partial<Record<string, Partial<Record<string, string>>>>
+}
+
+/** The examined agent, or one of its servers. */
+export interface Examined extends AgentSelf {
+  name: string
+  /** Absent for Consul and earlier releases. */
+  report?: AgentReport
+}
+
+/** One address of `retry_join`, contacted with the configuration's gossip key. */
+export interface JoinAttempt {
+  address: string
+  error: string
+}
+
+/** From the configuration files, and from this machine. */
+export interface LocalFacts {
+  paths: readonly string[]
+  /** Why an agent would refuse the configuration. If set, nothing else is known. */
+  configError?: string
+  warnings: string[]
+  /** What holds the data directory, if anything: a phrase such as "by process 42". */
+  inUse?: string | undefined
+  /** Why the agent cannot use its data directory, or bind its ports. */
+  obstacles: Finding[]
+  /** Absent if the agent has joined. */
+  join?: {
+    attempts: JoinAttempt[]
+    /** Why the members would refuse this agent. */
+    refusal?: string | undefined
+    /** Set if this file's keys fail while the key in `encrypt` works. */
+    staleKeyring?: string | undefined
+    /** Each server's RPC port. */
+    servers: { Node: string; Address: string; RpcPort: number; Rpc: string }[]
+    /** What the servers reply to a request for a certificate, if the agent needs one. */
+    certificateRefusal?: string | undefined
+  }
+  agent?: { name: string; dataDir: string; isServer: boolean; lacksAgentToken: boolean; needsCertificate: boolean }
+}
+
+/** A field is absent if it could not be read, or does not apply. */
+export interface Facts {
+  nowMs: number
+  /** The address of the agent's HTTP API, without a password. */
+  address: string
+  /** This machine's IP addresses. */
+  ownAddresses: readonly string[]
+  /** Whether this machine has the systemd unit `consul`, as the other agents' machines then probably do. */
+  hasUnit: boolean
+  /** Why the agent gave no response, or none that an agent gives. */
+  connectionError?: Error
+  /** Why the caller's token could not be resolved. */
+  tokenError?: string
+  /** Whether the caller has no token, while ACLs deny by default. */
+  isAnonymous?: boolean
+  local?: LocalFacts
+  /** The leader's address; "" if there is none. */
+  leader?: string
+  /** Why the agent could not ask a server for the leader. */
+  leaderError?: string
+  /** The examined agent first. */
+  agents: Examined[]
+  serverReports: ServerReport[]
+  members?: AgentMember[]
+  wanMembers?: AgentMember[]
+  raft?: RaftServer[]
+  autopilot?: AutopilotState
+  replicas?: ReplicaComparison
+  keyring?: KeyringResponse[]
+  roots?: CaRoots
+  backups?: BackupStatus[]
+  peerings?: Peering[]
+  replication?: AclReplicationStatus
+  /** The other datacenters, each with the error of a request to it, or "". */
+  datacenters?: { name: string; error: string }[]
+  policies?: { ID: string; Name: string; words: UnknownRuleWord[] }[]
+  failing?: Failing
+}
+
+/** A finding that accounts for whatever else is wrong with the agents that it `explains`. */
+export interface Diagnosis extends Finding {
+  explains?: readonly string[]
+}
+
+/** @param explained the agents whose trouble an earlier check has found, so that its symptoms are not listed too */
+export type Check = (facts: Facts, explained: ReadonlySet<string>) => Iterable<Diagnosis>
+
+/** In `explains`: the agent could not be examined, or has no servers, for a reason that has been found. */
+export const THIS_AGENT = ''
+
+const ALIVE = 1
+const FAILED = 4
+
+export const isAlive = ({ Status }: AgentMember): boolean => Status === ALIVE
+export const hasFailed = ({ Status }: AgentMember): boolean => Status === FAILED
+export const isServer = ({ Tags }: AgentMember): boolean => Tags.role === 'consul'
+
+export const hasLeader = ({ leader }: Facts): boolean => Boolean(leader)
+
+/** The agents that have reported on themselves. */
+export function reportsOf({ agents }: Facts): (Examined & { report: AgentReport })[] {
+  return agents.flatMap(({ report, ...agent }) => (report === undefined ? [] : { ...agent, report }))
+}

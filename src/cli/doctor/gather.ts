@@ -1,0 +1,142 @@
+/** Reads everything that the checks need from an agent's HTTP API. Each read has a deadline, and none needs a leader. */
+import { ApiError, type Consul, type RequestOptions } from '../../api/index.ts'
+import { messageOf } from '../../base/message-of.ts'
+import type { Millis } from '../../base/text/units.ts'
+import { unknownRuleWords } from '../../model/acl/rule-words.ts'
+import { type Reads, readFailing } from '../status/read.ts'
+import type { AgentSelf, Examined, Facts } from './facts.ts'
+
+/** The first contact, and then each of the two chains of reads, end within these times. */
+const CONTACT_MS: Millis = 4_000
+const READS_MS: Millis = 6_000
+const DIAGNOSTICS_MS: Millis = 8_500
+/** The rules of each policy take a request of their own. */
+const POLICIES_MAX = 500
+const DATACENTERS_MAX = 20
+
+type Contact = Pick<Facts, 'connectionError' | 'tokenError' | 'leader' | 'leaderError'> & {
+  self?: AgentSelf
+  selfError?: unknown
+}
+
+/** Finds out whether an agent responds, whether it reaches a server, and whether it accepts the token. */
+export async function contactAgent(consul: Consul): Promise<Contact> {
+  const options = { timeoutMs: CONTACT_MS }
+  const [version, self, leader] = await Promise.allSettled([
+    // It needs neither a token nor a server. Consul has it since 1.16, and earlier versions respond with 404.
+    consul.agent.version(options),
+    consul.agent.self(options),
+    consul.status.leader(options),
+  ])
+  const isFromAgent = (error: unknown) => error instanceof ApiError && [403, 500].includes(error.status)
+  const isAgent =
+    (version.status === 'fulfilled' && typeof version.value?.HumanVersion === 'string') ||
+    (leader.status === 'fulfilled' ? typeof leader.value === 'string' : isFromAgent(leader.reason))
+  if (!isAgent) {
+    const connectionError = leader.status === 'rejected' ? leader.reason : new Error("the response is not an agent's")
+    return { connectionError }
+  }
+  const selfError = self.status === 'rejected' ? self.reason : undefined
+  const isDenied = selfError instanceof ApiError && selfError.body.includes('Permission denied')
+  return {
+    ...(leader.status === 'fulfilled' ? { leader: leader.value } : { leaderError: reasonOf(leader.reason) }),
+    ...(self.status === 'fulfilled' ? { self: self.value as unknown as AgentSelf } : { selfError }),
+    ...(selfError !== undefined && !isDenied && { tokenError: reasonOf(selfError) }),
+  }
+}
+
+const reasonOf = (error: unknown) => (error instanceof ApiError ? error.body.trim() : messageOf(error))
+
+/** What could not be read is in `reads.unchecked`. */
+export async function gatherFacts(consul: Consul, contact: Contact, reads: Reads): Promise<Partial<Facts>> {
+  const { self, selfError, tokenError, leader, leaderError } = contact
+  if (tokenError !== undefined) return {}
+  if (self === undefined) reads.failed("the agent's settings, tokens, ports and resources", selfError, 'agent:read')
+  const options = { signal: AbortSignal.timeout(READS_MS), stale: true }
+  const { agent, operator } = consul
+  const [agents, members, ofServers, ofLeader] = await Promise.all([
+    self === undefined ? {} : examineAgents(consul, self, reads),
+    reads.attempt('the members', 'node:read', agent.members(options)),
+    leaderError === undefined && {
+      raft: reads.attempt('the Raft configuration', 'operator:read', operator.raftServers(options)),
+      wanMembers:
+        self?.Config.Server && reads.attempt('federation', 'node:read', agent.members({ ...options, wan: true })),
+    },
+    leader ? readFromLeader(consul, self, reads, options) : undefined,
+  ])
+  if (!leader)
+    reads.skipped("the servers' health, backups, policies, peerings and services", 'there is no leader to ask')
+  const { raft, wanMembers } = ofServers || {}
+  const isAnonymous = selfError instanceof ApiError && selfError.body.includes('anonymous token')
+  return { ...agents, members, raft: await raft, wanMembers: (await wanMembers) || undefined, isAnonymous, ...ofLeader }
+}
+
+async function examineAgents(consul: Consul, self: AgentSelf, reads: Reads): Promise<Partial<Facts>> {
+  const own: Examined = { ...self, name: self.Config.NodeName }
+  const subject = "the agents' tokens, ports, clocks, certificates, disks and memory"
+  const found = await reads.attempt(subject, 'agent:read', consul.agent.diagnostics({ timeoutMs: DIAGNOSTICS_MS }))
+  if (found === undefined) return { agents: [own] }
+  const servers = found.Servers.flatMap(({ Node, Report, Error: reason }): Examined | [] => {
+    if (Report !== undefined) return { ...(Report.Self as unknown as AgentSelf), name: Node, report: Report }
+    reads.failed(`the tokens, clock, certificates, disk and memory of ${Node}`, new Error(reason), 'agent:read')
+    return []
+  })
+  return { agents: [{ ...own, report: found.Agent }, ...servers], serverReports: found.Servers }
+}
+
+async function readFromLeader(consul: Consul, self: AgentSelf | undefined, reads: Reads, options: RequestOptions) {
+  const { operator, acl } = consul
+  const { Datacenter, PrimaryDatacenter } = self?.Config ?? {}
+  const isSecondary = Boolean(PrimaryDatacenter) && PrimaryDatacenter !== Datacenter
+  const hasAcls = self?.DebugConfig.ACLsEnabled !== false
+  const isEncrypted = self?.Stats.serf_lan?.encrypted !== 'false'
+  const result = <T>({ value }: { value: T }) => value
+  const [autopilot, replicas, backups, keyring, roots, peerings, replication, datacenters, policies, failing] =
+    await Promise.all([
+      reads.attempt("the servers' health", 'operator:read', operator.autopilotState(options)),
+      reads.attempt('the comparison of replicas', 'operator:read', operator.replicas(options)),
+      reads.attempt('backups', 'operator:read', operator.backups(options).then(result)),
+      isEncrypted
+        ? reads.attempt('the gossip keys', 'keyring:read', consul.keyring.list({ ...options, localOnly: true }))
+        : undefined,
+      reads.attempt("the mesh's CA", '', consul.connect.roots(options).then(result)),
+      reads.attempt('peerings', 'peering:read', consul.peering.list(options)),
+      hasAcls && isSecondary ? reads.attempt('ACL replication', '', acl.replication(options)) : undefined,
+      reads.attempt('other datacenters', '', contactDatacenters(consul, Datacenter, options)),
+      hasAcls ? reads.attempt('policies', 'acl:read', readPolicies(consul, reads, options)) : undefined,
+      readFailing(consul, reads, options),
+    ])
+  return { autopilot, replicas, backups, keyring, roots, peerings, replication, datacenters, policies, failing }
+}
+
+async function contactDatacenters(consul: Consul, own: string | undefined, options: RequestOptions) {
+  // The nearest comes first, which is the agent's own.
+  const names = await consul.catalog.datacenters(options)
+  const others = names.filter((name) => name !== (own ?? names[0])).slice(0, DATACENTERS_MAX)
+  return Promise.all(
+    others.map(async (datacenter) => ({
+      name: datacenter,
+      error: await consul.status.leader({ ...options, datacenter }).then(
+        (leader) => (leader === '' ? 'it has no leader' : ''),
+        (error: unknown) => (options.signal?.aborted ? `no response within ${READS_MS / 1000}s` : reasonOf(error)),
+      ),
+    })),
+  )
+}
+
+/** One at a time, so that they take no more than one connection. */
+async function readPolicies(consul: Consul, reads: Reads, options: RequestOptions): Promise<Facts['policies']> {
+  const { value: listed } = await consul.acl.policies.list(options)
+  // The latest changes are the likeliest cause of a trouble.
+  const newest = listed.toSorted((a, b) => b.ModifyIndex - a.ModifyIndex).slice(0, POLICIES_MAX)
+  const policies = []
+  for (const { ID, Name } of newest) {
+    const policy = await consul.acl.policies.read(ID, options).catch(() => undefined)
+    if (options.signal?.aborted) break
+    policies.push({ ID, Name, words: unknownRuleWords(policy?.Rules ?? '') })
+  }
+  const rest = listed.length - policies.length
+  if (rest > 0)
+    reads.skipped(`the ${rest} policies that were changed longest ago`, 'there are too many to read in time')
+  return policies
+}

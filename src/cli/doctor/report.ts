@@ -1,0 +1,58 @@
+/** Prints the findings of `consul doctor`. Names and messages come from others, so each is kept to one line. */
+import { escapeControls } from '../../base/text/controls.ts'
+import { counted } from '../kv/display.ts'
+import type { Paint } from '../paint.ts'
+import type { Finding, Unchecked } from './finding.ts'
+
+/** `-format=json` prints these fields under these names. */
+export interface Report {
+  /** The worst severity of the findings. */
+  Status: 'passing' | 'warning' | 'critical'
+  /** What needs attention, the likeliest cause first. */
+  Findings: Finding[]
+  /** The findings of the severity `info`. */
+  Advice: Finding[]
+  Unchecked: Unchecked[]
+}
+
+/** @param exports commands that give the remedies' commands the connection settings of this one */
+export function reportOf(all: readonly Finding[], Unchecked: Unchecked[], exports: readonly string[]): Report {
+  const complete = all.map(({ Commands = [], ...finding }) => {
+    const usesAgent = Commands.some((command) => /(?:^|[($ ])consul (?!migrate)\w/.test(command))
+    return Commands.length === 0 ? finding : { ...finding, Commands: usesAgent ? [...exports, ...Commands] : Commands }
+  })
+  const Findings = complete.filter(({ Severity }) => Severity !== 'info')
+  const Status = Findings.some(({ Severity }) => Severity === 'critical')
+    ? 'critical'
+    : Findings.length > 0
+      ? 'warning'
+      : 'passing'
+  return { Status, Findings, Advice: complete.filter(({ Severity }) => Severity === 'info'), Unchecked }
+}
+
+const LABELS = { critical: 'CRITICAL', warning: 'WARNING', info: 'ADVICE' } as const
+const INDENT = ' '.repeat(10)
+
+export function formatReport({ Findings, Advice, Unchecked }: Report, paint: Paint): string {
+  const blocks = [...Findings, ...Advice].map((finding) => formatFinding(finding, paint))
+  const problems =
+    Findings.length === 0 ? paint('passing', 'No problem was found') : `${counted(Findings.length, 'problem')} found`
+  const conclusion = `${problems}${Unchecked.length > 0 ? ' in what could be checked' : ''}.`
+  return [...blocks, ...formatUnchecked(Unchecked), conclusion].join('\n\n')
+}
+
+function formatFinding({ Severity, Summary, Evidence, Remedy, Commands = [], Manual }: Finding, paint: Paint): string {
+  const details = [
+    ...Evidence.map((line) => `- ${line}`),
+    ...(Remedy === undefined ? [] : [Remedy]),
+    ...Commands.map((command) => `  ${command}`),
+    `Manual: docs/${Manual}`,
+  ]
+  const label = paint(Severity, LABELS[Severity].padEnd(INDENT.length))
+  return [label + escapeControls(Summary), ...details.map((line) => INDENT + escapeControls(line))].join('\n')
+}
+
+export function formatUnchecked(unchecked: readonly Unchecked[]): string[] {
+  const lines = unchecked.map(({ Subject, Reason }) => escapeControls(`  ${Subject}: ${Reason}`))
+  return lines.length === 0 ? [] : [['Not checked:', ...lines.sort()].join('\n')]
+}

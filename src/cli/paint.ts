@@ -1,0 +1,16 @@
+/** Colours for the words that state a severity. They are used only on a terminal, and not with NO_COLOR. */
+import type { Io } from './command-types.ts'
+
+const COLOURS = { critical: 31, warning: 33, passing: 32, info: 36 } as const
+
+export type Paint = (severity: keyof typeof COLOURS, text: string) => string
+
+/**
+ * Prints text that has colours. `io.out` would escape them, so `format` must itself escape the control characters in
+ * whatever others have written.
+ */
+export function printPainted(io: Io, format: (paint: Paint) => string): void {
+  if (!io.isTerminal || io.env.NO_COLOR || io.env.TERM === 'dumb') return io.out(format((_, text) => text))
+  const painted = format((severity, text) => `\u001b[${COLOURS[severity]}m${text}\u001b[0m`)
+  io.outBytes(new TextEncoder().encode(`${painted}\n`))
+}

@@ -1,0 +1,121 @@
+/** Prints a datacenter's status on one screen of 24 lines. Long lists and long lines are cut, and JSON has them whole. */
+import { totalOf } from '../../api/overview/availability.ts'
+import { escapeControls } from '../../base/text/controls.ts'
+import { listOf, oneLine, relativeTime } from '../doctor/wording.ts'
+import { counted } from '../kv/display.ts'
+import type { Paint } from '../paint.ts'
+import type { FailedCheck, Status } from './status.ts'
+
+const LABEL_WIDTH = 13
+const TEXT_WIDTH = 120 - LABEL_WIDTH
+/** The lines that each list may take below its first. */
+const LINES_MAX = { servers: 3, services: 5, nodes: 3 }
+
+type Row = [label: string, severity: Parameters<Paint>[0] | undefined, text: string, details?: string[]]
+
+export function formatStatus(status: Status, nowMs: number, paint: Paint): string {
+  const rows = [
+    leaderRow(status),
+    serversRow(status, nowMs),
+    ...healthRows(status, nowMs),
+    ...upkeepRows(status, nowMs),
+  ]
+  const lines = rows.flatMap((row) => {
+    if (row === undefined) return []
+    const [label, severity, text, details = []] = row
+    const first = label.padEnd(LABEL_WIDTH) + (severity === undefined ? fitted(text) : paint(severity, fitted(text)))
+    return [first, ...details.map((line) => ' '.repeat(LABEL_WIDTH) + fitted(`  ${line}`))]
+  })
+  const needsAttention = status.Status === 'critical' || status.Status === 'warning'
+  return [...lines, ...(needsAttention ? ['', 'For causes and remedies, run "consul doctor".'] : [])].join('\n')
+}
+
+function fitted(text: string): string {
+  const chars = [...escapeControls(text.slice(0, 2 * TEXT_WIDTH))]
+  return chars.length <= TEXT_WIDTH ? chars.join('') : `${chars.slice(0, TEXT_WIDTH - 3).join('')}...`
+}
+
+function firstOf(lines: readonly string[], max: number): string[] {
+  return lines.length <= max ? [...lines] : [...lines.slice(0, max - 1), `and ${lines.length - max + 1} more`]
+}
+
+const leaderRow = ({ Leader }: Status): Row =>
+  Leader === '' ? ['Leader', 'critical', 'none'] : ['Leader', undefined, Leader]
+
+function serversRow({ Servers }: Status, nowMs: number): Row | undefined {
+  if (Servers === undefined) return undefined
+  const { Status, Healthy, Total, FailureTolerance, Unhealthy, Missing, Different } = Servers
+  const details = [
+    ...Different.map((name) => `${name}: its state differs from that of the other servers`),
+    ...Unhealthy.map(({ Name, Problem }) => `${Name}: ${Problem}`),
+    ...Missing.map(
+      ({ Name, RemovedAt, Problem }) =>
+        `${Name}: missing; ${Problem?.Detail ?? 'it failed'}, and was removed ${relativeTime(RemovedAt, nowMs)}`,
+    ),
+  ]
+  const text = `${Healthy} of ${Total} healthy, tolerating ${FailureTolerance === 0 ? 'no failure' : counted(FailureTolerance, 'failure')}`
+  return [
+    'Servers',
+    Status === 'critical' || Status === 'warning' ? Status : 'passing',
+    text,
+    firstOf(details, LINES_MAX.servers),
+  ]
+}
+
+function healthRows({ FailingServices, FailingNodes, Drains, Unchecked }: Status, nowMs: number): Row[] {
+  if (FailingServices === undefined || FailingNodes === undefined || Drains === undefined) return []
+  const outputOf = ({ Name, Output }: FailedCheck) =>
+    oneLine(Output.slice(0, 2 * TEXT_WIDTH)) || `the check "${Name}" has no output`
+  const since = (time?: string) => (time === undefined ? '' : ` (${relativeTime(time, nowMs).replace(' ago', '')})`)
+  const services = FailingServices.map(({ Name, Instances, Checks: [first] }) => {
+    const count = Instances === undefined ? '' : `, ${Instances.Passing} of ${totalOf(Instances)} passing`
+    return `${Name}${count}${first === undefined ? '' : `; on ${first.Node}${since(first.Since)}: ${outputOf(first)}`}`
+  })
+  const nodes = FailingNodes.map(
+    ({ Name, Checks: [first] }) => `${Name}${since(first?.Since)}: ${first ? outputOf(first) : ''}`,
+  )
+  const isPartial = Unchecked.some(({ Subject }) => Subject.includes('failing services'))
+  const row = (label: string, all: readonly { Status: string }[], lines: string[], max: number): Row => {
+    if (all.length === 0)
+      return isPartial
+        ? [label, undefined, 'none failing among those that could be read']
+        : [label, 'passing', 'none failing']
+    return [
+      label,
+      all.some(({ Status }) => Status === 'critical') ? 'critical' : 'warning',
+      `${all.length} failing`,
+      firstOf(lines, max),
+    ]
+  }
+  const drains = listOf(Drains.map(({ Node, ServiceID }) => (ServiceID === '' ? Node : `${ServiceID} on ${Node}`)))
+  return [
+    row('Services', FailingServices, services, LINES_MAX.services),
+    row('Nodes', FailingNodes, nodes, LINES_MAX.nodes),
+    ['Drains', undefined, Drains.length === 0 ? 'none' : `in maintenance: ${drains}`],
+  ]
+}
+
+function upkeepRows(
+  { Certificate, Backup, FailingPeerings = [], Unchecked }: Status,
+  nowMs: number,
+): (Row | undefined)[] {
+  const backup =
+    Backup &&
+    `${Backup.Time === '' ? 'none has succeeded' : relativeTime(Backup.Time, nowMs)}${Backup.Error && `; failing: ${oneLine(Backup.Error)}`}`
+  const isBackupKnown = !Unchecked.some(({ Subject }) => Subject === 'backups' || Subject === 'the datacenter')
+  const reasons = [...new Set(Unchecked.map(({ Reason }) => Reason))].map((reason) => {
+    return `${listOf(Unchecked.flatMap(({ Subject, Reason }) => (Reason === reason ? Subject : [])))}: ${reason}`
+  })
+  return [
+    Certificate && [
+      'Certificate',
+      Certificate.Status,
+      `${Certificate.Name} ${Date.parse(Certificate.NotAfter) > nowMs ? 'expires' : 'expired'} ${relativeTime(Certificate.NotAfter, nowMs)}`,
+    ],
+    isBackupKnown ? ['Last backup', Backup?.Status, backup ?? 'none scheduled'] : undefined,
+    FailingPeerings.length > 0
+      ? ['Peerings', FailingPeerings[0]!.Status, `failing: ${listOf(FailingPeerings.map(({ Name }) => Name))}`]
+      : undefined,
+    reasons.length > 0 ? ['Not checked', undefined, reasons[0]!, firstOf(reasons.slice(1), 2)] : undefined,
+  ]
+}

@@ -1,0 +1,87 @@
+/** The reads of `consul status`, which are those of the web UI's overview. `consul doctor` shares some. */
+import { ApiError, type Consul, type RequestOptions } from '../../api/index.ts'
+import { attribute, FAILING_INSTANCES } from '../../api/overview/attribute.ts'
+import { type FailingCheck, untimed } from '../../api/overview/failures.ts'
+import { messageOf } from '../../base/message-of.ts'
+import type { Unchecked } from '../doctor/finding.ts'
+
+/** The feature is switched off, so there is nothing to check. */
+const DISABLED = /Connect must be enabled|peering must be enabled|ACL support disabled/i
+const UNSUPPORTED = /can't find (?:method|service)|cannot be used yet/
+
+/** Collects what could not be read, with the reason. */
+export class Reads {
+  readonly unchecked: Unchecked[] = []
+
+  /** @returns undefined if the read fails */
+  async attempt<T>(subject: string, permission: string, read: Promise<T>): Promise<T | undefined> {
+    try {
+      return await read
+    } catch (error) {
+      this.failed(subject, error, permission)
+      return undefined
+    }
+  }
+
+  failed(Subject: string, error: unknown, Permission: string): void {
+    const text = error instanceof ApiError ? error.body.trim() : messageOf(error)
+    if (DISABLED.test(text)) return
+    if (text.includes('Permission denied') && Permission !== '') this.denied(Subject, Permission)
+    else if (isUnsupported(error)) this.skipped(Subject, 'the agent or a server runs Consul or an earlier release')
+    else if (/abort|timeout|timed out/i.test(text)) this.skipped(Subject, 'there was no response in time')
+    else this.skipped(Subject, text)
+  }
+
+  denied(Subject: string, Permission: string): void {
+    this.unchecked.push({ Subject, Reason: `the token lacks ${Permission}`, Permission })
+  }
+
+  skipped(Subject: string, Reason: string): void {
+    this.unchecked.push({ Subject, Reason })
+  }
+}
+
+const isUnsupported = (error: unknown) =>
+  error instanceof ApiError && (error.status === 404 || UNSUPPORTED.test(error.body))
+
+export type Failing = ReturnType<typeof attribute> & {
+  /** False if ACLs may hide failures. */
+  isComplete: boolean
+}
+
+/** While nothing fails, this is one small read, whatever the size of the catalog. */
+export async function readFailing(consul: Consul, reads: Reads, options: RequestOptions): Promise<Failing | undefined> {
+  const subject = 'failing services and nodes'
+  const found = await reads.attempt(subject, 'node:read and service:read', failingChecks(consul, options))
+  if (found === undefined) return undefined
+  const { checks, isWhole, isComplete, isTimed } = found
+  if (!isComplete) reads.denied(`some ${subject}`, 'node:read and service:read on all names')
+  // Consul cannot count instances by health, and would list all nodes of all services.
+  const selection = { ...options, brief: true, filter: isTimed ? '' : FAILING_INSTANCES }
+  const summaries =
+    checks.length === 0 ? undefined : await reads.attempt('failing services', '', consul.ui.services(selection))
+  return { ...attribute(checks, isWhole, summaries?.value ?? []), isComplete }
+}
+
+async function failingChecks(consul: Consul, options: RequestOptions) {
+  try {
+    const { Failing, FailingCount, Complete } = (await consul.ui.healthHistory(options)).value
+    return {
+      checks: Failing as FailingCheck[],
+      isWhole: Failing.length === FailingCount,
+      isComplete: Complete,
+      isTimed: true,
+    }
+  } catch (error) {
+    if (!isUnsupported(error)) throw error
+  }
+  const everything = (['node', 'service'] as const).map((Resource) => ({ Resource, Access: 'read' as const }))
+  const [critical, warning, permissions] = await Promise.all([
+    consul.health.state('critical', options),
+    consul.health.state('warning', options),
+    // Consul does not tell an anonymous caller that it has filtered a result.
+    consul.acl.authorize(everything, options).catch(() => []),
+  ])
+  const isComplete = permissions.every(({ Allow }) => Allow)
+  return { checks: [...critical.value, ...warning.value].map(untimed), isWhole: true, isComplete, isTimed: false }
+}

@@ -1,0 +1,173 @@
+/** Judges a datacenter by the rules of the web UI's overview (api/overview). `-format=json` prints the result as it is. */
+import type { AutopilotState } from '../../api/endpoints/operator.ts'
+import type { Consul, MissingServer } from '../../api/index.ts'
+import {
+  assessCertificates,
+  assessQuorum,
+  lastBackupTime,
+  type Severity,
+  severityOfBackup,
+  severityOfPeering,
+  type Verdict,
+  worstVerdict,
+} from '../../api/overview/assess.ts'
+import type { FailingService } from '../../api/overview/attribute.ts'
+import { availabilityOfService, type InstanceHealth, severityOf } from '../../api/overview/availability.ts'
+import type { FailingCheck } from '../../api/overview/failures.ts'
+import { causesOf, conditionOf } from '../../api/overview/health.ts'
+import type { Unchecked } from '../doctor/finding.ts'
+import { type Failing, Reads, readFailing } from './read.ts'
+
+const READ_MS = 5_000
+
+export interface FailedCheck {
+  Node: string
+  Name: string
+  Status: string
+  Output: string
+  /** RFC 3339; absent if the servers do not record it. */
+  Since?: string | undefined
+}
+
+export interface Status {
+  /** `unchecked` if nothing is known to be wrong, but the servers or the checks could not be read. */
+  Status: Severity | 'unchecked'
+  /** The leader's name, or its address if the token may not read the servers; "" if there is none. */
+  Leader: string
+  Servers?: {
+    Status: Verdict
+    Healthy: number
+    Total: number
+    FailureTolerance: number
+    Unhealthy: { Name: string; Problem: string }[]
+    Missing: MissingServer[]
+    /** The servers whose state differs from the others'. */
+    Different: string[]
+  }
+  FailingServices?: { Name: string; Status: Severity; Instances?: InstanceHealth | undefined; Checks: FailedCheck[] }[]
+  FailingNodes?: { Name: string; Status: Severity; Checks: FailedCheck[] }[]
+  /** The nodes and instances in maintenance. `ServiceID` is "" for a node. */
+  Drains?: { Node: string; ServiceID: string; Since?: string | undefined }[]
+  /** The one in the worst state, or else the next to expire among those that are not renewed automatically. */
+  Certificate?: { Name: string; Status: Severity; NotAfter: string }
+  /** `Time` is "" if no backup has succeeded. Absent if none are scheduled. */
+  Backup?: { Status: Severity; Time: string; Error: string }
+  FailingPeerings?: { Name: string; Status: Severity; State: string }[]
+  Unchecked: Unchecked[]
+}
+
+/** Rejects if the agent does not respond. @param isLocal whether the datacenter is the agent's own */
+export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number): Promise<Status> {
+  const options = { timeoutMs: READ_MS }
+  const stale = { ...options, stale: true }
+  const reads = new Reads()
+  const leader = await consul.status.leader(options).catch(async (error: unknown) => {
+    // An agent that responds to this, but reaches no server, is a finding and not an error.
+    if (!isLocal || !/No known Consul servers|No cluster leader|rpc error|no response/.test(String(error))) throw error
+    await consul.agent
+      .members({ timeoutMs: 1_000 })
+      .catch((cause) => (/response code/.test(String(cause)) ? [] : Promise.reject(error)))
+    reads.failed('the datacenter', error, '')
+    return undefined
+  })
+  if (leader === undefined) return { Status: 'critical', Leader: '', Unchecked: reads.unchecked }
+  const ofLeader = <T>(subject: string, permission: string, read: () => Promise<T>) =>
+    leader === '' ? undefined : reads.attempt(subject, permission, read())
+  if (leader === '')
+    reads.skipped('the servers, peerings and current health', 'there is no leader, so the catalog is not updated')
+  const [autopilot, replicas, failing, roots, report, backups, peerings, self] = await Promise.all([
+    ofLeader('the servers', 'operator:read', () => consul.operator.autopilotState(options)),
+    ofLeader('the comparison of replicas', 'operator:read', () => consul.operator.replicas(options)),
+    readFailing(consul, reads, stale),
+    reads.attempt("the mesh's CA", '', consul.connect.roots(stale)),
+    isLocal ? ofLeader("this agent's certificates", 'agent:read', () => consul.agent.certificates(options)) : undefined,
+    reads.attempt('backups', 'operator:read', consul.operator.backups(stale)),
+    ofLeader('peerings', 'peering:read', () => consul.peering.list(options)),
+    isLocal
+      ? consul.agent
+          .self(options)
+          .catch((error) => (/ACL not found/.test(String(error)) ? Promise.reject(error) : undefined))
+      : undefined,
+  ])
+  const asRead = <T>(value: T | undefined) => ({ value, missing: value === undefined, failure: undefined })
+  const quorum = assessQuorum(asRead(leader), asRead(autopilot), self?.DebugConfig?.DevMode === true)
+  const Different = replicas?.Servers.filter(({ Status }) => Status === 'different').map(({ Name }) => Name) ?? []
+  const serversVerdict = Different.length > 0 ? 'critical' : quorum.verdict
+  const certificates = assessCertificates(roots?.value, report, nowMs)
+  const worstCertificate = worstVerdict(certificates.map(({ severity }) => severity))
+  const certificate = certificates.find(
+    ({ severity, isRenewed }) => severity === worstCertificate && (severity !== 'passing' || !isRenewed),
+  )
+  const backupStatuses = backups?.value ?? []
+  const status = {
+    Leader: autopilot?.Servers[autopilot.Leader]?.Name ?? leader,
+    ...(autopilot && { Servers: { Status: serversVerdict, ...serversOf(autopilot), Different } }),
+    ...(failing && failuresOf(failing)),
+    ...(certificate && {
+      Certificate: { Name: certificate.name, Status: certificate.severity, NotAfter: certificate.notAfter },
+    }),
+    ...(backupStatuses.length > 0 && {
+      Backup: {
+        Status: worstVerdict(backupStatuses.map((each) => severityOfBackup(each, nowMs))) as Severity,
+        Time: lastBackupTime(backupStatuses) ?? '',
+        Error: backupStatuses.find(({ Failures }) => Failures > 0)?.LastFailure?.Error ?? '',
+      },
+    }),
+    FailingPeerings: peerings
+      ?.map((each) => ({ Name: each.Name, Status: severityOfPeering(each), State: each.State }))
+      .filter(({ Status }) => Status !== 'passing'),
+  }
+  const verdict = worstVerdict([
+    serversVerdict,
+    failing === undefined ? 'unchecked' : failing.verdict,
+    failing?.isComplete ? 'passing' : 'unchecked',
+    worstCertificate,
+    status.Backup?.Status ?? 'passing',
+    ...(status.FailingPeerings ?? []).map(({ Status }) => Status),
+  ])
+  return { Status: verdict as Status['Status'], ...status, Unchecked: reads.unchecked }
+}
+
+function serversOf({ Servers, FailureTolerance, Missing = [] }: AutopilotState) {
+  const all = Object.values(Servers)
+  const unhealthy = all.filter(({ Healthy }) => !Healthy)
+  return {
+    Healthy: all.length - unhealthy.length,
+    Total: all.length + Missing.length,
+    FailureTolerance,
+    Unhealthy: unhealthy.map(({ Name, Problem, NodeStatus }) => ({
+      Name,
+      Problem: Problem?.Detail ?? `its gossip status is ${NodeStatus}`,
+    })),
+    Missing,
+  }
+}
+
+/** For one service or node. The others are mostly the same check on further instances. */
+const CHECKS_MAX = 10
+
+function failuresOf({
+  services,
+  nodes,
+  maintenance,
+}: Failing): Pick<Status, 'FailingServices' | 'FailingNodes' | 'Drains'> {
+  const checksOf = (checks: readonly FailingCheck[]): FailedCheck[] =>
+    checks
+      .slice(0, CHECKS_MAX)
+      .map(({ Node, Name, Status, Output, Time }) => ({ Node, Name, Status, Output, Since: Time }))
+  const ofService = ({ service, checks }: FailingService) => ({
+    Name: service.PeerName ? `${service.Name} of the peer ${service.PeerName}` : service.Name,
+    Status: severityOf(availabilityOfService(service)) ?? 'warning',
+    Instances: service.InstanceHealth,
+    Checks: checksOf(checks),
+  })
+  return {
+    FailingServices: services.map(ofService),
+    FailingNodes: nodes.map((checks) => ({
+      Name: checks[0]!.Node,
+      Status: conditionOf(checks) === 'warning' ? 'warning' : 'critical',
+      Checks: checksOf(causesOf(checks)),
+    })),
+    Drains: maintenance.planned.checks.map(({ Node, ServiceID, Time }) => ({ Node, ServiceID, Since: Time })),
+  }
+}
