@@ -219,6 +219,7 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'operator.setFeatureGate': ({ operator }) => operator.setFeatureGate('g', true, { cas: 1 }),
   'operator.top': ({ operator }) => operator.top({ groupBy: ['method'], sort: 'bytes', limit: 5, node: 'n' }),
   'operator.usage': ({ operator }) => operator.usage({ global: true }),
+  'operator.dismissServer': ({ operator }) => operator.dismissServer('s3'),
   'operator.skipEntry': ({ operator }) => operator.skipEntry(7, { lostServers: ['a'] }),
   'operator.transferLeader': ({ operator }) => operator.transferLeader({ id: 'i' }),
 

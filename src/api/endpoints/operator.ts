@@ -46,7 +46,7 @@ export interface AutopilotConfiguration {
 
 /** Why a server is unhealthy. Consul does not report it. */
 export interface ServerProblem {
-  /** disk, cpu, link or lag. */
+  /** certificate, disk, cpu, link or lag. */
   Kind: string
   Detail: string
 }
@@ -67,10 +67,23 @@ export interface ServerHealth {
   Problem?: ServerProblem
 }
 
+/** A server that autopilot removed because it failed, and that nothing has replaced. Consul does not report it. */
+export interface MissingServer {
+  ID: string
+  Name: string
+  Address: string
+  /** RFC 3339. */
+  RemovedAt: string
+  /** Set if more is known than that it failed, such as that its certificate had expired. */
+  Problem?: ServerProblem
+}
+
 export interface ClusterHealth {
   Healthy: boolean
   FailureTolerance: number
   Servers: ServerHealth[] | null
+  /** Omitted if there are none. They do not affect `Healthy`. */
+  Missing?: MissingServer[]
 }
 
 export interface AutopilotServer {
@@ -102,6 +115,8 @@ export interface AutopilotState {
   /** The leader's server ID. `Voters` lists server IDs too. */
   Leader: string
   Voters: string[] | null
+  /** Omitted if there are none. They do not affect `Healthy`. */
+  Missing?: MissingServer[]
 }
 
 export interface ServiceUsage {
@@ -130,6 +145,8 @@ export interface Operator {
   health(options?: RequestOptions): Promise<ClusterHealth>
   /** Autopilot's full state of the servers. */
   autopilotState(options?: OperatorReadOptions): Promise<AutopilotState>
+  /** Stops reporting a server, given by name or ID, as missing. A Proconsul extension. */
+  dismissServer(name: string, options?: RequestOptions): Promise<void>
   /** Usage by datacenter: of the requested one, or with `global` of all reachable ones. */
   usage(options?: OperatorReadOptions & { global?: boolean }): Promise<Record<string, ServiceUsage>>
   /** The callers that recently caused the most load on the servers, or on the one named `node`. */
@@ -186,6 +203,9 @@ export function makeOperator(caller: Caller): Operator {
     },
     async autopilotState(options) {
       return decodeJson<AutopilotState>(expectOk(await caller.send('GET', '/v1/operator/autopilot/state', options)))
+    },
+    async dismissServer(name, options) {
+      expectOk(await caller.send('DELETE', `/v1/operator/autopilot/missing/${encodeURIComponent(name)}`, options))
     },
     async usage(options) {
       const parameters = { global: options?.global || undefined }

@@ -32,6 +32,8 @@ export interface CertificateStatus {
   requires_manual_rotation: boolean
   /** The file of an agent's certificate. */
   path?: string
+  /** Set if a CA of the certificate's chain expires first. `not_after` and the severity are then that CA's. */
+  limited_by?: { subject: string; file: string }
   node_name?: string
   renewal_failure?: RenewalFailure
 }
