@@ -27,6 +27,12 @@ groups:
         labels: { severity: warning }
         annotations: { summary: 'Server {{ $labels.server }} of {{ $labels.cluster }} is unhealthy: {{ $labels.problem }}' }
 
+      - alert: ConsulServerMissing
+        expr: max by (cluster) (consul_autopilot_missing_servers) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: '{{ $labels.cluster }} has lost {{ $value }} of its servers, and nothing has replaced them' }
+
       - alert: ConsulFrequentElections
         expr: sum by (cluster) (increase(consul_raft_state_leader[30m])) > 3.5
         labels: { severity: warning }

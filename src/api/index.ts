@@ -94,6 +94,7 @@ export type { Keyring, KeyringOptions, KeyringResponse } from './endpoints/keyri
 export type {
   AutopilotConfiguration,
   ClusterHealth,
+  MissingServer,
   Operator,
   RaftServer,
   ServerHealth,

@@ -199,6 +199,7 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   operator: { synopsis: 'Provides cluster-level tools for Consul operators', module: operator },
   'operator agentless': { synopsis: 'Show the status of leases and external checks', module: agentless },
   'operator autopilot': { synopsis: 'Inspect and configure Autopilot', module: operator },
+  'operator autopilot dismiss': { synopsis: 'Stop reporting a removed server as missing', module: operatorState },
   'operator autopilot get-config': { synopsis: "Show Autopilot's settings", module: operator },
   'operator autopilot set-config': { synopsis: "Change Autopilot's settings", module: operator },
   'operator autopilot state': { synopsis: 'Display the Autopilot state of the servers', module: operatorState },

@@ -316,6 +316,7 @@ const HANDLERS = {
   'KVS.Restore': { ...WRITE, changes: 'data' },
   'Operator.AutopilotGetConfiguration': { ...OPERATOR_READ, retry: 'repeatable' },
   'Operator.AutopilotState': { ...OPERATOR_READ, server: 'leader', retry: 'repeatable' },
+  'Operator.DismissServer': { ...SINGLE_ATTEMPT, ...DIAGNOSTIC },
   // This and RaftSkipEntry name one log entry, which is skipped once.
   'Operator.RaftEntryStep': { ...OPERATOR_READ, server: 'any', retry: 'repeatable' },
   'Operator.RaftGetConfiguration': { ...OPERATOR_READ, retry: 'repeatable' },

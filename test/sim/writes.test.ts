@@ -32,6 +32,7 @@ const NOT_MODELLED: Record<string, Method[]> = {
     'Operator.TransferLeader',
   ],
   'it is acknowledged before it is stored, as in Consul': ['Coordinate.Update'],
+  'it needs a failed server, as in test/system/sim/missing-servers.test.ts': ['Operator.DismissServer'],
   'it succeeds once in the life of a cluster': ['ACL.BootstrapTokens'],
   'they need signatures, an identity provider or a peer': [
     'ACL.Login',

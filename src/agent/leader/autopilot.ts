@@ -36,6 +36,7 @@ import type { Replica } from '../raft/replica.ts'
 import type { Pool } from '../rpc/pool.ts'
 import { handOverIfUnreachable, handOverOnDiskError } from './autopilot-handover.ts'
 import type { Duty } from './leadership.ts'
+import { MissingServers } from './missing-servers.ts'
 import { ProblemReports } from './problem-reports.ts'
 import { healthFromFollower, type StatsOf, sampleServers } from './server-health.ts'
 
@@ -60,7 +61,7 @@ export interface AutopilotDeps {
   nodeId: string
   host: Pick<Host, 'now' | 'date' | 'wake' | 'metrics'>
   store: Pick<Store, 'read'>
-  replica: Pick<Replica, 'status' | 'change' | 'role' | 'diskError' | 'transfer'>
+  replica: Pick<Replica, 'status' | 'change' | 'role' | 'diskError' | 'transfer' | 'propose'>
   pool: Pick<Pool, 'call'>
   /** This server's reply to `Status.RaftStats`. */
   ownStats(): ServerStats
@@ -70,6 +71,7 @@ export interface AutopilotDeps {
 }
 
 export class Autopilot implements Duty {
+  readonly missing: MissingServers
   readonly #deps: AutopilotDeps
   readonly #log: Log
   readonly #problems: ProblemReports
@@ -87,12 +89,14 @@ export class Autopilot implements Duty {
     this.#deps = deps
     this.#log = deps.log.named('autopilot')
     this.#problems = new ProblemReports(deps.host.metrics, this.#log)
+    this.missing = new MissingServers(deps, this.#log)
   }
 
   start(): void {
     const repeat = (ms: Millis, run: () => void) => this.#timers.push(every(this.#deps.host, ms, run))
     this.#leading = true
     this.#lastHealth = null
+    this.missing.start()
     this.#reconcileAll()
     repeat(RECONCILE_MS, () => this.#reconcileAll())
     this.#firstCheck = this.#updateHealth()
@@ -112,6 +116,7 @@ export class Autopilot implements Duty {
     this.#leading = false
     this.#generation += 1
     this.#problems.clear()
+    this.missing.stop()
     for (const cancel of this.#timers.splice(0)) cancel()
   }
 
@@ -130,7 +135,9 @@ export class Autopilot implements Duty {
     if (lowestRaftVersion(this.#servers()) < RAFT_VERSION_FOR_HEALTH) {
       throw new ConsulError('refused', 'all servers must have raft_protocol set to 3 or higher to use this endpoint')
     }
-    return this.#lastHealth?.reply ?? { Healthy: false, FailureTolerance: 0, Servers: null }
+    const reply = this.#lastHealth?.reply ?? { Healthy: false, FailureTolerance: 0, Servers: null }
+    const Missing = this.missing.list()
+    return Missing.length === 0 ? reply : { ...reply, Missing }
   }
 
   /** The health for the gauges, on any server. Undefined while the cluster has no autopilot configuration. */
@@ -147,6 +154,7 @@ export class Autopilot implements Duty {
       if (!this.#leading) return
       try {
         await run()
+        await this.missing.recheck()
       } catch (error) {
         this.#log.error('failed to change the Raft configuration', { error: messageOf(error) })
       }
@@ -172,6 +180,8 @@ export class Autopilot implements Duty {
     if (server === undefined) return
     this.#enqueue(async () => {
       if (event === 'reap' || member.status === 'left') {
+        // Gossip also reaps a failed server that was never cleaned up.
+        if (member.status === 'failed') await this.#recordFailures([server.id])
         await this.#applyChanges(planLeave(server, this.#peers(), this.#deps.nodeId), '', server.name)
       } else if (member.status === 'alive') {
         const { changes, error } = planJoin(server, this.#servers(), this.#peers(), this.#deps.nodeId)
@@ -246,11 +256,18 @@ export class Autopilot implements Duty {
     const failed = new Set(members().flatMap(({ name, status }) => (status === 'failed' ? name : [])))
     const { forceLeave, changes, error } = cleanup(this.#servers(), failed, this.#peers(), nodeId, autopilotConfig)
     if (error !== undefined) this.#log.debug('failed to remove dead servers', { error })
+    const dead = this.#servers().filter(({ name }) => forceLeave.includes(name))
+    await this.#recordFailures([...dead, ...changes].flatMap((each) => ('id' in each ? each.id : [])))
+    if (!this.#leading) return
     for (const name of forceLeave) {
       this.#log.info('attempting removal of failed server node', { name })
       await this.#deps.forceLeave(name)
     }
     await this.#applyChanges(changes, '')
+  }
+
+  #recordFailures(ids: string[]): Promise<void> {
+    return this.missing.recordFailures(ids, this.#lastHealth?.reply.Servers ?? [])
   }
 
   #servers(): ServerIdentity[] {

@@ -174,6 +174,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
     renewSession: timers.renew,
     queueCoordinate: timers.queueCoordinate,
     health: () => autopilot.health(),
+    dismissServer: (name) => autopilot.missing.dismiss(name),
     healthSummary: () => autopilot.summary(),
     ca,
     reassert: () => leadership.reassert(),

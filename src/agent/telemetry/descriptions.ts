@@ -316,8 +316,9 @@ export const SERVER_DESCRIPTIONS = {
   gauge: {
     'autopilot.failure_tolerance': 'Number of servers that can fail without loss of quorum.',
     'autopilot.healthy': '1 if all servers are healthy, otherwise 0.',
+    'autopilot.missing_servers': 'Failed servers that autopilot removed and nothing has replaced, on the leader.',
     'autopilot.server_problem':
-      '1 for each unhealthy server, on the leader. The label `problem` is `disk`, `cpu`, `link` or `lag`.',
+      '1 for each unhealthy server, on the leader. The label `problem` is `certificate`, `disk`, `cpu`, `link` or `lag`.',
     'backup.age': 'Seconds since the last good scheduled backup, by source.',
     'backup.failures': 'Consecutive scheduled backups with an error, by source.',
     ...replicated('acl-policies', 'policies'),

@@ -187,6 +187,7 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Operator.AutopilotSetConfiguration': OPERATOR_WRITE,
   'Operator.ServerHealth': OPERATOR_READ,
   'Operator.AutopilotState': OPERATOR_READ,
+  'Operator.DismissServer': OPERATOR_WRITE,
   'Operator.Top': OPERATOR_READ,
   'Operator.RaftEntryStep': OPERATOR_WRITE,
   'Operator.RaftSkipEntry': OPERATOR_WRITE,

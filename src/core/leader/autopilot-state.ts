@@ -29,6 +29,7 @@ export function autopilotState(health: OperatorHealthReply, detailsOf: (id: stri
       .filter(({ Voter }) => Voter)
       .sort(compareVoters)
       .map(({ ID }) => ID),
+    ...(health.Missing && { Missing: health.Missing }),
   }
 }
 

@@ -562,6 +562,7 @@ test('only these methods are implemented by handlers', () => {
     'KVS.Restore',
     'Operator.AutopilotGetConfiguration',
     'Operator.AutopilotState',
+    'Operator.DismissServer',
     'Operator.RaftEntryStep',
     'Operator.RaftGetConfiguration',
     'Operator.RaftRemovePeerByAddress',

@@ -37,7 +37,7 @@ export interface RaftRemovePeerRequest extends WriteRequest, ToDatacenter {
 
 /** Why a server is unhealthy. */
 export interface ServerProblem {
-  Kind: 'disk' | 'cpu' | 'link' | 'lag'
+  Kind: 'certificate' | 'disk' | 'cpu' | 'link' | 'lag'
   /** A clause for the operator. */
   Detail: string
 }
@@ -63,11 +63,29 @@ export interface ServerHealth {
   Problem?: ServerProblem | undefined
 }
 
+/** A server that autopilot removed because it failed, and that nothing has replaced. */
+export interface MissingServer {
+  ID: string
+  Name: string
+  Address: string
+  /** RFC 3339. */
+  RemovedAt: string
+  /** Set if more is known than that it failed. */
+  Problem?: ServerProblem | undefined
+}
+
+export interface DismissServerRequest extends WriteRequest, ToDatacenter {
+  /** The name or ID of a missing server. */
+  Name: string
+}
+
 export interface OperatorHealthReply {
   Healthy: boolean
   /** Number of healthy voters that can fail without losing quorum. */
   FailureTolerance: number
   Servers: ServerHealth[] | null
+  /** Proconsul only; absent if there are none. */
+  Missing?: MissingServer[] | null | undefined
 }
 
 /** Autopilot's view of a server, with the field names of github.com/hashicorp/raft-autopilot. */
@@ -100,6 +118,8 @@ export interface AutopilotState {
   Leader: string
   /** Voter IDs: the leader first, then healthy servers, then by longest stable time. */
   Voters: string[] | null
+  /** Proconsul only; absent if there are none. */
+  Missing?: MissingServer[] | null | undefined
 }
 
 export interface TransferLeaderRequest extends WriteRequest, ToDatacenter {
@@ -137,6 +157,8 @@ export interface OperatorMethods extends FeatureGateMethods {
   'Operator.ServerHealth': { args: DCSpecificRequest; reply: OperatorHealthReply }
   'Operator.AutopilotState': { args: DCSpecificRequest; reply: AutopilotState }
   'Operator.Backups': { args: DCSpecificRequest; reply: BackupRecords }
+  /** A Proconsul extension. */
+  'Operator.DismissServer': { args: DismissServerRequest; reply: { Dismissed: boolean } }
   /** A Proconsul extension. */
   'Operator.Top': { args: TopRequest; reply: TopReport }
   'Operator.RaftSkipEntry': { args: SkipEntryRequest; reply: SkipEntryResult }

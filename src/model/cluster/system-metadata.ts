@@ -30,3 +30,6 @@ export const KEEP_LISTED_SERVICES = 'proconsul-keep-listed-services'
 
 /** Set for good once this datacenter has joined a primary as a secondary with ACLs. The value names that primary. */
 export const ACL_SECONDARY = 'proconsul-acl-secondary'
+
+/** The servers that autopilot removed and nothing has replaced (core/leader/missing-servers.ts). */
+export const MISSING_SERVERS = 'proconsul-missing-servers'

@@ -105,6 +105,8 @@ import { KV_PAGE_CODECS } from '../structs/kv-page.ts'
 import {
   autopilotState,
   backupRecords,
+  dismissServerRequest,
+  dismissServerResponse,
   entryStatus,
   entryStepRequest,
   operatorHealthReply,
@@ -339,6 +341,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   'Operator.RaftSkipEntry': { args: skipEntryRequest, reply: skipEntryResult },
   'Operator.RaftEntryStep': { args: entryStepRequest, reply: entryStatus },
   'Operator.AutopilotState': { args: dcSpecific, reply: autopilotState },
+  'Operator.DismissServer': { args: dismissServerRequest, reply: dismissServerResponse },
   'Operator.Backups': { args: dcSpecific, reply: backupRecords },
   'Operator.FeatureGates': { args: dcSpecific, reply: indexedFeatureGates },
   'Operator.SetFeatureGate': { args: setFeatureGateRequest, reply: featureGateSetResponse },

@@ -3,6 +3,8 @@ import type { BackupRecords } from '../../model/cluster/backup.ts'
 import type {
   AutopilotServer,
   AutopilotState,
+  DismissServerRequest,
+  MissingServer,
   OperatorHealthReply,
   RaftConfigurationResponse,
   RaftRemovePeerRequest,
@@ -99,10 +101,22 @@ export const serverHealth = struct<ServerHealth>({
   Problem: sparse(serverProblem),
 })
 
+export const missingServer = struct<MissingServer>({
+  ID: text,
+  Name: text,
+  Address: text,
+  RemovedAt: text,
+  Problem: sparse(serverProblem),
+})
+
+export const dismissServerRequest = struct<DismissServerRequest>({ ...WRITE_REQUEST, ...TO_DATACENTER, Name: text })
+export const dismissServerResponse = struct<{ Dismissed: boolean }>({ Dismissed: bool })
+
 export const operatorHealthReply = struct<OperatorHealthReply>({
   Healthy: bool,
   FailureTolerance: int,
   Servers: list(serverHealth),
+  Missing: sparse(list(missingServer)),
 })
 
 export const autopilotState = struct<AutopilotState>({
@@ -132,6 +146,7 @@ export const autopilotState = struct<AutopilotState>({
   ),
   Leader: text,
   Voters: list(text),
+  Missing: sparse(list(missingServer)),
 })
 
 export const transferLeaderRequest = struct<TransferLeaderRequest>({ ...WRITE_REQUEST, ...TO_DATACENTER, ID: text })

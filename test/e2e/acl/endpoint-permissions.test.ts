@@ -109,6 +109,7 @@ const SAMPLES: Record<string, Sample> = {
   'GET /v1/session/info/': { end: '{session}' },
   'PUT /v1/snapshot': { body: 'none' },
   'DELETE /v1/operator/raft/peer': { end: '?id=none' },
+  'DELETE /v1/operator/autopilot/missing/': { end: 'none' },
   'POST /v1/operator/raft/skip-entry': { end: '?entry=1' },
   'POST /v1/operator/raft/transfer-leader': { end: '?id=none' },
 }

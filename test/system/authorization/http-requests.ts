@@ -258,6 +258,7 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
   'POST /v1/peering/establish': () => ({ body: { PeerName: 'dc1', PeeringToken: 'junk' } }),
   ...each(() => ({ query: { id: 'none' } }), 'DELETE /v1/operator/raft/peer', 'POST /v1/operator/raft/transfer-leader'),
   ...each(() => ({ rest: 'consul-ai', body: { Enabled: false } }), 'PUT /v1/operator/feature/'),
+  'DELETE /v1/operator/autopilot/missing/': () => ({ rest: 'none' }),
   'GET /v1/operator/feature/': () => ({ rest: 'consul-ai' }),
   ...each(() => ({ query: { entry: '1' } }), 'POST /v1/operator/raft/skip-entry'),
 }

@@ -254,6 +254,7 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
     ({ Config: {}, CAS: false }) as Args<'Operator.AutopilotSetConfiguration'>,
   'Operator.ServerHealth': none,
   'Operator.AutopilotState': none,
+  'Operator.DismissServer': () => ({ Name: 'none' }),
   'Operator.TransferLeader': () => ({ ID: 'none' }),
   'Operator.RaftSkipEntry': () => ({ Index: 1, LostServers: null }),
   'Operator.RaftEntryStep': () => ({ Step: 'inspect', Index: 1, Term: 0, Coordinator: '', Source: '' }),

@@ -26,6 +26,8 @@ const HEALTHY: Record<string, string> = {
   consul_server_isLeader: steady(1),
   consul_autopilot_failure_tolerance: steady(1),
   consul_autopilot_healthy: steady(1),
+  // While a server was restarted.
+  consul_autopilot_missing_servers: '0+0x27 1+0x2',
   consul_autopilot_server_problem: steady(0),
   // A rolling restart.
   consul_raft_state_leader: '0+0x10 1 2 3+0x18',
@@ -56,6 +58,7 @@ const FAULTS: [alerts: string[], series: Record<string, string>][] = [
   [['ConsulNoFailureTolerance'], { consul_autopilot_failure_tolerance: steady(0) }],
   [['ConsulServerUnhealthy'], { consul_autopilot_healthy: steady(0) }],
   [['ConsulServerProblem'], { 'consul_autopilot_server_problem server="s2",problem="disk"': '_x30 1' }],
+  [['ConsulServerMissing'], { consul_autopilot_missing_servers: steady(1) }],
   [['ConsulFrequentElections'], { consul_raft_state_leader: '0+0x10 1 2 3 4+0x17' }],
   [['ConsulSlowWrites'], { consul_raft_commitTime_sum: rising(9000) }],
   [['ConsulMemoryHigh'], { consul_runtime_memory_utilization: steady(0.7) }],

@@ -14,6 +14,7 @@ import { BackupsCard, CertificatesCard, PeeringsCard } from './cards.tsx'
 import { Changes } from './changes.tsx'
 import { FAILING_QUERY, Failing } from './failing.tsx'
 import { Maintenance } from './maintenance.tsx'
+import { MissingServers } from './missing-servers.tsx'
 import {
   type Backups,
   type Certificates,
@@ -49,6 +50,7 @@ export function Overview({ route: { datacenter } }: { route: Route }) {
     <>
       <PageHeader title={texts.overview} />
       <Headline parts={parts} />
+      <MissingServers datacenter={datacenter} quorum={parts.quorum} />
       {parts.checks.failures.checks.length > 0 && <PausedNotice datacenter={datacenter} />}
       <Figures datacenter={datacenter} parts={parts} />
       <div class="columns-aside">
@@ -78,6 +80,7 @@ function problemsOf({ checks, quorum, certificates, peerings, backups }: Parts):
   const unattributed = checks.nodes.length + checks.services.length === 0 ? checks.failures.checks.length : 0
   return [
     quorum.verdict === 'critical' && texts.quorum[quorum.state!],
+    counted(quorum.autopilot.value?.Missing?.length ?? 0, texts.serversMissing),
     counted(unreachable, texts.nodesUnreachable),
     counted(checks.nodes.length - unreachable, texts.nodesFailing),
     counted(
@@ -140,6 +143,7 @@ function Figures({ datacenter, parts: { checks, quorum, backups } }: { datacente
     return checks.isComplete ? { value: 0, detail: texts.noneFailing } : { value: NO_FIGURE, detail: texts.partial }
   }
   const servers = Object.values(quorum.autopilot.value?.Servers ?? {})
+  const missing = quorum.autopilot.value?.Missing?.length ?? 0
   const lastBackup = lastBackupTime(backups.all)
   const noBackup =
     backups.all.length > 0 ? texts.never : backups.coverage === 'passing' ? texts.notScheduled : NO_FIGURE
@@ -172,7 +176,7 @@ function Figures({ datacenter, parts: { checks, quorum, backups } }: { datacente
         detail={
           quorum.tolerance === undefined
             ? quorum.verdict === 'unchecked' && texts.notChecked
-            : texts.healthyOf(servers.filter(({ Healthy }) => Healthy).length, servers.length)
+            : texts.healthyOf(servers.filter(({ Healthy }) => Healthy).length, servers.length + missing)
         }
       />
       <Stat

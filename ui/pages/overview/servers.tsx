@@ -27,6 +27,7 @@ import { hostPort } from '../catalog/filters.ts'
 import { nodeLink } from '../catalog/links.ts'
 import { useRead } from '../catalog/reads.ts'
 import { Charts } from './charts.tsx'
+import { MissingServers } from './missing-servers.tsx'
 import { type QuorumReads, useQuorum } from './reads.ts'
 import { useTexts } from './texts.ts'
 
@@ -47,6 +48,7 @@ export default function Servers({ route: { datacenter } }: { route: Route }) {
     <>
       <PageHeader title={texts.servers} />
       <QuorumNotice quorum={quorum} isDenied={raft.forbidden === true} />
+      <MissingServers datacenter={datacenter} quorum={quorum} />
       <LiveValue live={raft}>
         {({ Servers }) => <ServerList {...{ datacenter, quorum }} servers={Servers} members={members.value ?? []} />}
       </LiveValue>
@@ -199,6 +201,7 @@ function ServerHealth({ server: { known, member } }: { server: ServerRow }) {
       {known.Problem && (
         <span title={known.Problem.Detail}>{texts.problems[known.Problem.Kind] ?? known.Problem.Detail}</span>
       )}
+      {known.Problem?.Kind === 'certificate' && <span class="quiet small">{known.Problem.Detail}</span>}
       {!known.Healthy && (
         <span class="quiet">
           <RelativeTime time={known.StableSince} />

@@ -44,6 +44,8 @@ export interface Leader {
   /** Queues a coordinate for the next batch update. */
   queueCoordinate(coordinate: NodeCoordinate): void
   health(): Promise<OperatorHealthReply>
+  /** @returns false if no missing server has that name or ID */
+  dismissServer(name: string): Promise<boolean>
   aclReplication(): AclReplicationStatus
   ca: LeaderCa
 }
@@ -75,7 +77,7 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
   const { resolveToken, authorize, feed } = acls
   const { env, validators } = rpc
   const { call } = rpc.dispatch
-  const { ca, health, aclReplication: replication } = leader
+  const { ca, health, dismissServer, aclReplication: replication } = leader
   const log = host.log.named('server')
   const members = pools.lanMembers
   const gossipPools = pools.wan === undefined ? [pools.lan.serf] : [pools.lan.serf, pools.wan.serf]
@@ -88,7 +90,16 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
     servers: pools.lanServers,
   }
   return {
-    ...operatorHandlers({ datacenter, store, replica, authorize, members, health, log: log.named('operator') }),
+    ...operatorHandlers({
+      datacenter,
+      store,
+      replica,
+      authorize,
+      members,
+      health,
+      dismissServer,
+      log: log.named('operator'),
+    }),
     ...skipEntryHandlers({ datacenter, host, raft, snapshots, pool: forwarding.calls, members, authorize, log }),
     ...aclHandlers({ config, host, disk, store, replica, resolveToken, feed, replication, log: log.named('acl') }),
     ...loginHandlers({ primaryDatacenter, host, store, replica, validators, env, call, log: log.named('login') }),

@@ -30,6 +30,7 @@ export interface OperatorDeps {
   replica: Pick<Replica, 'status' | 'role' | 'change' | 'transfer'>
   members(): SerfMember[]
   health(): Promise<OperatorHealthReply>
+  dismissServer(name: string): Promise<boolean>
   authorize: Authorize
   log: Log
 }
@@ -120,6 +121,10 @@ export function operatorHandlers(deps: OperatorDeps): OperatorHandlers {
         const node = server && store.read((txn) => txn.get('nodes', nodeKey(server.name)))
         return { raftVersion: server?.raftVersion ?? 0, meta: node?.Meta ?? null }
       })
+    },
+    async 'Operator.DismissServer'({ Name, Token }) {
+      requirePermission(await authorize(Token), 'operator', 'write', '')
+      return { Dismissed: await deps.dismissServer(Name) }
     },
     async 'Operator.TransferLeader'({ ID, Token }) {
       requirePermission(await authorize(Token), 'operator', 'write', '')

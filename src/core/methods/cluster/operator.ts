@@ -29,6 +29,7 @@ export const operatorMethods = {
   },
   'Operator.ServerHealth': { kind: 'handler' },
   'Operator.AutopilotState': { kind: 'handler' },
+  'Operator.DismissServer': { kind: 'handler' },
   'Operator.Top': { kind: 'handler' },
   'Operator.RaftEntryStep': { kind: 'handler' },
   'Operator.RaftSkipEntry': { kind: 'handler' },

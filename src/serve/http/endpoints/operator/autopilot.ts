@@ -6,6 +6,7 @@ import { AUTOPILOT_DEFAULTS, type AutopilotConfig } from '../../../../model/clus
 import type {
   AutopilotServer,
   AutopilotState,
+  MissingServer,
   OperatorHealthReply,
   ServerHealth,
 } from '../../../../model/cluster/operator.ts'
@@ -14,8 +15,8 @@ import { bool, type Decode, JsonError, JsonNumber, struct, text, uint, uint64 } 
 import { timeJson } from '../../../../wire/json/fields.ts'
 import { jsonMap, jsonText, jsonTextMap, jsonTexts } from '../../../../wire/json/json.ts'
 import { readJson } from '../../decode/json-body.ts'
-import { badRequest } from '../../framework/errors.ts'
-import { type Exchange, json, jsonCompact, plain } from '../../framework/exchange.ts'
+import { badRequest, HttpError } from '../../framework/errors.ts'
+import { done, type Exchange, json, jsonCompact, plain } from '../../framework/exchange.ts'
 import { datacenter, parseUint64, readOptions, token } from '../../framework/options.ts'
 import { callRpc } from '../../framework/read.ts'
 
@@ -95,6 +96,13 @@ export function autopilotState(exchange: Exchange): HttpResponse | Promise<HttpR
   )
 }
 
+export async function dismissServer(exchange: Exchange): Promise<HttpResponse> {
+  const args = { Datacenter: datacenter(exchange), Token: token(exchange), Name: exchange.rest }
+  const { Dismissed } = await exchange.call('Operator.DismissServer', args)
+  if (!Dismissed) throw new HttpError(404, `No missing server has the name or ID ${quoteGo(args.Name)}`)
+  return done()
+}
+
 function autopilotJson(config: AutopilotConfig): string {
   return (
     `{"CleanupDeadServers":${config.CleanupDeadServers},` +
@@ -110,8 +118,15 @@ function autopilotJson(config: AutopilotConfig): string {
 
 const SERF_STATUSES = ['none', 'alive', 'leaving', 'left', 'failed']
 
-function healthJson({ Healthy, FailureTolerance, Servers }: OperatorHealthReply): string {
-  return `{"Healthy":${Healthy},"FailureTolerance":${FailureTolerance},"Servers":${Servers === null ? 'null' : `[${Servers.map(serverHealthJson).join(',')}]`}}`
+function healthJson({ Healthy, FailureTolerance, Servers, Missing }: OperatorHealthReply): string {
+  return `{"Healthy":${Healthy},"FailureTolerance":${FailureTolerance},"Servers":${Servers === null ? 'null' : `[${Servers.map(serverHealthJson).join(',')}]`}${missingJson(Missing)}}`
+}
+
+function missingJson(servers: OperatorHealthReply['Missing']): string {
+  const serverJson = (server: MissingServer) =>
+    `{"ID":${jsonText(server.ID)},"Name":${jsonText(server.Name)},"Address":${jsonText(server.Address)},` +
+    `"RemovedAt":${jsonText(server.RemovedAt)}${problemJson(server)}}`
+  return servers?.length ? `,"Missing":[${servers.map(serverJson).join(',')}]` : ''
 }
 
 function serverHealthJson(server: ServerHealth): string {
@@ -140,10 +155,11 @@ function timeText(time: ServerHealth['StableSince']): string {
 }
 
 /** `OptimisticFailureTolerance` equals `FailureTolerance`: they differ only with Consul Enterprise features. */
-function stateJson({ Healthy, FailureTolerance, Servers, Leader, Voters }: AutopilotState): string {
+function stateJson({ Healthy, FailureTolerance, Servers, Leader, Voters, Missing }: AutopilotState): string {
   return (
     `{"Healthy":${Healthy},"FailureTolerance":${FailureTolerance},"OptimisticFailureTolerance":${FailureTolerance},` +
-    `"Servers":${jsonMap(Servers ?? {}, stateServerJson)},"Leader":${jsonText(Leader)},"Voters":${jsonTexts(Voters)}}`
+    `"Servers":${jsonMap(Servers ?? {}, stateServerJson)},"Leader":${jsonText(Leader)},"Voters":${jsonTexts(Voters)}` +
+    `${missingJson(Missing)}}`
   )
 }
 

@@ -4,7 +4,7 @@ import { SMALL_BODY, STREAMED_BODY } from '../../framework/body-limits.ts'
 import { type Endpoint, NO_PERMISSION, requires, viaRpc } from '../../framework/endpoint.ts'
 import { BLOCKING_PARAMS, CONSISTENCY_HEADERS, get, post, QUERY_HEADERS, READ_PARAMS } from '../common.ts'
 import { agentlessStatus } from './agentless.ts'
-import { autopilotConfiguration, autopilotState, serverHealth } from './autopilot.ts'
+import { autopilotConfiguration, autopilotState, dismissServer, serverHealth } from './autopilot.ts'
 import { backups } from './backups.ts'
 import { featureGate, featureGates } from './feature-gates.ts'
 import { keyring } from './keyring.ts'
@@ -109,6 +109,18 @@ export const OPERATOR_ENDPOINTS: readonly Endpoint[] = [
     parameters: ['dc'],
     response: 'AutopilotState',
   }),
+  {
+    path: '/v1/operator/autopilot/missing/{server}',
+    handler: dismissServer,
+    methods: {
+      DELETE: {
+        summary: 'Stop reporting a removed server as missing (a Proconsul extension)',
+        permission: viaRpc('Operator.DismissServer'),
+        parameters: ['dc'],
+        statuses: { 404: { description: 'No missing server has that name or ID', response: 'text' } },
+      },
+    },
+  },
   get('/v1/operator/agentless', agentlessStatus, {
     summary: 'Read the status of leases, external checks and their checkers',
     permission: viaRpc('Agentless.Status'),

@@ -3,7 +3,13 @@
 import { autopilotConfig } from '../../../../wire/structs/autopilot.ts'
 import { featureGate } from '../../../../wire/structs/feature-gates.ts'
 import { keyringResponse } from '../../../../wire/structs/keyring.ts'
-import { raftServer, serverHealth, serverProblem, serviceUsage } from '../../../../wire/structs/operator.ts'
+import {
+  missingServer,
+  raftServer,
+  serverHealth,
+  serverProblem,
+  serviceUsage,
+} from '../../../../wire/structs/operator.ts'
 import { topReport } from '../../../../wire/structs/top.ts'
 import {
   body,
@@ -33,16 +39,29 @@ export const OPERATOR_SCHEMAS = {
   GivenAutopilotConfiguration: requestBody(autopilotConfig, {
     as: { LastContactThreshold: requestDuration, ServerStabilizationTime: requestDuration },
   }),
-  AutopilotHealth: object({ Healthy: boolean, FailureTolerance: integer, Servers: listOrNull(ref('ServerHealth')) }),
+  AutopilotHealth: object(
+    {
+      Healthy: boolean,
+      FailureTolerance: integer,
+      Servers: listOrNull(ref('ServerHealth')),
+      Missing: list(ref('MissingServer')),
+    },
+    ['Missing'],
+  ),
+  MissingServer: row(missingServer, { as: { RemovedAt: time } }),
   ServerHealth: row(serverHealth, { as: { SerfStatus: string, LastContact: goDuration } }),
-  AutopilotState: object({
-    Healthy: boolean,
-    FailureTolerance: integer,
-    OptimisticFailureTolerance: integer,
-    Servers: map(ref('AutopilotServer')),
-    Leader: string,
-    Voters: listOrNull(string),
-  }),
+  AutopilotState: object(
+    {
+      Healthy: boolean,
+      FailureTolerance: integer,
+      OptimisticFailureTolerance: integer,
+      Servers: map(ref('AutopilotServer')),
+      Leader: string,
+      Voters: listOrNull(string),
+      Missing: list(ref('MissingServer')),
+    },
+    ['Missing'],
+  ),
   AutopilotServer: object(
     {
       ID: string,
