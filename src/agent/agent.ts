@@ -115,7 +115,7 @@ export async function startAgentOn(
     const host = { ...baseHost, log, metrics: registry, callers, paths: new Paths() }
     options.identified?.(nodeId)
     const stopAgent = (failure?: Error) => void stop(failure).catch(() => {})
-    const tls = await openTls(config, makeHandshakeLog(host))
+    const tls = await openTls(config, makeHandshakeLog(host), () => host.now())
     const tokens = await openTokens(config.acl, disk, host.log)
     const signer = disposables.adopt(host.certSigner?.() ?? makeCertSigner(), stopPart)
     const expiry = watchExpiry(host, host.log, config.telemetry.certificate)

@@ -22,7 +22,7 @@ import { type Admit, requestLimiter } from './gate/request-limits.ts'
 import { methodTable } from './method-table.ts'
 import { recordStatusChanges } from './reads/health-history.ts'
 import type { ServerAcls } from './server-acls.ts'
-import { Condition } from './servers/condition.ts'
+import { Condition, type ConditionDeps } from './servers/condition.ts'
 import type { Forwarding } from './servers/forwarding.ts'
 import type { KvRestores } from './writes/kv-restore.ts'
 import { makeKvRestores } from './writes/kv-restore.ts'
@@ -30,6 +30,7 @@ import { makeKvRestores } from './writes/kv-restore.ts'
 export interface OpenDispatchDeps {
   config: RuntimeConfig
   host: Host
+  tls: Pick<ConditionDeps, 'rejection'>
   reloads: { onReload: OnReload }
   disposables: Disposables
 }
@@ -75,7 +76,9 @@ export function openDispatch(agent: OpenDispatchDeps, components: Components): O
   const hasFailed = (id: string) =>
     components.pools.lanServers().some(({ tags, status }) => tags.id === id && status === 'failed')
   const { monitor } = forwarding.router
-  const condition = new Condition({ host, id: raft.id, replica, pool: forwarding.pool, monitor, hasFailed, log })
+  const { rejection } = agent.tls
+  const { pool } = forwarding
+  const condition = new Condition({ host, id: raft.id, replica, pool, monitor, hasFailed, rejection, log })
   disposables.adopt(condition, stop)
   const dispatch = new Dispatch({
     host,

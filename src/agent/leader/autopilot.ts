@@ -28,7 +28,7 @@ import { every, sleep } from '../../host/sleep.ts'
 import { Cancellation } from '../../model/cancellation.ts'
 import type { AutopilotConfig } from '../../model/cluster/autopilot.ts'
 import type { OperatorHealthReply } from '../../model/cluster/operator.ts'
-import type { ServerStats } from '../../model/cluster/status.ts'
+import type { Rejection, ServerStats } from '../../model/cluster/status.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { MemberEvent } from '../gossip/pool.ts'
@@ -65,6 +65,7 @@ export interface AutopilotDeps {
   pool: Pick<Pool, 'call'>
   /** This server's reply to `Status.RaftStats`. */
   ownStats(): ServerStats
+  rejection(address: string): Rejection | undefined
   members(): SerfMember[]
   forceLeave(name: string): Promise<void>
   log: Log
@@ -220,7 +221,7 @@ export class Autopilot implements Duty {
     const samples = await sampleServers(this.#sampling())
     if (this.#generation !== ownGeneration) return
     this.#lastHealth = assess({
-      servers: samples,
+      servers: samples.map((sample) => ({ ...sample, rejection: this.#deps.rejection(sample.peer.address) })),
       leader: this.#deps.replica.role().leader?.address ?? '',
       criteria: { lastIndex, lastTerm, config: autopilotConfig },
       before: this.#lastHealth,
@@ -293,7 +294,8 @@ function describeMember(member: SerfMember | undefined): string {
   return `{${name} ${addr} ${port} map[${pairs.join(' ')}] ${status} ${vsn.join(' ')}}`
 }
 
-export interface ExpectBootstrapDeps extends Omit<AutopilotDeps, 'forceLeave' | 'store' | 'replica' | 'ownStats'> {
+export interface ExpectBootstrapDeps
+  extends Omit<AutopilotDeps, 'forceLeave' | 'store' | 'replica' | 'ownStats' | 'rejection'> {
   replica: Pick<Replica, 'status' | 'change' | 'role' | 'start'>
 }
 

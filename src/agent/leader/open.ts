@@ -48,6 +48,7 @@ export interface LeaderDeps {
   host: Host
   tokens: AgentTokens
   signer: CertSigner
+  tls: Pick<AutopilotDeps, 'rejection'>
   reloads: { onReload: OnReload }
   disposables: Disposables
 }
@@ -76,6 +77,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   const { id: nodeId, store, replica } = raft
   const { pool } = forwarding
   const { propose } = replica
+  const { rejection } = agent.tls
   const members = pools.lanServers
   const caller = primaryCaller({ config, caller: dispatch, servers: members })
   const isRejoining = () => pools.lan.serf.isRejoining()
@@ -131,7 +133,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   const listedServices = adopt(listedServicesDuty({ host, store, propose, members }))
   const gates = adopt(featureGatesDuty({ bootstrap: config.featureGates, store, propose, serialize, members, log }))
   const autopilot = adopt(
-    new Autopilot({ config, nodeId, host, store, replica, pool, ownStats, members, forceLeave, log }),
+    new Autopilot({ config, nodeId, host, store, replica, pool, ownStats, rejection, members, forceLeave, log }),
   )
   const expectBootstrap = adopt(makeExpectBootstrap({ config, nodeId, host, replica, pool, members, log }))
   pools.onMember('wan', () => aclInit.recheck())

@@ -9,13 +9,17 @@ import type { Conn } from '../../host/host.ts'
 import type { FailureHandler, TlsOptions, TlsServer } from '../../host/tls/options.ts'
 import type { SecureAcceptor, SecureConn } from '../../host/tls/secure-conn.ts'
 import type { ServerOptions } from '../../host/tls/server.ts'
+import { certificatesIn } from '../../host/x509/der.ts'
+import { trustStoreOf } from '../../host/x509/trust-store.ts'
 import type { ProbeCredentials } from '../../model/catalog/check-settings.ts'
+import type { Rejection } from '../../model/cluster/status.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { TlsConfig } from '../config/blocks/tls.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { PortTls } from '../rpc/accept.ts'
 import { ALPN_RPC_TYPES, GOSSIP_PACKETS, GOSSIP_STREAM } from '../rpc/protocols.ts'
 import type { HandshakeLog } from './handshake-log.ts'
+import { Rejections } from './rejections.ts'
 
 /** The first byte of a connection that upgrades to TLS. */
 const TLS = new Uint8Array([3])
@@ -76,6 +80,8 @@ export interface AgentTls {
   secureNative(conn: Conn, serverName: string, protocol: string): Promise<Conn>
   /** Whether the client of a TLS connection has a server certificate of any datacenter. */
   isServer(conn: SecureConn): boolean
+  /** Why this server's connections to another one in its datacenter have just failed, if a certificate is the cause. */
+  rejection(address: string): Rejection | undefined
   /** The agent's certificate and trusted CAs, for connections to anything but Consul servers. */
   credentials(): ProbeCredentials
   /** The settings sent to client agents that get their certificates from this server. */
@@ -86,8 +92,17 @@ export interface AgentTls {
   updateAutoTls(autoTls: Partial<AutoTlsMaterial>): Promise<void>
 }
 
-/** @param failed called for every failed handshake, inbound or outbound */
-export async function openTls(initial: TlsAgentConfig, failed: HandshakeLog = () => {}): Promise<AgentTls> {
+/** @param log called for every failed handshake, inbound or outbound */
+export async function openTls(
+  initial: TlsAgentConfig,
+  log: HandshakeLog = () => {},
+  now = Date.now,
+): Promise<AgentTls> {
+  const rejections = new Rejections(now)
+  const failed: HandshakeLog = (protocol, direction, peer, error) => {
+    if (direction === 'to') rejections.record(peer, error)
+    log(protocol, direction, peer, error)
+  }
   let config = initial
   let autoTls = NO_AUTO_TLS
   let current = await build(initial, autoTls, failed)
@@ -101,6 +116,18 @@ export async function openTls(initial: TlsAgentConfig, failed: HandshakeLog = ()
     const error = new Error('TLS is not configured on this agent: set ca_file, cert_file and key_file')
     failed('RPC', direction, conn.remote, error)
     return Promise.reject(error)
+  }
+
+  /** Why a server with the same CAs and settings would reject this one as a Raft peer. */
+  function ownError(): string | undefined {
+    const { options, verifyServerHostname } = current.rpc
+    const name = verifyServerHostname ? serverName(initial.datacenter) : undefined
+    try {
+      trustStoreOf(options.ca).verify(certificatesIn(options.cert), { usage: 'client', name })
+      return undefined
+    } catch (error) {
+      return messageOf(error)
+    }
   }
 
   const port: PortTls = {
@@ -180,6 +207,7 @@ export async function openTls(initial: TlsAgentConfig, failed: HandshakeLog = ()
       // As in `mayBeServer`, the mesh CA does not count.
       return conn.certifiedNames(config.tls.internalRpc.options.ca).some((name) => isServerName(name, domain))
     },
+    rejection: (address) => rejections.at(address, ownError),
     credentials: () => current.credentials,
     clientSettings() {
       const { options, verifyServerHostname } = config.tls.internalRpc

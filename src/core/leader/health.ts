@@ -5,7 +5,7 @@
 import { parseGoDuration } from '../../base/go/duration.ts'
 import type { Instant, WallMs } from '../../base/text/units.ts'
 import type { OperatorHealthReply, ServerHealth } from '../../model/cluster/operator.ts'
-import type { ServerStats } from '../../model/cluster/status.ts'
+import type { Rejection, ServerStats } from '../../model/cluster/status.ts'
 import {
   type Health,
   type HealthCriteria,
@@ -28,6 +28,7 @@ export interface ServerSample {
   stats: ServerStats | undefined
   /** Its response, if that had no stats. */
   error?: Error | undefined
+  rejection?: Rejection | undefined
 }
 
 export interface HealthInputs {
@@ -54,7 +55,7 @@ export function assess({ servers, leader, criteria, before, now, date }: HealthI
   const mostHave = (delay: 'DiskMs' | 'CpuMs') =>
     2 * servers.filter(({ stats }) => stats?.Condition?.[delay]).length > servers.length
   const shared = { disk: mostHave('DiskMs'), cpu: mostHave('CpuMs') }
-  const listed = servers.map(({ peer, member, identity, stats, error }): ServerHealth => {
+  const listed = servers.map(({ peer, member, identity, stats, error, rejection }): ServerHealth => {
     const last = before?.health.get(peer.id)
     const contact = stats === undefined ? undefined : parseGoDuration(stats.LastContact)
     const isAlive = identity?.alive === true
@@ -64,6 +65,8 @@ export function assess({ servers, leader, criteria, before, now, date }: HealthI
       isHealthy: isHealthy(isAlive, stats, contact, criteria),
       isOutOfContact: contact === undefined || contact > criteria.config.LastContactThreshold,
       shared,
+      rejection,
+      before: before?.reply.Servers?.find(({ ID }) => ID === peer.id)?.Problem,
     })
     const healthy = Problem === undefined
     const changed = last === undefined || last.healthy !== healthy

@@ -2,7 +2,7 @@
 import { formatGoDuration } from '../../base/go/duration.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import type { ServerProblem } from '../../model/cluster/operator.ts'
-import type { ServerStats } from '../../model/cluster/status.ts'
+import type { Rejection, ServerStats } from '../../model/cluster/status.ts'
 
 /** A write of this length is a problem even if all servers share it. */
 const HUNG_MS: Millis = 5_000
@@ -16,12 +16,41 @@ export interface ProblemInputs {
   isOutOfContact: boolean
   /** Delays that most servers have are their normal speed, and must not keep a new one from being promoted. */
   shared: { disk: boolean; cpu: boolean }
+  /** Why the leader's connections to it fail, if a certificate is the cause. */
+  rejection?: Rejection | undefined
+  /** Its problem at the previous check. */
+  before?: ServerProblem | undefined
+}
+
+const GONE = '; gossip no longer reports it as alive'
+
+/** Words a rejection as the problem of the server that is not the leader. @param dialer which of the two noticed it */
+export function rejectionDetail({ whose, reason }: Rejection, dialer: 'leader' | 'follower'): string {
+  const isLeadersCertificate = (whose === 'own') === (dialer === 'leader')
+  if (reason !== undefined)
+    return `${isLeadersCertificate ? "it rejects the leader's" : 'the leader rejects its'} certificate: ${reason}`
+  return isLeadersCertificate
+    ? "it seems to reject the leader's certificate: check its ca_file, its clock and its log"
+    : "the leader seems to reject its certificate: check the leader's ca_file, clock and log"
 }
 
 const duration = (ms: Millis) => formatGoDuration(Math.round(ms / 100) * 100 * NANOS_PER_MS)
 
-/** Causes come before their effects: a server whose disk hangs also lags. @returns undefined for a healthy server */
-export function problemOf({
+/** @returns undefined for a healthy server */
+export function problemOf(inputs: ProblemInputs): ServerProblem | undefined {
+  const { isAlive, stats, rejection, before } = inputs
+  const problem = reportedProblem(inputs)
+  if (problem?.Kind !== 'link') return problem
+  // A rejected certificate looks like a broken link, and still needs attention once the server has been stopped.
+  if (!isAlive && before?.Kind === 'certificate') return { ...before, Detail: before.Detail.replace(GONE, '') + GONE }
+  const reported = stats instanceof Error ? undefined : stats?.CertificateError
+  const Detail =
+    rejection?.reason === undefined && reported ? reported : rejection && rejectionDetail(rejection, 'leader')
+  return Detail ? { Kind: 'certificate', Detail } : problem
+}
+
+/** Causes come before their effects: a server whose disk hangs also lags. */
+function reportedProblem({
   isAlive,
   stats,
   isHealthy,

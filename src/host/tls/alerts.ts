@@ -1,5 +1,9 @@
 /** TLS alerts received from the peer, in the wording of Go's crypto/tls, which operators and scripts know. */
 
+/** Takes the place of an alert if the server verifies the client after the handshake, as ours do. */
+export const SERVER_CLOSED =
+  "EOF: the server closed the connection without a response; it may have rejected this agent's certificate: see its log"
+
 /** Where Go's name differs from OpenSSL's. */
 const ALERTS: Record<string, string> = {
   'unknown ca': 'unknown certificate authority',

@@ -4,7 +4,7 @@ import type { TLSSocket } from 'node:tls'
 import type { Conn } from '../host.ts'
 import { makeConn, takeSocket } from '../net/stream.ts'
 import { CertificateError, trustStoreOf } from '../x509/trust-store.ts'
-import { alertOf } from './alerts.ts'
+import { alertOf, SERVER_CLOSED } from './alerts.ts'
 import { agentContext } from './contexts.ts'
 import { connectTls } from './handshake.ts'
 import type { FailureHandler, TlsOptions } from './options.ts'
@@ -81,9 +81,6 @@ function endWithoutAlert(socket: TLSSocket, plain: Socket): void {
   // In the tick in which the handshake completes, its last message has not been written yet.
   socket._final = (done) => void setImmediate(() => plain.end(done))
 }
-
-const SERVER_CLOSED =
-  "EOF: the server closed the connection without a response; it may have rejected this agent's certificate: see its log"
 
 /** A client's handshake completes before the server has verified it: a rejection arrives in place of the first response. */
 function watchForRejection(socket: TLSSocket, report: (error: Error) => void): void {

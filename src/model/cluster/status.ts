@@ -10,10 +10,19 @@ export interface ServerStats {
   LastIndex: Index
   /** Proconsul only: why the server cannot write its Raft log. */
   DiskError?: string | undefined
+  /** Proconsul only, after 0.3.0: why its connections to the leader fail, if a certificate is the cause. */
+  CertificateError?: string | undefined
   /** Proconsul only, from 0.3.0 on. */
   Condition?: ServerCondition | undefined
   /** Proconsul only, after 0.3.0. */
   WatchAges?: WatchAges | undefined
+}
+
+/** Why connections to a server fail over a certificate: the dialed peer's, or the dialing agent's own. */
+export interface Rejection {
+  whose: 'peer' | 'own'
+  /** Undefined if the peer only keeps closing the connection after the handshake. */
+  reason: string | undefined
 }
 
 /** The watches whose ages the caller wants to know (agent/rpc/watch-probes.ts). Other servers ignore them. */

@@ -262,6 +262,7 @@ const serverStats = struct<ServerStats>({
   LastContact: text,
   LastIndex: int,
   LastTerm: int,
+  CertificateError: sparse(text),
   DiskError: sparse(text),
   Condition: optional(serverCondition),
   WatchAges: optional(struct<WatchAges>({ WatchesMs: list(int), StreamsMs: list(int), StreamIndexes: list(int) })),

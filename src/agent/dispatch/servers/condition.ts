@@ -6,12 +6,13 @@
 import { formatGoDuration } from '../../../base/go/duration.ts'
 import type { Log } from '../../../base/logging/log.ts'
 import { type Instant, type Millis, NANOS_PER_MS } from '../../../base/text/units.ts'
+import { rejectionDetail } from '../../../core/leader/server-problem.ts'
 import type { Server } from '../../../core/raft/messages.ts'
 import { majority } from '../../../core/raft/quorum.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
 import { SilentConnection } from '../../../host/net/watchdog.ts'
 import { every } from '../../../host/sleep.ts'
-import type { ServerCondition, ServerStats } from '../../../model/cluster/status.ts'
+import type { Rejection, ServerCondition, ServerStats } from '../../../model/cluster/status.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import { UNKNOWN_AGE } from '../../../model/query.ts'
 import type { Replica } from '../../raft/replica.ts'
@@ -33,7 +34,7 @@ const STARTUP_MS: Millis = 10_000
 const NEVER = Number.NEGATIVE_INFINITY
 
 const WARNINGS = {
-  link: 'this server is cut off from the leader, and agents will prefer others; check its network',
+  link: 'this server is cut off from the leader, and agents will prefer others; check its network and its certificate',
   lag: 'this server lags behind the leader, and agents will prefer others; check its disk, load and network',
   disk: "this server's disk is slow or hangs; check the disk of its data directory",
   cpu: 'this server gets too little CPU time; check its load and its CPU limit',
@@ -51,6 +52,7 @@ export interface ConditionDeps {
   monitor: Pick<ServerMonitor, 'probe'>
   /** Whether gossip has marked the server as failed. */
   hasFailed(id: string): boolean
+  rejection(address: string): Rejection | undefined
   log: Log
 }
 
@@ -109,11 +111,13 @@ export class Condition {
     const { host, replica } = this.#deps
     const stall = replica.stalled()
     if (stall !== undefined) throw new ConsulError('refused', `this server is stalled: ${stall.message}`)
-    const { role, lastContact, lastIndex: LastIndex, lastTerm: LastTerm } = replica.status()
+    const { role, leader, lastContact, lastIndex: LastIndex, lastTerm: LastTerm } = replica.status()
     const contact =
       lastContact === null ? 'never' : formatGoDuration(Math.round((host.now() - lastContact) * NANOS_PER_MS))
     const LastContact = role === 'leader' ? '0' : contact
-    return { LastContact, LastIndex, LastTerm, DiskError: replica.diskError(), Condition: this.#condition() }
+    const stats = { LastContact, LastIndex, LastTerm, DiskError: replica.diskError(), Condition: this.#condition() }
+    const rejection = leader && this.#deps.rejection(leader.address)
+    return rejection ? { ...stats, CertificateError: rejectionDetail(rejection, 'follower') } : stats
   }
 
   #condition(): ServerCondition {

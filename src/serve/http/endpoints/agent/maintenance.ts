@@ -5,21 +5,41 @@
 
 import { parseGoBool } from '../../../../base/go/flags.ts'
 import { quoteGo } from '../../../../base/go/quote.ts'
+import type { Authorizer } from '../../../../core/acl/authorizer.ts'
+import { requirePermission } from '../../../../core/acl/denied.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
+import { DOWN_ACCESSOR } from '../../../../model/acl/acl.ts'
 import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../../../model/catalog/health.ts'
+import { ConsulError, isAclError } from '../../../../model/errors.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { done, type Exchange, refuseNamespace } from '../../framework/exchange.ts'
 import { token } from '../../framework/options.ts'
-import { authorizer, permitAgent, unknownService, vetServiceUpdate } from '../../framework/permit.ts'
+import { authorizer, unknownService, vetServiceUpdate } from '../../framework/permit.ts'
 import { authorizeCheckIds } from './permit-local.ts'
 import { sharesService } from './shared-node.ts'
 import { maintainShared } from './shared-writes.ts'
 
+const WITHOUT_SERVERS =
+  'the token cannot be checked without the servers; to reload anyway, send the agent SIGHUP, or use its acl.tokens.agent_recovery token'
+
 export async function reload(exchange: Exchange): Promise<HttpResponse> {
   const { backend } = exchange
-  await permitAgent(exchange, 'write')
+  await permitReload(exchange)
   await backend.self.reload()
   return done()
+}
+
+/** A reload may be what reconnects this agent to the servers, as after the renewal of an expired certificate. */
+async function permitReload(exchange: Exchange): Promise<void> {
+  let resolved: Authorizer | undefined
+  try {
+    resolved = await authorizer(exchange)
+    requirePermission(resolved, 'agent', 'write', exchange.backend.self.nodeName)
+  } catch (error) {
+    // A client agent applies `acl.down_policy` instead of failing.
+    if (!(error instanceof ConsulError) || (isAclError(error.code) && resolved?.accessor !== DOWN_ACCESSOR)) throw error
+    throw new ConsulError(error.code, `${error.message}: ${WITHOUT_SERVERS}`, { cause: error })
+  }
 }
 
 export async function nodeMaintenance(exchange: Exchange): Promise<HttpResponse> {
