@@ -44,13 +44,22 @@ export function parseHcl(text: string, options: HclOptions = {}): HclObject {
 }
 
 export function* parseHclInSlices(text: string, options: HclOptions, slice: SliceCounter): Slices<HclObject> {
-  const { commentsEndAtLf = false, onRepeatedKey } = options
-  if (text.length > HCL_CHARS_MAX) throw new HclError({ line: 1, column: 1 }, `longer than ${HCL_CHARS_MAX} characters`)
-  const items = yield* JSON_START.test(text) ? treeOfJson(text, slice) : parseTree(text, commentsEndAtLf, slice)
+  const { onRepeatedKey } = options
+  const items = yield* treeOf(text, options, slice)
   const root = yield* new Decoder(options, slice).object('root', items, NO_POSITION)
   const repeated = onRepeatedKey && (yield* repeatedKey(items, slice))
   if (repeated !== undefined) onRepeatedKey?.(keyText(repeated), repeated)
   return root
+}
+
+/** The syntax tree, which has the position of every key. @throws HclError */
+export function parseHclTree(text: string, options: Pick<HclOptions, 'commentsEndAtLf'> = {}): Item[] {
+  return drain(treeOf(text, options, new SliceCounter()))
+}
+
+function treeOf(text: string, { commentsEndAtLf = false }: HclOptions, slice: SliceCounter): Slices<Item[]> {
+  if (text.length > HCL_CHARS_MAX) throw new HclError({ line: 1, column: 1 }, `longer than ${HCL_CHARS_MAX} characters`)
+  return JSON_START.test(text) ? treeOfJson(text, slice) : parseTree(text, commentsEndAtLf, slice)
 }
 
 /**
@@ -214,7 +223,7 @@ function labelOf({ keys }: Item): string {
   return keys[0] === undefined ? '' : keyText(keys[0]).toLowerCase()
 }
 
-function keyText(key: Token): string {
+export function keyText(key: Token): string {
   return key.type === 'STRING' ? literalText({ ...key, kind: 'literal' }) : key.text
 }
 

@@ -1,10 +1,12 @@
 /** `consul acl policy`: manages named sets of ACL rules. */
 import type { Consul } from '../../api/index.ts'
 import { quoteGo } from '../../base/go/quote.ts'
+import { unknownRuleWords } from '../../model/acl/rule-words.ts'
 import { requireFound, runWithAgent, withContext } from '../acl/errors.ts'
 import { policyId } from '../acl/ids.ts'
 import { showPolicies, showPolicy } from '../acl/policy-text.ts'
 import { command, fail, group } from '../command.ts'
+import type { Io } from '../command-types.ts'
 import { boolFlag, FORMAT, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readTextArgument } from '../input.ts'
@@ -29,6 +31,14 @@ async function idByName({ acl }: Consul, name: string): Promise<string> {
   return (await requireFound(`Failed to find policy with name ${name}`, `No such policy with name: ${name}`, found)).ID
 }
 
+/** Call it before a write, since a misspelled `policy` is also why the servers refuse the rules. */
+function warnAboutRules(io: Io, rules = ''): void {
+  for (const { word, line, likely } of unknownRuleWords(rules)) {
+    const hint = likely === undefined ? '' : ` Did you mean ${quoteGo(likely)}?`
+    io.err(`Warning: line ${line} of the rules: ${quoteGo(word)} is unknown here, and has no effect.${hint}`)
+  }
+}
+
 const create = command({
   usage: 'consul acl policy create -name NAME [options]',
   about: 'Creates a policy.',
@@ -49,6 +59,7 @@ const create = command({
     }
     return runWithAgent(io, flags, async ({ acl }) => {
       const Rules = await withContext('Error loading rules', (async () => readTextArgument(io, flags.rules))())
+      warnAboutRules(io, Rules)
       const created = acl.policies.create({ Name, Description, Rules, Datacenters })
       return showPolicy(io, flags, await withContext('Failed to create new policy', created))
     })
@@ -84,7 +95,9 @@ const read = command({
         const ID = await idOf(consul, flags)
         return withContext(`Error reading policy ${quoteGo(`id:${ID}`)}`, policies.read(ID, options))
       }
-      return showPolicy(io, flags, await found())
+      const policy = await found()
+      warnAboutRules(io, policy.Rules)
+      return showPolicy(io, flags, policy)
     })
   },
 })
@@ -122,7 +135,9 @@ const update = command({
           Datacenters: Datacenters ?? before.Datacenters,
         }
       }
-      const updated = policies.update(ID, await wanted())
+      const policy = await wanted()
+      warnAboutRules(io, policy.Rules)
+      const updated = policies.update(ID, policy)
       return showPolicy(io, flags, await withContext(`Error updating policy ${quoteGo(ID)}`, updated))
     })
   },

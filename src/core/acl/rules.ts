@@ -16,6 +16,7 @@ import {
 } from '../../base/hcl/hcl.ts'
 import { SPELLINGS_MAX } from '../../base/limits/table.ts'
 import { drain, SliceCounter, type Slices } from '../../base/slices.ts'
+import { NAMED, UNNAMED } from '../../model/acl/rule-words.ts'
 import { type ConsulError, refused } from '../../model/errors.ts'
 import type { Resource } from './authorizer.ts'
 
@@ -30,11 +31,6 @@ export interface Rule {
   name: string
   level: Level
 }
-
-/** Resources without names. */
-const UNNAMED = ['acl', 'keyring', 'mesh', 'operator', 'peering'] as const
-/** Resources whose rules match names. */
-const NAMED = ['agent', 'event', 'key', 'node', 'query', 'service', 'session'] as const
 
 /**
  * @param onRepeatedKey called with a description if a block assigns a key different values; the last value wins

@@ -190,6 +190,8 @@ suite('web UI: access control', { skip, timeout: 600_000 }, () => {
     await shown(page, 'already exists')
     assert.doesNotMatch(await page.getByRole('alert').innerText(), /may have been applied/)
     await field(page, 'Name').fill('nodes')
+    await field(page, 'Rules').fill('key_prefx "app/" { policy = "read" }')
+    await shown(page, 'Line 1: "key_prefx" is unknown here. Did you mean "key_prefix"?')
     await field(page, 'Rules').fill('node "x" { policy = "read" }')
     // A datacenter that is typed but not picked must not be dropped, which would widen the policy.
     await field(page, 'Datacenters').fill('dc2')

@@ -23,6 +23,7 @@ import { useDatacenterOptions } from './grants.tsx'
 import { aclLink, aclRead, isBuiltin, MANAGEMENT_POLICY_ID, type ObjectProps } from './links.ts'
 import { ManagementBadge, useHasPolicy } from './marks.tsx'
 import { draftOf, fromText, type PolicyDraft, requestOf, textOf } from './policy-draft.ts'
+import { RuleWarnings } from './rule-warnings.tsx'
 import { storeOf } from './store.ts'
 import { useTexts } from './texts.ts'
 import { deleteWarningOf, UsedBy, useUsers } from './used-by.tsx'
@@ -151,6 +152,7 @@ function PolicyFields({ value, edit, disabled, isFixed }: PolicyFieldsProps) {
           readOnly={disabled || isFixed}
           onText={(Rules) => set({ Rules })}
         />
+        <RuleWarnings rules={value.Rules} />
         {!disabled && !isFixed && (
           <div class="cluster">
             <span class="quiet small">{texts.addRule}</span>

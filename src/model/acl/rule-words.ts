@@ -1,0 +1,65 @@
+/**
+ * The vocabulary of ACL rules. Like Consul's, our parser (core/acl/rules.ts) ignores other words, so a misspelled rule
+ * silently grants or denies nothing. The commands and the UI warn about them.
+ */
+import { attempt } from '../../base/attempt.ts'
+import { keyText, parseHclTree } from '../../base/hcl/hcl.ts'
+import type { Node } from '../../base/hcl/parse.ts'
+import { nearestName } from '../../base/text/nearest.ts'
+
+/** Resources without names. */
+export const UNNAMED = ['acl', 'keyring', 'mesh', 'operator', 'peering'] as const
+/** Resources whose rules match names. */
+export const NAMED = ['agent', 'event', 'key', 'node', 'query', 'service', 'session'] as const
+
+const BLOCKS = NAMED.flatMap((resource) => [resource, `${resource}_prefix`])
+const RULES: readonly string[] = [...UNNAMED, ...BLOCKS]
+/** A generated policy may repeat one mistake thousands of times. */
+const WORDS_MAX = 20
+
+export interface UnknownRuleWord {
+  word: string
+  line?: number
+  /** The known word that it resembles. */
+  likely?: string
+}
+
+/** The first 20 ignored words of rules in HCL or JSON, in their order. Rules with a syntax error have none. */
+export function unknownRuleWords(rules: string): UnknownRuleWord[] {
+  const found: UnknownRuleWord[] = []
+  // Flattening JSON repeats the token of an outer key for each inner one.
+  const reported = new Set<unknown>()
+
+  /** @param outer the enclosing keys: a block's name, and its label */
+  function visit(node: Node, outer: readonly string[]): void {
+    if (node.kind === 'list') for (const element of node.items) visit(element, outer)
+    if (node.kind !== 'object') return
+    for (const { keys, value } of node.items) {
+      const path = [...outer]
+      const unknown = keys.find((key) => {
+        const word = keyText(key)
+        const known = wordsWithin(path)
+        path.push(word.toLowerCase())
+        if (known === undefined || known.includes(word.toLowerCase())) return false
+        if (!reported.has(key) && found.length < WORDS_MAX) {
+          const likely = nearestName(word, known)
+          found.push({ word, line: key.line, ...(likely !== undefined && { likely }) })
+          reported.add(key)
+        }
+        return true
+      })
+      if (unknown === undefined) visit(value, path)
+    }
+  }
+
+  const items = attempt(() => parseHclTree(rules, { commentsEndAtLf: true })) ?? []
+  visit({ kind: 'object', items, line: 1, column: 1 }, [])
+  return found
+}
+
+/** @returns undefined where any word may stand, or where the parser refuses a wrong one itself */
+function wordsWithin([block, ...inner]: readonly string[]): readonly string[] | undefined {
+  if (block === undefined) return RULES
+  if (inner.length !== 1 || !BLOCKS.includes(block)) return undefined
+  return block.startsWith('service') ? ['policy', 'intentions'] : ['policy']
+}

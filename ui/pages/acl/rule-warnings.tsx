@@ -1,0 +1,34 @@
+/** Warns about the words in a policy's rules that the servers ignore. The parser is loaded on first use. */
+import { useEffect, useState } from 'preact/hooks'
+import type { UnknownRuleWord } from '../../../src/model/acl/rule-words.ts'
+import { Notice } from '../../components/kit/index.ts'
+import { useTexts } from './texts.ts'
+
+const CHECK_AFTER_MS = 200
+
+export function RuleWarnings({ rules }: { rules: string }) {
+  const texts = useTexts()
+  const [words, setWords] = useState<UnknownRuleWord[]>([])
+  useEffect(() => {
+    let isOutdated = false
+    const timer = setTimeout(async () => {
+      const parser = await import('../../../src/model/acl/rule-words.ts').catch(() => undefined)
+      if (!isOutdated) setWords(parser?.unknownRuleWords(rules) ?? [])
+    }, CHECK_AFTER_MS)
+    return () => {
+      isOutdated = true
+      clearTimeout(timer)
+    }
+  }, [rules])
+  if (words.length === 0) return null
+  return (
+    <Notice tone="warning" title={texts.ignoredWords}>
+      {words.map(({ word, line = 1, likely }, at) => (
+        <p key={at}>
+          {texts.unknownWord(word, line)}
+          {likely !== undefined && texts.likelyWord(likely)}
+        </p>
+      ))}
+    </Notice>
+  )
+}
