@@ -137,7 +137,8 @@ export class Autopilot implements Duty {
       throw new ConsulError('refused', 'all servers must have raft_protocol set to 3 or higher to use this endpoint')
     }
     const reply = this.#lastHealth?.reply ?? { Healthy: false, FailureTolerance: 0, Servers: null }
-    const Missing = this.missing.list()
+    // The last check may predate a removal.
+    const Missing = this.missing.list().filter(({ ID }) => !reply.Servers?.some((server) => server.ID === ID))
     return Missing.length === 0 ? reply : { ...reply, Missing }
   }
 
