@@ -154,7 +154,7 @@ groups:
           or consul_agent_tls_cert_expiry{role="client"} < 3 * 3600
         for: 10m
         labels: { severity: warning }
-        annotations: { summary: 'The certificate of {{ $labels.instance }} expires soon' }
+        annotations: { summary: 'A certificate of {{ $labels.instance }}, or its CA, expires soon' }
 
       - alert: ConsulMeshRootExpiring
         expr: min by (cluster) (consul_mesh_active_root_ca_expiry) < 90 * 86400

@@ -57,6 +57,7 @@ export const FULL_ONLY: readonly string[] = [
 
   // Further scenarios of features.
   'test/e2e/storage/reads-after-restore.test.ts',
+  'test/e2e/tls/chain-expiry.test.ts',
   'test/e2e/tls/rolling-enable.test.ts',
   'test/e2e/x509/cluster.test.ts',
   'test/interop/aws/discover.test.ts',

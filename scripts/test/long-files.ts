@@ -22,6 +22,7 @@ export const LONG_FILES: readonly string[] = [
 
   'src/agent/ca/promotion.test.ts',
   'src/agent/raft/pending-locks.test.ts',
+  'test/e2e/tls/chain-expiry.test.ts',
   'test/e2e/cli/metrics-signal.test.ts',
   'test/e2e/cli/lock-job.test.ts',
   'test/e2e/cli/one-directory.test.ts',

@@ -120,7 +120,7 @@ export async function startAgentOn(
     const signer = disposables.adopt(host.certSigner?.() ?? makeCertSigner(), stopPart)
     const expiry = watchExpiry(host, host.log, config.telemetry.certificate)
     disposables.defer(expiry.stop)
-    expiry.watch(config.tls.internalRpc.options.cert)
+    expiry.configure(config)
     const bootstrap = await bootstrapFromServers({ config, host, disk, tls, tokens, signer, expiry }, options)
     if (bootstrap !== undefined) {
       config = bootstrap.config
@@ -133,9 +133,7 @@ export async function startAgentOn(
     // The encryption keys and TLS files are reloaded first, because a failure there can still reject the reload.
     onReload((fresh) => disk.changeKeys?.(fresh.encryption))
     onReread((fresh) => tls.reload({ ...fresh, ports: config.ports }))
-    if (bootstrap?.certificate === undefined) {
-      onReload((fresh) => expiry.watch(fresh.tls.internalRpc.options.cert))
-    }
+    onReload((fresh) => expiry.configure({ ...fresh, ports: config.ports }))
     onReload((fresh) => tokens.configure(fresh.acl))
     const grpc = await bindGrpcPorts({ config, host, tls, disposables })
     config = { ...config, ports: { ...config.ports, ...grpc.ports } }

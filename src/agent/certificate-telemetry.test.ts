@@ -28,7 +28,7 @@ function reporter(deps: Partial<CertificateReportDeps>, config: Partial<Certific
   return certificateReporter({
     host: { now: () => 0, date: () => Date.now() },
     nodeName: 'n',
-    own: () => undefined,
+    own: () => [],
     roots: async () => ({ Roots: null }),
     leaves: { services: () => [], stateOf: () => undefined },
     ...deps,
@@ -144,11 +144,12 @@ suite('CA and agent certificates', async () => {
 
   test('the report rates each certificate, and is cached for the configured time', async () => {
     const certificate = new X509Certificate((await ca.issue({ fromDays: -9, untilDays: -1.5 })).cert)
+    const own = [{ listener: 'RPC' as const, certificate, isRenewed: false, file: '/a.pem' }]
     let now = 0
     const deps = {
       host: { now: () => now, date: () => Date.now() },
       roots: async () => ({ Roots: [root] }),
-      own: () => ({ certificate, isRenewed: false, path: '/a.pem' }),
+      own: () => own,
     }
     const report = reporter(deps, { cacheMs: 10 })
     const first = (await report())!

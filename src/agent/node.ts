@@ -21,7 +21,6 @@ import type { AgentTokens } from './acl/tokens.ts'
 import { renewLease } from './agentless/renewal.ts'
 import type { Bootstrap } from './auto-config/bootstrap.ts'
 import { AgentCache } from './cache.ts'
-import { rpcCertFile } from './config/blocks/tls.ts'
 import type { Reloads } from './config/reload.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { type AgentInfo, describeSelf, infoSections, type RoleInfo } from './describe.ts'
@@ -293,10 +292,7 @@ function makeSelf(agent: NodeDeps, { pools, roleInfo, resolveToken }: Role, comp
       nodeName,
       leaves: leafExpiry,
       roots: async () => (await cache.get('ConnectCA.Roots', { Datacenter: datacenter })).reply,
-      own() {
-        const current = expiry.current()
-        return current && { ...current, path: rpcCertFile(reloadedConfig.settings) }
-      },
+      own: expiry.current,
     }),
     members: (pool) => pools.members(pool),
     inWan: pools.wan !== undefined,

@@ -41,7 +41,9 @@ export interface CertOptions {
 export interface TestCa extends Pair {
   issue(options?: CertOptions): Promise<Pair>
   /** Creates an intermediate CA. Its `cert` does not include the chain. */
-  intermediate(name: string): Promise<TestCa>
+  intermediate(name: string, options?: CertOptions): Promise<TestCa>
+  /** The same name and key, self-signed for another period. */
+  renewed(untilDays: number): Promise<string>
 }
 
 export async function makeTestCa(name = 'Test Authority', options: CertOptions = {}): Promise<TestCa> {
@@ -99,8 +101,14 @@ async function signed(
   return {
     cert: new X509Certificate(Buffer.from(certificate.rawData)).toString(),
     key: `-----BEGIN PRIVATE KEY-----\n${lines}\n-----END PRIVATE KEY-----\n`,
+    async renewed(days) {
+      const notAfter = new Date(Date.now() + days * DAY_MS)
+      const { extensions, notBefore } = certificate
+      const parts = { name: subject, keys, notBefore, notAfter, extensions, signingAlgorithm: algorithm }
+      return `${await x509.X509CertificateGenerator.createSelfSigned(parts)}\n`
+    },
     issue: (requested = {}) => signed(`CN=${requested.names?.[0] ?? 'somebody'}`, requested, own),
-    intermediate: (name) => signed(`CN=${name}`, { untilDays: 3650, isCa: true }, own),
+    intermediate: (name, requested) => signed(`CN=${name}`, { untilDays: 3650, ...requested, isCa: true }, own),
   }
 }
 

@@ -175,7 +175,7 @@ function makeMember(
       const tokens = await openTokens(config.acl, held, host.log)
       const tls = await openTls(config)
       running = await startServer({
-        expiry: { current: () => undefined },
+        expiry: { current: () => [] },
         grpc: { add() {}, acceptPeers() {} },
         config,
         nodeId: id,

@@ -37,7 +37,7 @@ export interface BootstrapDeps {
   tls: Pick<AgentTls, 'secureBootstrap' | 'updateAutoTls' | 'reload'>
   tokens: Pick<AgentTokens, 'forAgent'>
   signer: CertSigner
-  expiry: Pick<ExpiryMonitor, 'watch'>
+  expiry: Pick<ExpiryMonitor, 'watchIssued'>
   /** Reloads the configuration, with these settings at the lowest precedence. */
   reread(received: Record<string, unknown>): RuntimeConfig | Promise<RuntimeConfig>
 }
@@ -73,7 +73,7 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
 
   async function adopt(certified: AgentCertificate | undefined, extra: Partial<AutoTlsMaterial> = {}): Promise<void> {
     await tls.updateAutoTls({ ...(certified && credentialsOf(certified)), ...extra })
-    if (certified !== undefined) expiry.watch(certified.issued.CertPEM, true)
+    if (certified !== undefined) expiry.watchIssued(certified.issued.CertPEM)
   }
 
   async function autoEncrypt(known: readonly string[], signal: AbortSignal): Promise<AgentCertificate> {

@@ -8,7 +8,7 @@ import { kindOf } from '../../model/errors.ts'
 import type { CaRoot, IndexedCaRoots } from '../../model/mesh/connect-ca.ts'
 import type { CertificateTelemetry } from '../config/blocks/telemetry.ts'
 import { caCertificates } from './ca-expiry.ts'
-import { DAY_MS, severityOf } from './expiry-levels.ts'
+import { DAY_MS, type OwnCertificate, severityOf } from './expiry-levels.ts'
 import type { LeafExpiry, LeafState } from './leaf-expiry.ts'
 
 const RATINGS = {
@@ -23,12 +23,12 @@ export interface CertificateReportDeps {
   nodeName: string
   /** Rejects if the mesh is disabled or no server responds. */
   roots(): Promise<Pick<IndexedCaRoots, 'Roots'>>
-  /** The agent's TLS certificate, with its file unless the servers issue it. */
-  own(): { certificate: X509Certificate; isRenewed: boolean; path: string } | undefined
+  /** The agent's TLS certificates; a new array after each change. */
+  own(): readonly OwnCertificate[]
   leaves: Pick<LeafExpiry, 'stateOf' | 'services'>
 }
 
-type Identity = Pick<CertificateStatus, 'id' | 'name' | 'type' | 'subtype' | 'path' | 'node_name'>
+type Identity = Pick<CertificateStatus, 'id' | 'name' | 'type' | 'subtype' | 'path' | 'node_name' | 'limited_by'>
 
 interface Found {
   identity: Identity
@@ -41,10 +41,10 @@ interface Found {
 /** @returns a function that resolves to undefined if certificate telemetry is disabled */
 export function certificateReporter(deps: CertificateReportDeps): () => Promise<CertificateReport | undefined> {
   const { host, config } = deps
-  let cached: { report: CertificateReport; until: Instant } | undefined
+  let cached: { report: CertificateReport; until: Instant; own: readonly OwnCertificate[] } | undefined
   return async () => {
     if (!config.enabled) return undefined
-    if (cached !== undefined && host.now() < cached.until) return { ...cached.report, cached: true }
+    if (cached?.own === deps.own() && host.now() < cached.until) return { ...cached.report, cached: true }
     // An expired certificate may be why no server responds, so the local ones are reported anyway, but not cached.
     const roots = await deps.roots().catch((error) => (kindOf(error) === 'mesh-disabled' ? { Roots: null } : undefined))
     const cacheMs = roots === undefined ? 0 : config.cacheMs
@@ -59,7 +59,7 @@ export function certificateReporter(deps: CertificateReportDeps): () => Promise<
       cached: false,
       cache_expires_at: timeText(date + cacheMs),
     }
-    cached = { report, until: host.now() + cacheMs }
+    cached = { report, until: host.now() + cacheMs, own: deps.own() }
     return report
   }
 }
@@ -84,20 +84,28 @@ function authorities(active: CaRoot | undefined): Found[] {
 }
 
 function local({ own, nodeName, leaves }: CertificateReportDeps): Found[] {
-  const found: Found[] = []
-  const agent = own()
-  if (agent !== undefined) {
+  const found = own().map(({ listener, certificate, isRenewed, file, limitedBy }): Found => {
+    const isRpc = listener === 'RPC'
     const identity: Identity = {
-      id: 'agent-tls',
-      name: 'Agent TLS',
+      id: isRpc ? 'agent-tls' : `agent-tls-${listener.toLowerCase()}`,
+      name: isRpc ? 'Agent TLS' : `Agent TLS (${listener})`,
       type: 'agent',
       subtype: 'tls',
       node_name: nodeName,
+      ...(file !== undefined && { path: file }),
+      ...(limitedBy && {
+        limited_by: { subject: nameText(limitedBy.certificate.subject ?? ''), file: limitedBy.file },
+      }),
     }
-    if (!agent.isRenewed && agent.path !== '') identity.path = agent.path
-    const failure = leaves.stateOf(undefined)?.failure
-    found.push({ ...fromCertificate(identity, agent.certificate, agent.isRenewed), failure })
-  }
+    const notAfter = Date.parse((limitedBy?.certificate ?? certificate).validTo)
+    return {
+      identity,
+      certificate,
+      notAfter,
+      isRenewed,
+      failure: isRpc ? leaves.stateOf(undefined)?.failure : undefined,
+    }
+  })
   for (const name of leaves.services().sort()) {
     const state = leaves.stateOf(name)
     const identity: Identity = { id: name, name, type: 'leaf', subtype: 'service' }

@@ -143,7 +143,7 @@ function withLegacyNames(names: Readonly<Record<string, string>>): Record<string
 export const DESCRIPTIONS = {
   gauge: {
     'admission.waiting': 'Requests that wait for admission because the agent is overloaded, by queue.',
-    'agent.tls.cert.expiry': 'Seconds until the agent’s own TLS certificate expires.',
+    'agent.tls.cert.expiry': 'Seconds until the first of the agent’s TLS certificates, or of their CAs, expires.',
     'cache.entries_count': 'Entries in the agent cache.',
     'client.last_known.bytes': 'Estimated size of this client agent’s last known answers.',
     'client.last_known.entries': 'Reads for which this client agent has a last known answer.',

@@ -10,6 +10,17 @@ export const EXPIRY_CHECK_MS: Millis = 3_600_000
 /** Nothing is logged before this last fraction of a lifetime, so that short-lived certificates start out quiet. */
 const LOGGED_FRACTION = 0.4
 
+/** A certificate that the agent presents. */
+export interface OwnCertificate {
+  listener: 'RPC' | 'HTTPS' | 'gRPC'
+  certificate: X509Certificate
+  /** The servers issue it, and it has no file. */
+  isRenewed: boolean
+  file?: string
+  /** The CA of its chain that expires before it does. */
+  limitedBy?: { certificate: X509Certificate; file: string } | undefined
+}
+
 export function severityOf(remainingMs: Millis, config: CertificateTelemetry): CertificateSeverity {
   if (remainingMs < config.criticalDays * DAY_MS) return 'CRITICAL'
   return remainingMs < config.warningDays * DAY_MS ? 'WARNING' : 'INFO'

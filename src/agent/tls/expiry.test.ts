@@ -34,24 +34,31 @@ test('warns about a certificate that expires within a month, until it is renewed
     },
   }
   const expiry = watchExpiry(host, log, CERTIFICATE_TELEMETRY)
+  function watch(cert: string): void {
+    const internalRpc = { options: { cert }, ...(cert !== '' && { source: { file: 'agent.pem' } }) }
+    const config = { tls: { internalRpc, https: {}, grpc: {} }, ports: {} }
+    expiry.configure(config as Parameters<typeof expiry.configure>[0])
+  }
   assert.ok(Number.isNaN(read()))
-  expiry.watch(await certValid(-300, 31))
+  watch(await certValid(-300, 31))
   assert.deepEqual(warnings, [])
   assert.ok(Math.abs(read() - 31 * 86_400) < 60)
-  expiry.watch(await certValid(-300, 29))
+  watch(await certValid(-300, 29))
   wake()
   assert.deepEqual(warnings.splice(0), Array(2).fill('agent TLS certificate will expire soon: renew it, and reload'))
   // A lifetime of ten days.
-  expiry.watch(await certValid(-5, 5))
-  expiry.watch(await certValid(-7, 3), true)
+  watch(await certValid(-5, 5))
   assert.deepEqual(warnings, [])
-  expiry.watch(await certValid(-7, 3))
-  expiry.watch(await certValid(-7, -1))
+  watch(await certValid(-7, 3))
+  watch(await certValid(-7, -1))
   assert.deepEqual(warnings.splice(0), [
     'agent TLS certificate will expire soon: renew it, and reload',
     'agent TLS certificate has expired: renew it, and reload',
   ])
-  expiry.watch('')
+  watch('')
   assert.ok(Number.isNaN(read()))
+  expiry.watchIssued(await certValid(-7, 3))
+  assert.deepEqual(warnings, [])
+  assert.ok(Math.abs(read() - 3 * 86_400) < 60)
   expiry.stop()
 })

@@ -1,9 +1,12 @@
 /** `consul tls cert create`: creates agent and CLI certificates signed by the cluster's CA. */
-import { createPublicKey } from 'node:crypto'
+import { createPublicKey, X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
+import { attempt } from '../../base/attempt.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { textOfFile } from '../../base/text/file-text.ts'
+import { certificateBlocks } from '../../base/text/pem.ts'
 import { makeCertificate, newSerial } from '../../host/x509/certificate.ts'
+import { firstToExpire } from '../../host/x509/chain-expiry.ts'
 import { newKey, pemOfKey } from '../../host/x509/keys.ts'
 import { command, fail } from '../command.ts'
 import { boolFlag, intFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
@@ -50,6 +53,17 @@ function freeFiles(prefix: string): { certificate: string; key: string } {
     if (!fileExists(files.certificate) && !fileExists(files.key)) return files
   }
   throw new Error("Could not find a filename that doesn't already exist")
+}
+
+/** @param caText the signing CA, and possibly its issuers */
+function earlyExpiryWarning(certificate: string, caText: string, caFile: string): string | undefined {
+  const leaf = new X509Certificate(certificate)
+  const cas = certificateBlocks(caText).flatMap(({ text }) => attempt(() => new X509Certificate(text)) ?? [])
+  const first = firstToExpire([leaf, ...cas], [])
+  if (first === leaf) return undefined
+  const [caEnd, ownEnd] = [first, leaf].map(({ validTo }) => new Date(validTo).toISOString().replace('.000', ''))
+  return `==> WARNING: The CA in ${caFile} expires at ${caEnd}, before this certificate
+    (${ownEnd}). Agents reject the certificate from then on, unless the CA is renewed.`
 }
 
 const trimmed = (values: readonly string[] = []) => values.filter((value) => value !== '').map((value) => value.trim())
@@ -120,6 +134,8 @@ const create = command({
       ])
       io.out(`==> Saved ${files.certificate}`)
       io.out(`==> Saved ${files.key}`)
+      const warning = earlyExpiryWarning(certificate, caText, caFile)
+      if (warning !== undefined) io.err(warning)
       return 0
     } catch (error) {
       return fail(io, messageOf(error))

@@ -63,6 +63,14 @@ suite('tls ca create', () => {
 suite('tls cert create', () => {
   const create = (...flags: string[]) => run(['tls', 'cert', 'create', ...flags])
 
+  test('warns if the CA expires first', async () => {
+    await createCa('-days', '30')
+    assert.equal((await create('-client', '-days', '29')).err, '')
+    const { code, err } = await create('-client')
+    assert.equal(code, 0)
+    assert.match(err, /^==> WARNING: The CA in consul-agent-ca.pem expires at \S+Z, before this certificate/)
+  })
+
   test('creates certificates that work for mutual TLS', async () => {
     await createCa()
     const created = await create('-server', '-node', 'n1', '-additional-dnsname', 'db.example', '-dc', 'east')

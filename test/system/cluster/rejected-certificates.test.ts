@@ -88,4 +88,12 @@ test('certificates are named as the cause, also once the server is missing', { t
   const dismissed = await command(s1, MANAGEMENT, 'operator', 'autopilot', 'dismiss', 's3')
   assert.equal(dismissed.stdout, 'Dismissed missing server "s3"\n')
   assert.equal((await state()).Missing, undefined)
+
+  const tls = { defaults: { ...write('client', expired), verify_outgoing: true } }
+  const settings = { tls, performance: { rpc_hold_timeout: '1s' } }
+  const client = await cluster.start({ kind: 'ours', name: 'client', lan: [s1], settings })
+  await cluster.until('the advice of a client agent', async () =>
+    /SIGHUP/.test((await client.request('PUT', '/v1/agent/reload')).body),
+  )
+  assert.doesNotMatch((await s1.request('PUT', '/v1/agent/reload', undefined, '')).body, /SIGHUP/)
 })

@@ -90,6 +90,27 @@ suite('the overview', { skip, timeout: 600_000 }, () => {
     assert.deepEqual(errors, [])
   })
 
+  test('shows a server that autopilot removed as missing, until it is dismissed', async (t) => {
+    const gossip_lan = { probe_interval: '500ms', probe_timeout: '500ms', suspicion_mult: 6 }
+    const ui = await startSecuredUi({ servers: 3, settings: { gossip_lan } })
+    t.after(() => ui.stop())
+    const page = await open(ui.url('overview'), ui.loggedIn())
+    t.after(() => page.context().close())
+    page.setDefaultTimeout(WAIT_MS)
+    await page.getByText('3 of 3 servers healthy').waitFor()
+    await ui.must('PUT', '/v1/operator/autopilot/configuration', { CleanupDeadServers: true })
+    const leader = await ui.leader()
+    const lost = ui.servers.find((server) => server !== leader)!
+    await lost.agent.kill('SIGKILL')
+    await page.getByText(`Server ${lost.name} is missing`).waitFor()
+    await page.getByText('2 of 3 servers healthy').waitFor()
+    await checkAccessible(page)
+    await page.getByRole('button', { name: 'Dismiss' }).click()
+    await page.getByRole('dialog').getByRole('button', { name: 'Dismiss' }).click()
+    await page.getByText('2 of 2 servers healthy').waitFor()
+    assert.deepEqual(errors, [])
+  })
+
   test('describes a dev server without alarm, then its peer, whose imports have pages', async (t) => {
     const [west, east] = await Promise.all([
       startAgentProcess(['-dev', '-node=x']),
@@ -144,8 +165,8 @@ suite('the overview', { skip, timeout: 600_000 }, () => {
   })
 
   test('shows an expiring certificate and the last backup', async (t) => {
-    const ca = await makeTestCa()
-    const pair = await ca.issue({ names: ['server.dc1.consul'], untilDays: 3 })
+    const ca = await makeTestCa('Agents', { untilDays: 3 })
+    const pair = await ca.issue({ names: ['server.dc1.consul'] })
     const files = writeAll(join(folder, 'tls'), { ca: ca.cert, cert: pair.cert, key: pair.key })
     const agent = await startAgentProcess([
       ...['-dev', '-node=x'],
@@ -157,6 +178,7 @@ suite('the overview', { skip, timeout: 600_000 }, () => {
     t.after(() => page.context().close())
     page.setDefaultTimeout(WAIT_MS)
     await page.getByRole('alert').getByText('1 certificate expiring', { exact: true }).waitFor()
+    await page.getByText(`This is the expiry of its CA CN=Agents, in ${files.ca}.`).waitFor()
     const shown = page.locator('.stat').filter({ hasText: 'Last backup' }).locator('time')
     await shown.waitFor()
     const [status] = JSON.parse((await agent.http('GET', '/v1/operator/backups')).body) as BackupStatus[]

@@ -1,6 +1,7 @@
 /** The overview's certificates, peerings and backups. */
+
 import { Archive, FileKey, Handshake } from 'lucide-preact'
-import type { Peering } from '../../../src/api/index.ts'
+import type { CertificateReport, Peering } from '../../../src/api/index.ts'
 import { Card, Loading, RelativeTime, Status } from '../../components/kit/index.ts'
 import { linkTo } from '../../router.ts'
 import { CheckOutput } from '../catalog/parts.tsx'
@@ -18,7 +19,11 @@ export function CertificatesCard({ certificates: { all, roots, report, coverage 
   return (
     <Card title={texts.certificates} icon={FileKey} description={texts.certificatesHelp}>
       {shown.map((certificate) => (
-        <CertificateLine key={`${certificate.subtype}/${certificate.name}`} {...certificate} />
+        <CertificateLine
+          key={`${certificate.subtype}/${certificate.name}`}
+          {...certificate}
+          status={report.value?.certificates.find(({ type, name }) => type === 'agent' && name === certificate.name)}
+        />
       ))}
       {all.length > shown.length && <p class="quiet small">{texts.leavesFine(all.length - shown.length)}</p>}
       {all.length === 0 && coverage === 'passing' && <p class="quiet">{texts.noCertificates}</p>}
@@ -30,17 +35,23 @@ export function CertificatesCard({ certificates: { all, roots, report, coverage 
   )
 }
 
-function CertificateLine({ subtype, name, notAfter, isRenewed, failure, severity }: Certificate) {
+/** `status` is the report's entry, for one of the agent's own certificates. */
+function CertificateLine(props: Certificate & { status: CertificateReport['certificates'][number] | undefined }) {
+  const { subtype, name, notAfter, isRenewed, failure, severity, status } = props
   const texts = useTexts()
   return (
     <div class="overview-item">
       <Status health={severity} compact />
       <div>
         <strong>{subtype === 'service' ? name : texts.certificateNames[subtype]}</strong>
+        {status?.path && <p class="quiet small mono">{status.path}</p>}
         <p class="quiet small">
           {Date.parse(notAfter) > Date.now() ? texts.expires : texts.expired} <RelativeTime time={notAfter} />
           {isRenewed && failure === undefined && texts.separator + texts.renews}
         </p>
+        {status?.limited_by && (
+          <p class="small">{texts.limitedBy(status.limited_by.subject, status.limited_by.file)}</p>
+        )}
         {failure !== undefined && <p class="small">{texts.renewalFails(failure)}</p>}
       </div>
     </div>

@@ -104,7 +104,9 @@ suite('config: certificates', () => {
       [pair(expired), /^cert\.pem: the certificate expired on \d{4}-\d\d-\d\d: peers will reject it$/],
       [pair(early), /^cert\.pem: the certificate is not valid before \d{4}-\d\d-\d\d/],
       [pair(alone), /^cert\.pem: the certificate does not verify against ca\.pem: .*unknown authority/],
-      [{ 'ca.pem': authority.cert + old.cert }, /^ca\.pem: a CA certificate expired/],
+      [{ 'ca.pem': old.cert }, /^ca\.pem: a CA certificate expired/],
+      [{ 'ca.pem': authority.cert + old.cert }, /^$/],
+      [{ 'ca.pem': authority.cert + old.cert, ...pair(await old.issue(serverNames())) }, /does not verify .* expired/],
       [pair({ cert: deep.cert + first.cert, key: deep.key }), /^cert\.pem: the certificate does not verify/],
     ]
     for (const [files, expected] of cases) {

@@ -8,6 +8,7 @@ import { messageOf } from '../../../base/message-of.ts'
 import { certificateBlocks, type PemBlock, pemBlocks } from '../../../base/text/pem.ts'
 import { trimTrailing } from '../../../base/text/trim.ts'
 import { opensslKeyPairError } from '../../../host/tls/openssl-check.ts'
+import { firstToExpire } from '../../../host/x509/chain-expiry.ts'
 import { hostnameError } from '../../../host/x509/names.ts'
 import { parseCertificate } from '../../../host/x509/parse.ts'
 import { makeTrustStore } from '../../../host/x509/trust-store.ts'
@@ -21,10 +22,18 @@ export interface CertificateFiles {
   keyFile: string
 }
 
+/** Where a certificate comes from, for the reports of its expiry. */
+export interface CertificateSource {
+  file: string
+  /** The CA of its chain that expires first, as PEM, if that is before the certificate itself does. */
+  limitedBy?: { cert: string; file: string }
+}
+
 export interface LoadedCertificates {
   ca: string[]
   cert: string
   key: string
+  source: CertificateSource | undefined
   /** At least one file could not be used. */
   hasErrors: boolean
 }
@@ -43,6 +52,7 @@ class FileError extends Error {
 export class CertificateReader {
   readonly #deps: CertificateReaderDeps
   readonly #paths = new Set<string>()
+  readonly #fileOf = new Map<X509Certificate, string>()
   readonly #caCache = new Map<string, X509Certificate[] | undefined>()
   readonly #pairs = new Map<string, { chain: X509Certificate[]; key: string } | undefined>()
 
@@ -69,6 +79,7 @@ export class CertificateReader {
       ca: [...new Set(ca?.map(String))],
       cert: pair?.chain.map(String).join('') ?? '',
       key: pair?.key ?? '',
+      source: pair && this.#sourceOf(pair.chain, ca ?? [], certFile),
       hasErrors: ca === undefined || (hasPair && pair === undefined),
     }
   }
@@ -76,6 +87,13 @@ export class CertificateReader {
   /** The paths that were read. */
   paths(): string[] {
     return [...this.#paths]
+  }
+
+  #sourceOf(chain: X509Certificate[], ca: X509Certificate[], file: string): CertificateSource {
+    const first = firstToExpire(chain, ca)
+    return first === chain[0]
+      ? { file }
+      : { file, limitedBy: { cert: String(first), file: this.#fileOf.get(first) ?? file } }
   }
 
   #textOf(path: string): string {
@@ -127,11 +145,15 @@ export class CertificateReader {
   #readCas({ caFile, caPath }: CertificateFiles): X509Certificate[] {
     const files = caFile !== '' ? [caFile] : this.#filesIn(caPath)
     if (files.length === 0) return fail(caPath, 'no certificate found in this directory')
-    return files.flatMap((file) => {
+    const all = files.flatMap((file) => {
       const found = this.#certificatesIn(file)
-      for (const one of found) this.#warnIfNotValidNow(file, one, 'a CA certificate')
+      for (const one of found) this.#fileOf.set(one, file)
       return found
     })
+    // A bundle may keep a CA that is no longer needed. If the agent's own chain needs it, `chainError` says so.
+    if (!all.some(isValidNow))
+      for (const one of all) this.#warnIfNotValidNow(this.#fileOf.get(one)!, one, 'a CA certificate')
+    return all
   }
 
   #readPair({ certFile, keyFile }: CertificateFiles): { chain: X509Certificate[]; key: string } {
@@ -175,8 +197,7 @@ export class CertificateReader {
 
 /** Why agents with the same CAs would reject the chain. The expiry of the leaf has a separate warning. */
 function chainError(chain: X509Certificate[], ca: X509Certificate[]): string | undefined {
-  const { validFrom, validTo } = chain[0]!
-  if (Date.now() < Date.parse(validFrom) || Date.now() > Date.parse(validTo)) return undefined
+  if (!isValidNow(chain[0]!)) return undefined
   try {
     makeTrustStore(ca.map(String)).verify(
       chain.map(({ raw }) => raw),
@@ -186,6 +207,10 @@ function chainError(chain: X509Certificate[], ca: X509Certificate[]): string | u
   } catch (error) {
     return messageOf(error)
   }
+}
+
+function isValidNow({ validFrom, validTo }: X509Certificate): boolean {
+  return Date.now() >= Date.parse(validFrom) && Date.now() <= Date.parse(validTo)
 }
 
 /** Whether the certificate is valid for the name. @param cert PEM; only its first certificate is checked */

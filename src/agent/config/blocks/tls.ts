@@ -9,13 +9,15 @@ import type { TlsOptions, TlsVersion } from '../../../host/tls/options.ts'
 import type { ConfigDisk } from '../input/files.ts'
 import type { Reader } from '../input/reader.ts'
 import { type Settings, settingAt } from '../input/settings.ts'
-import { type CertificateFiles, CertificateReader, isValidFor } from './certificates.ts'
+import { type CertificateFiles, CertificateReader, type CertificateSource, isValidFor } from './certificates.ts'
 
 /** TLS settings of one kind of connection. */
 export interface TlsProtocolConfig {
   options: TlsOptions
   /** Require a client certificate signed by a trusted CA. */
   verifyIncoming: boolean
+  /** Absent without a certificate. */
+  source?: CertificateSource
 }
 
 export interface TlsConfig {
@@ -107,13 +109,6 @@ export function tlsProblems(settings: Settings): string[] {
   })
 }
 
-/** The file of the agent's certificate for RPC; "" for none. */
-export function rpcCertFile(settings: Settings): string {
-  return String(
-    tlsSetting(settings, 'internal_rpc', 'cert_file') ?? tlsSetting(settings, 'defaults', 'cert_file') ?? '',
-  )
-}
-
 function tlsSetting(settings: Settings, block: Block, field: string) {
   return settingAt(settings, `tls.${block}.${field}`)
 }
@@ -182,9 +177,10 @@ type BuiltProtocol = TlsProtocolConfig & {
   hasErrors: boolean
 }
 
-const protocolConfigOf = ({ options, verifyIncoming }: BuiltProtocol): TlsProtocolConfig => ({
+const protocolConfigOf = ({ options, verifyIncoming, source }: BuiltProtocol): TlsProtocolConfig => ({
   options,
   verifyIncoming,
+  ...(source && { source }),
 })
 
 function buildProtocol(block: Block, settings: Settings, reader: CertificateReader, problems: string[]): BuiltProtocol {
@@ -210,11 +206,12 @@ function buildProtocol(block: Block, settings: Settings, reader: CertificateRead
   const minVersion = VERSIONS.get(text('tls_min_version')) ?? AUTO
   // Cipher suites are ignored if the minimum version is TLS 1.3.
   const ciphers = minVersion === 'TLSv1.3' ? [] : suitesOf(inherited(settings, block, 'tls_cipher_suites'))
-  const { ca, cert, key } = certificates
+  const { ca, cert, key, source } = certificates
   const curves = curvesOf(inherited(settings, block, 'tls_ecdh_curves'))
   return {
     options: { ca, cert, key, minVersion, ciphers, ...(curves.length > 0 && { curves }) },
     verifyIncoming,
+    ...(source && { source }),
     files,
     hasErrors,
   }

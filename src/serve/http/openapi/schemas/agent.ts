@@ -192,6 +192,7 @@ export const AGENT_SCHEMAS = {
       requires_manual_rotation: boolean,
       path: string,
       node_name: string,
+      limited_by: object({ subject: string, file: string }),
       renewal_failure: object({
         failure_reason: string,
         failure_count: integer,
@@ -199,7 +200,7 @@ export const AGENT_SCHEMAS = {
         consecutive_rate_limits: integer,
       }),
     },
-    ['subject', 'issuer', 'path', 'node_name', 'renewal_failure'],
+    ['subject', 'issuer', 'path', 'node_name', 'limited_by', 'renewal_failure'],
   ),
   Member: object({
     Name: string,
