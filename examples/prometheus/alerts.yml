@@ -27,6 +27,12 @@ groups:
         labels: { severity: warning }
         annotations: { summary: 'Server {{ $labels.server }} of {{ $labels.cluster }} is unhealthy: {{ $labels.problem }}' }
 
+      - alert: ConsulServerMissing
+        expr: max by (cluster) (consul_autopilot_missing_servers) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: '{{ $labels.cluster }} has lost {{ $value }} of its servers, and nothing has replaced them' }
+
       - alert: ConsulFrequentElections
         expr: sum by (cluster) (increase(consul_raft_state_leader[30m])) > 3.5
         labels: { severity: warning }
@@ -148,7 +154,7 @@ groups:
           or consul_agent_tls_cert_expiry{role="client"} < 3 * 3600
         for: 10m
         labels: { severity: warning }
-        annotations: { summary: 'The certificate of {{ $labels.instance }} expires soon' }
+        annotations: { summary: 'A certificate of {{ $labels.instance }}, or its CA, expires soon' }
 
       - alert: ConsulMeshRootExpiring
         expr: min by (cluster) (consul_mesh_active_root_ca_expiry) < 90 * 86400

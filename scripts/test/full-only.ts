@@ -57,6 +57,7 @@ export const FULL_ONLY: readonly string[] = [
 
   // Further scenarios of features.
   'test/e2e/storage/reads-after-restore.test.ts',
+  'test/e2e/tls/chain-expiry.test.ts',
   'test/e2e/tls/rolling-enable.test.ts',
   'test/e2e/x509/cluster.test.ts',
   'test/interop/aws/discover.test.ts',
@@ -78,6 +79,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/cluster/kv-change-feed.test.ts',
   'test/system/cluster/many-clients.test.ts',
   'test/system/cluster/recovery.test.ts',
+  'test/system/cluster/rejected-certificates.test.ts',
   'test/system/ui/acl-clusters.test.ts',
   'test/system/ui/acl.test.ts',
   'test/system/ui/all-pages.test.ts',
@@ -102,6 +104,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/e2e/http/large-responses.test.ts',
   'test/system/sim/churn.test.ts',
   'test/system/sim/log-memory.test.ts',
+  'test/system/sim/missing-servers.test.ts',
   'test/system/authorization/properties.test.ts',
   'test/system/chaos/client-partition.test.ts',
   'test/system/chaos/failover-benchmark.test.ts',

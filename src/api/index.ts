@@ -104,6 +104,7 @@ export type { Keyring, KeyringOptions, KeyringResponse } from './endpoints/keyri
 export type {
   AutopilotConfiguration,
   ClusterHealth,
+  MissingServer,
   Operator,
   RaftServer,
   ServerHealth,

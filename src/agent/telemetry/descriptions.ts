@@ -143,7 +143,7 @@ function withLegacyNames(names: Readonly<Record<string, string>>): Record<string
 export const DESCRIPTIONS = {
   gauge: {
     'admission.waiting': 'Requests that wait for admission because the agent is overloaded, by queue.',
-    'agent.tls.cert.expiry': 'Seconds until the agent’s own TLS certificate expires.',
+    'agent.tls.cert.expiry': 'Seconds until the first of the agent’s TLS certificates, or of their CAs, expires.',
     'cache.entries_count': 'Entries in the agent cache.',
     'client.last_known.bytes': 'Estimated size of this client agent’s last known answers.',
     'client.last_known.entries': 'Reads for which this client agent has a last known answer.',
@@ -316,8 +316,9 @@ export const SERVER_DESCRIPTIONS = {
   gauge: {
     'autopilot.failure_tolerance': 'Number of servers that can fail without loss of quorum.',
     'autopilot.healthy': '1 if all servers are healthy, otherwise 0.',
+    'autopilot.missing_servers': 'Failed servers that autopilot removed and nothing has replaced, on the leader.',
     'autopilot.server_problem':
-      '1 for each unhealthy server, on the leader. The label `problem` is `disk`, `cpu`, `link` or `lag`.',
+      '1 for each unhealthy server, on the leader. The label `problem` is `certificate`, `disk`, `cpu`, `link` or `lag`.',
     'backup.age': 'Seconds since the last good scheduled backup, by source.',
     'backup.failures': 'Consecutive scheduled backups with an error, by source.',
     ...replicated('acl-policies', 'policies'),

@@ -188,6 +188,7 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Operator.ServerHealth': OPERATOR_READ,
   'Operator.AutopilotState': OPERATOR_READ,
   'Operator.Diagnose': requires('agent:read'),
+  'Operator.DismissServer': OPERATOR_WRITE,
   'Operator.Top': OPERATOR_READ,
   'Operator.RaftEntryStep': OPERATOR_WRITE,
   'Operator.RaftSkipEntry': OPERATOR_WRITE,
