@@ -220,6 +220,9 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'operator.top': ({ operator }) => operator.top({ groupBy: ['method'], sort: 'bytes', limit: 5, node: 'n' }),
   'operator.usage': ({ operator }) => operator.usage({ global: true }),
   'operator.skipEntry': ({ operator }) => operator.skipEntry(7, { lostServers: ['a'] }),
+  'operator.replicas': ({ operator }) => operator.replicas(),
+  'operator.compareReplicas': ({ operator }) => operator.compareReplicas(),
+  'operator.rebuildReplica': ({ operator }) => operator.rebuildReplica('a', { from: 'b' }),
   'operator.transferLeader': ({ operator }) => operator.transferLeader({ id: 'i' }),
 
   'peering.list': ({ peering }) => peering.list(),

@@ -4,6 +4,7 @@ import type { Index } from '../../base/text/units.ts'
 import type { AgentlessStatus } from '../../model/catalog/agentless.ts'
 import type { BackupStatus } from '../../model/cluster/backup.ts'
 import type { FeatureGate, FeatureGateSetResponse } from '../../model/cluster/feature-gates.ts'
+import type { RebuiltReplica, ReplicaComparison } from '../../model/cluster/replicas.ts'
 import type { SkipEntryResult } from '../../model/cluster/skip-entry.ts'
 import type { TopReport } from '../../model/cluster/top.ts'
 import {
@@ -155,6 +156,15 @@ export interface Operator {
    * state. A Proconsul extension.
    */
   skipEntry(index: Index, options?: RequestOptions & { lostServers?: string[] }): Promise<SkipEntryResult>
+  /** The latest comparison of the servers' states. A Proconsul extension, like the next two. */
+  replicas(options?: RequestOptions): Promise<ReplicaComparison>
+  /** Compares the servers' states now. */
+  compareReplicas(options?: RequestOptions): Promise<ReplicaComparison>
+  /**
+   * Replaces the state of a server with that of another, and compares again.
+   * @param from the name of that other server; by default one whose state is that of the majority
+   */
+  rebuildReplica(server: string, options?: RequestOptions & { from?: string }): Promise<RebuiltReplica>
 }
 
 const gatePath = (name: string) => `/v1/operator/feature/${encodeURIComponent(name)}`
@@ -217,6 +227,18 @@ export function makeOperator(caller: Caller): Operator {
       const parameters = { entry: index, 'lost-server': options?.lostServers }
       return decodeJson<SkipEntryResult>(
         expectOk(await caller.send('POST', '/v1/operator/raft/skip-entry', options, parameters)),
+      )
+    },
+    async replicas(options) {
+      return decodeJson<ReplicaComparison>(expectOk(await caller.send('GET', '/v1/operator/replicas', options)))
+    },
+    async compareReplicas(options) {
+      return decodeJson<ReplicaComparison>(expectOk(await caller.send('PUT', '/v1/operator/replicas/compare', options)))
+    },
+    async rebuildReplica(server, options) {
+      const parameters = { server, 'from-server': options?.from }
+      return decodeJson<RebuiltReplica>(
+        expectOk(await caller.send('PUT', '/v1/operator/replicas/rebuild', options, parameters)),
       )
     },
     async transferLeader(options) {
