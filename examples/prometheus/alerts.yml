@@ -27,6 +27,12 @@ groups:
         labels: { severity: warning }
         annotations: { summary: 'Server {{ $labels.server }} of {{ $labels.cluster }} is unhealthy: {{ $labels.problem }}' }
 
+      - alert: ConsulReplicaDiffers
+        # Only the leader reports it, so the range bridges an election.
+        expr: max by (cluster, server, table) (max_over_time(consul_replica_differs{table!=""}[2m])) == 1
+        labels: { severity: critical }
+        annotations: { summary: 'The table {{ $labels.table }} of server {{ $labels.server }} in {{ $labels.cluster }} differs from that of the other servers' }
+
       - alert: ConsulFrequentElections
         expr: sum by (cluster) (increase(consul_raft_state_leader[30m])) > 3.5
         labels: { severity: warning }

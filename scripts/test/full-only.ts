@@ -12,6 +12,10 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/sim/durations.test.ts',
   'test/e2e/http/durations.test.ts',
 
+  // test/sim/replica-comparison.test.ts stays in the gate.
+  'test/system/sim/replica-schedule.test.ts',
+  'test/system/storage/replicas.test.ts',
+
   // Outside suites, and third-party programs that only use the API or the protocols.
   'test/interop/clients/go-api.test.ts',
   'test/interop/clients/prometheus.test.ts',

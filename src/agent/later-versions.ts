@@ -62,6 +62,7 @@ export function watchLaterVersions({ host, pools, replica, log }: LaterVersionsD
   function stalled(entry: ApplyError | undefined): void {
     cancel()
     cancel = () => {}
+    if (entry?.isPause) return log.info('paused applying the Raft log, to rebuild the state')
     pools.setBuildSuffix(entry === undefined ? null : suffixOf(entry))
     if (entry === undefined) log.info('resumed applying the Raft log')
     else remind(entry)

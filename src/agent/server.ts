@@ -34,6 +34,7 @@ import { openPeeringControl } from './peering/control.ts'
 import { openPeeringStreams } from './peering/streams.ts'
 import { handOverBeforeStop, leaveRaft } from './raft/leave.ts'
 import { openRaft } from './raft/open.ts'
+import { openReplicas } from './replicas/open.ts'
 import { startMonitors } from './server-monitors.ts'
 import { bindPort, servePort } from './server-port.ts'
 import { peersHost } from './tls/dial.ts'
@@ -126,11 +127,13 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
 
   // The leader's duties, and the RPC handlers, many of which call them.
   const backups = await openServerBackups(agent, { raft, pools, snapshots, local, internalToken })
+  const replicas = openReplicas(agent, { raft, snapshots, pools, forwarding, acls, dispatch })
   const duties = [
     disposables.adopt(streams, stop),
     keyExpiry,
     monitor,
     backups,
+    replicas.duty,
     disposables.adopt(healthMetricsDuty(agent, raft.store), stop),
     { start: local.leaderChanged, stop() {} },
   ]
@@ -140,7 +143,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   monitor.onCoordinate(leader.queueCoordinate)
   const agentless = agentlessHandlers(agent, { raft, monitor, resolveToken, leader })
   dispatch.register(
-    serverHandlers(agent, { raft, snapshots, pools, forwarding, acls, rpc, leader, peering, agentless }),
+    serverHandlers(agent, { raft, snapshots, pools, forwarding, acls, rpc, leader, peering, agentless, replicas }),
     immediateRenewals({ raft, monitor, resolveToken }),
   )
   openChecker(agent, { caller: dispatch, token: () => serverManagementToken(raft.store) })

@@ -70,6 +70,7 @@ const exec = large('exec')
 const keyring = large('keyring')
 const migrate = large('migrate')
 const monitor = large('monitor')
+const operatorReplicas = large('operatorReplicas')
 const operatorState = large('operatorState')
 const operatorTop = large('operatorTop')
 const operatorUsage = large('operatorUsage')
@@ -211,6 +212,10 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'operator raft remove-peer': { synopsis: 'Remove a Raft peer by ID or address', module: operator },
   'operator raft skip-entry': { synopsis: 'Resume servers that have stalled on a log entry', module: operator },
   'operator raft transfer-leader': { synopsis: 'Transfer Raft leadership to another server', module: operator },
+  'operator replicas': { synopsis: "Compare and repair the servers' states", module: operatorReplicas },
+  'operator replicas compare': { synopsis: "Compare the servers' states now", module: operatorReplicas },
+  'operator replicas rebuild': { synopsis: "Replace a server's state with that of another", module: operatorReplicas },
+  'operator replicas status': { synopsis: 'Show the latest comparison', module: operatorReplicas },
   'operator top': { synopsis: 'List the callers that cause the most load', module: operatorTop },
   'operator usage': { synopsis: 'Reports cluster usage', module: operatorUsage },
   'operator usage instances': { synopsis: 'Count nodes, services and instances', module: operatorUsage },

@@ -316,12 +316,18 @@ const HANDLERS = {
   'KVS.Restore': { ...WRITE, changes: 'data' },
   'Operator.AutopilotGetConfiguration': { ...OPERATOR_READ, retry: 'repeatable' },
   'Operator.AutopilotState': { ...OPERATOR_READ, server: 'leader', retry: 'repeatable' },
+  // A late copy only compares once more.
+  'Operator.CompareReplicas': { ...OPERATOR_WRITE, retry: 'repeatable' },
   // This and RaftSkipEntry name one log entry, which is skipped once.
   'Operator.RaftEntryStep': { ...OPERATOR_READ, server: 'any', retry: 'repeatable' },
   'Operator.RaftGetConfiguration': { ...OPERATOR_READ, retry: 'repeatable' },
   'Operator.RaftRemovePeerByAddress': { ...SINGLE_ATTEMPT, ...DIAGNOSTIC },
   'Operator.RaftRemovePeerByID': { ...SINGLE_ATTEMPT, ...DIAGNOSTIC },
   'Operator.RaftSkipEntry': { ...OPERATOR_READ, server: 'any', retry: 'repeatable', actsForAll: true },
+  // A late copy gives the server the same state once more.
+  'Operator.RebuildReplica': { ...OPERATOR_WRITE, retry: 'repeatable' },
+  'Operator.ReplicaStep': { ...LOCAL_READ, ...DIAGNOSTIC, size: 'small' },
+  'Operator.Replicas': { ...OPERATOR_READ, retry: 'repeatable' },
   'Operator.ServerHealth': { ...OPERATOR_READ, server: 'leader', retry: 'repeatable' },
   'Operator.Top': { ...OPERATOR_READ, server: 'any', retry: 'repeatable', actsForAll: true },
   'Operator.TransferLeader': { ...SINGLE_ATTEMPT, ...DIAGNOSTIC },

@@ -12,7 +12,7 @@ import { KEEP_LISTED_SERVICES } from '../../src/model/cluster/system-metadata.ts
 import type { Command, Result } from '../../src/model/command.ts'
 import { completeEntry } from '../../src/model/config-entries/config-entry.ts'
 import { CommandGenerator } from '../interop/log/fixture.ts'
-import { fromLog, REPLICATED, restore, stateOf, unslicedStore } from './replicas/replica.ts'
+import { digestsOf, fromLog, REPLICATED, restore, stateOf, unslicedStore } from './replicas/replica.ts'
 import { COMMAND_TYPES, initialCommands, MIXTURES } from './watchers/commands.ts'
 
 const FIRST_SEED = Number(process.env.PROCONSUL_REPLICA_SEED ?? 1)
@@ -90,6 +90,10 @@ function run(seed: number, covered: Set<string>): void {
       const expected = stateOf(plain)
       for (const store of [sliced, failing]) assert.deepEqual(stateOf(store), expected)
       assert.deepEqual(stateOf(restored, REPLICATED), stateOf(plain, REPLICATED))
+      if (index < COMMANDS - 1) continue
+      assert.deepEqual(digestsOf(restored), digestsOf(plain))
+      restore(restored, restored, false)
+      assert.deepEqual(digestsOf(restored), digestsOf(plain), 'after a snapshot that was taken beside Consul')
     } catch (cause) {
       throw new Error(`seed ${seed}, ${command.type} at index ${index}`, { cause })
     }

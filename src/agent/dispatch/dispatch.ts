@@ -215,7 +215,9 @@ export class Dispatch implements Caller {
   ): Promise<Reply<M>> {
     const { config, replica } = this.#deps
     // A bug is likely to stall every server, so that no leader will come.
-    const holdMs = replica.stalled()?.isUnknown === false ? 0 : Math.min(config.rpcHoldTimeout, STALE_HOLD_MS)
+    const stall = replica.stalled()
+    const holdMs =
+      stall !== undefined && !stall.isUnknown && !stall.isPause ? 0 : Math.min(config.rpcHoldTimeout, STALE_HOLD_MS)
     try {
       return await this.#leader.call(method, args, { ...context, isRemote: false }, runLocal, holdMs)
     } catch (error) {

@@ -3,6 +3,7 @@
  * that cannot be applied stalls it, until an operator skips it or a snapshot from after it replaces the state.
  */
 
+import { assert } from '../../base/assert.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Slices } from '../../base/slices.ts'
@@ -59,6 +60,7 @@ export class Applier {
   stall: ApplyError | undefined
   observer: ReplicaObserver | undefined
   readonly replacedListeners: (() => void)[] = []
+  readonly barrierListeners: ((index: Index) => void)[] = []
   readonly stallListeners: ((entry: ApplyError | undefined) => void)[] = []
   readonly #deps: ApplierDeps
   readonly #raft: Driven<RaftInput>
@@ -128,6 +130,19 @@ export class Applier {
     this.#applySlice()
   }
 
+  /** See `Replica.pause`. */
+  pause(): () => void {
+    assert(this.stall === undefined, 'a stalled server cannot pause')
+    const next = { index: this.applied.index + 1, term: 0 }
+    const pause = new ApplyError(next, 'waits for the rebuild of this server', { isPause: true })
+    this.#setStall(pause)
+    return () => {
+      if (this.stall !== pause || this.#stopped) return
+      this.#setStall(undefined)
+      if (!this.#applying) this.#applySlice()
+    }
+  }
+
   /** Replaces the state of a stalled server with a snapshot that ends at a committed entry of its own log. */
   fastForward(meta: SnapshotMeta, commit: () => void): void {
     const later = this.#queue.flat().filter(({ index }) => index > meta.index)
@@ -176,7 +191,7 @@ export class Applier {
     if (this.#stopped && this.#unfinished !== undefined) return
     this.#applying = true
     // Apply in one store batch, so that watchers are woken only once.
-    this.#applying = this.#deps.store.batch(() => this.#applyUntilDeadline())
+    this.#applying = this.stall === undefined && this.#deps.store.batch(() => this.#applyUntilDeadline())
     if (this.#applying) this.#deps.host.soon(() => this.#applySlice())
   }
 
@@ -229,6 +244,7 @@ export class Applier {
       if (writeMemory && outcome) remember(writeMemory, host.now(), entry.index, this.#command!, outcome)
       this.#command = undefined
       this.#waiters.applied(entry, outcome)
+      if (entry.type === 'barrier') for (const listener of this.barrierListeners) listener(entry.index)
       return true
     } catch (error) {
       if (store.applied >= entry.index) throw error

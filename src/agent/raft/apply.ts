@@ -29,18 +29,21 @@ export class ApplyError extends Error {
   readonly term: Term
   /** It is a command of a later version, and not a bug. */
   readonly isUnknown: boolean
+  /** Nothing has failed: the state is about to be replaced (`Replica.pause`). */
+  readonly isPause: boolean
   /** What the command writes, to find its sender by. Only for the log: the message is public. */
   readonly subject: string | undefined
 
   constructor(
     { index, term }: LogEnd,
     description: string,
-    options: ErrorOptions & { isUnknown?: boolean; subject?: string | undefined } = {},
+    options: ErrorOptions & { isUnknown?: boolean; isPause?: boolean; subject?: string | undefined } = {},
   ) {
     super(`entry ${index} of the log ${description}`, options)
     this.index = index
     this.term = term
     this.isUnknown = options.isUnknown ?? false
+    this.isPause = options.isPause ?? false
     this.subject = options.subject
   }
 }

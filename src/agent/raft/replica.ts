@@ -48,6 +48,8 @@ export interface Replica {
   propose(command: Command, accessor?: string, call?: ProposingCall): Promise<Outcome>
   /** Resolves once everything committed before it is applied here. */
   barrier(): Promise<void>
+  /** Calls the listener whenever the state is exactly that at a barrier entry, on followers too. */
+  onBarrier(listener: (index: Index) => void): void
   /** Resolves once a quorum has confirmed that this server leads. */
   verify(): Promise<void>
   /** Whether this server holds the leader lease. */
@@ -94,6 +96,11 @@ export interface Replica {
   onReplaced(listener: () => void): void
   /** The entry that has stalled the state machine, if any. A stalled server keeps replicating the log. */
   stalled(): ApplyError | undefined
+  /**
+   * Stalls the state machine on purpose, so that `fastForward` can replace the state.
+   * @returns a function that resumes it, unless the state has been replaced
+   */
+  pause(): () => void
   /** Calls the listener whenever `stalled` changes. */
   onStalled(listener: (entry: ApplyError | undefined) => void): void
   /** Whether it is stalled without a leader, and no later entry of its log changes ACLs or the mesh's settings. */
@@ -169,6 +176,8 @@ export function makeReplica(deps: ReplicaDeps): Replica {
     },
     compact: (trailingLogs) => driver.driven.send({ kind: 'compact', trailingLogs }),
     onReplaced: (listener) => void applier.replacedListeners.push(listener),
+    onBarrier: (listener) => void applier.barrierListeners.push(listener),
+    pause: () => applier.pause(),
     stalled: () => applier.stall,
     onStalled: (listener) => void applier.stallListeners.push(listener),
     lacksOnlyData: lacksOnlyData(host, raft, () => applier.stall),

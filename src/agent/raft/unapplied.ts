@@ -20,7 +20,7 @@ export function lacksOnlyData(
   let last = { key: '', result: false }
   return () => {
     const stall = stalled()
-    if (stall === undefined || stall.isUnknown) return false
+    if (stall === undefined || stall.isUnknown || stall.isPause) return false
     const { leader, lastIndex, lastTerm } = raft.status(host.now())
     if (leader !== null) return false
     const key = `${stall.index} ${lastIndex} ${lastTerm}`

@@ -320,6 +320,8 @@ export const SERVER_DESCRIPTIONS = {
       '1 for each unhealthy server, on the leader. The label `problem` is `disk`, `cpu`, `link` or `lag`.',
     'backup.age': 'Seconds since the last good scheduled backup, by source.',
     'backup.failures': 'Consecutive scheduled backups with an error, by source.',
+    'replica.differs':
+      '1 for each `server` and `table` that differs in the latest comparison of replicas, on the leader.',
     ...replicated('acl-policies', 'policies'),
     ...replicated('acl-roles', 'roles'),
     ...replicated('acl-tokens', 'tokens'),

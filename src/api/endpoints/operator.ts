@@ -157,7 +157,7 @@ export interface Operator {
    */
   skipEntry(index: Index, options?: RequestOptions & { lostServers?: string[] }): Promise<SkipEntryResult>
   /** The latest comparison of the servers' states. A Proconsul extension, like the next two. */
-  replicas(options?: RequestOptions): Promise<ReplicaComparison>
+  replicas(options?: OperatorReadOptions): Promise<ReplicaComparison>
   /** Compares the servers' states now. */
   compareReplicas(options?: RequestOptions): Promise<ReplicaComparison>
   /**

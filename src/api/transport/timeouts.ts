@@ -14,7 +14,8 @@ const NANOS_PER_MS = 1e6
 const WAIT_JITTER = 1 / 16
 
 /** Operations whose duration depends on their arguments, or on the size of the cluster or its data. */
-const SLOW = /^\/debug\/|^\/v1\/(agent\/(join|leave|reload|connect\/ca\/leaf)|operator\/keyring|kv-(restore|history))/
+const SLOW =
+  /^\/debug\/|^\/v1\/(agent\/(join|leave|reload|connect\/ca\/leaf)|operator\/(keyring|replicas\/)|kv-(restore|history))/
 
 export interface Timing {
   path: string

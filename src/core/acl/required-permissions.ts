@@ -190,6 +190,11 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Operator.Top': OPERATOR_READ,
   'Operator.RaftEntryStep': OPERATOR_WRITE,
   'Operator.RaftSkipEntry': OPERATOR_WRITE,
+  'Operator.Replicas': OPERATOR_READ,
+  'Operator.CompareReplicas': OPERATOR_WRITE,
+  'Operator.RebuildReplica': requires('acl:write', 'operator:write'),
+  // No token is enough: only the leader can call it (agent/replicas/steps.ts).
+  'Operator.ReplicaStep': NO_PERMISSIONS,
   'Operator.TransferLeader': OPERATOR_WRITE,
   'Operator.Backups': OPERATOR_READ,
   'Operator.FeatureGates': OPERATOR_READ,

@@ -7,6 +7,7 @@ import type { QueryMeta, ToDatacenter, WriteRequest } from '../query.ts'
 import type { AutopilotConfig, AutopilotSetConfigRequest } from './autopilot.ts'
 import type { BackupRecords } from './backup.ts'
 import type { FeatureGateMethods } from './feature-gates.ts'
+import type { ReplicaMethods } from './replicas.ts'
 import type { EntryStatus, EntryStepRequest, SkipEntryRequest, SkipEntryResult } from './skip-entry.ts'
 import type { TopReport, TopRequest } from './top.ts'
 
@@ -128,7 +129,7 @@ export interface Usage extends QueryMeta {
   Usage: Record<string, ServiceUsage>
 }
 
-export interface OperatorMethods extends FeatureGateMethods {
+export interface OperatorMethods extends FeatureGateMethods, ReplicaMethods {
   'Operator.RaftGetConfiguration': { args: DCSpecificRequest; reply: RaftConfigurationResponse }
   'Operator.RaftRemovePeerByAddress': { args: RaftRemovePeerRequest; reply: Record<string, never> }
   'Operator.RaftRemovePeerByID': { args: RaftRemovePeerRequest; reply: Record<string, never> }

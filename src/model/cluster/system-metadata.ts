@@ -30,3 +30,6 @@ export const KEEP_LISTED_SERVICES = 'proconsul-keep-listed-services'
 
 /** Set for good once this datacenter has joined a primary as a secondary with ACLs. The value names that primary. */
 export const ACL_SECONDARY = 'proconsul-acl-secondary'
+
+/** Holds the latest comparison of the servers' states, as JSON. */
+export const REPLICA_COMPARISON = 'proconsul-replica-comparison'

@@ -134,6 +134,14 @@ import {
   indexedServiceList,
 } from '../structs/proxy-queries.ts'
 import { type Consistency, QUERY_META, QUERY_OPTIONS, querySource, TO_DATACENTER } from '../structs/query.ts'
+import {
+  compareReplicasRequest,
+  rebuildReplicaRequest,
+  rebuiltReplica,
+  replicaComparison,
+  replicaDigests,
+  replicaStepRequest,
+} from '../structs/replicas.ts'
 import { session, sessionRequest } from '../structs/session.ts'
 import { topReport, topRequest } from '../structs/top.ts'
 import { txnReadRequest, txnReadResponse, txnRequest, txnResponse } from '../structs/txn.ts'
@@ -339,6 +347,10 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   'Operator.RaftSkipEntry': { args: skipEntryRequest, reply: skipEntryResult },
   'Operator.RaftEntryStep': { args: entryStepRequest, reply: entryStatus },
   'Operator.AutopilotState': { args: dcSpecific, reply: autopilotState },
+  'Operator.Replicas': { args: dcSpecific, reply: replicaComparison },
+  'Operator.CompareReplicas': { args: compareReplicasRequest, reply: replicaComparison },
+  'Operator.RebuildReplica': { args: rebuildReplicaRequest, reply: rebuiltReplica },
+  'Operator.ReplicaStep': { args: replicaStepRequest, reply: replicaDigests },
   'Operator.Backups': { args: dcSpecific, reply: backupRecords },
   'Operator.FeatureGates': { args: dcSpecific, reply: indexedFeatureGates },
   'Operator.SetFeatureGate': { args: setFeatureGateRequest, reply: featureGateSetResponse },

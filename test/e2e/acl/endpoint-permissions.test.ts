@@ -110,6 +110,7 @@ const SAMPLES: Record<string, Sample> = {
   'PUT /v1/snapshot': { body: 'none' },
   'DELETE /v1/operator/raft/peer': { end: '?id=none' },
   'POST /v1/operator/raft/skip-entry': { end: '?entry=1' },
+  'PUT /v1/operator/replicas/rebuild': { end: '?server=none' },
   'POST /v1/operator/raft/transfer-leader': { end: '?id=none' },
 }
 

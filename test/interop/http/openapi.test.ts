@@ -197,6 +197,7 @@ const NOT_COVERED = [
   ...['GET /v1/acl/templated-policies', 'GET /v1/acl/templated-policy/name/{name}'],
   'POST /v1/acl/templated-policy/preview/{name}',
   'GET /v1/operator/backups',
+  ...['GET /v1/operator/replicas', 'PUT /v1/operator/replicas/compare', 'PUT /v1/operator/replicas/rebuild'],
   ...['GET /v1/operator/features', 'GET /v1/operator/feature/{gate}', 'PUT /v1/operator/feature/{gate}'],
   ...['GET /v1/imported-services', 'GET /v1/internal/rpc/methods'],
   ...['PUT /v1/catalog/renew/{check}', 'GET /v1/catalog/monitors', 'GET /v1/operator/agentless'],

@@ -44,7 +44,7 @@ export async function simulateChurn(options: SimulatedChurnOptions): Promise<str
   return grown
 }
 
-class SimulatedCluster implements ChurnCluster {
+export class SimulatedCluster implements ChurnCluster {
   readonly isReal = false
   readonly servers: string[]
   readonly client: string

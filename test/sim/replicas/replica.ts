@@ -1,5 +1,7 @@
 /** Stores that apply the same log in different ways, and what must be equal among them. */
 import assert from 'node:assert/strict'
+import { digestTables } from '../../../src/agent/replicas/digest.ts'
+import { drain } from '../../../src/base/slices.ts'
 import { memoryRows } from '../../../src/core/store/engine/memory.ts'
 import type { TableName } from '../../../src/core/store/engine/rows.ts'
 import { sessionKey, TABLE_NAMES } from '../../../src/core/store/engine/tables.ts'
@@ -22,12 +24,15 @@ export function fromLog(command: Command): Command {
   return { ...decoded, ...(stamp && { stamp }) }
 }
 
-/** Replaces the state of `to` with a snapshot of `from`. */
-export function restore(from: Store, to = from): void {
+/**
+ * Replaces the state of `to` with a snapshot of `from`.
+ * @param isExact false for a snapshot as it is taken beside a Consul server
+ */
+export function restore(from: Store, to = from, isExact = true): void {
   const { rows, applied } = from.snapshot()
   to.restore(applied, (txn) => {
     const reader = new StateReader(txn, applied)
-    for (const chunk of encodeState(rows, applied)) reader.push(chunk)
+    for (const chunk of encodeState(rows, applied, [], isExact)) reader.push(chunk)
     reader.finish()
   })
   rows.release()
@@ -46,3 +51,5 @@ export function stateOf(store: Store, tables: readonly TableName[] = TABLE_NAMES
     history: Buffer.concat([...historyBlocks(txn.history(), 0)]).toString('latin1'),
   }))
 }
+
+export const digestsOf = (store: Store): Record<string, string> => store.read((txn) => drain(digestTables(txn)))

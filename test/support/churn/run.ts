@@ -11,7 +11,7 @@ import { type Churn, Cycle } from './cycle.ts'
 import * as data from './data.ts'
 import { detectionTime, series, snapshotRecords } from './figures.ts'
 
-const KINDS: Churn[] = Object.values({ ...data, ...catalog, leavingAgents, failingAgents })
+export const KINDS: Churn[] = Object.values({ ...data, ...catalog, leavingAgents, failingAgents })
 
 const DAY_MS: Millis = 86_400_000
 /** Agents remember things for a limited time: a cached result for three days, and a departed member for one. */

@@ -27,6 +27,7 @@ const HEALTHY: Record<string, string> = {
   consul_autopilot_failure_tolerance: steady(1),
   consul_autopilot_healthy: steady(1),
   consul_autopilot_server_problem: steady(0),
+  consul_replica_differs: steady(0),
   // A rolling restart.
   consul_raft_state_leader: '0+0x10 1 2 3+0x18',
   consul_raft_commitTime_sum: rising(600),
@@ -56,6 +57,9 @@ const FAULTS: [alerts: string[], series: Record<string, string>][] = [
   [['ConsulNoFailureTolerance'], { consul_autopilot_failure_tolerance: steady(0) }],
   [['ConsulServerUnhealthy'], { consul_autopilot_healthy: steady(0) }],
   [['ConsulServerProblem'], { 'consul_autopilot_server_problem server="s2",problem="disk"': '_x30 1' }],
+  // During an election, and after a rebuild.
+  [['ConsulReplicaDiffers'], { 'consul_replica_differs server="s2",table="kvs"': '1+0x29 stale' }],
+  [[], { 'consul_replica_differs server="s2",table="kvs"': '1+0x26 stale' }],
   [['ConsulFrequentElections'], { consul_raft_state_leader: '0+0x10 1 2 3 4+0x17' }],
   [['ConsulSlowWrites'], { consul_raft_commitTime_sum: rising(9000) }],
   [['ConsulMemoryHigh'], { consul_runtime_memory_utilization: steady(0.7) }],

@@ -26,6 +26,7 @@ import {
   usePeerings,
   useQuorum,
 } from './reads.ts'
+import { ReplicaNotices, type Replicas, useReplicas } from './replicas.tsx'
 import { useTexts } from './texts.ts'
 
 interface Parts {
@@ -34,6 +35,7 @@ interface Parts {
   certificates: Certificates
   peerings: Peerings
   backups: Backups
+  replicas: Replicas
 }
 
 export function Overview({ route: { datacenter } }: { route: Route }) {
@@ -44,11 +46,13 @@ export function Overview({ route: { datacenter } }: { route: Route }) {
     certificates: useCertificates(datacenter),
     peerings: usePeerings(datacenter),
     backups: useBackups(datacenter),
+    replicas: useReplicas(datacenter),
   }
   return (
     <>
       <PageHeader title={texts.overview} />
       <Headline parts={parts} />
+      <ReplicaNotices datacenter={datacenter} replicas={parts.replicas} />
       {parts.checks.failures.checks.length > 0 && <PausedNotice datacenter={datacenter} />}
       <Figures datacenter={datacenter} parts={parts} />
       <div class="columns-aside">
@@ -69,7 +73,7 @@ export function Overview({ route: { datacenter } }: { route: Route }) {
 
 const toneOf = (verdict: Verdict) => (verdict === 'critical' || verdict === 'warning' ? verdict : undefined)
 
-function problemsOf({ checks, quorum, certificates, peerings, backups }: Parts): string[] {
+function problemsOf({ checks, quorum, certificates, peerings, backups, replicas }: Parts): string[] {
   const texts = useTexts.current()
   const unreachable = checks.nodes.filter((each) => conditionOf(each) === 'unreachable').length
   const down = checks.services.filter(({ service }) => availabilityOfService(service) === 'down').length
@@ -78,6 +82,7 @@ function problemsOf({ checks, quorum, certificates, peerings, backups }: Parts):
   const unattributed = checks.nodes.length + checks.services.length === 0 ? checks.failures.checks.length : 0
   return [
     quorum.verdict === 'critical' && texts.quorum[quorum.state!],
+    replicas.problem,
     counted(unreachable, texts.nodesUnreachable),
     counted(checks.nodes.length - unreachable, texts.nodesFailing),
     counted(

@@ -20,6 +20,7 @@ import type { Pools } from '../../gossip/pools.ts'
 import { fireUserEvent } from '../../gossip/user-events.ts'
 import { loginHandlers } from '../../login/handlers.ts'
 import type { RaftState } from '../../raft/open.ts'
+import type { ReplicaHandlers } from '../../replicas/open.ts'
 import type { AgentTls } from '../../tls/tls.ts'
 import { clusterTop } from '../../top/cluster-top.ts'
 import type { OpenDispatch } from '../open.ts'
@@ -66,6 +67,7 @@ interface Components {
   leader: Leader
   peering: { handlers: PeeringHandlers }
   agentless: AgentlessHandlers
+  replicas: { handlers: ReplicaHandlers }
 }
 
 export function serverHandlers({ config, host, disk, tls, callers }: HandlersDeps, components: Components): Handlers {
@@ -96,6 +98,7 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
     ...caHandlers({ config, authorize, ca }),
     ...agentless,
     ...peering.handlers,
+    ...components.replicas.handlers,
     'KVS.Restore': rpc.kvRestores.restore,
     'Operator.Top': (args) => clusterTop(topDeps, args),
     'Status.Ping': () => ({}),

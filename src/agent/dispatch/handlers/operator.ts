@@ -13,6 +13,7 @@ import type { Server } from '../../../core/raft/messages.ts'
 import { nodeKey } from '../../../core/store/engine/tables.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { OperatorHealthReply } from '../../../model/cluster/operator.ts'
+import type { ReplicaMethods } from '../../../model/cluster/replicas.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { Authorize } from '../../acl/resolved-token.ts'
 import type { Replica } from '../../raft/replica.ts'
@@ -21,7 +22,10 @@ import type { SkipEntryHandlers } from './entry-steps.ts'
 
 export type OperatorHandlers = Pick<
   Handlers,
-  Exclude<Extract<keyof Handlers, `Operator.${string}`>, 'Operator.Top' | keyof SkipEntryHandlers>
+  Exclude<
+    Extract<keyof Handlers, `Operator.${string}`>,
+    'Operator.Top' | keyof SkipEntryHandlers | keyof ReplicaMethods
+  >
 >
 
 export interface OperatorDeps {

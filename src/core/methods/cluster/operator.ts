@@ -32,6 +32,10 @@ export const operatorMethods = {
   'Operator.Top': { kind: 'handler' },
   'Operator.RaftEntryStep': { kind: 'handler' },
   'Operator.RaftSkipEntry': { kind: 'handler' },
+  'Operator.Replicas': { kind: 'handler' },
+  'Operator.CompareReplicas': { kind: 'handler' },
+  'Operator.RebuildReplica': { kind: 'handler' },
+  'Operator.ReplicaStep': { kind: 'handler' },
   'Operator.TransferLeader': { kind: 'handler' },
   'Operator.Backups': {
     kind: 'read',

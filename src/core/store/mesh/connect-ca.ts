@@ -17,7 +17,7 @@ import { readIndex } from '../read-indexes.ts'
 export const ROOTS_INDEX_KEY = 'connect-ca-roots'
 const PROVIDER_INDEX_KEY = 'connect-ca-builtin'
 /** Holds the last certificate serial number, not a Raft index. */
-const SERIAL_KEY = 'connect-ca-builtin-serial'
+export const SERIAL_KEY = 'connect-ca-builtin-serial'
 
 /** Returns the CA roots and configuration, with the higher of their two indexes. */
 export function rootsAndConfig(txn: ReadTxn): { Index: Index; roots: CaRoot[]; config: CaConfiguration | undefined } {

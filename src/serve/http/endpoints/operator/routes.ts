@@ -2,13 +2,14 @@
 
 import { SMALL_BODY, STREAMED_BODY } from '../../framework/body-limits.ts'
 import { type Endpoint, NO_PERMISSION, requires, viaRpc } from '../../framework/endpoint.ts'
-import { BLOCKING_PARAMS, CONSISTENCY_HEADERS, get, post, QUERY_HEADERS, READ_PARAMS } from '../common.ts'
+import { BLOCKING_PARAMS, CONSISTENCY_HEADERS, get, post, put, QUERY_HEADERS, READ_PARAMS } from '../common.ts'
 import { agentlessStatus } from './agentless.ts'
 import { autopilotConfiguration, autopilotState, serverHealth } from './autopilot.ts'
 import { backups } from './backups.ts'
 import { featureGate, featureGates } from './feature-gates.ts'
 import { keyring } from './keyring.ts'
 import { raftConfiguration, raftPeer, rpcMethods, skipEntry, transferLeader, usage } from './operator.ts'
+import { compareReplicas, rebuildReplica, replicas } from './replicas.ts'
 import { snapshot } from './snapshot.ts'
 import { leader, peers } from './status.ts'
 import { operatorTop } from './top.ts'
@@ -42,6 +43,24 @@ export const OPERATOR_ENDPOINTS: readonly Endpoint[] = [
     permission: viaRpc('Operator.RaftSkipEntry'),
     parameters: ['dc', 'entry', 'lost-server'],
     response: 'SkippedEntry',
+  }),
+  get('/v1/operator/replicas', replicas, {
+    summary: "Read the latest comparison of the servers' states (a Proconsul extension)",
+    permission: viaRpc('Operator.Replicas'),
+    parameters: READ_PARAMS,
+    response: 'ReplicaComparison',
+  }),
+  put('/v1/operator/replicas/compare', compareReplicas, SMALL_BODY, {
+    summary: "Compare the servers' states now (a Proconsul extension)",
+    permission: viaRpc('Operator.CompareReplicas'),
+    parameters: ['dc'],
+    response: 'ReplicaComparison',
+  }),
+  put('/v1/operator/replicas/rebuild', rebuildReplica, SMALL_BODY, {
+    summary: "Replace a server's state with that of another (a Proconsul extension)",
+    permission: viaRpc('Operator.RebuildReplica'),
+    parameters: ['dc', 'server', 'from-server'],
+    response: 'RebuiltReplica',
   }),
   {
     path: '/v1/operator/keyring',

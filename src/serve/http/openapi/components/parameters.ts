@@ -105,6 +105,8 @@ export const PARAMETERS = {
     'Name or ID of a server that will never start on its data directory again, may be repeated',
     listOrNull(string),
   ),
+  server: parameter('Name or ID of the server to rebuild', string),
+  'from-server': parameter('Name or ID of the server whose state it takes; by default one of the majority', string),
   'relay-factor': parameter('Number of other members that relay each response, 0 to 5', integer),
   'local-only': parameter('true lists the keys of the local datacenter only', boolean),
 } satisfies Record<string, Parameter>

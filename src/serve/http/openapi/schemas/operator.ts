@@ -8,6 +8,7 @@ import { topReport } from '../../../../wire/structs/top.ts'
 import {
   body,
   boolean,
+  choice,
   goDuration,
   integer,
   list,
@@ -64,6 +65,12 @@ export const OPERATOR_SCHEMAS = {
     ['Problem'],
   ),
   SkippedEntry: object({ Skipped: boolean, AppliedBy: string, Servers: listOrNull(string) }),
+  ComparedServer: object(
+    { ID: string, Name: string, Status: choice('same', 'different', 'skipped'), Tables: list(string), Reason: string },
+    ['Tables', 'Reason'],
+  ),
+  ReplicaComparison: object({ Index: integer, Time: string, Majority: boolean, Servers: list(ref('ComparedServer')) }),
+  RebuiltReplica: object({ Server: string, From: string, Comparison: ref('ReplicaComparison') }),
   LeaderTransfer: object({ Success: boolean }),
   FeatureGate: row(featureGate),
   FeatureGateSetting: body({ Enabled: boolean }, ['Enabled']),
