@@ -326,7 +326,7 @@ const HANDLERS = {
   'Operator.RaftSkipEntry': { ...OPERATOR_READ, server: 'any', retry: 'repeatable', actsForAll: true },
   // A late copy gives the server the same state once more.
   'Operator.RebuildReplica': { ...OPERATOR_WRITE, retry: 'repeatable' },
-  'Operator.ReplicaStep': { ...LOCAL_READ, ...DIAGNOSTIC, size: 'small' },
+  'Operator.ReplicaStep': { ...LOCAL_READ, size: 'small' },
   'Operator.Replicas': { ...OPERATOR_READ, retry: 'repeatable' },
   'Operator.ServerHealth': { ...OPERATOR_READ, server: 'leader', retry: 'repeatable' },
   'Operator.Top': { ...OPERATOR_READ, server: 'any', retry: 'repeatable', actsForAll: true },

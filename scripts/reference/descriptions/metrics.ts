@@ -53,7 +53,7 @@ export const UNITS: readonly (readonly [RegExp, string])[] = [
   [/[._]bytes$|^host\.(disk|memory)|^memberlist\.(size|(tcp|udp)\.(sent|received))|^serf\.msgs/, 'bytes'],
   [/_utilization$/, '0 to 1'],
   [/\.(healthy|status|isLeader|cert_renewal_failure)$/, '0 or 1'],
-  [/^service\.|^autopilot\.server_problem$/, 'always 1'],
+  [/^service\.|^autopilot\.server_problem$|^replica\.differs$/, 'always 1'],
   [/[._]index$/, 'Raft index'],
   [/^(serf|memberlist)\.queue\./, 'count'],
 ]
@@ -71,6 +71,7 @@ export const LABELS: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^(catalog|health)\.\w+\.(query|not-found)/, ['service']],
   [/^(client\.(api|rpc\.error)\.|dns\.(domain|ptr)_query)/, ['node']],
   [/^autopilot\.server_problem/, ['server', 'problem']],
+  [/^replica\.differs/, ['server', 'table']],
   [/^client\.rpc\.failed/, ['server']],
   [/^fsm\.(?!persist|register|deregister|txn|autopilot|coordinate)/, ['op']],
   [/^grpc\.server\./, ['server_type']],

@@ -3,26 +3,39 @@
  * other scenarios.
  */
 import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type TestContext, test } from 'node:test'
+import { suite, type TestContext, test } from 'node:test'
 import type { ReplicaComparison } from '../../../src/api/index.ts'
 import { divergeServer } from '../../support/diverge.ts'
+import { previousReleaseMissing, RELEASE_0_2_0, unpackPreviousRelease } from '../../support/previous-release.ts'
 import { runCommand } from '../../support/process.ts'
 import { type Kind, MANAGEMENT, missing, type SecuredAgent, secured } from '../../support/secured.ts'
+import { checkAccessible } from '../ui/accessibility.ts'
+import { browsing, skip as noBrowser } from '../ui/browser.ts'
 
 const settings = {
   autopilot: { cleanup_dead_servers: false },
   telemetry: { prometheus_retention_time: '1m', disable_hostname: true },
 }
 
-async function startServers(t: TestContext, kinds: Kind[]) {
+async function startServers(t: TestContext, kinds: Kind[], lastCommand?: string) {
   const cluster = secured()
   t.after(() => cluster.stop())
   const servers: SecuredAgent[] = []
   const start = async (at: number) => {
     const [lan, after] = [servers.filter((_, other) => other !== at), servers[at]]
-    const options = { kind: kinds[at]!, name: `s${at + 1}`, server: true, expect: kinds.length, lan, settings }
-    servers[at] = await cluster.start({ ...options, ...(after && { after }) })
+    const options = {
+      kind: kinds[at]!,
+      name: `s${at + 1}`,
+      server: true,
+      expect: kinds.length,
+      lan,
+      settings: at === 0 ? { ...settings, ui_config: { enabled: true } } : settings,
+    }
+    const command = at === kinds.length - 1 ? lastCommand : undefined
+    servers[at] = await cluster.start({ ...options, ...(after && { after }), ...(command && { command }) })
   }
   const healthy = () =>
     cluster.until('all servers are healthy voters', async () => {
@@ -67,6 +80,10 @@ test('a server that differs is named by the command, the log and the metric, and
   const status = await consul('operator replicas status -format=json')
   assert.deepEqual([status.code, JSON.parse(status.stdout).Servers[2].Tables], [2, ['kvs']])
 
+  const file = join(cluster.folder, 's3.snap')
+  await consul(`snapshot save -stale -http-addr=127.0.0.1:${servers[2]!.ports.http} ${file}`)
+  assert.ok((await consul(`snapshot decode ${file}`)).stdout.includes(btoa('wrong value')))
+
   const rebuilt = await consul(/^ +consul (.*)$/m.exec(compared.stdout)![1]!)
   assert.equal(rebuilt.code, 0, rebuilt.stderr)
   assert.match(rebuilt.stdout, /^Rebuilt s3 with the state of s[12]$/m)
@@ -76,28 +93,60 @@ test('a server that differs is named by the command, the log and the metric, and
   await cluster.until('it has restarted with the new state', async () => (await valueAt(2)) === 'right value')
 })
 
-for (const kind of ['1.16.4', '1.8.7'] as const) {
-  test(`a server of Consul ${kind} is left out, and keeps running`, { skip: missing(kind) }, async (t) => {
-    const { cluster, servers, start, consul, valueAt, diverge } = await startServers(t, ['ours', 'ours', kind])
-    const comparison = async () => {
-      let found: ReplicaComparison | undefined
-      await cluster.until('one of our servers leads', async () => {
-        const { stdout } = await consul('operator replicas compare -format=json')
-        if (stdout !== '') found = JSON.parse(stdout)
-        else {
-          await servers[2]!.agent.kill('SIGKILL')
-          await cluster.until('another leads', async () => (await consul('operator replicas status')).code !== 1)
-          await start(2)
-        }
-        return found !== undefined
-      })
-      return found!.Servers.map(({ Status, Tables, Reason }) => Tables?.join() ?? Reason ?? Status)
+const OTHERS = [
+  { title: 'Consul 1.16.4', kind: '1.16.4', skip: missing('1.16.4'), reason: 'it runs Consul' },
+  { title: 'Consul 1.8.7', kind: '1.8.7', skip: missing('1.8.7'), reason: 'it runs Consul' },
+  {
+    title: 'release 0.2.0',
+    kind: 'ours',
+    skip: previousReleaseMissing(RELEASE_0_2_0),
+    reason: 'it runs an earlier version',
+  },
+] as const
+
+for (const { title, kind, skip, reason } of OTHERS) {
+  test(`a server of ${title} is left out, and keeps running`, { skip }, async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), 'proconsul-replicas-'))
+    const command = kind === 'ours' ? unpackPreviousRelease(folder, RELEASE_0_2_0) : undefined
+    const { cluster, servers, start, consul, valueAt, diverge } = await startServers(t, ['ours', 'ours', kind], command)
+    t.after(() => rmSync(folder, { recursive: true, force: true }))
+    const otherLeads = async () => (await consul('operator replicas status')).code === 1
+    async function comparison(): Promise<string[]> {
+      if (await otherLeads()) {
+        await servers[2]!.agent.kill('SIGKILL')
+        await cluster.until('one of the first two leads', async () => !(await otherLeads()))
+        await start(2)
+        await cluster.until('it is back', async () => !(await consul('members -status=failed')).stdout.includes('s3'))
+        await cluster.until('it responds', async () => (await servers[2]!.request('GET', '/v1/kv/')).status < 500)
+      }
+      const { Servers }: ReplicaComparison = JSON.parse((await consul('operator replicas compare -format=json')).stdout)
+      return Servers.map(({ Status, Tables, Reason }) => Tables?.join() ?? Reason ?? Status)
     }
-    assert.deepEqual(await comparison(), ['same', 'same', 'it runs Consul'])
+    assert.deepEqual(await comparison(), ['same', 'same', reason])
     await diverge(1)
-    assert.deepEqual(await comparison(), ['kvs', 'kvs', 'it runs Consul'])
+    assert.deepEqual(await comparison(), ['kvs', 'kvs', reason])
     assert.equal((await consul('operator replicas rebuild -from=s1 s2')).code, 0)
     await servers[0]!.must('PUT', '/v1/kv/a', 'later')
-    await cluster.until('Consul applies the log', async () => (await valueAt(2)) === 'later')
+    await cluster.until('it applies the log', async () => (await valueAt(2)) === 'later')
   })
 }
+
+suite('the overview', { skip: noBrowser }, () => {
+  const { open } = browsing()
+
+  test('names the server and the table, until the command that it shows has run', async (t) => {
+    const { servers, consul, diverge } = await startServers(t, ['ours', 'ours', 'ours'])
+    await diverge(2)
+    const origin = `http://127.0.0.1:${servers[0]!.ports.http}`
+    const origins = [{ origin, localStorage: [{ name: 'proconsul.token', value: MANAGEMENT }] }]
+    const page = await open(`${origin}/ui/dc1/overview`, { storageState: { cookies: [], origins } })
+    t.after(() => page.context().close())
+    page.setDefaultTimeout(90_000)
+    await consul('operator replicas compare')
+    const notice = page.getByRole('alert').filter({ hasText: 'Server s3 differs in: kvs' })
+    await page.getByText("The servers' states differ").waitFor()
+    await checkAccessible(page)
+    assert.equal((await consul((await notice.locator('code').innerText()).replace('consul ', ''))).code, 0)
+    await notice.waitFor({ state: 'detached' })
+  })
+})
