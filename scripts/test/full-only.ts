@@ -13,7 +13,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/e2e/http/durations.test.ts',
 
   // test/sim/replica-comparison.test.ts stays in the gate.
-  'test/system/sim/replica-schedule.test.ts',
+  'test/system/sim/replicas.test.ts',
   'test/system/storage/replicas.test.ts',
 
   // Outside suites, and third-party programs that only use the API or the protocols.

@@ -71,6 +71,7 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/kv-expiry.test.ts',
   'test/sim/locks.test.ts',
   'test/sim/watchers.test.ts',
+  'test/sim/replica-comparison.test.ts',
   'test/sim/replicas.test.ts',
   'test/sim/stalls.test.ts',
   'test/sim/hostile.test.ts',

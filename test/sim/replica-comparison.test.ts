@@ -1,56 +1,22 @@
 /**
- * Whole servers compare their states: a difference is found, remembered and repaired, and healthy servers never differ.
- * PROCONSUL_SIM_SEED and PROCONSUL_SIM_SEEDS select other runs of the last test.
+ * Whole servers compare their states: a difference is found and repaired, and healthy servers never differ.
+ * PROCONSUL_SIM_SEED and PROCONSUL_SIM_SEEDS select other runs of the last test. test/system/sim/replicas.test.ts has
+ * longer scenarios.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { textLine } from '../../src/base/logging/log-lines.ts'
 import { seededRandom } from '../../src/base/random.ts'
-import type { RebuiltReplica } from '../../src/model/cluster/replicas.ts'
 import { call, SERVER_SETTINGS, SETTINGS } from '../support/churn/cluster.ts'
 import { Cycle } from '../support/churn/cycle.ts'
 import { KINDS } from '../support/churn/run.ts'
 import { Datacenter, ROOT, runIn } from './agents/datacenter.ts'
-import { bodyOf, type Machine } from './agents/machine.ts'
+import { bodyOf } from './agents/machine.ts'
 import { SimulatedCluster } from './churn/cluster.ts'
-import { allVote, compare, diverge, elect, latest, valueAt, verdicts } from './replicas/comparison.ts'
+import { allVote, compare, diverge, elect, KEEP_SERVERS, latest, valueAt, verdicts } from './replicas/comparison.ts'
 
 const FIRST_SEED = Number(process.env.PROCONSUL_SIM_SEED ?? 1)
 const SEEDS = Number(process.env.PROCONSUL_SIM_SEEDS ?? 1)
-const KEEP_SERVERS = { autopilot: { cleanup_dead_servers: false } }
-
-test('a leader that differs is found, is remembered through an election and an outage, and is rebuilt under load', () =>
-  runIn(new Datacenter(3, { ofServers: KEEP_SERVERS }), async (dc) => {
-    const [s1, s2] = dc.servers as [Machine, Machine]
-    assert.deepEqual(await latest(dc), { Index: 0, Time: '', Majority: true, Servers: [] })
-    await diverge(dc, s2)
-    await elect(dc, s2)
-    const [found, shared] = await Promise.all([compare(dc), compare(dc)])
-    assert.deepEqual([verdicts(found), found.Majority, shared.Index], [['same', 'kvs', 'same'], true, found.Index])
-    assert.match(dc.errors.join('\n'), /s2 .*differs.*replicas rebuild s2.*server=s2 tables=kvs/)
-
-    await elect(dc, s1)
-    assert.deepEqual(verdicts(await latest(dc)), ['same', 'kvs', 'same'])
-    s2.crash()
-    assert.deepEqual(verdicts(await compare(dc)), ['same', 'kvs', 'same'])
-    await s2.start()
-    await allVote(dc)
-    await elect(dc, s2)
-
-    let isRebuilt = false
-    const rebuilding = dc.json<RebuiltReplica>('PUT /v1/operator/replicas/rebuild?server=s2').finally(() => {
-      isRebuilt = true
-    })
-    s2.disk.writeMs = 20
-    for (let n = 0; !isRebuilt; n++) assert.equal(await dc.send(`PUT /v1/kv/load/${n}`), '200 true')
-    const { From, Comparison } = await rebuilding
-    assert.deepEqual([From, verdicts(Comparison)], ['s1', ['same', 'same', 'same']])
-    assert.deepEqual(await latest(dc), Comparison)
-    s2.crash()
-    await s2.start()
-    await allVote(dc)
-    assert.deepEqual([await valueAt(dc, s2), verdicts(await compare(dc))], ['200 right value', verdicts(Comparison)])
-  }))
 
 test('of two servers that differ, the operator chooses the right one', () =>
   runIn(new Datacenter(2), async (dc) => {

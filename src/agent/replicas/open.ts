@@ -2,10 +2,9 @@
 import { type Disposables, stop } from '../../base/disposables.ts'
 import { requirePermission } from '../../core/methods/errors.ts'
 import type { Host } from '../../host/host.ts'
-import type { ReplicaMethods } from '../../model/cluster/replicas.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { Authorize } from '../acl/resolved-token.ts'
-import type { Handlers } from '../dispatch/routing.ts'
+import type { ReplicaHandlers } from '../dispatch/handlers/handlers.ts'
 import type { Pools } from '../gossip/pools.ts'
 import type { Duty } from '../leader/leadership.ts'
 import { ReplicaComparer } from './comparer.ts'
@@ -17,8 +16,6 @@ interface Components extends Pick<StepsDeps, 'raft' | 'snapshots'> {
   acls: { authorize: Authorize }
   dispatch: Pick<Caller, 'call'>
 }
-
-export type ReplicaHandlers = Pick<Handlers, keyof ReplicaMethods>
 
 export function openReplicas(
   { config, host, disposables }: { config: { datacenter: string }; host: Host; disposables: Disposables },

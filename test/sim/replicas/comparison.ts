@@ -5,6 +5,8 @@ import type { Datacenter } from '../agents/datacenter.ts'
 import type { Machine } from '../agents/machine.ts'
 import { SimProcess } from '../agents/process.ts'
 
+export const KEEP_SERVERS = { autopilot: { cleanup_dead_servers: false } }
+
 export const compare = (dc: Datacenter) => dc.json<ReplicaComparison>('PUT /v1/operator/replicas/compare')
 export const latest = (dc: Datacenter) => dc.json<ReplicaComparison>('GET /v1/operator/replicas')
 export const verdicts = ({ Servers }: ReplicaComparison) =>

@@ -13,6 +13,7 @@ import type { Disk, Host } from '../../../host/host.ts'
 import type { AclReplicationStatus } from '../../../model/acl/methods.ts'
 import type { NodeCoordinate } from '../../../model/catalog/coordinate.ts'
 import type { OperatorHealthReply } from '../../../model/cluster/operator.ts'
+import type { ReplicaMethods } from '../../../model/cluster/replicas.ts'
 import type { Session } from '../../../model/kv/session.ts'
 import { aclHandlers } from '../../acl/handlers.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
@@ -20,7 +21,6 @@ import type { Pools } from '../../gossip/pools.ts'
 import { fireUserEvent } from '../../gossip/user-events.ts'
 import { loginHandlers } from '../../login/handlers.ts'
 import type { RaftState } from '../../raft/open.ts'
-import type { ReplicaHandlers } from '../../replicas/open.ts'
 import type { AgentTls } from '../../tls/tls.ts'
 import { clusterTop } from '../../top/cluster-top.ts'
 import type { OpenDispatch } from '../open.ts'
@@ -36,6 +36,7 @@ import { operatorHandlers } from './operator.ts'
 import type { Snapshots } from './snapshots.ts'
 
 export type PeeringHandlers = Pick<Handlers, 'Peering.GenerateToken' | 'Peering.Establish'>
+export type ReplicaHandlers = Pick<Handlers, keyof ReplicaMethods>
 export type AgentlessHandlers = Pick<Handlers, `Agentless.${'Renew' | 'Extend' | 'Poll' | 'Monitors' | 'Status'}`>
 
 /** Services of the leader, called only while this server leads. */
