@@ -32,6 +32,7 @@ export type {
   TokenState,
 } from '../model/cluster/diagnostics.ts'
 export type { FeatureGate, FeatureGateSetResponse } from '../model/cluster/feature-gates.ts'
+export type { ComparedServer, RebuiltReplica, ReplicaComparison } from '../model/cluster/replicas.ts'
 export type { SkipEntryResult } from '../model/cluster/skip-entry.ts'
 export type { TopAgent, TopCaller, TopDimension, TopReport, TopSort, TopUsage } from '../model/cluster/top.ts'
 export type { ImportedService } from '../model/peering/exported-services.ts'

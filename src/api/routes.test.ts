@@ -222,6 +222,9 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'operator.usage': ({ operator }) => operator.usage({ global: true }),
   'operator.dismissServer': ({ operator }) => operator.dismissServer('s3'),
   'operator.skipEntry': ({ operator }) => operator.skipEntry(7, { lostServers: ['a'] }),
+  'operator.replicas': ({ operator }) => operator.replicas(),
+  'operator.compareReplicas': ({ operator }) => operator.compareReplicas(),
+  'operator.rebuildReplica': ({ operator }) => operator.rebuildReplica('a', { from: 'b' }),
   'operator.transferLeader': ({ operator }) => operator.transferLeader({ id: 'i' }),
 
   'peering.list': ({ peering }) => peering.list(),

@@ -317,12 +317,18 @@ const HANDLERS = {
   'Operator.AutopilotGetConfiguration': { ...OPERATOR_READ, retry: 'repeatable' },
   'Operator.AutopilotState': { ...OPERATOR_READ, server: 'leader', retry: 'repeatable' },
   'Operator.DismissServer': { ...SINGLE_ATTEMPT, ...DIAGNOSTIC },
+  // A late copy only compares once more.
+  'Operator.CompareReplicas': { ...OPERATOR_WRITE, retry: 'repeatable' },
   // This and RaftSkipEntry name one log entry, which is skipped once.
   'Operator.RaftEntryStep': { ...OPERATOR_READ, server: 'any', retry: 'repeatable' },
   'Operator.RaftGetConfiguration': { ...OPERATOR_READ, retry: 'repeatable' },
   'Operator.RaftRemovePeerByAddress': { ...SINGLE_ATTEMPT, ...DIAGNOSTIC },
   'Operator.RaftRemovePeerByID': { ...SINGLE_ATTEMPT, ...DIAGNOSTIC },
   'Operator.RaftSkipEntry': { ...OPERATOR_READ, server: 'any', retry: 'repeatable', actsForAll: true },
+  // A late copy gives the server the same state once more.
+  'Operator.RebuildReplica': { ...OPERATOR_WRITE, retry: 'repeatable' },
+  'Operator.ReplicaStep': { ...LOCAL_READ, size: 'small' },
+  'Operator.Replicas': { ...OPERATOR_READ, retry: 'repeatable' },
   'Operator.ServerHealth': { ...OPERATOR_READ, server: 'leader', retry: 'repeatable' },
   'Operator.Diagnose': { ...OPERATOR_READ, server: 'any', retry: 'never', size: 'small' },
   'Operator.Top': { ...OPERATOR_READ, server: 'any', retry: 'repeatable', actsForAll: true },

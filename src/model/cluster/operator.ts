@@ -8,6 +8,7 @@ import type { AutopilotConfig, AutopilotSetConfigRequest } from './autopilot.ts'
 import type { BackupRecords } from './backup.ts'
 import type { DiagnoseReply, DiagnoseRequest } from './diagnostics.ts'
 import type { FeatureGateMethods } from './feature-gates.ts'
+import type { ReplicaMethods } from './replicas.ts'
 import type { EntryStatus, EntryStepRequest, SkipEntryRequest, SkipEntryResult } from './skip-entry.ts'
 import type { TopReport, TopRequest } from './top.ts'
 
@@ -149,7 +150,7 @@ export interface Usage extends QueryMeta {
   Usage: Record<string, ServiceUsage>
 }
 
-export interface OperatorMethods extends FeatureGateMethods {
+export interface OperatorMethods extends FeatureGateMethods, ReplicaMethods {
   'Operator.RaftGetConfiguration': { args: DCSpecificRequest; reply: RaftConfigurationResponse }
   'Operator.RaftRemovePeerByAddress': { args: RaftRemovePeerRequest; reply: Record<string, never> }
   'Operator.RaftRemovePeerByID': { args: RaftRemovePeerRequest; reply: Record<string, never> }

@@ -33,3 +33,6 @@ export const ACL_SECONDARY = 'proconsul-acl-secondary'
 
 /** The servers that autopilot removed and nothing has replaced (core/leader/missing-servers.ts). */
 export const MISSING_SERVERS = 'proconsul-missing-servers'
+
+/** Holds the latest comparison of the servers' states, as JSON. */
+export const REPLICA_COMPARISON = 'proconsul-replica-comparison'

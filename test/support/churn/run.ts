@@ -11,7 +11,7 @@ import { type Churn, Cycle } from './cycle.ts'
 import * as data from './data.ts'
 import { detectionTime, series, snapshotRecords } from './figures.ts'
 
-const KINDS: Churn[] = Object.values({ ...data, ...catalog, leavingAgents, failingAgents })
+export const KINDS: Churn[] = Object.values({ ...data, ...catalog, leavingAgents, failingAgents })
 
 const DAY_MS: Millis = 86_400_000
 /** Agents remember things for a limited time: a cached result for three days, and a departed member for one. */
@@ -65,6 +65,10 @@ class ChurnRun {
   async setUp(): Promise<void> {
     const cluster = this.#cluster
     await this.#healthy()
+    // The first comparison adds a record for good, which must not count as growth.
+    await until(cluster, 'the replicas are compared', () =>
+      call(cluster, cluster.client, 'PUT /v1/operator/replicas/compare'),
+    )
     await until(cluster, 'the history is on', () =>
       call(cluster, cluster.client, 'PUT /v1/kv-retention/retained/?age=10s'),
     )

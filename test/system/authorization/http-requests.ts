@@ -261,4 +261,5 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
   'DELETE /v1/operator/autopilot/missing/': () => ({ rest: 'none' }),
   'GET /v1/operator/feature/': () => ({ rest: 'consul-ai' }),
   ...each(() => ({ query: { entry: '1' } }), 'POST /v1/operator/raft/skip-entry'),
+  ...each(() => ({ query: { server: 'none' } }), 'PUT /v1/operator/replicas/rebuild'),
 }

@@ -29,6 +29,7 @@ const HEALTHY: Record<string, string> = {
   // While a server was restarted.
   consul_autopilot_missing_servers: '0+0x27 1+0x2',
   consul_autopilot_server_problem: steady(0),
+  consul_replica_differs: steady(0),
   // A rolling restart.
   consul_raft_state_leader: '0+0x10 1 2 3+0x18',
   consul_raft_commitTime_sum: rising(600),
@@ -59,6 +60,9 @@ const FAULTS: [alerts: string[], series: Record<string, string>][] = [
   [['ConsulServerUnhealthy'], { consul_autopilot_healthy: steady(0) }],
   [['ConsulServerProblem'], { 'consul_autopilot_server_problem server="s2",problem="disk"': '_x30 1' }],
   [['ConsulServerMissing'], { consul_autopilot_missing_servers: steady(1) }],
+  // During an election, and after a rebuild.
+  [['ConsulReplicaDiffers'], { 'consul_replica_differs server="s2",table="kvs"': '1+0x29 stale' }],
+  [[], { 'consul_replica_differs server="s2",table="kvs"': '1+0x26 stale' }],
   [['ConsulFrequentElections'], { consul_raft_state_leader: '0+0x10 1 2 3 4+0x17' }],
   [['ConsulSlowWrites'], { consul_raft_commitTime_sum: rising(9000) }],
   [['ConsulMemoryHigh'], { consul_runtime_memory_utilization: steady(0.7) }],

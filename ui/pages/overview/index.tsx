@@ -27,6 +27,7 @@ import {
   usePeerings,
   useQuorum,
 } from './reads.ts'
+import { ReplicaNotices, type Replicas, useReplicas } from './replicas.tsx'
 import { useTexts } from './texts.ts'
 
 interface Parts {
@@ -35,6 +36,7 @@ interface Parts {
   certificates: Certificates
   peerings: Peerings
   backups: Backups
+  replicas: Replicas
 }
 
 export function Overview({ route: { datacenter } }: { route: Route }) {
@@ -45,12 +47,14 @@ export function Overview({ route: { datacenter } }: { route: Route }) {
     certificates: useCertificates(datacenter),
     peerings: usePeerings(datacenter),
     backups: useBackups(datacenter),
+    replicas: useReplicas(datacenter),
   }
   return (
     <>
       <PageHeader title={texts.overview} />
       <Headline parts={parts} />
       <MissingServers datacenter={datacenter} quorum={parts.quorum} />
+      <ReplicaNotices datacenter={datacenter} replicas={parts.replicas} />
       {parts.checks.failures.checks.length > 0 && <PausedNotice datacenter={datacenter} />}
       <Figures datacenter={datacenter} parts={parts} />
       <div class="columns-aside">
@@ -71,7 +75,7 @@ export function Overview({ route: { datacenter } }: { route: Route }) {
 
 const toneOf = (verdict: Verdict) => (verdict === 'critical' || verdict === 'warning' ? verdict : undefined)
 
-function problemsOf({ checks, quorum, certificates, peerings, backups }: Parts): string[] {
+function problemsOf({ checks, quorum, certificates, peerings, backups, replicas }: Parts): string[] {
   const texts = useTexts.current()
   const unreachable = checks.nodes.filter((each) => conditionOf(each) === 'unreachable').length
   const down = checks.services.filter(({ service }) => availabilityOfService(service) === 'down').length
@@ -81,6 +85,7 @@ function problemsOf({ checks, quorum, certificates, peerings, backups }: Parts):
   return [
     quorum.verdict === 'critical' && texts.quorum[quorum.state!],
     counted(quorum.autopilot.value?.Missing?.length ?? 0, texts.serversMissing),
+    replicas.problem,
     counted(unreachable, texts.nodesUnreachable),
     counted(checks.nodes.length - unreachable, texts.nodesFailing),
     counted(

@@ -14,6 +14,7 @@ import type { AclReplicationStatus } from '../../../model/acl/methods.ts'
 import type { NodeCoordinate } from '../../../model/catalog/coordinate.ts'
 import type { AgentReport } from '../../../model/cluster/diagnostics.ts'
 import type { OperatorHealthReply } from '../../../model/cluster/operator.ts'
+import type { ReplicaMethods } from '../../../model/cluster/replicas.ts'
 import type { Session } from '../../../model/kv/session.ts'
 import { aclHandlers } from '../../acl/handlers.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
@@ -36,6 +37,7 @@ import { operatorHandlers } from './operator.ts'
 import type { Snapshots } from './snapshots.ts'
 
 export type PeeringHandlers = Pick<Handlers, 'Peering.GenerateToken' | 'Peering.Establish'>
+export type ReplicaHandlers = Pick<Handlers, keyof ReplicaMethods>
 export type AgentlessHandlers = Pick<Handlers, `Agentless.${'Renew' | 'Extend' | 'Poll' | 'Monitors' | 'Status'}`>
 
 /** Services of the leader, called only while this server leads. */
@@ -70,6 +72,7 @@ interface Components {
   peering: { handlers: PeeringHandlers }
   agentless: AgentlessHandlers
   ownReport(token: string, from: string): Promise<AgentReport>
+  replicas: { handlers: ReplicaHandlers }
 }
 
 export function serverHandlers({ config, host, disk, tls, callers }: HandlersDeps, components: Components): Handlers {
@@ -109,6 +112,7 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
     ...caHandlers({ config, authorize, ca }),
     ...agentless,
     ...peering.handlers,
+    ...components.replicas.handlers,
     'KVS.Restore': rpc.kvRestores.restore,
     'Operator.Diagnose': async ({ Token = '', From }) => ({
       Report: JSON.stringify(await components.ownReport(Token, From)),
