@@ -120,6 +120,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/resources/memory-limit.test.ts',
   'test/system/resources/returned-memory.test.ts',
   'test/system/sim/large-commands.test.ts',
+  'test/system/doctor',
   'test/system/storage/backup-faults.test.ts',
   'test/system/storage/full-disk.test.ts',
   'test/system/storage/hung-disk.test.ts',
