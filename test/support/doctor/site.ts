@@ -14,6 +14,8 @@ import { makeUntil } from '../until.ts'
 
 const COMMAND_TIMEOUT_MS = 120_000
 const WAIT_MS = 90_000
+/** Old enough to have issued a certificate that has expired since. */
+const CA_AGE_S = 400 * 86_400
 
 export interface Outcome {
   code: number
@@ -167,7 +169,8 @@ export async function startSite(addresses: Record<string, string>): Promise<Site
     const installOn = async (name: string) =>
       outputOf(`the installation on ${name}`, await execute([...machines.on(name), 'sh', '-ec', install(shared)]))
     await Promise.all(names.map(installOn))
-    await site.sh(names[0]!, 'consul tls ca create; cp consul-agent-ca*.pem /run/site')
+    const createCa = `echo -${CA_AGE_S} >/etc/clock-offset; consul tls ca create; rm /etc/clock-offset`
+    await site.sh(names[0]!, `${createCa}; cp consul-agent-ca*.pem /run/site`)
     const copyCa = `cp /run/site/consul-agent-ca*.pem .
       install -d -o consul -g consul /etc/consul.d/tls
       install -m 600 -o consul -g consul consul-agent-ca.pem /etc/consul.d/tls`

@@ -30,6 +30,7 @@ export interface Trouble<P> {
   title: string
   /** A public report of this trouble. */
   source?: string
+  skip?: string | false
   /** @param terminal the shell in which doctor and its remedy will run */
   cause(patient: P, terminal: Shell): Promise<unknown>
   /** What an operator sees without doctor: a command in the terminal, and its output. */
@@ -184,7 +185,7 @@ export function testTroubles<P extends Patient>(start: () => Promise<P>, trouble
     }
   }
   for (const trouble of troubles) {
-    test(titleOf(trouble), { skip }, async (t) => {
+    test(titleOf(trouble), { skip: skip || trouble.skip }, async (t) => {
       shared ??= await start()
       try {
         await runTrouble(t, shared, trouble)

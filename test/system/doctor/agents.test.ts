@@ -1,5 +1,6 @@
 /** `consul doctor` for troubles of running agents: their resources, keyrings and settings. */
-import { randomBytes } from 'node:crypto'
+import assert from 'node:assert/strict'
+import { randomBytes, randomUUID } from 'node:crypto'
 import { CRASH, createToken, START, serviceIdentity, setToken } from '../../support/doctor/agents.ts'
 import { type Cluster, SERVERS, startCluster } from '../../support/doctor/cluster.ts'
 import { ISSUES, testTroubles } from '../../support/doctor/table.ts'
@@ -18,6 +19,15 @@ async function addSettings(cluster: Cluster, machine: string, hcl: string, apply
 }
 
 const onServers = (cluster: Cluster, script: string) => Promise.all(SERVERS.map((name) => cluster.sh(name, script)))
+
+async function memoryUtilization(cluster: Cluster, machine: string): Promise<number> {
+  const { Gauges } = await cluster.api<{ Gauges: { Name: string; Value: number }[] }>(
+    machine,
+    'GET',
+    '/v1/agent/metrics',
+  )
+  return Gauges.find(({ Name }) => Name.endsWith('runtime.memory_utilization'))!.Value
+}
 
 /** Installs NEW_KEY on all agents, and then restarts `web-1` with these keys. It uses the first. */
 async function splitKeyring(cluster: Cluster, keys: string[]): Promise<void> {
@@ -71,6 +81,7 @@ testTroubles(startCluster, [
   },
   {
     title: "a server's disk is 95% full",
+    source: `${ISSUES}/21875`,
     cause: (cluster) => cluster.sh('server-3', 'mount -o remount,size=400m /opt; fallocate -l 380m /opt/old.log'),
     symptom: ['df /opt/consul', /9[5-9]%/],
     on: 'server-3',
@@ -81,21 +92,22 @@ testTroubles(startCluster, [
   },
   {
     title: 'a server is near memory_limit_mb',
+    source: `${ISSUES}/2535`,
     async cause(cluster) {
-      const { Gauges } = await cluster.api<{ Gauges: { Name: string; Value: number }[] }>(
-        'server-3',
-        'GET',
-        '/v1/agent/metrics',
-      )
-      const gauge = (end: string) => Gauges.find(({ Name }) => Name.endsWith(end))!.Value
-      const usedMb = (gauge('runtime.memory_utilization') * gauge('runtime.memory_limit_bytes')) / 2 ** 20
-      await addSettings(cluster, 'server-3', `proconsul { memory_limit_mb = ${Math.ceil(usedMb * 0.8)} }`, RELOAD)
+      await addSettings(cluster, 'server-3', 'proconsul { memory_limit_mb = 96 }', RELOAD)
+      await cluster.eventually('70% of the limit in use', async () => {
+        if ((await memoryUtilization(cluster, 'server-3')) >= 0.7) return
+        for (let n = 0; n < 8; n++)
+          await cluster.api('server-1', 'PUT', `/v1/kv/large/${randomUUID()}`, 'x'.repeat(500_000))
+        assert.fail('more values have been written')
+      })
     },
     symptom: ['journalctl -u consul', /memory use is near the limit/],
     on: 'server-3',
     check: 'memory',
     summary: /server-3|memory/,
     cure: (cluster) => cluster.sh('server-3', `rm ${EXTRA}; ${RELOAD}`),
+    cleanUp: (cluster) => cluster.sh('server-1', 'consul kv delete -recurse large/'),
   },
   {
     title: 'backups go to a directory that cannot be written',
@@ -130,6 +142,7 @@ testTroubles(startCluster, [
   },
   {
     title: 'script checks can be registered from the network',
+    source: `${ISSUES}/4931`,
     cause: (cluster) => addSettings(cluster, 'web-1', 'enable_script_checks = true\nclient_addr = "0.0.0.0"', RESTART),
     symptom: [SELF, /"EnableRemoteScriptChecks": ?true/],
     on: 'web-1',
@@ -150,6 +163,7 @@ testTroubles(startCluster, [
   },
   {
     title: 'one agent has missed a new gossip key',
+    source: 'https://github.com/hashicorp/serf/issues/579',
     cause: (cluster) => splitKeyring(cluster, [cluster.gossipKey]),
     symptom: ['consul keyring -list', /\[3\/4\]/],
     on: 'server-1',
@@ -160,6 +174,7 @@ testTroubles(startCluster, [
   },
   {
     title: 'only one agent uses a new gossip key',
+    source: `${ISSUES}/3393`,
     cause: (cluster) => splitKeyring(cluster, [NEW_KEY, cluster.gossipKey]),
     symptom: ['consul keyring -list-primary', /\[1\/4\]/],
     on: 'server-1',

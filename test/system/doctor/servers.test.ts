@@ -54,6 +54,7 @@ testTroubles(startCluster, [
   },
   {
     title: "a server's certificate expires in 5 days",
+    source: `${ISSUES}/19358`,
     cause: (cluster) => cluster.sh('server-3', `${issueCertificate('-server -days=5')}\n${RELOAD}`),
     symptom: [ends('agent.pem'), /will expire/],
     on: 'server-3',
@@ -108,6 +109,7 @@ testTroubles(startCluster, [
   },
   {
     title: "a server's clock is 10 minutes ahead",
+    source: `${ISSUES}/3925`,
     cause: (cluster) => cluster.sh('server-3', `echo 600 >/etc/clock-offset; ${CRASH}; ${START}`),
     symptom: [
       `echo ahead by $(($(date +%s -d "$(ssh server-3 journalctl | tail -n 1 | cut -d ' ' -f 1)") - $(date +%s)))`,

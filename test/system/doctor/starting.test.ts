@@ -2,6 +2,7 @@
 import { block, CONFIG_DIR, CRASH, openFirewalls, START } from '../../support/doctor/agents.ts'
 import { type Cluster, restartWith, startCluster } from '../../support/doctor/cluster.ts'
 import { ISSUES, testTroubles } from '../../support/doctor/table.ts'
+import { NO_CONSUL, realConsul } from '../../support/real-consul.ts'
 
 const LOG = 'journalctl -u consul'
 const ON_CLIENT = { on: 'web-1', args: [CONFIG_DIR] }
@@ -10,6 +11,12 @@ const ON_SERVER = { on: 'server-3', args: [CONFIG_DIR] }
 /** Makes an agent forget its keys and the members that it knew, like one on a new machine. */
 const FORGET = 'rm -rf /opt/consul/serf'
 const WRONG_KEY = `echo "encrypt = \\"$(consul keygen)\\"" >gossip.hcl`
+
+/** Replaces a server's Raft data with what Consul writes when it starts. */
+const LEAVE_CONSULS_DATA = `cd /opt/consul; rm -r raft proconsul.* last-run
+  sudo -u consul '${realConsul()}' agent -server -data-dir=. -bind=127.0.0.1 -hcl='disable_update_check = true' &>/run/consul.log &
+  until grep -q 'agent running' /run/consul.log; do kill -0 $!; sleep 0.1; done
+  kill $!; wait`
 
 /** Restarts an agent with a change that makes it exit. */
 async function failToStart(cluster: Cluster, machine: string, script: string): Promise<void> {
@@ -25,6 +32,9 @@ async function failToJoin(cluster: Cluster, script: string, logged: RegExp): Pro
 
 const fix = (cluster: Cluster, machine: string, script: string) =>
   cluster.sh(machine, `${CRASH}\ncd /etc/consul.d\n${script}\n${START}`)
+
+/** An agent with the ID of `web-1` takes over its node in the catalog, which `web-1` notices only at its next full sync. */
+const registerAgain = (cluster: Cluster) => fix(cluster, 'web-1', '')
 
 const rightKey = ({ gossipKey }: Cluster) => `echo 'encrypt = "${gossipKey}"' >gossip.hcl`
 
@@ -150,8 +160,9 @@ testTroubles(startCluster, [
   },
   {
     title: 'there is no retry_join',
-    cause: (cluster) => failToJoin(cluster, `sed -i 's/^retry_join/# &/' consul.hcl`, /auto.?encrypt|agent running/i),
-    symptom: [LOG, /no .*server.* (addresses|available)/i],
+    cause: (cluster) =>
+      failToJoin(cluster, `sed -i 's/^retry_join/# &/' consul.hcl`, /No servers successfully responded/),
+    symptom: [LOG, /No servers successfully responded/],
     ...ON_CLIENT,
     check: 'join-address',
     summary: /join/i,
@@ -193,7 +204,11 @@ testTroubles(startCluster, [
     ...ON_NEW_CLIENT,
     check: 'node-conflict',
     summary: /ID/,
-    cure: (cluster) => fix(cluster, 'web-2', 'rm /opt/consul/node-id'),
+    async cure(cluster) {
+      await fix(cluster, 'web-2', 'rm /opt/consul/node-id')
+      await registerAgain(cluster)
+    },
+    cleanUp: registerAgain,
   },
   {
     title: 'two agents have the same name',
@@ -216,6 +231,7 @@ testTroubles(startCluster, [
   },
   {
     title: "a server's key does not match its certificate",
+    source: 'https://github.com/envoyproxy/envoy/issues/14022',
     cause: (cluster) =>
       failToStart(
         cluster,
@@ -243,5 +259,16 @@ testTroubles(startCluster, [
     summary: /server_rejoin_age_max|days/,
     cure: (cluster) => fix(cluster, 'server-3', `echo 'server_rejoin_age_max = "1000h"' >>server.hcl`),
     cleanUp: (cluster) => cluster.sh('server-3', 'rm -f /opt/consul/server_metadata.json'),
+  },
+  {
+    title: "a server's data directory is in Consul's format",
+    skip: NO_CONSUL,
+    cause: (cluster) => failToStart(cluster, 'server-3', LEAVE_CONSULS_DATA),
+    symptom: [LOG, /belongs to a HashiCorp Consul server/],
+    ...ON_SERVER,
+    check: 'data-dir',
+    summary: /Consul/,
+    cure: (cluster) =>
+      fix(cluster, 'server-3', 'mv /opt/consul /opt/consul.before; consul migrate data /opt/consul.before /opt/consul'),
   },
 ])

@@ -48,6 +48,7 @@ const removeApi = (cluster: Cluster) => cluster.sh('web-1', `rm -f ${API_FILE}; 
 testTroubles(startCluster, [
   {
     title: 'the caller sends HTTP to the HTTPS port',
+    source: 'https://github.com/AcalephStorage/consul-alerts/issues/277',
     cause: (_, terminal) => terminal.must(`export CONSUL_HTTP_ADDR=server-1:8501 ${CA}`),
     symptom: ['consul members', /HTTP request to an HTTPS server/],
     on: 'server-1',
@@ -80,6 +81,7 @@ testTroubles(startCluster, [
   },
   {
     title: 'the caller sends the accessor ID instead of the secret',
+    source: `${ISSUES}/12664`,
     async cause(cluster, terminal) {
       const { AccessorID } = await cluster.api<Token>('server-1', 'GET', '/v1/acl/token/self')
       await terminal.must(`export CONSUL_HTTP_TOKEN=${AccessorID}`)
@@ -175,6 +177,7 @@ testTroubles(startCluster, [
   },
   {
     title: 'a policy has a misspelled rule',
+    source: `${ISSUES}/11352`,
     cause: (cluster) =>
       cluster.sh('web-1', `consul acl policy create -name=app -rules='key_prefx "app/" { policy = "read" }'`),
     symptom: ['consul acl policy read -name=app', /key_prefx/],
