@@ -144,7 +144,19 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   monitor.onCoordinate(leader.queueCoordinate)
   const agentless = agentlessHandlers(agent, { raft, monitor, resolveToken, leader })
   dispatch.register(
-    serverHandlers(agent, { raft, snapshots, pools, forwarding, acls, rpc, leader, peering, agentless, replicas, ownReport }),
+    serverHandlers(agent, {
+      raft,
+      snapshots,
+      pools,
+      forwarding,
+      acls,
+      rpc,
+      leader,
+      peering,
+      agentless,
+      replicas,
+      ownReport,
+    }),
     immediateRenewals({ raft, monitor, resolveToken }),
   )
   openChecker(agent, { caller: dispatch, token: () => serverManagementToken(raft.store) })

@@ -22,7 +22,10 @@ import type { SkipEntryHandlers } from './entry-steps.ts'
 
 export type OperatorHandlers = Pick<
   Handlers,
-  Exclude<Extract<keyof Handlers, `Operator.${string}`>, 'Operator.Top' | 'Operator.Diagnose' | keyof SkipEntryHandlers | keyof ReplicaMethods>
+  Exclude<
+    Extract<keyof Handlers, `Operator.${string}`>,
+    'Operator.Top' | 'Operator.Diagnose' | keyof SkipEntryHandlers | keyof ReplicaMethods
+  >
 >
 
 export interface OperatorDeps {
