@@ -12,6 +12,10 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/sim/durations.test.ts',
   'test/e2e/http/durations.test.ts',
 
+  // Every reason for a DNS answer, on real agents. src/cli/doctor/name.test.ts stays in the gate.
+  'test/e2e/cli/doctor-name.test.ts',
+  'test/interop/agent/doctor-name.test.ts',
+
   // Outside suites, and third-party programs that only use the API or the protocols.
   'test/interop/clients/go-api.test.ts',
   'test/interop/clients/prometheus.test.ts',

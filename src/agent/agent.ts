@@ -159,7 +159,7 @@ export async function startAgentOn(
     const { backend, workers } = node
     const dns = await openDns(config, host, { backend, workers, grpc }, disposables, onReload)
     const audit = await openAudit({ sinks: config.audit, host, backend, disposables, onReload })
-    const http = await openHttp(config, host, { backend, workers, audit }, tls, disposables, onReload)
+    const http = await openHttp(config, host, { backend, workers, audit, dns }, tls, disposables, onReload)
     grpc.open(audit)
     onReload((fresh) => telemetry.reload(fresh.telemetry))
     if (options.reloaded !== undefined) onReread(options.reloaded)

@@ -78,7 +78,7 @@ function zoneOf(config: RuntimeConfig, { tokens }: RpcBackend): Zone {
 export function udpReceiver(dns: Dns, before?: () => void): UdpReceiver {
   return (bytes, from, port) => {
     before?.()
-    const answer = dns.udp(bytes, from.host)
+    const answer = dns.udp(bytes, from.host, '', from.port)
     if (answer instanceof Promise) answer.then((late) => late && port.send(late, from))
     else if (answer !== undefined) port.send(answer, from)
   }

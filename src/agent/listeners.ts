@@ -23,6 +23,7 @@ import type { UdpReceiver } from '../host/net/udp.ts'
 import { withoutCovered } from '../host/net/wildcard.ts'
 import { readMetricsScript, readUiFiles } from '../host/ui-files.ts'
 import { type DnsOptions, makeDns } from '../serve/dns.ts'
+import { denialWarner } from '../serve/dns-log.ts'
 import { audited } from '../serve/http/audited.ts'
 import { makeWebUi, type WebUi } from '../serve/http/endpoints/ui/web-ui.ts'
 import type { Auditor } from '../serve/http/framework/audit.ts'
@@ -53,13 +54,15 @@ export interface HttpListeners {
 export async function openHttp(
   config: RuntimeConfig,
   host: Host,
-  { backend, workers, audit }: Served & { audit: Auditor | undefined },
+  { backend, workers, audit, dns }: Served & { audit: Auditor | undefined; dns: readonly Listener[] },
   tls: Pick<AgentTls, 'https'>,
   disposables: Disposables,
   onReload: OnReload,
 ): Promise<HttpListeners> {
+  const dnsAddresses = dns.map(({ address }) => joinHostPort(address.host, address.port))
   const options = {
     ...httpOptionsOf(config),
+    dns: { ...dnsOptionsOf(config, backend), addresses: dnsAddresses },
     ui: uiOf(config, host, onReload),
     metrics: config.ui.metrics.proxy,
     relay: host.relay,
@@ -86,6 +89,7 @@ export async function openHttp(
     for (const each of [limits, secured]) each.connsPerClientMax = fresh.httpMaxConnsPerClient
     options.enableDebug = fresh.http.debug
     options.selection = selectionOf({ dns: fresh.dns, locality: config.locality })
+    Object.assign(options.dns, dnsOptionsOf(withFreshDns(config, fresh), backend))
     options.metrics = fresh.ui.metrics.proxy
   })
 
@@ -168,12 +172,15 @@ export async function openDns(
     if (ports.dns >= 0) throw error
     host.log.warn('failed to configure DNS recursors for queries over gRPC', { error: messageOf(error) })
   })
-  const options: DnsOptions = { ...dnsOptionsOf(config, backend), forward: recursors.forward, reportLimit }
+  const reportDenial = denialWarner(host.log.named('dns'))
+  const options: DnsOptions = {
+    ...dnsOptionsOf(config, backend),
+    forward: recursors.forward,
+    reportLimit,
+    reportDenial,
+  }
   onReload(async (fresh) => {
-    Object.assign(
-      options,
-      dnsOptionsOf({ ...config, dns: fresh.dns, translateWanAddrs: fresh.translateWanAddrs }, backend),
-    )
+    Object.assign(options, dnsOptionsOf(withFreshDns(config, fresh), backend))
     await recursors.configure(fresh.dns).catch((error: unknown) => {
       host.log.error('failed to reload DNS recursors, keeping the previous ones', { error: messageOf(error) })
     })
@@ -198,8 +205,12 @@ export async function openDns(
     opened('tcp', tcp)
     listeners.push(udp)
   }
-  workers?.serveDns(listeners, recursors.forward)
+  workers?.serveDns(listeners, recursors.forward, reportDenial)
   return listeners
+}
+
+function withFreshDns(config: RuntimeConfig, fresh: Pick<RuntimeConfig, 'dns' | 'translateWanAddrs'>): RuntimeConfig {
+  return { ...config, dns: fresh.dns, translateWanAddrs: fresh.translateWanAddrs }
 }
 
 /** Maximum attempts to find an ephemeral port that is free for both UDP and TCP. */
@@ -216,7 +227,7 @@ async function openUdpAndTcp(
   for (let tries = 1; ; tries++) {
     const udp = await withListenError('udp', at, host.udp(at, receive, { replies: true }))
     try {
-      const messages = host.messages(udp.address, (message, from) => dns.tcp(message, from.host), limits)
+      const messages = host.messages(udp.address, (message, from) => dns.tcp(message, from.host, '', from.port), limits)
       return { udp, tcp: await withListenError('tcp', udp.address, messages) }
     } catch (error) {
       await udp.close()

@@ -18,6 +18,14 @@ export type {
   MonitorsReply,
   MonitorTotals,
 } from '../model/catalog/agentless.ts'
+export type {
+  DnsExplainedType,
+  DnsExplanation,
+  DnsGroup,
+  DnsInstance,
+  DnsProblem,
+  DnsReason,
+} from '../model/catalog/dns-explanation.ts'
 export type { ServicePort } from '../model/catalog/service.ts'
 export type { BackupSource, BackupStatus, SavedBackup } from '../model/cluster/backup.ts'
 export type * from '../model/cluster/certificates.ts'

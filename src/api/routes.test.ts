@@ -79,6 +79,7 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'agent.metrics': ({ agent }) => agent.metrics(),
   'agent.metricsStream': ({ agent }) => agent.metricsStream(),
   'agent.certificates': ({ agent }) => agent.certificates(),
+  'agent.explainDns': ({ agent }) => agent.explainDns('web.service', { type: 'SRV', relative: true, limit: 5 }),
   'agent.top': ({ agent }) => agent.top({ groupBy: ['method'], sort: 'bytes', limit: 5 }),
   'agent.version': ({ agent }) => agent.version(),
   'agent.prometheus': ({ agent }) => agent.prometheus(),

@@ -21,6 +21,7 @@ import { ConsulError } from '../model/errors.ts'
 import type { CallContext, CancelSignal } from '../model/rpc.ts'
 import { decodeMessage, encodeMessage } from '../wire/dns/dns.ts'
 import type { CachedMethod, RpcBackend } from './backend.ts'
+import type { ReportDenial } from './dns-log.ts'
 import type { Answered, AnswerOptions, Fetched } from './last-known.ts'
 
 export type Network = 'udp' | 'tcp'
@@ -36,6 +37,14 @@ export interface DnsOptions {
   /** Forwards a query to the recursors; resolves to undefined if all fail. If absent, they are treated as down. */
   forward?: (message: Uint8Array, network: Network) => Promise<Uint8Array | undefined>
   reportLimit?: ReportLimit
+  /** Called for each answer that ACLs have emptied. */
+  reportDenial?: ReportDenial
+}
+
+/** What the HTTP API knows of the agent's DNS server. */
+export interface DnsSettings extends Pick<DnsOptions, 'zone' | 'cache'> {
+  /** Where it listens, as `host:port`. */
+  addresses: string[]
 }
 
 const WAITING: Limit = {

@@ -23,9 +23,11 @@ import {
 } from '../core/dns/message.ts'
 import type { Answer, Query } from '../core/dns/resolve.ts'
 import type { Zone } from '../core/dns/zone.ts'
+import type { Address } from '../host/host.ts'
 import { ConsulError } from '../model/errors.ts'
 import { type Counts, DnsError, decodeHeader, decodeMessage, encodeMessage, measureMessage } from '../wire/dns/dns.ts'
 import type { RpcBackend } from './backend.ts'
+import { denialDetector, logQuery } from './dns-log.ts'
 import { type DnsOptions, DnsReads, type Network } from './dns-reads.ts'
 
 export type { DnsOptions, Network }
@@ -35,8 +37,8 @@ export type DnsReply = Uint8Array | undefined | Promise<Uint8Array | undefined>
 
 export interface Dns {
   /** @param token replaces the agent's, unless it is empty */
-  udp(message: Uint8Array, clientIp?: string, token?: string): DnsReply
-  tcp(message: Uint8Array, clientIp?: string, token?: string): DnsReply
+  udp(message: Uint8Array, clientIp?: string, token?: string, clientPort?: number): DnsReply
+  tcp(message: Uint8Array, clientIp?: string, token?: string, clientPort?: number): DnsReply
 }
 
 const OPCODE_QUERY = 0
@@ -51,19 +53,33 @@ export function makeDns(backend: RpcBackend, options: DnsOptions): Dns {
   const env = { random: backend.random, measure: measureMessage, unixTime: 0 }
   const contain = containment({ now: () => backend.now(), metrics: backend.registry }, backend.log)
   const reads = new DnsReads(backend, options)
+  const log = backend.log.named('dns')
+  const detectDenial = denialDetector(backend, options.reportDenial)
   const names = backend.registry.sample('dns.domain_query', { node: backend.self.nodeName })
   const addresses = backend.registry.sample('dns.ptr_query', { node: backend.self.nodeName })
 
-  function handle(bytes: Uint8Array, network: Network, clientIp: string, token?: string): DnsReply {
+  function handle(bytes: Uint8Array, network: Network, clientIp: string, token?: string, clientPort = 0): DnsReply {
     const zone = token ? { ...options.zone, token } : options.zone
     const activity = new CallerActivity(backend.callers, 'DNS query', clientIp, 0)
     startActivity(activity)
     activity.identify(zone.token)
     activity.addReceived(bytes.length)
-    const response = handleOrFail(bytes, network, clientIp, zone)
+    const response = log.on('debug')
+      ? handleAndLog(bytes, network, { host: clientIp, port: clientPort }, zone)
+      : handleOrFail(bytes, network, clientIp, zone)
     return response instanceof Promise
       ? response.then((later) => charged(activity, later))
       : charged(activity, response)
+  }
+
+  function handleAndLog(bytes: Uint8Array, network: Network, client: Address, zone: Zone): DnsReply {
+    const startedAt = backend.now()
+    const logged = (response: Uint8Array | undefined) => {
+      if (response !== undefined) logQuery(log, { query: bytes, response, network, client }, backend.now() - startedAt)
+      return response
+    }
+    const response = handleOrFail(bytes, network, client.host, zone)
+    return response instanceof Promise ? response.then(logged) : logged(response)
   }
 
   /** Never throws or rejects. */
@@ -101,19 +117,21 @@ export function makeDns(backend: RpcBackend, options: DnsOptions): Dns {
           (later) => {
             startActivity(activity)
             meter.add(backend.now() - startedAt)
-            return finish(request, later, bytes, network)
+            return finish(request, later, bytes, network, zone)
           },
           (error: unknown) => internalError(request, error),
         )
       }
       meter.add(backend.now() - startedAt)
-      return finish(request, found, bytes, network)
+      return finish(request, found, bytes, network, zone)
     } catch (error) {
       return internalError(request, error)
     }
   }
 
-  function finish(request: Message, found: Answer, bytes: Uint8Array, network: Network): DnsReply {
+  function finish(request: Message, found: Answer, bytes: Uint8Array, network: Network, zone: Zone): DnsReply {
+    // The token of a gRPC call is not the agent's concern.
+    if (found.answers.length === 0 && zone === options.zone) detectDenial(found, zone.token)
     if (!found.forward || options.forward === undefined) return reply(request, found)
     return options.forward(bytes, network).then(
       (forwarded) => (forwarded === undefined ? reply(request, found) : fitForwarded(forwarded, request, network)),
@@ -144,8 +162,8 @@ export function makeDns(backend: RpcBackend, options: DnsOptions): Dns {
   }
 
   return {
-    udp: (message, clientIp = '', token) => handle(message, 'udp', clientIp, token),
-    tcp: (message, clientIp = '', token) => handle(message, 'tcp', clientIp, token),
+    udp: (message, clientIp = '', token, clientPort) => handle(message, 'udp', clientIp, token, clientPort),
+    tcp: (message, clientIp = '', token, clientPort) => handle(message, 'tcp', clientIp, token, clientPort),
   }
 }
 

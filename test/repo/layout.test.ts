@@ -112,6 +112,8 @@ const MAY_IMPORT: Record<string, string[]> = {
   mesh: ['client', 'api', 'core/mesh', 'host', 'base'],
   /** Code shared by the commands. */
   cli: ['api', 'client', 'agent/*', 'host', 'wire/json', 'base', 'model', 'cli/table.ts'],
+  /** Runs the resolver itself if the agent cannot explain a name. */
+  'cli/doctor': ['cli', 'api', 'core/dns', 'wire/dns', 'host', 'base', 'model'],
   'cli/agent': ['cli', 'client', 'api', 'agent/config', 'host', 'base'],
   'cli/snapshot-agent': ['cli', 'cli/agent', 'client', 'api', 'agent/*', 'core/backup', 'host', 'base', 'model'],
   'cli/envoy': ['cli', 'client', 'api', 'agent/config', 'core/xds', 'host', 'base', 'model'],

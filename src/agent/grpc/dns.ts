@@ -17,8 +17,8 @@ export function dnsMethods(dns: Dns): GrpcMethods {
       throw new GrpcError(GRPC.invalidArgument, 'error protocol type not set: must be PROTOCOL_TCP or PROTOCOL_UDP')
     }
     if (Message.length > MESSAGE_BYTES_MAX) throw new GrpcError(GRPC.invalidArgument, 'the DNS message is too long')
-    const { host } = splitHostPort(remoteAddress)
-    const response = await dns[Protocol === DNS_PROTOCOL.tcp ? 'tcp' : 'udp'](Message, host, token)
+    const { host, port } = splitHostPort(remoteAddress)
+    const response = await dns[Protocol === DNS_PROTOCOL.tcp ? 'tcp' : 'udp'](Message, host, token, port)
     if (response === undefined) throw new GrpcError(GRPC.internal, 'failure decoding dns request: not a query')
     return { Message: response }
   })

@@ -30,6 +30,7 @@ export interface MainServices {
   callers: RecentCallers
   http: HttpHandler
   recurse: DnsOptions['forward']
+  reportDenial: DnsOptions['reportDenial']
   verifyLeader(): Promise<void>
 }
 
@@ -74,6 +75,7 @@ export class WorkerHandle {
         const answer = await main.recurse?.(message, network)
         return answer && cloneable(answer)
       },
+      dnsDenial: (denial) => main.reportDenial?.(denial),
       log({ name, level, message, fields }) {
         ;(name === '' ? main.host.log : main.host.log.named(name))[level](message, fields)
       },

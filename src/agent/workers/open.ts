@@ -55,10 +55,11 @@ export class ReadWorkers {
   readonly #meter: ReadMeter
   readonly #scaling = new Scaling()
   readonly #role: ServerRole
-  readonly #listeners: Pick<PoolDeps, 'http' | 'udp' | 'recurse'> = {
+  readonly #listeners: Pick<PoolDeps, 'http' | 'udp' | 'recurse' | 'reportDenial'> = {
     http: () => ({ status: 500, headers: [] }),
     udp: [],
     recurse: undefined,
+    reportDenial: undefined,
   }
   #takeBusyMs = () => 0
   #polledAt: Instant = 0
@@ -112,8 +113,8 @@ export class ReadWorkers {
     }
   }
 
-  serveDns(udp: readonly UdpPort[], recurse: DnsOptions['forward']): void {
-    Object.assign(this.#listeners, { udp, recurse })
+  serveDns(udp: readonly UdpPort[], recurse: DnsOptions['forward'], reportDenial: DnsOptions['reportDenial']): void {
+    Object.assign(this.#listeners, { udp, recurse, reportDenial })
   }
 
   /** Counts a DNS query over UDP. */

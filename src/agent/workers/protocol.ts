@@ -14,6 +14,7 @@ import type { DetachedSocket } from '../../host/workers/sockets.ts'
 import type { Method } from '../../model/rpc.ts'
 import type { CachedMethod } from '../../serve/backend.ts'
 import type { Network } from '../../serve/dns.ts'
+import type { Denial } from '../../serve/dns-log.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { HttpsSettings } from '../tls/tls.ts'
 
@@ -73,6 +74,8 @@ export interface MainApi extends HttpRelayApi {
   /** Resolves once a quorum has confirmed that this server leads. */
   verifyLeader(_: null): void
   recurse(query: { message: Uint8Array; network: Network }): Uint8Array | undefined
+  /** The main thread warns of it, so that the warning appears once for all threads. */
+  dnsDenial(denial: Denial): void
   log(record: LogRecord): void
   /** Part of what the worker has recorded. All parts precede their report. */
   metrics(part: MetricsDelta): void

@@ -21,6 +21,7 @@ import { openSharedUdp } from '../../host/workers/shared-udp.ts'
 import { adoptSocket } from '../../host/workers/sockets.ts'
 import { busyMeter } from '../../host/workers/thread.ts'
 import { type DnsOptions, makeDns } from '../../serve/dns.ts'
+import { onceEach } from '../../serve/dns-log.ts'
 import { bodyBytesMax, makeWorkerHttpHandler } from '../../serve/http/index.ts'
 import { dnsOptionsOf, httpOptionsOf, selectionOf, udpReceiver } from '../listener-options.ts'
 import { makeHandshakeLog } from '../tls/handshake-log.ts'
@@ -110,6 +111,7 @@ export async function runWorker(data: WorkerData): Promise<void> {
     ...dnsOptionsOf(config, backend),
     forward: (message, network) => channel.call('recurse', { message: cloneable(message), network }),
     reportLimit,
+    reportDenial: onceEach((denial) => channel.notify('dnsDenial', denial)),
   }
   state.onReload((reloaded) => Object.assign(dnsOptions, dnsOptionsOf({ ...config, ...reloaded }, backend)))
   const receiveUdp = udpReceiver(makeDns(backend, dnsOptions), () => {

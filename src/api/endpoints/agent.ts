@@ -3,6 +3,7 @@
 import type { Millis } from '../../base/text/units.ts'
 import type { NodeService, ServiceAddress, Weights } from '../../model/catalog/catalog.ts'
 import type { CheckSettings } from '../../model/catalog/check-settings.ts'
+import type { DnsExplainedType, DnsExplanation } from '../../model/catalog/dns-explanation.ts'
 import type { CheckStatus, HealthCheck } from '../../model/catalog/health.ts'
 import type { ServiceSettings } from '../../model/catalog/service.ts'
 import type { CertificateReport } from '../../model/cluster/certificates.ts'
@@ -207,6 +208,14 @@ export interface Agent {
   certificates(options?: RequestOptions): Promise<CertificateReport>
   /** The callers that recently caused the most load on this agent. */
   top(options?: TopOptions): Promise<TopReport>
+  /**
+   * Why a DNS name has its answer on this agent. A Proconsul extension.
+   * @param options `relative`: the name lacks the domain. `limit`: how many instances of each group to list
+   */
+  explainDns(
+    name: string,
+    options?: RequestOptions & { type?: DnsExplainedType; relative?: boolean; limit?: number },
+  ): Promise<DnsExplanation>
   version(options?: RequestOptions): Promise<AgentVersion>
   /**
    * All metrics in the Prometheus text format. Requires Prometheus retention in the agent's telemetry configuration.
@@ -301,6 +310,9 @@ export function makeAgent(caller: Caller): Agent {
     metricsStream: (options) => stream('/v1/agent/metrics/stream', options),
     certificates: (options) => read('/v1/agent/metrics/certificates', options),
     top: (options) => read('/v1/agent/top', options, topParameters(options)),
+    explainDns(name, { type, relative, limit, ...options } = {}) {
+      return read('/v1/agent/dns/explain', options, { name, type, relative, limit })
+    },
     version: (options) => read('/v1/agent/version', options),
     async prometheus(options) {
       return bodyText(expectOk(await caller.send('GET', '/v1/agent/metrics', options, { format: 'prometheus' })))

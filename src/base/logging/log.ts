@@ -69,7 +69,12 @@ function makeLogger(name: string, sink: Sink, threshold: () => Level, taps: Set<
     info: at('info'),
     warn: at('warn'),
     error: at('error'),
-    on: (level) => isEnabled(level) || (taps.size > 0 && [...taps].some((tap) => LEVELS.indexOf(level) >= tap.level)),
+    on(level) {
+      if (isEnabled(level)) return true
+      if (taps.size === 0) return false
+      for (const tap of taps) if (LEVELS.indexOf(level) >= tap.level) return true
+      return false
+    },
     named: (part) => makeLogger(name === '' ? part : `${name}.${part}`, sink, threshold, taps, secrets),
     secrets,
     tap(level, other) {

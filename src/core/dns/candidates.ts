@@ -23,6 +23,19 @@ import type { Zone } from './zone.ts'
 /** Maximum cached lookups among the results that start with the same instance. The oldest goes first. */
 export const LOOKUPS_MAX = 16
 
+/** Selects instances: those with a tag, the service's mesh endpoints, or its ingress gateways. */
+export interface InstanceFilter {
+  tag?: string
+  /** Keeps the instances that have a port of this name, in lower case, and answers with that port. */
+  port?: string | undefined
+  /** The tag to look up instead, if no healthy instance has the port. */
+  orTag?: string
+  connect?: boolean
+  ingress?: boolean
+  /** With `ingress`: its API gateways instead. */
+  apiGateway?: boolean
+}
+
 export interface Candidate {
   instance: CheckServiceNode
   /** Undefined if neither the service nor its node has a usable address. */

@@ -139,3 +139,13 @@ export const rcodeOf = (flags: number): number => flags & 0xf
 export function isConclusive(flags: number): boolean {
   return rcodeOf(flags) === RCODE.success || rcodeOf(flags) === RCODE.nameError
 }
+
+const RCODE_TEXTS = ['NOERROR', 'FORMERR', 'SERVFAIL', 'NXDOMAIN', 'NOTIMP', 'REFUSED']
+export const rcodeText = (flags: number): string => RCODE_TEXTS[rcodeOf(flags)] ?? `RCODE${rcodeOf(flags)}`
+
+/** The types that we answer, and others that clients commonly ask for. */
+const TYPE_TEXTS = new Map<number, string>(
+  Object.entries({ ...TYPE, MX: 15, NAPTR: 35, SVCB: 64, HTTPS: 65, CAA: 257 }).map(([text, type]) => [type, text]),
+)
+/** Other types have the generic form of RFC 3597. */
+export const typeText = (type: number): string => TYPE_TEXTS.get(type) ?? `TYPE${type}`

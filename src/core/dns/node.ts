@@ -17,7 +17,11 @@ export function* nodeLookup(task: Task, name: string, datacenter: string): Resol
   let node: Node | undefined
   try {
     const args: Args<'Catalog.NodeServices'> = { Node: name, Token: zone.token, AllowStale: zone.allowStale }
-    node = (yield* callWithMaxStale(task, 'Catalog.NodeServices', withLocality(args, datacenter))).NodeServices?.Node
+    const reply = yield* callWithMaxStale(task, 'Catalog.NodeServices', withLocality(args, datacenter))
+    node = reply.NodeServices?.Node
+    if (node === undefined || task.env.keepsSource) {
+      answer.source = { resource: 'node', name, datacenter, meta: reply, node }
+    }
   } catch (error) {
     setErrorCode(task, error)
     return

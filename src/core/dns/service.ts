@@ -3,29 +3,15 @@
 import { WeightedOrder } from '../../base/data/weighted-order.ts'
 import { formatIp, formatIpv4 } from '../../base/net/ip.ts'
 import { RandomOrder } from '../../base/random.ts'
-import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { policyFor, type SelectionPolicy } from '../../model/catalog/selection.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
 import { aliasRecords } from './alias.ts'
 import { addressRecord, type Endpoint, metaRecords, nodeName, srvRecord, weightOf } from './answer.ts'
-import { type Candidate, candidatesOf, healthyCandidates, suits } from './candidates.ts'
+import { type Candidate, candidatesOf, healthyCandidates, type InstanceFilter, suits } from './candidates.ts'
 import { type Resource, TYPE } from './message.ts'
 import { peerLocality, withLocality } from './name.ts'
 import { callWithMaxStale, nameError, type Query, type Resolution, secondsOf, setErrorCode, type Task } from './task.ts'
 import { selectionFor, serviceTtl, type Zone } from './zone.ts'
-
-/** Selects instances: those with a tag, the service's mesh endpoints, or its ingress gateways. */
-export interface InstanceFilter {
-  tag?: string
-  /** Keeps the instances that have a port of this name, in lower case, and answers with that port. */
-  port?: string
-  /** The tag to look up instead, if no healthy instance has the port. */
-  orTag?: string
-  connect?: boolean
-  ingress?: boolean
-  /** With `ingress`: its API gateways instead. */
-  apiGateway?: boolean
-}
 
 /** More additional records fit no message. Trimming then keeps only the first of each name. */
 const ADDITIONAL_MAX = 4096
@@ -52,10 +38,9 @@ export function* serviceLookup(
   datacenter: string,
 ): Resolution<void> {
   const { zone, query, env } = task
-  let instances: CheckServiceNode[]
+  let reply: Reply<'Health.ServiceNodes'>
   try {
-    const args = healthArgs(zone, service, filter, datacenter)
-    instances = (yield* callWithMaxStale(task, 'Health.ServiceNodes', args)).Nodes ?? []
+    reply = yield* callWithMaxStale(task, 'Health.ServiceNodes', healthArgs(zone, service, filter, datacenter))
   } catch (error) {
     setErrorCode(task, error)
     return
@@ -63,10 +48,19 @@ export function* serviceLookup(
   const { type } = query.question
   const policy = policyFor(selectionFor(zone, type), service)
   const lookup = { zone, type, datacenter, tag: filter.tag ?? '', port: filter.port, policy }
+  const instances = reply.Nodes ?? []
   const { list, hasAliases, weighted } = yield* healthyCandidates(instances, lookup)
+  if (list.length === 0 || env.keepsSource) {
+    task.answer.source = { resource: 'service', name: service, datacenter, meta: reply, filter, instances, list }
+  }
   if (list.length === 0) {
     if (filter.orTag === undefined) return nameError(task)
-    return yield* serviceLookup(task, service, { tag: filter.orTag }, datacenter)
+    const { answer } = task
+    const byPort = answer.source
+    yield* serviceLookup(task, service, { tag: filter.orTag }, datacenter)
+    // If no instance has the tag either, the port is the likely meaning.
+    if (answer.source?.resource === 'service' && answer.source.instances.length === 0) answer.source = byPort
+    return
   }
   // The records that one alias resolves to may serve another, so with aliases every instance counts.
   const answersMax = hasAliases ? Number.POSITIVE_INFINITY : task.answersMax
@@ -144,6 +138,10 @@ export function* queryLookup(
     const { Prefer: _, ...anywhere } = policy
     return yield* queryLookup(task, name, datacenter, port, limit, { ...selection, Policies: [anywhere] })
   }
+  if (list.length === 0 || task.env.keepsSource) {
+    const selected = { filter: { port }, instances: reply.Nodes ?? [], list }
+    task.answer.source = { resource: 'service', name: reply.Service, datacenter: where, meta: reply, ...selected }
+  }
   if (list.length === 0) return nameError(task)
   const answersMax = hasAliases ? Number.POSITIVE_INFINITY : task.answersMax
   let taken = 0
@@ -177,7 +175,7 @@ function answerInstances(task: Task, picks: Picks): Resolution<void> {
   return task.query.question.type === TYPE.SRV ? srvRecords(task, picks) : serviceRecords(task, picks)
 }
 
-function endpointFor({ endpoint }: Candidate, queried: string): Endpoint | undefined {
+export function endpointFor({ endpoint }: Candidate, queried: string): Endpoint | undefined {
   return endpoint?.kind === 'name' && endpoint.target === queried ? (endpoint.fallback ?? endpoint) : endpoint
 }
 

@@ -6,8 +6,12 @@ import { parseGoDuration } from '../../base/go/duration.ts'
 import type { Random } from '../../base/random.ts'
 import type { Slices } from '../../base/slices.ts'
 import { NANOS_PER_MS, NANOS_PER_SECOND } from '../../base/text/units.ts'
+import type { Node } from '../../model/catalog/catalog.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { ConsulError } from '../../model/errors.ts'
+import type { QueryMeta } from '../../model/query.ts'
 import type { Args, Methods, Reply } from '../../model/rpc.ts'
+import type { Candidate, InstanceFilter } from './candidates.ts'
 import { type Question, RCODE, type Resource, type SOARecord } from './message.ts'
 import { branchAt } from './name.ts'
 import type { Measure } from './trim.ts'
@@ -51,6 +55,8 @@ export interface ResolverEnv {
   measure: Measure
   /** Unix time in seconds, used as the zone's serial number. */
   unixTime: number
+  /** Whether every answer gets its `source`, so that it can be explained. */
+  keepsSource?: true
 }
 
 /** The response to send. If `forward` is set, the query goes to the recursors and this is the fallback. */
@@ -67,6 +73,33 @@ export interface Answer {
   forward: boolean
   /** It is built from a last known answer. */
   stale?: true
+  /** Set if the lookup found nothing, or with `keepsSource`. */
+  source?: ServiceSource | NodeSource | undefined
+  /** Why the lookup's read failed. */
+  error?: ConsulError
+}
+
+/** The read that an answer was made from. */
+interface Source {
+  /** Of the service or node. For a prepared query, it is that of the query's service. */
+  name: string
+  /** It may be a peer (`isPeer`). */
+  datacenter: string
+  meta: QueryMeta
+}
+
+export interface ServiceSource extends Source {
+  resource: 'service'
+  filter: InstanceFilter
+  /** All that the read returned. */
+  instances: CheckServiceNode[]
+  /** Those that the resolver selected. */
+  list: Candidate[]
+}
+
+export interface NodeSource extends Source {
+  resource: 'node'
+  node: Node | undefined
 }
 
 /** The state of one resolution. */
@@ -167,6 +200,7 @@ export function nameError(task: Task): void {
 
 export function setErrorCode({ answer }: Task, error: unknown): void {
   answer.flags |= rcodeOfError(error)
+  answer.error = error as ConsulError
 }
 
 /** Maps an RPC error to a response code. Any other exception is a bug and is rethrown. */

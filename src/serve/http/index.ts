@@ -25,6 +25,7 @@ import type { InstanceSelection } from '../../model/catalog/selection.ts'
 import { isShuttingDown, kindOf } from '../../model/errors.ts'
 import { acceptsGzip, gzipChunks } from '../../wire/archive/gzip.ts'
 import type { Backend, RpcBackend } from '../backend.ts'
+import type { DnsSettings } from '../dns-reads.ts'
 import type { MetricsProxyConfig } from './endpoints/ui/metrics-target.ts'
 import type { WebUi } from './endpoints/ui/web-ui.ts'
 import { bodyLimit, bodyTooLarge, type ConfiguredLimits } from './framework/body-limits.ts'
@@ -91,6 +92,8 @@ export interface HttpOptions {
   translateWanAddrs?: boolean
   /** Sent with prepared queries (proconsul.instance_selection). Read per request, so that a reload can replace it. */
   selection?: InstanceSelection | undefined
+  /** Read per request, so that a reload can replace it. */
+  dns?: DnsSettings | undefined
   /** False disables network coordinates (disable_coordinates). */
   coordinates?: boolean
   /** Whether `?cached` is honoured (http_config.use_cache). */
@@ -188,6 +191,9 @@ function httpContext<B extends RpcBackend>(
     },
     get selection() {
       return options.selection
+    },
+    get dns() {
+      return options.dns
     },
     hasUi: options.ui !== undefined,
     get metrics() {

@@ -121,6 +121,9 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
   'PUT /v1/agent/token/': () => ({ rest: 'default', body: { Token: '' } }),
   'PUT /v1/agent/force-leave/': (i) => ({ rest: i.node() }),
   'PUT /v1/agent/maintenance': (i) => ({ query: { enable: String(i.chance(0.5)) } }),
+  'GET /v1/agent/dns/explain': (i) => ({
+    query: { name: i.chance(0.7) ? `${i.service()}.service.consul` : `${i.node()}.node.consul` },
+  }),
   'GET /v1/agent/services': (i) => ({ query: { filter: i.filter('Meta.k') } }),
   'GET /v1/agent/checks': (i) => ({ query: { filter: i.filter('Notes') } }),
   'GET /v1/agent/members': (i) => ({ query: { filter: `Name == "${i.pick([LOCAL, 'none'])}"` } }),

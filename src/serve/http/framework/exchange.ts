@@ -17,6 +17,7 @@ import type { QueryMeta, QueryOptions } from '../../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../../model/rpc.ts'
 import { COMPACT, type Depth, indentJson } from '../../../wire/json/json.ts'
 import type { Backend, RpcBackend } from '../../backend.ts'
+import type { DnsSettings } from '../../dns-reads.ts'
 import type { MetricsProxyConfig } from '../endpoints/ui/metrics-target.ts'
 import { badRequest } from './errors.ts'
 import { NO_PARAMS, type Params } from './params.ts'
@@ -45,6 +46,7 @@ export interface HttpContext<B extends RpcBackend = Backend> {
   translateWanAddrs: boolean
   /** Sent with prepared queries (proconsul.instance_selection). */
   selection?: InstanceSelection | undefined
+  dns?: DnsSettings | undefined
   /** `?cached` is honored (http_config.use_cache). */
   useCache: boolean
   /**

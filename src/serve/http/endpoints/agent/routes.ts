@@ -103,6 +103,12 @@ export const AGENT_ENDPOINTS: readonly Endpoint[] = [
     parameters: ['group-by', 'sort', 'limit'],
     response: 'TopReport',
   }),
+  get('/v1/agent/dns/explain', async (exchange) => (await import('./dns-explain.ts')).explainDns(exchange), {
+    summary: 'Explain why a DNS name has its answer on this agent',
+    permission: { ...requires('agent:read'), ...filteredBy('service:read', 'node:read', 'query:read') },
+    parameters: ['name', 'relative', 'type', 'limit'],
+    response: 'DnsExplanation',
+  }),
   get('/v1/agent/version', version, {
     summary: "Read the agent's version",
     permission: NO_PERMISSION,

@@ -94,6 +94,8 @@ export const PARAMETERS = {
   id: parameter('Raft ID of the server'),
   address: parameter('Raft address of the server, as host:port'),
   limit: parameter('Maximum number of results', integer),
+  relative: present("The name lacks the domain, and the agent's is appended"),
+  type: parameter('Record type: A, AAAA or SRV; by default SRV if the name starts with an underscore, and otherwise A'),
   'group-by': parameter(
     'What tells callers apart, separated by commas: accessor, address, method or node; by default the first three',
   ),

@@ -1,5 +1,6 @@
 /** Schemas of the agent API: configuration, members, services, checks, host information and metrics. */
 import { checkSettings } from '../../../../model/catalog/check-settings.ts'
+import { DNS_EXPLAINED_TYPES, DNS_PROBLEMS, DNS_REASONS } from '../../../../model/catalog/dns-explanation.ts'
 import { apiHealthCheck } from '../../../../model/catalog/health.ts'
 import { apiService, SERVICE_SETTINGS, weights } from '../../../../model/catalog/service.ts'
 import { omit } from '../../../../model/field-tables.ts'
@@ -160,6 +161,46 @@ export const AGENT_SCHEMAS = {
     Samples: list(ref('MetricSummary')),
   }),
   MetricSummary: object(summary),
+  DnsExplanation: object(
+    {
+      Name: string,
+      Type: choice(...DNS_EXPLAINED_TYPES),
+      Lookup: object({ Kind: string, Target: string, Tag: string, Port: string, Datacenter: string, Peer: string }),
+      Agent: object(
+        {
+          Node: string,
+          Datacenter: string,
+          Domain: string,
+          Addresses: list(string),
+          Token: string,
+          AccessorID: string,
+        },
+        ['Token', 'AccessorID'],
+      ),
+      Answer: object({ Code: string, Records: integer, UdpRecords: integer }),
+      Problem: choice(...DNS_PROBLEMS),
+      Error: string,
+      Suggestion: string,
+      Stale: object({ LastKnown: boolean, AgeMs: integer }),
+      Groups: list(ref('DnsGroup')),
+      MissingPermissions: list(string),
+      CatalogError: string,
+    },
+    ['Answer', 'Problem', 'Error', 'Suggestion', 'Stale', 'CatalogError'],
+  ),
+  DnsGroup: object({
+    Reason: choice(...DNS_REASONS),
+    InAnswer: boolean,
+    Count: integer,
+    Instances: list(ref('DnsInstance')),
+  }),
+  DnsInstance: object({
+    Node: string,
+    ID: string,
+    Address: string,
+    Port: integer,
+    Checks: list(object({ CheckID: string, Status: string, Output: string })),
+  }),
   CertificateReport: object({
     certificates: list(ref('CertificateStatus')),
     summary: object({

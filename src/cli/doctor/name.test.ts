@@ -1,0 +1,102 @@
+/** Explanations of a fake catalog, with their findings and text. test/e2e/cli/doctor-name.test.ts has real agents. */
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '../../base/random.ts'
+import { serveRequests } from '../../base/requests.ts'
+import { explain } from '../../core/dns/explain/explain.ts'
+import type { Reader, Scene } from '../../core/dns/explain/scene.ts'
+import { DEFAULT_ZONE } from '../../core/dns/zone.ts'
+import { fakeBackend, fakeCatalog } from '../../serve/dns-catalog.testing.ts'
+import { DnsReads } from '../../serve/dns-reads.ts'
+import { measureMessage } from '../../wire/dns/dns.ts'
+import { findingsOf } from './name/findings.ts'
+import { formatExplanation } from './name.ts'
+
+type Registrations = Parameters<typeof fakeCatalog>[0]
+
+const ALL: Reader = { mayRead: () => true, readsAll: () => true }
+
+const instance = (n: number, Status = 'passing') => ({
+  Node: `n${n}`,
+  Address: `10.0.${n >> 8}.${n & 255}`,
+  Service: { ID: 'web', Service: 'web', Port: 80 },
+  Checks: [{ Node: `n${n}`, CheckID: 'alive', Name: 'alive', ServiceID: 'web', Status }],
+})
+
+/** @param seen what DNS reads, which may differ from the catalog */
+async function explainWeb(catalog: Registrations, seen: Registrations, overrides: Partial<Scene> = {}) {
+  const scene: Scene = {
+    zone: DEFAULT_ZONE,
+    env: { random: seededRandom(1), measure: measureMessage, unixTime: 0, keepsSource: true },
+    agent: { Node: 'agent', Datacenter: 'dc1', Domain: 'consul.', Addresses: ['127.0.0.1:8600'] },
+    caller: { ...ALL, secret: '' },
+    dns: undefined,
+    local: [],
+    listedMax: 10,
+    ...overrides,
+  }
+  const backend = fakeBackend(fakeCatalog(catalog))
+  const reads = new DnsReads(fakeBackend(fakeCatalog(seen)), { zone: scene.zone })
+  let slices = 0
+  const Explanation = await serveRequests(explain('web.service.consul', scene), (request) => {
+    if (request === undefined) return slices++
+    if (request.method === 'Resolve') return reads.resolve(request.query, scene.zone, scene.env)
+    return backend.call(request.method, request.args)
+  })
+  const checks = findingsOf(Explanation).map(({ Severity, Check }) => `${Severity} ${Check}`)
+  return { Explanation, checks, slices, text: formatExplanation({ Explanation }) }
+}
+
+test('5,000 instances give a short report, in time slices', async () => {
+  const catalog = Array.from({ length: 5000 }, (_, n) => ({
+    ...instance(n, 'critical'),
+    ...(n >= 100 && { Checks: [] }),
+  }))
+  const { Explanation, checks, slices, text } = await explainWeb(catalog, catalog)
+  assert.deepEqual(
+    Explanation.Groups.map(({ Reason, Count }) => [Reason, Count]),
+    [
+      ['included', 4900],
+      ['service-check', 100],
+    ],
+  )
+  assert.deepEqual(checks, ['warning dns-service-check', 'info dns-limit'])
+  assert.ok(text.split('\n').length < 20 && JSON.stringify(Explanation).length < 4000)
+  assert.ok(slices >= 20, `${slices} slices`)
+})
+
+test('an outdated view is told from the catalog, in both directions', async () => {
+  const catalog = [instance(1), instance(2, 'critical'), instance(3), instance(5)]
+  const seen = [instance(1), instance(2), instance(3, 'critical'), instance(4)]
+  assert.equal(
+    (await explainWeb(catalog, seen)).text,
+    `web.service.consul. A on agent: NOERROR with 3 records
+
+In the answer: 1
+  web on n1 (10.0.0.1:80)
+
+In the answer because the agent has not yet seen a failure or deregistration: 2
+  web on n2 (10.0.0.2:80); alive is critical
+  web on n4 (10.0.0.4:80)
+
+Left out because the agent's view of the catalog is out of date: 2
+  web on n3 (10.0.0.3:80)
+  web on n5 (10.0.0.5:80)`,
+  )
+})
+
+test('what only DNS may read is neither listed nor counted', async () => {
+  const caller = { mayRead: (_: string, name: string) => name !== 'n2', readsAll: () => false, secret: 'secret' }
+  const withHidden = await explainWeb([instance(1)], [instance(1), instance(2)], { caller, dns: ALL })
+  const without = await explainWeb([instance(1)], [instance(1)], { caller, dns: ALL })
+  assert.deepEqual(withHidden.Explanation, without.Explanation)
+  assert.deepEqual(without.Explanation.MissingPermissions, ['node:read'])
+})
+
+test('a failing check is critical only if no instance remains, and a closed port comes first', async () => {
+  const catalog = [instance(1, 'critical')]
+  assert.deepEqual((await explainWeb(catalog, catalog)).checks, ['critical dns-service-check'])
+  const agent = { Node: 'agent', Datacenter: 'dc1', Domain: 'consul.', Addresses: [] }
+  assert.equal((await explainWeb(catalog, catalog, { agent })).checks[0], 'critical dns-disabled')
+})

@@ -1,0 +1,45 @@
+/** `consul doctor NAME`: why a DNS name has its answer, and what to do about it. */
+import { ApiError, type Consul, type DnsExplainedType, type DnsExplanation } from '../../api/index.ts'
+import type { Finding, Unchecked } from './finding.ts'
+import { findingsOf } from './name/findings.ts'
+import { checkForwarding } from './name/host.ts'
+import { explainWithPlainApi } from './name/plain-api.ts'
+
+export { formatExplanation } from './name/format.ts'
+export { dnsTokenCommands } from './name/token-commands.ts'
+
+export interface NameReport {
+  /** The first names the cause of a missing answer. */
+  Findings: Finding[]
+  Unchecked: Unchecked[]
+  Explanation: DnsExplanation
+}
+
+export interface NameOptions {
+  signal: AbortSignal
+  /** By default SRV for a name that starts with an underscore, and A for others. */
+  type?: DnsExplainedType
+  /** Name servers to ask instead of the host's, as `ip:port`. */
+  resolvers?: readonly string[]
+}
+
+/** Rejects if the agent does not respond or does not know the token. */
+export async function explainName(consul: Consul, name: string, options: NameOptions): Promise<NameReport> {
+  const report = await consul.agent.explainDns(name, { signal: options.signal, type: options.type }).then(
+    (Explanation): NameReport => ({ Findings: findingsOf(Explanation), Unchecked: [], Explanation }),
+    (error: unknown) => {
+      const isUnavailable = error instanceof ApiError && (error.status === 404 || error.status === 403)
+      if (!isUnavailable || error.body.includes('ACL not found')) throw error
+      return explainWithPlainApi(consul, name, options)
+    },
+  )
+  const { Agent, MissingPermissions, CatalogError } = report.Explanation
+  for (const Permission of MissingPermissions) {
+    const Subject =
+      Permission === 'query:read' ? "the prepared query's filters" : 'instances that this token may not read'
+    report.Unchecked.push({ Subject, Reason: `the token lacks ${Permission} on some names`, Permission })
+  }
+  if (CatalogError !== undefined) report.Unchecked.push({ Subject: 'the catalog', Reason: CatalogError })
+  report.Findings.push(await checkForwarding(Agent, options))
+  return report
+}

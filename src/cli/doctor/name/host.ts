@@ -1,0 +1,85 @@
+/** Real DNS queries from this host: to the agent, and to the host's own resolver. */
+import { Resolver } from 'node:dns/promises'
+import type { DnsExplanation } from '../../../api/index.ts'
+import { codeOf } from '../../../base/errno.ts'
+import { joinHostPort, splitHostPort } from '../../../base/net/host-port.ts'
+import { isWildcard } from '../../../host/net/wildcard.ts'
+import { type Finding, shell } from '../finding.ts'
+
+const QUERY_LIMITS = { timeout: 1000, tries: 2 }
+const RESPONSE_CODES: Readonly<Record<string, string>> = {
+  ENODATA: 'NOERROR',
+  ENOTFOUND: 'NXDOMAIN',
+  ESERVFAIL: 'SERVFAIL',
+  EREFUSED: 'REFUSED',
+}
+const SYSTEMD_STUB = '127.0.0.53'
+const SYSTEMD_FOLDER = '/etc/systemd/resolved.conf.d'
+
+export interface Queried {
+  /** Undefined if there was no response. */
+  code: string | undefined
+  /** The response code, or the error. */
+  outcome: string
+  records: unknown[]
+  servers: string[]
+}
+
+/** @param servers by default those of the host */
+export async function queryDns(
+  name: string,
+  type: string,
+  servers: readonly string[] | undefined,
+  signal: AbortSignal,
+): Promise<Queried> {
+  const resolver = new Resolver(QUERY_LIMITS)
+  if (servers !== undefined) resolver.setServers(servers)
+  const cancel = () => resolver.cancel()
+  signal.addEventListener('abort', cancel)
+  try {
+    signal.throwIfAborted()
+    const records = [await resolver.resolve(name, type)].flat(2)
+    return { code: 'NOERROR', outcome: 'NOERROR', records, servers: resolver.getServers() }
+  } catch (error) {
+    const failure = codeOf(error) ?? 'cancelled'
+    const code = RESPONSE_CODES[failure]
+    return { code, outcome: code ?? `no response (${failure})`, records: [], servers: resolver.getServers() }
+  } finally {
+    signal.removeEventListener('abort', cancel)
+  }
+}
+
+/** Asks for an SOA record, which an agent gives for every name in its domain, whatever its token may read. */
+export async function checkForwarding(
+  { Domain, Addresses }: DnsExplanation['Agent'],
+  { resolvers, signal }: { resolvers?: readonly string[]; signal: AbortSignal },
+): Promise<Finding> {
+  const domain = Domain.slice(0, -1)
+  const name = `consul.service.${Domain}`
+  const { outcome, records, servers } = await queryDns(name, 'SOA', resolvers, signal)
+  const isForwarded = (records[0] as { nsname?: string } | undefined)?.nsname === `ns.${domain}`
+  const result = isForwarded ? 'the record of an agent' : outcome
+  const Evidence = [`${servers.join(', ')} was asked for the SOA record of ${name} and gave ${result}`]
+  const finding = { Severity: 'info', Evidence, Manual: 'guides/dns-forwarding.md' } as const
+  if (isForwarded) {
+    return { ...finding, Check: 'dns-forwarded', Summary: `This host's resolver forwards the domain ${domain}.` }
+  }
+  const missing = {
+    ...finding,
+    Check: 'dns-not-forwarded',
+    Summary: `This host's resolver does not forward the domain ${domain}, so programs here find the name only if they ask the agent directly.`,
+    Remedy: `Configure the resolver to forward ${domain} to the agent's DNS port.`,
+  }
+  if (!servers.includes(SYSTEMD_STUB) || Addresses[0] === undefined) return missing
+  const { host, port } = splitHostPort(Addresses[0])
+  const [dns, domains] = [`DNS=${joinHostPort(isWildcard(host) ? '127.0.0.1' : host, port)}`, `Domains=~${domain}`]
+  return {
+    ...missing,
+    Commands: [
+      shell`sudo mkdir -p ${SYSTEMD_FOLDER}`,
+      shell`printf '%s\\n' '[Resolve]' ${dns} ${domains} DNSSEC=no | sudo tee ${SYSTEMD_FOLDER}/consul.conf`,
+      'sudo systemctl restart systemd-resolved',
+    ],
+    Manual: 'guides/dns-forwarding.md#systemd-resolved',
+  }
+}
