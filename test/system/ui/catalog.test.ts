@@ -261,12 +261,24 @@ suite('catalog pages', { skip, timeout: 600_000 }, () => {
       .waitFor()
   })
 
+  test("a service's DNS tab says why its instances are left out", async () => {
+    await go('services/payments/dns')
+    await page.getByRole('list', { name: 'The DNS token lacks service:read.' }).waitFor()
+    await main().getByText('consul acl set-agent-token dns SECRET_ID').waitFor()
+    const TemplatedPolicies = [{ TemplateName: 'builtin/dns' }]
+    const { SecretID } = await ui.must<{ SecretID: string }>('PUT', '/v1/acl/token', { TemplatedPolicies })
+    await ui.must('PUT', '/v1/agent/token/dns', { Token: SecretID })
+    const failing = page.getByRole('list', { name: 'A check of the service is critical.' })
+    await failing.getByText('database pool exhausted').first().waitFor()
+  })
+
   test('the pages that all-pages.test.ts lacks are accessible and fit a phone, in both themes and languages', async () => {
     const paths = [
       'overview',
       'nodes/doomed',
       'nodes/app-1/round-trip-time',
       'services/checkout/tags',
+      'services/payments/dns',
       'services/checkout/instances/app-4/checkout-3/upstreams',
     ]
     const phone = await open(ui.url('overview'), {

@@ -23,6 +23,7 @@ import { settings } from '../../settings.ts'
 import { SERVICE_TABS, type ServiceTabProps } from '../mesh/service-tabs.ts'
 import { availabilityOf, countInstances } from './availability.ts'
 import { AvailabilityStatus, HealthyCount, MaintenanceBadge } from './availability-status.tsx'
+import { DnsTab } from './dns.tsx'
 import { isProxy } from './failures.ts'
 import { sourceOf, tally } from './filters.ts'
 import { countChecks, worstOf } from './health.ts'
@@ -36,7 +37,7 @@ import { useMissingRule } from './rules.ts'
 import { useTexts } from './texts.ts'
 
 type MeshTab = keyof typeof SERVICE_TABS
-const TABS = ['instances', 'topology', 'upstreams', 'services', 'intentions', 'routing', 'tags'] as const
+const TABS = ['instances', 'topology', 'upstreams', 'services', 'intentions', 'routing', 'dns', 'tags'] as const
 type Tab = (typeof TABS)[number]
 
 /** The servers' own service, which is never part of the mesh. */
@@ -101,6 +102,7 @@ function Frame(props: ServiceProps & { tab: Tab; rest: readonly string[]; hasEnd
     services: isLocal && kind === 'terminating-gateway',
     intentions: isPlain || (isLocal && isEntry),
     routing: isPlain,
+    dns: true,
     tags: true,
   }
   const mesh = instances.some(({ proxy }) => proxy)
@@ -134,8 +136,10 @@ function Frame(props: ServiceProps & { tab: Tab; rest: readonly string[]; hasEnd
         )}
       />
       {tab === 'instances' && <InstancesTab {...props} isOutsideMesh={isPlain && !hasEndpoints} />}
+      {tab === 'dns' && <DnsTab datacenter={datacenter} name={name} peer={peer} />}
       {tab === 'tags' && <LiveValue live={live}>{(all) => <TagsTab {...props} instances={all} />}</LiveValue>}
       {tab !== 'instances' &&
+        tab !== 'dns' &&
         tab !== 'tags' &&
         (!isLocal ? (
           <Notice>{texts.importedHelp}</Notice>

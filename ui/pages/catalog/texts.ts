@@ -103,6 +103,7 @@ export const useTexts = defineTexts({
       services: 'Linked services',
       intentions: 'Intentions',
       routing: 'Routing',
+      dns: 'DNS',
       tags: 'Tags',
     },
     instanceTabs: {
@@ -288,6 +289,7 @@ export const useTexts = defineTexts({
       services: '关联服务',
       intentions: '意图',
       routing: '路由',
+      dns: 'DNS',
       tags: '标签',
     },
     instanceTabs: {
