@@ -15,6 +15,9 @@ export const FULL_ONLY: readonly string[] = [
   // test/sim/replica-comparison.test.ts stays in the gate.
   'test/system/sim/replicas.test.ts',
   'test/system/storage/replicas.test.ts',
+  // Every reason for a DNS answer, on real agents. src/cli/doctor/name.test.ts stays in the gate.
+  'test/e2e/cli/doctor-name.test.ts',
+  'test/interop/agent/doctor-name.test.ts',
 
   // Outside suites, and third-party programs that only use the API or the protocols.
   'test/interop/clients/go-api.test.ts',

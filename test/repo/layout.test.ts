@@ -113,9 +113,10 @@ const MAY_IMPORT: Record<string, string[]> = {
   mesh: ['client', 'api', 'core/mesh', 'host', 'base'],
   /** Code shared by the commands. */
   cli: ['api', 'client', 'agent/*', 'host', 'wire/json', 'base', 'model', 'cli/table.ts'],
+  /** Runs the resolver itself if the agent cannot explain a name, and tries to join if the agent cannot. */
+  'cli/doctor': ['cli', 'api', 'agent/*', 'core/dns', 'core/gossip', 'wire/dns', 'wire/gossip', 'host', 'base', 'model'],
   'cli/agent': ['cli', 'client', 'api', 'agent/config', 'host', 'base'],
   'cli/snapshot-agent': ['cli', 'cli/agent', 'client', 'api', 'agent/*', 'core/backup', 'host', 'base', 'model'],
-  'cli/doctor': ['cli', 'api', 'agent/*', 'core/gossip', 'wire/gossip', 'host', 'base', 'model'],
   'cli/envoy': ['cli', 'client', 'api', 'agent/config', 'core/xds', 'host', 'base', 'model'],
   'cli/commands': ['mesh', 'cli', 'cli/agent', 'cli/envoy', 'api', 'agent/*', 'core/xds', 'host', 'base', 'model'],
   'cli/commands/login.ts': ['cli', 'cli/large.ts', 'api', 'host', 'base'],

@@ -176,6 +176,7 @@ function makeMember(
       const tls = await openTls(config)
       running = await startServer({
         expiry: { current: () => [] },
+        problems: { list: () => [], stop() {} },
         grpc: { add() {}, acceptPeers() {} },
         config,
         nodeId: id,

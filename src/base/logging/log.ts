@@ -47,17 +47,20 @@ interface Tap {
   sink: Sink
 }
 
-/** @param threshold called for each record, so that a reload can change the level */
-export function makeLog(name: string, sink: Sink, threshold: () => Level): Log {
-  return makeLogger(name, sink, threshold, new Set(), makeSecrets())
+interface Taps {
+  all: Set<Tap>
+  /** The lowest level of any tap, so that a disabled level costs one comparison. */
+  levelMin: number
 }
 
-function makeLogger(name: string, sink: Sink, threshold: () => Level, taps: Set<Tap>, secrets: Secrets): Log {
+/** @param threshold called for each record, so that a reload can change the level */
+export function makeLog(name: string, sink: Sink, threshold: () => Level): Log {
+  return makeLogger(name, sink, threshold, { all: new Set(), levelMin: LEVELS.length }, makeSecrets())
+}
+
+function makeLogger(name: string, sink: Sink, threshold: () => Level, taps: Taps, secrets: Secrets): Log {
   const isEnabled = (level: Level) => LEVELS.indexOf(level) >= LEVELS.indexOf(threshold())
-  const isTapped = (level: Level) => {
-    for (const tap of taps) if (LEVELS.indexOf(level) >= tap.level) return true
-    return false
-  }
+  const isTapped = (level: Level) => LEVELS.indexOf(level) >= taps.levelMin
   const at =
     (level: Level) =>
     (message: string, fields: Fields = {}) => {
@@ -65,7 +68,7 @@ function makeLogger(name: string, sink: Sink, threshold: () => Level, taps: Set<
       if (!enabled && !isTapped(level)) return
       const record = { level, name, message: loggable(message, secrets), fields: redactFields(fields, secrets) }
       if (enabled) sink(record)
-      for (const tap of taps) if (LEVELS.indexOf(level) >= tap.level) tap.sink(record)
+      for (const tap of taps.all) if (LEVELS.indexOf(level) >= tap.level) tap.sink(record)
     }
   return {
     trace: at('trace'),
@@ -78,8 +81,12 @@ function makeLogger(name: string, sink: Sink, threshold: () => Level, taps: Set<
     secrets,
     tap(level, other) {
       const tap = { level: LEVELS.indexOf(level), sink: other }
-      taps.add(tap)
-      return () => void taps.delete(tap)
+      taps.all.add(tap)
+      taps.levelMin = Math.min(taps.levelMin, tap.level)
+      return () => {
+        taps.all.delete(tap)
+        taps.levelMin = [...taps.all].reduce<number>((min, each) => Math.min(min, each.level), LEVELS.length)
+      }
     },
   }
 }

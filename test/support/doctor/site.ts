@@ -79,6 +79,8 @@ cp /run/site/hosts /etc/hosts
 getent passwd consul >/dev/null || useradd --system --user-group --home-dir /opt/consul consul
 mount -t tmpfs -o size=8g,mode=755 none /opt
 rm -rf /etc/consul.d
+mkdir -p /etc/systemd/system
+touch /etc/systemd/system/consul.service
 install -d -m 750 -o consul -g consul /opt/consul /etc/consul.d
 mkfifo "/run/site/$(hostname).ssh"
 setsid /usr/local/bin/sshd </dev/null >/dev/null 2>&1 &`
