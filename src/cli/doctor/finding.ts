@@ -30,5 +30,5 @@ export interface Unchecked {
 
 /** A template tag for a command. It quotes each value, since names and paths may be chosen by others. */
 export function shell(parts: TemplateStringsArray, ...values: readonly (string | number)[]): string {
-  return String.raw({ raw: parts }, ...values.map((value) => shellWord(String(value))))
+  return values.reduce<string>((text, value, at) => text + shellWord(String(value)) + parts[at + 1], parts[0]!)
 }

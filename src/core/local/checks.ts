@@ -50,10 +50,13 @@ export class Checks {
     const stored = settings.discardCheckOutput ? '' : output
     entry.criticalSince = status === 'critical' ? (entry.criticalSince ?? now) : null
     const { Status, Output } = entry.check
+    // A new check is critical already, so its first failure would otherwise lack its reason for minutes.
+    const isFirstFailure = entry.hasResult === undefined && status === 'critical' && Output === ''
+    entry.hasResult = true
     if (Status === status && Output === stored) return
     entry.check = { ...entry.check, Status: status, Output: stored }
     if (Status !== status) this.aliases.changed(entry.check.ServiceID)
-    if (Status === status && settings.checkUpdateInterval > 0) {
+    if (Status === status && !isFirstFailure && settings.checkUpdateInterval > 0) {
       const wait = settings.checkUpdateInterval
       if (this.#deferred.at(id) === undefined) this.#deferred.set(id, now + wait / 2 + this.#random.float() * wait)
       return

@@ -377,6 +377,15 @@ suite('local: TTL checks', () => {
     )
   })
 
+  test('the first output of a check that stays critical is synced at once, and later ones are not', () => {
+    const bench = started()
+    const fail = (output: string) => {
+      bench.request({ kind: 'update-check', id: 'ttl', status: 'critical', output, date: 0 }).settle()
+      return bench.catalog.checks.get('ttl')?.Output
+    }
+    assert.deepEqual(['refused', '', 'timed out'].map(fail), ['refused', 'refused', 'refused'])
+  })
+
   test('output can be truncated by bytes or discarded', () => {
     const bench = started({ checkOutputMaxSize: 5 })
     bench.request({ kind: 'update-check', id: 'ttl', status: 'passing', output: 'äöüß', date: 0 })

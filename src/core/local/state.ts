@@ -47,6 +47,8 @@ export interface CheckEntry {
   proxyAddress?: string | undefined
   /** When the check last became critical; null if it is not critical. */
   criticalSince: Instant | null
+  /** Set by its first result. */
+  hasResult?: true
   /** The output of a TTL check's last update. */
   lastOutput: string
   /** The service is deregistered after the check has been critical this long; 0 means never. */

@@ -71,7 +71,7 @@ export const NODE_KEYS = [
   integer('check_output_max_size', 'Maximum bytes of output stored per check.', { default: 4096 }),
   duration(
     'check_update_interval',
-    "Delay before a check's new output is synced to the catalog if its status is unchanged.",
+    "Delay before a check's new output is synced to the catalog if its status is unchanged. A new check's first output is not delayed.",
     { default: '5m' },
   ),
   boolean('discard_check_output', 'Drops the output of checks instead of storing it.', {

@@ -1,7 +1,7 @@
 /** Checks of the datacenter: gossip keys, backups, federation, peerings, nodes and services. */
 import { severityOfBackup, severityOfPeering } from '../../../api/overview/assess.ts'
 import { availabilityOfService } from '../../../api/overview/availability.ts'
-import { type Check, hasFailed, isServer } from '../facts.ts'
+import { type Check, hasFailed, isAlive, isServer } from '../facts.ts'
 import { shell } from '../finding.ts'
 import { listOf, oneLine, relativeTime } from '../wording.ts'
 import { REPLICATION } from './tokens.ts'
@@ -142,6 +142,26 @@ export const peerings: Check = function* ({ peerings = [] }) {
         : "Check that the peer's servers run, and that the dialing side reaches their port grpc_tls.",
       Commands: isEnded ? [shell`consul peering delete -name=${Name}`] : [],
       Manual: 'guides/peering.md#check-a-peering',
+    }
+  }
+}
+
+/** The second agent refuses to join, but the others admit it, and it takes the first one's place in the catalog. */
+export const sharedNodeIds: Check = function* ({ members = [] }) {
+  const byId = new Map<string, string[]>()
+  for (const { Name, Tags } of members.filter(isAlive))
+    if (Tags.id) byId.set(Tags.id, [...(byId.get(Tags.id) ?? []), Name])
+  for (const [id, names] of byId) {
+    if (names.length < 2) continue
+    yield {
+      Severity: 'critical',
+      Check: 'node-conflict',
+      Summary: `${listOf(names)} have the same node ID, so they replace each other in the catalog.`,
+      Evidence: [`both have the ID ${id}, probably from a machine image that includes data_dir`],
+      Remedy:
+        'Stop the newer agent, delete the file node-id in its data_dir, and start it again. Then restart the other, which registers its services again.',
+      Manual: 'guides/troubleshooting.md#joining-and-gossip',
+      explains: names,
     }
   }
 }

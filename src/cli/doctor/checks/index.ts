@@ -22,6 +22,7 @@ const CHECKS: readonly Check[] = [
   startup.agentDown,
   join.joinByLog,
   startup.callerToken,
+  datacenter.sharedNodeIds,
   resources.clocks,
   resources.certificates,
   resources.disks,
