@@ -24,7 +24,7 @@ test('keeps the last record of each kind for an hour, without secrets', () => {
     problems.list().map(({ record, count }) => [record.message, record.fields, count]),
     [
       ['disk full', {}, 1],
-      ['no ack from 10.0.0.2', { error: '<hidden>' }, 2],
+      ['no ack from 10.0.0.2', { error: 'hidden' }, 2],
     ],
   )
   clock.now = 3_600_500

@@ -46,7 +46,7 @@ export function loadLocal(host: Host, paths: readonly string[], args: readonly s
     }
   } catch (error) {
     // The message may quote a value, and without a configuration it is not known which values are secret.
-    return { facts: { ...facts, configError: messageOf(error).replace(LIKE_A_SECRET, '<hidden>') } }
+    return { facts: { ...facts, configError: messageOf(error).replace(LIKE_A_SECRET, 'hidden') } }
   }
 }
 
