@@ -1,4 +1,5 @@
 /** Decides what `consul doctor` looks at: the agent's API, and if that is not enough, its configuration files. */
+
 import { existsSync, readdirSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import type { Consul } from '../../api/index.ts'
@@ -8,6 +9,7 @@ import { withoutPassword } from '../../base/text/without-password.ts'
 import { nodeHost } from '../../host/node.ts'
 import { Reads } from '../status/read.ts'
 import { runChecks } from './checks/index.ts'
+import { connectToServers } from './connect-test.ts'
 import type { Facts } from './facts.ts'
 import type { Finding, Unchecked } from './finding.ts'
 import { contactAgent, gatherFacts } from './gather.ts'
@@ -71,17 +73,30 @@ export async function examine(target: Target): Promise<Examination> {
     const self = await consul.agent.self({ timeoutMs: 1_000 }).catch(() => undefined)
     if (self !== undefined) contact = { ...contact, self: self as never, selfError: undefined, tokenError: undefined }
   }
-  const gathered = responds ? await gatherFacts(consul, contact, reads) : {}
+  const ownAddresses = [
+    '127.0.0.1',
+    ...Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address)),
+  ]
+  const advertised = contact.self?.DebugConfig.AdvertiseAddrLAN
+  const runsHere = advertised === undefined ? isOnThisMachine : ownAddresses.includes(advertised)
+  const reportsOnItself = contact.self?.Stats.build?.proconsul !== undefined
+  const [gathered, machineLinks] = await Promise.all([
+    responds ? gatherFacts(consul, contact, reads) : {},
+    responds && runsHere && !reportsOnItself ? connectToServers(host, consul) : undefined,
+  ])
   if (!responds) reads.skipped('the running agent and its datacenter', 'the agent does not respond')
   else if (contact.tokenError !== undefined)
-    reads.skipped('the agent and its datacenter', 'the agent could not check the token')
+    reads.skipped(
+      'the agent and its datacenter',
+      contact.leader
+        ? 'the agent does not accept the token'
+        : 'without servers or a leader, the agent may accept only acl.tokens.agent_recovery',
+    )
   const facts: Facts = {
     nowMs: Date.now(),
     address: withoutPassword(address),
-    ownAddresses: [
-      '127.0.0.1',
-      ...Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ address }) => address)),
-    ],
+    ownAddresses,
+    machineLinks,
     hasUnit,
     agents: [],
     serverReports: [],

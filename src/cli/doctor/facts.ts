@@ -7,6 +7,7 @@ import type {
   BackupStatus,
   CaRoots,
   KeyringResponse,
+  LinkReport,
   Peering,
   RaftServer,
   ReplicaComparison,
@@ -99,6 +100,8 @@ export interface Facts {
   /** The examined agent first. */
   agents: Examined[]
   serverReports: ServerReport[]
+  /** From this machine to the servers, if the agent runs here and has not reported on its own links. */
+  machineLinks?: LinkReport[] | undefined
   members?: AgentMember[]
   wanMembers?: AgentMember[]
   raft?: RaftServer[]

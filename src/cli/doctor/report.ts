@@ -17,9 +17,10 @@ export interface Report {
 
 /** @param exports commands that give the remedies' commands the connection settings of this one */
 export function reportOf(all: readonly Finding[], Unchecked: Unchecked[], exports: readonly string[]): Report {
-  const complete = all.map(({ Commands = [], ...finding }) => {
+  const complete = all.map(({ Severity, Check, Summary, Evidence, Remedy, Commands = [], Manual }): Finding => {
     const usesAgent = Commands.some((command) => /(?:^|[($ ])consul (?!migrate)\w/.test(command))
-    return Commands.length === 0 ? finding : { ...finding, Commands: usesAgent ? [...exports, ...Commands] : Commands }
+    const commands = Commands.length > 0 && { Commands: usesAgent ? [...exports, ...Commands] : Commands }
+    return { Severity, Check, Summary, Evidence, Remedy, ...commands, Manual }
   })
   const Findings = complete.filter(({ Severity }) => Severity !== 'info')
   const Status = Findings.some(({ Severity }) => Severity === 'critical')

@@ -16,6 +16,7 @@ const CHECKS: readonly Check[] = [
   startup.ignoredFiles,
   startup.configuration,
   startup.obstacles,
+  startup.certificateFiles,
   startup.callerAddress,
   join.joinByConfiguration,
   join.issuedCertificate,

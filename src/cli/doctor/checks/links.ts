@@ -12,7 +12,11 @@ const PORTS = 'guides/ports.md#firewall-rules'
 
 function linksOf(facts: Facts, explained: ReadonlySet<string>, pool: Link['Pool']): Link[] {
   const all = reportsOf(facts).flatMap(({ name, report }) => report.Links.map((link) => ({ ...link, from: name })))
-  return all.filter(({ Pool, Node, from }) => Pool === pool && !explained.has(Node) && !explained.has(from))
+  const from = facts.agents[0]?.name ?? 'This machine'
+  const ofMachine = (facts.machineLinks ?? []).filter(({ Node }) => Node !== from).map((link) => ({ ...link, from }))
+  return [...all, ...ofMachine].filter(
+    ({ Pool, Node, from }) => Pool === pool && !explained.has(Node) && !explained.has(from),
+  )
 }
 
 const isDead = ({ GossipTcp, GossipUdp, Rpc, RpcPort }: Link) =>
@@ -35,7 +39,8 @@ function evidenceOf<L extends RpcLink>(links: readonly L[], detail: (link: L) =>
 /** A server that nobody reaches on any port. */
 export const serversDown: Check = function* (facts, explained) {
   const links = linksOf(facts, explained, 'lan').filter(({ RpcPort }) => RpcPort > 0)
-  const isInRaft = (name: string) => facts.raft?.some(({ Node }) => Node === name) ?? true
+  const isInRaft = (name: string) =>
+    facts.raft?.some(({ Node, Address }) => Node === name || name.endsWith(Address)) ?? true
   const isDown = (name: string) =>
     links.every((link) => link.Node !== name || isDead(link)) && !facts.agents.some((agent) => agent.name === name)
   // A failed server that is no longer in Raft was removed, and is reported as missing unless it has been replaced.

@@ -54,6 +54,26 @@ export const ignoredFiles: Check = function* ({ local }) {
   }
 }
 
+/** The loader's warnings about certificates that other agents would reject. */
+const REJECTED_CERTIFICATE =
+  /^(.+): (.*(?:expired on|is not valid before|does not verify against|is not valid for server\.).*)$/s
+
+/** An agent that runs and reports on itself has loaded its certificate earlier, and that one is examined instead. */
+export const certificateFiles: Check = function* ({ local, agents: [own], nowMs }) {
+  for (const warning of own?.report === undefined ? (local?.warnings ?? []) : []) {
+    const [, file, problem] = REJECTED_CERTIFICATE.exec(warning) ?? []
+    if (problem === undefined) continue
+    yield {
+      ...STOPS_THE_AGENT,
+      Check: /expired|not valid before/.test(problem) ? 'certificate' : 'tls',
+      Summary: `In ${file}, ${oneLine(problem)}.`,
+      Evidence: [`this machine's clock shows ${new Date(nowMs).toISOString()}`],
+      Remedy: 'Issue a new certificate from the CA in ca_file, and send the agent SIGHUP (systemctl reload consul).',
+      Manual: 'guides/tls.md#renew-certificates',
+    }
+  }
+}
+
 export const obstacles: Check = function* (facts) {
   const seen = new Set<string>()
   for (const { Commands, ...obstacle } of facts.local?.obstacles ?? []) {
