@@ -26,24 +26,24 @@ const WEAKNESSES: readonly Weakness[] = [
     applies: (agent) =>
       agent.DebugConfig.EnableRemoteScriptChecks === true && (hasOpenHttp(agent) || hasOpenHttps(agent)),
     Severity: 'critical',
-    summary: 'Whoever may register a check over the network can run any command on %.',
-    setting: 'enable_script_checks is true, and the HTTP API listens on the network',
+    summary: 'Whoever may register a check over the network can run any command on %',
+    setting: 'enable_script_checks is true and the HTTP API listens on the network',
     Remedy: 'Replace it by enable_local_script_checks, and restart the agent.',
     Manual: SECURE_SETUP,
   },
   {
     applies: (agent) => agent.DebugConfig.DisableRemoteExec === false && allowsByDefault(agent) && isOnNetwork(agent),
     Severity: 'critical',
-    summary: 'Anyone who reaches an agent can run any command on % with consul exec.',
-    setting: 'disable_remote_exec is false, and ACLs do not deny by default',
+    summary: 'Anyone who reaches an agent can run any command on % with consul exec',
+    setting: 'disable_remote_exec is false and ACLs do not deny by default',
     Remedy: 'Remove disable_remote_exec, and restart the agent.',
     Manual: SECURE_SETUP,
   },
   {
     applies: (agent) => allowsByDefault(agent) && isOnNetwork(agent),
     Severity: 'warning',
-    summary: 'Anyone who reaches % can read and change all data without a token.',
-    setting: 'ACLs are disabled, or acl.default_policy is "allow"',
+    summary: 'Anyone who reaches % can read and change all data without a token',
+    setting: 'ACLs are disabled or acl.default_policy is "allow"',
     Remedy: 'Enable ACLs with the default policy "deny".',
     Manual: 'guides/access-control.md#enable-acls',
   },
@@ -51,7 +51,7 @@ const WEAKNESSES: readonly Weakness[] = [
     applies: (agent) =>
       agent.Config.Server && agent.DebugConfig.TLS?.InternalRPC.VerifyIncoming === false && isOnNetwork(agent),
     Severity: 'warning',
-    summary: 'Anyone who reaches the RPC port of % can act as a server, regardless of ACLs.',
+    summary: 'Anyone who reaches the RPC port of % can act as a server, regardless of ACLs',
     setting: 'tls.internal_rpc.verify_incoming is not set',
     Remedy: 'Give all agents certificates, set it on the servers, and reload them.',
     Manual: 'guides/tls.md#switch-a-running-datacenter',
@@ -60,7 +60,7 @@ const WEAKNESSES: readonly Weakness[] = [
     applies: ({ Config, DebugConfig: { TLS } }) =>
       Config.Server && TLS?.InternalRPC.VerifyIncoming === true && !TLS.InternalRPC.VerifyServerHostname,
     Severity: 'warning',
-    summary: "% would accept a client agent's certificate as that of a server.",
+    summary: "% would accept a client agent's certificate as that of a server",
     setting: 'tls.internal_rpc.verify_server_hostname is not set',
     Remedy: 'Set it on all agents, and reload them.',
     Manual: SECURE_SETUP,
@@ -69,7 +69,7 @@ const WEAKNESSES: readonly Weakness[] = [
     applies: (agent) =>
       agent.Stats.serf_lan?.encrypted === 'false' && !isLocalOnly(agent.DebugConfig.AdvertiseAddrLAN ?? '127.0.0.1'),
     Severity: 'warning',
-    summary: 'Anyone who reaches the gossip port of % can join the datacenter.',
+    summary: 'Anyone who reaches the gossip port of % can join the datacenter',
     setting: 'gossip has no key in "encrypt"',
     Remedy: 'Create a key with "consul keygen", and give it to all agents.',
     Manual: 'guides/tls.md#switch-a-running-datacenter',
@@ -77,7 +77,7 @@ const WEAKNESSES: readonly Weakness[] = [
   {
     applies: (agent) => hasOpenHttp(agent) && agent.DebugConfig.ACLsEnabled === true,
     Severity: 'info',
-    summary: 'Tokens that are sent to % cross the network unencrypted.',
+    summary: 'Tokens that are sent to % cross the network unencrypted',
     setting: 'plain HTTP listens on the network',
     Remedy: 'Keep HTTP on loopback, and serve the network with ports.https.',
     Manual: SECURE_SETUP,
@@ -88,7 +88,12 @@ export const insecureSettings: Check = function* ({ agents }) {
   for (const { applies, summary, setting, ...finding } of WEAKNESSES) {
     const names = agents.filter(applies).map(({ name }) => name)
     if (names.length > 0)
-      yield { ...finding, Check: 'insecure', Summary: summary.replace('%', () => listOf(names)), Evidence: [setting] }
+      yield {
+        ...finding,
+        Check: 'insecure',
+        Summary: `${summary.replace('%', () => listOf(names))}, because ${setting}.`,
+        Evidence: [`that is so in the running configuration of ${listOf(names)}`],
+      }
   }
 }
 
@@ -98,7 +103,7 @@ export const privilegedDefaultToken: Check = function* (facts) {
   yield {
     Severity: 'critical',
     Check: 'insecure',
-    Summary: `Requests without a token have full access at ${listOf(names)}.`,
+    Summary: `Requests without a token have full access at ${listOf(names)}, because the default token is privileged.`,
     Evidence: ['acl.tokens.default, or else the anonymous token, has acl:write'],
     Remedy:
       'Remove acl.tokens.default, or take that policy from the anonymous token. DNS has a token of its own, acl.tokens.dns.',
