@@ -16,7 +16,7 @@ const DEFAULT_PORTS = { rpc: 8300, gossip: 8301 }
 
 type Server = Pick<LinkReport, 'Node' | 'Address' | 'RpcPort' | 'GossipPort'>
 
-export async function connectToServers(host: Host, consul: Consul): Promise<LinkReport[]> {
+export async function connectToServers(host: Host, consul: Consul, peers: readonly string[]): Promise<LinkReport[]> {
   const connect = (to: Address) =>
     host.dial(to, PROBE_MS).then(
       (conn) => conn.destroy() ?? '',
@@ -29,15 +29,12 @@ export async function connectToServers(host: Host, consul: Consul): Promise<Link
     // UDP cannot be tested without the gossip key. It counts as failed only if nothing else works either.
     return { ...server, Pool: 'lan', Rpc, GossipTcp, GossipUdp: Rpc && GossipTcp }
   }
-  return Promise.all((await serversOf(consul)).slice(0, SERVERS_MAX).map(test))
+  return Promise.all((await serversOf(consul, peers)).slice(0, SERVERS_MAX).map(test))
 }
 
 /** Without permission to read the members, the Raft peers do. They have no names, and no gossip port. */
-async function serversOf(consul: Consul): Promise<Server[]> {
-  const [members, peers] = await Promise.all([
-    consul.agent.members({ timeoutMs: LIST_MS }).catch((): AgentMember[] => []),
-    consul.status.peers({ timeoutMs: LIST_MS }).catch((): string[] => []),
-  ])
+async function serversOf(consul: Consul, peers: readonly string[]): Promise<Server[]> {
+  const members = await consul.agent.members({ timeoutMs: LIST_MS }).catch((): AgentMember[] => [])
   const servers = members.filter((member) => isServer(member) && (isAlive(member) || hasFailed(member)))
   if (servers.length > 0)
     return servers.map(({ Name, Addr, Port, Tags }) => ({

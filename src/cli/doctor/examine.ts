@@ -82,7 +82,7 @@ export async function examine(target: Target): Promise<Examination> {
   const reportsOnItself = contact.self?.Stats.build?.proconsul !== undefined
   const [gathered, machineLinks] = await Promise.all([
     responds ? gatherFacts(consul, contact, reads) : {},
-    responds && runsHere && !reportsOnItself ? connectToServers(host, consul) : undefined,
+    responds && runsHere && !reportsOnItself ? connectToServers(host, consul, contact.peers ?? []) : undefined,
   ])
   if (!responds) reads.skipped('the running agent and its datacenter', 'the agent does not respond')
   else if (contact.tokenError !== undefined)

@@ -65,6 +65,8 @@ export interface LocalFacts {
   /** Absent if the agent has joined. */
   join?: {
     attempts: JoinAttempt[]
+    /** The live members that those addresses know. */
+    members: Pick<AgentMember, 'Name' | 'Tags'>[]
     /** Why the members would refuse this agent. */
     refusal?: string | undefined
     /** Set if this file's keys fail while the key in `encrypt` works. */
@@ -74,7 +76,7 @@ export interface LocalFacts {
     /** What the servers reply to a request for a certificate, if the agent needs one. */
     certificateRefusal?: string | undefined
   }
-  agent?: { name: string; dataDir: string; isServer: boolean; lacksAgentToken: boolean; needsCertificate: boolean }
+  agent?: { name: string; dataDir: string; isServer: boolean; lacksAgentToken: boolean }
 }
 
 /** A field is absent if it could not be read, or does not apply. */
@@ -97,6 +99,8 @@ export interface Facts {
   leader?: string
   /** Why the agent could not ask a server for the leader. */
   leaderError?: string
+  /** The addresses in the Raft configuration, which need no token. */
+  peers?: string[]
   /** The examined agent first. */
   agents: Examined[]
   serverReports: ServerReport[]
@@ -134,7 +138,7 @@ const FAILED = 4
 
 export const isAlive = ({ Status }: AgentMember): boolean => Status === ALIVE
 export const hasFailed = ({ Status }: AgentMember): boolean => Status === FAILED
-export const isServer = ({ Tags }: AgentMember): boolean => Tags.role === 'consul'
+export const isServer = ({ Tags }: Pick<AgentMember, 'Tags'>): boolean => Tags.role === 'consul'
 
 export const hasLeader = ({ leader }: Facts): boolean => Boolean(leader)
 

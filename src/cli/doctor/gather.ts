@@ -14,7 +14,7 @@ const DIAGNOSTICS_MS: Millis = 8_500
 const POLICIES_MAX = 500
 const DATACENTERS_MAX = 20
 
-type Contact = Pick<Facts, 'connectionError' | 'tokenError' | 'leader' | 'leaderError'> & {
+type Contact = Pick<Facts, 'connectionError' | 'tokenError' | 'leader' | 'leaderError' | 'peers'> & {
   self?: AgentSelf
   selfError?: unknown
 }
@@ -22,11 +22,12 @@ type Contact = Pick<Facts, 'connectionError' | 'tokenError' | 'leader' | 'leader
 /** Finds out whether an agent responds, whether it reaches a server, and whether it accepts the token. */
 export async function contactAgent(consul: Consul): Promise<Contact> {
   const options = { timeoutMs: CONTACT_MS }
-  const [version, self, leader] = await Promise.allSettled([
+  const [version, self, leader, peers] = await Promise.allSettled([
     // It needs neither a token nor a server. Consul has it since 1.16, and earlier versions respond with 404.
     consul.agent.version(options),
     consul.agent.self(options),
     consul.status.leader(options),
+    consul.status.peers(options),
   ])
   const isFromAgent = (error: unknown) => error instanceof ApiError && [403, 500].includes(error.status)
   const isAgent =
@@ -40,6 +41,7 @@ export async function contactAgent(consul: Consul): Promise<Contact> {
   const isDenied = selfError instanceof ApiError && selfError.body.includes('Permission denied')
   return {
     ...(leader.status === 'fulfilled' ? { leader: leader.value } : { leaderError: reasonOf(leader.reason) }),
+    ...(peers.status === 'fulfilled' && { peers: peers.value ?? [] }),
     ...(self.status === 'fulfilled' ? { self: self.value as unknown as AgentSelf } : { selfError }),
     ...(selfError !== undefined && !isDenied && { tokenError: reasonOf(selfError) }),
   }

@@ -14,7 +14,7 @@ import { bootstrapCall } from '../../agent/tls/bootstrap-call.ts'
 import { openTls } from '../../agent/tls/tls.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { joinHostPort } from '../../base/net/host-port.ts'
-import { NODE_ALIVE } from '../../core/gossip/messages.ts'
+import { NODE_ALIVE, type NodeState } from '../../core/gossip/messages.ts'
 import { isServer, lanAdmissionCheck } from '../../core/gossip/pools.ts'
 import type { Candidate } from '../../core/gossip/serf.ts'
 import type { Host } from '../../host/host.ts'
@@ -46,10 +46,15 @@ export async function tryJoining(host: Host, config: RuntimeConfig): Promise<Joi
     askForMembers(host, config, addresses, stored ?? configured),
     stored === undefined ? undefined : askForMembers(host, config, addresses.slice(0, 1), configured),
   ])
-  if (members.length === 0)
-    return { attempts, servers: [], staleKeyring: withConfigured?.members.length ? keyring : undefined }
-  return { attempts, refusal: await refusalOf(config, members), ...(await contactServers(host, config, members)) }
+  const known = { attempts, members: members.map(({ name, tags }) => ({ Name: name, Tags: tags })) }
+  if (!anyResponded(attempts)) {
+    const isStale = withConfigured !== undefined && anyResponded(withConfigured.attempts)
+    return { ...known, servers: [], staleKeyring: isStale ? keyring : undefined }
+  }
+  return { ...known, refusal: await refusalOf(config, members), ...(await contactServers(host, config, members)) }
 }
+
+const anyResponded = (attempts: readonly JoinAttempt[]) => attempts.some(({ error }) => error === '')
 
 async function askForMembers(
   host: Host,
@@ -67,17 +72,10 @@ async function askForMembers(
     const exchanges = at.slice(0, ADDRESSES_MAX).map((to) => gossipExchange(host, gossipKeys, to, request))
     const reply = await Promise.any(exchanges).catch(({ errors }: AggregateError) => Promise.reject(errors[0]))
     const alive = reply.type === 'pushPull' ? reply.nodes.filter(({ State }) => State === NODE_ALIVE) : []
+    if (alive.length > members.length) members = alive.map(candidateOf)
     // An address may be that of this agent itself, which knows no other member.
     const isOnlyItself = alive.every(({ Addr, Port }) => Addr === config.advertiseAddr && Port === config.ports.serfLan)
     if (isOnlyItself) throw new Error("this is the agent's own address")
-    if (alive.length <= members.length) return
-    members = alive.map(({ Name, Addr, Port, Meta }) => ({
-      name: Name,
-      addr: Addr,
-      port: Port,
-      tags: decodeTags(Meta),
-      left: false,
-    }))
   }
   const attempt = async (address: string): Promise<JoinAttempt> => ({
     address: redactAddress(address),
@@ -85,6 +83,10 @@ async function askForMembers(
   })
   const attempts = await Promise.all(addresses.map(attempt))
   return { attempts, members }
+}
+
+function candidateOf({ Name, Addr, Port, Meta }: NodeState): Candidate {
+  return { name: Name, addr: Addr, port: Port, tags: decodeTags(Meta), left: false }
 }
 
 /** Applies the members' own admission rules, and the rule that names are unique. */
@@ -103,7 +105,7 @@ async function contactServers(
   host: Host,
   config: RuntimeConfig,
   members: readonly Candidate[],
-): Promise<Omit<Join, 'attempts'>> {
+): Promise<Pick<Join, 'servers' | 'certificateRefusal'>> {
   const { datacenter, bindAddr, nodeName, acl, autoConfig } = config
   const deps = { host, tls: await openTls(config), datacenter, bindAddr }
   let certificateRefusal: string | undefined

@@ -1,14 +1,17 @@
 /** Examines an agent's configuration files and its machine, for an agent that does not start or cannot join. */
+
 import { createSocket } from 'node:dgram'
 import { readFile, stat } from 'node:fs/promises'
 import { isIPv6 } from 'node:net'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import { loadConfig } from '../../agent/config/build.ts'
+import { nodeConfigDisk, readSources } from '../../agent/config/input/files.ts'
 import { secretsIn } from '../../agent/config/input/secrets.ts'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { within } from '../../agent/diagnostics/probes.ts'
 import { checkRejoinAge } from '../../agent/raft/last-seen.ts'
+import { attempt } from '../../base/attempt.ts'
 import { codeOf } from '../../base/errno.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { joinHostPort, socketPath } from '../../base/net/host-port.ts'
@@ -33,20 +36,21 @@ export interface LocalConfig {
 
 /** Loads the configuration as the agent would, and registers its secrets for redaction. */
 export function loadLocal(host: Host, paths: readonly string[], args: readonly string[]): LocalConfig {
-  const facts = { paths, warnings: [], obstacles: [] }
+  const facts = { paths, obstacles: [] }
   try {
     const { config, warnings } = loadConfig({ args, hostname: host.hostname(), interfaces: host.interfaces() })
     for (const secret of secretsIn(config.settings)) host.log.secrets.hide(secret)
-    const { nodeName: name, dataDir, server: isServer, acl, autoConfig } = config
+    const { nodeName: name, dataDir, server: isServer, acl } = config
     const lacksAgentToken = acl.enabled && acl.defaultPolicy === 'deny' && !acl.tokens.agent && !acl.tokens.default
-    const needsCertificate = autoConfig.client !== undefined
     return {
       config,
-      facts: { ...facts, warnings, agent: { name, dataDir, isServer, lacksAgentToken, needsCertificate } },
+      facts: { ...facts, warnings, agent: { name, dataDir, isServer, lacksAgentToken } },
     }
   } catch (error) {
+    // A setting may be missing because its file was skipped.
+    const warnings = attempt(() => readSources(paths, '', nodeConfigDisk).warnings) ?? []
     // The message may quote a value, and without a configuration it is not known which values are secret.
-    return { facts: { ...facts, configError: messageOf(error).replace(LIKE_A_SECRET, 'hidden') } }
+    return { facts: { ...facts, warnings, configError: messageOf(error).replace(LIKE_A_SECRET, 'hidden') } }
   }
 }
 

@@ -7,7 +7,11 @@ import { severityOf } from './links.ts'
 
 const OPERATIONS = 'guides/operations.md#servers'
 
-const aliveServers = ({ members = [] }: Facts) => members.filter((member) => isServer(member) && isAlive(member))
+/** Before the first election no token exists, so the members may be known only through the configuration. */
+function aliveServers({ members = [], local }: Facts) {
+  return (members.length > 0 ? members.filter(isAlive) : (local?.join?.members ?? [])).filter(isServer)
+}
+
 const hostOf = (address: string) => address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
 
 export const bootstrap: Check = function* (facts, explained) {
@@ -28,8 +32,7 @@ export const bootstrap: Check = function* (facts, explained) {
       'Keep the cluster that has your data. On the other server, replace bootstrap by bootstrap_expect, empty data_dir, and restart it.'
     yield { ...base, Summary, Evidence: leaders.map(({ name }) => `${name} is a leader`), Remedy }
   }
-  const wasNeverFormed =
-    facts.leader === '' && !facts.raft?.length && !facts.members?.some((each) => isServer(each) && hasFailed(each))
+  const wasNeverFormed = facts.leader === '' && facts.peers?.length === 0
   if (!wasNeverFormed || servers.length === 0 || explained.size > 0) return
   const expected = new Set(servers.map(({ Tags }) => Number(Tags.expect ?? 0)).filter((count) => count > 0))
   const [count = 0] = expected
