@@ -39,7 +39,7 @@ const NEVER_SUCCESSFUL = [
   'GET /v1/agent/metrics/stream',
   'GET /v1/agent/connect/ca/roots',
   'GET /v1/agent/connect/ca/leaf/{service}',
-  'DELETE /v1/operator/autopilot/missing/',
+  'DELETE /v1/operator/autopilot/missing/{server}',
   'POST /v1/operator/raft/skip-entry',
   'POST /v1/operator/raft/transfer-leader',
   'GET /debug/pprof/trace',

@@ -20,7 +20,12 @@ test('certificates are named as the cause, also once the server is missing', { t
     writeAll(join(cluster.folder, name), { ca_file: trusted, cert_file: cert, key_file: key })
   const start = (name: string, files: object, lan: SecuredAgent[], after?: SecuredAgent) =>
     cluster.start({
-      ...{ kind: 'ours', name, server: true, expect: lan.length === 0 ? 1 : 0, lan, after },
+      kind: 'ours',
+      name,
+      server: true,
+      expect: lan.length === 0 ? 1 : 0,
+      lan,
+      after,
       acl: { tokens: { agent: MANAGEMENT, agent_recovery: RECOVERY } },
       settings: {
         performance: { rpc_hold_timeout: '1s' },
