@@ -40,7 +40,6 @@ const NEVER_SUCCESSFUL = [
   'GET /v1/agent/connect/ca/roots',
   'GET /v1/agent/connect/ca/leaf/{service}',
   'POST /v1/operator/raft/skip-entry',
-  'PUT /v1/operator/replicas/rebuild',
   'POST /v1/operator/raft/transfer-leader',
   'GET /debug/pprof/trace',
   // They need a valid read, a mesh, a metrics backend or a peer.

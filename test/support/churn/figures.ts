@@ -37,6 +37,9 @@ export async function series(cluster: ChurnCluster): Promise<Figure[]> {
   ]
 }
 
+/** The first comparison of the replicas adds one record, at a time that depends on the elections. */
+const allowanceOf = (recordType: string) => (recordType === 'SystemMetadata' ? 1 : 0)
+
 /** The replicated state, by the type of its records in a snapshot. */
 export async function snapshotRecords(cluster: ChurnCluster): Promise<Figure[]> {
   const archive = await call(cluster, cluster.client, 'GET /v1/snapshot')
@@ -44,5 +47,10 @@ export async function snapshotRecords(cluster: ChurnCluster): Promise<Figure[]> 
   // Tombstones last 15 minutes.
   return tally.records
     .filter(({ name }) => cluster.skip !== undefined || name !== 'Tombstone')
-    .map(({ name, count }) => ({ name: `records of type ${name}`, value: count, unit: 'count', allowance: 0 }))
+    .map(({ name, count }) => ({
+      name: `records of type ${name}`,
+      value: count,
+      unit: 'count',
+      allowance: allowanceOf(name),
+    }))
 }

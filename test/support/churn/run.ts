@@ -65,10 +65,6 @@ class ChurnRun {
   async setUp(): Promise<void> {
     const cluster = this.#cluster
     await this.#healthy()
-    // The first comparison adds a record for good, which must not count as growth.
-    await until(cluster, 'the replicas are compared', () =>
-      call(cluster, cluster.client, 'PUT /v1/operator/replicas/compare'),
-    )
     await until(cluster, 'the history is on', () =>
       call(cluster, cluster.client, 'PUT /v1/kv-retention/retained/?age=10s'),
     )

@@ -73,6 +73,7 @@ const WITHOUT_ROWS = [
     'usage',
     'agentless',
     'backups',
+    'replicas',
     'top',
     'features',
   ].map((path) => `GET /v1/operator/${path}`),
@@ -260,5 +261,9 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
   ...each(() => ({ rest: 'consul-ai', body: { Enabled: false } }), 'PUT /v1/operator/feature/'),
   'GET /v1/operator/feature/': () => ({ rest: 'consul-ai' }),
   ...each(() => ({ query: { entry: '1' } }), 'POST /v1/operator/raft/skip-entry'),
-  ...each(() => ({ query: { server: 'none' } }), 'PUT /v1/operator/replicas/rebuild'),
+  ...each(
+    () => ({ query: { server: 'none' } }),
+    'PUT /v1/operator/replicas/compare',
+    'PUT /v1/operator/replicas/rebuild',
+  ),
 }
