@@ -73,6 +73,7 @@ const WITHOUT_ROWS = [
     'usage',
     'agentless',
     'backups',
+    'replicas',
     'top',
     'features',
   ].map((path) => `GET /v1/operator/${path}`),
@@ -264,5 +265,9 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
   'DELETE /v1/operator/autopilot/missing/': () => ({ rest: 'none' }),
   'GET /v1/operator/feature/': () => ({ rest: 'consul-ai' }),
   ...each(() => ({ query: { entry: '1' } }), 'POST /v1/operator/raft/skip-entry'),
-  ...each(() => ({ query: { server: 'none' } }), 'PUT /v1/operator/replicas/rebuild'),
+  ...each(
+    () => ({ query: { server: 'none' } }),
+    'PUT /v1/operator/replicas/compare',
+    'PUT /v1/operator/replicas/rebuild',
+  ),
 }
