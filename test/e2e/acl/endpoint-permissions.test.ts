@@ -52,6 +52,7 @@ const SAMPLES: Record<string, Sample> = {
   'GET /v1/acl/token/': { end: '00000000-0000-0000-0000-000000000002' },
   'DELETE /v1/acl/token/': { end: NONE },
   'PUT /v1/agent/token/': { end: 'replication', body: { Token: '' } },
+  'GET /v1/agent/dns/explain': { end: `?name=${NAME}.service.consul` },
   'PUT /v1/agent/maintenance': { end: '?enable=false' },
   'PUT /v1/agent/service/maintenance/': { end: `${NAME}?enable=false` },
   'PUT /v1/agent/join/': { end: '127.0.0.1:1' },

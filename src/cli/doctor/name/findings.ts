@@ -60,7 +60,7 @@ export function findingsOf(
   }
   // These problems affect all instances alike.
   if (Problem !== 'unknown-token' && Problem !== 'inexpressible-name') {
-    drafts.push(...Groups.flatMap((group) => groupFinding(group, explanation, support) ?? []))
+    for (const draft of Groups.map((group) => groupFinding(group, explanation, support))) if (draft) drafts.push(draft)
   }
   if (Stale !== undefined) {
     const source = Stale.LastKnown ? 'the last known one, since no server responds' : 'from a server without a leader'

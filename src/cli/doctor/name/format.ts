@@ -36,7 +36,8 @@ export function formatExplanation({ Explanation }: { Explanation: DnsExplanation
   if (Agent.Token !== undefined) lines.push(tokenText(Agent))
   for (const group of Groups) {
     const verdict = `${group.InAnswer ? 'In the answer' : 'Left out'} ${REASON_TEXTS[group.Reason]}`.trimEnd()
-    lines.push('', `${verdict}: ${group.Count}`, ...instanceLines(group, SHOWN_MAX).map((line) => `  ${line}`))
+    lines.push('', `${verdict}: ${group.Count}`)
+    for (const line of instanceLines(group, SHOWN_MAX)) lines.push(`  ${line}`)
   }
   return lines.map(escapeControls).join('\n')
 }
