@@ -161,8 +161,8 @@ suite('explaining a DNS name', { timeout: 240_000 }, () => {
       ['my.app.service.consul', 'inexpressible-name', undefined],
       ['my app.service.consul', 'inexpressible-name', undefined],
       [`${'x'.repeat(64)}.service.consul`, 'inexpressible-name', undefined],
-    ]) {
-      const { Findings, Explanation } = await explain(name!)
+    ] as const) {
+      const { Findings, Explanation } = await explain(name)
       const found = [Findings[0]!.Severity, Findings[0]!.Check, Explanation.Suggestion]
       assert.deepEqual(found, ['critical', `dns-${check}`, suggestion], name)
     }
