@@ -25,7 +25,7 @@ import { AgentCache } from './cache.ts'
 import type { Reloads } from './config/reload.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { type AgentInfo, describeSelf, infoSections, type RoleInfo } from './describe.ts'
-import type { Diagnostician } from './diagnostics/diagnostics.ts'
+import { lazyDiagnostician } from './diagnostics/open.ts'
 import type { FeatureGate } from './dispatch/feature-gate.ts'
 import { LockWatches } from './dispatch/reads/lock-watches.ts'
 import { sendCoordinates } from './gossip/coordinates.ts'
@@ -125,7 +125,6 @@ export interface Common {
   cache: AgentCache
   leafCerts: LeafCerts
   local: RunningLocal
-  ownReport: Diagnostician['report']
   leave(): Promise<void>
   /** Ends blocking queries on the cache and on local state. */
   rejectRequests(): void
@@ -195,15 +194,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
     await (role.leaveCluster?.(leaveGossip) ?? leaveGossip())
   }
 
-  let diagnostician: Promise<Diagnostician> | undefined
-  const diagnose = () => {
-    diagnostician ??= import('./diagnostics/diagnostics.ts').then(({ makeDiagnostician }) =>
-      makeDiagnostician({ ...agent, ...role, services: self.services, describe: self.describe }),
-    )
-    return diagnostician
-  }
-  const ownReport: Common['ownReport'] = async (token, from) => (await diagnose()).report(token, from)
-  const self: Self = makeSelf(agent, role, { local, events, cache, leafExpiry: observer, leave, diagnose })
+  const self = makeSelf(agent, role, { local, events, cache, leafExpiry: observer, leave })
   const lockWatches = disposables.adopt(new LockWatches(host, caller), stop)
   const backend = makeBackend(agent, role, { self, cache, leafCerts, lockWatches, stopping: stopping.signal })
   let { xdsUpdatesPerSecond } = config
@@ -218,7 +209,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
     cache.stop()
     stopping.abort()
   }
-  return { backend, cache, leafCerts, local, ownReport, leave, rejectRequests }
+  return { backend, cache, leafCerts, local, leave, rejectRequests }
 }
 
 interface BackendComponents extends Pick<Common, 'cache' | 'leafCerts'>, Pick<Backend, 'self' | 'stopping'> {
@@ -267,13 +258,13 @@ function makeBackend(
 interface Components extends Pick<Common, 'local' | 'cache' | 'leave'> {
   events: ReturnType<typeof makeUserEvents>
   leafExpiry: ReturnType<typeof trackLeafExpiry>
-  diagnose(): Promise<Diagnostician>
 }
 
 /** The operations behind `/v1/agent`: those of the components, and the agent's description of itself. */
-function makeSelf(agent: NodeDeps, { pools, roleInfo, resolveToken }: Role, components: Components): Self {
+function makeSelf(agent: NodeDeps, role: Role, components: Components): Self {
+  const { pools, roleInfo, resolveToken } = role
   const { config, nodeId, host, reloads, expiry, callers } = agent
-  const { local, events, cache, leafExpiry, leave, diagnose } = components
+  const { local, events, cache, leafExpiry, leave } = components
   const { nodeName, datacenter } = config
   let reloadedConfig = config
   reloads.onReread((fresh) => {
@@ -302,7 +293,10 @@ function makeSelf(agent: NodeDeps, { pools, roleInfo, resolveToken }: Role, comp
     describe: () => describeSelf(info()),
     stats: () => infoSections(info()),
     top: (query) => agentTop({ host, nodeName, callers, resolveToken }, query),
-    diagnostics: async (token) => (await diagnose()).withServers(token),
+    diagnostics: lazyDiagnostician(agent, role, {
+      services: local.self.services,
+      describe: () => describeSelf(info()),
+    }),
     hostInfo: () => hostInfo(host.date()),
     certificates: certificateReporter({
       host,

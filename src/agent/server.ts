@@ -123,7 +123,8 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
         log: host.log.named('server'),
       }),
   })
-  const { backend, local, ownReport } = node
+  const { backend, local } = node
+  const ownReport = backend.self.diagnostics.report
   disposables.defer(raft.store.onReplace(node.cache.expire))
 
   // The leader's duties, and the RPC handlers, many of which call them.

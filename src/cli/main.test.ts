@@ -76,11 +76,11 @@ suite('usage', () => {
     )
     assert.ok(err.endsWith('    watch           Watch for changes in Consul\n\n'))
   })
-  test('it lists every command of Consul 1.16.4, with configtest and migrate, in order', async () => {
+  test('it lists every command of Consul 1.16.4, with configtest and our own, in order', async () => {
     const { err } = await run([])
     const listed = [...err.matchAll(/^ {4}([a-z-]+) /gm)].map((match) => match[1])
     const expected =
-      'acl agent catalog config configtest connect debug event exec force-leave info intention join keygen keyring kv leave lock login logout maint members migrate monitor operator peering reload rtt services snapshot tls troubleshoot validate version watch'
+      'acl agent catalog config configtest connect debug doctor event exec force-leave info intention join keygen keyring kv leave lock login logout maint members migrate monitor operator peering reload rtt services snapshot status tls troubleshoot validate version watch'
     assert.deepEqual(listed, expected.split(' '))
   })
   for (const flag of ['-h', '-help', '--help']) {

@@ -1,8 +1,8 @@
 /**
  * All commands by full name, with their synopsis and module. A module is loaded only when one of its commands runs. The
  * names are those of Consul 1.16.4, plus `acl translate-rules` and `configtest` from older versions and
- * `acl templated-policy` from later ones. `snapshot agent` is Consul Enterprise's. `acl explain`, `migrate` and
- * `snapshot decrypt` are Proconsul extensions.
+ * `acl templated-policy` from later ones. `snapshot agent` is Consul Enterprise's. `acl explain`, `doctor`, `migrate`,
+ * `status` and `snapshot decrypt` are Proconsul extensions.
  * The top-level synopses match Consul's usage text (test/e2e/cli/quick-start.test.ts).
  */
 import type { Command } from './command.ts'

@@ -15,7 +15,7 @@ import type { NodeService } from '../model/catalog/catalog.ts'
 import type { CheckSettings, ExposedCheck } from '../model/catalog/check-settings.ts'
 import type { HealthCheck } from '../model/catalog/health.ts'
 import type { CertificateReport } from '../model/cluster/certificates.ts'
-import type { Diagnostics } from '../model/cluster/diagnostics.ts'
+import type { Diagnostician } from '../model/cluster/diagnostics.ts'
 import type { UserEvent } from '../model/cluster/event.ts'
 import type { Member } from '../model/cluster/member.ts'
 import type { SnapshotCaller } from '../model/cluster/snapshot.ts'
@@ -139,8 +139,8 @@ export interface Self {
   certificates(): Promise<CertificateReport | undefined>
   /** The agent's heaviest callers. Rejects unless the query's token has `operator:read`. */
   top(query: TopQuery): Promise<TopReport>
-  /** What this agent and the servers observe about themselves. Rejects unless the token has `agent:read`. */
-  diagnostics(token: string): Promise<Diagnostics>
+  /** What this agent and the servers observe about themselves. */
+  diagnostics: Diagnostician
   /** Sections of `consul info`. */
   stats(): Record<string, Record<string, string>>
 }

@@ -114,11 +114,35 @@ const MAY_IMPORT: Record<string, string[]> = {
   /** Code shared by the commands. */
   cli: ['api', 'client', 'agent/*', 'host', 'wire/json', 'base', 'model', 'cli/table.ts'],
   /** Runs the resolver itself if the agent cannot explain a name, and tries to join if the agent cannot. */
-  'cli/doctor': ['cli', 'api', 'agent/*', 'core/dns', 'core/gossip', 'wire/dns', 'wire/gossip', 'host', 'base', 'model'],
+  'cli/doctor': [
+    'cli',
+    'api',
+    'agent/*',
+    'core/dns',
+    'core/gossip',
+    'wire/dns',
+    'wire/gossip',
+    'host',
+    'base',
+    'model',
+  ],
   'cli/agent': ['cli', 'client', 'api', 'agent/config', 'host', 'base'],
   'cli/snapshot-agent': ['cli', 'cli/agent', 'client', 'api', 'agent/*', 'core/backup', 'host', 'base', 'model'],
   'cli/envoy': ['cli', 'client', 'api', 'agent/config', 'core/xds', 'host', 'base', 'model'],
-  'cli/commands': ['mesh', 'cli', 'cli/agent', 'cli/envoy', 'api', 'agent/*', 'core/xds', 'host', 'base', 'model'],
+  'cli/commands': [
+    'mesh',
+    'cli',
+    'cli/agent',
+    'cli/doctor',
+    'cli/envoy',
+    'api',
+    'agent/*',
+    'core/xds',
+    'host',
+    'base',
+    'model',
+  ],
+  'cli/commands/doctor.ts': ['cli', 'cli/doctor', 'client', 'base'],
   'cli/commands/login.ts': ['cli', 'cli/large.ts', 'api', 'host', 'base'],
   /** The command table, which loads commands on demand. */
   'cli/table.ts': [
@@ -135,7 +159,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   'cli/built.ts': ['cli', 'cli/large.ts', 'host'],
   'cli/acl-commands.ts': ['cli/commands'],
   'cli/kv-commands.ts': ['cli/commands'],
-  'cli/doctor-commands.ts': ['cli/commands'],
+  'cli/doctor-commands.ts': ['cli/commands', 'cli/commands/doctor.ts'],
   'cli/large.ts': ['cli/commands', 'agent'],
   '': ['agent/*', 'host', 'base', 'model', 'core/store', 'api'],
 }

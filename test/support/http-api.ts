@@ -281,7 +281,10 @@ function makeSelf(dev: boolean, advance: (ms: number) => Promise<void>): Self {
     noSegment: () => 'Network segments are not supported in this version of Consul',
     nextChange: (timeoutMs) => advance(timeoutMs).then(() => false),
     certificates: async () => undefined,
-    diagnostics: () => Promise.reject(new ConsulError('refused', 'nothing is diagnosed here')),
+    diagnostics: {
+      report: () => Promise.reject(new ConsulError('refused', 'nothing is diagnosed here')),
+      withServers: () => Promise.reject(new ConsulError('refused', 'nothing is diagnosed here')),
+    },
     top: () => Promise.reject(new ConsulError('refused', 'no callers are recorded here')),
     hostInfo: async () => ({ Memory: {}, CPU: [], Host: {}, Disk: {}, CollectionTime: 0, Errors: null }),
     stats: () => ({}),

@@ -11,7 +11,7 @@ import { requirePermission } from '../../core/acl/denied.ts'
 import type { SerfMember } from '../../core/gossip/roster.ts'
 import { serverInfo } from '../../core/gossip/servers.ts'
 import { diskUsage, fileDescriptors } from '../../host/process/usage.ts'
-import type { AgentReport, Diagnostics, OwnCertificate, ServerReport } from '../../model/cluster/diagnostics.ts'
+import type { AgentReport, Diagnostician, OwnCertificate, ServerReport } from '../../model/cluster/diagnostics.ts'
 import { kindOf } from '../../model/errors.ts'
 import type { Pool } from '../rpc/pool.ts'
 import type { ExpiryMonitor } from '../tls/expiry.ts'
@@ -30,13 +30,6 @@ export interface DiagnosticsDeps extends LinksDeps, Omit<TokensDeps, 'host'> {
   /** The body of `/v1/agent/self`. */
   describe(): Record<string, unknown>
   expiry: Pick<ExpiryMonitor, 'current'>
-}
-
-/** Both functions reject unless the token has `agent:read` on this agent. */
-export interface Diagnostician {
-  /** @param from the name of the agent that asks */
-  report(token: string, from: string): Promise<AgentReport>
-  withServers(token: string): Promise<Diagnostics>
 }
 
 export function makeDiagnostician(deps: DiagnosticsDeps): Diagnostician {

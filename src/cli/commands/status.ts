@@ -1,11 +1,11 @@
 /** `consul status`: the state of a datacenter on one screen. */
 import { withAgent } from '../client.ts'
 import { command, fail } from '../command.ts'
+import { formatStatus } from '../doctor/status/format.ts'
+import { readStatus } from '../doctor/status/status.ts'
 import { stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { printPainted } from '../paint.ts'
-import { formatStatus } from '../status/format.ts'
-import { readStatus } from '../status/status.ts'
 import { printJson } from '../terminal.ts'
 
 const EXIT_CODES = { passing: 0, unchecked: 1, warning: 2, critical: 2 } as const

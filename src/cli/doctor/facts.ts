@@ -14,8 +14,8 @@ import type {
   ServerReport,
 } from '../../api/index.ts'
 import type { UnknownRuleWord } from '../../model/acl/rule-words.ts'
-import type { Failing } from '../status/read.ts'
 import type { Finding } from './finding.ts'
+import type { Failing } from './status/read.ts'
 
 /** The fields of `/v1/agent/self` that the checks use. Consul has them too, but older versions not all of them. */
 export interface AgentSelf {

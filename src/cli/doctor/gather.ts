@@ -1,10 +1,12 @@
 /** Reads everything that the checks need from an agent's HTTP API. Each read has a deadline, and none needs a leader. */
+
 import { ApiError, type Consul, type RequestOptions } from '../../api/index.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { unknownRuleWords } from '../../model/acl/rule-words.ts'
-import { type Reads, readFailing } from '../status/read.ts'
+import { errorFromText } from '../../model/errors.ts'
 import type { AgentSelf, Examined, Facts } from './facts.ts'
+import { errorOfResponse, type Reads, readFailing } from './status/read.ts'
 
 /** The first contact, and then each of the two chains of reads, end within these times. */
 const CONTACT_MS: Millis = 4_000
@@ -38,7 +40,7 @@ export async function contactAgent(consul: Consul): Promise<Contact> {
     return { connectionError }
   }
   const selfError = self.status === 'rejected' ? self.reason : undefined
-  const isDenied = selfError instanceof ApiError && selfError.body.includes('Permission denied')
+  const isDenied = errorOfResponse(selfError)?.code === 'permission-denied'
   return {
     ...(leader.status === 'fulfilled' ? { leader: leader.value } : { leaderError: reasonOf(leader.reason) }),
     ...(peers.status === 'fulfilled' && { peers: peers.value ?? [] }),
@@ -80,7 +82,7 @@ async function examineAgents(consul: Consul, self: AgentSelf, reads: Reads): Pro
   if (found === undefined) return { agents: [own] }
   const servers = found.Servers.flatMap(({ Node, Report, Error: reason }): Examined | [] => {
     if (Report !== undefined) return { ...(Report.Self as unknown as AgentSelf), name: Node, report: Report }
-    reads.failed(`the tokens, clock, certificates, disk and memory of ${Node}`, new Error(reason), 'agent:read')
+    reads.failed(`the tokens, clock, certificates, disk and memory of ${Node}`, errorFromText(reason), 'agent:read')
     return []
   })
   return { agents: [{ ...own, report: found.Agent }, ...servers], serverReports: found.Servers }

@@ -114,7 +114,7 @@ async function contactServers(
     const request = { Datacenter: datacenter, Token: acl.tokens.agent || acl.tokens.default, CSR: '' }
     const signal = AbortSignal.timeout(5_000)
     await within(host, bootstrapCall(deps, to, 'AutoEncrypt.Sign', request, signal)).catch((error: unknown) => {
-      if (!(error instanceof ConsulError) || /^rpcinsecure/.test(error.message)) throw error
+      if (!(error instanceof ConsulError)) throw error
       certificateRefusal = messageOf(error)
     })
   }

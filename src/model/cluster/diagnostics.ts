@@ -100,6 +100,13 @@ export interface Diagnostics {
   Servers: ServerReport[]
 }
 
+/** Both functions reject unless the token has `agent:read` on this agent. */
+export interface Diagnostician {
+  /** @param from the name of the agent that asks */
+  report(token: string, from: string): Promise<AgentReport>
+  withServers(token: string): Promise<Diagnostics>
+}
+
 export interface DiagnoseRequest extends ToDatacenter {
   Token?: string
   /** The name of the calling agent. If it is a member of the LAN pool, the server tests its link to it too. */

@@ -12,7 +12,7 @@ import { promisify } from 'node:util'
 import type { Diagnostics } from '../../../src/api/index.ts'
 import { run } from '../../../src/cli/canned.suite.ts'
 import type { Report } from '../../../src/cli/doctor/report.ts'
-import type { Status } from '../../../src/cli/status/status.ts'
+import type { Status } from '../../../src/cli/doctor/status/status.ts'
 import { CONSUL, freePorts } from '../../support/process.ts'
 import { MANAGEMENT, PATIENT_GOSSIP, type SecuredAgent, secured } from '../../support/secured.ts'
 

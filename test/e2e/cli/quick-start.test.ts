@@ -123,8 +123,8 @@ describe('consul', () => {
       'Available commands are:',
     ])
     const listed = Object.entries(COMMANDS).map(([name, about]) => `    ${name.padEnd(15)} ${about}`)
-    // `migrate` exists only in Proconsul.
-    const others = lines.slice(3).filter((line) => line !== '' && !line.startsWith('    migrate '))
+    // These exist only in Proconsul.
+    const others = lines.slice(3).filter((line) => line !== '' && !/^ {4}(doctor|migrate|status) /.test(line))
     assert.deepEqual(others, listed)
   })
 

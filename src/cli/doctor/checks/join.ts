@@ -11,15 +11,15 @@ const CANNOT_JOIN = {
   Manual: 'guides/troubleshooting.md#joining-and-gossip',
 } as const
 
-/** By the error of a join: the check, the cause and the remedy. The first that matches any address counts. */
+/** By the error of a join: the check, the cause with `%` for the match's group, and the remedy. The first that matches any address counts. */
 const CAUSES: readonly [error: RegExp, check: string, cause: string, remedy: string][] = [
   [/No installed keys could decrypt/, 'gossip-key', "its gossip key is not the cluster's", ''],
   [/Remote state is encrypted/, 'gossip-key', 'it has no gossip key, while the cluster has one', ''],
   [/remote state is not encrypted/, 'gossip-key', 'it has a gossip key, while the cluster has none', ''],
   [
-    /wrong datacenter/,
+    /wrong datacenter '(.*?)'/,
     'datacenter',
-    "its datacenter is not the cluster's",
+    "its datacenter is not the cluster's, which is %",
     'Correct "datacenter", and restart the agent. Servers of another datacenter join with retry_join_wan.',
   ],
   [
@@ -48,14 +48,16 @@ const CAUSES: readonly [error: RegExp, check: string, cause: string, remedy: str
   ],
 ]
 
-function joinFinding(errors: readonly string[]): Diagnosis {
+function joinFinding(name: string, errors: readonly string[]): Diagnosis {
   const [pattern, Check, cause, remedy] = CAUSES.find(([each]) => errors.some((error) => each.test(error)))!
-  const general = joinRemedy(errors.find((error) => pattern.test(error))!) ?? ''
+  const error = errors.find((each) => pattern.test(each))!
+  const general = joinRemedy(error) ?? ''
   const Remedy = remedy || `${general[0]!.toUpperCase()}${general.slice(1)}.`
   return {
     ...CANNOT_JOIN,
     Check,
-    Summary: `The agent cannot join, because ${cause}.`,
+    Summary: `${name} cannot join, because ${cause.replace('%', () => pattern.exec(error)?.[1] ?? '')}.`,
+    explains: [THIS_AGENT, name],
     Evidence: errors.map(oneLine),
     Remedy,
   }
@@ -92,9 +94,12 @@ export const joinByConfiguration: Check = function* (facts, explained) {
     }
   } else if (attempts.length === 0) {
     if (isRunning) yield noAddresses()
-  } else if (refusal !== undefined) yield joinFinding([refusal])
+  } else if (refusal !== undefined) yield joinFinding(agent.name, [refusal])
   else if (attempts.every(({ error }) => error !== ''))
-    yield joinFinding(attempts.map(({ address, error }) => `${address}: ${error}`))
+    yield joinFinding(
+      agent.name,
+      attempts.map(({ address, error }) => `${address}: ${error}`),
+    )
   else if (servers.length > 0 && servers.every(({ Rpc }) => Rpc !== '')) {
     const links = servers.map((server) => ({ ...server, from: agent.name }))
     for (const finding of rpcFindings(links, 'critical')) yield { ...finding, explains: [THIS_AGENT] }
@@ -143,7 +148,7 @@ export const joinByLog: Check = function* (facts, explained) {
   )
   const errors = logged?.map(({ Message, Fields }) => Fields.error ?? Message) ?? []
   if (errors.length > 0) {
-    const finding = joinFinding([...new Set(errors)])
+    const finding = joinFinding(own?.name ?? 'The agent', [...new Set(errors)])
     // A server that finds nobody may be the only one that runs.
     if (!own?.Config.Server || !errors.every((error) => /refused/.test(error))) yield finding
   } else if (own?.Config.Server) return

@@ -1,9 +1,11 @@
 /** Checks of an agent that does not start or does not respond, and of the caller's address and token. */
+
 import { ApiError } from '../../../api/index.ts'
 import { codeOf } from '../../../base/errno.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import { type Check, type Facts, THIS_AGENT } from '../facts.ts'
 import { shell } from '../finding.ts'
+import { isTimeout } from '../status/read.ts'
 import { oneLine, systemctl } from '../wording.ts'
 
 const DOES_NOT_START = 'guides/troubleshooting.md#the-agent-does-not-start'
@@ -150,7 +152,7 @@ export const agentDown: Check = function* (facts, explained) {
     Manual: DOES_NOT_START,
   }
   if (!isRefused(facts)) {
-    const isSilent = /timed? ?out|deadline|no response/i.test(messageOf(connectionError))
+    const isSilent = isTimeout(connectionError)
     const Summary = isSilent ? `The agent at ${address} does not respond.` : `No agent could be reached at ${address}.`
     const Remedy = 'Check the address and the firewall. If the process is paused, resume it with kill -CONT.'
     yield { ...base, Summary, Remedy }

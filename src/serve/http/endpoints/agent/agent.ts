@@ -330,5 +330,5 @@ export async function hostInfo(exchange: Exchange): Promise<HttpResponse> {
 }
 
 export async function diagnostics(exchange: Exchange): Promise<HttpResponse> {
-  return jsonCompact(exchange, JSON.stringify(await exchange.backend.self.diagnostics(token(exchange))))
+  return jsonCompact(exchange, JSON.stringify(await exchange.backend.self.diagnostics.withServers(token(exchange))))
 }

@@ -1,9 +1,9 @@
 /** Prints a datacenter's status on one screen of 24 lines. Long lists and long lines are cut, and JSON has them whole. */
-import { totalOf } from '../../api/overview/availability.ts'
-import { escapeControls } from '../../base/text/controls.ts'
-import { listOf, oneLine, relativeTime } from '../doctor/wording.ts'
-import { counted } from '../kv/display.ts'
-import type { Paint } from '../paint.ts'
+import { totalOf } from '../../../api/overview/availability.ts'
+import { escapeControls } from '../../../base/text/controls.ts'
+import { counted } from '../../kv/display.ts'
+import type { Paint } from '../../paint.ts'
+import { listOf, oneLine, relativeTime } from '../wording.ts'
 import type { FailedCheck, Status } from './status.ts'
 
 const LABEL_WIDTH = 13

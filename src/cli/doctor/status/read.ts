@@ -1,13 +1,20 @@
 /** The reads of `consul status`, which are those of the web UI's overview. `consul doctor` shares some. */
-import { ApiError, type Consul, type RequestOptions } from '../../api/index.ts'
-import { attribute, FAILING_INSTANCES } from '../../api/overview/attribute.ts'
-import { type FailingCheck, untimed } from '../../api/overview/failures.ts'
-import { messageOf } from '../../base/message-of.ts'
-import type { Unchecked } from '../doctor/finding.ts'
 
-/** The feature is switched off, so there is nothing to check. */
-const DISABLED = /Connect must be enabled|peering must be enabled|ACL support disabled/i
-const UNSUPPORTED = /can't find (?:method|service)|cannot be used yet/
+import { ApiError, type Consul, type RequestOptions } from '../../../api/index.ts'
+import { attribute, FAILING_INSTANCES } from '../../../api/overview/attribute.ts'
+import { type FailingCheck, untimed } from '../../../api/overview/failures.ts'
+import { messageOf } from '../../../base/message-of.ts'
+import { ConsulError, errorFromText } from '../../../model/errors.ts'
+import type { Unchecked } from '../finding.ts'
+
+/** The code and kind of an agent's error response. */
+export const errorOfResponse = (error: unknown): ConsulError | undefined =>
+  error instanceof ApiError ? errorFromText(error.body.trim()) : undefined
+
+/** The client's own deadline, or that of its signal, has passed. */
+export function isTimeout(error: unknown): boolean {
+  return error instanceof Error && (error.name === 'TimeoutError' || isTimeout(error.cause))
+}
 
 /** Collects what could not be read, with the reason. */
 export class Reads {
@@ -24,12 +31,16 @@ export class Reads {
   }
 
   failed(Subject: string, error: unknown, Permission: string): void {
-    const text = error instanceof ApiError ? error.body.trim() : messageOf(error)
-    if (DISABLED.test(text)) return
-    if (text.includes('Permission denied') && Permission !== '') this.denied(Subject, Permission)
+    const {
+      code,
+      kind,
+      message = messageOf(error),
+    } = errorOfResponse(error) ?? (error instanceof ConsulError ? error : {})
+    const isSwitchedOff = code === 'acl-disabled' || kind === 'mesh-disabled' || kind === 'peering-disabled'
+    if (isSwitchedOff) return
+    if (code === 'permission-denied' && Permission !== '') this.denied(Subject, Permission)
     else if (isUnsupported(error)) this.skipped(Subject, 'the agent or a server runs Consul or an earlier release')
-    else if (/abort|timeout|timed out/i.test(text)) this.skipped(Subject, 'there was no response in time')
-    else this.skipped(Subject, text)
+    else this.skipped(Subject, isTimeout(error) ? 'there was no response in time' : message)
   }
 
   denied(Subject: string, Permission: string): void {
@@ -42,7 +53,7 @@ export class Reads {
 }
 
 const isUnsupported = (error: unknown) =>
-  error instanceof ApiError && (error.status === 404 || UNSUPPORTED.test(error.body))
+  error instanceof ApiError && (error.status === 404 || errorOfResponse(error)?.kind === 'unknown-method')
 
 export type Failing = ReturnType<typeof attribute> & {
   /** False if ACLs may hide failures. */

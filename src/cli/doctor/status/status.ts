@@ -1,6 +1,6 @@
 /** Judges a datacenter by the rules of the web UI's overview (api/overview). `-format=json` prints the result as it is. */
-import type { AutopilotState } from '../../api/endpoints/operator.ts'
-import type { Consul, MissingServer } from '../../api/index.ts'
+import type { AutopilotState } from '../../../api/endpoints/operator.ts'
+import { ApiError, type Consul, type MissingServer } from '../../../api/index.ts'
 import {
   assessCertificates,
   assessQuorum,
@@ -10,13 +10,13 @@ import {
   severityOfPeering,
   type Verdict,
   worstVerdict,
-} from '../../api/overview/assess.ts'
-import type { FailingService } from '../../api/overview/attribute.ts'
-import { availabilityOfService, type InstanceHealth, severityOf } from '../../api/overview/availability.ts'
-import type { FailingCheck } from '../../api/overview/failures.ts'
-import { causesOf, conditionOf } from '../../api/overview/health.ts'
-import type { Unchecked } from '../doctor/finding.ts'
-import { type Failing, Reads, readFailing } from './read.ts'
+} from '../../../api/overview/assess.ts'
+import type { FailingService } from '../../../api/overview/attribute.ts'
+import { availabilityOfService, type InstanceHealth, severityOf } from '../../../api/overview/availability.ts'
+import type { FailingCheck } from '../../../api/overview/failures.ts'
+import { causesOf, conditionOf } from '../../../api/overview/health.ts'
+import type { Unchecked } from '../finding.ts'
+import { errorOfResponse, type Failing, isTimeout, Reads, readFailing } from './read.ts'
 
 const READ_MS = 5_000
 
@@ -62,11 +62,10 @@ export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number
   const stale = { ...options, stale: true }
   const reads = new Reads()
   const leader = await consul.status.leader(options).catch(async (error: unknown) => {
-    // An agent that responds to this, but reaches no server, is a finding and not an error.
-    if (!isLocal || !/No known Consul servers|No cluster leader|rpc error|no response/.test(String(error))) throw error
-    await consul.agent
-      .members({ timeoutMs: 1_000 })
-      .catch((cause) => (/response code/.test(String(cause)) ? [] : Promise.reject(error)))
+    // An agent that responds, but reaches no server, is a finding and not an error.
+    const reachesNoServer =
+      error instanceof ApiError ? error.status === 500 : isTimeout(error) && (await responds(consul))
+    if (!isLocal || !reachesNoServer) throw error
     reads.failed('the datacenter', error, '')
     return undefined
   })
@@ -86,7 +85,7 @@ export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number
     isLocal
       ? consul.agent
           .self(options)
-          .catch((error) => (/ACL not found/.test(String(error)) ? Promise.reject(error) : undefined))
+          .catch((error) => (errorOfResponse(error)?.code === 'acl-not-found' ? Promise.reject(error) : undefined))
       : undefined,
   ])
   const asRead = <T>(value: T | undefined) => ({ value, missing: value === undefined, failure: undefined })
@@ -126,6 +125,13 @@ export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number
     ...(status.FailingPeerings ?? []).map(({ Status }) => Status),
   ])
   return { Status: verdict as Status['Status'], ...status, Unchecked: reads.unchecked }
+}
+
+function responds(consul: Consul): Promise<boolean> {
+  return consul.agent.version({ timeoutMs: 1_000 }).then(
+    () => true,
+    (error: unknown) => error instanceof ApiError,
+  )
 }
 
 function serversOf({ Servers, FailureTolerance, Missing = [] }: AutopilotState) {

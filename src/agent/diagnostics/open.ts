@@ -1,0 +1,37 @@
+/** Loads an agent's diagnostics with their first use. */
+import type { Diagnostician } from '../../model/cluster/diagnostics.ts'
+import type { DiagnosticsDeps } from './diagnostics.ts'
+
+type From<Key extends keyof DiagnosticsDeps> = Pick<DiagnosticsDeps, Key>
+
+export function lazyDiagnostician(
+  agent: From<'config' | 'host' | 'tls' | 'tokens' | 'registry' | 'problems' | 'expiry'>,
+  { pools, caller, servers, resolveToken }: From<'pools' | 'caller' | 'servers' | 'resolveToken'>,
+  { services, describe }: From<'services' | 'describe'>,
+): Diagnostician {
+  const { config, host, tls, tokens, registry, problems, expiry } = agent
+  const deps = {
+    config,
+    host,
+    tls,
+    tokens,
+    registry,
+    problems,
+    expiry,
+    pools,
+    caller,
+    servers,
+    resolveToken,
+    services,
+    describe,
+  }
+  let loaded: Promise<Diagnostician> | undefined
+  const load = () => {
+    loaded ??= import('./diagnostics.ts').then(({ makeDiagnostician }) => makeDiagnostician(deps))
+    return loaded
+  }
+  return {
+    report: async (token, from) => (await load()).report(token, from),
+    withServers: async (token) => (await load()).withServers(token),
+  }
+}
