@@ -41,6 +41,7 @@ import { primaryCaller } from './primary-caller.ts'
 import { reconcileDuty } from './reconcile.ts'
 import type { ConfigReplicationDuty } from './replication.ts'
 import { replicationDuty } from './replication.ts'
+import { unusedVirtualIpsDuty } from './unused-virtual-ips.ts'
 import { makeUpgrade } from './upgrade.ts'
 
 export interface LeaderDeps {
@@ -123,6 +124,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   const upgrade = adopt(openUpgrade(agent, components, replication))
   const expired = adopt(expiredTokensDuty({ host, store, replica, mayDelete, log: log.named('acl') }))
   const peerings = adopt(endedPeeringsDuty({ host, store, replica, log: log.named('peering') }))
+  const virtualIps = adopt(unusedVirtualIpsDuty({ host, store, propose, log: log.named('connect') }))
   const ca = adopt(new CaManager({ config, host, store, caller, tokens, signer, propose, log: log.named('connect') }))
   const apiGateways = adopt(
     apiGatewayDuty({ config, host, store, propose, olderServer, log: log.named('api_gateway_controller') }),
@@ -150,7 +152,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   expectBootstrap.recheck()
 
   const duties: Duty[] = [timers, catalog, autopilot, replication, federation, aclInit, aclReplication, expired]
-  duties.push(peerings, ca, upgrade, apiGateways, kvHistory, listedServices, gates)
+  duties.push(peerings, virtualIps, ca, upgrade, apiGateways, kvHistory, listedServices, gates)
   const leadership = takeLeadership({
     config,
     host,

@@ -18,9 +18,9 @@ import { collectRows } from '../store/engine/slices.ts'
 import { fold, nodeKey, nodePrefix, nodeServicePrefix, serviceKey, serviceNamePrefix } from '../store/engine/tables.ts'
 import type { ReaderStore } from '../store/guarded-store.ts'
 import { isLeftOutOfTerminatingWildcard } from '../store/mesh/gateway-services.ts'
+import { releaseVirtualIps } from '../store/mesh/release-virtual-ip.ts'
 import { addressOf, keepsVirtualIp, lacksVirtualIps, VIRTUAL_TAG, virtualIp } from '../store/mesh/virtual-ip.ts'
 import { catalogOf } from '../store/peering/imported.ts'
-import { releaseVirtualIps } from '../store/peering/release-virtual-ip.ts'
 import {
   IN_FLIGHT_BYTES_MAX,
   IN_FLIGHT_MAX,

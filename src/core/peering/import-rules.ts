@@ -18,7 +18,7 @@ import { nameLengthError } from '../../model/request-limits.ts'
 import { metadataError } from '../store/catalog/metadata.ts'
 import { storedWeights } from '../store/catalog/same.ts'
 import { fold } from '../store/engine/tables.ts'
-import { RELEASE_NODE } from '../store/peering/release-virtual-ip.ts'
+import { RELEASE_NODE } from '../store/mesh/release-virtual-ip.ts'
 import { overallCheck, overallStatus, serviceOfSidecar, sharedNode, sharedService } from './shared-rows.ts'
 
 export const SERVICES_MAX = 100_000

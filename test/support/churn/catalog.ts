@@ -63,6 +63,14 @@ export const localServices: Churn = async (cycle) => {
   await cycle.until(`/v1/catalog/service/${Name}`, isEmpty)
 }
 
+/** Its virtual IP is not freed by the removal of an instance. */
+export const sidecarsWithoutService: Churn = async (cycle) => {
+  const [Node, name] = [cycle.name('sidecar-node'), cycle.name('absent')]
+  const Service = { Kind: 'connect-proxy', Service: `${name}-proxy`, Port: 80, Proxy: { DestinationServiceName: name } }
+  await cycle.call('PUT /v1/catalog/register', { Node, Address: ADDRESS, Service })
+  await cycle.call('PUT /v1/catalog/deregister', { Node })
+}
+
 export const preparedQueries: Churn = async (cycle) => {
   const Name = cycle.name('query')
   const Template = { Type: 'name_prefix_match', Regexp: `^${Name}-(.*)$` }

@@ -5,10 +5,8 @@ import { simulateChurn } from '../../sim/churn/cluster.ts'
 
 const SEED = Number(process.env.PROCONSUL_SIM_SEED ?? 1)
 const YEAR_MS = 365 * 86_400_000
-/** One for each cycle. Consul has the same rule for freeing them, and all servers must agree (docs/internals/testing.md). */
-const KNOWN_LEAK = 'records of type ServiceVirtualIP: 2, then 6'
 
-test('only virtual IPs have grown between N and 3 N cycles of churn', async () => {
+test('nothing has grown between N and 3 N cycles of churn', async () => {
   const grown = await simulateChurn({ seed: SEED, first: { cycles: 2 }, skippedMs: 3 * YEAR_MS })
-  assert.deepEqual(grown, [KNOWN_LEAK])
+  assert.deepEqual(grown, [])
 })

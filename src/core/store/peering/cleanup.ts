@@ -10,9 +10,9 @@ import { hasCaseMismatchedCheck } from '../catalog/catalog.ts'
 import { NO_OP } from '../catalog/overwrite.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { fold, nodePrefix, serviceNamePrefix } from '../engine/tables.ts'
+import { releaseVirtualIps } from '../mesh/release-virtual-ip.ts'
 import { keepsVirtualIp } from '../mesh/virtual-ip.ts'
 import { catalogOf } from './imported.ts'
-import { releaseVirtualIps } from './release-virtual-ip.ts'
 
 /** Nodes and instances deleted per command: about 2 ms of applying. */
 export const CLEANUP_ROWS = 128
