@@ -13,6 +13,7 @@ import { gunzipSync } from 'node:zlib'
 import { Disposables } from '../../base/disposables.ts'
 import { makeLog, silentLog } from '../../base/logging/log.ts'
 import { Registry } from '../../base/metrics/metrics.ts'
+import { drain } from '../../base/slices.ts'
 import type { Host } from '../../host/host.ts'
 import { AF_UNIX, loadLibc, SOCK_DGRAM, unixAddress } from '../../host/net/unix-datagram.ts'
 import { nodeHost } from '../../host/node.ts'
@@ -296,8 +297,8 @@ test('an OpenTelemetry collector gets counters, histograms and gauges, and no ex
   const point = exported.get('consul.fsm.kvs')?.histogram?.dataPoints[0]
   assert.deepEqual([point?.count, point?.sum, point?.attributes?.[0]?.key], [1, 1.5, 'op'])
 
-  registry.expire(0, 60_000)
-  registry.expire(60_000, 60_000)
+  drain(registry.expire(0, 60_000))
+  drain(registry.expire(60_000, 60_000))
   for (let i = 0; i < 2100; i++) registry.counter('health.service.query', { service: `web-${i}` }).add(1)
   const later = await new Promise<Metric[]>((done) => {
     received = (body) => {

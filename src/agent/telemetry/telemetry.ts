@@ -79,7 +79,17 @@ export async function startTelemetry(
   if (config.statsiteAddress !== '') disposables.defer(sendStream(registry, host, config.statsiteAddress))
   const retentionMs = config.prometheusRetention > 0 ? config.prometheusRetention : DEFAULT_RETENTION_MS
   const sweepMs = Math.min(Math.max(retentionMs / 4, SWEEP_MS_MIN), SWEEP_MS_MAX)
-  disposables.defer(every(host, sweepMs, () => registry.expire(host.now(), retentionMs)))
+  let isSweeping = false
+  async function sweep(): Promise<void> {
+    if (isSweeping) return
+    isSweeping = true
+    try {
+      await host.scheduler.run(registry.expire(host.now(), retentionMs), undefined, 'background')
+    } finally {
+      isSweeping = false
+    }
+  }
+  disposables.defer(every(host, sweepMs, () => void sweep()))
   let cancel = () => {}
   const arm = () => {
     // Intervals are aligned to the wall clock, so that those of different agents are comparable.

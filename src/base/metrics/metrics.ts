@@ -6,6 +6,7 @@
  */
 
 import { detached } from '../cache/heap-size.ts'
+import type { Slices } from '../slices.ts'
 import type { Instant, Millis } from '../text/units.ts'
 import { type Aggregate, accumulate, emptyAggregate } from './aggregate.ts'
 import { SERIES_CHARS_MAX, SeriesTable, type TableEntry } from './series-table.ts'
@@ -323,8 +324,8 @@ export class Registry implements Metrics {
    * Expires the counters and samples that have had no value for `retentionMs`. A value counts as recorded at the first call
    * after it.
    */
-  expire(now: Instant, retentionMs: Millis): void {
-    this.#table.sweep(now, retentionMs, Math.max(retentionMs, REMOVAL_MS_MIN))
+  expire(now: Instant, retentionMs: Millis): Slices<void> {
+    return this.#table.sweep(now, retentionMs, Math.max(retentionMs, REMOVAL_MS_MIN))
   }
 
   /**

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SERIES_MAX } from '../limits/table.ts'
+import { drain } from '../slices.ts'
 import { Registry } from './metrics.ts'
 import { DELTAS_REMEMBERED, mergeMetrics, workerMetrics } from './worker-metrics.ts'
 
@@ -13,9 +14,9 @@ function setUp() {
   const totals = () => registry.series().map(({ name, labels, total }) => [name, ...Object.values(labels), total.sum])
   let now = 0
   function idle(ms: number, retentionMs = MINUTE_MS): void {
-    registry.expire(now, retentionMs)
+    drain(registry.expire(now, retentionMs))
     now += ms
-    registry.expire(now, retentionMs)
+    drain(registry.expire(now, retentionMs))
   }
   return { registry, totals, idle }
 }
@@ -113,4 +114,19 @@ test('a worker records a new name after any number of departed ones, and an old 
     ['new', 1],
     ['old', 2],
   ])
+})
+
+test('a full table is swept in slices, between which series may be added and evicted', () => {
+  const { registry } = setUp()
+  for (let n = 0; n < SERIES_MAX; n++) registry.counter('health.service', { service: `old-${n}` }).add(1)
+  drain(registry.expire(0, MINUTE_MS))
+  const sweep = registry.expire(MINUTE_MS, MINUTE_MS)
+  sweep.next()
+  assert.ok(registry.series().length > SERIES_MAX - 500)
+  for (let n = 0; n < 2000; n++) registry.counter('health.service', { service: `new-${n}` }).add(1)
+  drain(sweep)
+  assert.deepEqual(
+    registry.series().map(({ total }) => total.count),
+    Array(2000).fill(1),
+  )
 })

@@ -3,11 +3,14 @@
  * tags, events or servers, which come and go. Recording a value reads no clock: a sweep sees that a count has changed.
  */
 import { SERIES_MAX } from '../limits/table.ts'
+import { SliceCounter, type Slices } from '../slices.ts'
 import type { Instant, Millis } from '../text/units.ts'
 
 /** Maximum length of a series' key, which is its name and labels, and of the keys of all series together. */
 export const SERIES_CHARS_MAX = 512
 const ALL_SERIES_CHARS_MAX = 2 << 20
+/** The cost of removing a series. */
+const SWEEP_UNITS = 4
 
 /** @param keyChars the length of the keys of the existing series */
 export function hasRoomFor(key: string, series: number, keyChars: number): boolean {
@@ -91,10 +94,14 @@ export class SeriesTable<T extends TableEntry> {
    * @param retentionMs a series without a new value for this long loses its totals
    * @param removalMs and is removed after this long
    */
-  sweep(now: Instant, retentionMs: Millis, removalMs: Millis): void {
-    for (const family of this.#families.values()) {
+  *sweep(now: Instant, retentionMs: Millis, removalMs: Millis): Slices<void> {
+    const slice = new SliceCounter()
+    for (const family of [...this.#families.values()]) {
       family.hand = undefined
       for (const entry of [...family.entries]) {
+        if (slice.full(SWEEP_UNITS)) yield
+        // It was evicted between two slices.
+        if (!family.entries.has(entry)) continue
         refresh(family, entry)
         entry.seenCount = entry.total.count
         entry.usedAt ??= now
