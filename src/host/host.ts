@@ -422,6 +422,8 @@ export interface Host {
   onLogDrop?(run: () => void): void
   /** Absent if profiling is not supported. */
   profiler?: Profiler
+  /** Registers the metrics of the process's heap and event loop. If absent, there are none. */
+  measureProcess?(metrics: Metrics): Cancel
   /** If absent, memory is not limited. */
   memory?: Memory
   /** Absent if other threads cannot serve this host's listeners. */

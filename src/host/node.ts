@@ -18,6 +18,7 @@ import { idleCpuMs, spareMemoryBytes, usableCores } from './process/capacity.ts'
 import { lazyModule } from './process/descriptors.ts'
 import { machineId } from './process/machine-id.ts'
 import { processMemory } from './process/memory.ts'
+import { measureProcess } from './process/process-stats.ts'
 import { openProfiler } from './process/profiler.ts'
 import { watchStalls } from './process/stalls.ts'
 import { NODE_LOOP, threadScheduler } from './scheduler.ts'
@@ -87,6 +88,7 @@ export function nodeHost(log: Log): Host {
       ),
     capture: async (request) => (await import('./process/capture.ts')).captureOutput(request),
     profiler: openProfiler(),
+    measureProcess,
     memory: processMemory,
     watchStalls,
     ...(hasLibc() && { threads: { usableCores, spareMemoryBytes, idleCpuMs, busyMeter } }),

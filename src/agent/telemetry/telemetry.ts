@@ -9,7 +9,6 @@ import { INTERVAL_MS, type MetricsNaming, Registry } from '../../base/metrics/me
 import { socketPath } from '../../base/net/host-port.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { Host } from '../../host/host.ts'
-import { measureProcess } from '../../host/process/process-stats.ts'
 import { every } from '../../host/sleep.ts'
 import type { TelemetryConfig } from '../config/blocks/telemetry.ts'
 import { dogstatsdFormat, sendDatagrams, sendStream, sendToSocket, statsdFormat } from './statsd.ts'
@@ -52,7 +51,7 @@ export async function startTelemetry(
     if (config.hostMetrics) registry.describe(HOST_DESCRIPTIONS)
     if (server) registry.describe(SERVER_DESCRIPTIONS)
   }
-  disposables.defer(measureProcess(registry))
+  if (host.measureProcess !== undefined) disposables.defer(host.measureProcess(registry))
   const reportLimit = limitReporter({ ...host, metrics: registry })
   host.onLogDrop?.(() => reportLimit(LOG_BACKLOG))
   const { statsdAddress, dogstatsdAddress, dogstatsdTags, retryFailedConnection: retry } = config

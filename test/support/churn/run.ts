@@ -4,6 +4,7 @@
  */
 import { type Random, seededRandom } from '../../../src/base/random.ts'
 import type { Millis } from '../../../src/base/text/units.ts'
+import { TOMBSTONE_BIN_MS, TOMBSTONE_TTL_MS } from '../../../src/core/leader/tombstones.ts'
 import { failingAgents, leavingAgents } from './agents.ts'
 import * as catalog from './catalog.ts'
 import { type ChurnCluster, call, type Figure, flushLog, SERIES_RETENTION_MS, until } from './cluster.ts'
@@ -97,6 +98,8 @@ class ChurnRun {
     const detection = await detectionTime(this.nextCycle())
     // Twice, because a leader that is elected after the first time starts its own timers.
     for (let n = 0; n < 2 && cluster.skip !== undefined; n++) await this.#skip(FORGETTING_MS)
+    // Their timers stand still while a machine is suspended.
+    if (cluster.skip !== undefined) await cluster.sleep(TOMBSTONE_TTL_MS + TOMBSTONE_BIN_MS)
     const quietUntil = cluster.now() + 2 * SERIES_RETENTION_MS
     await flushLog(cluster)
     await cluster.sleep(Math.max(0, quietUntil - cluster.now()))
