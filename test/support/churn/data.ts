@@ -72,7 +72,8 @@ export const tokens: Churn = async (cycle) => {
   })
   const { client } = cycle.cluster
   await cycle.call(`PUT /v1/kv/${Name}/0`, 'x', client, SecretID)
-  await cycle.call(`GET /v1/health/service/${Name}?cached`, '', client, SecretID)
+  // Any server may answer, and one that lags does not know the token yet.
+  await cycle.until(`/v1/health/service/${Name}?cached`, Array.isArray, client, SecretID)
   await cycle.call(`DELETE /v1/kv/${Name}/0`, '', client, SecretID)
   // A token that never existed.
   await cycle.cluster.send(cycle.anyAgent(), `GET /v1/kv/${Name}/0`, '', cycle.uuid())
