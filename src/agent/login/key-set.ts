@@ -1,9 +1,10 @@
 /** Fetches and caches a JSON Web Key Set (RFC 7517). */
 import type { Log } from '../../base/logging/log.ts'
-import type { Instant, Millis } from '../../base/text/units.ts'
+import type { Millis } from '../../base/text/units.ts'
 import { withoutPassword } from '../../base/text/without-password.ts'
-import type { OutboundRequest, OutboundResponse } from '../../host/host.ts'
+import type { Host, OutboundRequest, OutboundResponse } from '../../host/host.ts'
 import { threadScheduler } from '../../host/scheduler.ts'
+import { settledWithin } from '../../host/sleep.ts'
 import { JsonError } from '../../wire/json/decode.ts'
 import { noUsableKeyError, type PublishedKey, readJwks, usableKeys } from './jwk.ts'
 import { headerOf, isSignedBy, jsonOf, jwtFormatError } from './signatures.ts'
@@ -41,9 +42,8 @@ export interface KeySet {
   verify(token: string): Promise<void>
 }
 
-export interface KeySetDeps {
+export interface KeySetDeps extends Pick<Host, 'now' | 'wake'> {
   send: SendRequest
-  now(): Instant
   log: Pick<Log, 'error'>
 }
 
@@ -52,6 +52,8 @@ const DEFAULT_TTL_MS: Millis = 300_000
 const TTL_MS_MAX: Millis = 3_600_000
 /** While the server fails, expired keys stay in use and are refreshed this often. */
 const ERROR_BACKOFF_MS: Millis = 60_000
+/** For how long after its start a refresh delays the logins that an expired key verifies. It then goes on without them. */
+const REFRESH_WAIT_MS: Millis = 2_000
 /** Rate limit on key fetches caused by a JWT that no cached key verifies, since anyone can send such a JWT. */
 const MISS_INTERVAL_MS: Millis = 5_000
 const MISS_BURST = 3
@@ -60,14 +62,17 @@ const FRESH_MISS_INTERVAL_MS: Millis = 30_000
 
 const UNKNOWN_KEY = 'failed to verify id token signature'
 
-export function remoteKeySet({ send, now, log }: KeySetDeps, url: string, ca: string): KeySet {
+export function remoteKeySet(deps: KeySetDeps, url: string, ca: string): KeySet {
+  const { send, now, log } = deps
   let keys: PublishedKey[] = []
   let expiresAt = Number.NEGATIVE_INFINITY
   let nextMissFetchAt = Number.NEGATIVE_INFINITY
   let lastError: Error | undefined
   let inFlight: Promise<void> | undefined
+  let fetchStartedAt = 0
 
   async function fetchKeys(): Promise<void> {
+    fetchStartedAt = now()
     const { failure, json, headers } = await getJson(send, url, ca).catch((error: Error) => {
       const what = error instanceof JsonError ? 'failed to decode keys:' : 'get keys failed'
       throw new Error(`fetching keys oidc: ${what} ${error.message}`, { cause: error })
@@ -98,6 +103,12 @@ export function remoteKeySet({ send, now, log }: KeySetDeps, url: string, ca: st
     return inFlight
   }
 
+  async function refreshUnlessSlow(): Promise<void> {
+    const refreshed = refresh()
+    const leftMs = fetchStartedAt + REFRESH_WAIT_MS - now()
+    if (leftMs > 0) await settledWithin(deps, leftMs, refreshed)
+  }
+
   function allowMissFetch(): boolean {
     if (now() < nextMissFetchAt) return false
     nextMissFetchAt = Math.max(nextMissFetchAt, now() - (MISS_BURST - 1) * MISS_INTERVAL_MS) + MISS_INTERVAL_MS
@@ -120,7 +131,8 @@ export function remoteKeySet({ send, now, log }: KeySetDeps, url: string, ca: st
       const verifiesWith = (all: PublishedKey[]) => isSignedBy(token, usableKeys(named(all)))
       const cached = keys
       const hit = await verifiesWith(cached)
-      if (hit ? now() >= expiresAt : inFlight !== undefined || allowMissFetch()) await refresh()
+      if (hit && now() >= expiresAt) await refreshUnlessSlow()
+      if (!hit && (inFlight !== undefined || allowMissFetch())) await refresh()
       if (keys === cached ? hit : await verifiesWith(keys)) return
       const reason = noUsableKeyError(named(keys))
       throw lastError ?? new Error(reason === undefined ? UNKNOWN_KEY : `${UNKNOWN_KEY}: ${reason}`)

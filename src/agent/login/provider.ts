@@ -3,7 +3,7 @@
  * verify.go, whose error texts are used.
  */
 import { quoteGo } from '../../base/go/quote.ts'
-import { audienceError, type Payload, refused } from '../../core/login/claims.ts'
+import { audienceError, type Payload, refused, registeredOfIdToken } from '../../core/login/claims.ts'
 import type { TokenConfig } from '../../core/login/config.ts'
 import { JsonError } from '../../wire/json/decode.ts'
 import { getJson, type KeySet, type KeySetDeps, remoteKeySet } from './key-set.ts'
@@ -54,7 +54,8 @@ export async function verifyIdToken(
   const invalid = (reason: string) => refused(`error validating signature: ${reason}`)
   const malformed = jwtFormatError(token)
   if (malformed !== undefined) throw invalid(`oidc: malformed jwt: ${malformed}`)
-  const { payload, claims } = readClaims(token, (reason) => invalid(`oidc: failed to unmarshal claims: ${reason}`))
+  const unreadable = (reason: string) => invalid(`oidc: failed to unmarshal claims: ${reason}`)
+  const { payload, claims } = readClaims(token, unreadable, registeredOfIdToken)
   const { issuer, audience, expires, notBefore } = claims
   if (issuer !== metadata.issuer && issuer !== issuerAlias(metadata.issuer)) {
     const [expected, actual] = [quoteGo(metadata.issuer), quoteGo(issuer)]

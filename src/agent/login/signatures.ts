@@ -103,10 +103,10 @@ export interface ParsedClaims {
 }
 
 /** @param makeError builds the error to throw if parsing fails */
-export function readClaims(token: string, makeError: (reason: string) => Error): ParsedClaims {
+export function readClaims(token: string, makeError: (reason: string) => Error, read = registeredOf): ParsedClaims {
   try {
     const payload = jsonOf(Buffer.from(token.split('.')[1] ?? '', 'base64url'))
-    return { payload, claims: registeredOf(payload) }
+    return { payload, claims: read(payload) }
   } catch (error) {
     throw makeError(messageOf(error))
   }
@@ -142,5 +142,6 @@ export async function isSignedBy(token: string, keys: readonly KeyObject[]): Pro
 
 /** Whether the header marks an extension as critical (RFC 7515 section 4.1.11), other than `b64` with its default. */
 function needsExtension({ crit, b64 }: ReturnType<typeof headerOf>): boolean {
-  return crit !== undefined && !(Array.isArray(crit) && crit.length === 1 && crit[0] === 'b64' && b64 === true)
+  if (crit === undefined || crit === null) return false
+  return !Array.isArray(crit) || crit.some((name) => name !== 'b64' || b64 !== true)
 }

@@ -29,9 +29,11 @@ function setUp(
     date: Date.now,
     random: seededRandom(1),
     wake(at: number, run: () => void) {
-      clock.now = at
-      queueMicrotask(run)
-      return () => {}
+      const timer = setImmediate(() => {
+        clock.now = at
+        run()
+      })
+      return () => clearImmediate(timer)
     },
     async fetch(request: OutboundRequest): Promise<OutboundResponse> {
       requests.push(request)
@@ -81,12 +83,12 @@ suite('the JWKS cache', () => {
   const [one, two] = [newKey('one'), newKey('two')]
 
   function withKeys(headers: Reply['headers'] = {}, members: object = {}) {
-    const server = { keys: [one], status: 200 }
-    const { login, ...rest } = setUp('jwt', { JWKSURL: 'http://127.0.0.1/keys' }, () => ({
-      status: server.status,
-      headers,
-      json: { keys: server.keys.map((key) => ({ ...publicJwk(key), ...members })) },
-    }))
+    const server = { keys: [one], status: 200, resumed: Promise.resolve() }
+    const { login, ...rest } = setUp('jwt', { JWKSURL: 'http://127.0.0.1/keys' }, async () => {
+      await server.resumed
+      const keys = server.keys.map((key) => ({ ...publicJwk(key), ...members }))
+      return { status: server.status, headers, json: { keys } }
+    })
     return { ...rest, server, login: async (key: SigningKey) => login(await sign(key, {})) }
   }
 
@@ -137,6 +139,21 @@ suite('the JWKS cache', () => {
     await assert.rejects(login(two), /get keys failed: 503/)
     Object.assign(server, { status: 200, keys: [two] })
     clock.now += 60_000
+    await assert.rejects(login(one), BAD_SIGNATURE)
+  })
+
+  test('waits for a stalled server once, for 2 s, and takes its keys when it resumes', async () => {
+    const { login, server, clock, requests } = withKeys({ 'cache-control': 'no-cache' })
+    await login(one)
+    const { promise, resolve: resume } = Promise.withResolvers<void>()
+    Object.assign(server, { resumed: promise, keys: [two] })
+    const before = requests.length
+    await login(one)
+    await login(one)
+    assert.deepEqual([clock.now, requests.length - before], [2000, 1])
+    const waiting = login(two)
+    resume()
+    await waiting
     await assert.rejects(login(one), BAD_SIGNATURE)
   })
 
@@ -223,9 +240,14 @@ suite('signatures', () => {
       ...['none', 'HS256', 'ES256', 'EdDSA', 'toString', undefined].map((alg) => ({ alg })),
       { alg: 'RS256', crit: ['exp'], exp: 1 },
       { alg: 'RS256', crit: ['b64'], b64: false },
+      { alg: 'RS256', crit: 'b64', b64: true },
     ]) {
       await assert.rejects(login(byRsa(header)), /no known key/, JSON.stringify(header))
     }
+  })
+
+  test('verify with an empty list of critical extensions', async () => {
+    await withPems(short.publicKey).login(byRsa({ alg: 'RS256', crit: [] }))
   })
 
   test('name the reason if a key is unusable, and need one usable key', async () => {
@@ -287,6 +309,17 @@ suite('the Kubernetes API', () => {
       "request to an auth method's provider failed: EOF",
     ])
   })
+})
+
+test('with discovery, the expiry of a JWT may be a number in a string', async () => {
+  const [key, iss] = [newKey('one', 'RS256'), 'https://sso.example']
+  const { login } = setUp('jwt', { OIDCDiscoveryURL: iss }, ({ url }) => ({
+    json: url.endsWith('/keys') ? { keys: [publicJwk(key)] } : { issuer: iss, jwks_uri: `${iss}/keys` },
+  }))
+  const expiringAt = async (exp: string) => login(await sign(key, { iss, exp }))
+  await expiringAt(String(Math.floor(Date.now() / 1000) + 3600))
+  await assert.rejects(expiringAt('1000'), /token is expired/)
+  for (const exp of ['', 'Infinity', '0x7fffffffff']) await assert.rejects(expiringAt(exp), /expected number value/)
 })
 
 suite('an issuer without a scheme', () => {

@@ -37,6 +37,13 @@ export function registeredOf({ iss = '', aud = [], exp, nbf, iat }: Payload): Re
   return { issuer: iss, audience, expires, notBefore, issuedAt }
 }
 
+/** As `registeredOf`, but a time may also be a number in a string, which some providers send and go-oidc accepts. */
+export function registeredOfIdToken(payload: Payload): RegisteredClaims {
+  const timeOf = (time: unknown) =>
+    typeof time === 'string' && /^\d{1,15}(?:\.\d{1,15})?$/.test(time) ? Number(time) : time
+  return registeredOf({ ...payload, exp: timeOf(payload.exp), nbf: timeOf(payload.nbf), iat: timeOf(payload.iat) })
+}
+
 /** Default leeway for deriving a missing `exp` or `nbf` claim. */
 const LEEWAY_S = 150
 /** Default allowed clock skew. */
