@@ -15,6 +15,15 @@ suite('leaf certificates', () => {
     assert.deepEqual(signed, [id('web'), id('web'), id('db')])
   })
 
+  test('of another datacenter are signed there, and cached apart', async () => {
+    const { get, signed } = setUpLeafCerts()
+    for (const datacenter of ['dc2', 'dc1', 'dc2', '']) await get({ datacenter })
+    assert.deepEqual(
+      signed,
+      ['dc2', 'dc1'].map((dc) => `spiffe://x.consul/ns/default/dc/${dc}/svc/web`),
+    )
+  })
+
   test('are dropped after three days without a request', async () => {
     const { get, advance, setRateLimited } = setUpLeafCerts()
     await get()

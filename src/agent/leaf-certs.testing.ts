@@ -24,23 +24,29 @@ export function setUpLeafCerts() {
   let limited = false
   let unreachable = false
   const tokens: string[] = []
+  /** Each datacenter has its own signing key. */
+  const signerIn = (datacenter: string) => (datacenter === 'dc1' ? root.id : `${root.id} in ${datacenter}`)
   const watchers = new Set<() => void>()
-  const roots = () => ({
+  const roots = (datacenter: string) => ({
     Index: root.index,
     KnownLeader: true,
     LastContact: 0,
     ActiveRootID: root.id,
     TrustDomain: 'x.consul',
-    Roots: [{ ID: root.id, Active: true, SigningKeyID: root.id }],
+    Roots: [{ ID: root.id, Active: true, SigningKeyID: signerIn(datacenter) }],
   })
-  const cached = async (_: string, args: { MinQueryIndex: number }, { signal }: { signal?: CancelSignal }) => {
+  const cached = async (
+    _: string,
+    args: { Datacenter: string; MinQueryIndex: number },
+    { signal }: { signal?: CancelSignal },
+  ) => {
     if (args.MinQueryIndex >= root.index) {
       await new Promise<void>((done) => {
         watchers.add(done)
         signal?.addEventListener('abort', done)
       })
     }
-    return { reply: roots(), hit: true, ageMs: 0 }
+    return { reply: roots(args.Datacenter), hit: true, ageMs: 0 }
   }
   const tasks = {
     request: ({ names }: { names: { value: string }[] }) => ({ request: names.at(-1)!.value, privateKey: 'key' }),
@@ -59,13 +65,13 @@ export function setUpLeafCerts() {
       run: async (task: keyof typeof tasks, options: never) => tasks[task](options),
     } as unknown as CertSigner,
     caller: {
-      async call(_: string, { CSR, Token }: { CSR: string; Token: string }) {
+      async call(_: string, { Datacenter, CSR, Token }: { Datacenter: string; CSR: string; Token: string }) {
         if (unreachable) throw new ConsulError('no-servers')
         if (limited) throw refused('Rate limit reached, try again later', 'signing-rate-limited')
         signed.push(CSR)
         tokens.push(Token)
         const now = host.date() - skewMs
-        const facts = { signerId: root.id, notBefore: now, notAfter: now + LIFE_MS }
+        const facts = { signerId: signerIn(Datacenter), notBefore: now, notAfter: now + LIFE_MS }
         const ModifyIndex = 10 + signed.length
         return { CertPEM: JSON.stringify(facts), ModifyIndex, ValidBefore: timeOf(facts.notAfter) }
       },

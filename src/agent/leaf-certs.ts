@@ -35,6 +35,8 @@ interface Entry {
   key: string
   /** Undefined for the agent's own certificate. */
   service: string | undefined
+  /** The datacenter that signs it. */
+  datacenter: string
   issued: IssuedCert | undefined
   /** Key ID of the signing CA. */
   signerId: string
@@ -75,7 +77,9 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
   const ended = new AbortController()
 
   function touch(request: LeafRequest): Entry {
+    const signedIn = request.datacenter || datacenter
     const key = JSON.stringify([
+      signedIn,
       request.service,
       request.agent,
       request.meshGateway === true,
@@ -86,6 +90,7 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
       pending.get(key) ?? {
         key,
         service: request.meshGateway ? 'mesh-gateway' : request.agent === undefined ? request.service : undefined,
+        datacenter: signedIn,
         issued: undefined,
         signerId: '',
         notAfter: 0,
@@ -111,9 +116,9 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
     }
   }
 
-  async function roots(after = 0, waitMs = WAIT_MS, signal?: CancelSignal): Promise<IndexedCaRoots> {
+  async function roots(entry: Entry, after = 0, waitMs = WAIT_MS, signal?: CancelSignal): Promise<IndexedCaRoots> {
     const blocking = { MinQueryIndex: after, MaxQueryTime: waitMs * NANOS_PER_MS }
-    const { reply } = await cache.get('ConnectCA.Roots', { Datacenter: datacenter, ...blocking }, { signal })
+    const { reply } = await cache.get('ConnectCA.Roots', { Datacenter: entry.datacenter, ...blocking }, { signal })
     return reply
   }
 
@@ -141,8 +146,8 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
   }
 
   async function issue(entry: Entry, request: LeafRequest): Promise<void> {
-    const { TrustDomain: domain } = await roots()
-    const at = { host: domain, partition: 'default', datacenter }
+    const { TrustDomain: domain } = await roots(entry)
+    const at = { host: domain, partition: 'default', datacenter: entry.datacenter }
     const id: MeshId = request.meshGateway
       ? { kind: 'mesh-gateway', ...at }
       : request.agent === undefined
@@ -152,7 +157,7 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
     const csr = await signer.run('request', { names, authority: false, keyType: 'ec', keyBits: 256 })
     try {
       const signed = await caller.call('ConnectCA.Sign', {
-        Datacenter: datacenter,
+        Datacenter: entry.datacenter,
         CSR: csr.request,
         Token: request.token,
       })
@@ -196,7 +201,7 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
     entry.waiters.add(end)
     const cancelDue = wakeAtDate(host, due, end)
     const ms = Math.min(leftMs, Math.max(0, due - host.date()))
-    const change = roots(known.Index, ms, done.signal).catch(() => sleep(host, ms, done.signal))
+    const change = roots(entry, known.Index, ms, done.signal).catch(() => sleep(host, ms, done.signal))
     await Promise.race([change, sleep(host, ms, done.signal)])
     for (const signal of [ended.signal, callerSignal]) signal?.removeEventListener('abort', end)
     entry.waiters.delete(end)
@@ -212,7 +217,7 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
       if (before === undefined) await renew(entry, request)
       for (;;) {
         if (ended.signal.aborted || callerSignal?.aborted) throw new ConsulError('shutting-down')
-        const known = await roots()
+        const known = await roots(entry)
         const due = dueAt(entry, known, request.index > 0)
         if (due <= host.date()) await renew(entry, request)
         const issued = entry.issued!

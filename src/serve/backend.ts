@@ -161,6 +161,8 @@ export interface LeafRequest {
   agent?: string
   /** Set instead of `service` to request the certificate of the datacenter's mesh gateways. */
   meshGateway?: boolean
+  /** The datacenter that signs it and that its identity names; the agent's own by default. */
+  datacenter?: string
   /** Additional DNS and IP subject alternative names. */
   names: { type: 'dns' | 'ip'; value: string }[]
   token: string

@@ -26,12 +26,13 @@ import { type AccessCheck, whileAuthorized } from '../../framework/revocation.ts
 export async function leaf(exchange: Exchange): Promise<HttpResponse> {
   refuseOtherNamespace(exchange)
   const { backend, rest: service } = exchange
-  const { MinQueryIndex: index = 0, MaxQueryTime = 0, Token = '' } = readOptions(exchange)
+  const { MinQueryIndex: index = 0, MaxQueryTime = 0, Token = '', Datacenter = '' } = readOptions(exchange)
   requireLeafName(service)
   // Check on every request, so that a cached certificate is not returned after the token has lost its permission.
   const check: AccessCheck = (authz) => requirePermission(authz, 'service', 'write', service)
   check(await authorizer(exchange))
-  const request = { service, names: [], token: Token, index, waitMs: MaxQueryTime / NANOS_PER_MS }
+  const waitMs = MaxQueryTime / NANOS_PER_MS
+  const request = { service, datacenter: Datacenter, names: [], token: Token, index, waitMs }
   const { issued, hit } = await whileAuthorized(exchange, check, (signal) => backend.leaf(request, { signal }))
   const response = jsonCompact(exchange, issuedCertJson(issued))
   response.headers.push('X-Cache', hit ? 'HIT' : 'MISS', 'X-Consul-Index', String(issued.ModifyIndex))
