@@ -16,6 +16,7 @@ import {
   list,
   map,
   nanos,
+  onceUnknown,
   plainStruct,
   pointer,
   skipJson,
@@ -86,7 +87,7 @@ export const aclToken = plainStruct('ACLToken', {
   /** The bearer secret, and the key of the row. */
   SecretID: always(string),
   /** A label for people. It need not be unique. */
-  Name: sparse(string),
+  Name: onceUnknown(string),
   Description: always(string),
   Policies: list(aclLink),
   Roles: list(aclLink),
@@ -157,7 +158,7 @@ export const aclAuthMethod = withJsonOrder(
     Description: string,
     MaxTokenTTL: duration,
     TokenLocality: string,
-    TokenNameFormat: sparse(string),
+    TokenNameFormat: onceUnknown(string),
     Config: always(map(untyped)),
     ...RAFT_INDEX_FIELDS,
   }),

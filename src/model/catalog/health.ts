@@ -12,6 +12,7 @@ import {
   map,
   nanos,
   nonNullList,
+  onceUnknown,
   plainStruct,
   skipFilter,
   sparse,
@@ -67,7 +68,7 @@ export const healthCheckDefinition = withJsonOrder(
     ...BASE_CHECK_SETTINGS,
     ...allSparse(ADDED_CHECK_SETTINGS),
     /** With the type `session`: the check passes while a session of this name lives on its node. */
-    SessionName: sparse(string),
+    SessionName: onceUnknown(string),
   }),
   [
     'Interval',
