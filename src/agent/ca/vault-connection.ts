@@ -9,6 +9,7 @@ import { type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import { type BackoffPolicy, backoffMs } from '../../base/time/backoff.ts'
 import type { Host, OutboundRequest, OutboundResponse } from '../../host/host.ts'
 import { resolveLocation } from '../../host/http-client/redirects.ts'
+import { connectionFailure } from '../../host/http-client/request-error.ts'
 import { type HttpUrl, parseUrl, serializeUrl } from '../../host/http-client/url.ts'
 import { sleep } from '../../host/sleep.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -96,13 +97,21 @@ export async function connectToVault(settings: VaultSettings, deps: VaultConnect
     }
   }
 
-  return async (request) => {
-    let response = await attempt(request)
-    for (let retries = 0; retries < retriesMax && isRetryable(request, response); retries++) {
+  async function send(request: VaultRequest): Promise<OutboundResponse> {
+    for (let retries = 0; ; retries++) {
+      const outcome = attempt(request)
+      const mayRetry = await outcome.then(
+        (response) => isRetryable(request, response),
+        (error) => isRetryableError(request, error),
+      )
+      if (!mayRetry || retries === retriesMax) return outcome
       await sleep(host, backoffMs(BACKOFF, retries + 1, host.random.float()), stopped)
-      if (stopped.aborted) break
-      response = await attempt(request)
+      if (stopped.aborted) return outcome
     }
+  }
+
+  return async (request) => {
+    const response = await send(request)
     if (response.status >= 300) throw new VaultError(request, response)
     // Vault says "nothing" with 204. A proxy that ends bodies by closing the connection can lose one without an error.
     if (response.status === 200 && response.body.length === 0) {
@@ -115,6 +124,11 @@ export async function connectToVault(settings: VaultSettings, deps: VaultConnect
 /** A node that lags (412) or throttles (429) has done nothing. After a 5xx, the request may have taken effect. */
 function isRetryable({ isNotRepeatable }: VaultRequest, { status }: OutboundResponse): boolean {
   return status === 412 || status === 429 || (status >= 500 && status !== 501 && !isNotRepeatable)
+}
+
+function isRetryableError({ isNotRepeatable }: VaultRequest, error: unknown): boolean {
+  const failure = connectionFailure(error)
+  return failure === 'unopened' || (failure === 'lost' && !isNotRepeatable)
 }
 
 /** Cleans and escapes the path, whose parts come from the CA configuration. @throws if it leads out of the API */

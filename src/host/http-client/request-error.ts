@@ -21,3 +21,16 @@ export function describeRequestError(url: HttpUrl, error: unknown): string {
   if (syscall === 'connect' || syscall === 'getaddrinfo') return dialErrorText('tcp', fullAddress(url), error)
   return handshakeErrorText(error)
 }
+
+/**
+ * Classifies the error of a request by what became of its connection. Timeouts, untrusted certificates and malformed
+ * responses are neither kind.
+ * @returns `unopened` if nothing was sent, and `lost` if the server may have acted on the request
+ */
+export function connectionFailure(error: unknown): 'unopened' | 'lost' | undefined {
+  if (!(error instanceof Error)) return undefined
+  const { code, syscall } = errorFields(error)
+  if (syscall === 'connect' || syscall === 'getaddrinfo') return 'unopened'
+  const isLost = code === 'ECONNRESET' || code === 'EPIPE' || /(?:^|unexpected )EOF$/.test(error.message)
+  return connectionFailure(error.cause) ?? (isLost ? 'lost' : undefined)
+}

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import type { AddressInfo, Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
@@ -100,9 +100,10 @@ suite('the Vault CA', { timeout: 120_000, skip: NO_VAULT }, () => {
       const local = configWith({ Address: proxy.address })
       const server = await startLeader(local)
       const { ID } = server.activeRoot()
-      let faults = 1
-      proxy.fault = ({ url, socket }) => url === `/v1/${local.RootPKIPath}/ca/pem` && faults-- > 0 && socket.end(head)
+      let isFaulty = true
+      proxy.fault = ({ url, socket }) => url === `/v1/${local.RootPKIPath}/ca/pem` && isFaulty && socket.end(head)
       await assert.rejects(server.configure({ ...local, LeafCertTTL: '48h' }))
+      isFaulty = false
       await server.configure({ ...local, LeafCertTTL: '48h' })
       assert.deepEqual([await issuersOf(local), server.activeRoot().ID], [1, ID])
     })
@@ -123,6 +124,20 @@ suite('the Vault CA', { timeout: 120_000, skip: NO_VAULT }, () => {
     for (const status of [400, 501]) await assert.rejects(leafAfter(server, status), new RegExp(`: ${status} `))
     const impatient = await startLeader(configWith({ Address: proxy.address }), { VAULT_MAX_RETRIES: '0' })
     await assert.rejects(leafAfter(impatient, 412), /412 Precondition Failed/)
+  })
+
+  test('retries after a lost connection, unless the request generates a key', async (t) => {
+    const proxy = await startProxy(t)
+    const server = await startLeader(configWith({ Address: proxy.address }))
+    const losses = [(socket: Socket) => socket.resetAndDestroy(), (socket: Socket) => socket.end()]
+    proxy.fault = ({ socket }) => losses.shift()?.(socket)
+    assert.ok(chainsTo(await server.leaf(), server.activeRoot().RootCert))
+
+    proxy.fault = async ({ url, socket }, _, forward) =>
+      url!.endsWith('/root/generate/internal') && (await forward()) && socket.end()
+    const config = configWith({ Address: proxy.address })
+    await assert.rejects(server.configure(config), /EOF/)
+    assert.equal(await issuersOf(config), 1)
   })
 
   test('creates one root although the response to that is a server error', async (t) => {
