@@ -36,7 +36,7 @@ import {
   requireOwnRoot,
 } from './primary.ts'
 import type { Provider } from './provider.ts'
-import { adoptPrimaryRoot } from './secondary.ts'
+import { adoptPrimaryRoot, reportLostRoot } from './secondary.ts'
 import { makeLeafSigner, type Sign } from './signing.ts'
 import { type CaState, makeCaState } from './state.ts'
 import { vaultProvider } from './vault.ts'
@@ -113,7 +113,14 @@ export class CaManager {
         caller.call('ConnectCA.Roots', { ...blocking, Datacenter: config.primaryDatacenter }, { signal }),
       onReply: async ({ Roots, ActiveRootID }) => {
         const root = Roots?.find(({ ID }) => ID === ActiveRootID)
-        if (root !== undefined) await this.#serialize(() => this.#syncFromPrimary(startedTerm, root))
+        if (root === undefined) return
+        try {
+          await this.#serialize(() => this.#syncFromPrimary(startedTerm, root))
+        } catch (error) {
+          // The provider may be what has failed, and its error is the one to report.
+          await reportLostRoot({ ...this.#deps, rows: this.#rows }, this.#provider, Roots ?? []).catch(() => {})
+          throw error
+        }
       },
       onError: (error) =>
         log.warn('failed to get an intermediate certificate from the primary datacenter, will retry', {

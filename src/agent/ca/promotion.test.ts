@@ -104,6 +104,25 @@ suite('the CA of a promoted secondary datacenter', { timeout: 60_000 }, () => {
   }
 })
 
+test('a secondary logs that its primary has lost the root of its leaves', { timeout: 60_000 }, async () => {
+  const { dc1, dc2 } = await promoted()
+  const [dc3, restored] = [makeCaServer(dc1), makeCaServer(dc1)]
+  for (const server of [dc3, restored]) {
+    await server.start()
+    await follows(server, dc1)
+  }
+  const reportsLoss = () => dc3.logged.some((line) => /does not trust the root/.test(line))
+  await dc2.force()
+  await dc3.follow(dc2)
+  await follows(dc3, dc2)
+  assert.ok(!reportsLoss())
+  // Like dc2 after the restore of a snapshot from before its rotation.
+  await restored.follow(undefined)
+  await dc3.follow(restored)
+  await until('the error', async () => reportsLoss())
+  await signsUnder(dc3, dc2.activeRoot().RootCert)
+})
+
 suite('the CA of the former primary datacenter', { timeout: 60_000 }, () => {
   test('signs with its root until the new primary has one, and then follows that', async () => {
     const { dc1, dc2, first } = await promoted()

@@ -55,3 +55,23 @@ export async function adoptPrimaryRoot(
     throw error
   }
 }
+
+/**
+ * Logs an error if leaf certificates are signed under a root that the primary has lost, as by the restore of a snapshot.
+ * Signing goes on, because this datacenter's own proxies still trust that root.
+ */
+export async function reportLostRoot(
+  { rows, signer, log }: Pick<SecondaryDeps, 'rows' | 'signer' | 'log'>,
+  provider: Provider | undefined,
+  primaryRoots: readonly CaRoot[],
+): Promise<void> {
+  const signing = await provider?.signingCert()
+  if (!signing) return
+  const { keyId } = await signer.run('factsOf', signing)
+  const own = rows.roots().find(({ SigningKeyID }) => SigningKeyID === keyId)
+  if (own === undefined || primaryRoots.some(({ ID }) => ID === own.ID)) return
+  log.error(
+    "the primary datacenter does not trust the root of this datacenter's leaf certificates, and signs no new intermediate: mesh traffic with it fails until it does",
+    { root: own.ID },
+  )
+}
