@@ -34,15 +34,16 @@ export class EventRing {
     if (LTime < this.#timeMin || isTooOld(LTime, this.clock.time, this.#slots.length)) return false
     const position = LTime % this.#slots.length
     const slot = this.#slots[position]!
-    const event = { Name, Payload }
+    // The payload of a local event is a slice of the encoder's buffer, which it must not keep alive.
+    const event = () => ({ Name, Payload: Payload && new Uint8Array(Payload) })
     if (slot === null || slot.LTime !== LTime) {
-      this.#slots[position] = { LTime, Events: [event] }
+      this.#slots[position] = { LTime, Events: [event()] }
       this.latest = Math.max(this.latest, LTime)
       return true
     }
     if (slot.Events.some((seen) => seen.Name === Name && sameBytes(seen.Payload, Payload))) return false
     if (slot.Events.length >= SLOT_EVENTS_MAX) return false
-    slot.Events.push(event)
+    slot.Events.push(event())
     return true
   }
 
