@@ -17,6 +17,13 @@ test('folders are created inside data_dir only, also in dev mode', async (t) => 
   assert.deepEqual(readdirSync(root, { recursive: true }).sort(), ['data', 'data/logs', 'data/run'])
 })
 
+test('a file may lie in a parent of data_dir that does not exist yet', async (t) => {
+  const root = mkdtempSync(join(tmpdir(), 'proconsul-outputs-'))
+  t.after(() => rmSync(root, { recursive: true }))
+  await makeOutputFolders(load(`-data-dir=${root}/node/data`, `-pid-file=${root}/node/pid`).config)
+  assert.deepEqual(readdirSync(root, { recursive: true }).sort(), ['node', 'node/data'])
+})
+
 test("the agent's own files are told from configuration with the same extension", () => {
   const audit = '-hcl=audit { enabled = true sink "a" { path = "conf/audit.json" } }'
   const { config } = load('-data-dir=conf', '-log-file=./conf/log.json', '-pid-file=conf/pid.json', audit)

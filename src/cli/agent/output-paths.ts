@@ -1,4 +1,5 @@
 /** The files that the configuration tells the agent to write. They may lie in its data or configuration directory. */
+import { existsSync } from 'node:fs'
 import { basename, dirname, isAbsolute, relative, resolve, sep } from 'node:path'
 import { STATE_FILES } from '../../agent/config/input/files.ts'
 import { settingAt } from '../../agent/config/input/settings.ts'
@@ -8,16 +9,21 @@ import { makeDataFolder } from '../../host/disk/disk.ts'
 import { rotatedNames } from '../../host/disk/log-path.ts'
 import { LOG_EXTENSION, logFilePath } from './log-file.ts'
 
-/** The agent creates `data_dir`, so nobody else can have prepared a folder in it. @throws DiskError */
+/** The agent creates `data_dir` and its parents, so nobody else can have prepared a folder there. @throws DiskError */
 export async function makeOutputFolders(config: RuntimeConfig): Promise<void> {
   // Dev mode stores nothing there, but Consul's creates the directory too.
   const dataDir = String(settingAt(config.settings, 'data_dir') ?? '')
   if (dataDir === '') return
   for (const path of outputPaths(config)) {
-    const inner = relative(dataDir, dirname(path))
-    const isInside = inner.split(sep)[0] !== '..' && !isAbsolute(inner)
-    if (isInside) await makeDataFolder(dirname(path))
+    const folder = dirname(path)
+    if (contains(dataDir, folder)) await makeDataFolder(folder)
+    else if (contains(folder, dataDir) && !existsSync(folder)) await makeDataFolder(dataDir)
   }
+}
+
+function contains(outer: string, path: string): boolean {
+  const inner = relative(outer, path)
+  return inner.split(sep)[0] !== '..' && !isAbsolute(inner)
 }
 
 /** Whether the agent writes this file, so that a change of it is no reason to reload. */
