@@ -11,16 +11,24 @@ import { requirePermission } from '../../core/acl/denied.ts'
 import type { SerfMember } from '../../core/gossip/roster.ts'
 import { serverInfo } from '../../core/gossip/servers.ts'
 import { diskUsage, fileDescriptors } from '../../host/process/usage.ts'
-import type { AgentReport, Diagnostician, OwnCertificate, ServerReport } from '../../model/cluster/diagnostics.ts'
+import type {
+  AgentReport,
+  DiagnoseRequest,
+  Diagnostician,
+  OwnCertificate,
+  ServerReport,
+} from '../../model/cluster/diagnostics.ts'
 import { kindOf } from '../../model/errors.ts'
 import type { Pool } from '../rpc/pool.ts'
 import type { ExpiryMonitor } from '../tls/expiry.ts'
 import { type LinksDeps, linkTester, otherServers } from './links.ts'
 import { PROBE_MS, within } from './probes.ts'
-import { examineTokens, type TokensDeps } from './tokens.ts'
+import { examineTokens, NO_TOKENS, type TokensDeps } from './tokens.ts'
 
 /** A server's report includes its own probes. */
 const REPORT_MS: Millis = PROBE_MS + 3_000
+/** A server that is down must not hold up `consul status`. */
+const BRIEF_REPORT_MS: Millis = 500
 
 export interface DiagnosticsDeps extends LinksDeps, Omit<TokensDeps, 'host'> {
   registry: Pick<Registry, 'gaugeValue'>
@@ -42,9 +50,11 @@ export function makeDiagnostician(deps: DiagnosticsDeps): Diagnostician {
     return authorizer
   }
 
-  async function report(token: string, from: string): Promise<AgentReport> {
-    const viewer = await authorize(token)
-    const [tokens, Links, Disk] = await Promise.all([examineTokens(deps, viewer), testLinks(from), diskOf(deps)])
+  async function report({ Token = '', Brief, From }: DiagnoseRequest): Promise<AgentReport> {
+    const viewer = await authorize(Token)
+    const [tokens, Links, Disk] = Brief
+      ? [NO_TOKENS, [], undefined]
+      : await Promise.all([examineTokens(deps, viewer), testLinks(From), diskOf(deps)])
     const Files = fileDescriptors()
     return {
       Node: config.nodeName,
@@ -62,32 +72,29 @@ export function makeDiagnostician(deps: DiagnosticsDeps): Diagnostician {
 
   return {
     report,
-    async withServers(token) {
-      await authorize(token)
-      const servers = Promise.all(otherServers(deps).map((member) => serverReport(deps, member, token)))
-      const [Agent, Servers] = await Promise.all([report(token, config.nodeName), servers])
+    async withServers({ Token = '', Brief }) {
+      await authorize(Token)
+      const request = { Datacenter: config.datacenter, Token, Brief, From: config.nodeName }
+      const servers = Promise.all(otherServers(deps).map((member) => serverReport(deps, member, request)))
+      const [Agent, Servers] = await Promise.all([report(request), servers])
       return { Agent: { ...Agent, Time: host.date() }, Servers }
     },
   }
 }
 
 async function serverReport(
-  { config, host, servers }: DiagnosticsDeps,
+  { host, servers }: DiagnosticsDeps,
   member: SerfMember,
-  Token: string,
+  request: DiagnoseRequest,
 ): Promise<ServerReport> {
   const { name: Node, address, proconsul } = serverInfo(member)!
   const without = (reason: string): ServerReport => ({ Node, Error: reason, ClockOffsetMs: 0 })
   if (!proconsul) return without('it runs Consul, which does not report on itself')
-  const args = { Datacenter: config.datacenter, Token, From: config.nodeName }
+  const timeoutMs = request.Brief ? BRIEF_REPORT_MS : REPORT_MS
   const sentAt = host.date()
   try {
     // The timeout of a call does not cover connecting.
-    const reply = await within(
-      host,
-      servers.call(address, 'Operator.Diagnose', args, { timeoutMs: REPORT_MS }),
-      REPORT_MS,
-    )
+    const reply = await within(host, servers.call(address, 'Operator.Diagnose', request, { timeoutMs }), timeoutMs)
     const Report = JSON.parse(reply.Report) as AgentReport
     // The server read its clock between these two times.
     const ClockOffsetMs = Report.Time - Math.min(Math.max(Report.Time, sentAt), host.date())

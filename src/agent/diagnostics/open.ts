@@ -31,7 +31,7 @@ export function lazyDiagnostician(
     return loaded
   }
   return {
-    report: async (token, from) => (await load()).report(token, from),
-    withServers: async (token) => (await load()).withServers(token),
+    report: async (request) => (await load()).report(request),
+    withServers: async (query) => (await load()).withServers(query),
   }
 }

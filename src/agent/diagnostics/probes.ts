@@ -18,12 +18,13 @@ import { type PeersHostDeps, peersHost } from '../tls/dial.ts'
 /** Far above the round trip of a busy cluster, and short enough for two probes in a row within doctor's 15 seconds. */
 export const PROBE_MS: Millis = 4_000
 
-export const NO_RESPONSE = `no response within ${PROBE_MS / 1000}s`
+const noResponse = (ms: Millis) => `no response within ${ms / 1000}s`
+export const NO_RESPONSE = noResponse(PROBE_MS)
 
-/** Rejects with `NO_RESPONSE` if the work takes longer. The work itself goes on. */
+/** Rejects if the work takes longer. The work itself goes on. */
 export async function within<T>(host: Pick<Host, 'now' | 'wake'>, work: Promise<T>, ms = PROBE_MS): Promise<T> {
   if (await settledWithin(host, ms, work)) return work
-  throw new Error(NO_RESPONSE)
+  throw new Error(noResponse(ms))
 }
 
 /** @returns the error's message, or "" for success */

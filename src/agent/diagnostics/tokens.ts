@@ -31,10 +31,12 @@ type TokenFacts = Pick<AgentReport, 'Tokens' | 'IsDefaultTokenPrivileged' | 'Den
 /** @returns the permissions that are missing */
 type Needs = (can: Authorizer, secret: string) => string[] | Promise<string[]>
 
+export const NO_TOKENS: TokenFacts = { Tokens: {}, IsDefaultTokenPrivileged: false, DeniedServices: [] }
+
 /** @param viewer only the services that it may read are reported */
 export async function examineTokens(deps: TokensDeps, viewer: Authorizer): Promise<TokenFacts> {
   const { acl, nodeName, server, datacenter, primaryDatacenter } = deps.config
-  if (!acl.enabled) return { Tokens: {}, IsDefaultTokenPrivileged: false, DeniedServices: [] }
+  if (!acl.enabled) return NO_TOKENS
   const replicates = server && datacenter !== primaryDatacenter
   const needsOfReplication: Needs = (can) => [
     ...unless(can.allowed('acl', 'write', ''), 'acl:write'),

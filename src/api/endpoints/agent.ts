@@ -209,8 +209,11 @@ export interface Agent {
   certificates(options?: RequestOptions): Promise<CertificateReport>
   /** The callers that recently caused the most load on this agent. */
   top(options?: TopOptions): Promise<TopReport>
-  /** What the agent and the servers observe about their ports, tokens and resources. It can take 7 seconds. */
-  diagnostics(options?: RequestOptions): Promise<Diagnostics>
+  /**
+   * What the agent and the servers observe about their ports, tokens and resources. It can take 7 seconds.
+   * @param options `brief`: without the tests of tokens, disks and ports, and so within a second
+   */
+  diagnostics(options?: RequestOptions & { brief?: boolean }): Promise<Diagnostics>
   /**
    * Why a DNS name has its answer on this agent. A Proconsul extension.
    * @param options `relative`: the name lacks the domain. `limit`: how many instances of each group to list
@@ -313,7 +316,7 @@ export function makeAgent(caller: Caller): Agent {
     metricsStream: (options) => stream('/v1/agent/metrics/stream', options),
     certificates: (options) => read('/v1/agent/metrics/certificates', options),
     top: (options) => read('/v1/agent/top', options, topParameters(options)),
-    diagnostics: (options) => read('/v1/agent/diagnostics', options),
+    diagnostics: (options) => read('/v1/agent/diagnostics', options, { brief: options?.brief }),
     explainDns(name, { type, relative, limit, ...options } = {}) {
       return read('/v1/agent/dns/explain', options, { name, type, relative, limit })
     },

@@ -73,11 +73,15 @@ const DAY_MS = 86_400_000
 /** The defaults of `telemetry.certificate`, for a token that may not read the agent's. */
 const THRESHOLDS = { critical_days: 7, warning_days: 30 }
 
-/** Soonest expiry first. A short life is no problem for a certificate whose renewal works. */
+/**
+ * Soonest expiry first. A short life is no problem for a certificate whose renewal works.
+ * @param others those of other agents
+ */
 export function assessCertificates(
   roots: CaRoots | undefined,
   report: CertificateReport | undefined,
   nowMs: number,
+  others: readonly Omit<Certificate, 'severity'>[] = [],
 ): Certificate[] {
   const { critical_days, warning_days } = report?.thresholds ?? THRESHOLDS
   const active = roots?.Roots?.filter(({ Active }) => Active) ?? []
@@ -99,6 +103,7 @@ export function assessCertificates(
         isRenewed: auto_renewable,
         failure: renewal_failure?.failure_reason,
       })),
+    ...others,
   ]
   const severityOf = ({ notAfter, isRenewed, failure }: (typeof all)[number]): Severity => {
     const days = (Date.parse(notAfter) - nowMs) / DAY_MS

@@ -100,15 +100,19 @@ export interface Diagnostics {
   Servers: ServerReport[]
 }
 
-/** Both functions reject unless the token has `agent:read` on this agent. */
-export interface Diagnostician {
-  /** @param from the name of the agent that asks */
-  report(token: string, from: string): Promise<AgentReport>
-  withServers(token: string): Promise<Diagnostics>
+export interface DiagnosticsQuery {
+  Token?: string
+  /** Leaves out whatever may have to wait: the tokens, the disk and the links. */
+  Brief: boolean
 }
 
-export interface DiagnoseRequest extends ToDatacenter {
-  Token?: string
+/** Both functions reject unless the token has `agent:read` on this agent. */
+export interface Diagnostician {
+  report(request: DiagnoseRequest): Promise<AgentReport>
+  withServers(query: DiagnosticsQuery): Promise<Diagnostics>
+}
+
+export interface DiagnoseRequest extends DiagnosticsQuery, ToDatacenter {
   /** The name of the calling agent. If it is a member of the LAN pool, the server tests its link to it too. */
   From: string
 }

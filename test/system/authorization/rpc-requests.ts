@@ -266,7 +266,7 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'Operator.FeatureGates': none,
   'Operator.SetFeatureGate': () => ({ Name: 'consul-ai', Enabled: false, CAS: 0 }),
   'Internal.EnabledGates': none,
-  'Operator.Diagnose': () => ({ From: '' }),
+  'Operator.Diagnose': () => ({ From: '', Brief: true }),
   'Operator.Top': () => ({ GroupBy: ['method'], Sort: 'time', Limit: 1, Node: '', Local: false }),
   'Operator.Usage': none,
 

@@ -55,7 +55,10 @@ testTroubles(startCluster, [
   {
     title: "a server's certificate expires in 5 days",
     source: `${ISSUES}/19358`,
-    cause: (cluster) => cluster.sh('server-3', `${issueCertificate('-server -days=5')}\n${RELOAD}`),
+    async cause(cluster) {
+      await cluster.sh('server-3', `${issueCertificate('-server -days=5')}\n${RELOAD}`)
+      await cluster.shows('web-1', 'consul status', /^Certificate +server-3 expires in 5 days$/m)
+    },
     symptom: [ends('agent.pem'), /will expire/],
     on: 'server-3',
     check: 'certificate',

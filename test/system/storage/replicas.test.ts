@@ -84,7 +84,12 @@ test('a server that differs is named by the command, the log and the metric, and
   await consul(`snapshot save -stale -http-addr=127.0.0.1:${servers[2]!.ports.http} ${file}`)
   assert.ok((await consul(`snapshot decode ${file}`)).stdout.includes(btoa('wrong value')))
 
-  const rebuilt = await consul(/^ +consul (.*)$/m.exec(compared.stdout)![1]!)
+  const [finding] = JSON.parse((await consul('doctor -format=json')).stdout).Findings
+  const remedy = /^ +consul (.*)$/m.exec(compared.stdout)![1]!
+  assert.deepEqual([finding.Check, finding.Commands], ['replicas', [`consul ${remedy}`]])
+  assert.match((await consul('status')).stdout, /s3: its state differs/)
+
+  const rebuilt = await consul(remedy)
   assert.equal(rebuilt.code, 0, rebuilt.stderr)
   assert.match(rebuilt.stdout, /^Rebuilt s3 with the state of s[12]$/m)
   assert.deepEqual([await valueAt(2), await gauges()], ['right value', []])

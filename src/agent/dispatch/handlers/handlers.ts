@@ -12,7 +12,7 @@ import type { Server } from '../../../core/raft/messages.ts'
 import type { Disk, Host } from '../../../host/host.ts'
 import type { AclReplicationStatus } from '../../../model/acl/methods.ts'
 import type { NodeCoordinate } from '../../../model/catalog/coordinate.ts'
-import type { AgentReport } from '../../../model/cluster/diagnostics.ts'
+import type { Diagnostician } from '../../../model/cluster/diagnostics.ts'
 import type { OperatorHealthReply } from '../../../model/cluster/operator.ts'
 import type { ReplicaMethods } from '../../../model/cluster/replicas.ts'
 import type { Session } from '../../../model/kv/session.ts'
@@ -71,7 +71,7 @@ interface Components {
   leader: Leader
   peering: { handlers: PeeringHandlers }
   agentless: AgentlessHandlers
-  ownReport(token: string, from: string): Promise<AgentReport>
+  ownReport: Diagnostician['report']
   replicas: { handlers: ReplicaHandlers }
 }
 
@@ -114,8 +114,8 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
     ...peering.handlers,
     ...components.replicas.handlers,
     'KVS.Restore': rpc.kvRestores.restore,
-    'Operator.Diagnose': async ({ Token = '', From }) => ({
-      Report: JSON.stringify(await components.ownReport(Token, From)),
+    'Operator.Diagnose': async (request) => ({
+      Report: JSON.stringify(await components.ownReport(request)),
     }),
     'Operator.Top': (args) => clusterTop(topDeps, args),
     'Status.Ping': () => ({}),

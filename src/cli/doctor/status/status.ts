@@ -1,8 +1,8 @@
 /** Judges a datacenter by the rules of the web UI's overview (api/overview). `-format=json` prints the result as it is. */
+
 import type { AutopilotState } from '../../../api/endpoints/operator.ts'
-import { ApiError, type Consul, type MissingServer } from '../../../api/index.ts'
+import { type AgentMember, ApiError, type Consul, type MissingServer } from '../../../api/index.ts'
 import {
-  assessCertificates,
   assessQuorum,
   lastBackupTime,
   type Severity,
@@ -15,7 +15,9 @@ import type { FailingService } from '../../../api/overview/attribute.ts'
 import { availabilityOfService, type InstanceHealth, severityOf } from '../../../api/overview/availability.ts'
 import type { FailingCheck } from '../../../api/overview/failures.ts'
 import { causesOf, conditionOf } from '../../../api/overview/health.ts'
+import { hasFailed, isAlive, isServer } from '../facts.ts'
 import type { Unchecked } from '../finding.ts'
+import { type NextExpiry, readNextExpiry } from './expiry.ts'
 import { errorOfResponse, type Failing, isTimeout, Reads, readFailing } from './read.ts'
 
 const READ_MS = 5_000
@@ -48,8 +50,7 @@ export interface Status {
   FailingNodes?: { Name: string; Status: Severity; Checks: FailedCheck[] }[]
   /** The nodes and instances in maintenance. `ServiceID` is "" for a node. */
   Drains?: { Node: string; ServiceID: string; Since?: string | undefined }[]
-  /** The one in the worst state, or else the next to expire among those that are not renewed automatically. */
-  Certificate?: { Name: string; Status: Severity; NotAfter: string }
+  Certificate?: NextExpiry | undefined
   /** `Time` is "" if no backup has succeeded. Absent if none are scheduled. */
   Backup?: { Status: Severity; Time: string; Error: string }
   FailingPeerings?: { Name: string; Status: Severity; State: string }[]
@@ -72,39 +73,31 @@ export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number
   if (leader === undefined) return { Status: 'critical', Leader: '', Unchecked: reads.unchecked }
   const ofLeader = <T>(subject: string, permission: string, read: () => Promise<T>) =>
     leader === '' ? undefined : reads.attempt(subject, permission, read())
-  if (leader === '')
-    reads.skipped('the servers, peerings and current health', 'there is no leader, so the catalog is not updated')
-  const [autopilot, replicas, failing, roots, report, backups, peerings, self] = await Promise.all([
+  if (leader === '') reads.skipped('current health and peerings', 'there is no leader, so the catalog is not updated')
+  const [autopilot, replicas, failing, certificate, backups, peerings, self, members] = await Promise.all([
     ofLeader('the servers', 'operator:read', () => consul.operator.autopilotState(options)),
     ofLeader('the comparison of replicas', 'operator:read', () => consul.operator.replicas(options)),
     readFailing(consul, reads, stale),
-    reads.attempt("the mesh's CA", '', consul.connect.roots(stale)),
-    isLocal ? ofLeader("this agent's certificates", 'agent:read', () => consul.agent.certificates(options)) : undefined,
+    readNextExpiry(consul, reads, { isLocal, hasLeader: leader !== '', nowMs }, stale),
     reads.attempt('backups', 'operator:read', consul.operator.backups(stale)),
     ofLeader('peerings', 'peering:read', () => consul.peering.list(options)),
-    isLocal
-      ? consul.agent
-          .self(options)
-          .catch((error) => (errorOfResponse(error)?.code === 'acl-not-found' ? Promise.reject(error) : undefined))
-      : undefined,
+    // It tells whether this is dev mode, and whether the token exists.
+    isLocal ? consul.agent.self(options).catch(unlessUnknownToken) : undefined,
+    isLocal && leader === ''
+      ? consul.agent.members({ ...options, filter: 'Tags.role == "consul"' }).catch(() => [])
+      : [],
   ])
   const asRead = <T>(value: T | undefined) => ({ value, missing: value === undefined, failure: undefined })
   const quorum = assessQuorum(asRead(leader), asRead(autopilot), self?.DebugConfig?.DevMode === true)
   const Different = replicas?.Servers.filter(({ Status }) => Status === 'different').map(({ Name }) => Name) ?? []
   const serversVerdict = Different.length > 0 ? 'critical' : quorum.verdict
-  const certificates = assessCertificates(roots?.value, report, nowMs)
-  const worstCertificate = worstVerdict(certificates.map(({ severity }) => severity))
-  const certificate = certificates.find(
-    ({ severity, isRenewed }) => severity === worstCertificate && (severity !== 'passing' || !isRenewed),
-  )
   const backupStatuses = backups?.value ?? []
   const status = {
     Leader: autopilot?.Servers[autopilot.Leader]?.Name ?? leader,
     ...(autopilot && { Servers: { Status: serversVerdict, ...serversOf(autopilot), Different } }),
+    ...(members.some(isServer) && { Servers: serversByGossip(members) }),
     ...(failing && failuresOf(failing)),
-    ...(certificate && {
-      Certificate: { Name: certificate.name, Status: certificate.severity, NotAfter: certificate.notAfter },
-    }),
+    Certificate: certificate,
     ...(backupStatuses.length > 0 && {
       Backup: {
         Status: worstVerdict(backupStatuses.map((each) => severityOfBackup(each, nowMs))) as Severity,
@@ -120,11 +113,32 @@ export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number
     serversVerdict,
     failing === undefined ? 'unchecked' : failing.verdict,
     failing?.isComplete ? 'passing' : 'unchecked',
-    worstCertificate,
+    certificate?.Status ?? 'passing',
     status.Backup?.Status ?? 'passing',
     ...(status.FailingPeerings ?? []).map(({ Status }) => Status),
   ])
   return { Status: verdict as Status['Status'], ...status, Unchecked: reads.unchecked }
+}
+
+function unlessUnknownToken(error: unknown): undefined {
+  if (errorOfResponse(error)?.code === 'acl-not-found') throw error
+  return undefined
+}
+
+/** Without a leader, nobody judges the servers' health. */
+function serversByGossip(members: readonly AgentMember[]): Status['Servers'] {
+  const servers = members.filter(isServer)
+  const Unhealthy = servers.filter(hasFailed).map(({ Name }) => ({ Name, Problem: 'gossip has marked it as failed' }))
+  const Healthy = servers.filter(isAlive).length
+  return {
+    Status: 'critical',
+    Healthy,
+    Total: Healthy + Unhealthy.length,
+    FailureTolerance: 0,
+    Unhealthy,
+    Missing: [],
+    Different: [],
+  }
 }
 
 function responds(consul: Consul): Promise<boolean> {

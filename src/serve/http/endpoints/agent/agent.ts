@@ -330,5 +330,6 @@ export async function hostInfo(exchange: Exchange): Promise<HttpResponse> {
 }
 
 export async function diagnostics(exchange: Exchange): Promise<HttpResponse> {
-  return jsonCompact(exchange, JSON.stringify(await exchange.backend.self.diagnostics.withServers(token(exchange))))
+  const query = { Token: token(exchange), Brief: exchange.params.has('brief') }
+  return jsonCompact(exchange, JSON.stringify(await exchange.backend.self.diagnostics.withServers(query)))
 }

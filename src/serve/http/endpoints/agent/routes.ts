@@ -107,6 +107,7 @@ export const AGENT_ENDPOINTS: readonly Endpoint[] = [
   get('/v1/agent/diagnostics', diagnostics, {
     summary: "Test this agent's and the servers' ports, tokens and resources, for consul doctor",
     permission: requires('agent:read'),
+    parameters: ['brief'],
     response: 'Diagnostics',
   }),
   get('/v1/agent/dns/explain', async (exchange) => (await import('./dns-explain.ts')).explainDns(exchange), {

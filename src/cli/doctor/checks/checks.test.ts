@@ -1,0 +1,124 @@
+/** The checks and the orderings that test/system/doctor does not cause on real processes. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { AgentMember, AgentReport, LinkReport, LoggedProblem } from '../../../api/index.ts'
+import type { Examined, Facts } from '../facts.ts'
+import { formatReport, reportOf } from '../report.ts'
+import { formatStatus } from '../status/format.ts'
+import { runChecks } from './index.ts'
+
+const NOW = Date.UTC(2030, 0, 1)
+const plain = (_: string, text: string) => text
+
+function server(name: string, report: Partial<AgentReport> = {}): Examined {
+  const empty = {
+    Tokens: {},
+    IsDefaultTokenPrivileged: false,
+    DeniedServices: [],
+    Certificates: [],
+    Links: [],
+    Log: [],
+  }
+  const Config = { NodeName: name, Datacenter: 'dc1', Server: true }
+  return { name, Config, DebugConfig: {}, Stats: {}, report: { Node: name, Time: NOW, Self: {}, ...empty, ...report } }
+}
+
+function findings(facts: Partial<Facts>) {
+  const healthy = {
+    nowMs: NOW,
+    address: '',
+    ownAddresses: [],
+    hasUnit: true,
+    leader: '10.0.0.1:8300',
+    serverReports: [],
+  }
+  return runChecks({ ...healthy, agents: [server('s1')], ...facts })
+}
+
+const member = (Name: string, Tags: Record<string, string>) => ({ Name, Status: 1, Tags }) as AgentMember
+const link = (Node: string, errors: Partial<LinkReport>): LinkReport => ({
+  ...{ Node, Pool: 'lan', Address: '10.0.0.2', GossipPort: 8301, RpcPort: 8300, GossipTcp: '', GossipUdp: '', Rpc: '' },
+  ...errors,
+})
+const logged = (Message: string, AgeMs: number): LoggedProblem => ({
+  Level: 'error',
+  Logger: 'agent',
+  Message,
+  Fields: {},
+  Count: 1,
+  AgeMs,
+})
+
+test('a rebuild is printed as a command only if a majority agrees', () => {
+  const Servers = [{ ID: '2', Name: 's2; reboot', Status: 'different' as const, Tables: ['kvs'] }]
+  const commands = (Majority: boolean) => findings({ replicas: { Index: 7, Time: '', Majority, Servers } })[0]!.Commands
+  assert.deepEqual([commands(true), commands(false)], [["consul operator replicas rebuild 's2; reboot'"], []])
+})
+
+test('servers of different versions, and agents with one node ID', () => {
+  const members = [
+    member('s1', { role: 'consul', id: 'a', build: '1.16.4:', proconsul_ft: '8' }),
+    member('s2', { role: 'consul', id: 'b', build: '1.15.2:abc' }),
+    member('c1', { role: 'node', id: 'b' }),
+  ]
+  const [ids, versions] = findings({ members })
+  assert.match(ids!.Summary, /^c1 and s2 have the same node ID/)
+  assert.deepEqual(versions!.Evidence, ['s1 runs Proconsul with feature level 8', 's2 runs Consul 1.15.2'])
+})
+
+test('a wrong clock explains the certificates that it refuses', () => {
+  const refused = { Rpc: 'x509: certificate has expired or is not yet valid' }
+  const agents = [server('s1'), server('s2', { Links: [link('s1', refused)] }), server('s3')]
+  const serverReports = [400 * 86_400_000, 0].map((ClockOffsetMs, at) => {
+    const { name, report } = agents[at + 1]!
+    return { Node: name, Error: '', Report: report!, ClockOffsetMs }
+  })
+  assert.deepEqual(
+    findings({ agents, serverReports }).map(({ Summary }) => Summary),
+    ['The clock of s2 is 400 days ahead of that of s3.'],
+  )
+})
+
+test('a logged failure is a finding while it lasts, and advice afterwards', () => {
+  const severityAt = (ageMs: number) =>
+    findings({ agents: [server('s1', { Log: [logged('recurse failed', ageMs)] })] }).map(({ Severity }) => Severity)
+  assert.deepEqual([severityAt(1000), severityAt(600_000)], [['warning'], ['info']])
+})
+
+test('a disk hangs until the log says that it responds again', () => {
+  const Disk = { Path: '/opt/consul', UsedPercent: 10, AvailableBytes: 1e9, Error: '' }
+  const hang = logged('a disk is not responding; check its device or mount', 900_000)
+  const recovery = { ...logged('the disk responds again', 1000), Level: 'warn' }
+  const checksAfter = (Log: LoggedProblem[]) =>
+    findings({ agents: [server('s1', { Disk, Log })] }).map(({ Check }) => Check)
+  assert.deepEqual([checksAfter([hang]), checksAfter([recovery, hang])], [['disk'], []])
+})
+
+test("others' text cannot add a line to the report", () => {
+  const members = [{ ...member('c1\nCRITICAL  forged\u001b[2J', { role: 'node' }), Status: 4 }]
+  const text = formatReport(reportOf(findings({ members }), [], []), plain)
+  assert.match(text, /^WARNING .*forged/)
+  assert.ok(!text.includes('\nCRITICAL') && !text.includes('\u001b'))
+})
+
+test('the status fits one screen when everything fails', () => {
+  const many = <T>(make: (name: string) => T) => Array.from({ length: 1000 }, (_, at) => make(`name-${at}`.repeat(30)))
+  const Checks = [{ Node: 'n', Name: 'c', Status: 'critical', Output: 'line\n'.repeat(1000) }]
+  const failing = many((Name) => ({ Name, Status: 'critical' as const, Checks }))
+  const servers = { Healthy: 1, Total: 3, FailureTolerance: 0, Missing: [], Different: ['s2'] }
+  const status = {
+    Status: 'critical' as const,
+    Leader: 's1',
+    Servers: { Status: 'critical' as const, ...servers, Unhealthy: many((Name) => ({ Name, Problem: 'down' })) },
+    FailingServices: failing,
+    FailingNodes: failing,
+    Drains: many((Node) => ({ Node, ServiceID: '' })),
+    Certificate: { Name: 's1', Status: 'critical' as const, NotAfter: new Date(0).toISOString() },
+    Backup: { Status: 'critical' as const, Time: '', Error: 'full' },
+    FailingPeerings: many((Name) => ({ Name, Status: 'critical' as const, State: 'FAILING' })),
+    Unchecked: many((Reason) => ({ Subject: 'this', Reason })),
+  }
+  const lines = formatStatus(status, NOW, plain).split('\n')
+  assert.ok(lines.length <= 24, `${lines.length} lines`)
+  assert.ok(lines.every((line) => line.length <= 120))
+})
