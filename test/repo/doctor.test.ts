@@ -32,7 +32,7 @@ test('every page and section that a finding names exists', () => {
 
 test('the reference lists every check', () => {
   const names = Array.from(
-    sourceOf('src/cli/doctor/{checks/*,local}.ts').matchAll(/Check: '([\w-]+)'/g),
+    sourceOf('src/cli/doctor/{checks/*,local*}.ts').matchAll(/Check: '([\w-]+)'/g),
     ([, name]) => name,
   )
   assert.ok(names.length > 30)

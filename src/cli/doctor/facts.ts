@@ -62,6 +62,8 @@ export interface LocalFacts {
   inUse?: string | undefined
   /** Why the agent cannot use its data directory, or bind its ports. */
   obstacles: Finding[]
+  /** The error of the unit's latest start, from the journal. */
+  lastFailure?: string | undefined
   /** Absent if the agent has joined. */
   join?: {
     attempts: JoinAttempt[]
@@ -76,7 +78,7 @@ export interface LocalFacts {
     /** What the servers reply to a request for a certificate, if the agent needs one. */
     certificateRefusal?: string | undefined
   }
-  agent?: { name: string; dataDir: string; isServer: boolean; lacksAgentToken: boolean }
+  agent?: { name: string; advertised: string; isServer: boolean; lacksAgentToken: boolean }
 }
 
 /** A field is absent if it could not be read, or does not apply. */
@@ -132,6 +134,10 @@ export type Check = (facts: Facts, explained: ReadonlySet<string>) => Iterable<D
 
 /** In `explains`: the agent could not be examined, or has no servers, for a reason that has been found. */
 export const THIS_AGENT = ''
+
+/** In `explains`: why the primary datacenter is unknown, or why replication from it fails, has been found. */
+export const PRIMARY = '(primary)'
+export const REPLICATION = '(replication)'
 
 const ALIVE = 1
 const FAILED = 4

@@ -6,7 +6,7 @@ import type { Millis } from '../../base/text/units.ts'
 import { unknownRuleWords } from '../../model/acl/rule-words.ts'
 import { errorFromText } from '../../model/errors.ts'
 import type { AgentSelf, Examined, Facts } from './facts.ts'
-import { errorOfResponse, type Reads, readFailing } from './status/read.ts'
+import { isDenial, type Reads, readFailing } from './status/read.ts'
 
 /** The first contact, and then each of the two chains of reads, end within these times. */
 const CONTACT_MS: Millis = 4_000
@@ -40,7 +40,7 @@ export async function contactAgent(consul: Consul): Promise<Contact> {
     return { connectionError }
   }
   const selfError = self.status === 'rejected' ? self.reason : undefined
-  const isDenied = errorOfResponse(selfError)?.code === 'permission-denied'
+  const isDenied = isDenial(selfError)
   return {
     ...(leader.status === 'fulfilled' ? { leader: leader.value } : { leaderError: reasonOf(leader.reason) }),
     ...(peers.status === 'fulfilled' && { peers: peers.value ?? [] }),

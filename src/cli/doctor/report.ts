@@ -1,6 +1,5 @@
 /** Prints the findings of `consul doctor`. Names and messages come from others, so each is kept to one line. */
-import { escapeControls } from '../../base/text/controls.ts'
-import { counted } from '../kv/display.ts'
+import { counted, escapeText } from '../kv/display.ts'
 import type { Paint } from '../paint.ts'
 import type { Finding, Unchecked } from './finding.ts'
 
@@ -50,10 +49,10 @@ function formatFinding({ Severity, Summary, Evidence, Remedy, Commands = [], Man
     `Manual: docs/${Manual}`,
   ]
   const label = paint(Severity, LABELS[Severity].padEnd(INDENT.length))
-  return [label + escapeControls(Summary), ...details.map((line) => INDENT + escapeControls(line))].join('\n')
+  return [label + escapeText(Summary), ...details.map((line) => INDENT + escapeText(line))].join('\n')
 }
 
 export function formatUnchecked(unchecked: readonly Unchecked[]): string[] {
-  const lines = unchecked.map(({ Subject, Reason }) => escapeControls(`  ${Subject}: ${Reason}`))
+  const lines = unchecked.map(({ Subject, Reason }) => escapeText(`  ${Subject}: ${Reason}`))
   return lines.length === 0 ? [] : [['Not checked:', ...lines.sort()].join('\n')]
 }

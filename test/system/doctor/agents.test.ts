@@ -162,6 +162,15 @@ testTroubles(startCluster, [
       cluster.sh('server-3', `sed -i '/verify_incoming/s/false/true/' /etc/consul.d/server.hcl; ${RESTART}`),
   },
   {
+    title: 'one server names another primary datacenter',
+    cause: (cluster) => addSettings(cluster, 'server-3', 'primary_datacenter = "dc9"', RESTART),
+    symptom: ['ssh server-3 journalctl -u consul', /No path to datacenter/],
+    on: 'web-1',
+    check: 'federation',
+    summary: /primary_datacenter of server-3/,
+    cure: (cluster) => cluster.sh('server-3', `rm ${EXTRA}; ${RESTART}`),
+  },
+  {
     title: 'one agent has missed a new gossip key',
     source: 'https://github.com/hashicorp/serf/issues/579',
     cause: (cluster) => splitKeyring(cluster, [cluster.gossipKey]),

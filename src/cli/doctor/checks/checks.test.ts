@@ -105,7 +105,7 @@ test('the status fits one screen when everything fails', () => {
   const many = <T>(make: (name: string) => T) => Array.from({ length: 1000 }, (_, at) => make(`name-${at}`.repeat(30)))
   const Checks = [{ Node: 'n', Name: 'c', Status: 'critical', Output: 'line\n'.repeat(1000) }]
   const failing = many((Name) => ({ Name, Status: 'critical' as const, Checks }))
-  const servers = { Healthy: 1, Total: 3, FailureTolerance: 0, Missing: [], Different: ['s2'] }
+  const servers = { Healthy: 1, Total: 3, FailureTolerance: 0, NonVoters: [], Missing: [], Different: ['s2'] }
   const status = {
     Status: 'critical' as const,
     Leader: 's1',

@@ -1,10 +1,9 @@
 /** Checks of the datacenter: gossip keys, backups, federation, peerings, nodes and services. */
 import { severityOfBackup, severityOfPeering } from '../../../api/overview/assess.ts'
 import { availabilityOfService } from '../../../api/overview/availability.ts'
-import { type Check, hasFailed, isAlive, isServer } from '../facts.ts'
+import { type Check, hasFailed, isAlive, isServer, PRIMARY, REPLICATION } from '../facts.ts'
 import { shell } from '../finding.ts'
 import { listOf, oneLine, relativeTime } from '../wording.ts'
-import { REPLICATION } from './tokens.ts'
 
 const EVIDENCE_MAX = 5
 
@@ -78,6 +77,7 @@ export const federation: Check = function* ({ datacenters, wanMembers = [], agen
     ({ report }) => report?.Log.find(({ Message }) => /\(WAN\) couldn't join/.test(Message)) ?? [],
   )
   const lacksPrimary =
+    !explained.has(PRIMARY) &&
     PrimaryDatacenter &&
     PrimaryDatacenter !== Datacenter &&
     datacenters?.every(({ name }) => name !== PrimaryDatacenter)

@@ -42,6 +42,8 @@ const CHECKS: readonly Check[] = [
   resources.fileDescriptors,
   resources.meshRoot,
   servers.unhealthyServers,
+  servers.nonVoters,
+  servers.primaryDatacenter,
   tokens.agentTokens,
   tokens.serviceTokens,
   tokens.dnsTokens,

@@ -63,6 +63,27 @@ function joinFinding(name: string, errors: readonly string[]): Diagnosis {
   }
 }
 
+/** The members refuse the agent's new address, because they still know it at the old one. */
+function changedAddress(
+  { ownAddresses }: Facts,
+  name: string,
+  advertised: string | undefined,
+  errors: readonly string[],
+): Diagnosis | undefined {
+  const known = errors.flatMap(
+    (error) => /conflicts with another node at \[?([^\s\]]+)\]?:\d+/.exec(error)?.[1] ?? [],
+  )[0]
+  if (known === undefined || known === advertised || !ownAddresses.includes(known)) return undefined
+  return {
+    ...CANNOT_JOIN,
+    Check: 'advertise-address',
+    Summary: `${name} cannot join, because it advertises ${advertised}, while the cluster knows it at this machine's ${known}.`,
+    Evidence: errors.map(oneLine),
+    Remedy: `Correct advertise_addr or bind_addr. If the new address is right, run "${shell`consul force-leave -prune ${name}`}" elsewhere. Then restart the agent.`,
+    explains: [THIS_AGENT, name],
+  }
+}
+
 function noAddresses(): Diagnosis {
   const Summary = 'The agent knows no server, and retry_join names none.'
   const Remedy = "Set retry_join to the servers' addresses, and restart the agent."
@@ -94,7 +115,8 @@ export const joinByConfiguration: Check = function* (facts, explained) {
     }
   } else if (attempts.length === 0) {
     if (isRunning) yield noAddresses()
-  } else if (refusal !== undefined) yield joinFinding(agent.name, [refusal])
+  } else if (refusal !== undefined)
+    yield changedAddress(facts, agent.name, agent.advertised, [refusal]) ?? joinFinding(agent.name, [refusal])
   else if (attempts.every(({ error }) => error !== ''))
     yield joinFinding(
       agent.name,
@@ -148,7 +170,9 @@ export const joinByLog: Check = function* (facts, explained) {
   )
   const errors = logged?.map(({ Message, Fields }) => Fields.error ?? Message) ?? []
   if (errors.length > 0) {
-    const finding = joinFinding(own?.name ?? 'The agent', [...new Set(errors)])
+    const [name, distinct] = [own?.name ?? 'The agent', [...new Set(errors)]]
+    const finding =
+      changedAddress(facts, name, own?.DebugConfig.AdvertiseAddrLAN, distinct) ?? joinFinding(name, distinct)
     // A server that finds nobody may be the only one that runs.
     if (!own?.Config.Server || !errors.every((error) => /refused/.test(error))) yield finding
   } else if (own?.Config.Server) return

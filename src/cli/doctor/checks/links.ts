@@ -103,7 +103,9 @@ export function* rpcFindings(failed: readonly RpcLink[], Severity: Severity): It
     rest = rest.filter((link) => !links.includes(link))
     const [from = '', to = ''] = whoAndWhom(links)
     const base = { Severity, Evidence: evidenceOf(links, ({ Rpc }) => Rpc), explains: links.map(({ Node }) => Node) }
-    return links.length === 0 ? [] : [{ from, to, port: links[0]!.RpcPort, base }]
+    return links.length === 0
+      ? []
+      : [{ from, to, port: links[0]!.RpcPort, base, dialers: links.map((link) => link.from) }]
   }
   for (const [pattern, Check, cause, Remedy] of TLS_CAUSES) {
     for (const { from, to, base } of take(pattern)) {
@@ -119,10 +121,11 @@ export function* rpcFindings(failed: readonly RpcLink[], Severity: Severity): It
       'A server with verify_incoming needs the other agent to have verify_outgoing, and a valid certificate from a CA in its ca_file. Its log has the exact reason.'
     yield { ...base, Check: 'tls', Summary, Remedy, Manual: 'guides/troubleshooting.md#tls' }
   }
-  for (const { from, to, port, base } of take(/./)) {
+  for (const { from, to, port, base, dialers } of take(/./)) {
     const Remedy = `Open TCP port ${port} of the servers to all agents.`
     yield {
       ...base,
+      explains: [...base.explains, ...dialers],
       Check: 'rpc-port',
       Summary: `${from} cannot reach the RPC port ${port} of ${to}.`,
       Remedy,

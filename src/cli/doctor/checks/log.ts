@@ -51,7 +51,7 @@ const FAILURES: readonly [message: RegExp, check: string, what: string, remedy: 
     'guides/datacenters.md#what-is-replicated',
   ],
   [
-    /recurse failed|all resolvers failed/,
+    /^recurse failed/,
     'recursors',
     'gets no answer from its DNS recursors',
     'Correct "recursors", and reload the agent.',
@@ -129,6 +129,8 @@ export const reachedLimits: Check = function* (facts) {
     for (const logged of report.Log) {
       const { limit } = logged.Fields
       if (!/^[a-z][\w.]*$/.test(limit ?? '') || logged.Fields.count === undefined) continue
+      // A peer that was paused or lost runs into a timeout once, which is nothing to act on.
+      if (/timeout/.test(limit!) && logged.Count < 3) continue
       const isCurrent = logged.AgeMs < CURRENT_MS
       yield {
         Severity: isCurrent ? 'warning' : 'info',

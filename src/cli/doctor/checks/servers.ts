@@ -1,10 +1,22 @@
 /** Checks of the servers as a group: their bootstrap, quorum, health, versions and replicas. */
-import { FEATURE_TAG } from '../../../model/features.ts'
-import { type Check, type Facts, hasFailed, hasLeader, isAlive, isServer, THIS_AGENT } from '../facts.ts'
+import { FEATURE_TAG, PRIMARY_TAG } from '../../../model/features.ts'
+import {
+  type Check,
+  type Facts,
+  hasFailed,
+  hasLeader,
+  isAlive,
+  isServer,
+  PRIMARY,
+  REPLICATION,
+  THIS_AGENT,
+} from '../facts.ts'
 import { shell } from '../finding.ts'
 import { listOf, relativeTime, systemctl } from '../wording.ts'
 import { severityOf } from './links.ts'
 
+/** The feature level from which servers announce their primary datacenter. */
+const PRIMARY_TAG_LEVEL = 8
 const OPERATIONS = 'guides/operations.md#servers'
 
 /** Before the first election no token exists, so the members may be known only through the configuration. */
@@ -123,6 +135,23 @@ export const unhealthyServers: Check = function* (facts, explained) {
   }
 }
 
+/** A new or returning server counts towards the quorum only after `server_stabilization_time`. */
+export const nonVoters: Check = function* ({ autopilot }, explained) {
+  const waiting = Object.values(autopilot?.Servers ?? {}).filter(
+    ({ Name, Status, ReadReplica }) => Status === 'non-voter' && !ReadReplica && !explained.has(Name),
+  )
+  if (waiting.length === 0) return
+  yield {
+    Severity: 'warning',
+    Check: 'server-health',
+    Summary: `Autopilot has not made ${listOf(waiting.map(({ Name }) => Name))} a voter yet.`,
+    Evidence: [`the datacenter tolerates ${autopilot?.FailureTolerance} failures meanwhile`],
+    Remedy: 'Wait: that happens once a server has been healthy for server_stabilization_time, 10 seconds by default.',
+    Manual: 'guides/operations.md#autopilot',
+    explains: waiting.map(({ Name }) => Name),
+  }
+}
+
 /** Entries of the Raft configuration that no agent has, as after a server returned with a new ID or address. */
 export const stalePeers: Check = function* (facts) {
   for (const { ID, Address } of facts.raft?.filter(({ Node }) => Node === '(unknown)') ?? []) {
@@ -205,6 +234,29 @@ export const serverSettings: Check = function* (facts) {
     Evidence: ['an agent without ACLs lets every caller manage it'],
     Remedy: 'Set acl.enabled and the same acl.default_policy on every agent, and restart it.',
     Manual: 'guides/access-control.md#enable-acls',
+  }
+}
+
+export const primaryDatacenter: Check = function* (facts) {
+  const [own] = facts.agents
+  // Consul's servers do not announce theirs.
+  const announcing = aliveServers(facts).filter(({ Tags }) => Number(Tags[FEATURE_TAG]) >= PRIMARY_TAG_LEVEL)
+  const primaries = announcing.map(({ Name, Tags }) => ({ name: Name, primary: Tags[PRIMARY_TAG] ?? Tags.dc }))
+  const { Server, Datacenter, PrimaryDatacenter: primary } = own?.Config ?? {}
+  // A client agent may leave it out.
+  if (own !== undefined && !Server && primary && primary !== Datacenter) primaries.push({ name: own.name, primary })
+  const supportOf = (wanted?: string) => primaries.filter((each) => each.primary === wanted).length
+  const usual = primaries.toSorted((a, b) => supportOf(b.primary) - supportOf(a.primary))[0]?.primary
+  const others = primaries.filter((each) => each.primary !== usual)
+  if (others.length === 0) return
+  yield {
+    Severity: others.some(({ name }) => Server || name !== own?.name) ? 'critical' : 'warning',
+    Check: 'federation',
+    Summary: `The primary_datacenter of ${listOf(others.map(({ name }) => name))} differs from that of the other servers, which is ${usual}.`,
+    Evidence: others.map(({ name, primary }) => `${name} has ${primary}`),
+    Remedy: 'Set the same primary_datacenter on all agents, and restart those that you changed.',
+    Manual: 'guides/datacenters.md#join-a-second-datacenter',
+    explains: [PRIMARY, REPLICATION],
   }
 }
 

@@ -3,6 +3,7 @@
 import { ApiError } from '../../../api/index.ts'
 import { codeOf } from '../../../base/errno.ts'
 import { messageOf } from '../../../base/message-of.ts'
+import { DOWN_ACCESSOR } from '../../../model/acl/acl.ts'
 import { type Check, type Facts, THIS_AGENT } from '../facts.ts'
 import { shell } from '../finding.ts'
 import { isTimeout } from '../status/read.ts'
@@ -81,7 +82,11 @@ export const obstacles: Check = function* (facts) {
   for (const { Commands, ...obstacle } of facts.local?.obstacles ?? []) {
     if (seen.has(obstacle.Summary)) continue
     seen.add(obstacle.Summary)
-    yield { ...obstacle, ...STOPS_THE_AGENT, Commands: Commands && [...Commands, ...systemctl(facts, 'restart')] }
+    yield {
+      ...obstacle,
+      ...STOPS_THE_AGENT,
+      Commands: Commands?.length ? [...Commands, ...systemctl(facts, 'restart')] : [],
+    }
   }
 }
 
@@ -165,6 +170,13 @@ export const agentDown: Check = function* (facts, explained) {
     const Remedy =
       'Start the agent, or set CONSUL_HTTP_ADDR. If it does not start, run "consul doctor -config-dir=DIR".'
     yield { ...base, Summary: `No agent listens at ${address}.`, Remedy }
+  } else if (local.lastFailure !== undefined) {
+    const Summary = `The agent is not running, and its last start failed: ${oneLine(local.lastFailure)}`
+    yield {
+      ...base,
+      Summary,
+      Remedy: 'Remove that cause, and start it again. "journalctl -u consul" has its whole log.',
+    }
   } else {
     const Remedy = 'Start it. If it stops again, its log has the reason: journalctl -u consul.'
     yield {
@@ -197,6 +209,16 @@ export const callerToken: Check = function* ({ tokenError, isAnonymous, leader }
     const Summary =
       "This command's token does not exist: it was deleted, has expired, or is an accessor ID instead of a secret ID."
     yield { ...base, Summary, Evidence: [tokenError], Remedy }
+  } else if (tokenError?.includes(DOWN_ACCESSOR)) {
+    yield {
+      ...base,
+      Check: 'federation',
+      Summary: 'No token can be checked here, because the primary datacenter cannot be reached.',
+      Evidence: [tokenError],
+      Remedy:
+        'Check that primary_datacenter is right on the servers. If it is, check that datacenter and the path to it.',
+      Manual: 'guides/datacenters.md#join-a-second-datacenter',
+    }
   } else if (tokenError !== undefined) {
     yield { ...base, Summary: "The agent could not check this command's token.", Evidence: [tokenError], Remedy }
   } else if (isAnonymous) {

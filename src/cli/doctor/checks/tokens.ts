@@ -1,7 +1,7 @@
 /** Checks of the tokens that agents use for themselves, for DNS, for their services and for replication. */
 import type { TokenState } from '../../../api/index.ts'
 import { FEATURE_TAG } from '../../../model/features.ts'
-import { type Check, type Examined, type Facts, isAlive, isServer, reportsOf } from '../facts.ts'
+import { type Check, type Examined, type Facts, isAlive, isServer, REPLICATION, reportsOf } from '../facts.ts'
 import { type Finding, shell } from '../finding.ts'
 import { dnsTokenCommands } from '../name/token-commands.ts'
 import { listOf, newTokenCommand, relativeTime } from '../wording.ts'
@@ -124,7 +124,8 @@ export const serviceTokens: Check = function* (facts) {
   }
 }
 
-export const replicationTokens: Check = function* (facts) {
+export const replicationTokens: Check = function* (facts, explained) {
+  if (explained.has(REPLICATION)) return
   for (const { name, Config, report } of reportsOf(facts)) {
     const token = report.Tokens.replication
     const problem = token && (token.Source === 'anonymous' ? 'is not set' : problemOf(token))
@@ -141,9 +142,6 @@ export const replicationTokens: Check = function* (facts) {
     }
   }
 }
-
-/** In `explains`: why ACL replication fails has been found. */
-export const REPLICATION = '(replication)'
 
 export const expiringTokens: Check = function* (facts) {
   for (const { name, report } of reportsOf(facts)) {

@@ -1,7 +1,8 @@
 /** Prints a datacenter's status on one screen of 24 lines. Long lists and long lines are cut, and JSON has them whole. */
+
 import { totalOf } from '../../../api/overview/availability.ts'
-import { escapeControls } from '../../../base/text/controls.ts'
-import { counted } from '../../kv/display.ts'
+import { silentLog } from '../../../base/logging/log.ts'
+import { counted, escapeText } from '../../kv/display.ts'
 import type { Paint } from '../../paint.ts'
 import { listOf, oneLine, relativeTime } from '../wording.ts'
 import type { FailedCheck, Status } from './status.ts'
@@ -31,7 +32,7 @@ export function formatStatus(status: Status, nowMs: number, paint: Paint): strin
 }
 
 function fitted(text: string): string {
-  const chars = [...escapeControls(text.slice(0, 2 * TEXT_WIDTH))]
+  const chars = [...escapeText(silentLog.secrets.redact(text).slice(0, 2 * TEXT_WIDTH))]
   return chars.length <= TEXT_WIDTH ? chars.join('') : `${chars.slice(0, TEXT_WIDTH - 3).join('')}...`
 }
 
@@ -44,10 +45,11 @@ const leaderRow = ({ Leader }: Status): Row =>
 
 function serversRow({ Servers }: Status, nowMs: number): Row | undefined {
   if (Servers === undefined) return undefined
-  const { Status, Healthy, Total, FailureTolerance, Unhealthy, Missing, Different } = Servers
+  const { Status, Healthy, Total, FailureTolerance, Unhealthy, NonVoters, Missing, Different } = Servers
   const details = [
     ...Different.map((name) => `${name}: its state differs from that of the other servers`),
     ...Unhealthy.map(({ Name, Problem }) => `${Name}: ${Problem}`),
+    ...NonVoters.map((name) => `${name}: not a voter yet`),
     ...Missing.map(
       ({ Name, RemovedAt, Problem }) =>
         `${Name}: missing; ${Problem?.Detail ?? 'it failed'}, and was removed ${relativeTime(RemovedAt, nowMs)}`,
@@ -64,8 +66,7 @@ function serversRow({ Servers }: Status, nowMs: number): Row | undefined {
 
 function healthRows({ FailingServices, FailingNodes, Drains, Unchecked }: Status, nowMs: number): Row[] {
   if (FailingServices === undefined || FailingNodes === undefined || Drains === undefined) return []
-  const outputOf = ({ Name, Output }: FailedCheck) =>
-    oneLine(Output.slice(0, 2 * TEXT_WIDTH)) || `the check "${Name}" has no output`
+  const outputOf = ({ Name, Output }: FailedCheck) => oneLine(Output) || `the check "${Name}" has no output`
   const since = (time?: string) => (time === undefined ? '' : ` (${relativeTime(time, nowMs).replace(' ago', '')})`)
   const services = FailingServices.map(({ Name, Instances, Checks: [first] }) => {
     const count = Instances === undefined ? '' : `, ${Instances.Passing} of ${totalOf(Instances)} passing`

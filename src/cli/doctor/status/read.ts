@@ -4,12 +4,20 @@ import { ApiError, type Consul, type RequestOptions } from '../../../api/index.t
 import { attribute, FAILING_INSTANCES } from '../../../api/overview/attribute.ts'
 import { type FailingCheck, untimed } from '../../../api/overview/failures.ts'
 import { messageOf } from '../../../base/message-of.ts'
+import { DOWN_ACCESSOR } from '../../../model/acl/acl.ts'
 import { ConsulError, errorFromText } from '../../../model/errors.ts'
 import type { Unchecked } from '../finding.ts'
+import { oneLine } from '../wording.ts'
 
 /** The code and kind of an agent's error response. */
 export const errorOfResponse = (error: unknown): ConsulError | undefined =>
   error instanceof ApiError ? errorFromText(error.body.trim()) : undefined
+
+/** Whether the token lacks a permission. One that no server could resolve is denied too, but may well have it. */
+export function isDenial(error: unknown): boolean {
+  const { code, message: text = '' } = error instanceof ConsulError ? error : (errorOfResponse(error) ?? {})
+  return code === 'permission-denied' && !text.includes(DOWN_ACCESSOR)
+}
 
 /** The client's own deadline, or that of its signal, has passed. */
 export function isTimeout(error: unknown): boolean {
@@ -38,9 +46,9 @@ export class Reads {
     } = errorOfResponse(error) ?? (error instanceof ConsulError ? error : {})
     const isSwitchedOff = code === 'acl-disabled' || kind === 'mesh-disabled' || kind === 'peering-disabled'
     if (isSwitchedOff) return
-    if (code === 'permission-denied' && Permission !== '') this.denied(Subject, Permission)
+    if (isDenial(error) && Permission !== '') this.denied(Subject, Permission)
     else if (isUnsupported(error)) this.skipped(Subject, 'the agent or a server runs Consul or an earlier release')
-    else this.skipped(Subject, isTimeout(error) ? 'there was no response in time' : message)
+    else this.skipped(Subject, isTimeout(error) ? 'there was no response in time' : oneLine(message))
   }
 
   denied(Subject: string, Permission: string): void {

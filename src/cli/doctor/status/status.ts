@@ -42,6 +42,8 @@ export interface Status {
     Total: number
     FailureTolerance: number
     Unhealthy: { Name: string; Problem: string }[]
+    /** Healthy servers that do not count towards the quorum yet. */
+    NonVoters: string[]
     Missing: MissingServer[]
     /** The servers whose state differs from the others'. */
     Different: string[]
@@ -136,6 +138,7 @@ function serversByGossip(members: readonly AgentMember[]): Status['Servers'] {
     Total: Healthy + Unhealthy.length,
     FailureTolerance: 0,
     Unhealthy,
+    NonVoters: [],
     Missing: [],
     Different: [],
   }
@@ -151,6 +154,7 @@ function responds(consul: Consul): Promise<boolean> {
 function serversOf({ Servers, FailureTolerance, Missing = [] }: AutopilotState) {
   const all = Object.values(Servers)
   const unhealthy = all.filter(({ Healthy }) => !Healthy)
+  const NonVoters = all.filter(({ Healthy, Status }) => Healthy && Status === 'non-voter').map(({ Name }) => Name)
   return {
     Healthy: all.length - unhealthy.length,
     Total: all.length + Missing.length,
@@ -159,6 +163,7 @@ function serversOf({ Servers, FailureTolerance, Missing = [] }: AutopilotState) 
       Name,
       Problem: Problem?.Detail ?? `its gossip status is ${NodeStatus}`,
     })),
+    NonVoters,
     Missing,
   }
 }
