@@ -4,6 +4,7 @@
  * apply the log alike, so the leader frees it with a transaction that adds such an instance and removes it.
  */
 
+import type { NodeService } from '../../../model/catalog/catalog.ts'
 import { node } from '../../../model/catalog/node.ts'
 import { NO_SERVICE } from '../../../model/catalog/service.ts'
 import type { Command } from '../../../model/command.ts'
@@ -19,7 +20,7 @@ export function releaseVirtualIps(PeerName: string, services: readonly string[])
   const Node = { ...zeroOf(node), Node: RELEASE_NODE, PeerName }
   const isLocal = PeerName === ''
   // A gateway with "*" would link a typical local instance, and the link would keep the address.
-  const Kind = isLocal ? 'ingress-gateway' : ''
+  const Kind: NodeService['Kind'] = isLocal ? 'ingress-gateway' : ''
   const instances = services.map((name): TxnOp => {
     const Service = { ...NO_SERVICE, Kind, ID: name, Service: name, PeerName }
     return { ...NO_OP, Service: { Verb: 'set', Node: RELEASE_NODE, Service } }
