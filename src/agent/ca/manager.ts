@@ -160,13 +160,15 @@ export class CaManager {
     return this.#serialize(async () => {
       await permit()
       const startedTerm = this.#term
+      // The request has waited for an earlier one, and leadership has moved meanwhile.
+      if (startedTerm === undefined) throw new ConsulError('not-leader')
       const before = this.#rows.configuration() ?? this.#initialConfiguration()
       // `State` is read-only, but a caller doing a read-modify-write may send it back unchanged.
       const isStateUnchanged = isEmpty(requested.State) || isDeepStrictEqual(requested.State, before.State)
       if (!isStateUnchanged) throw refused('CA Provider State is read-only', 'ca-state-read-only')
       if (isSameConfiguration(requested, before)) {
-        if (!requested.ForceWithoutCrossSigning || !this.#isPrimary || this.#provider === undefined)
-          return this.#syncRoot(startedTerm)
+        if (!requested.ForceWithoutCrossSigning || !this.#isPrimary) return this.#syncRoot(startedTerm)
+        if (this.#provider === undefined) throw new ConsulError('refused', 'CA has not finished initializing')
         return requireOwnRoot({ ...this.#primaryDeps(startedTerm), permit }, this.#provider, before)
       }
       const tooLarge = providerConfigError(requested.Config)

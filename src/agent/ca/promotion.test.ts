@@ -65,6 +65,14 @@ suite('the CA of a promoted secondary datacenter', { timeout: 60_000 }, () => {
     })
   }
 
+  test('does not acknowledge a forced rotation that it has not begun when it loses leadership', async () => {
+    const { dc2, first } = await promoted()
+    const waiting = dc2.force()
+    dc2.stop()
+    await assert.rejects(waiting, { code: 'not-leader' })
+    assert.equal(dc2.activeRoot().ID, first.ID)
+  })
+
   test('replaces a root whose key an earlier release has deleted', async () => {
     const { dc2 } = await promoted()
     await dc2.force()
