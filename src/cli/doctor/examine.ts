@@ -13,10 +13,12 @@ import type { Facts } from './facts.ts'
 import type { Finding, Unchecked } from './finding.ts'
 import { contactAgent, gatherFacts } from './gather.ts'
 import type { LocalConfig } from './local.ts'
+import { checkDnsPort } from './name/host.ts'
 import { Reads } from './status/read.ts'
 
 /** Where the package, and Consul's, keep the configuration. */
 const USUAL_DIRECTORY = '/etc/consul.d'
+const DNS_MS = 6_000
 const UNIT_FILES = ['/etc', '/lib', '/usr/lib'].map((root) => `${root}/systemd/system/consul.service`)
 
 export interface Target {
@@ -80,9 +82,10 @@ export async function examine(target: Target): Promise<Examination> {
   const advertised = contact.self?.DebugConfig.AdvertiseAddrLAN
   const runsHere = advertised === undefined ? isOnThisMachine : ownAddresses.includes(advertised)
   const reportsOnItself = contact.self?.Stats.build?.proconsul !== undefined
-  const [gathered, machineLinks] = await Promise.all([
+  const [gathered, machineLinks, closedDnsPort] = await Promise.all([
     responds ? gatherFacts(consul, contact, reads) : {},
     responds && runsHere && !reportsOnItself ? connectToServers(host, consul, contact.peers ?? []) : undefined,
+    contact.self && checkDnsPort(contact.self.DebugConfig, AbortSignal.timeout(DNS_MS)),
   ])
   if (!responds) reads.skipped('the running agent and its datacenter', 'the agent does not respond')
   else if (contact.tokenError !== undefined)
@@ -97,6 +100,7 @@ export async function examine(target: Target): Promise<Examination> {
     address: withoutPassword(address),
     ownAddresses,
     machineLinks,
+    closedDnsPort,
     hasUnit,
     agents: [],
     serverReports: [],

@@ -19,7 +19,7 @@ import type { Failing } from './status/read.ts'
 
 /** The fields of `/v1/agent/self` that the checks use. Consul has them too, but older versions not all of them. */
 export interface AgentSelf {
-  Config: { NodeName: string; Datacenter: string; PrimaryDatacenter?: string; Server: boolean }
+  Config: { NodeName: string; NodeID?: string; Datacenter: string; PrimaryDatacenter?: string; Server: boolean }
   DebugConfig: {
     DevMode?: boolean
     AdvertiseAddrLAN?: string
@@ -60,6 +60,8 @@ export interface LocalFacts {
   warnings: string[]
   /** What holds the data directory, if anything: a phrase such as "by process 42". */
   inUse?: string | undefined
+  /** That process, on Linux. */
+  process?: { pid: number; isStopped: boolean; filesOpen: number; filesMax: number } | undefined
   /** Why the agent cannot use its data directory, or bind its ports. */
   obstacles: Finding[]
   /** The error of the unit's latest start, from the journal. */
@@ -101,6 +103,8 @@ export interface Facts {
   leader?: string
   /** Why the agent could not ask a server for the leader. */
   leaderError?: string
+  /** Whether that is only a timeout, which load can cause too. */
+  isLeaderLate?: boolean
   /** The addresses in the Raft configuration, which need no token. */
   peers?: string[]
   /** The examined agent first. */
@@ -108,6 +112,8 @@ export interface Facts {
   serverReports: ServerReport[]
   /** From this machine to the servers, if the agent runs here and has not reported on its own links. */
   machineLinks?: LinkReport[] | undefined
+  /** Set if the agent runs on this machine, and does not respond to a DNS query. */
+  closedDnsPort?: Finding | undefined
   members?: AgentMember[]
   wanMembers?: AgentMember[]
   raft?: RaftServer[]

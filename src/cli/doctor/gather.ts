@@ -6,7 +6,7 @@ import type { Millis } from '../../base/text/units.ts'
 import { unknownRuleWords } from '../../model/acl/rule-words.ts'
 import { errorFromText } from '../../model/errors.ts'
 import type { AgentSelf, Examined, Facts } from './facts.ts'
-import { isDenial, type Reads, readFailing } from './status/read.ts'
+import { isDenial, isTimeout, type Reads, readFailing } from './status/read.ts'
 
 /** The first contact, and then each of the two chains of reads, end within these times. */
 const CONTACT_MS: Millis = 4_000
@@ -16,7 +16,7 @@ const DIAGNOSTICS_MS: Millis = 8_500
 const POLICIES_MAX = 500
 const DATACENTERS_MAX = 20
 
-type Contact = Pick<Facts, 'connectionError' | 'tokenError' | 'leader' | 'leaderError' | 'peers'> & {
+type Contact = Pick<Facts, 'connectionError' | 'tokenError' | 'leader' | 'leaderError' | 'isLeaderLate' | 'peers'> & {
   self?: AgentSelf
   selfError?: unknown
 }
@@ -42,7 +42,9 @@ export async function contactAgent(consul: Consul): Promise<Contact> {
   const selfError = self.status === 'rejected' ? self.reason : undefined
   const isDenied = isDenial(selfError)
   return {
-    ...(leader.status === 'fulfilled' ? { leader: leader.value } : { leaderError: reasonOf(leader.reason) }),
+    ...(leader.status === 'fulfilled'
+      ? { leader: leader.value }
+      : { leaderError: reasonOf(leader.reason), isLeaderLate: isTimeout(leader.reason) }),
     ...(peers.status === 'fulfilled' && { peers: peers.value ?? [] }),
     ...(self.status === 'fulfilled' ? { self: self.value as unknown as AgentSelf } : { selfError }),
     ...(selfError !== undefined && !isDenied && { tokenError: reasonOf(selfError) }),

@@ -1,6 +1,7 @@
 /** Examines an agent's configuration files and its machine, for an agent that does not start or cannot join. */
 
 import { execFile } from 'node:child_process'
+import { readdir, readFile } from 'node:fs/promises'
 import { loadConfig } from '../../agent/config/build.ts'
 import { nodeConfigDisk, readSources } from '../../agent/config/input/files.ts'
 import { secretsIn } from '../../agent/config/input/secrets.ts'
@@ -76,13 +77,22 @@ export async function examineMachine(
       inUse === undefined ? fileObstacles(host, config, files, hasUnit) : [],
       portObstacles(host, config, inUse !== undefined),
     ])
-    return { inUse, obstacles: found.flat() }
+    return { inUse, process: await processOf(inUse).catch(() => undefined), obstacles: found.flat() }
   }
   const examined = within(host, examineStart()).catch((error: unknown) => ({
     obstacles: [dataDirFinding(config, `cannot be examined: ${messageOf(error)}`, 'Check its disk and its mount.')],
   }))
   const lastFailure = hasUnit ? failureInJournal() : undefined
   return { ...facts, ...(await examined), lastFailure: await lastFailure, join: await joining }
+}
+
+async function processOf(inUse: string | undefined): Promise<LocalFacts['process']> {
+  const pid = Number(/^by process (\d+)/.exec(inUse ?? '')?.[1])
+  if (Number.isNaN(pid)) return undefined
+  const read = (name: string) => readFile(`/proc/${pid}/${name}`, 'utf8')
+  const [status, limits, files] = await Promise.all([read('status'), read('limits'), readdir(`/proc/${pid}/fd`)])
+  const filesMax = Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY)
+  return { pid, isStopped: /^State:\s+T/m.test(status), filesOpen: files.length, filesMax }
 }
 
 const JOURNAL_MS = 2_000

@@ -2,7 +2,7 @@
 import { ApiError, type Consul, type DnsExplainedType, type DnsExplanation } from '../../api/index.ts'
 import type { Finding, Unchecked } from './finding.ts'
 import { findingsOf } from './name/findings.ts'
-import { checkForwarding } from './name/host.ts'
+import { checkDnsPort, checkForwarding, type DnsListeners } from './name/host.ts'
 import { explainWithPlainApi } from './name/plain-api.ts'
 
 export { formatExplanation } from './name/format.ts'
@@ -40,6 +40,15 @@ export async function explainName(consul: Consul, name: string, options: NameOpt
     report.Unchecked.push({ Subject, Reason: `the token lacks ${Permission} on some names`, Permission })
   }
   if (CatalogError !== undefined) report.Unchecked.push({ Subject: 'the catalog', Reason: CatalogError })
-  report.Findings.push(await checkForwarding(Agent, options))
+  const { signal } = options
+  const [closedPort, forwarding] = await Promise.all([
+    consul.agent.self({ signal }).then(
+      ({ DebugConfig }) => checkDnsPort((DebugConfig ?? {}) as DnsListeners, signal),
+      () => undefined,
+    ),
+    checkForwarding(Agent, options),
+  ])
+  if (closedPort !== undefined) report.Findings.unshift(closedPort)
+  report.Findings.push(forwarding)
   return report
 }

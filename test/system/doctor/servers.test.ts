@@ -43,6 +43,15 @@ testTroubles(startCluster, [
     cure: openFirewalls,
   },
   {
+    title: 'UDP port 8600 is blocked',
+    cause: (cluster) => cluster.sh('web-1', 'iptables -A INPUT -p udp --dport 8600 -j DROP'),
+    symptom: ['dig +time=1 +tries=1 @127.0.0.1 -p 8600 web.service.consul', /timed out/],
+    on: 'web-1',
+    check: 'dns-port',
+    summary: /8600/,
+    cure: openFirewalls,
+  },
+  {
     title: 'UDP port 8301 is blocked',
     source: `${ISSUES}/5195`,
     cause: (cluster) => cluster.sh('web-1', 'iptables -A INPUT -p udp --dport 8301 -j DROP'),

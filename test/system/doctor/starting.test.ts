@@ -49,6 +49,16 @@ testTroubles(startCluster, [
     cure: (cluster) => cluster.sh('web-1', START),
   },
   {
+    title: 'the agent is paused',
+    cause: (cluster) => cluster.sh('web-1', 'systemctl kill --signal=STOP consul'),
+    symptom: ['timeout 2 consul members || echo $?', /124/],
+    ...ON_CLIENT,
+    check: 'agent-down',
+    summary: /paused/,
+    cure: (cluster) => cluster.sh('web-1', 'systemctl kill --signal=CONT consul'),
+    cleanUp: (cluster) => cluster.run('web-1', 'systemctl kill --signal=CONT consul'),
+  },
+  {
     title: 'a key is misspelled',
     source: `${ISSUES}/3729`,
     cause: (cluster) => failToStart(cluster, 'web-1', 'sed -i s/retry_join/retry_jion/ consul.hcl'),

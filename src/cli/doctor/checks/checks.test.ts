@@ -79,6 +79,27 @@ test('a wrong clock explains the certificates that it refuses', () => {
   )
 })
 
+test('a server without file descriptors explains the ports that it cannot reach', () => {
+  const exhausted = link('s1', { Rpc: 'bind EMFILE 10.0.0.2' })
+  const agents = [server('s1', { Links: [link('s2', { Rpc: 'EOF' })] }), server('s2', { Links: [exhausted] })]
+  assert.deepEqual(
+    findings({ agents }).map(({ Summary }) => Summary),
+    ['s2 has run out of file descriptors.'],
+  )
+})
+
+test('a server with a new address is not to be removed from Raft', () => {
+  const own = server('s1')
+  const agents = [{ ...own, Config: { ...own.Config, NodeID: 'a' }, DebugConfig: { AdvertiseAddrLAN: '10.0.0.99' } }]
+  const raft = [
+    { ID: 'a', Node: '(unknown)', Address: '10.0.0.1:8300', Leader: false, ProtocolVersion: '3', Voter: true },
+  ]
+  assert.deepEqual(
+    findings({ agents, raft }).map(({ Check, Commands }) => [Check, Commands]),
+    [['advertise-address', undefined]],
+  )
+})
+
 test('a logged failure is a finding while it lasts, and advice afterwards', () => {
   const severityAt = (ageMs: number) =>
     findings({ agents: [server('s1', { Log: [logged('recurse failed', ageMs)] })] }).map(({ Severity }) => Severity)

@@ -1,9 +1,11 @@
 /** Checks of an agent that cannot join its datacenter, or cannot get its certificate there. */
+
 import { joinRemedy } from '../../../model/cluster/join-remedy.ts'
 import { type Check, type Diagnosis, type Facts, isAlive, isServer, THIS_AGENT } from '../facts.ts'
 import { shell } from '../finding.ts'
 import { oneLine, systemctl } from '../wording.ts'
 import { rpcFindings } from './links.ts'
+import { isRefused } from './startup.ts'
 
 const CANNOT_JOIN = {
   Severity: 'critical',
@@ -39,6 +41,12 @@ const CAUSES: readonly [error: RegExp, check: string, cause: string, remedy: str
     'join-address',
     'retry_join names a port that is not a gossip port',
     'Use the port 8301, or leave the port out.',
+  ],
+  [
+    /no response within 4s/,
+    'join-address',
+    'the servers accept its connections, but their replies do not arrive',
+    'Check whether they are paused or overloaded, and whether the network drops large packets (a wrong MTU).',
   ],
   [
     /./,
@@ -94,10 +102,13 @@ function noAddresses(): Diagnosis {
 export const joinByConfiguration: Check = function* (facts, explained) {
   const { join, agent, inUse } = facts.local ?? {}
   if (join === undefined || agent === undefined || explained.has(THIS_AGENT)) return
+  // An agent that knows servers has tested its links to them, which says more.
+  if (facts.agents[0]?.report?.Links.length) return
   const { attempts, refusal, staleKeyring, servers } = join
   const isRunning = facts.connectionError === undefined || inUse !== undefined
-  // The first server of a cluster has nobody to join, and is then simply not running.
-  const hasNobody = attempts.every(({ error }) => /refused|own address/.test(error))
+  // A server finds nobody if it is the first of its cluster, or if the others are down. Later checks tell which.
+  const absent = facts.peers?.length ? /refused|own address|timeout|no route|no response/ : /refused|own address/
+  const hasNobody = attempts.every(({ error }) => absent.test(error))
   if (agent.isServer && hasNobody) return
   if (staleKeyring !== undefined) {
     yield {
@@ -129,30 +140,35 @@ export const joinByConfiguration: Check = function* (facts, explained) {
 }
 
 /** An agent with `auto_encrypt` opens no port until the servers have issued its certificate. */
-export const issuedCertificate: Check = function* ({ local, connectionError }, explained) {
+export const issuedCertificate: Check = function* (facts, explained) {
+  const { local } = facts
   const refusal = local?.join?.certificateRefusal
-  if (refusal === undefined || local?.agent === undefined || !connectionError || explained.has(THIS_AGENT)) return
+  if (refusal === undefined || local?.agent === undefined || explained.has(THIS_AGENT)) return
   const { name, lacksAgentToken } = local.agent
   const because = (Check: string, cause: string, Remedy: string, Evidence = [refusal]): Diagnosis => ({
     ...CANNOT_JOIN,
     Check,
-    Summary: `The agent gets no certificate from the servers, and so cannot start, because ${cause}.`,
+    Summary: `The agent gets no certificate from the servers, because ${cause}.`,
     Evidence,
     Remedy,
     Manual: 'guides/tls.md#certificates-for-client-agents',
   })
   const newToken = `Create a token with -node-identity=${name}:DATACENTER, put it in acl.tokens.agent, and restart the agent.`
-  if (/allow_tls|Connect must be enabled/.test(refusal))
+  if (/AllowTLS|Connect must be enabled/.test(refusal))
     yield because(
       'tls',
       'they do not issue any',
       'Set auto_encrypt.allow_tls on every server, and restart them one by one.',
     )
+  // An agent that listens has its certificate.
+  else if (!isRefused(facts)) return
   else if (/No cluster leader/.test(refusal))
     yield because('server-down', 'they have no leader', 'Run this command on a server.')
   else if (/ACL not found/.test(refusal)) yield because('agent-token', 'its agent token does not exist', newToken)
   else if (lacksAgentToken)
     yield because('agent-token', 'it has no agent token', newToken, ['acl.tokens.agent is not set'])
+  else if (!/no PEM-encoded data/.test(refusal))
+    yield because('tls', 'they refuse its request', "Read the leader's log.")
   else if (local.inUse !== undefined) {
     const evidence = ['the servers accept the connection and know the token, but the agent is still waiting']
     yield because('agent-token', `its agent token probably lacks node:write on ${name}`, newToken, evidence)

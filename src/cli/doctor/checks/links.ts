@@ -93,7 +93,7 @@ const TLS_CAUSES: readonly [error: RegExp, check: string, cause: string, remedy:
   ],
 ]
 /** The server accepted the connection and then ended it. */
-const HUNG_UP = /tls:|EOF|closed|reset/i
+const HUNG_UP = /tls:|EOF|closed|reset|session shutdown|EPIPE|broken pipe/i
 
 /** One finding for each way in which connections to RPC ports fail. */
 export function* rpcFindings(failed: readonly RpcLink[], Severity: Severity): Iterable<Diagnosis> {
@@ -122,7 +122,7 @@ export function* rpcFindings(failed: readonly RpcLink[], Severity: Severity): It
     yield { ...base, Check: 'tls', Summary, Remedy, Manual: 'guides/troubleshooting.md#tls' }
   }
   for (const { from, to, port, base, dialers } of take(/./)) {
-    const Remedy = `Open TCP port ${port} of the servers to all agents.`
+    const Remedy = `Open TCP port ${port} of the servers to all agents. If it is open, check whether the network drops large packets (a wrong MTU).`
     yield {
       ...base,
       explains: [...base.explains, ...dialers],
@@ -179,10 +179,18 @@ function* gossipFindings(links: readonly Link[], Check: string): Iterable<Diagno
   }
   const protocolsOf = ({ GossipTcp, GossipUdp }: Link) => [...(GossipTcp ? ['TCP'] : []), ...(GossipUdp ? ['UDP'] : [])]
   const port = failed[0]!.GossipPort
+  const protocols = listOf(failed.flatMap(protocolsOf))
+  const names = [...new Set(base.explains)]
+  const common = names.filter((name) => failed.every((link) => link.from === name || link.Node === name))
+  const [culprit] = common.length === 1 ? common : []
+  const Summary =
+    culprit === undefined
+      ? `${from} cannot reach the gossip port ${port} of ${to} over ${protocols}.`
+      : `The gossip port ${port} is closed for ${protocols} between ${culprit} and ${listOf(names.filter((name) => name !== culprit))}; suspect ${culprit}.`
   yield {
     ...base,
     Check,
-    Summary: `${from} cannot reach the gossip port ${port} of ${to} over ${listOf(failed.flatMap(protocolsOf))}.`,
+    Summary,
     Evidence: evidenceOf(failed, (link) => `${protocolsOf(link).join(' and ')}: ${link.GossipTcp || link.GossipUdp}`),
     Remedy: `Open TCP and UDP port ${port} between these machines in both directions, and check that the agents run.`,
     Manual: PORTS,
@@ -193,3 +201,5 @@ export const gossipPorts: Check = (facts, explained) => gossipFindings(linksToMe
 
 export const wanGossipPorts: Check = (facts, explained) =>
   gossipFindings(linksOf(facts, explained, 'wan'), 'federation')
+
+export const dnsPort: Check = ({ closedDnsPort }) => (closedDnsPort === undefined ? [] : [closedDnsPort])

@@ -151,12 +151,17 @@ export const memory: Check = function* (facts) {
 export const fileDescriptors: Check = function* (facts) {
   for (const { name, report } of reportsOf(facts)) {
     const { Open = 0, Max = 1 } = report.Files ?? {}
-    if (Open < 0.8 * Max) continue
+    // Counting them takes a descriptor too, so an agent that has none left reports only errors.
+    const errors = report.Links.flatMap(({ Rpc, GossipTcp }) => [Rpc, GossipTcp])
+    const failure = errors.find((error) => /EMFILE|too many open files/.test(error))
+    if (failure === undefined && Open < 0.8 * Max) continue
+    const isExhausted = failure !== undefined || Open >= 0.98 * Max
     yield {
-      Severity: 'warning',
+      Severity: isExhausted ? 'critical' : 'warning',
       Check: 'limits',
-      Summary: `${name} is running out of file descriptors.`,
-      Evidence: [`${Open} of ${Max} are open`],
+      Summary: `${name} ${isExhausted ? 'has run' : 'is running'} out of file descriptors.`,
+      Evidence: [failure ?? `${Open} of ${Max} are open`],
+      explains: isExhausted ? [name] : [],
       Remedy: 'Raise LimitNOFILE in its unit, or ulimit -n, and restart it.',
       Manual: 'reference/memory.md#file-descriptors',
     }

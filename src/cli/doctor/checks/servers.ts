@@ -152,9 +152,32 @@ export const nonVoters: Check = function* ({ autopilot }, explained) {
   }
 }
 
+/** A server that advertises another address than the one at which the others know it. */
+export const movedServers: Check = function* ({ agents, raft = [] }) {
+  for (const {
+    name,
+    Config,
+    DebugConfig: { AdvertiseAddrLAN: advertised },
+  } of agents) {
+    const peer = raft.find(({ ID }) => ID === Config.NodeID)
+    if (peer === undefined || advertised === undefined || hostOf(peer.Address) === advertised) continue
+    yield {
+      Severity: 'critical',
+      Check: 'advertise-address',
+      Summary: `${name} advertises ${advertised}, while the other servers know it at ${hostOf(peer.Address)}.`,
+      Evidence: [`the Raft configuration has its ID with the address ${peer.Address}`],
+      Remedy:
+        'If the new address is a mistake, correct advertise_addr or bind_addr, and restart it. Otherwise make sure that the others can reach that address.',
+      Manual: OPERATIONS,
+      explains: [name, peer.ID],
+    }
+  }
+}
+
 /** Entries of the Raft configuration that no agent has, as after a server returned with a new ID or address. */
-export const stalePeers: Check = function* (facts) {
-  for (const { ID, Address } of facts.raft?.filter(({ Node }) => Node === '(unknown)') ?? []) {
+export const stalePeers: Check = function* (facts, explained) {
+  for (const { ID, Address } of facts.raft?.filter(({ ID, Node }) => Node === '(unknown)' && !explained.has(ID)) ??
+    []) {
     yield {
       Severity: severityOf(facts),
       Check: 'server-down',
@@ -171,8 +194,20 @@ export const stalePeers: Check = function* (facts) {
 }
 
 /** The last resort for a datacenter without a leader. */
-export const noLeader: Check = function* ({ leader, leaderError, tokenError, connectionError, raft = [] }, explained) {
+export const noLeader: Check = function* (facts, explained) {
+  const { leader, leaderError, isLeaderLate, tokenError, connectionError, raft = [] } = facts
   if (leader || connectionError !== undefined || explained.size > 0) return
+  if (isLeaderLate) {
+    yield {
+      Severity: 'warning',
+      Check: 'server-health',
+      Summary: 'The agent got no response from a server within 4 seconds, and no other cause was found.',
+      Evidence: [leaderError ?? ''],
+      Remedy: "Run this command again. If it repeats, check the load of this machine and of the servers' machines.",
+      Manual: 'guides/sizing.md#cpu',
+    }
+    return
+  }
   yield {
     Severity: 'critical',
     Check: 'server-down',

@@ -124,6 +124,28 @@ const ADDRESS_MISTAKES: readonly [error: RegExp, problem: string, remedy: string
   ],
 ]
 
+/** What the system shows of an agent's process that does not respond. */
+export const agentProcess: Check = function* ({ local, connectionError }) {
+  if (local?.process === undefined || connectionError === undefined) return
+  const { pid, isStopped, filesOpen, filesMax } = local.process
+  const base = { ...STOPS_THE_AGENT, Evidence: [oneLine(messageOf(connectionError))] }
+  if (isStopped) {
+    const Commands = [shell`sudo kill -CONT ${pid}`]
+    yield {
+      ...base,
+      Check: 'agent-down',
+      Summary: `The agent's process ${pid} is paused.`,
+      Remedy: 'Resume it.',
+      Commands,
+      Manual: DOES_NOT_START,
+    }
+  } else if (filesOpen >= 0.95 * filesMax) {
+    const Summary = `The agent does not respond, because it has used up its ${filesMax} file descriptors.`
+    const Remedy = 'Raise LimitNOFILE in its unit, or ulimit -n, and restart it.'
+    yield { ...base, Check: 'limits', Summary, Remedy, Manual: 'reference/memory.md#file-descriptors' }
+  }
+}
+
 export const callerAddress: Check = function* ({ connectionError, address }, explained) {
   if (connectionError === undefined || explained.has(THIS_AGENT)) return
   const error = messageOf(connectionError)
@@ -181,14 +203,14 @@ export const agentDown: Check = function* (facts, explained) {
     const Remedy = 'Start it. If it stops again, its log has the reason: journalctl -u consul.'
     yield {
       ...base,
-      Summary: 'The agent is not running, and nothing was found that would keep it from starting.',
+      Summary: 'The agent is not running, and its configuration, files and ports show no cause.',
       Remedy,
       Commands: systemctl(facts, 'start'),
     }
   }
 }
 
-function isRefused({ connectionError }: Facts): boolean {
+export function isRefused({ connectionError }: Facts): boolean {
   return ['ECONNREFUSED', 'ENOENT'].includes(codeOf(connectionError?.cause) ?? '')
 }
 

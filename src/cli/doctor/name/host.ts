@@ -1,5 +1,6 @@
 /** Real DNS queries from this host: to the agent, and to the host's own resolver. */
 import { Resolver } from 'node:dns/promises'
+import { networkInterfaces } from 'node:os'
 import type { DnsExplanation } from '../../../api/index.ts'
 import { codeOf } from '../../../base/errno.ts'
 import { joinHostPort, splitHostPort } from '../../../base/net/host-port.ts'
@@ -49,6 +50,42 @@ export async function queryDns(
   }
 }
 
+/** An address of the agent's DNS server that this host can use. A loopback address serves only the agent's own host. */
+export function reachable(addresses: readonly string[], advertised: string): string | undefined {
+  const isLoopback = (host: string) => host.startsWith('127.') || host === '::1'
+  const own = Object.values(networkInterfaces()).flat()
+  const isHere = isLoopback(advertised) || own.some((each) => each?.address === advertised)
+  const usable = addresses.map(splitHostPort).find(({ host }) => isHere || !isLoopback(host))
+  return usable && joinHostPort(isWildcard(usable.host) ? advertised : usable.host, usable.port)
+}
+
+/** The fields of an agent's `DebugConfig` that say where and for which domain it serves DNS. */
+export interface DnsListeners {
+  DNSAddrs?: string[] | null
+  DNSDomain?: string
+  AdvertiseAddrLAN?: string
+}
+
+/** Sends the agent a real query, if it runs on this machine. @returns a finding if there is no response */
+export async function checkDnsPort(settings: DnsListeners, signal: AbortSignal): Promise<Finding | undefined> {
+  const { DNSAddrs, DNSDomain = 'consul.', AdvertiseAddrLAN = '' } = settings
+  const overUdp = (DNSAddrs ?? []).flatMap((url) => (url.startsWith('udp://') ? url.slice('udp://'.length) : []))
+  const server = isOwnAddress(AdvertiseAddrLAN) ? reachable(overUdp, AdvertiseAddrLAN) : undefined
+  if (server === undefined || splitHostPort(server).port === 0) return undefined
+  const { port } = splitHostPort(server)
+  // This name needs neither a token nor a server.
+  const { code, outcome } = await queryDns(`7f000001.addr.${DNSDomain}`, 'A', [server], signal)
+  if (code !== undefined || signal.aborted) return undefined
+  return {
+    Severity: 'critical',
+    Check: 'dns-port',
+    Summary: `Queries to the agent's DNS port ${server} get no response over UDP.`,
+    Evidence: [`a query from this machine got ${outcome}`],
+    Remedy: `Allow UDP port ${port} in this machine's firewall.`,
+    Manual: 'guides/ports.md#firewall-rules',
+  }
+}
+
 /** Asks for an SOA record, which an agent gives for every name in its domain, whatever its token may read. */
 export async function checkForwarding(
   { Domain, Addresses }: DnsExplanation['Agent'],
@@ -82,4 +119,8 @@ export async function checkForwarding(
     ],
     Manual: 'guides/dns-forwarding.md#systemd-resolved',
   }
+}
+
+function isOwnAddress(ip: string): boolean {
+  return Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === ip))
 }

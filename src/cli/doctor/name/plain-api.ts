@@ -1,10 +1,4 @@
-/**
- * Explains a name without the agent's endpoint: against Consul, or without `agent:read`. The same core runs here, with
- * reads of the ordinary HTTP API, and a real DNS query then checks its conclusion.
- */
-import { networkInterfaces } from 'node:os'
 import { ApiError, type Consul, type DnsExplanation, type Reply } from '../../../api/index.ts'
-import { joinHostPort, splitHostPort } from '../../../base/net/host-port.ts'
 import { seededRandom } from '../../../base/random.ts'
 import { serveRequests } from '../../../base/requests.ts'
 import { NANOS_PER_MS } from '../../../base/text/units.ts'
@@ -12,13 +6,12 @@ import { toFqdn } from '../../../core/dns/answer.ts'
 import { explain } from '../../../core/dns/explain/explain.ts'
 import type { Explaining, ExplainRequest, Reader, Resource, Scene } from '../../../core/dns/explain/scene.ts'
 import { type Answer, DEFAULT_ZONE, resolve, type Zone } from '../../../core/dns/resolve.ts'
-import { isWildcard } from '../../../host/net/wildcard.ts'
 import { DNS_LISTED_DEFAULT } from '../../../model/catalog/dns-explanation.ts'
 import { ConsulError, errorFromText } from '../../../model/errors.ts'
 import { measureMessage } from '../../../wire/dns/dns.ts'
 import type { Finding, Unchecked } from '../finding.ts'
 import { differenceFinding, findingsOf } from './findings.ts'
-import { queryDns } from './host.ts'
+import { queryDns, reachable } from './host.ts'
 
 /** Stand for the two tokens in the arguments of reads. A request without a token uses the agent's default token. */
 const CALLER = 'caller'
@@ -175,13 +168,4 @@ function asRpcError(error: unknown): never {
 
 function ifForbidden(error: unknown): undefined {
   if (!(error instanceof ApiError && error.status === 403)) throw error
-}
-
-/** An address of the agent's DNS server that this host can use. A loopback address serves only the agent's own host. */
-function reachable(addresses: readonly string[], advertised: string): string | undefined {
-  const isLoopback = (host: string) => host.startsWith('127.') || host === '::1'
-  const own = Object.values(networkInterfaces()).flat()
-  const isHere = isLoopback(advertised) || own.some((each) => each?.address === advertised)
-  const usable = addresses.map(splitHostPort).find(({ host }) => isHere || !isLoopback(host))
-  return usable && joinHostPort(isWildcard(usable.host) ? advertised : usable.host, usable.port)
 }

@@ -64,7 +64,7 @@ function serversRow({ Servers }: Status, nowMs: number): Row | undefined {
   ]
 }
 
-function healthRows({ FailingServices, FailingNodes, Drains, Unchecked }: Status, nowMs: number): Row[] {
+function healthRows({ FailingServices, FailingNodes, Drains, Unchecked, IsTruncated }: Status, nowMs: number): Row[] {
   if (FailingServices === undefined || FailingNodes === undefined || Drains === undefined) return []
   const outputOf = ({ Name, Output }: FailedCheck) => oneLine(Output) || `the check "${Name}" has no output`
   const since = (time?: string) => (time === undefined ? '' : ` (${relativeTime(time, nowMs).replace(' ago', '')})`)
@@ -84,7 +84,7 @@ function healthRows({ FailingServices, FailingNodes, Drains, Unchecked }: Status
     return [
       label,
       all.some(({ Status }) => Status === 'critical') ? 'critical' : 'warning',
-      `${all.length} failing`,
+      `${IsTruncated && all === FailingNodes ? 'at least ' : ''}${all.length} failing`,
       firstOf(lines, max),
     ]
   }

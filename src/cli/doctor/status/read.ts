@@ -66,6 +66,8 @@ const isUnsupported = (error: unknown) =>
 export type Failing = ReturnType<typeof attribute> & {
   /** False if ACLs may hide failures. */
   isComplete: boolean
+  /** False if more checks fail than the servers list. */
+  isWhole: boolean
 }
 
 /** While nothing fails, this is one small read, whatever the size of the catalog. */
@@ -79,7 +81,7 @@ export async function readFailing(consul: Consul, reads: Reads, options: Request
   const selection = { ...options, brief: true, filter: isTimed ? '' : FAILING_INSTANCES }
   const summaries =
     checks.length === 0 ? undefined : await reads.attempt('failing services', '', consul.ui.services(selection))
-  return { ...attribute(checks, isWhole, summaries?.value ?? []), isComplete }
+  return { ...attribute(checks, isWhole, summaries?.value ?? []), isComplete, isWhole }
 }
 
 async function failingChecks(consul: Consul, options: RequestOptions) {

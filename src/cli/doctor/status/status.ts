@@ -21,6 +21,7 @@ import { type NextExpiry, readNextExpiry } from './expiry.ts'
 import { errorOfResponse, type Failing, isTimeout, Reads, readFailing } from './read.ts'
 
 const READ_MS = 5_000
+const LEADERLESS_READ_MS = 2_000
 
 export interface FailedCheck {
   Node: string
@@ -50,6 +51,8 @@ export interface Status {
   }
   FailingServices?: { Name: string; Status: Severity; Instances?: InstanceHealth | undefined; Checks: FailedCheck[] }[]
   FailingNodes?: { Name: string; Status: Severity; Checks: FailedCheck[] }[]
+  /** Set if more checks fail than the 1,000 that the servers list, so that further nodes may be failing or drained. */
+  IsTruncated?: true
   /** The nodes and instances in maintenance. `ServiceID` is "" for a node. */
   Drains?: { Node: string; ServiceID: string; Since?: string | undefined }[]
   Certificate?: NextExpiry | undefined
@@ -62,7 +65,6 @@ export interface Status {
 /** Rejects if the agent does not respond. @param isLocal whether the datacenter is the agent's own */
 export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number): Promise<Status> {
   const options = { timeoutMs: READ_MS }
-  const stale = { ...options, stale: true }
   const reads = new Reads()
   const leader = await consul.status.leader(options).catch(async (error: unknown) => {
     // An agent that responds, but reaches no server, is a finding and not an error.
@@ -73,6 +75,8 @@ export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number
     return undefined
   })
   if (leader === undefined) return { Status: 'critical', Leader: '', Unchecked: reads.unchecked }
+  // Without a leader, a server either responds to a stale read at once, or holds it until there is one.
+  const stale = { timeoutMs: leader === '' ? LEADERLESS_READ_MS : READ_MS, stale: true }
   const ofLeader = <T>(subject: string, permission: string, read: () => Promise<T>) =>
     leader === '' ? undefined : reads.attempt(subject, permission, read())
   if (leader === '') reads.skipped('current health and peerings', 'there is no leader, so the catalog is not updated')
@@ -99,6 +103,7 @@ export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number
     ...(autopilot && { Servers: { Status: serversVerdict, ...serversOf(autopilot), Different } }),
     ...(members.some(isServer) && { Servers: serversByGossip(members) }),
     ...(failing && failuresOf(failing)),
+    ...(failing?.isWhole === false && { IsTruncated: true as const }),
     Certificate: certificate,
     ...(backupStatuses.length > 0 && {
       Backup: {
