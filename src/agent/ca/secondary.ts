@@ -57,8 +57,8 @@ export async function adoptPrimaryRoot(
 }
 
 /**
- * Logs an error if leaf certificates are signed under a root that the primary has lost, as by the restore of a snapshot.
- * Signing goes on, because this datacenter's own proxies still trust that root.
+ * Logs an error if leaf certificates are signed under a root that the primary has lost, as by the restore of a
+ * snapshot. Signing goes on, because this datacenter's own proxies still trust that root.
  */
 export async function reportLostRoot(
   { rows, signer, log }: Pick<SecondaryDeps, 'rows' | 'signer' | 'log'>,

@@ -52,7 +52,7 @@ const DEFAULT_TTL_MS: Millis = 300_000
 const TTL_MS_MAX: Millis = 3_600_000
 /** While the server fails, expired keys stay in use and are refreshed this often. */
 const ERROR_BACKOFF_MS: Millis = 60_000
-/** For how long after its start a refresh delays the logins that an expired key verifies. It then goes on without them. */
+/** Logins that an expired key verifies wait for a refresh only until it has run this long. */
 const REFRESH_WAIT_MS: Millis = 2_000
 /** Rate limit on key fetches caused by a JWT that no cached key verifies, since anyone can send such a JWT. */
 const MISS_INTERVAL_MS: Millis = 5_000
