@@ -2,23 +2,25 @@
  * Takes the first steps of a join with an agent's configuration, without joining: it asks for the members while it
  * announces none, and then contacts the servers' RPC ports.
  */
+
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isDiscovery } from '../../agent/config/blocks/auto-join.ts'
 import { redactAddress } from '../../agent/config/input/secrets.ts'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
-import { errorOf, gossipExchange, pingRpcPort, within } from '../../agent/diagnostics/probes.ts'
+import { errorOf, gossipExchange, PROBE_MS, pingRpcPort, within } from '../../agent/diagnostics/probes.ts'
 import { resolveJoin } from '../../agent/gossip/addresses.ts'
 import { parseKeys } from '../../agent/gossip/keyring.ts'
+import { ConnectionLost } from '../../agent/rpc/pool.ts'
 import { bootstrapCall } from '../../agent/tls/bootstrap-call.ts'
-import { openTls } from '../../agent/tls/tls.ts'
+import { type AgentTls, openTls } from '../../agent/tls/tls.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { joinHostPort } from '../../base/net/host-port.ts'
 import { NODE_ALIVE, type NodeState } from '../../core/gossip/messages.ts'
 import { isServer, lanAdmissionCheck } from '../../core/gossip/pools.ts'
 import type { Candidate } from '../../core/gossip/serf.ts'
 import type { Host } from '../../host/host.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { ConsulError, ERRORS } from '../../model/errors.ts'
 import { decodeTags } from '../../wire/gossip/serf.ts'
 import type { JoinAttempt, LocalFacts } from './facts.ts'
 
@@ -112,11 +114,23 @@ async function contactServers(
   /** A server checks the request and its token, but can sign nothing without a CSR. */
   async function askForCertificate(to: { host: string; port: number }): Promise<void> {
     const request = { Datacenter: datacenter, Token: acl.tokens.agent || acl.tokens.default, CSR: '' }
-    const signal = AbortSignal.timeout(5_000)
-    await within(host, bootstrapCall(deps, to, 'AutoEncrypt.Sign', request, signal)).catch((error: unknown) => {
-      if (!(error instanceof ConsulError)) throw error
-      certificateRefusal = messageOf(error)
-    })
+    let isConnected = false
+    const tls: Pick<AgentTls, 'secureBootstrap'> = {
+      async secureBootstrap(conn, of) {
+        const secured = await deps.tls.secureBootstrap(conn, of)
+        isConnected = true
+        return secured
+      },
+    }
+    const signal = AbortSignal.timeout(PROBE_MS + 500)
+    await within(host, bootstrapCall({ ...deps, tls }, to, 'AutoEncrypt.Sign', request, signal)).catch(
+      (error: unknown) => {
+        if (error instanceof ConsulError) certificateRefusal = error.message
+        else if (!isConnected || error instanceof ConnectionLost) throw error
+        // A server holds the request while it has no leader.
+        else certificateRefusal ??= `${ERRORS['no-leader'].text}, presumably: ${messageOf(error)}`
+      },
+    )
   }
   const others = members.filter(({ name, tags }) => name !== nodeName && isServer(tags)).slice(0, SERVERS_MAX)
   const servers = await Promise.all(

@@ -171,6 +171,17 @@ testTroubles(startCluster, [
     cure: (cluster) => cluster.sh('server-3', `rm ${EXTRA}; ${RESTART}`),
   },
   {
+    title: 'the servers no longer issue certificates to client agents',
+    async cause(cluster) {
+      await onServers(cluster, `sed -i '/allow_tls/s/true/false/' /etc/consul.d/server.hcl; ${RESTART}`)
+    },
+    symptom: ['consul kv get a', /reset|EOF|No cluster leader/],
+    on: 'web-1',
+    check: 'tls',
+    summary: /do not issue any/,
+    cure: (cluster) => onServers(cluster, `sed -i '/allow_tls/s/false/true/' /etc/consul.d/server.hcl; ${RESTART}`),
+  },
+  {
     title: 'one agent has missed a new gossip key',
     source: 'https://github.com/hashicorp/serf/issues/579',
     cause: (cluster) => splitKeyring(cluster, [cluster.gossipKey]),

@@ -59,6 +59,7 @@ const CHECKS: readonly Check[] = [
   datacenter.gossipKeys,
   datacenter.backups,
   log.loggedFailures,
+  log.refusedAgents,
   log.reachedLimits,
   datacenter.failedNodes,
   datacenter.maintenance,

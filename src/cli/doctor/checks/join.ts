@@ -104,6 +104,8 @@ export const joinByConfiguration: Check = function* (facts, explained) {
   if (join === undefined || agent === undefined || explained.has(THIS_AGENT)) return
   // An agent that knows servers has tested its links to them, which says more.
   if (facts.agents[0]?.report?.Links.length) return
+  // A client agent that has learned from a server that there is no leader has joined.
+  if (facts.leader === '' && !agent.isServer) return
   const { attempts, refusal, staleKeyring, servers } = join
   const isRunning = facts.connectionError === undefined || inUse !== undefined
   // A server finds nobody if it is the first of its cluster, or if the others are down. Later checks tell which.

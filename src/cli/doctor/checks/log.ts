@@ -5,6 +5,8 @@ import { oneLine, spanOf } from '../wording.ts'
 
 /** A failure that lasts is logged again within this time. After it, the trouble may be over. */
 const CURRENT_MS = 45_000
+/** A failed handshake is logged only once a minute. */
+const HANDSHAKE_LOG_MS = 90_000
 
 /** By a record's message: the check, what fails, the remedy, and the page of the manual. */
 const FAILURES: readonly [message: RegExp, check: string, what: string, remedy: string, manual: string][] = [
@@ -121,6 +123,25 @@ export const loggedFailures: Check = function* (facts, explained) {
       const Summary = `${isCurrent ? '' : 'By its log of the last hour, '}${name} ${what}.`
       yield { Severity: isCurrent ? 'warning' : 'info', Check, Summary, Evidence: [evidenceOf(logged)], Remedy, Manual }
     }
+  }
+}
+
+/** The agent that was refused cannot be examined from here, and may be gone or repaired by now. */
+export const refusedAgents: Check = function* (facts, explained) {
+  const refusals = reportsOf(facts).flatMap(({ name, report }) => {
+    const logged = report.Log.find(({ Message }) => Message === 'TLS handshake failed')
+    const { protocol, conn = '', error = '' } = logged?.Fields ?? {}
+    const isRefusal = protocol === 'RPC' && conn.startsWith('from=') && /x509|certificate/.test(error)
+    return logged !== undefined && isRefusal && logged.AgeMs < HANDSHAKE_LOG_MS ? `${name}: ${evidenceOf(logged)}` : []
+  })
+  if (refusals.length === 0 || explained.size > 0) return
+  yield {
+    Severity: 'info',
+    Check: 'tls',
+    Summary: 'The servers have just refused the certificate of another agent.',
+    Evidence: refusals,
+    Remedy: 'Run "sudo consul doctor" on the machine whose address is in "conn".',
+    Manual: 'guides/troubleshooting.md#tls',
   }
 }
 

@@ -121,13 +121,16 @@ const PROBLEM_REMEDIES: Partial<Record<string, string>> = {
 }
 
 export const unhealthyServers: Check = function* (facts, explained) {
-  for (const { Name, Healthy, Problem, NodeStatus, LastContact } of Object.values(facts.autopilot?.Servers ?? {})) {
+  for (const server of Object.values(facts.autopilot?.Servers ?? {})) {
+    const { Healthy, Problem, NodeStatus } = server
+    // A server that is being removed has no name any more.
+    const Name = server.Name || `The server at ${server.Address}`
     if ((Healthy && Problem === undefined) || explained.has(Name)) continue
     yield {
       Severity: 'warning',
       Check: Problem?.Kind === 'certificate' || Problem?.Kind === 'disk' ? Problem.Kind : 'server-health',
       Summary: `${Name} is unhealthy${Problem === undefined ? '' : `: ${Problem.Detail}`}.`,
-      Evidence: [`its gossip status is ${NodeStatus}, and its last contact with the leader was ${LastContact} ago`],
+      Evidence: [`autopilot reports it, with the gossip status ${NodeStatus}`],
       Remedy: PROBLEM_REMEDIES[Problem?.Kind ?? ''] ?? 'Run this command on that server, and read its log.',
       Manual: 'guides/failures.md#find-the-unhealthy-server',
       explains: [Name],
@@ -213,10 +216,10 @@ export const noLeader: Check = function* (facts, explained) {
     Check: 'server-down',
     Summary: leaderError === undefined ? 'The datacenter has no leader.' : 'The agent reaches no server.',
     Evidence: [
-      leaderError ?? [],
-      tokenError ?? [],
-      raft.map(({ Node, Address }) => `Raft has ${Node} at ${Address}`),
-    ].flat(),
+      ...new Set(
+        [leaderError ?? [], tokenError ?? [], raft.map(({ Node, Address }) => `Raft has ${Node} at ${Address}`)].flat(),
+      ),
+    ],
     Remedy: 'An election takes up to 15 seconds. If it lasts, run "sudo consul doctor -config-dir=DIR" on each server.',
     Manual: 'guides/troubleshooting.md#servers-and-the-leader',
   }
@@ -226,7 +229,8 @@ export const serverCount: Check = function* ({ autopilot, agents: [own] }, expla
   const count = autopilot?.Voters?.length ?? 0
   if (count === 0 || own?.DebugConfig.DevMode || explained.size > 0 || (count > 1 && count % 2 === 1)) return
   yield {
-    Severity: 'info',
+    // Two servers fail if either does, which nobody chooses.
+    Severity: count === 2 ? 'warning' : 'info',
     Check: 'server-count',
     Summary:
       count < 3

@@ -40,8 +40,11 @@ function firstOf(lines: readonly string[], max: number): string[] {
   return lines.length <= max ? [...lines] : [...lines.slice(0, max - 1), `and ${lines.length - max + 1} more`]
 }
 
-const leaderRow = ({ Leader }: Status): Row =>
-  Leader === '' ? ['Leader', 'critical', 'none'] : ['Leader', undefined, Leader]
+function leaderRow({ Leader, Unchecked }: Status): Row {
+  if (Leader !== '') return ['Leader', undefined, Leader]
+  const isUnknown = Unchecked.some(({ Subject }) => Subject === 'the datacenter')
+  return ['Leader', 'critical', isUnknown ? 'unknown, because the agent gets no response from a server' : 'none']
+}
 
 function serversRow({ Servers }: Status, nowMs: number): Row | undefined {
   if (Servers === undefined) return undefined

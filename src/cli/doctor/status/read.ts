@@ -10,7 +10,7 @@ import type { Unchecked } from '../finding.ts'
 import { oneLine } from '../wording.ts'
 
 /** The code and kind of an agent's error response. */
-export const errorOfResponse = (error: unknown): ConsulError | undefined =>
+const errorOfResponse = (error: unknown): ConsulError | undefined =>
   error instanceof ApiError ? errorFromText(error.body.trim()) : undefined
 
 /** Whether the token lacks a permission. One that no server could resolve is denied too, but may well have it. */
@@ -27,6 +27,8 @@ export function isTimeout(error: unknown): boolean {
 /** Collects what could not be read, with the reason. */
 export class Reads {
   readonly unchecked: Unchecked[] = []
+  /** The error of a read whose token does not exist. */
+  unknownToken: unknown
 
   /** @returns undefined if the read fails */
   async attempt<T>(subject: string, permission: string, read: Promise<T>): Promise<T | undefined> {
@@ -44,6 +46,7 @@ export class Reads {
       kind,
       message = messageOf(error),
     } = errorOfResponse(error) ?? (error instanceof ConsulError ? error : {})
+    if (code === 'acl-not-found' && error instanceof ApiError) this.unknownToken = error
     const isSwitchedOff = code === 'acl-disabled' || kind === 'mesh-disabled' || kind === 'peering-disabled'
     if (isSwitchedOff) return
     if (isDenial(error) && Permission !== '') this.denied(Subject, Permission)

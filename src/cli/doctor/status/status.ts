@@ -18,7 +18,7 @@ import { causesOf, conditionOf } from '../../../api/overview/health.ts'
 import { hasFailed, isAlive, isServer } from '../facts.ts'
 import type { Unchecked } from '../finding.ts'
 import { type NextExpiry, readNextExpiry } from './expiry.ts'
-import { errorOfResponse, type Failing, isTimeout, Reads, readFailing } from './read.ts'
+import { type Failing, isTimeout, Reads, readFailing } from './read.ts'
 
 const READ_MS = 5_000
 const LEADERLESS_READ_MS = 2_000
@@ -80,23 +80,24 @@ export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number
   const ofLeader = <T>(subject: string, permission: string, read: () => Promise<T>) =>
     leader === '' ? undefined : reads.attempt(subject, permission, read())
   if (leader === '') reads.skipped('current health and peerings', 'there is no leader, so the catalog is not updated')
-  const [autopilot, replicas, failing, certificate, backups, peerings, self, members] = await Promise.all([
+  const [autopilot, replicas, failing, certificate, backups, peerings, members] = await Promise.all([
     ofLeader('the servers', 'operator:read', () => consul.operator.autopilotState(options)),
     ofLeader('the comparison of replicas', 'operator:read', () => consul.operator.replicas(options)),
     readFailing(consul, reads, stale),
     readNextExpiry(consul, reads, { isLocal, hasLeader: leader !== '', nowMs }, stale),
     reads.attempt('backups', 'operator:read', consul.operator.backups(stale)),
     ofLeader('peerings', 'peering:read', () => consul.peering.list(options)),
-    // It tells whether this is dev mode, and whether the token exists.
-    isLocal ? consul.agent.self(options).catch(unlessUnknownToken) : undefined,
     isLocal && leader === ''
       ? consul.agent.members({ ...options, filter: 'Tags.role == "consul"' }).catch(() => [])
       : [],
   ])
+  if (reads.unknownToken !== undefined) throw reads.unknownToken
   const asRead = <T>(value: T | undefined) => ({ value, missing: value === undefined, failure: undefined })
-  const quorum = assessQuorum(asRead(leader), asRead(autopilot), self?.DebugConfig?.DevMode === true)
+  const quorum = assessQuorum(asRead(leader), asRead(autopilot), false)
+  // An exit code that never changes would tell a script nothing.
+  const isSingleByChoice = quorum.state === 'single'
   const Different = replicas?.Servers.filter(({ Status }) => Status === 'different').map(({ Name }) => Name) ?? []
-  const serversVerdict = Different.length > 0 ? 'critical' : quorum.verdict
+  const serversVerdict = Different.length > 0 ? 'critical' : isSingleByChoice ? 'passing' : quorum.verdict
   const backupStatuses = backups?.value ?? []
   const status = {
     Leader: autopilot?.Servers[autopilot.Leader]?.Name ?? leader,
@@ -125,11 +126,6 @@ export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number
     ...(status.FailingPeerings ?? []).map(({ Status }) => Status),
   ])
   return { Status: verdict as Status['Status'], ...status, Unchecked: reads.unchecked }
-}
-
-function unlessUnknownToken(error: unknown): undefined {
-  if (errorOfResponse(error)?.code === 'acl-not-found') throw error
-  return undefined
 }
 
 /** Without a leader, nobody judges the servers' health. */
