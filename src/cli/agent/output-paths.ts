@@ -1,5 +1,5 @@
 /** The files that the configuration tells the agent to write. They may lie in its data or configuration directory. */
-import { existsSync } from 'node:fs'
+import { stat } from 'node:fs/promises'
 import { basename, dirname, isAbsolute, relative, resolve, sep } from 'node:path'
 import { STATE_FILES } from '../../agent/config/input/files.ts'
 import { settingAt } from '../../agent/config/input/settings.ts'
@@ -17,7 +17,7 @@ export async function makeOutputFolders(config: RuntimeConfig): Promise<void> {
   for (const path of outputPaths(config)) {
     const folder = dirname(path)
     if (contains(dataDir, folder)) await makeDataFolder(folder)
-    else if (contains(folder, dataDir) && !existsSync(folder)) await makeDataFolder(dataDir)
+    else if (contains(folder, dataDir) && !(await stat(folder).catch(() => undefined))) await makeDataFolder(dataDir)
   }
 }
 

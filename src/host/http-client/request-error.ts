@@ -2,6 +2,7 @@
 import { dialErrorText, errorFields, handshakeErrorText, isNotTls } from '../probes/errors.ts'
 import { ProxyError } from './open.ts'
 import { fullAddress } from './proxies.ts'
+import { CutOffError } from './response-reader.ts'
 import type { HttpUrl } from './url.ts'
 
 /** The headers of a response arrived, but not its whole body; see `cause`. */
@@ -31,6 +32,6 @@ export function connectionFailure(error: unknown): 'unopened' | 'lost' | undefin
   if (!(error instanceof Error)) return undefined
   const { code, syscall } = errorFields(error)
   if (syscall === 'connect' || syscall === 'getaddrinfo') return 'unopened'
-  const isLost = code === 'ECONNRESET' || code === 'EPIPE' || /(?:^|unexpected )EOF$/.test(error.message)
+  const isLost = code === 'ECONNRESET' || code === 'EPIPE' || error instanceof CutOffError
   return connectionFailure(error.cause) ?? (isLost ? 'lost' : undefined)
 }

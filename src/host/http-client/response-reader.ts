@@ -29,6 +29,9 @@ export class ResponseError extends Error {
   override name = 'ResponseError'
 }
 
+/** The connection ended before the response was complete. */
+export class CutOffError extends ResponseError {}
+
 type State = 'status' | 'headers' | 'sized' | 'unsized' | 'chunk' | 'chunk-data' | 'chunk-end' | 'done'
 
 /** Status and headers of a response. */
@@ -86,12 +89,12 @@ export class ResponseReader implements ResponseHead {
 
   /** Call when the input ends before the response is complete. @returns the error to report */
   eofError(): ResponseError {
-    if (this.headersDone) return new ResponseError('unexpected EOF')
-    if (this.#headBytes === 0) return new ResponseError('EOF')
+    if (this.headersDone) return new CutOffError('unexpected EOF')
+    if (this.#headBytes === 0) return new CutOffError('EOF')
     try {
       if (this.#line !== '') this.#parseLine(this.#line)
       if (this.#header !== undefined) this.#addHeader(this.#header)
-      return brokenConnection('unexpected EOF')
+      return new CutOffError(brokenConnection('unexpected EOF').message)
     } catch (error) {
       return error as ResponseError
     }

@@ -1,11 +1,12 @@
 /** Sends one request over HTTP/2, for servers that do not support HTTP/1. The connection is closed afterwards. */
+
 import { STATUS_CODES } from 'node:http'
 import { connect, constants, type IncomingHttpHeaders } from 'node:http2'
 import type { Duplex, Readable } from 'node:stream'
 import { utf8AsLatin1 } from '../../base/text/text.ts'
 import { CLIENT_OPTIONS } from '../http2/session.ts'
 import type { HttpRequest, PreparedRequest } from './request.ts'
-import type { ResponseHead } from './response-reader.ts'
+import { CutOffError, type ResponseHead } from './response-reader.ts'
 import type { Received, RoundTripOptions } from './round-trip.ts'
 import { requestTarget } from './url.ts'
 
@@ -27,7 +28,7 @@ export function roundTripHttp2(
     const end = (error?: unknown) => {
       signal.removeEventListener('abort', stop)
       session.destroy()
-      if (response === undefined) reject(error ?? new Error('unexpected EOF'))
+      if (response === undefined) reject(error ?? new CutOffError('unexpected EOF'))
       else resolve({ response, bodyError: error })
     }
     const stop = () => end(signal.reason)
@@ -57,7 +58,7 @@ export function roundTripHttp2(
     stream.on('error', end).on('close', () => {
       // Node ends the stream without an error when the connection is lost, or the server cancels the stream.
       const isComplete = stream.rstCode === constants.NGHTTP2_NO_ERROR && size >= announcedSize(method, response)
-      end(isComplete ? undefined : new Error('unexpected EOF'))
+      end(isComplete ? undefined : new CutOffError('unexpected EOF'))
     })
     if (content.length > 0) stream.end(content)
   })
