@@ -19,6 +19,9 @@ export const FULL_ONLY: readonly string[] = [
   'test/e2e/cli/doctor-name.test.ts',
   'test/interop/agent/doctor-name.test.ts',
 
+  // test/sim/last-known.test.ts and last-known-failover.test.ts stay in the gate.
+  'test/system/cluster/last-known.test.ts',
+
   // Outside suites, and third-party programs that only use the API or the protocols.
   'test/interop/clients/go-api.test.ts',
   'test/interop/clients/prometheus.test.ts',

@@ -70,7 +70,7 @@ export const NOT_FOUND_META: KnownDifference = {
   request: /^GET /,
   reason: "a 404 always has the query's metadata; in Consul, some have it only if the client accepts gzip",
   applies: (ours, theirs, { headers }) => ours.status === 404 && !hasIndex(theirs) && !headers?.['Accept-Encoding'],
-  exceptHeaders: /^X-Consul-(Index|Knownleader|Lastcontact|Query-Backend): /,
+  exceptHeaders: /^X-Consul-(Index|Knownleader|Lastcontact|Query-Backend|Results-Filtered-By-Acls): /,
 }
 
 export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
