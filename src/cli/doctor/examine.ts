@@ -11,7 +11,7 @@ import { runChecks } from './checks/index.ts'
 import { connectToServers } from './connect-test.ts'
 import type { Facts } from './facts.ts'
 import type { Finding, Unchecked } from './finding.ts'
-import { contactAgent, gatherFacts } from './gather.ts'
+import { contactAgent, gatherFacts, readSelf } from './gather.ts'
 import type { LocalConfig } from './local.ts'
 import { checkDnsPort } from './name/host.ts'
 import { Reads } from './status/read.ts'
@@ -72,8 +72,8 @@ export async function examine(target: Target): Promise<Examination> {
   const recoveryToken = local?.config?.acl.tokens.agent_recovery
   if (responds && isInTrouble && contact.self === undefined && recoveryToken) {
     consul = target.connect({ address, token: recoveryToken })
-    const self = await consul.agent.self({ timeoutMs: 1_000 }).catch(() => undefined)
-    if (self !== undefined) contact = { ...contact, self: self as never, selfError: undefined, tokenError: undefined }
+    const self = await readSelf(consul, { timeoutMs: 1_000 }).catch(() => undefined)
+    if (self !== undefined) contact = { ...contact, self, selfError: undefined, tokenError: undefined }
   }
   const ownAddresses = [
     '127.0.0.1',

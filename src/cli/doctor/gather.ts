@@ -21,13 +21,17 @@ type Contact = Pick<Facts, 'connectionError' | 'tokenError' | 'leader' | 'leader
   selfError?: unknown
 }
 
+/** The client leaves the contents of `DebugConfig` and `Stats` untyped. */
+export const readSelf = async (consul: Consul, options: RequestOptions): Promise<AgentSelf> =>
+  (await consul.agent.self(options)) as unknown as AgentSelf
+
 /** Finds out whether an agent responds, whether it reaches a server, and whether it accepts the token. */
 export async function contactAgent(consul: Consul): Promise<Contact> {
   const options = { timeoutMs: CONTACT_MS }
   const [version, self, leader, peers] = await Promise.allSettled([
     // It needs neither a token nor a server. Consul has it since 1.16, and earlier versions respond with 404.
     consul.agent.version(options),
-    consul.agent.self(options),
+    readSelf(consul, options),
     consul.status.leader(options),
     consul.status.peers(options),
   ])
@@ -46,7 +50,7 @@ export async function contactAgent(consul: Consul): Promise<Contact> {
       ? { leader: leader.value }
       : { leaderError: reasonOf(leader.reason), isLeaderLate: isTimeout(leader.reason) }),
     ...(peers.status === 'fulfilled' && { peers: peers.value ?? [] }),
-    ...(self.status === 'fulfilled' ? { self: self.value as unknown as AgentSelf } : { selfError }),
+    ...(self.status === 'fulfilled' ? { self: self.value } : { selfError }),
     ...(selfError !== undefined && !isDenied && { tokenError: reasonOf(selfError) }),
   }
 }

@@ -106,7 +106,7 @@ export const missingServers: Check = function* (facts, explained) {
       ],
       Remedy: `Start or replace it. If it is meant to be gone, run "${dismiss}".`,
       Commands: Problem === undefined ? systemctl(facts, 'start', hostOf(Address)) : [],
-      Manual: 'guides/operations.md#autopilot',
+      Manual: 'guides/failures.md#a-missing-server',
       explains: [Name],
     }
   }
