@@ -22,13 +22,14 @@ const SEEDS = Number(process.env.PROCONSUL_SIM_SEEDS ?? 1)
  * runs none of those that need the leader.
  */
 const NOT_MODELLED: Record<string, Method[]> = {
-  'they only read': ['ACL.Authorize', 'ACL.ReplicationStatus', 'ACL.WatchChanges'],
+  'they only read': ['ACL.Authorize', 'ACL.ReplicationStatus', 'ACL.WatchChanges', 'Operator.Diagnose'],
   'their effect is outside the store': [
     'ACL.OIDCAuthURL',
     'Internal.EventFire',
     'Internal.KeyringOperation',
     'Operator.RaftRemovePeerByAddress',
     'Operator.RaftRemovePeerByID',
+    'Operator.ReplicaStep',
     'Operator.TransferLeader',
   ],
   'it is acknowledged before it is stored, as in Consul': ['Coordinate.Update'],
