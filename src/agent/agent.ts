@@ -135,7 +135,7 @@ export async function startAgentOn(
     // The encryption keys and TLS files are reloaded first, because a failure there can still reject the reload.
     onReload((fresh) => disk.changeKeys?.(fresh.encryption))
     onReread((fresh) => tls.reload({ ...fresh, ports: config.ports }))
-    onReload((fresh) => expiry.configure({ ...fresh, ports: config.ports }))
+    onReload((fresh) => expiry.configure({ tls: fresh.tls, ports: config.ports }))
     onReload((fresh) => tokens.configure(fresh.acl))
     const grpc = await bindGrpcPorts({ config, host, tls, disposables })
     config = { ...config, ports: { ...config.ports, ...grpc.ports } }

@@ -32,3 +32,6 @@ export interface Unchecked {
 export function shell(parts: TemplateStringsArray, ...values: readonly (string | number)[]): string {
   return values.reduce<string>((text, value, at) => text + shellWord(String(value)) + parts[at + 1], parts[0]!)
 }
+
+/** Errors that come from an agent or a library may have several lines. */
+export const oneLine = (text: string): string => text.trim().replace(/\s*\n\s*(?:\* )?/g, ' ')

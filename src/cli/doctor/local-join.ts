@@ -24,6 +24,9 @@ import { ConsulError, ERRORS } from '../../model/errors.ts'
 import { decodeTags } from '../../wire/gossip/serf.ts'
 import type { JoinAttempt, LocalFacts } from './facts.ts'
 
+/** Closes the connection of a call whose probe has timed out. */
+const ABORT_MS = PROBE_MS + 500
+
 const ADDRESSES_MAX = 10
 const SERVERS_MAX = 7
 /** With the two probes that follow, and the first contact with the agent, this stays within 15 seconds. */
@@ -122,7 +125,7 @@ async function contactServers(
         return secured
       },
     }
-    const signal = AbortSignal.timeout(PROBE_MS + 500)
+    const signal = AbortSignal.timeout(ABORT_MS)
     await within(host, bootstrapCall({ ...deps, tls }, to, 'AutoEncrypt.Sign', request, signal)).catch(
       (error: unknown) => {
         if (error instanceof ConsulError) certificateRefusal = error.message

@@ -31,9 +31,6 @@ export function relativeTime(time: string, nowMs: number): string {
   return ms > 0 ? `in ${spanOf(ms)}` : `${spanOf(ms)} ago`
 }
 
-/** Sentences that come from an agent or a library start in lower case, and may have several lines. */
-export const oneLine = (text: string): string => text.trim().replace(/\s*\n\s*(?:\* )?/g, ' ')
-
 /** @returns the command, behind `ssh` if the address is another machine's; none if the address is unknown */
 export function onMachine({ ownAddresses }: Facts, address: string | undefined, command: string): string[] {
   if (address === undefined || isIP(address) === 0) return []

@@ -247,7 +247,9 @@ suite('endpoint permissions', () => {
       if (title in DENIAL_ONLY) return
 
       const permitted = await send(await tokenWith(permissions), method, path, body)
-      assert.doesNotMatch(permitted.body, DENIED)
+      // The diagnostics quote the agent's log, which has the denials of other requests.
+      if (title === 'GET /v1/agent/diagnostics') assert.equal(permitted.status, 200)
+      else assert.doesNotMatch(permitted.body, DENIED)
       assert.equal(permitted.headers['x-consul-results-filtered-by-acls'], undefined)
       if (filtered.length > 0) assert.ok(permitted.body.includes(`"${NAME}"`), permitted.body)
     })

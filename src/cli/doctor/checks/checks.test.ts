@@ -37,7 +37,14 @@ function findings(facts: Partial<Facts>) {
 
 const member = (Name: string, Tags: Record<string, string>) => ({ Name, Status: 1, Tags }) as AgentMember
 const link = (Node: string, errors: Partial<LinkReport>): LinkReport => ({
-  ...{ Node, Pool: 'lan', Address: '10.0.0.2', GossipPort: 8301, RpcPort: 8300, GossipTcp: '', GossipUdp: '', Rpc: '' },
+  Node,
+  Pool: 'lan',
+  Address: '10.0.0.2',
+  GossipPort: 8301,
+  RpcPort: 8300,
+  GossipTcp: '',
+  GossipUdp: '',
+  Rpc: '',
   ...errors,
 })
 const logged = (Message: string, AgeMs: number): LoggedProblem => ({

@@ -2,8 +2,8 @@
 import { severityOfBackup, severityOfPeering } from '../../../api/overview/assess.ts'
 import { availabilityOfService } from '../../../api/overview/availability.ts'
 import { type Check, hasFailed, isAlive, isServer, PRIMARY, REPLICATION } from '../facts.ts'
-import { shell } from '../finding.ts'
-import { listOf, oneLine, relativeTime } from '../wording.ts'
+import { oneLine, shell } from '../finding.ts'
+import { listOf, relativeTime } from '../wording.ts'
 
 const EVIDENCE_MAX = 5
 

@@ -2,8 +2,8 @@
 
 import { joinRemedy } from '../../../model/cluster/join-remedy.ts'
 import { type Check, type Diagnosis, type Facts, isAlive, isServer, THIS_AGENT } from '../facts.ts'
-import { shell } from '../finding.ts'
-import { oneLine, systemctl } from '../wording.ts'
+import { oneLine, shell } from '../finding.ts'
+import { systemctl } from '../wording.ts'
 import { rpcFindings } from './links.ts'
 import { isRefused } from './startup.ts'
 

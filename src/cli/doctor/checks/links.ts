@@ -2,8 +2,8 @@
 import type { LinkReport } from '../../../api/index.ts'
 import { joinHostPort } from '../../../base/net/host-port.ts'
 import { type Check, type Diagnosis, type Facts, hasLeader, reportsOf } from '../facts.ts'
-import type { Severity } from '../finding.ts'
-import { listOf, oneLine, systemctl } from '../wording.ts'
+import { oneLine, type Severity } from '../finding.ts'
+import { listOf, systemctl } from '../wording.ts'
 
 type Link = LinkReport & { from: string }
 type RpcLink = Pick<Link, 'from' | 'Node' | 'Address' | 'RpcPort' | 'Rpc'>

@@ -1,7 +1,9 @@
 /** Checks of what the agents have logged. They cover the features that have no state to examine. */
+
 import type { LoggedProblem } from '../../../api/index.ts'
 import { type Check, reportsOf } from '../facts.ts'
-import { oneLine, spanOf } from '../wording.ts'
+import { oneLine } from '../finding.ts'
+import { spanOf } from '../wording.ts'
 
 /** A failure that lasts is logged again within this time. After it, the trouble may be over. */
 const CURRENT_MS = 45_000

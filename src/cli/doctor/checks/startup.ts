@@ -5,9 +5,9 @@ import { codeOf } from '../../../base/errno.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import { DOWN_ACCESSOR } from '../../../model/acl/acl.ts'
 import { type Check, type Facts, THIS_AGENT } from '../facts.ts'
-import { shell } from '../finding.ts'
+import { oneLine, shell } from '../finding.ts'
 import { isTimeout } from '../status/read.ts'
-import { oneLine, systemctl } from '../wording.ts'
+import { systemctl } from '../wording.ts'
 
 const DOES_NOT_START = 'guides/troubleshooting.md#the-agent-does-not-start'
 const STOPS_THE_AGENT = { Severity: 'critical', explains: [THIS_AGENT] } as const

@@ -4,7 +4,8 @@ import { totalOf } from '../../../api/overview/availability.ts'
 import { silentLog } from '../../../base/logging/log.ts'
 import { counted, escapeText } from '../../kv/display.ts'
 import type { Paint } from '../../paint.ts'
-import { listOf, oneLine, relativeTime } from '../wording.ts'
+import { oneLine } from '../finding.ts'
+import { listOf, relativeTime } from '../wording.ts'
 import type { FailedCheck, Status } from './status.ts'
 
 const LABEL_WIDTH = 13

@@ -6,8 +6,7 @@ import { type FailingCheck, untimed } from '../../../api/overview/failures.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import { DOWN_ACCESSOR } from '../../../model/acl/acl.ts'
 import { ConsulError, errorFromText } from '../../../model/errors.ts'
-import type { Unchecked } from '../finding.ts'
-import { oneLine } from '../wording.ts'
+import { oneLine, type Unchecked } from '../finding.ts'
 
 /** The code and kind of an agent's error response. */
 const errorOfResponse = (error: unknown): ConsulError | undefined =>
