@@ -113,6 +113,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/e2e/http/expensive-requests.test.ts',
   'test/e2e/http/large-responses.test.ts',
   'test/system/sim/churn.test.ts',
+  'test/system/sim/liveness.test.ts',
   'test/system/sim/log-memory.test.ts',
   'test/system/sim/missing-servers.test.ts',
   'test/system/authorization/properties.test.ts',

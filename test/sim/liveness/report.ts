@@ -1,4 +1,5 @@
 /** The text of a run's outcome. */
+import assert from 'node:assert/strict'
 import { seconds, type Violation } from './cluster.ts'
 import type { Outcome } from './run.ts'
 
@@ -23,3 +24,8 @@ export function summaryOf({
 
 export const kindsOf = (violations: Violation[]) => [...new Set(violations.map(({ kind }) => kind))]
 export const detailOf = ({ kind, at, detail }: Violation) => `${kind} at ${at}: ${detail}`
+
+export function assertHolds(outcome: Outcome): void {
+  const details = outcome.violations.map(detailOf)
+  assert.equal(details.length, 0, [summaryOf(outcome), ...details].join('\n'))
+}

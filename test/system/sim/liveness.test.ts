@@ -1,0 +1,30 @@
+/** More runs of test/sim/liveness.test.ts: conditions that must cause no failover, and random faults. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { randomScenario } from '../../sim/liveness/random-faults.ts'
+import { assertHolds } from '../../sim/liveness/report.ts'
+import { type Outcome, simulate } from '../../sim/liveness/run.ts'
+import { FALSE_ALARMS } from '../../sim/liveness/scenarios.ts'
+
+/** All but two once failed: by the ages of a cached result and of a moved stream, a missing handover, a starved follower, and a lock's read that was repeated. */
+const RANDOM_SEEDS = [1, 2, 119, 2020, 340, 6213, 46]
+
+for (const [name, scenario] of Object.entries(FALSE_ALARMS)) {
+  test(`no false alarm: ${name}`, async () => {
+    const { limits } = scenario
+    const outcomes: Outcome[] = []
+    for (let seed = 1; seed <= limits.seeds; seed++) outcomes.push(await simulate(scenario, seed))
+    for (const count of ['elections', 'reconnections'] as const) {
+      const total = outcomes.reduce((sum, outcome) => sum + outcome[count], 0)
+      assert.ok(total <= limits[count], `${total} ${count}, and ${limits[count]} are allowed`)
+    }
+    for (const outcome of outcomes) {
+      assertHolds(outcome)
+      assert.deepEqual(outcome.remarks, [])
+    }
+  })
+}
+
+for (const seed of RANDOM_SEEDS)
+  test(`the promise holds under random faults: seed ${seed}`, async () =>
+    assertHolds(await simulate(randomScenario(seed), seed)))
