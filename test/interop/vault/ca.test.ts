@@ -41,7 +41,9 @@ suite('the Vault CA', { timeout: 120_000, skip: NO_VAULT }, () => {
       () => {},
       () => 'error',
     )
-    const access = { env: awsEnvironment(), filePolicy: { allowedDirs: [] }, logins: {} }
+    // This host's timers never fire. failures.test.ts tests the retries.
+    const env = { ...awsEnvironment(), VAULT_MAX_RETRIES: '0' }
+    const access = { env, filePolicy: { allowedDirs: [] }, logins: {} }
     return vaultProvider({ ...access, host, signer: inProcessSigner, isPrimary, log }, configuration)
   }
 

@@ -113,6 +113,16 @@ test('a logged failure is a finding while it lasts, and advice afterwards', () =
   assert.deepEqual([severityAt(1000), severityAt(600_000)], [['warning'], ['info']])
 })
 
+test('a join that failed is no problem once the agent has joined', () => {
+  const Fields = { cluster: 'LAN', error: "Member 'a' has conflicting node ID '1' with member 'b'" }
+  const Log = [{ ...logged('Join cluster failed, will retry', 1000), Fields }]
+  const hasConflict = (members: string) =>
+    findings({ agents: [{ ...server('s1', { Log }), Stats: { serf_lan: { members } } }] }).some(
+      ({ Check }) => Check === 'node-conflict',
+    )
+  assert.deepEqual([hasConflict('1'), hasConflict('4')], [true, false])
+})
+
 test('a disk hangs until the log says that it responds again', () => {
   const Disk = { Path: '/opt/consul', UsedPercent: 10, AvailableBytes: 1e9, Error: '' }
   const hang = logged('a disk is not responding; check its device or mount', 900_000)

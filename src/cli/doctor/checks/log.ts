@@ -115,11 +115,16 @@ export const stalledServers: Check = function* (facts) {
   }
 }
 
+const isFailedLanJoin = ({ Message, Fields }: LoggedProblem) =>
+  Message === "(LAN) couldn't join" || (Message.startsWith('Join cluster failed') && Fields.cluster === 'LAN')
+
 export const loggedFailures: Check = function* (facts, explained) {
-  for (const { name, report } of reportsOf(facts)) {
+  for (const { name, report, Stats } of reportsOf(facts)) {
     if (explained.has(name)) continue
+    const hasJoined = Number(Stats.serf_lan?.members) > 1
+    const log = report.Log.filter((logged) => !(hasJoined && isFailedLanJoin(logged)))
     for (const [pattern, Check, what, Remedy, Manual] of FAILURES) {
-      const logged = report.Log.find(({ Message, Fields }) => pattern.test(`${Message} ${Fields.error}`))
+      const logged = log.find(({ Message, Fields }) => pattern.test(`${Message} ${Fields.error}`))
       if (logged === undefined) continue
       const isCurrent = logged.AgeMs < CURRENT_MS
       const Summary = `${isCurrent ? '' : 'By its log of the last hour, '}${name} ${what}.`
