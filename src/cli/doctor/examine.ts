@@ -68,7 +68,7 @@ export async function examine(target: Target): Promise<Examination> {
   const responds = contact.connectionError === undefined
   const machine =
     local && isInTrouble ? (await import('./local.ts')).examineMachine(host, local, responds, hasUnit) : local?.facts
-  // An agent without servers can check no token but this one, which whoever reads the configuration has anyway.
+  // An agent without servers can check only this token. A user who can read the configuration has it anyway.
   const recoveryToken = local?.config?.acl.tokens.agent_recovery
   if (responds && isInTrouble && contact.self === undefined && recoveryToken) {
     consul = target.connect({ address, token: recoveryToken })

@@ -66,7 +66,7 @@ test('5,000 instances give a short report, in time slices', async () => {
   assert.ok(slices >= 20, `${slices} slices`)
 })
 
-test('an outdated view is told from the catalog, in both directions', async () => {
+test('an outdated view is distinguished from the catalog, in both directions', async () => {
   const catalog = [instance(1), instance(2, 'critical'), instance(3), instance(5)]
   const seen = [instance(1), instance(2), instance(3, 'critical'), instance(4)]
   assert.equal(

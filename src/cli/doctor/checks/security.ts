@@ -26,7 +26,7 @@ const WEAKNESSES: readonly Weakness[] = [
     applies: (agent) =>
       agent.DebugConfig.EnableRemoteScriptChecks === true && (hasOpenHttp(agent) || hasOpenHttps(agent)),
     Severity: 'critical',
-    summary: 'Whoever may register a check over the network can run any command on %',
+    summary: 'Any client that may register a check over the network can run any command on %',
     setting: 'enable_script_checks is true and the HTTP API listens on the network',
     Remedy: 'Replace it by enable_local_script_checks, and restart the agent.',
     Manual: SECURE_SETUP,
