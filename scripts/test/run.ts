@@ -4,10 +4,10 @@
  *     node scripts/test/run.ts [--tier=NAME] [--gate] [--name=REGEXP] [--concurrency=N] [--coverage] [--verbose]
  *                              [TIER | FILE | FOLDER]...
  *
- * Arguments take the place of `--tier`. `--gate` leaves out the files of full-only.ts. `--verbose` prints each test and
- * its output, and is the default for a single file. PROCONSUL_TEST_RESULTS names a file to write the results to, for
- * verdict.ts, and PROCONSUL_TEST_TIMES one to append each file's times to. PROCONSUL_TEST_CACHE names a folder in which
- * several runs share their compile cache.
+ * Arguments take the place of `--tier`. `--gate` leaves out the files of full-only.ts, and has simulations run a sample
+ * (test/support/gate.ts). `--verbose` prints each test and its output, and is the default for a single file.
+ * PROCONSUL_TEST_RESULTS names a file to write the results to, for verdict.ts, and PROCONSUL_TEST_TIMES one to append
+ * each file's times to. PROCONSUL_TEST_CACHE names a folder in which several runs share their compile cache.
  */
 import { appendFileSync, createWriteStream, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
@@ -152,11 +152,13 @@ function reportTimes(): void {
 function setEnvironment(): void {
   process.chdir(ROOT)
   for (const name of Object.keys(process.env)) {
-    if (/^(CONSUL_|VAULT_|NOMAD_|AWS_|XDG_\w+_HOME$|PROCONSUL_TEST_RESULTS$)/.test(name)) delete process.env[name]
+    if (/^(CONSUL_|VAULT_|NOMAD_|AWS_|XDG_\w+_HOME$|PROCONSUL_TEST_(RESULTS|GATE)$)/.test(name))
+      delete process.env[name]
   }
   Object.assign(process.env, {
     HOME: home,
     PROCONSUL_TEST_TIMES: timesPath,
+    ...(values.gate && { PROCONSUL_TEST_GATE: '1' }),
     // A test that needs the instance metadata service names a mock of it (test/support/aws.ts).
     AWS_EC2_METADATA_DISABLED: 'true',
     npm_config_cache: join(home, 'npm'),

@@ -7,8 +7,9 @@ import { suite, test } from 'node:test'
 import { NOT_RUN_YET } from '../../src/model/catalog/agentless.ts'
 import { AgentlessModel, type Instance } from '../support/agentless-model.ts'
 import { aCheck, aRegistration, aService } from '../support/cluster.ts'
+import { sized } from '../support/gate.ts'
 
-const SEEDS = Number(process.env.PROCONSUL_AGENTLESS_SEEDS ?? 8)
+const SEEDS = Number(process.env.PROCONSUL_AGENTLESS_SEEDS ?? sized({ full: 8, gate: 3 }))
 
 function pick<T>({ random }: AgentlessModel, choices: readonly T[]): T {
   return choices[random.int(choices.length)]!

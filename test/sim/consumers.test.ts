@@ -12,12 +12,13 @@ import { setTimeout } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
 import { World } from '../../src/sim/world.ts'
+import { sized } from '../support/gate.ts'
 import { unwatched, watched } from './agents/runtime.ts'
 import { simulate } from './consumers/run.ts'
 
 const { PROCONSUL_SIM_SEED, PROCONSUL_SIM_SEEDS, PROCONSUL_SIM_LOG } = process.env
 const FIRST_SEED = Number(PROCONSUL_SIM_SEED ?? 1)
-const SEEDS = Number(PROCONSUL_SIM_SEEDS ?? (PROCONSUL_SIM_SEED === undefined ? 2 : 1))
+const SEEDS = Number(PROCONSUL_SIM_SEEDS ?? (PROCONSUL_SIM_SEED === undefined ? sized({ full: 2, gate: 1 }) : 1))
 
 async function run(seed: number) {
   const lines: string[] = []

@@ -6,9 +6,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Outcome, simulate } from '../../src/sim/run.ts'
+import { sized } from '../support/gate.ts'
 
 const ONLY = process.env.PROCONSUL_SIM_SEED
-const SEEDS = Number(process.env.PROCONSUL_SIM_SEEDS ?? 100)
+const SEEDS = Number(process.env.PROCONSUL_SIM_SEEDS ?? sized({ full: 100, gate: 25 }))
 const seeds = ONLY === undefined ? Array.from({ length: SEEDS }, (_, n) => n + 1) : [Number(ONLY)]
 /** Time budget. A busy machine runs fewer seeds, but enough for the averages below. */
 const BUDGET_MS = 60_000

@@ -7,11 +7,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { sampled, sized } from '../support/gate.ts'
 import { drawMix, type Mix, simulate } from './hostile/run.ts'
 
 const { PROCONSUL_SIM_SEED, PROCONSUL_SIM_SEEDS } = process.env
 const FIRST_SEED = Number(PROCONSUL_SIM_SEED ?? 1)
-const SEEDS = Number(PROCONSUL_SIM_SEEDS ?? (PROCONSUL_SIM_SEED === undefined ? 2 : 1))
+const SEEDS = Number(PROCONSUL_SIM_SEEDS ?? (PROCONSUL_SIM_SEED === undefined ? sized({ full: 2, gate: 0 }) : 1))
 
 async function check(mix: Mix): Promise<void> {
   const outcome = await simulate(mix)
@@ -56,7 +57,12 @@ const KNOWN: Record<string, Omit<Mix, 'seed' | 'floodMs' | 'acls'> & { floodMs?:
   },
 }
 
-for (const [name, mix] of Object.entries(KNOWN))
+const IN_GATE = [
+  'invented tokens whose requests are cancelled at once, and leave only their lookups',
+  'a flood that another client agent forwards',
+]
+
+for (const [name, mix] of sampled(KNOWN, IN_GATE))
   test(`a modest tenant is served next to ${name}`, () =>
     check({ floodMs: 6000, ...mix, acls: 'default deny', seed: FIRST_SEED }))
 

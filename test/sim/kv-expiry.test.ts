@@ -8,8 +8,9 @@ import { expiryClock } from '../../src/core/store/kv/expiry-clock.ts'
 import type { KVOp } from '../../src/model/kv/kv.ts'
 import { aRegistration, aSession } from '../support/cluster.ts'
 import { ExpiryModel, type KeyWrite } from '../support/expiry-model.ts'
+import { sized } from '../support/gate.ts'
 
-const SEEDS = Number(process.env.PROCONSUL_EXPIRY_SEEDS ?? 6)
+const SEEDS = Number(process.env.PROCONSUL_EXPIRY_SEEDS ?? sized({ full: 6, gate: 2 }))
 const SESSION = '00000000-0000-4000-8000-000000000001'
 const OPS: KVOp[] = ['set', 'set', 'set', 'set', 'set', 'cas', 'cas', 'lock', 'unlock', 'delete']
 const DAY_MS = 86_400_000

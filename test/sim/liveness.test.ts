@@ -5,23 +5,16 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { RESUME_MS } from './liveness/allowance.ts'
-import { randomScenario } from './liveness/random-faults.ts'
+import { sampled } from '../support/gate.ts'
 import { assertHolds, summaryOf } from './liveness/report.ts'
 import { type Scenario, simulate } from './liveness/run.ts'
 import { OUTAGES } from './liveness/scenarios.ts'
 
-for (const [name, scenario] of Object.entries(OUTAGES))
+/** One fault of each kind: of the network, a disk, a connection and a process. */
+const IN_GATE = ['leader-and-holder-cut-off', 'leader-disk-hangs', 'client-connection-silent', 'leader-sigkill']
+
+for (const [name, scenario] of sampled(OUTAGES, IN_GATE))
   test(`the promise holds: ${name}`, async () => assertHolds(await simulate(scenario, 1)))
-
-test('a follower behind a slow link does not understate its age', async () =>
-  assertHolds(await simulate(randomScenario(2207), 2207)))
-
-test('a starved leader hands over although one of its Raft connections is silent', async () => {
-  const { measured, faults } = await simulate(randomScenario(2155), 2155)
-  assert.match(faults.join(), /20 ms of CPU.*raft connection .* silent/)
-  assert.ok(measured.get('write')! <= RESUME_MS.leader + RESUME_MS.other)
-})
 
 test('a leader whose link flaps does not keep winning the elections', async () => {
   const inject: Scenario['inject'] = (faults, { lastLeader, servers, world }) =>

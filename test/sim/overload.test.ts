@@ -1,6 +1,7 @@
 /** Overload of the Raft log, with whole agents in virtual time. The disks' bandwidth or latency sets the capacity. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { sampled } from '../support/gate.ts'
 import { Datacenter, ROOT, runIn } from './agents/datacenter.ts'
 import type { Machine } from './agents/machine.ts'
 
@@ -69,7 +70,7 @@ const LOADS = {
   'config entries': { disks: { writeMs: 20 }, capacity: 40, request: entry, list: '/v1/config/service-resolver' },
 }
 
-for (const [name, { disks, capacity, request, list }] of Object.entries(LOADS)) {
+for (const [name, { disks, capacity, request, list }] of sampled(LOADS, ['config entries'])) {
   test(`${name} at five times the capacity: the log stays useful and short, and the overload ends with its cause`, () =>
     runIn(new Tenants(), async (dc) => {
       const Rules = 'key_prefix "modest" { policy = "write" }'

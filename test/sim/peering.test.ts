@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PEERING_FAULTS, runPeering } from '../../src/sim/peering/run.ts'
+import { sized } from '../support/gate.ts'
 import { SIMULATED_ROOTS as roots } from '../support/simulated-roots.ts'
 
 const FIRST = Number(process.env.PEERING_SEED ?? 1)
-const COUNT = Number(process.env.PEERING_SEEDS ?? 20)
+const COUNT = Number(process.env.PEERING_SEEDS ?? sized({ full: 20, gate: 6 }))
 
 test('imports converge to exports through cuts, leader changes, restarts, restores and terminations', async (t) => {
   const faults: Record<string, number> = {}

@@ -21,10 +21,11 @@ import type { Args, Method } from '../../src/model/rpc.ts'
 import { encodeState, StateReader } from '../../src/wire/archive/snapshot.ts'
 import { CommandGenerator } from '../interop/log/fixture.ts'
 import { makeCluster } from '../support/cluster.ts'
+import { sized } from '../support/gate.ts'
 import { initialCommands, MIXTURES } from './watchers/commands.ts'
 import { TOKENS } from './watchers/queries.ts'
 
-const SEEDS = Number(process.env.PROCONSUL_SUMMARY_SEEDS ?? 40)
+const SEEDS = Number(process.env.PROCONSUL_SUMMARY_SEEDS ?? sized({ full: 40, gate: 10 }))
 const COMMANDS = 80
 const NAMES = ['web', 'Web', 'api', 'proxy', 'é', 'web\0x']
 const IDS = ['a', 'b', 'c', 'consul']

@@ -12,6 +12,7 @@ import { test } from 'node:test'
 import { methods } from '../../src/core/methods/index.ts'
 import { isRepeatable } from '../../src/model/method-traits.ts'
 import type { Method } from '../../src/model/rpc.ts'
+import { sampled } from '../support/gate.ts'
 import { FAULTS, type Fault, simulate } from './writes/run.ts'
 
 const FIRST_SEED = Number(process.env.PROCONSUL_SIM_SEED ?? 1)
@@ -50,7 +51,11 @@ const NOT_MODELLED: Record<string, Method[]> = {
 
 const succeeded = new Set<Method>()
 
-for (const [position, fault] of (Object.keys(FAULTS) as Fault[]).entries()) {
+/** Two of these run with ACLs, and one without. */
+const IN_GATE: Fault[] = ['a leader that is paused and cut off', 'a leader that is cut off', 'leadership transfers']
+
+for (const [fault] of sampled(FAULTS, IN_GATE)) {
+  const position = Object.keys(FAULTS).indexOf(fault)
   test(`all writes are linearizable under ${fault}`, { timeout: 120_000 * SEEDS }, async () => {
     for (let count = 0; count < SEEDS; count++) {
       // Neighbouring seeds differ in whether ACLs are enabled.

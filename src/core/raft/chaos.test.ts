@@ -5,11 +5,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { sized } from '../../../test/support/gate.ts'
 import { type Random, seededRandom, shuffle } from '../../base/random.ts'
 import type { ServerChange } from './messages.ts'
 import { type Node, Simulation, serverOf } from './simulation.suite.ts'
 
-const SEEDS = Number(process.env.PROCONSUL_RAFT_SEEDS ?? 210)
+const SEEDS = Number(process.env.PROCONSUL_RAFT_SEEDS ?? sized({ full: 210, gate: 70 }))
 const ONLY = process.env.PROCONSUL_RAFT_SEED
 const CHAOS_MS = 15_000
 /** Ample time for elections, the maximum backoff and catching up. */

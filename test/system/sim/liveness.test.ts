@@ -1,6 +1,7 @@
 /** More runs of test/sim/liveness.test.ts: conditions that must cause no failover, and random faults. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { RESUME_MS } from '../../sim/liveness/allowance.ts'
 import { randomScenario } from '../../sim/liveness/random-faults.ts'
 import { assertHolds } from '../../sim/liveness/report.ts'
 import { type Outcome, simulate } from '../../sim/liveness/run.ts'
@@ -28,3 +29,12 @@ for (const [name, scenario] of Object.entries(FALSE_ALARMS)) {
 for (const seed of RANDOM_SEEDS)
   test(`the promise holds under random faults: seed ${seed}`, async () =>
     assertHolds(await simulate(randomScenario(seed), seed)))
+
+test('a follower behind a slow link does not understate its age', async () =>
+  assertHolds(await simulate(randomScenario(2207), 2207)))
+
+test('a starved leader hands over although one of its Raft connections is silent', async () => {
+  const { measured, faults } = await simulate(randomScenario(2155), 2155)
+  assert.match(faults.join(), /20 ms of CPU.*raft connection .* silent/)
+  assert.ok(measured.get('write')! <= RESUME_MS.leader + RESUME_MS.other)
+})
