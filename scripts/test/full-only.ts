@@ -22,6 +22,15 @@ export const FULL_ONLY: readonly string[] = [
   // test/sim/last-known.test.ts and last-known-failover.test.ts stay in the gate.
   'test/system/cluster/last-known.test.ts',
 
+  // test/e2e/storage/data-formats.test.ts opens the data of every earlier release in the gate.
+  'test/system/cluster/downgrade.test.ts',
+  'test/system/storage/log-upgrade.test.ts',
+  // test/sim/kv-expiry.test.ts and stalls.test.ts stay in the gate.
+  'test/system/cluster/kv-expiry.test.ts',
+  'test/system/storage/failed-entry.test.ts',
+  // Large pools. The simulations in src/core/gossip and test/interop/gossip/pool.test.ts stay in the gate.
+  'test/system/sim/gossip.test.ts',
+
   // Outside suites, and third-party programs that only use the API or the protocols.
   'test/interop/clients/go-api.test.ts',
   'test/interop/clients/prometheus.test.ts',
@@ -66,18 +75,25 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/cluster/downgrade-oldest.test.ts',
 
   // Further scenarios of features.
+  'test/e2e/agent/restart-checks.test.ts',
+  'test/e2e/cli/lock-job.test.ts',
+  'test/e2e/cluster/address-change.test.ts',
+  'test/e2e/cluster/reads-after-restart.test.ts',
   'test/e2e/storage/reads-after-restore.test.ts',
   'test/e2e/tls/chain-expiry.test.ts',
   'test/e2e/tls/rolling-enable.test.ts',
   'test/e2e/x509/cluster.test.ts',
   'test/interop/aws/discover.test.ts',
   'test/interop/aws/vault-login.test.ts',
+  'test/interop/backup/servers.test.ts',
   'test/interop/cli/signals.test.ts',
   'test/interop/envoy/command.test.ts',
   'test/interop/envoy/definitions.test.ts',
   'test/interop/envoy/exposed-checks.test.ts',
+  'test/interop/envoy/extensions.test.ts',
   'test/interop/envoy/forwarded-identity.test.ts',
   'test/interop/envoy/gateway-federation.test.ts',
+  'test/interop/envoy/later-versions.test.ts',
   'test/interop/envoy/mesh-gateway.test.ts',
   'test/interop/envoy/peering.test.ts',
   'test/interop/envoy/restarts.test.ts',
@@ -85,11 +101,13 @@ export const FULL_ONLY: readonly string[] = [
   'test/interop/envoy/xds.test.ts',
   'test/interop/peering/stream.test.ts',
   'test/interop/vault/ca-provider.test.ts',
+  'test/interop/vault/failures.test.ts',
   'test/system/cluster/client-failover.test.ts',
   'test/system/cluster/kv-change-feed.test.ts',
   'test/system/cluster/many-clients.test.ts',
   'test/system/cluster/recovery.test.ts',
   'test/system/cluster/rejected-certificates.test.ts',
+  'test/system/network/transparent-ipv6.test.ts',
   'test/system/ui/acl-clusters.test.ts',
   'test/system/ui/acl.test.ts',
   'test/system/ui/all-pages.test.ts',
@@ -109,9 +127,12 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/workers/lifecycle.test.ts',
 
   // Faults, overload and searches for bad input.
+  'test/e2e/agent/odd-rows.test.ts',
   'test/e2e/http/bad-input.test.ts',
   'test/e2e/http/expensive-requests.test.ts',
   'test/e2e/http/large-responses.test.ts',
+  'test/e2e/http/retained-memory.test.ts',
+  'test/e2e/http/stalled-snapshot.test.ts',
   'test/system/sim/churn.test.ts',
   'test/system/sim/liveness.test.ts',
   'test/system/sim/log-memory.test.ts',
@@ -126,6 +147,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/leak-checks/leak-checks.test.ts',
   'test/system/network/connection-leaks.test.ts',
   'test/system/network/fuzz-http.test.ts',
+  'test/system/network/slow-clients.test.ts',
   'test/system/regexps/linear-time.test.ts',
   'test/system/network/resolver.test.ts',
   'test/system/resources/cost.test.ts',
