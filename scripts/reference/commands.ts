@@ -9,7 +9,7 @@ import { anchor, byName, code, codes, escaped, grouped, type Page, page, pageEnd
 const SUBJECTS = (
   [
     ['agent', 'Running an agent', /^(agent|validate|configtest|reload|monitor|info|status|doctor|debug|version)\b/],
-    ['cluster', 'Operating a cluster', /^(members|join|leave|force-leave|rtt|operator|peering)\b/],
+    ['cluster', 'Operating a cluster', /^(cluster|members|join|leave|force-leave|rtt|operator|peering)\b/],
     ['snapshots', 'Snapshots and migration', /^(snapshot|migrate)\b/],
     ['services', 'Services, events and watches', /^(catalog|services|maint|watch|event|exec)\b/],
     ['kv', 'Keys and locks', /^(kv|lock)\b/],

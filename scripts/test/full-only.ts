@@ -19,6 +19,10 @@ export const FULL_ONLY: readonly string[] = [
   'test/e2e/cli/doctor-name.test.ts',
   'test/interop/agent/doctor-name.test.ts',
 
+  // test/e2e/cluster/enrollment.test.ts stays in the gate.
+  'test/system/enrollment',
+  'test/interop/tls/enrollment.test.ts',
+
   // test/sim/last-known.test.ts and last-known-failover.test.ts stay in the gate.
   'test/system/cluster/last-known.test.ts',
 

@@ -23,6 +23,7 @@ import type { Bootstrap, BootstrapDeps } from './auto-config/bootstrap.ts'
 import { secretsIn } from './config/input/secrets.ts'
 import { makeReloads } from './config/reload.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
+import type { Enrollment, EnrollmentDeps } from './enrollment/open.ts'
 import { bindGrpcPorts } from './grpc/ports.ts'
 import { openDns, openHttp } from './listeners.ts'
 import type { NodeDeps, RunningNode } from './node.ts'
@@ -123,7 +124,9 @@ export async function startAgentOn(
     const expiry = watchExpiry(host, host.log, config.telemetry.certificate)
     disposables.defer(expiry.stop)
     expiry.configure(config)
-    const bootstrap = await bootstrapFromServers({ config, host, disk, tls, tokens, signer, expiry }, options)
+    const enrollment = await openIfEnrolled({ config, host, tls, expiry, signer, stopAgent, disposables })
+    const bootstrapDeps = { config, host, disk, tls, tokens, signer, expiry, knownServers: enrollment?.servers() }
+    const bootstrap = await bootstrapFromServers(bootstrapDeps, options)
     if (bootstrap !== undefined) {
       config = bootstrap.config
       hideSecrets(config)
@@ -136,6 +139,7 @@ export async function startAgentOn(
     onReload((fresh) => disk.changeKeys?.(fresh.encryption))
     onReread((fresh) => tls.reload({ ...fresh, ports: config.ports }))
     onReload((fresh) => expiry.configure({ tls: fresh.tls, ports: config.ports }))
+    if (enrollment !== undefined) onReread((fresh) => enrollment.own.configure(fresh))
     onReload((fresh) => tokens.configure(fresh.acl))
     const grpc = await bindGrpcPorts({ config, host, tls, disposables })
     config = { ...config, ports: { ...config.ports, ...grpc.ports } }
@@ -156,12 +160,14 @@ export async function startAgentOn(
       disposables,
       expiry,
       bootstrap,
+      enrollment,
     })
     const { backend, workers } = node
     const dns = await openDns(config, host, { backend, workers, grpc }, disposables, onReload)
     const audit = await openAudit({ sinks: config.audit, host, backend, disposables, onReload })
     const http = await openHttp(config, host, { backend, workers, audit, dns }, tls, disposables, onReload)
     grpc.open(audit)
+    if (enrollment !== undefined) enrollment.audit = audit
     onReload((fresh) => telemetry.reload(fresh.telemetry))
     if (options.reloaded !== undefined) onReread(options.reloaded)
     disposables.defer(logStalls(host, backend))
@@ -192,6 +198,11 @@ export async function startAgentOn(
       .catch((shutdownError: unknown) => baseHost.log.error('failed to shut down', { error: messageOf(shutdownError) }))
     throw error
   }
+}
+
+async function openIfEnrolled(deps: EnrollmentDeps): Promise<Enrollment | undefined> {
+  const { enrollment: settings } = deps.config
+  return settings && (await import('./enrollment/open.ts')).openEnrollment(deps, settings)
 }
 
 /** Runs auto-config or auto-encrypt on a client agent that uses them; otherwise returns undefined. */

@@ -39,7 +39,7 @@ import { Views } from './views/views.ts'
 import { WatchedReads } from './views/watched-reads.ts'
 
 export async function startClient(deps: NodeDeps): Promise<RunningNode> {
-  const { tokens, tls, bootstrap, disposables } = deps
+  const { tokens, tls, bootstrap, enrollment, disposables } = deps
   const { onReload } = deps.reloads
   const { datacenter, bindAddr } = deps.config
   const host = peersHost({ host: deps.host, tls, datacenter, bindAddr })
@@ -113,6 +113,11 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   watchChanges(({ Reset }) => Reset && cache.expire())
   // A server that joins may unblock a failed anti-entropy sync.
   pools.onMember('lan', (event, { tags }) => event === 'join' && tags.role === 'consul' && local.leaderChanged())
+  if (enrollment !== undefined) {
+    const isConnected = () => pools.lanServers().some(({ status }) => status === 'alive')
+    enrollment.attach({ pools, isConnected, onRegistered: local.leaderChanged })
+    watchChanges(({ Reset }) => Reset && enrollment.refreshSoon())
+  }
   if (bootstrap?.certificate !== undefined) {
     const { startCertificateRenewal } = await import('./auto-config/renewal.ts')
     const servers = () => router.of(datacenter).map(({ address }) => address)

@@ -28,6 +28,7 @@ import { type AgentInfo, describeSelf, infoSections, type RoleInfo } from './des
 import { lazyDiagnostician } from './diagnostics/open.ts'
 import type { FeatureGate } from './dispatch/feature-gate.ts'
 import { LockWatches } from './dispatch/reads/lock-watches.ts'
+import type { Enrollment } from './enrollment/open.ts'
 import { sendCoordinates } from './gossip/coordinates.ts'
 import type { Pools } from './gossip/pools.ts'
 import { makeUserEvents } from './gossip/user-events.ts'
@@ -67,6 +68,8 @@ export interface NodeDeps {
   reloads: Reloads
   /** Set on a client agent that gets its certificate from the servers. */
   bootstrap?: Bootstrap
+  /** Set if `consul cluster init` or `join` has set this agent up. */
+  enrollment?: Enrollment | undefined
   /** The registry behind `host.metrics`. */
   registry: Registry
   /** The record behind `host.callers`. */

@@ -144,6 +144,17 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   snapshots.afterRestore(leader.reassert)
   monitor.onCoordinate(leader.queueCoordinate)
   const agentless = agentlessHandlers(agent, { raft, monitor, resolveToken, leader })
+  const enrollment =
+    agent.enrollment &&
+    (await import('./enrollment/handlers.ts')).enrollmentHandlers({
+      ...agent,
+      enrollment: agent.enrollment,
+      raft,
+      pools,
+      authorize: acls.authorize,
+      isLeading: () => dispatch.isReady(),
+      onRegistered: local.leaderChanged,
+    })
   dispatch.register(
     serverHandlers(agent, {
       raft,
@@ -156,6 +167,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
       peering,
       agentless,
       replicas,
+      enrollment,
       ownReport,
     }),
     immediateRenewals({ raft, monitor, resolveToken }),

@@ -10,6 +10,7 @@ import { type ConfigEntries, makeConfigEntries } from './endpoints/config.ts'
 import { type Mesh, makeMesh } from './endpoints/connect.ts'
 import { type Coordinates, makeCoordinates } from './endpoints/coordinate.ts'
 import { type DiscoveryChains, makeDiscoveryChains } from './endpoints/discovery-chain.ts'
+import { type Enrollment, makeEnrollment } from './endpoints/enrollment.ts'
 import { type Events, makeEvents } from './endpoints/event.ts'
 import { type Health, makeHealth } from './endpoints/health.ts'
 import { type Intentions, makeIntentions } from './endpoints/intention.ts'
@@ -53,6 +54,7 @@ export interface Consul {
   event: Events
   coordinate: Coordinates
   operator: Operator
+  enrollment: Enrollment
   config: ConfigEntries
   intention: Intentions
   /** The service mesh: its CA and certificates. */
@@ -116,6 +118,7 @@ export function makeConsul(options: ClientOptions = {}, routes?: AgentRoute[]): 
     event: makeEvents(caller),
     coordinate: makeCoordinates(caller),
     operator: makeOperator(caller),
+    enrollment: makeEnrollment(caller),
     peering: makePeerings(caller),
     config: makeConfigEntries(caller),
     intention: makeIntentions(caller),

@@ -39,6 +39,16 @@ export type {
   ServerReport,
   TokenState,
 } from '../model/cluster/diagnostics.ts'
+export type {
+  CreatedJoinToken,
+  EnrolledNode,
+  EnrollmentStatus,
+  JoinToken,
+  LaggingAgent,
+  NodeRole,
+  RotationKind,
+  RotationProgress,
+} from '../model/cluster/enrollment.ts'
 export type { FeatureGate, FeatureGateSetResponse } from '../model/cluster/feature-gates.ts'
 export type { ComparedServer, RebuiltReplica, ReplicaComparison } from '../model/cluster/replicas.ts'
 export type { SkipEntryResult } from '../model/cluster/skip-entry.ts'
@@ -92,6 +102,7 @@ export {
   roundTripMs,
 } from './endpoints/coordinate.ts'
 export type { ChainOverrides, DiscoveryChain, DiscoveryChains } from './endpoints/discovery-chain.ts'
+export type { Enrollment, JoinTokenRequest, RotationRequest } from './endpoints/enrollment.ts'
 export type { EventInput, Events, UserEvent } from './endpoints/event.ts'
 export type { CheckServiceNode, Health, HealthCheck, InstanceFilters } from './endpoints/health.ts'
 export type { Intention, IntentionInput, IntentionJwt, IntentionPermission, Intentions } from './endpoints/intention.ts'

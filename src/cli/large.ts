@@ -3,6 +3,7 @@
  * configuration. They are bundled separately so that other commands start without loading them (scripts/command.ts).
  */
 export const agent = () => import('./commands/agent.ts')
+export const cluster = () => import('./commands/cluster.ts')
 export const connectEnvoy = () => import('./commands/connect-envoy.ts')
 export const connectRedirect = () => import('./commands/connect-redirect.ts')
 export const debug = () => import('./commands/debug.ts')

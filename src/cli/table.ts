@@ -62,6 +62,7 @@ const large =
     (await import('./large.ts'))[name]()
 const agent = large('agent')
 const agentless = large('agentless')
+const cluster = large('cluster')
 const connectCa = large('connectCa')
 const connectEnvoy = large('connectEnvoy')
 const connectExpose = large('connectExpose')
@@ -139,6 +140,16 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'catalog nodes': { synopsis: "List a datacenter's nodes", module: catalog },
   'catalog renew': { synopsis: 'Renew the lease of a service without an agent', module: agentless },
   'catalog services': { synopsis: "List a datacenter's services", module: catalog },
+  cluster: { synopsis: 'Set up a secured cluster, and rotate its keys', module: cluster },
+  'cluster init': { synopsis: 'Set up the first server', module: cluster },
+  'cluster join': { synopsis: 'Set up this machine as a member of a cluster', module: cluster },
+  'cluster nodes': { synopsis: 'List the machines that have joined', module: cluster },
+  'cluster remove': { synopsis: 'Remove machines from the cluster', module: cluster },
+  'cluster rotate': { synopsis: 'Replace the gossip key or the CA', module: cluster },
+  'cluster token': { synopsis: 'Manage join tokens', module: cluster },
+  'cluster token create': { synopsis: 'Create a join token', module: cluster },
+  'cluster token list': { synopsis: 'List the join tokens', module: cluster },
+  'cluster token revoke': { synopsis: 'Revoke a join token', module: cluster },
   config: { synopsis: "Interact with Consul's Centralized Configurations", module: config },
   'config delete': { synopsis: 'Delete a config entry', module: config },
   'config list': { synopsis: 'List the config entries of one kind', module: config },

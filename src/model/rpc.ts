@@ -11,6 +11,7 @@ import type { PreparedQueryMethods } from './catalog/prepared-query.ts'
 import type { SharedNodeMethods } from './catalog/shared-node.ts'
 import type { AutoConfigMethods } from './cluster/auto-config.ts'
 import type { AutoEncryptMethods } from './cluster/auto-encrypt.ts'
+import type { EnrollmentMethods } from './cluster/enrollment.ts'
 import type { EventMethods } from './cluster/event.ts'
 import type { KeyringMethods } from './cluster/keyring.ts'
 import type { OperatorMethods } from './cluster/operator.ts'
@@ -56,6 +57,7 @@ export interface Methods
     KeyringMethods,
     CoordinateMethods,
     OperatorMethods,
+    EnrollmentMethods,
     TxnMethods,
     PreparedQueryMethods,
     PeeringMethods,

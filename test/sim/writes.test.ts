@@ -34,6 +34,15 @@ const NOT_MODELLED: Record<string, Method[]> = {
   ],
   'it is acknowledged before it is stored, as in Consul': ['Coordinate.Update'],
   'it needs a failed server, as in test/system/sim/missing-servers.test.ts': ['Operator.DismissServer'],
+  'they need enrolled servers, as in test/system/enrollment': [
+    'Enrollment.Describe',
+    'Enrollment.Join',
+    'Enrollment.Refresh',
+    'Operator.JoinTokenCreate',
+    'Operator.JoinTokenRevoke',
+    'Operator.RemoveNode',
+    'Operator.Rotate',
+  ],
   'it succeeds once in the life of a cluster': ['ACL.BootstrapTokens'],
   'they need signatures, an identity provider or a peer': [
     'ACL.Login',

@@ -38,6 +38,8 @@ export interface BootstrapDeps {
   tokens: Pick<AgentTokens, 'forAgent'>
   signer: CertSigner
   expiry: Pick<ExpiryMonitor, 'watchIssued'>
+  /** The RPC addresses of servers to try before those in the configuration. */
+  knownServers?: readonly string[] | undefined
   /** Reloads the configuration, with these settings at the lowest precedence. */
   reread(received: Record<string, unknown>): RuntimeConfig | Promise<RuntimeConfig>
 }
@@ -117,7 +119,7 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
 
   async function begin(): Promise<AgentCertificate | undefined> {
     if (client.by === 'auto_encrypt') {
-      const certified = await autoEncrypt([], signal)
+      const certified = await autoEncrypt(deps.knownServers ?? [], signal)
       log.info('automatically upgraded to TLS')
       return certified
     }

@@ -16,6 +16,7 @@ import { buildServerBackup } from './blocks/backup.ts'
 import { bootstrapEntries } from './blocks/bootstrap-entries.ts'
 import { buildConnect } from './blocks/connect.ts'
 import { buildDns } from './blocks/dns.ts'
+import { buildEnrollment } from './blocks/enrollment.ts'
 import { buildFeatureGates } from './blocks/feature-gates.ts'
 import { buildGossip, isCidr } from './blocks/gossip.ts'
 import { buildTelemetry } from './blocks/telemetry.ts'
@@ -163,6 +164,7 @@ function buildConfig(
     acl: buildAcl(read, problems),
     audit: buildAudit(settings, problems, warnings),
     autoConfig: buildAutoConfig(read, settings),
+    enrollment: buildEnrollment(read, problems),
     connect: buildConnect(settings, read, problems),
     ...buildTlsUsers(tlsInput, problems),
     agentless: buildAgentless(read, nodeName, problems),

@@ -9,6 +9,7 @@ import { ACL_KEYS } from './keys/acl.ts'
 import { AGENTLESS_KEYS } from './keys/agentless.ts'
 import { BACKUP_KEYS } from './keys/backup.ts'
 import { DEPRECATED_KEYS } from './keys/deprecated.ts'
+import { ENROLLMENT_KEYS } from './keys/enrollment.ts'
 import { INACTIVE_KEYS } from './keys/inactive.ts'
 import { INTERFACE_KEYS } from './keys/interfaces.ts'
 import type { ConfigKey, RenamedKey } from './keys/key.ts'
@@ -26,6 +27,7 @@ const DECLARATIONS = [
   ...AGENTLESS_KEYS,
   ...ACL_KEYS,
   ...TLS_KEYS,
+  ...ENROLLMENT_KEYS,
   ...INTERFACE_KEYS,
   ...TELEMETRY_KEYS,
   ...DEPRECATED_KEYS,

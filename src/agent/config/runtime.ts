@@ -20,6 +20,7 @@ import type { AuditSink } from './blocks/audit.ts'
 import type { AutoConfigSettings } from './blocks/auto-config.ts'
 import type { BackupSettings } from './blocks/backup.ts'
 import type { ConnectConfig } from './blocks/connect.ts'
+import type { EnrollmentConfig } from './blocks/enrollment.ts'
 import type { TelemetryConfig } from './blocks/telemetry.ts'
 import type { TlsConfig } from './blocks/tls.ts'
 import type { Definitions } from './definitions/definitions.ts'
@@ -236,6 +237,8 @@ export interface RuntimeConfig extends Definitions {
   readWorkers: { min: number; max: number | undefined }
   /** Scheduled backups; undefined on client agents and without the block. */
   backup: BackupSettings | undefined
+  /** Undefined unless `consul cluster init` or `join` has set this agent up. */
+  enrollment: EnrollmentConfig | undefined
   agentless: AgentlessConfig
   /** Undefined unless this agent runs the checks of external nodes. */
   externalChecks: ExternalChecksConfig | undefined

@@ -9,6 +9,7 @@ import { labelled } from '../../base/metrics/metrics.ts'
 import { shuffle } from '../../base/random.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { type MemberlistConfig, SERF } from '../../core/gossip/config.ts'
+import { base64 } from '../../core/gossip/keyring.ts'
 import { poolMember } from '../../core/gossip/members.ts'
 import type { GossipTarget } from '../../core/gossip/nodes.ts'
 import {
@@ -27,7 +28,7 @@ import {
 import { type Driven, drive } from '../../host/drive.ts'
 import type { Cancel, Conn, Host, Listener, UdpPort } from '../../host/host.ts'
 import type { Member } from '../../serve/backend.ts'
-import { SEAL_BYTES, seal } from '../../wire/gossip/crypto.ts'
+import { isKeySize, SEAL_BYTES, seal } from '../../wire/gossip/crypto.ts'
 import { decodePacket, encodeMessage, encodePacket } from '../../wire/gossip/gossip.ts'
 import { gossipCodec } from '../../wire/gossip/serf.ts'
 import { poolMeters } from '../telemetry/pool-meters.ts'
@@ -166,6 +167,19 @@ export class GossipPool {
   /** The primary encryption key; undefined if gossip is unencrypted. */
   key(): Uint8Array | undefined {
     return this.#options.keyring.keys[0]
+  }
+
+  /** The keyring in base64, the primary key first. */
+  keyTexts(): string[] {
+    return this.#options.keyring.keys.map(base64)
+  }
+
+  /** Replaces the keyring of this member alone, and persists it. @param texts as from `keyTexts` */
+  async setKeys(texts: readonly string[]): Promise<void> {
+    const keys = texts.map((text) => Buffer.from(text, 'base64'))
+    if (keys.length === 0 || !keys.every(({ length }) => isKeySize(length))) throw new Error('invalid gossip keyring')
+    this.#options.keyring.replace(keys)
+    await this.#deps.keyring.save(keys)
   }
 
   /**

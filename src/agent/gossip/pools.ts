@@ -26,6 +26,8 @@ import type { GossipTunnel, PoolName } from './pool.ts'
 import { NEW_LEADER, type PoolSubscriptions, poolEvents } from './pool-events.ts'
 import { openSerfSnapshot } from './serf-snapshot.ts'
 
+type KeyringAccess = 'encryption' | 'keyTexts' | 'setKeys'
+
 export interface Pools extends PoolSubscriptions {
   /** The bound ports, with a configured 0 resolved. */
   readonly ports: { serfLan: number; serfWan: number }
@@ -34,8 +36,8 @@ export interface Pools extends PoolSubscriptions {
   /** The servers among them, at a cost that does not grow with the number of client agents. */
   lanServers(): SerfMember[]
   /** The pools themselves. A client agent has no WAN. */
-  readonly lan: Pick<GossipPool, 'serf' | 'key' | 'encryption' | 'ping'>
-  readonly wan: Pick<GossipPool, 'serf' | 'encryption' | 'ping' | 'receivePacket' | 'acceptStream'> | undefined
+  readonly lan: Pick<GossipPool, 'serf' | 'key' | KeyringAccess | 'ping'>
+  readonly wan: Pick<GossipPool, 'serf' | KeyringAccess | 'ping' | 'receivePacket' | 'acceptStream'> | undefined
   stats(pool: PoolName): Record<string, string>
   coordinate(): Coordinate
   /** Broadcasts a user event in the LAN. */
@@ -43,6 +45,8 @@ export interface Pools extends PoolSubscriptions {
   readonly self: Pick<Self, 'join' | 'forceLeave'>
   /** Announces this server as the new leader. */
   announceLeader(): void
+  /** Changes some of this agent's tags in the LAN. */
+  setTags(tags: Record<string, string>): void
   /** Appends a suffix to this agent's `build` tag, visible in member lists; null removes it. */
   setBuildSuffix(suffix: string | null): void
   /** Makes one attempt at the `start_join` addresses and keeps retrying in the background. */
@@ -58,6 +62,8 @@ export interface PoolsDeps {
   nodeId: string
   host: Host
   disk: Disk
+  /** Of an enrolled agent, which has its own tags. */
+  enrollment?: { own: { tags: Record<string, string> } } | undefined
   /** Called when the join retries are exhausted. */
   stopAgent(failure: Error): void
   disposables: Disposables
@@ -95,7 +101,7 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
         })
   if (wan !== undefined) disposables.adopt(wan, stop)
   const lanSelf = lanMember(identity(wan?.port ?? -1), CONSUL_API_VERSION)
-  const lanTags = { ...lanSelf.Tags, ...reconnectTags(gossip.advertisedReconnectMs) }
+  const lanTags = { ...lanSelf.Tags, ...reconnectTags(gossip.advertisedReconnectMs), ...deps.enrollment?.own.tags }
   const lan = await openPool({
     ...(await loadPoolOptions('lan', deps, log)),
     name: nodeName,
@@ -140,6 +146,7 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
 
   lan.rejoin()
   wan?.rejoin()
+  const setTags = tagSetter(lan, lanTags, log)
 
   return {
     ports: { serfLan: lan.port, serfWan: wan?.port ?? -1 },
@@ -173,12 +180,9 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
       },
     },
     ...events.subscriptions,
-    setBuildSuffix(suffix) {
-      const build = suffix === null ? lanTags.build : lanTags.build?.replace(':', `+${suffix}:`)
-      lan.setTags({ ...lanTags, build: build! }).catch((error: unknown) => {
-        log.warn('failed to update the build tag', { error: messageOf(error) })
-      })
-    },
+    setTags,
+    setBuildSuffix: (suffix) =>
+      setTags({ build: suffix === null ? lanTags.build! : lanTags.build!.replace(':', `+${suffix}:`) }),
     announceLeader() {
       lan.fire(NEW_LEADER, Buffer.from(config.nodeName), false).catch((error: Error) => {
         log.warn('failed to broadcast new leader event', { error: error.message })
@@ -189,6 +193,16 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
     async leave() {
       await Promise.all([wan?.leave(), lan.leave()])
     },
+  }
+}
+
+function tagSetter(lan: GossipPool, initial: Record<string, string>, log: Log): Pools['setTags'] {
+  let tags = initial
+  return (changed) => {
+    tags = { ...tags, ...changed }
+    lan.setTags(tags).catch((error: unknown) => {
+      log.warn('failed to update the gossip tags', { error: messageOf(error) })
+    })
   }
 }
 

@@ -32,6 +32,8 @@ export interface AclInitDeps {
   host: Pick<Host, 'date' | 'random'>
   store: Store
   replica: Pick<Replica, 'propose'>
+  /** On an enrolled server, supplies the first token of a new cluster, so that no caller can ever bootstrap its ACLs. */
+  managementToken?: (() => Promise<string>) | undefined
   olderServer(): string | undefined
   /** Whether there are Consul servers that need the leader to create a server management token. */
   newerServer(): boolean
@@ -59,11 +61,12 @@ export class AclInitDuty implements Duty {
 
   /** Call whenever this server becomes leader. @throws ConsulError if a write fails */
   async prepare(): Promise<void> {
-    const { config, host, store, replica, log } = this.#deps
+    const { config, host, store, replica, managementToken, log } = this.#deps
     if (this.#isAclPrimary) {
       log.info('initializing acls')
       await this.#writePolicies()
       await this.#writeManagementToken(config.acl.initialManagement)
+      if (managementToken && !this.#isBootstrapped()) await this.#writeManagementToken(await managementToken())
       await this.#writeAnonymousToken()
       await upgradeLegacyTokens({ random: host.random, store, replica, log })
     }
@@ -124,6 +127,10 @@ export class AclInitDuty implements Duty {
     }
   }
 
+  #isBootstrapped(): boolean {
+    return this.#deps.store.read((txn) => txn.tableIndex(BOOTSTRAP_INDEX_KEY)) !== 0
+  }
+
   #exists(secret: string): boolean {
     return this.#deps.store.read((txn) => tokenBySecret(txn, secret)) !== undefined
   }
@@ -137,10 +144,9 @@ export class AclInitDuty implements Duty {
       Description: 'Initial Management Token',
       Policies: [{ ID: MANAGEMENT_POLICY_ID, Name: '' }],
     })
-    const first = this.#deps.store.read((txn) => txn.tableIndex(BOOTSTRAP_INDEX_KEY)) === 0
-    const command: Command = first
-      ? { type: 'ACLBootstrap', body: { Token, ResetIndex: 0 } }
-      : { type: 'ACLTokenSet', body: { ...TOKEN_SET, Tokens: [Token] } }
+    const command: Command = this.#isBootstrapped()
+      ? { type: 'ACLTokenSet', body: { ...TOKEN_SET, Tokens: [Token] } }
+      : { type: 'ACLBootstrap', body: { Token, ResetIndex: 0 } }
     await this.#write(command, 'token from configuration')
   }
 

@@ -45,6 +45,7 @@ import { unusedVirtualIpsDuty } from './unused-virtual-ips.ts'
 import { makeUpgrade } from './upgrade.ts'
 
 export interface LeaderDeps {
+  enrollment?: { managementToken(): Promise<string> } | undefined
   config: RuntimeConfig
   host: Host
   tokens: AgentTokens
@@ -118,6 +119,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
     host,
     store,
     replica,
+    managementToken: agent.enrollment?.managementToken,
     olderServer,
     newerServer,
     knowsPrimary,

@@ -75,6 +75,8 @@ export interface RaftDeps {
   host: Host
   disk: Disk
   reloads: Pick<Reloads, 'onReload'>
+  /** Of an enrolled server, which needs no `bootstrap` in its configuration to start a cluster. */
+  enrollment?: { isOnlyServer(): boolean } | undefined
   disposables: Disposables
 }
 
@@ -117,7 +119,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   const opened = await openState(store, disk, log, {
     meter: { now: host.now, restored },
     accepted: !config.dev && (await isRecovery(disk)),
-    self: { id: self.id, bootstraps: bootstrapsAlone(config) },
+    self: { id: self.id, bootstraps: bootstrapsAlone(agent) },
   })
   disposables.adopt(opened.logDisk, close)
   await removeOldRows(disk)
@@ -177,7 +179,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   const lastSeen = { host, disk, dataDir: config.dataDir, ageMaxMs: config.serverRejoinAgeMax, servers, log }
   if (!config.dev) await checkRejoinAge(lastSeen)
   const isNew = saved.snapshot === null && saved.entries.length === 0
-  const initialServers = cluster ?? (bootstrapsAlone(config) ? [self] : undefined)
+  const initialServers = cluster ?? (bootstrapsAlone(agent) ? [self] : undefined)
   replica.start(isNew && initialServers !== undefined ? { servers: initialServers } : null)
   if (!config.dev) disposables.defer(startRecordingLastSeen(lastSeen))
   const snapshotSettings: SnapshotSettings = snapshotSettingsOf(config)
@@ -270,6 +272,6 @@ function timingOf({ dev, raftMultiplier }: RuntimeConfig): RaftTiming {
 }
 
 /** Whether this server may bootstrap a single-server cluster. */
-function bootstrapsAlone({ dev, bootstrap, bootstrapExpect }: RuntimeConfig): boolean {
-  return dev || bootstrap || bootstrapExpect === 1
+function bootstrapsAlone({ config, enrollment }: RaftDeps): boolean {
+  return config.dev || config.bootstrap || config.bootstrapExpect === 1 || enrollment?.isOnlyServer() === true
 }

@@ -14,7 +14,7 @@ import { encodeCall, ResponseReader } from '../../wire/rpc/rpc.ts'
 import { type CallOptions, ConnectionLost, type Pool, parseHostPort } from '../rpc/pool.ts'
 import type { AgentTls } from './tls.ts'
 
-export type BootstrapMethod = 'AutoEncrypt.Sign' | 'AutoConfig.InitialConfiguration'
+export type BootstrapMethod = Extract<Method, `${'AutoEncrypt' | 'AutoConfig' | 'Enrollment'}.${string}`>
 
 export interface BootstrapCallDeps {
   host: Pick<Host, 'now' | 'dial'>

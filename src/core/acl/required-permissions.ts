@@ -197,6 +197,17 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Operator.RebuildReplica': requires('acl:write', 'operator:write'),
   // No token is enough: only the leader can call it (agent/replicas/steps.ts).
   'Operator.ReplicaStep': NO_PERMISSIONS,
+  // A join token or a node's credential authorizes these, instead of an ACL token.
+  'Enrollment.Describe': NO_PERMISSIONS,
+  'Enrollment.Join': NO_PERMISSIONS,
+  'Enrollment.Refresh': NO_PERMISSIONS,
+  // For a server, this and RemoveNode also require operator:write.
+  'Operator.JoinTokenCreate': requires('acl:write'),
+  'Operator.JoinTokenList': requires('acl:read'),
+  'Operator.JoinTokenRevoke': requires('acl:write'),
+  'Operator.EnrolledNodes': OPERATOR_READ,
+  'Operator.RemoveNode': requires('acl:write'),
+  'Operator.Rotate': requires('keyring:write', 'operator:write'),
   'Operator.TransferLeader': OPERATOR_WRITE,
   'Operator.Backups': OPERATOR_READ,
   'Operator.FeatureGates': OPERATOR_READ,

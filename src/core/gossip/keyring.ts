@@ -15,6 +15,12 @@ export class GossipKeyring {
     return this.#keys
   }
 
+  /** @param keys at least one, the primary key first */
+  replace(keys: readonly Uint8Array[]): void {
+    this.#keys.length = 0
+    for (const key of keys) this.#keys.push(key)
+  }
+
   /** @returns an error message, or "" */
   install(key: Uint8Array): string {
     if (![16, 24, 32].includes(key.length)) return 'key size must be 16, 24 or 32 bytes'

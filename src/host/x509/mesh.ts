@@ -16,6 +16,7 @@ import {
   type SignOptions,
 } from './types.ts'
 
+export { crossSignAgentCa, makeAgentCa, makeServerCertificate } from './agent-ca.ts'
 export type { CertificateInfo, Root, RootOptions } from './types.ts'
 
 /** Lifetime of a cross-signed certificate; longer than that of the leaf certificates signed by the old root. */

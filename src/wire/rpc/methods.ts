@@ -67,6 +67,7 @@ import { caConfiguration, caRequest, caSignRequest, indexedCaRoots, issuedCert }
 import { coordinateUpdateRequest, datacenterMap, nodeCoordinate } from '../structs/coordinate.ts'
 import { diagnoseReply, diagnoseRequest } from '../structs/diagnostics.ts'
 import { discoveryChainRequest, discoveryChainResponse } from '../structs/discovery-chain.ts'
+import { ENROLLMENT_CODECS } from '../structs/enrollment.ts'
 import {
   featureGateSetResponse,
   indexedEnabledGates,
@@ -357,6 +358,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   'Operator.CompareReplicas': { args: compareReplicasRequest, reply: replicaComparison },
   'Operator.RebuildReplica': { args: rebuildReplicaRequest, reply: rebuiltReplica },
   'Operator.ReplicaStep': { args: replicaStepRequest, reply: replicaDigests },
+  ...ENROLLMENT_CODECS,
   'Operator.Backups': { args: dcSpecific, reply: backupRecords },
   'Operator.FeatureGates': { args: dcSpecific, reply: indexedFeatureGates },
   'Operator.SetFeatureGate': { args: setFeatureGateRequest, reply: featureGateSetResponse },
@@ -401,10 +403,10 @@ const SERVICES = new Set(Object.keys(METHOD_CODECS).map((name) => name.slice(0, 
 export const isService = (name: string): boolean => SERVICES.has(name)
 
 /**
- * Whether the method is one that agents call to get their first certificate. These are served only on bootstrap
+ * Whether the method is one that agents call while they may have no valid certificate. These are served only on bootstrap
  * connections.
  */
-export const isBootstrapMethod = (name: string): boolean => /^Auto(Encrypt|Config)\./.test(name)
+export const isBootstrapMethod = (name: string): boolean => /^(AutoEncrypt|AutoConfig|Enrollment)\./.test(name)
 
 /** @returns undefined for an unknown method */
 export function methodCodec(name: string): MethodCodec<Method> | undefined {

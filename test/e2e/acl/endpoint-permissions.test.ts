@@ -112,6 +112,8 @@ const SAMPLES: Record<string, Sample> = {
   'DELETE /v1/operator/raft/peer': { end: '?id=none' },
   'DELETE /v1/operator/autopilot/missing/': { end: 'none' },
   'POST /v1/operator/raft/skip-entry': { end: '?entry=1' },
+  'DELETE /v1/operator/enrollment/token/': { end: 'none' },
+  'DELETE /v1/operator/enrollment/node/': { end: 'none' },
   'PUT /v1/operator/replicas/rebuild': { end: '?server=none' },
   'POST /v1/operator/raft/transfer-leader': { end: '?id=none' },
 }

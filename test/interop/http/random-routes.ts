@@ -11,7 +11,7 @@ import type { Request } from '../harness/request-table.ts'
 /** Routes of later Consul versions are left out. */
 const ROUTES = ALL_ROUTES.filter(
   ({ pattern }) =>
-    !/^\/v1\/(acl\/templated-|internal\/ui\/(oidc-|health-history)|agent\/(diagnostics|dns\/explain|metrics\/certificates)|(exported|imported)-services|internal\/rpc\/methods|catalog\/(renew|monitors)|operator\/(feature|agentless|autopilot\/missing|backups|replicas|raft\/skip-entry)|(agent|operator)\/top|kv-)/.test(
+    !/^\/v1\/(acl\/templated-|internal\/ui\/(oidc-|health-history)|agent\/(diagnostics|dns\/explain|metrics\/certificates)|(exported|imported)-services|internal\/rpc\/methods|catalog\/(renew|monitors)|operator\/(feature|agentless|autopilot\/missing|backups|enrollment|replicas|raft\/skip-entry)|(agent|operator)\/top|kv-)/.test(
       pattern,
     ),
 )
@@ -45,6 +45,12 @@ export const NOT_COVERED: Record<string, string> = {
   'DELETE /v1/operator/autopilot/missing/': "is Proconsul's own",
   'POST /v1/operator/raft/skip-entry': "is Proconsul's own",
   'GET /v1/operator/agentless': "is Proconsul's own",
+  'PUT /v1/operator/enrollment/token': "is Proconsul's own",
+  'GET /v1/operator/enrollment/tokens': "is Proconsul's own",
+  'DELETE /v1/operator/enrollment/token/': "is Proconsul's own",
+  'GET /v1/operator/enrollment/nodes': "is Proconsul's own",
+  'DELETE /v1/operator/enrollment/node/': "is Proconsul's own",
+  'PUT /v1/operator/enrollment/rotate': "is Proconsul's own",
   'GET /v1/operator/replicas': "is Proconsul's own",
   'PUT /v1/operator/replicas/compare': "is Proconsul's own",
   'PUT /v1/operator/replicas/rebuild': "is Proconsul's own",

@@ -264,6 +264,14 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
   ...each(() => ({ query: { id: 'none' } }), 'DELETE /v1/operator/raft/peer', 'POST /v1/operator/raft/transfer-leader'),
   ...each(() => ({ rest: 'consul-ai', body: { Enabled: false } }), 'PUT /v1/operator/feature/'),
   'DELETE /v1/operator/autopilot/missing/': () => ({ rest: 'none' }),
+  ...each(() => ({ rest: 'none' }), 'DELETE /v1/operator/enrollment/token/', 'DELETE /v1/operator/enrollment/node/'),
+  ...each(
+    () => ({}),
+    'PUT /v1/operator/enrollment/token',
+    'GET /v1/operator/enrollment/tokens',
+    'GET /v1/operator/enrollment/nodes',
+    'PUT /v1/operator/enrollment/rotate',
+  ),
   'GET /v1/operator/feature/': () => ({ rest: 'consul-ai' }),
   ...each(() => ({ query: { entry: '1' } }), 'POST /v1/operator/raft/skip-entry'),
   ...each(

@@ -30,6 +30,8 @@ export interface Gathered {
   warnings: string[]
   /** The keys as written, including deprecated names. */
   given: readonly string[]
+  /** The keys that flags and files set, by their current names. */
+  keys: readonly string[]
   /** The configuration files and directories given. */
   paths: readonly string[]
   format: ConfigFormat
@@ -109,7 +111,7 @@ export function gatherSettings(sources: Sources, disk: ConfigDisk): Gathered {
     settings = mergeSettings(settings, settingOf('auto_config.intro_token', introToken))
   }
   pushAll(warnings, supportWarnings(keys, settings))
-  return { settings, dev, warnings, given, paths, format }
+  return { settings, dev, warnings, given, keys, paths, format }
 }
 
 /** @throws ConfigError with the source position of each error, where it can be found */

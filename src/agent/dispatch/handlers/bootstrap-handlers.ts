@@ -179,6 +179,7 @@ export function bootstrapCaller(caller: Pick<Caller, 'call'>, config: RuntimeCon
   const { datacenter, connect, autoConfig } = config
 
   function check(method: Method, { Datacenter = '' }: { Datacenter?: string }): void {
+    if (method.startsWith('Enrollment.')) return
     if (method === 'AutoConfig.InitialConfiguration') {
       if (Datacenter === '' || Datacenter === datacenter) return
       const reason = 'agent auto configuration cannot target a remote datacenter'

@@ -13,6 +13,7 @@ import type { Disk, Host } from '../../../host/host.ts'
 import type { AclReplicationStatus } from '../../../model/acl/methods.ts'
 import type { NodeCoordinate } from '../../../model/catalog/coordinate.ts'
 import type { Diagnostician } from '../../../model/cluster/diagnostics.ts'
+import type { EnrollmentMethods } from '../../../model/cluster/enrollment.ts'
 import type { OperatorHealthReply } from '../../../model/cluster/operator.ts'
 import type { ReplicaMethods } from '../../../model/cluster/replicas.ts'
 import type { Session } from '../../../model/kv/session.ts'
@@ -35,6 +36,7 @@ import { skipEntryHandlers } from './entry-steps.ts'
 import { keyringOperation } from './keyring-handlers.ts'
 import { operatorHandlers } from './operator.ts'
 import type { Snapshots } from './snapshots.ts'
+import { unenrolledHandlers } from './unenrolled.ts'
 
 export type PeeringHandlers = Pick<Handlers, 'Peering.GenerateToken' | 'Peering.Establish'>
 export type ReplicaHandlers = Pick<Handlers, keyof ReplicaMethods>
@@ -73,6 +75,8 @@ interface Components {
   agentless: AgentlessHandlers
   ownReport: Diagnostician['report']
   replicas: { handlers: ReplicaHandlers }
+  /** Undefined unless this server has enrolled. */
+  enrollment: Pick<Handlers, keyof EnrollmentMethods> | undefined
 }
 
 export function serverHandlers({ config, host, disk, tls, callers }: HandlersDeps, components: Components): Handlers {
@@ -113,6 +117,7 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
     ...agentless,
     ...peering.handlers,
     ...components.replicas.handlers,
+    ...(components.enrollment ?? unenrolledHandlers(config.nodeName, authorize)),
     'KVS.Restore': rpc.kvRestores.restore,
     'Operator.Diagnose': async (request) => ({
       Report: JSON.stringify(await components.ownReport(request)),

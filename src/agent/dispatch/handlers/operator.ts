@@ -2,6 +2,7 @@
  * Operator RPC handlers: Raft configuration, server health and autopilot. Source: Consul's
  * agent/consul/operator_raft_endpoint.go and operator_autopilot_endpoint.go.
  */
+
 import { quoteGo } from '../../../base/go/flags.ts'
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
@@ -12,6 +13,7 @@ import { requirePermission } from '../../../core/methods/errors.ts'
 import type { Server } from '../../../core/raft/messages.ts'
 import { nodeKey } from '../../../core/store/engine/tables.ts'
 import type { Store } from '../../../core/store/store.ts'
+import type { EnrollmentMethods } from '../../../model/cluster/enrollment.ts'
 import type { OperatorHealthReply } from '../../../model/cluster/operator.ts'
 import type { ReplicaMethods } from '../../../model/cluster/replicas.ts'
 import { ConsulError } from '../../../model/errors.ts'
@@ -24,7 +26,7 @@ export type OperatorHandlers = Pick<
   Handlers,
   Exclude<
     Extract<keyof Handlers, `Operator.${string}`>,
-    'Operator.Top' | 'Operator.Diagnose' | keyof SkipEntryHandlers | keyof ReplicaMethods
+    'Operator.Top' | 'Operator.Diagnose' | keyof SkipEntryHandlers | keyof ReplicaMethods | keyof EnrollmentMethods
   >
 >
 

@@ -6,6 +6,7 @@ import { BLOCKING_PARAMS, CONSISTENCY_HEADERS, get, post, put, QUERY_HEADERS, RE
 import { agentlessStatus } from './agentless.ts'
 import { autopilotConfiguration, autopilotState, dismissServer, serverHealth } from './autopilot.ts'
 import { backups } from './backups.ts'
+import { ENROLLMENT_ENDPOINTS } from './enrollment.ts'
 import { featureGate, featureGates } from './feature-gates.ts'
 import { keyring } from './keyring.ts'
 import { raftConfiguration, raftPeer, rpcMethods, skipEntry, transferLeader, usage } from './operator.ts'
@@ -62,6 +63,7 @@ export const OPERATOR_ENDPOINTS: readonly Endpoint[] = [
     parameters: ['dc', 'server', 'from-server'],
     response: 'RebuiltReplica',
   }),
+  ...ENROLLMENT_ENDPOINTS,
   {
     path: '/v1/operator/keyring',
     handler: keyring,

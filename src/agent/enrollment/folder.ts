@@ -1,0 +1,103 @@
+/**
+ * The folder of an enrolled node. `state.json` is authoritative, and the PEM files are written from it for the agent's
+ * configuration and for other programs. The folder is outside the data directory, so it survives when that is emptied.
+ */
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { codeOf } from '../../base/errno.ts'
+import { messageOf } from '../../base/message-of.ts'
+import { type Random, uuid } from '../../base/random.ts'
+import { textOfFile } from '../../base/text/file-text.ts'
+import { type FileOwner, writeWholeFile } from '../../host/disk/whole-file.ts'
+import type { CaKeyPair } from '../../host/x509/types.ts'
+import type { NodeClaim, ServerAddresses, Trust } from '../../model/cluster/enrollment.ts'
+import { AGENT_FILE, CA_FILE } from '../config/blocks/enrollment.ts'
+import { isCredential } from './secrets.ts'
+
+export const STATE_FILE = 'state.json'
+export const MANAGEMENT_TOKEN_FILE = 'management.token'
+const CA_KEY_FILE = 'ca-key.pem'
+const FORMAT = 1
+
+export interface NodeState {
+  Claim: NodeClaim
+  Trust: Trust
+  /** As in `TrustWithKeys`. */
+  CAKeys: string[]
+  /** The servers as last seen, possibly including this node. */
+  Servers: ServerAddresses[]
+  /** Set once the node has learned that it was removed. */
+  IsRemoved?: true
+}
+
+export class EnrollmentFolder {
+  readonly path: string
+  readonly #owner: FileOwner | undefined
+
+  /** @param owner of new files; by default the user of this process */
+  constructor(path: string, owner?: FileOwner) {
+    this.path = path
+    this.#owner = owner
+  }
+
+  /** @returns undefined if the file does not exist */
+  async read(name: string): Promise<string | undefined> {
+    try {
+      return textOfFile(await readFile(join(this.path, name)))
+    } catch (error) {
+      if (codeOf(error) === 'ENOENT') return undefined
+      throw error
+    }
+  }
+
+  /** Returns the secret in a file, which is first created if it is missing. Concurrent callers get the same one. */
+  async secret(name: string, generate: () => string): Promise<string> {
+    const existing = (await this.read(name))?.trim()
+    if (existing === '') throw new Error(`${join(this.path, name)} is empty: delete it`)
+    if (existing !== undefined) return existing
+    const options = { mode: 0o600, owner: this.#owner, isExclusive: true }
+    await writeWholeFile(join(this.path, name), `${generate()}\n`, options).catch((error: unknown) => {
+      if (codeOf(error) !== 'EEXIST') throw error
+    })
+    return (await this.read(name))?.trim() ?? ''
+  }
+
+  /** The secret of the first ACL token of a new cluster. */
+  managementToken(random: Random): Promise<string> {
+    return this.secret(MANAGEMENT_TOKEN_FILE, () => uuid(random))
+  }
+
+  /** @returns undefined if the file does not exist. @throws Error if it is damaged */
+  async readState(): Promise<NodeState | undefined> {
+    const text = await this.read(STATE_FILE)
+    if (text === undefined) return undefined
+    try {
+      const { Format, ...state } = JSON.parse(text) as NodeState & { Format: number }
+      if (Format > FORMAT) throw new Error('a later version has written it')
+      const { Claim, Trust, CAKeys, Servers } = state
+      const hasLists = [Trust?.Roots, Trust?.Chain, Trust?.FormerRoots, CAKeys, Servers].every(Array.isArray)
+      if (!hasLists || !isCredential(Claim?.Credential ?? '')) throw new Error('fields are missing')
+      return state
+    } catch (error) {
+      // The message of a syntax error quotes the text, which has secrets.
+      const reason = error instanceof SyntaxError ? 'it is not valid JSON' : messageOf(error)
+      throw new Error(`cannot use ${join(this.path, STATE_FILE)}: ${reason}`)
+    }
+  }
+
+  async writeState(state: NodeState): Promise<void> {
+    await this.#replace(STATE_FILE, `${JSON.stringify({ Format: FORMAT, ...state }, null, 2)}\n`, 0o600)
+    await this.#replace(CA_FILE, state.Trust.Roots.join(''), 0o644)
+    if (state.CAKeys.length > 0) await this.#replace(CA_KEY_FILE, state.CAKeys[0]!, 0o600)
+  }
+
+  /** @param pair whose certificate is followed by its chain */
+  writeCertificate({ certificate, privateKey }: CaKeyPair): Promise<void> {
+    return this.#replace(AGENT_FILE, certificate + privateKey, 0o600)
+  }
+
+  async #replace(name: string, text: string, mode: number): Promise<void> {
+    if ((await this.read(name)) === text) return
+    await writeWholeFile(join(this.path, name), text, { mode, owner: this.#owner })
+  }
+}

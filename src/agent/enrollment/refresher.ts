@@ -1,0 +1,201 @@
+/**
+ * Keeps an enrolled agent up to date. It calls a server, over a connection that needs neither a certificate nor a
+ * gossip key:
+ *
+ * - when it starts, and at long intervals;
+ * - when a server's gossip tag shows a newer version of the trust;
+ * - when it gossips with no server, which happens if it has missed a rotation of the gossip key;
+ * - after a restore, which may have deleted its record and its ACL tokens.
+ */
+import type { Log } from '../../base/logging/log.ts'
+import { messageOf } from '../../base/message-of.ts'
+import { shuffle } from '../../base/random.ts'
+import type { Millis } from '../../base/text/units.ts'
+import { type BackoffPolicy, backoffMs } from '../../base/time/backoff.ts'
+import { isAlive, isNewer, tagOf, versionOf } from '../../core/enrollment/versions.ts'
+import type { Host } from '../../host/host.ts'
+import { sleep } from '../../host/sleep.ts'
+import type { Grant, ServerAddresses } from '../../model/cluster/enrollment.ts'
+import type { RuntimeConfig } from '../config/runtime.ts'
+import type { Pools } from '../gossip/pools.ts'
+import type { AgentTls } from '../tls/tls.ts'
+import type { OwnState } from './own-state.ts'
+import { addressesOf, type CallDeps, callServer, joinThrough } from './servers.ts'
+
+const INTERVAL_MS = { server: 60_000, client: 3_600_000 }
+const BACKOFF = {
+  server: { firstMs: 250, maxMs: 10_000, jitter: 0.2 },
+  client: { firstMs: 500, maxMs: 30_000, jitter: 0.5 },
+} satisfies Record<string, BackoffPolicy>
+/** Client agents spread their calls over this time per member, so that the servers get about 200 handshakes a second. */
+const SPREAD_MS_PER_MEMBER: Millis = 5
+/** Failures are normal while a cluster starts or elects a leader, so only every so many are a warning. */
+const FAILURES_PER_WARNING = 6
+
+export interface RefresherDeps {
+  config: Pick<RuntimeConfig, 'server' | 'nodeName' | 'datacenter' | 'bindAddr'>
+  host: Pick<Host, 'now' | 'wake' | 'dial' | 'random'>
+  tls: Pick<AgentTls, 'secureBootstrap'>
+  own: OwnState
+  onRemoved(): void
+  log: Log
+}
+
+/** The parts of an agent that start after its first refresh. */
+export interface RunningParts {
+  pools: Pools
+  /** Whether the agent gossips with enough servers to trust what gossip says about them. */
+  isConnected(): boolean
+  /** Called when the agent's ACL tokens have been created. */
+  onRegistered(): void
+}
+
+export class Refresher {
+  /** Resolves after the first attempt. */
+  readonly attempted: Promise<void>
+  readonly #deps: RefresherDeps
+  readonly #stopped = new AbortController()
+  readonly #calls: CallDeps
+  #parts: RunningParts | undefined
+  #pause = new AbortController()
+  #failures = 0
+
+  constructor(deps: RefresherDeps) {
+    const { host, tls, config } = deps
+    const { datacenter, bindAddr } = config
+    this.#deps = deps
+    this.#calls = { host, tls, datacenter, bindAddr, signal: this.#stopped.signal }
+    this.attempted = this.#attempt()
+    void this.attempted.then(() => this.#repeat())
+  }
+
+  attach(parts: RunningParts): void {
+    this.#parts = parts
+    parts.pools.onMember('lan', (_, member) => {
+      if (member.tags.role !== 'consul') return
+      this.#rememberServers()
+      const hasNews = isAlive(member) && isNewer(versionOf(member), this.#deps.own.current.Trust)
+      if (hasNews || (this.#failures === 0 && this.#isCutOff())) this.refreshSoon()
+    })
+    this.#failures = 0
+    this.refreshSoon()
+  }
+
+  refreshSoon(): void {
+    this.#pause.abort()
+  }
+
+  stop(): void {
+    this.#stopped.abort()
+    this.#pause.abort()
+  }
+
+  /** The servers to call, those with a newer version first, and this agent last. */
+  servers(): ServerAddresses[] {
+    const { config, host, own } = this.#deps
+    const members = this.#parts?.pools.lanServers() ?? []
+    const all = new Map([...own.current.Servers, ...addressesOf(members)].map((server) => [server.Node, server]))
+    const rankOf = ({ Node }: ServerAddresses) => {
+      const member = members.find(({ name }) => name === Node)
+      if (Node === config.nodeName) return 3
+      if (member === undefined || !isAlive(member)) return 2
+      return isNewer(versionOf(member), own.current.Trust) ? 0 : 1
+    }
+    return shuffle([...all.values()], host.random).sort((a, b) => rankOf(a) - rankOf(b))
+  }
+
+  async #repeat(): Promise<void> {
+    const { config, host } = this.#deps
+    const role = config.server ? 'server' : 'client'
+    const { signal } = this.#stopped
+    while (!signal.aborted) {
+      const random = host.random.float()
+      const waitMs =
+        this.#failures > 0 ? backoffMs(BACKOFF[role], this.#failures, random) : INTERVAL_MS[role] * (0.5 + random)
+      await sleep(host, waitMs, this.#pause.signal)
+      const members = config.server ? 0 : (this.#parts?.pools.lan.serf.roster.upCount ?? 0)
+      await sleep(host, members * SPREAD_MS_PER_MEMBER * host.random.float(), signal)
+      if (signal.aborted) return
+      this.#pause = new AbortController()
+      await this.#attempt()
+    }
+  }
+
+  async #attempt(): Promise<void> {
+    const problems: string[] = []
+    for (const { RPC } of this.servers()) {
+      if (this.#stopped.signal.aborted) return
+      try {
+        if (!(await this.#refreshFrom(RPC))) continue
+        this.#failures = 0
+        return
+      } catch (error) {
+        problems.push(`${RPC}: ${messageOf(error)}`)
+      }
+    }
+    this.#failures++
+    const level = problems.length > 0 && this.#failures % FAILURES_PER_WARNING === 0 ? 'warn' : 'debug'
+    this.#deps.log[level]('failed to fetch the CAs and gossip keys, will retry', { error: problems.join('; ') })
+  }
+
+  /** @returns whether nothing is left to do */
+  async #refreshFrom(address: string): Promise<boolean> {
+    const { own, onRemoved, log } = this.#deps
+    const { Claim } = own.current
+    const { Membership, Grant: grant } = await callServer(this.#calls, address, 'Enrollment.Refresh', Claim)
+    if (grant === null) {
+      this.stop()
+      onRemoved()
+      return true
+    }
+    const isUsable = !isNewer(own.current.Trust, grant.Trust)
+    if (isUsable) await this.#apply(grant)
+    if (Membership === 'unregistered') {
+      await joinThrough(this.#calls, address, { ...own.current.Claim, TokenID: '', TokenSecret: '' })
+      log.info('registered this node and its ACL tokens with the leader')
+      this.#parts?.onRegistered()
+    }
+    // Before gossip has started there is nothing to apply the grant to, and `attach` causes another attempt.
+    if (this.#parts === undefined) return true
+    return isUsable && grant.IsConnected && !this.#isCutOff() && !this.#isBehind()
+  }
+
+  async #apply(grant: Grant): Promise<void> {
+    const { own, config, log } = this.#deps
+    const pools = this.#parts?.pools
+    if (pools === undefined) return
+    // `consul keyring` changes keys without a new version, and an emptied data directory brings back the first key.
+    const hasLostKey = grant.IsConnected && this.#isCutOff() && !grant.LANKeys.includes(pools.lan.keyTexts()[0] ?? '')
+    await own.adopt(grant, pools, ({ Trust }) => {
+      const isWanted = isNewer(grant.Trust, Trust) || (hasLostKey && tagOf(grant.Trust) === tagOf(Trust))
+      if (isWanted) log.info('fetched the current CAs and gossip keys', { step: grant.Trust.Step })
+      return isWanted
+    })
+    const Servers = grant.IsConnected ? grant.Servers : own.current.Servers
+    await own.update({ Claim: { ...own.current.Claim, Voucher: grant.Voucher }, Servers })
+    for (const { Node, Gossip } of grant.Servers) {
+      // A failure is logged there, and the next server may work.
+      if (Node !== config.nodeName && this.#isCutOff()) await pools.self.join(Gossip, 'lan').catch(() => {})
+    }
+  }
+
+  #isCutOff(): boolean {
+    const { config, own } = this.#deps
+    if (this.#parts === undefined || this.#parts.isConnected()) return false
+    return own.current.Servers.some(({ Node }) => Node !== config.nodeName)
+  }
+
+  #isBehind(): boolean {
+    const { Trust } = this.#deps.own.current
+    return this.#parts?.pools.lanServers().some((each) => isAlive(each) && isNewer(versionOf(each), Trust)) ?? false
+  }
+
+  /** The addresses in the configuration are those of the day of the join, and all may have been replaced since. */
+  #rememberServers(): void {
+    const { own, log } = this.#deps
+    if (!this.#parts?.isConnected()) return
+    own.update({ Servers: addressesOf(this.#parts.pools.lanServers()) }).catch((error: unknown) => {
+      log.warn("failed to save the servers' addresses", { error: messageOf(error) })
+    })
+  }
+}

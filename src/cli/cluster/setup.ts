@@ -1,0 +1,45 @@
+/** What `consul cluster init` and `join` share: how they run, and how they report errors and the next step. */
+import { codeOf } from '../../base/errno.ts'
+import { makeLog } from '../../base/logging/log.ts'
+import { messageOf } from '../../base/message-of.ts'
+import type { Host } from '../../host/host.ts'
+import { nodeHost } from '../../host/node.ts'
+import { fail, type Io } from '../command.ts'
+import { Machine, type MachineFlags } from './machine.ts'
+
+/** @param work returns the lines that follow the instruction to start the agent */
+export async function setUpMachine(
+  io: Io,
+  flags: MachineFlags,
+  errorPrefix: string,
+  work: (machine: Machine, host: Host) => Promise<string[]>,
+): Promise<number> {
+  const host = nodeHost(
+    makeLog(
+      'cluster',
+      () => {},
+      () => 'error',
+    ),
+  )
+  try {
+    const machine = new Machine(host, io.env, flags)
+    const next = await work(machine, host)
+    for (const line of ['', 'Next, start the agent:', '', `    ${machine.startCommand()}`, ...next]) io.out(line)
+    return 0
+  } catch (error) {
+    io.err(`${errorPrefix}: ${messageOf(error)}`)
+    const hint = hintFor(error)
+    return hint === undefined ? 1 : fail(io, `Hint: ${hint}.`)
+  }
+}
+
+function hintFor(error: unknown): string | undefined {
+  if (/private IPv4 address/.test(messageOf(error))) return "name this machine's address with -bind"
+  const isForbidden =
+    ['EACCES', 'EPERM', 'EROFS'].includes(codeOf(error) ?? '') || /permission denied$/.test(messageOf(error))
+  return isForbidden ? 'run this with sudo, or name a directory of your own with -config-dir' : undefined
+}
+
+export function reportFiles(io: Io, paths: readonly string[]): void {
+  for (const path of paths) io.out(`==> Saved ${path}`)
+}

@@ -1,0 +1,78 @@
+/** Decides who may join, and who is still a member. The caller has checked the secrets and signatures. */
+import type { WallMs } from '../../base/text/units.ts'
+import type { JoinToken, Membership, NodeRole } from '../../model/cluster/enrollment.ts'
+
+export interface StoredJoinToken extends JoinToken {
+  SecretHash: string
+  /** Identifies the latest join that was counted, so that a repeat after a failure is not counted again. */
+  LastJoin: string
+}
+
+/** An enrolled node. It outlasts the node's removal, so that the node's voucher cannot register it again. */
+export interface NodeRecord {
+  Node: string
+  Role: NodeRole
+  CredentialHash: string
+  JoinedAt: WallMs
+  From: string
+  TokenID: string
+  RemovedAt?: WallMs
+}
+
+export interface Claimant {
+  role: NodeRole
+  credentialHash: string
+  /** The time in the node's voucher; undefined if it has no valid one. */
+  vouchedAt: WallMs | undefined
+}
+
+/**
+ * A voucher that is newer than the record shows that a restore has brought back an older record.
+ * @param record that of the claimed name
+ * @returns undefined if nothing shows that the claimant has ever joined
+ */
+export function membershipOf(record: NodeRecord | undefined, claimant: Claimant): Membership | undefined {
+  const { role, credentialHash, vouchedAt } = claimant
+  if (record?.CredentialHash === credentialHash && record.Role === role) {
+    return record.RemovedAt === undefined ? 'registered' : 'removed'
+  }
+  if (vouchedAt === undefined) return undefined
+  return record === undefined || vouchedAt > record.JoinedAt ? 'unregistered' : 'removed'
+}
+
+export interface Join {
+  node: string
+  role: NodeRole
+  /** The value for `LastJoin`. */
+  id: string
+}
+
+/** @returns why the token does not allow this join, if it does not */
+export function tokenRefusal(token: StoredJoinToken, { node, role, id }: Join, now: WallMs): string | undefined {
+  if (token.Role !== role) return `the join token is for a ${token.Role}, not a ${role}`
+  if (token.Node !== '' && token.Node.toLowerCase() !== node.toLowerCase()) {
+    return `the join token is only for the node ${token.Node}`
+  }
+  if (now >= Date.parse(token.ExpiresAt)) return `the join token expired at ${token.ExpiresAt}`
+  const isSpent = token.Uses >= token.UsesMax && token.LastJoin !== id
+  return isSpent
+    ? `the join token is spent: it allowed ${token.UsesMax === 1 ? 'one join' : `${token.UsesMax} joins`}`
+    : undefined
+}
+
+/** What the cluster knows about a node name. */
+export interface NameUse {
+  isRunning: boolean
+  /** It belongs to a stopped agent, a node in the catalog or a machine that has joined. */
+  isKnown: boolean
+  isServer: boolean
+}
+
+/** A node's token can change all services of that name, so only a token that names a node may take over from it. */
+export function nameRefusal(token: JoinToken, node: string, use: NameUse): string | undefined {
+  if (use.isRunning) return `the name ${node} belongs to a running agent: choose another with -node, or stop that agent`
+  if (use.isServer && token.Role === 'client') return `the name ${node} belongs to a server: choose another with -node`
+  if (!use.isKnown || token.Node !== '') return undefined
+  const remedy = `choose another with -node, or create a token with -node=${node} to replace that node`
+  return `the name ${node} belongs to a node that is not running: ${remedy}`
+}
