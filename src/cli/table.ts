@@ -141,6 +141,7 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'catalog renew': { synopsis: 'Renew the lease of a service without an agent', module: agentless },
   'catalog services': { synopsis: "List a datacenter's services", module: catalog },
   cluster: { synopsis: 'Set up a secured cluster, and rotate its keys', module: cluster },
+  'cluster demo': { synopsis: 'Run a secured cluster on this machine', module: cluster },
   'cluster init': { synopsis: 'Set up the first server', module: cluster },
   'cluster join': { synopsis: 'Set up this machine as a member of a cluster', module: cluster },
   'cluster nodes': { synopsis: 'List the machines that have joined', module: cluster },

@@ -137,7 +137,7 @@ const MAY_IMPORT: Record<string, string[]> = {
     'base',
     'model',
   ],
-  'cli/cluster': ['cli', 'api', 'agent/*', 'core/mesh', 'host', 'base', 'model'],
+  'cli/cluster': ['cli', 'client', 'api', 'agent/*', 'core/mesh', 'host', 'base', 'model'],
   'cli/agent': ['cli', 'client', 'api', 'agent/config', 'host', 'base'],
   'cli/snapshot-agent': ['cli', 'cli/agent', 'client', 'api', 'agent/*', 'core/backup', 'host', 'base', 'model'],
   'cli/envoy': ['cli', 'client', 'api', 'agent/config', 'core/xds', 'host', 'base', 'model'],

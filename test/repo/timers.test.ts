@@ -14,7 +14,7 @@ const ALLOWED = {
   'host/process/platform/files.ts': 'a fixed list of delays',
   'host/process/platform/process-tree.ts': 'at most POLL_INTERVAL_MS',
   'host/process/stalls.ts': 'one of two constants',
-  'host/process/watchdog.ts': 'SILENCE_MS_MAX, which only tests replace',
+  'host/process/watchdog.ts': 'SILENCE_MS_MAX, or no timer at all',
 }
 
 /** The arguments of the call whose first one starts at `from`. */

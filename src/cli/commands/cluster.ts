@@ -1,4 +1,5 @@
 /** `consul cluster`: sets up a secured cluster and keeps it secure. Consul does not have it. */
+import { demo } from '../cluster/demo/command.ts'
 import { init } from '../cluster/init.ts'
 import { join } from '../cluster/join.ts'
 import { rotate } from '../cluster/rotate.ts'
@@ -19,8 +20,13 @@ Once it runs, create a token, and use it on another machine:
     $ consul cluster token create > join.token
     $ consul cluster join -token-file=join.token 10.0.0.11
 
+To try such a cluster on this machine:
+
+    $ consul cluster demo
+
 Each subcommand has its own help.`,
   ),
+  'cluster demo': demo,
   'cluster init': init,
   'cluster join': join,
   'cluster nodes': listNodes,

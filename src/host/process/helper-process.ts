@@ -14,6 +14,11 @@ export function helperCommand(name: string, moduleUrl: string): [program: string
   return isSea() ? [ownFile(), [name]] : [process.execPath, [NO_INSPECTOR_FLAG, fileURLToPath(moduleUrl), name]]
 }
 
+/** Runs a command of this program, with the Node.js and the flags that bin/consul has chosen. */
+export function ownCommand(args: readonly string[]): [program: string, args: string[]] {
+  return isSea() ? [ownFile(), [...args]] : [process.execPath, [...process.execArgv, process.argv[1]!, ...args]]
+}
+
 /** Omits the user's NODE_* variables, which are meant for their own programs. */
 export function helperEnvironment(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('NODE_')))

@@ -1,5 +1,6 @@
 /**
- * Ends the job of a `consul lock` that can no longer do so itself, because it was killed, has crashed or is stopped.
+ * Ends the job of a `consul lock`, or the agents of `consul cluster demo`, when that command can no longer do so itself,
+ * because it was killed, has crashed or is stopped.
  *
  * The watchdog is a helper process in a session of its own, so that no signal to the terminal's process group reaches
  * it. Its standard input carries one line per second, which describes the job's process tree. When the input ends or
@@ -23,6 +24,9 @@ const HEARTBEAT_MS = 1_000
  */
 export const SILENCE_MS_MAX = 9_000
 
+/** The argument of a watchdog that waits for the end of its input, however long that is silent. */
+const TOLERATE_SILENCE = '-tolerate-silence'
+
 export interface Watchdog {
   /** Sets the tree to terminate. */
   guard(tree: TreeSpec): void
@@ -30,11 +34,15 @@ export interface Watchdog {
   dismiss(): Promise<boolean>
 }
 
-/** @param onFailure called if the watchdog cannot start, or exits early */
-export function startWatchdog(onFailure: (reason: string) => void): Watchdog {
+/**
+ * @param onFailure called if the watchdog cannot start, or exits early
+ * @param toleratesSilence lets the tree live on while this process is stopped
+ */
+export function startWatchdog(onFailure: (reason: string) => void, { toleratesSilence = false } = {}): Watchdog {
   // There, the system ends a child with its parent, and its descendants cannot be found afterwards.
   if (isWindows) return { guard() {}, dismiss: async () => false }
-  const child = spawn(...helperCommand(WATCHDOG, import.meta.url), {
+  const [program, args] = helperCommand(WATCHDOG, import.meta.url)
+  const child = spawn(program, toleratesSilence ? [...args, TOLERATE_SILENCE] : args, {
     stdio: ['pipe', 'pipe', 'ignore'],
     // The user's OpenSSL configuration could keep Node.js from starting.
     env: { ...helperEnvironment(), OPENSSL_CONF: undefined },
@@ -83,6 +91,7 @@ export function lastHeartbeat(input: Readable, silenceMsMax = SILENCE_MS_MAX): P
     }
     const restartTimer = () => {
       clearTimeout(silence)
+      if (silenceMsMax === Number.POSITIVE_INFINITY) return
       // If this process was paused too, a heartbeat may be waiting. The event loop reads it before the second timer.
       silence = setTimeout(() => {
         silence = setTimeout(finish, 1)
@@ -104,7 +113,8 @@ async function serve(): Promise<void> {
   process.title = WATCHDOG
   // A service manager signals every process of a unit.
   ignoreSignals([...UNUSED_SIGNALS, ...STOP_SIGNALS, 'SIGHUP', 'SIGQUIT'])
-  const tree: TreeSpec = JSON.parse((await lastHeartbeat(process.stdin)) ?? '{}')
+  const silenceMsMax = process.argv[3] === TOLERATE_SILENCE ? Number.POSITIVE_INFINITY : SILENCE_MS_MAX
+  const tree: TreeSpec = JSON.parse((await lastHeartbeat(process.stdin, silenceMsMax)) ?? '{}')
   // Fails if the parent is gone.
   attempt(() => process.getBuiltinModule('node:fs').writeSync(1, 'terminating\n'))
   await terminateTree(processTree(tree))

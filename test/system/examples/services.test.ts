@@ -1,5 +1,5 @@
 /**
- * Runs `examples/node-service` and `examples/envoy` on the secured example cluster: types the commands of each README into
+ * Runs `examples/node-service` and `examples/envoy` on `consul cluster demo`: types the commands of each README into
  * one shell, and waits for the output that it shows.
  */
 import assert from 'node:assert/strict'
@@ -11,8 +11,8 @@ import { dirname, join } from 'node:path'
 import { after, before, suite, type TestContext, test } from 'node:test'
 import { connect } from '../../../src/client/index.ts'
 import { consoleSteps } from '../../support/console.ts'
+import { DEMO_SERVERS, type Demo, startDemo } from '../../support/demo.ts'
 import { envoyBinary, freePort, NO_ENVOY } from '../../support/envoy.ts'
-import { type ExampleCluster, startExampleCluster } from '../../support/example-cluster.ts'
 import { ROOT } from '../../support/process.ts'
 import { makeUntil } from '../../support/until.ts'
 
@@ -40,10 +40,10 @@ async function copyExample(name: string, checkout: string): Promise<string> {
 const withoutTokens = (text: string) => text.replace(/token \d+/g, 'token N')
 
 /** Any server may resolve a token, and one that lags does not know a new one. A reader is never that fast. */
-async function tokensAreReplicated({ env, net }: ExampleCluster): Promise<void> {
+async function tokensAreReplicated({ env, portOf }: Demo): Promise<void> {
   const { length } = (await connect({ env }).acl.tokens.list()).value
-  for (const host of [11, 12, 13]) {
-    const { tokens } = connect({ env, address: `https://${net}.${host}:8501` }).acl
+  for (const server of DEMO_SERVERS) {
+    const { tokens } = connect({ env, address: `https://127.0.0.1:${portOf(server, 'https')}` }).acl
     await makeUntil(WAIT_MS)(
       'the tokens are replicated',
       async () => (await tokens.list({ stale: true })).value.length >= length,
@@ -55,7 +55,7 @@ async function tokensAreReplicated({ env, net }: ExampleCluster): Promise<void> 
 async function followReadme(
   context: TestContext,
   name: string,
-  cluster: ExampleCluster,
+  cluster: Demo,
   PATH = process.env.PATH,
 ): Promise<string> {
   const env = { ...cluster.env, PATH }
@@ -102,11 +102,11 @@ async function followReadme(
 }
 
 suite('the examples with services', { concurrency: true }, () => {
-  let cluster: ExampleCluster
+  let cluster: Demo
   before(async () => {
-    cluster = await startExampleCluster()
+    cluster = await startDemo()
   })
-  after(() => cluster?.stop())
+  after(() => cluster?.process.kill('SIGINT'))
 
   test('node-service: discovery, handover, a lost session and fencing, with least privileges', async (context) => {
     const output = await followReadme(context, 'node-service', cluster)

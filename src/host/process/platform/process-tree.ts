@@ -46,10 +46,15 @@ interface Marker {
 interface ProcessInfo extends ProcessRef {
   parent: number
   session: number
+  /** Whether another process group is in the foreground of its terminal. */
+  isInBackground: boolean
   hasExited: boolean
 }
 
 export const refOf = (pid: number): ProcessRef => ({ pid, startTime: infoOf(pid)?.startTime })
+
+/** Whether this process is a background job of its terminal. False without /proc. */
+export const isInBackground = (): boolean => infoOf(process.pid)?.isInBackground ?? false
 
 /** For the children of this process that get the variable. */
 export const markerOf = (variable: string): Marker => ({ variable, session: infoOf(process.pid)?.session })
@@ -128,7 +133,15 @@ function infoOf(pid: number): ProcessInfo | undefined {
   if (fields === undefined) return undefined
   // A process whose main thread has exited is a zombie too.
   const hasExited = fields[0] === 'Z' && Number(fields[17]) <= 1
-  return { pid, parent: Number(fields[1]), session: Number(fields[3]), startTime: fields[19], hasExited }
+  const isInBackground = Number(fields[5]) > 0 && fields[5] !== fields[2]
+  return {
+    pid,
+    parent: Number(fields[1]),
+    session: Number(fields[3]),
+    startTime: fields[19],
+    isInBackground,
+    hasExited,
+  }
 }
 
 function read(path: string): string | undefined {

@@ -1,15 +1,14 @@
-/** Runs the examples `secured-cluster` and `prometheus` together, with the commands of examples/README.md. */
+/** Runs `consul cluster demo` and the example `prometheus` together, with the commands of examples/README.md. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { globSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { type ExampleCluster, loopbackNet, START_CLUSTER, startExampleCluster } from '../../support/example-cluster.ts'
+import { DEMO_NODES, DEMO_SERVERS, type Demo, startDemo } from '../../support/demo.ts'
 import { blocksOf, readPage, sectionOf } from '../../support/pages.ts'
-import { freePorts, httpRequest, ROOT, runCommand } from '../../support/process.ts'
+import { freePorts, httpRequest, ROOT } from '../../support/process.ts'
 import { installed, needs } from '../../support/programs.ts'
 import { openShell, type Shell } from '../../support/shell.ts'
 import { makeUntil } from '../../support/until.ts'
@@ -20,31 +19,46 @@ const PROMETHEUS = installed('prometheus', 'usr/bin')
 const IGNORED_ALERTS =
   /ServerUnhealthy|LimitReached|SlowWrites|AgentBusy|DiskFilling|FrequentElections|RegistrationsDenied/
 
-let cluster: ExampleCluster
+let cluster: Demo
 let shell: Shell
 before(async () => {
-  cluster = await startExampleCluster()
+  cluster = await startDemo([`-dir=${mkdtempSync(join(tmpdir(), 'proconsul-example-'))}`])
   shell = openShell(['env', '-C', ROOT, `PATH=${join(ROOT, 'bin')}:${process.env.PATH}`])
 })
-after(() => Promise.all([shell?.close(), cluster?.stop()]))
+after(async () => {
+  await Promise.all([shell?.close(), cluster?.process.kill('SIGINT')])
+  if (cluster) rmSync(cluster.directory, { recursive: true, force: true })
+})
 
-/** Replaces the README's directory and addresses with this run's. */
+/** The nodes and keys of the ports that the examples name. */
+const PORTS: Record<string, [node: string, name: string]> = {
+  8301: ['server-1', 'serf_lan'],
+  8311: ['server-2', 'serf_lan'],
+  8321: ['server-3', 'serf_lan'],
+  8331: ['client-1', 'serf_lan'],
+  8500: ['client-1', 'http'],
+  8501: ['server-1', 'https'],
+  8511: ['server-2', 'https'],
+  8521: ['server-3', 'https'],
+  8600: ['client-1', 'dns'],
+}
+
+/** Replaces the README's directory and ports with this run's. */
 const localized = (text: string) =>
-  text.replaceAll('/tmp/cluster', cluster.directory).replaceAll(/127\.0\.0(?=\.[12]\d)/g, cluster.net)
+  text
+    .replaceAll(/\b8\d{3}\b/g, (port) => String(cluster.portOf(...PORTS[port]!)))
+    .replaceAll('/tmp/cluster', cluster.directory)
 const section = (heading: string) => localized(sectionOf(readPage('examples/README.md'), heading))
 
 test('the cluster works as the README shows', async () => {
-  const start = `\`\`\`sh\nexamples/secured-cluster/start.sh ${cluster.directory}\n\`\`\``
+  const start = `\`\`\`sh\nconsul cluster demo -dir=${cluster.directory}\n\`\`\``
   const [, rest] = section('A secured cluster').split(start)
   await shell.follow(rest!)
-  assert.match(await shell.must(`curl -sf http://${cluster.net}.21:8500/ui/`), /<html/)
-  const secrets = globSync(['*.token', '**/*-key.pem', '**/gossip.hcl'], { cwd: cluster.directory })
-  assert.ok(secrets.length > 10)
-  for (const file of secrets) assert.equal(statSync(join(cluster.directory, file)).mode & 0o077, 0, file)
+  assert.match(await shell.must('curl -sf $CONSUL_HTTP_ADDR/ui/'), /<html/)
 })
 
 test('Prometheus scrapes it, and alerts on real faults', { skip: !PROMETHEUS && needs('prometheus') }, async (t) => {
-  const [prepare, start, killServer] = blocksOf(section('Prometheus')).map(({ text }) => text)
+  const [prepare, start, freezeServer] = blocksOf(section('Prometheus')).map(({ text }) => text)
   await shell.must(prepare!)
   // Evaluate every second, and fire at once. alerts.test.ts covers the real durations.
   const rewrite = (name: string, change: (text: string) => string) =>
@@ -76,10 +90,10 @@ test('Prometheus scrapes it, and alerts on real faults', { skip: !PROMETHEUS && 
   await untilFiring('ConsulNoRecentBackup')
 
   // Fix that, and cause other faults: a peer that never connects, a body over its limit, a failed service and a
-  // stopped server.
+  // frozen server.
   const backups = `proconsul { snapshot_agent { local_storage { path = "${cluster.directory}/backups" } } }`
-  for (const node of ['server-1', 'server-2', 'server-3']) {
-    writeFileSync(join(cluster.directory, node, 'backups.hcl'), backups)
+  for (const node of DEMO_SERVERS) {
+    writeFileSync(join(cluster.directory, node, 'config/backups.hcl'), backups)
     await shell.must(`kill -HUP $(cat ${cluster.directory}/${node}/pid)`)
   }
   await shell.shows('consul peering generate-token -name=absent >/dev/null 2>&1 && echo generated', 'generated')
@@ -89,7 +103,7 @@ test('Prometheus scrapes it, and alerts on real faults', { skip: !PROMETHEUS && 
   const name = 'a "b" \\ c\r\n} 1'
   writeFileSync(service, JSON.stringify({ service: { id: 'failed', name, check: { ttl: '1h' } } }))
   await shell.must(`consul services register ${service}`)
-  await shell.must(killServer!)
+  await shell.must(freezeServer!)
   const unhealthy = 'ConsulServiceNoHealthyInstance'
   const ofServer = ['ConsulAgentDown', 'ConsulNoFailureTolerance', 'ConsulServerProblem']
   await untilFiring(...ofServer, 'ConsulLimitReached', 'ConsulPeeringDown', unhealthy)
@@ -104,44 +118,9 @@ test('Prometheus scrapes it, and alerts on real faults', { skip: !PROMETHEUS && 
     await until(`${metric} is exported`, async () => (await query(`max_over_time(${metric}[1h]) >= 0`)).length > 0)
 })
 
-test('Ctrl-C stops all agents', async () => {
-  const pids = globSync('*/pid', { cwd: cluster.directory }).map((file) =>
-    Number(readFileSync(join(cluster.directory, file), 'utf8')),
-  )
-  assert.ok(pids.length >= 3)
-  assert.equal(await cluster.stop(), 0)
+test('Ctrl-C stops all agents, also a frozen one, and keeps the directory', async () => {
+  const pids = DEMO_NODES.map(cluster.pidOf)
+  assert.equal(await cluster.process.kill('SIGINT'), 0)
   for (const pid of pids) assert.throws(() => process.kill(pid, 0), { code: 'ESRCH' })
-})
-
-test('the script refuses a used directory, and addresses outside of loopback', async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'proconsul-example-'))
-  t.after(() => rmSync(directory, { recursive: true }))
-  writeFileSync(join(directory, 'mine'), '')
-  const used = await runCommand([directory], { command: START_CLUSTER })
-  assert.deepEqual(used, { code: 1, stdout: '', stderr: `start.sh: ${directory} is not empty\n` })
-  const elsewhere = await runCommand([directory], { command: START_CLUSTER, env: { NET: '10.0.0' } })
-  assert.match(elsewhere.stderr, /NET must be the first three octets of a loopback address/)
-  assert.deepEqual(readdirSync(directory), ['mine'])
-})
-
-test('the script reports a port in use, and deletes its temporary directory', async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'proconsul-example-'))
-  const net = loopbackNet()
-  const squatter = createServer((socket) => socket.destroy()).listen(8300, `${net}.12`)
-  await once(squatter, 'listening')
-  t.after(() => {
-    squatter.close()
-    rmSync(directory, { recursive: true })
-  })
-  const { code, stderr } = await runCommand([], { command: START_CLUSTER, env: { NET: net, TMPDIR: directory } })
-  assert.equal(code, 1)
-  assert.match(stderr, /an agent has exited[\s\S]*address already in use/)
-  assert.deepEqual(readdirSync(directory), [])
-})
-
-test('the shell scripts of the examples pass ShellCheck', async (t) => {
-  const scripts = globSync('examples/**/*.sh', { cwd: ROOT })
-  const result = await runCommand(scripts, { command: 'shellcheck', cwd: ROOT }).catch(() => undefined)
-  if (result === undefined) return t.skip('needs shellcheck')
-  assert.deepEqual(result, { code: 0, stdout: '', stderr: '' })
+  assert.match(readFileSync(join(cluster.directory, 'client-1/log'), 'utf8'), /shutdown complete/)
 })
