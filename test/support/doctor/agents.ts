@@ -1,4 +1,4 @@
-/** The files and steps of docs/guides/secured-cluster.md, for one agent at a time. */
+/** The files and steps of docs/guides/own-pki.md, for one agent at a time. */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { blocksOf, readPage } from '../pages.ts'
@@ -12,7 +12,7 @@ export const START = 'systemctl start consul'
 export const TRY_START = 'systemctl start --no-block consul'
 
 export function guideFile(name: 'consul.hcl' | 'server.hcl'): string {
-  const block = blocksOf(readPage('docs/guides/secured-cluster.md')).find(({ file }) => file === name)
+  const block = blocksOf(readPage('docs/guides/own-pki.md')).find(({ file }) => file === name)
   return block?.text ?? assert.fail(`the guide has no ${name}`)
 }
 

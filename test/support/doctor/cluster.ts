@@ -1,5 +1,5 @@
 /**
- * The cluster of docs/guides/secured-cluster.md, with default timing: `server-1` to `server-3`, and the client agent
+ * The cluster of docs/guides/own-pki.md, with default timing: `server-1` to `server-3`, and the client agent
  * `web-1` with the service `web`. `web-2` is configured like `web-1`, but does not run. In a script:
  *
  *     const cluster = await startCluster()

@@ -13,6 +13,13 @@ import { debianArchive } from '../../../scripts/package/debian/archive.ts'
 import { CONSUL, ROOT } from '../../support/process.ts'
 import { PROGRAMS } from '../../support/programs.ts'
 
+/** The machines of the guides. */
+export const ADDRESSES = {
+  'server-1': '10.0.0.11',
+  'server-2': '10.0.0.12',
+  'server-3': '10.0.0.13',
+  'web-1': '10.0.0.21',
+}
 export const WORKSTATION = '10.0.1.2'
 /** A second address of the workstation, outside of the networks that the guides trust. */
 export const STRANGER = '10.0.2.2'

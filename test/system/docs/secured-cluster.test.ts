@@ -11,15 +11,23 @@ import { MANIFEST } from '../../../scripts/package/platforms.ts'
 import { blocksOf, readPage, sectionOf } from '../../support/pages.ts'
 import { installed, needs } from '../../support/programs.ts'
 import { openShell, type Shell } from '../../support/shell.ts'
-import { debianPackage, type Machines, machinesUnavailable, STRANGER, startMachines, WORKSTATION } from './machines.ts'
+import {
+  ADDRESSES,
+  debianPackage,
+  type Machines,
+  machinesUnavailable,
+  STRANGER,
+  startMachines,
+  WORKSTATION,
+} from './machines.ts'
 
-const ADDRESSES = { 'server-1': '10.0.0.11', 'server-2': '10.0.0.12', 'server-3': '10.0.0.13', 'web-1': '10.0.0.21' }
 const NODES = Object.keys(ADDRESSES)
 const COREDNS = installed('coredns', 'bin/coredns')
 const NO_DNSMASQ = spawnSync('dnsmasq', ['--version']).status !== 0 && 'needs dnsmasq'
 /** Replaces the upstream DNS server of the guide. */
 const UPSTREAM = '127.0.0.9'
-const AS_MANAGER = 'CONSUL_HTTP_TOKEN_FILE=management.token'
+/** The other tests need the machine that the guide removes. */
+const [SET_UP, REMOVAL] = readPage('docs/guides/secured-cluster.md').split('\n## Remove a machine\n')
 
 function firewallUnavailable(): string | false {
   const rule = 'iptables -A INPUT -p tcp --dport 1:2 -j REJECT && iptables -A INPUT -p udp --dport 1 -j REJECT'
@@ -46,16 +54,21 @@ suite('on four machines', { skip: machinesUnavailable() }, () => {
 
   test('the guide leads to a secured cluster', async () => {
     writeFileSync(join(machines.home, `proconsul_${MANIFEST.version}_amd64.deb`), debianPackage())
-    await reader.follow(readPage('docs/guides/secured-cluster.md'))
+    await reader.follow(SET_UP!)
     assert.match(await reader.must('curl -sSf --cacert $CONSUL_CACERT https://server-1:8501/ui/'), /<html/)
     // A node's tagged addresses reach the catalog only with the agent's own token.
     const synced = `consul catalog nodes -filter='"lan" in TaggedAddresses' | awk 'NR > 1 { print $1 }'`
     await reader.shows(synced, NODES.join('\n'))
-    // No other user can read an agent's files, and they hold neither the CA's key nor the management token.
-    const secrets = '-e $(sed -n 2p consul-agent-ca-key.pem) -e $(cat management.token)'
+    // Other users can read only the CA's certificate. Only servers have its key, and only the first the management token.
+    await reader.must('tar -xzf server-1-config.tar.gz')
+    const holders = (secret: string) =>
+      `for node in ${NODES.join(' ')}; do if ssh $node grep -rqF -e ${secret} /etc/consul.d; then echo $node; fi; done`
+    await reader.shows(holders('$(sed -n 2p consul.d/cluster/ca-key.pem)'), 'server-1\nserver-2\nserver-3')
+    await reader.shows(holders('$(cat management.token)'), 'server-1')
     for (const node of NODES) {
-      const exposed = `ssh ${node} "find /etc/consul.d -perm /077; grep -rlF ${secrets} /etc/consul.d || true"`
-      assert.equal(await reader.must(exposed), '')
+      await reader.shows(`ssh ${node} find /etc/consul.d -type f -perm /007`, '/etc/consul.d/cluster/ca.pem')
+      const inData = `ssh ${node} "grep -rlF -e $(sed -n 2p consul.d/cluster/ca-key.pem) /opt/consul || true"`
+      assert.equal(await reader.must(inData), '')
     }
   })
 
@@ -87,13 +100,14 @@ suite('on four machines', { skip: machinesUnavailable() }, () => {
   )
 
   test('the agents listen on the documented ports and addresses', async () => {
-    const listening = (node: string) => `ssh ${node} ss -Htuln | awk '$5 ~ /:8...$/ { print $5, $1 }' | LC_ALL=C sort`
+    const listening = (node: string) =>
+      `ssh ${node} ss -Htuln | awk '$5 ~ /:8...$/ { print $5, $1 }' | sed 's/^0.0.0.0/*/' | LC_ALL=C sort`
     const both = (address: string) => [`${address} tcp`, `${address} udp`]
     const local = ['127.0.0.1:8500 tcp', ...both('127.0.0.1:8600')]
-    const server = ['*:8501 tcp', '10.0.0.11:8300 tcp', ...both('10.0.0.11:8301'), ...both('10.0.0.11:8302')]
-    await reader.shows(listening('web-1'), [...both('10.0.0.21:8301'), ...local].join('\n'))
+    const server = ['*:8501 tcp', '*:8300 tcp', ...both('*:8301'), ...both('*:8302')]
+    await reader.shows(listening('web-1'), [...both('*:8301'), ...local].join('\n'))
     const expected = [...server, ...local, '127.0.0.1:8503 tcp'].sort()
-    await reader.shows(`${listening('server-1')} | sed 's/^0.0.0.0/*/'`, expected.join('\n'))
+    await reader.shows(listening('server-1'), expected.join('\n'))
     for (const line of expected) {
       const [, port, protocol] = /:(\d+) (\w+)/.exec(line)!
       assert.match(readPage('docs/guides/ports.md'), new RegExp(`^\\| ${port} \\| [^|]*${protocol}`, 'im'))
@@ -117,10 +131,17 @@ suite('on four machines', { skip: machinesUnavailable() }, () => {
     // A restarted client agent gets a certificate and joins, and a write commits.
     await web.must('systemctl restart consul')
     await web.shows('dig +short @127.0.0.1 -p 8600 web.service.consul', '10.0.0.21')
-    await reader.shows(`${AS_MANAGER} consul kv put behind firewall`, 'Success! Data written to: behind')
+    await reader.shows('consul kv put behind firewall', 'Success! Data written to: behind')
 
     const warning = 'but other probes failed, network may be misconfigured'
     await web.must('iptables -I INPUT -p udp --dport 8301 -j DROP')
     await web.shows(`journalctl -u consul | grep -o -m 1 '${warning}'`, warning)
+  })
+
+  test('a machine that is removed as the guide shows does not start again', async () => {
+    await reader.follow(REMOVAL!)
+    await reader.shows(`consul cluster nodes | awk '/alive|left/ { print $1 }'`, 'server-1\nserver-2\nserver-3')
+    const refusal = 'this node has been removed from the cluster'
+    await reader.shows(`ssh web-1 systemctl start consul 2>&1 | grep -o -m 1 '${refusal}'`, refusal)
   })
 })

@@ -4,13 +4,17 @@ set -eu
 unit=/usr/lib/systemd/system/consul.service
 log=/var/log/consul.log
 
+stop() {
+  pid=$(cat /run/consul.pid)
+  kill "$pid"
+  while kill -0 "$pid" 2>/dev/null; do sleep 0.1; done
+}
+
 case "$*" in
-  'enable --now consul') ;;
-  'restart consul')
-    pid=$(cat /run/consul.pid)
-    kill "$pid"
-    while kill -0 "$pid" 2>/dev/null; do sleep 0.1; done
-    ;;
+  'enable --now consul' | 'start consul') ;;
+  'restart consul') stop ;;
+  'disable --now consul' | 'stop consul') stop; exit ;;
+  'reload consul') kill -HUP "$(cat /run/consul.pid)"; exit ;;
   *) exec /usr/bin/systemctl "$@" ;;
 esac
 
@@ -20,11 +24,13 @@ PROCONSUL_ARGS=''
 export PROCONSUL_ARGS
 eval "set -- $(setting ExecStart)"
 : >$log
-env -i -C / PATH="$PATH" setpriv --reuid="$(setting User)" --regid="$(setting Group)" --clear-groups "$@" </dev/null >>$log 2>&1 &
+env -i -C / PATH="$PATH" setsid setpriv --reuid="$(setting User)" --regid="$(setting Group)" --clear-groups "$@" </dev/null >>$log 2>&1 &
 echo $! >/run/consul.pid
 
-# The unit has Type=notify, and the agent notifies systemd when it has joined.
-until grep -q '(LAN) joined' $log; do
+# The unit has Type=notify, and the agent notifies systemd when it has joined, or at once if it has nobody to join.
+ready='Consul agent running'
+if grep -qs '^retry_join' /etc/consul.d/*.hcl; then ready='(LAN) joined'; fi
+until grep -q "$ready" $log; do
   kill -0 $! 2>/dev/null || { cat $log >&2; exit 1; }
   sleep 0.1
 done
