@@ -5,6 +5,13 @@
 
 data_dir = "/opt/consul"
 
+# For a cluster with TLS, gossip encryption and ACLs, leave the rest of this file as it is. Run this on the first server,
+# which prints how to add the other machines:
+#
+#   sudo consul cluster init
+#
+# The settings below are for a cluster that you set up by hand.
+
 # The agent is a client by default. For a single-server cluster:
 #server = true
 #bootstrap_expect = 1

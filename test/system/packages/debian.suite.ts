@@ -14,6 +14,7 @@ import { debianArchive } from '../../../scripts/package/debian/archive.ts'
 import { STORED, unpackConsulData } from '../../../src/host/consul-data/consul-data.testing.ts'
 import { queryDns } from '../../support/dns-client.ts'
 import { listenForNotices } from '../../support/notify-socket.ts'
+import { pickPorts } from '../../support/ports.ts'
 import { type AgentProcess, freePorts, startAgentProcess } from '../../support/process.ts'
 
 /** The root exists until stdin is closed. The second directory is mounted at its /mnt. */
@@ -36,6 +37,15 @@ for file in $(sed -n 's/^EnvironmentFile=-//p' $unit); do
 done
 shift
 eval "exec $(sed -n 's/^ExecStart=//p' $unit) \\"\\$@\\""
+`
+const AS_CONSUL = 'setpriv --reuid=consul --regid=consul --clear-groups'
+/** Runs the service in a mount namespace of its own, with the mounts that systemd makes for hardening.conf. */
+const HARDENED = `dropin=/usr/share/doc/proconsul/examples/hardening.conf
+grep -qx ProtectSystem=full $dropin
+for path in $(sed -n 's/^ReadWritePaths=-//p' $dropin); do mount --bind $path $path; done
+for path in /usr /etc; do mount --rbind $path $path; mount -o remount,bind,ro $path; done
+if ${AS_CONSUL} touch /etc/consul.d/written 2>/dev/null; then exit 1; fi
+exec ${AS_CONSUL} sh /mnt/service "$@"
 `
 const SERVER = 'server = true\nbootstrap_expect = 1\nbind_addr = "127.0.0.1"\n'
 
@@ -86,12 +96,15 @@ export function debian(packages: string): void {
       sh('while node=$(command -v node); do rm "$node"; done; rm -f /var/lib/man-db/auto-update')
       chmodSync(shared, 0o755)
       writeFileSync(join(shared, 'service'), SERVICE)
-      const asUser = 'setpriv --reuid=consul --regid=consul --clear-groups'
-      writeFileSync(
-        join(shared, 'start'),
-        `#!/bin/sh\nexec nsenter ${enter.join(' ')} ${asUser} sh /mnt/service "$@"\n`,
-      )
-      chmodSync(join(shared, 'start'), 0o755)
+      writeFileSync(join(shared, 'hardened'), HARDENED)
+      const starters = {
+        start: `${AS_CONSUL} sh /mnt/service`,
+        'start-hardened': 'unshare --mount sh -e /mnt/hardened',
+      }
+      for (const [name, command] of Object.entries(starters))
+        writeFileSync(join(shared, name), `#!/bin/sh\nexec nsenter ${enter.join(' ')} ${command} "$@"\n`, {
+          mode: 0o755,
+        })
       deb = join(packages, readdirSync(packages).find((name) => name.endsWith('.deb'))!)
       writeFileSync(join(shared, 'newer.deb'), newer(readFileSync(deb)))
       writeFileSync(join(shared, 'consul.deb'), CONSUL)
@@ -110,6 +123,29 @@ export function debian(packages: string): void {
       assert.match(sh('COMP_LINE="consul memb" consul'), /^members/)
       assert.equal(sh('systemctl is-enabled consul || true'), 'disabled')
       assert.equal(sh('systemd-analyze verify consul.service'), '')
+    })
+
+    test('consul cluster init sets up a server that replaces its CA under hardening.conf, and a purge keeps the keys', async () => {
+      const ports = await freePorts()
+      const [https] = await pickPorts(1)
+      sh(
+        `echo 'ports { server = ${ports.server} serf_lan = ${ports.serfLan} https = ${https} grpc_tls = -1 }' > /etc/consul.d/ports.hcl`,
+      )
+      sh('umask 077; consul cluster init -node=box -bind=127.0.0.1 </dev/null')
+      assert.equal(sh('find /etc/consul.d/cluster* ! -user consul'), '')
+      const token = sh('cat /etc/consul.d/cluster/management.token')
+      const agent = await start({ command: join(shared, 'start-hardened'), ports, token })
+      const files = () => sh('cd /etc/consul.d/cluster; sha256sum ca.pem ca-key.pem agent.pem').split('\n')
+      const before = files()
+      const at = `-http-addr=https://127.0.0.1:${https} -ca-file=/etc/consul.d/cluster/ca.pem -token=${token}`
+      sh(`consul cluster rotate -ca ${at}; consul kv put ${at} colour green`)
+      const rotated = files()
+      assert.equal(new Set([...before, ...rotated]).size, 6)
+      await agent.kill()
+
+      assert.match(sh('dpkg --purge proconsul'), /The files from consul cluster in \/etc\/consul\.d are kept/)
+      assert.deepEqual(files(), rotated)
+      sh(`rm -r /etc/consul.d /opt/consul; dpkg --install ${deb}`)
     })
 
     test('runs as a Type=notify unit, and keeps its data after being killed', async () => {

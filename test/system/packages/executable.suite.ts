@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { startAutoJoinMock } from '../../support/aws.ts'
+import { checkPackagedDemo } from '../../support/demo.ts'
 import { queryDns } from '../../support/dns-client.ts'
 import { type AgentProcess, freePorts, runCommand, startAgentProcess } from '../../support/process.ts'
 import { makeUntil } from '../../support/until.ts'
@@ -54,6 +55,8 @@ export function executable(packages: string): void {
     const found = execFileSync('consul', ['version'], { cwd: '/', env: { PATH: root }, encoding: 'utf8' })
     assert.match(found, /^Consul v/, 'where the shell finds it on the PATH')
   })
+
+  test('runs the demo', () => checkPackagedDemo(program, { ...env, PATH: '' }))
 
   test('runs read workers', async () => {
     const args = ['-dev', '-hcl=proconsul { read_workers { min = 1 } }']

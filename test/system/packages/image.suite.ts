@@ -7,8 +7,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { STORED, unpackConsulData } from '../../../src/host/consul-data/consul-data.testing.ts'
+import { DEMO_READY } from '../../support/demo.ts'
 import { makeNamespaces, namespacesUnavailable } from '../../support/namespaces.ts'
-import { makePodman } from '../../support/podman.ts'
+import { type Container, makePodman } from '../../support/podman.ts'
 
 /** @param packages the output directory of `npm run package` */
 export function image(packages: string): void {
@@ -77,6 +78,49 @@ export function image(packages: string): void {
     } finally {
       spaces.remove()
     }
+  })
+
+  test('init and join set up a secured cluster in volumes, without a terminal', {
+    skip: namespacesUnavailable(),
+  }, async (t) => {
+    const spaces = makeNamespaces(3)
+    t.after(spaces.remove)
+    const on = (n: number, name: string) => [
+      `--network=ns:/run/netns/${spaces.nameOf(`${spaces.network}.${n}`)}`,
+      ...[`--hostname=${name}`, `--volume=${name}-config:/consul/config`, `--volume=${name}-data:/consul/data`],
+    ]
+    async function setUp(options: string[], ...args: string[]) {
+      const { code, output } = await outcome(options, 'cluster', ...args)
+      assert.equal(code, 0, output)
+      const agent = start(options, 'agent')
+      t.after(agent.kill)
+      await agent.printed(/Synced node info/)
+      return agent
+    }
+    const first = await setUp(on(1, 'server-1'), 'init')
+    const cluster = (...args: string[]) =>
+      first.exec('consul', 'cluster', ...args, '-token-file=/consul/config/cluster/management.token')
+    const joining = async (options: string[], ...flags: string[]) => {
+      const token = await cluster('token', 'create', ...flags)
+      return setUp([...options, `--env=CONSUL_JOIN_TOKEN=${token.trim()}`], 'join', `${spaces.network}.1`)
+    }
+    const restricted = ['--user=100:1000', '--read-only', '--cap-drop=ALL']
+    const [, client] = await Promise.all([
+      joining([...on(2, 'server-2'), ...restricted], '-server'),
+      joining(on(3, 'web-1')),
+    ])
+    // Each agent has to rewrite its folder.
+    await cluster('rotate', '-ca')
+    assert.equal((await cluster('nodes')).match(/ alive +current /g)?.length, 3)
+    const caOf = (agent: Container) => agent.exec('cat', '/consul/config/cluster/ca.pem')
+    assert.equal(await caOf(client), await caOf(first))
+  })
+
+  test('it runs the demo', async () => {
+    const demo = start([], 'cluster', 'demo')
+    await demo.printed(DEMO_READY)
+    assert.match(await demo.exec('sh', '-c', '. /tmp/consul-demo-*/env; consul catalog services'), /^shop$/m)
+    assert.equal(await demo.stop(), 0, demo.output())
   })
 
   test("PROCONSUL_MIGRATE_DATA converts a Consul server's volume in a restricted pod, once", async (t) => {

@@ -21,6 +21,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join, posix, relative } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { startAutoJoinMock } from '../../support/aws.ts'
+import { checkPackagedDemo } from '../../support/demo.ts'
 import { freePorts, ROOT, runCommand, startAgentProcess } from '../../support/process.ts'
 import { needs, installed as programPath } from '../../support/programs.ts'
 import { secured } from '../../support/secured.ts'
@@ -228,6 +229,8 @@ describe('the published package', { skip: NO_OLDEST_NODE }, () => {
     await cluster.start({ ...options, name: 'server', server: true, after: server, lan: [client] })
     await cluster.until('the key', async () => (await client.request('GET', '/v1/kv/color?raw')).body === 'green')
   })
+
+  test('runs the demo on the oldest Node.js', () => checkPackagedDemo(command, { PATH }))
 
   test('locks a data directory against agents on the same and on another Node.js', async (t) => {
     for (const [index, holder] of NODES.entries()) {
