@@ -47,6 +47,7 @@ const SUBJECTS = (
     ['security', 'TLS', /^(tls\.|server_name)/],
     ['security', 'Gossip encryption', /^(encrypt|disable_keyring)/],
     ['security', 'Auto-encrypt and auto-config', /^auto_(encrypt|config)\./],
+    ['security', 'Enrollment', /^proconsul\.enrollment\./],
     ['security', 'Encryption at rest', /^proconsul\.encryption\./],
     ['servers', 'Raft and autopilot', /^(bootstrap|raft_|autopilot\.|server_rejoin|session_ttl)/],
     ['servers', 'Services without an agent', /^proconsul\.(agentless|external_checks)\./],

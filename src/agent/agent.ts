@@ -23,7 +23,6 @@ import type { Bootstrap, BootstrapDeps } from './auto-config/bootstrap.ts'
 import { secretsIn } from './config/input/secrets.ts'
 import { makeReloads } from './config/reload.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
-import type { Enrollment, EnrollmentDeps } from './enrollment/open.ts'
 import { bindGrpcPorts } from './grpc/ports.ts'
 import { openDns, openHttp } from './listeners.ts'
 import type { NodeDeps, RunningNode } from './node.ts'
@@ -118,15 +117,8 @@ export async function startAgentOn(
     const host = { ...baseHost, log, metrics: registry, callers, paths: new Paths() }
     options.identified?.(nodeId)
     const stopAgent = (failure?: Error) => void stop(failure).catch(() => {})
-    const tls = await openTls(config, makeHandshakeLog(host), () => host.now())
-    const tokens = await openTokens(config.acl, disk, host.log)
-    const signer = disposables.adopt(host.certSigner?.() ?? makeCertSigner(), stopPart)
-    const expiry = watchExpiry(host, host.log, config.telemetry.certificate)
-    disposables.defer(expiry.stop)
-    expiry.configure(config)
-    const enrollment = await openIfEnrolled({ config, host, tls, expiry, signer, stopAgent, disposables })
-    const bootstrapDeps = { config, host, disk, tls, tokens, signer, expiry, knownServers: enrollment?.servers() }
-    const bootstrap = await bootstrapFromServers(bootstrapDeps, options)
+    const credentials = await openCredentials({ config, host, disk, stopAgent, disposables }, options)
+    const { tls, tokens, signer, expiry, enrollment, bootstrap } = credentials
     if (bootstrap !== undefined) {
       config = bootstrap.config
       hideSecrets(config)
@@ -200,9 +192,33 @@ export async function startAgentOn(
   }
 }
 
-async function openIfEnrolled(deps: EnrollmentDeps): Promise<Enrollment | undefined> {
-  const { enrollment: settings } = deps.config
-  return settings && (await import('./enrollment/open.ts')).openEnrollment(deps, settings)
+/** Opens what the agent identifies itself with, and fetches the parts of it that come from the servers. */
+async function openCredentials(
+  {
+    config,
+    host,
+    disk,
+    stopAgent,
+    disposables,
+  }: Pick<NodeDeps, 'config' | 'host' | 'disk' | 'stopAgent' | 'disposables'>,
+  options: StartOptions,
+) {
+  const tls = await openTls(config, makeHandshakeLog(host), () => host.now())
+  const tokens = await openTokens(config.acl, disk, host.log)
+  const signer = disposables.adopt(host.certSigner?.() ?? makeCertSigner(), stopPart)
+  const expiry = watchExpiry(host, host.log, config.telemetry.certificate)
+  disposables.defer(expiry.stop)
+  expiry.configure(config)
+  const enrollmentDeps = { config, host, tls, expiry, signer, stopAgent, disposables }
+  const enrollment =
+    config.enrollment &&
+    (await (await import('./enrollment/open.ts')).openEnrollment(enrollmentDeps, config.enrollment))
+  const knownServers = enrollment?.servers()
+  const bootstrap = await bootstrapFromServers(
+    { config, host, disk, tls, tokens, signer, expiry, knownServers },
+    options,
+  )
+  return { tls, tokens, signer, expiry, enrollment, bootstrap }
 }
 
 /** Runs auto-config or auto-encrypt on a client agent that uses them; otherwise returns undefined. */

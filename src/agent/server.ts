@@ -146,14 +146,12 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const agentless = agentlessHandlers(agent, { raft, monitor, resolveToken, leader })
   const enrollment =
     agent.enrollment &&
-    (await import('./enrollment/handlers.ts')).enrollmentHandlers({
-      ...agent,
-      enrollment: agent.enrollment,
+    (await import('./enrollment/handlers.ts')).enrollmentHandlers(agent, agent.enrollment, {
       raft,
       pools,
-      authorize: acls.authorize,
-      isLeading: () => dispatch.isReady(),
-      onRegistered: local.leaderChanged,
+      acls,
+      dispatch,
+      local,
     })
   dispatch.register(
     serverHandlers(agent, {

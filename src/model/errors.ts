@@ -69,6 +69,8 @@ export type ErrorCode = keyof typeof ERRORS
 const KINDS = {
   /** A server on the request's path runs a version without the RPC method. */
   'unknown-method': /rpc: can't find (method|service) |runs a version without \w+\.\w+: /,
+  /** Waiting does not help `consul cluster rotate`. */
+  'rotation-impossible': /another rotation is unfinished|CA cannot be rotated|was not set up with consul cluster/,
   'unknown-config-kind': /invalid config entry kind/,
   /** A refusal of admission control. Unlike other rate limit errors, agents do not retry it. */
   overloaded: /try again later(?: or against a different server)?: overloaded/,

@@ -130,6 +130,7 @@ const MAY_IMPORT: Record<string, string[]> = {
     'api',
     'agent/*',
     'core/dns',
+    'core/enrollment',
     'core/gossip',
     'wire/dns',
     'wire/gossip',

@@ -167,7 +167,7 @@ export class EnrolledCluster {
   voters(count: number): Promise<void> {
     return this.until(`${count} healthy voters`, async () => {
       const { Servers } = await this.api().operator.health()
-      return Servers.filter(({ Voter, Healthy }) => Voter && Healthy).length === count
+      return Servers?.filter(({ Voter, Healthy }) => Voter && Healthy).length === count
     })
   }
 

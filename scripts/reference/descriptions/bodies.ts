@@ -185,6 +185,17 @@ export const BODIES: Partial<Record<SchemaName, Descriptions>> = {
     Meta: META,
   }),
   FeatureGateSetting: section('Feature gate setting', { Enabled: 'Whether the gate is on.' }),
+  JoinTokenRequest: section('Join token request', {
+    Role: 'What the machine becomes. The default is `client`.',
+    Node: 'The only node name that the token is valid for. By default it is valid for any unused name.',
+    TTL: 'The time until the token expires. The default is one hour.',
+    UsesMax: 'The number of machines that can join with it. The default is 1.',
+  }),
+  RotationRequest: section('Rotation request', {
+    Kind: 'What to replace.',
+    After: 'The `Version` of the previous response. Without it, a rotation starts, or the unfinished one resumes.',
+    Force: 'Ends the step of version `After` although agents lag.',
+  }),
   KeyringRequest: section('Keyring request', {
     Key: 'The gossip key, in base64.',
     RelayFactor: 'Number of other members that relay each response, 0 to 5.',

@@ -2,7 +2,7 @@
  * The folder of an enrolled node. `state.json` is authoritative, and the PEM files are written from it for the agent's
  * configuration and for other programs. The folder is outside the data directory, so it survives when that is emptied.
  */
-import { readFile } from 'node:fs/promises'
+import { promises as fs } from 'node:fs'
 import { join } from 'node:path'
 import { codeOf } from '../../base/errno.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -43,7 +43,7 @@ export class EnrollmentFolder {
   /** @returns undefined if the file does not exist */
   async read(name: string): Promise<string | undefined> {
     try {
-      return textOfFile(await readFile(join(this.path, name)))
+      return textOfFile(await fs.readFile(join(this.path, name)))
     } catch (error) {
       if (codeOf(error) === 'ENOENT') return undefined
       throw error

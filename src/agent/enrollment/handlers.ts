@@ -31,20 +31,41 @@ const TTL_MS_MAX: Millis = 3_650 * 86_400_000
 
 type EnrollmentHandlers = Pick<Handlers, keyof EnrollmentMethods>
 
-interface HandlersDeps extends Omit<EnrolledServer, 'registry' | 'voters' | 'isConnected' | 'log'> {
-  onRegistered(): void
-  disposables: Disposables
+type HandlersDeps = Pick<EnrolledServer, 'config' | 'host' | 'signer'> & { disposables: Disposables }
+
+interface Components extends Pick<EnrolledServer, 'raft' | 'pools'> {
+  acls: Pick<EnrolledServer, 'authorize'>
+  dispatch: { isReady(): boolean }
+  local: { leaderChanged(): void }
 }
 
-export function enrollmentHandlers(deps: HandlersDeps): EnrollmentHandlers {
-  const { config, host, raft, pools, enrollment, authorize, isLeading, onRegistered } = deps
+export function enrollmentHandlers(
+  { config, host, signer, disposables }: HandlersDeps,
+  enrollment: EnrolledServer['enrollment'],
+  { raft, pools, acls: { authorize }, dispatch, local }: Components,
+): EnrollmentHandlers {
+  const isLeading = () => dispatch.isReady()
   const voters = () =>
     raft.replica.status().configuration.servers.flatMap(({ id, suffrage }) => (suffrage === 'voter' ? id : []))
   const isConnected = () => isMajority(pools.lanServers(), voters(), isAlive)
   const registry = new Registry({ datacenter: config.datacenter, host, raft, pools, isLeading })
-  const server = { ...deps, registry, voters, isConnected, log: host.log.named('enrollment') }
-  enrollment.attach({ pools, isConnected, onRegistered })
-  deps.disposables.defer(raft.store.onReplace(enrollment.refreshSoon))
+  const log = host.log.named('enrollment')
+  const server = {
+    config,
+    host,
+    signer,
+    enrollment,
+    raft,
+    pools,
+    registry,
+    authorize,
+    isLeading,
+    voters,
+    isConnected,
+    log,
+  }
+  enrollment.attach({ pools, isConnected, onRegistered: local.leaderChanged })
+  disposables.defer(raft.store.onReplace(enrollment.refreshSoon))
   const nodes = new NodeHandlers(server)
   const rotations = new Rotations(server)
   return {
@@ -68,7 +89,7 @@ function requireControlOf(role: NodeRole | undefined, authorizer: Authorizer): v
   if (role === 'server') requirePermission(authorizer, 'operator', 'write', '')
 }
 
-const withoutHashes = ({ SecretHash, LastJoin, ...token }: StoredJoinToken): JoinToken => token
+const withoutHashes = ({ SecretHash, Unfinished, ...token }: StoredJoinToken): JoinToken => token
 
 function tokenRequestProblem({ Role, Node, TTLMillis, UsesMax }: CreateJoinTokenRequest): string | undefined {
   if (Role !== 'server' && Role !== 'client') return 'the role must be "server" or "client"'
@@ -100,7 +121,7 @@ function tokenHandlers({ host, pools, enrollment, registry, authorize, log }: En
       const token = { ID, Role, Node, ExpiresAt, Uses: 0, UsesMax, CreatedBy: authorizer.accessor ?? '' }
       await registry.change(context, async () => {
         await makeRoom()
-        await registry.putToken({ ...token, SecretHash: hashOf(secret), LastJoin: '' })
+        await registry.putToken({ ...token, SecretHash: hashOf(secret), Unfinished: [] })
       })
       log.info('created a join token', { join_id: ID, role: Role, expiration: ExpiresAt, accessor: token.CreatedBy })
       const caFingerprint = fingerprintOf(enrollment.own.current.Trust.Roots[0]!)

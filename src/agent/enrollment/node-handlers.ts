@@ -6,6 +6,8 @@ import { BoundedCache } from '../../base/cache/bounded-cache.ts'
 import { splitHostPort } from '../../base/net/host-port.ts'
 import type { Instant, Millis, WallMs } from '../../base/text/units.ts'
 import {
+  counted,
+  isCounted,
   membershipOf,
   type NameUse,
   nameRefusal,
@@ -120,10 +122,10 @@ export class NodeHandlers {
   async #useToken(request: JoinRequest): Promise<void> {
     const { host, registry } = this.#server
     const token = this.#authenticatedToken(request)
-    const join = { node: request.Node, role: request.Role, id: hashOf(`${request.Credential} ${request.Node}`) }
-    const refusal = tokenRefusal(token, join, host.date()) ?? nameRefusal(token, join.node, this.#useOf(join.node))
+    const join = { Node: request.Node, Role: request.Role, CredentialHash: hashOf(request.Credential) }
+    const refusal = tokenRefusal(token, join, host.date()) ?? nameRefusal(token, join.Node, this.#useOf(join.Node))
     if (refusal !== undefined) throw denied(refusal)
-    if (token.LastJoin !== join.id) await registry.putToken({ ...token, Uses: token.Uses + 1, LastJoin: join.id })
+    if (!isCounted(token, join)) await registry.putToken(counted(token, join, (name) => registry.node(name)))
   }
 
   #useOf(name: string): NameUse {

@@ -1,6 +1,6 @@
 /** The secrets of enrollment and what is derived from them: join tokens, node credentials, vouchers and ACL tokens. */
 import { createHash, createHmac, timingSafeEqual, X509Certificate } from 'node:crypto'
-import type { Random } from '../../base/random.ts'
+import { formatUuid, type Random } from '../../base/random.ts'
 import type { WallMs } from '../../base/text/units.ts'
 import type { NodeClaim, NodeRole, Voucher } from '../../model/cluster/enrollment.ts'
 
@@ -60,7 +60,7 @@ export function vouchedAt(caKeys: readonly string[], claim: NodeClaim): WallMs |
 export const NODE_TOKEN_KINDS = ['agent', 'dns'] as const
 export type NodeTokenKind = (typeof NODE_TOKEN_KINDS)[number]
 
-const uuidOf = (hex: string) => hex.slice(0, 32).replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
+const uuidOf = (hex: string) => formatUuid(Buffer.from(hex, 'hex').subarray(0, 16))
 
 /** A node and the leader derive the same secret, so the node's configuration stays valid if the token is created anew. */
 export const nodeTokenSecret = (kind: NodeTokenKind, { Node, Credential }: Identity): string =>

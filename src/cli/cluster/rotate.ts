@@ -1,10 +1,12 @@
 /** `consul cluster rotate`: has the leader take a rotation through its steps, and shows which agents it waits for. */
+
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Enrollment } from '../../api/endpoints/enrollment.ts'
 import { ApiError } from '../../api/transport/client.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS, NANOS_PER_SECOND } from '../../base/text/units.ts'
 import type { RotationKind, RotationProgress, RotationStep } from '../../model/cluster/enrollment.ts'
+import { kindFromText } from '../../model/errors.ts'
 import { withAgent } from '../client.ts'
 import { command, fail, type Io } from '../command.ts'
 import { boolFlag, durationFlag } from '../flag-kinds.ts'
@@ -26,8 +28,12 @@ const STEPS: Record<RotationStep, string> = {
   'gossip-retire': 'Step 3 of 3: every agent deletes the old key',
 }
 
-/** Refusals that waiting does not cure. */
-const FINAL = /another rotation|cannot be rotated|was not set up|can't find method/
+/** @param hasResponded until then, an agent that cannot be reached is more likely a wrong address than a restart */
+function isTemporary(error: unknown, hasResponded: boolean): boolean {
+  if (!(error instanceof ApiError)) return hasResponded
+  const kind = kindFromText(error.message)
+  return error.status >= 429 && kind !== 'rotation-impossible' && kind !== 'unknown-method'
+}
 
 export const rotate = command({
   usage: 'consul cluster rotate [options] -gossip | -ca',
@@ -67,10 +73,7 @@ async function follow(io: Io, enrollment: Enrollment, { kind, force, timeoutMs }
     try {
       next = await enrollment.rotate(request, { signal: AbortSignal.timeout(REQUEST_MS) })
     } catch (error) {
-      // Without a first response, an agent that cannot be reached is more likely a wrong address than a restart.
-      const isTemporary =
-        error instanceof ApiError ? error.status >= 429 && !FINAL.test(error.message) : last !== undefined
-      if (isOverdue || !isTemporary) throw error
+      if (isOverdue || !isTemporary(error, last !== undefined)) throw error
       if (performance.now() - reportedAt < REPORT_MS) continue
       reportedAt = performance.now()
       io.out(listed(io, `    Retrying: ${messageOf(error)}`))

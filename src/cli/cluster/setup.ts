@@ -1,4 +1,5 @@
 /** What `consul cluster init` and `join` share: how they run, and how they report errors and the next step. */
+import { ConfigError } from '../../agent/config/error.ts'
 import { codeOf } from '../../base/errno.ts'
 import { makeLog } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -34,9 +35,8 @@ export async function setUpMachine(
 }
 
 function hintFor(error: unknown): string | undefined {
-  if (/private IPv4 address/.test(messageOf(error))) return "name this machine's address with -bind"
-  const isForbidden =
-    ['EACCES', 'EPERM', 'EROFS'].includes(codeOf(error) ?? '') || /permission denied$/.test(messageOf(error))
+  if (error instanceof ConfigError && error.key === 'bind_addr') return "name this machine's address with -bind"
+  const isForbidden = ['EACCES', 'EPERM', 'EROFS'].includes(codeOf(error) ?? '')
   return isForbidden ? 'run this with sudo, or name a directory of your own with -config-dir' : undefined
 }
 

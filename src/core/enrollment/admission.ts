@@ -4,8 +4,8 @@ import type { JoinToken, Membership, NodeRole } from '../../model/cluster/enroll
 
 export interface StoredJoinToken extends JoinToken {
   SecretHash: string
-  /** Identifies the latest join that was counted, so that a repeat after a failure is not counted again. */
-  LastJoin: string
+  /** Joins that were counted, and had no record yet at the latest use. A repeat after a failure is not counted again. */
+  Unfinished: Pick<NodeRecord, 'Node' | 'CredentialHash'>[]
 }
 
 /** An enrolled node. It outlasts the node's removal, so that the node's voucher cannot register it again. */
@@ -40,21 +40,33 @@ export function membershipOf(record: NodeRecord | undefined, claimant: Claimant)
   return record === undefined || vouchedAt > record.JoinedAt ? 'unregistered' : 'removed'
 }
 
-export interface Join {
-  node: string
-  role: NodeRole
-  /** The value for `LastJoin`. */
-  id: string
+export type Join = Pick<NodeRecord, 'Node' | 'Role' | 'CredentialHash'>
+
+/** Each failure of a leader interrupts at most one join. */
+const UNFINISHED_MAX = 16
+
+export function isCounted({ Unfinished }: StoredJoinToken, join: Join): boolean {
+  return Unfinished.some(({ Node, CredentialHash }) => Node === join.Node && CredentialHash === join.CredentialHash)
+}
+
+/** @param recordOf looks up a node's record */
+export function counted(
+  token: StoredJoinToken,
+  { Node, CredentialHash }: Join,
+  recordOf: (node: string) => NodeRecord | undefined,
+): StoredJoinToken {
+  const earlier = token.Unfinished.filter((each) => recordOf(each.Node)?.CredentialHash !== each.CredentialHash)
+  return { ...token, Uses: token.Uses + 1, Unfinished: [...earlier, { Node, CredentialHash }].slice(-UNFINISHED_MAX) }
 }
 
 /** @returns why the token does not allow this join, if it does not */
-export function tokenRefusal(token: StoredJoinToken, { node, role, id }: Join, now: WallMs): string | undefined {
-  if (token.Role !== role) return `the join token is for a ${token.Role}, not a ${role}`
-  if (token.Node !== '' && token.Node.toLowerCase() !== node.toLowerCase()) {
+export function tokenRefusal(token: StoredJoinToken, join: Join, now: WallMs): string | undefined {
+  if (token.Role !== join.Role) return `the join token is for a ${token.Role}, not a ${join.Role}`
+  if (token.Node !== '' && token.Node.toLowerCase() !== join.Node.toLowerCase()) {
     return `the join token is only for the node ${token.Node}`
   }
   if (now >= Date.parse(token.ExpiresAt)) return `the join token expired at ${token.ExpiresAt}`
-  const isSpent = token.Uses >= token.UsesMax && token.LastJoin !== id
+  const isSpent = token.Uses >= token.UsesMax && !isCounted(token, join)
   return isSpent
     ? `the join token is spent: it allowed ${token.UsesMax === 1 ? 'one join' : `${token.UsesMax} joins`}`
     : undefined

@@ -3,15 +3,16 @@ import { ENROLLMENT_TAG, type LaggingAgent, type Trust } from '../../model/clust
 import { isServer } from '../gossip/pools.ts'
 import type { SerfMember } from '../gossip/roster.ts'
 
-export type TrustVersion = Pick<Trust, 'Version' | 'Nonce'>
+export type TrustVersion = Pick<Trust, 'Version' | 'Nonce'> & { Step: string }
 type Member = Pick<SerfMember, 'name' | 'status' | 'tags'>
 
-export const tagOf = ({ Version, Nonce }: TrustVersion): string => `${Version}.${Nonce}`
+/** The step is only for diagnosis. */
+export const tagOf = ({ Version, Nonce, Step }: TrustVersion): string => `${Version}.${Nonce}.${Step}`
 
 /** @returns undefined if the member has not enrolled */
 export function versionOf({ tags }: Pick<Member, 'tags'>): TrustVersion | undefined {
-  const [, version, Nonce] = /^(\d{1,15})\.(\w+)$/.exec(tags[ENROLLMENT_TAG] ?? '') ?? []
-  return Nonce === undefined ? undefined : { Version: Number(version), Nonce }
+  const [, version, Nonce, Step = ''] = /^(\d{1,15})\.(\w+)\.([a-z-]+)$/.exec(tags[ENROLLMENT_TAG] ?? '') ?? []
+  return Nonce === undefined ? undefined : { Version: Number(version), Nonce, Step }
 }
 
 export function isNewer(a: TrustVersion | undefined, than: TrustVersion): boolean {

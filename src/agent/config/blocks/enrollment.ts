@@ -26,6 +26,7 @@ export interface EnrollmentConfig {
 }
 
 export function buildEnrollment(read: Reader, problems: string[]): EnrollmentConfig | undefined {
+  const certificateTtlMs = read.duration(`${KEY}.certificate_ttl`) / NANOS_PER_MS
   const configured = read.string(`${KEY}.directory`)
   if (!configured) return undefined
   const directory = resolve(configured)
@@ -36,12 +37,12 @@ export function buildEnrollment(read: Reader, problems: string[]): EnrollmentCon
     })
   const enrollment = {
     directory,
-    certificateTtlMs: read.duration(`${KEY}.certificate_ttl`) / NANOS_PER_MS,
+    certificateTtlMs,
     names: read.list(`${KEY}.names`),
     usingCa: using('ca_file', CA_FILE),
     usingCertificate: using('cert_file', AGENT_FILE),
   }
-  if (enrollment.certificateTtlMs < TTL_MS_MIN) problems.push(`${KEY}.certificate_ttl must be at least 10s`)
+  if (certificateTtlMs < TTL_MS_MIN) problems.push(`${KEY}.certificate_ttl must be at least 10s`)
   for (const name of enrollment.names.filter((each) => isIP(each) === 0 && !DNS_NAME.test(each))) {
     problems.push(`${KEY}.names: ${quoteGo(name)} is neither a DNS name nor an IP address`)
   }

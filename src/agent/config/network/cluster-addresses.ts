@@ -58,9 +58,13 @@ function isIpv6(address: string): boolean {
 function detectAddress(any: string, interfaces: readonly Interface[]): string {
   const sort = isIpv6(any) ? 'public IPv6' : 'private IPv4'
   const found = isIpv6(any) ? publicIpv6(interfaces) : privateIpv4(interfaces)
-  if (found[0] === undefined) throw new ConfigError(`No ${sort} address found`)
+  if (found[0] === undefined) throw new ConfigError(`No ${sort} address found`, 'refused', 'bind_addr')
   if (found.length > 1) {
-    throw new ConfigError(`Multiple ${sort} addresses found. Please configure one with 'bind' and/or 'advertise'.`)
+    throw new ConfigError(
+      `Multiple ${sort} addresses found. Please configure one with 'bind' and/or 'advertise'.`,
+      'refused',
+      'bind_addr',
+    )
   }
   return found[0]
 }

@@ -160,3 +160,15 @@ test('the status fits one screen when everything fails', () => {
   assert.ok(lines.length <= 24, `${lines.length} lines`)
   assert.ok(lines.every((line) => line.length <= 120))
 })
+
+test('an unfinished rotation is found from the gossip tags, with the agents that lag', () => {
+  const rotationOf = (server: string, client: string) =>
+    findings({
+      members: [member('s1', { role: 'consul', proconsul_trust: server }), member('web', { proconsul_trust: client })],
+    }).find(({ Check }) => Check === 'rotation')
+  assert.equal(rotationOf('5.aa.idle', '5.aa.idle'), undefined)
+  const unfinished = rotationOf('6.bb.ca-add', '5.aa.idle')
+  assert.deepEqual(unfinished?.Commands, ['consul cluster rotate -ca'])
+  assert.deepEqual(unfinished?.Evidence, ['the servers are at the step ca-add', 'web has not fetched the latest step'])
+  assert.match(rotationOf('10.bb.idle', '5.aa.idle')!.Summary, /do not have the current CA/)
+})

@@ -1,15 +1,54 @@
 /** Checks of the datacenter: gossip keys, backups, federation, peerings, nodes and services. */
+
 import { severityOfBackup, severityOfPeering } from '../../../api/overview/assess.ts'
 import { availabilityOfService } from '../../../api/overview/availability.ts'
-import { type Check, hasFailed, isAlive, isServer, PRIMARY, REPLICATION } from '../facts.ts'
+import { isNewer, type TrustVersion, versionOf } from '../../../core/enrollment/versions.ts'
+import { type Check, type Facts, hasFailed, isAlive, isServer, PRIMARY, REPLICATION } from '../facts.ts'
 import { oneLine, shell } from '../finding.ts'
 import { listOf, relativeTime } from '../wording.ts'
 
 const EVIDENCE_MAX = 5
 
+/** The newest version of the CAs and gossip keys that an enrolled server reports. */
+function newestTrust({ members = [] }: Facts): TrustVersion | undefined {
+  let newest: TrustVersion | undefined
+  for (const { Tags: tags } of members.filter(isServer)) {
+    const version = versionOf({ tags })
+    if (newest === undefined || isNewer(version, newest)) newest = version
+  }
+  return newest
+}
+
+export const rotation: Check = function* (facts) {
+  const newest = newestTrust(facts)
+  if (newest === undefined) return
+  const kind = /^(ca|gossip)-/.exec(newest.Step)?.[1]
+  const lagging = (facts.members ?? []).filter((member) => {
+    const version = versionOf({ tags: member.Tags })
+    return isAlive(member) && version !== undefined && isNewer(newest, version)
+  })
+  if (kind === undefined && lagging.length === 0) return
+  const Evidence = lagging.slice(0, EVIDENCE_MAX).map(({ Name }) => `${Name} has not fetched the latest step`)
+  const aboutLagging =
+    "An agent that lags logs the reason, such as a folder that it cannot write or a server's closed RPC port."
+  yield {
+    Severity: 'warning',
+    Check: 'rotation',
+    Summary:
+      kind === undefined
+        ? 'Some agents do not have the current CA and gossip key.'
+        : `A rotation of the ${kind === 'ca' ? 'CA' : 'gossip key'} is unfinished.`,
+    Evidence: kind === undefined ? Evidence : [`the servers are at the step ${newest.Step}`, ...Evidence],
+    Remedy: kind === undefined ? aboutLagging : `Unless it is running now, continue it. ${aboutLagging}`,
+    Commands: kind === undefined ? [] : [`consul cluster rotate -${kind}`],
+    Manual: 'reference/enrollment.md#rotations',
+  }
+}
+
 /** It counts keys, and never prints one. */
-export const gossipKeys: Check = function* ({ keyring = [] }) {
-  for (const { WAN, Keys, PrimaryKeys, NumNodes } of keyring) {
+export const gossipKeys: Check = function* (facts) {
+  if (newestTrust(facts)?.Step.startsWith('gossip')) return
+  for (const { WAN, Keys, PrimaryKeys, NumNodes } of facts.keyring ?? []) {
     const counts = Object.values(Keys ?? {})
     const primaries = Object.keys(PrimaryKeys ?? {}).length
     const isUneven = primaries > 1 || counts.some((count) => count !== Math.max(counts[0]!, NumNodes))

@@ -56,6 +56,7 @@ const CHECKS: readonly Check[] = [
   tokens.replicationTokens,
   datacenter.aclReplication,
   datacenter.peerings,
+  datacenter.rotation,
   datacenter.gossipKeys,
   datacenter.backups,
   log.loggedFailures,
