@@ -140,19 +140,20 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     { start: local.leaderChanged, stop() {} },
   ]
   const ownStats = () => rpc.condition.stats()
-  const leader = openLeader(agent, { raft, pools, forwarding, dispatch, ownStats, serialize, internalToken, duties })
-  snapshots.afterRestore(leader.reassert)
-  monitor.onCoordinate(leader.queueCoordinate)
-  const agentless = agentlessHandlers(agent, { raft, monitor, resolveToken, leader })
   const enrollment =
     agent.enrollment &&
-    (await import('./enrollment/handlers.ts')).enrollmentHandlers(agent, agent.enrollment, {
+    (await import('./enrollment/handlers.ts')).openServerEnrollment(agent, agent.enrollment, {
       raft,
       pools,
       acls,
       dispatch,
       local,
     })
+  const leaderDeps = { raft, pools, forwarding, dispatch, ownStats, serialize, internalToken, duties, enrollment }
+  const leader = openLeader(agent, leaderDeps)
+  snapshots.afterRestore(leader.reassert)
+  monitor.onCoordinate(leader.queueCoordinate)
+  const agentless = agentlessHandlers(agent, { raft, monitor, resolveToken, leader })
   dispatch.register(
     serverHandlers(agent, {
       raft,
@@ -179,6 +180,9 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const subscriptions = servePort(agent, { port, raft, pools, forwarding, acls, features, rpc, snapshots, services })
   const workers = openReadWorkers(agent, { raft, backend, dispatch, restoredAt })
   disposables.defer(() => workers?.stop())
+  // The call waits for this server's election, and so for its own ACL token, without which its first sync would fail.
+  if (agent.enrollment?.isOnlyServer())
+    await dispatch.call('Operator.EnrolledNodes', { Token: internalToken }).catch(() => {})
 
   return {
     backend,

@@ -39,11 +39,17 @@ interface Components extends Pick<EnrolledServer, 'raft' | 'pools'> {
   local: { leaderChanged(): void }
 }
 
-export function enrollmentHandlers(
+export interface ServerEnrollment {
+  handlers: EnrollmentHandlers
+  /** Registers this server in a new cluster. @returns the secret of the cluster's first management token */
+  foundCluster(): Promise<string>
+}
+
+export function openServerEnrollment(
   { config, host, signer, disposables }: HandlersDeps,
   enrollment: EnrolledServer['enrollment'],
   { raft, pools, acls: { authorize }, dispatch, local }: Components,
-): EnrollmentHandlers {
+): ServerEnrollment {
   const isLeading = () => dispatch.isReady()
   const voters = () =>
     raft.replica.status().configuration.servers.flatMap(({ id, suffrage }) => (suffrage === 'voter' ? id : []))
@@ -68,7 +74,7 @@ export function enrollmentHandlers(
   disposables.defer(raft.store.onReplace(enrollment.refreshSoon))
   const nodes = new NodeHandlers(server)
   const rotations = new Rotations(server)
-  return {
+  const handlers: EnrollmentHandlers = {
     'Enrollment.Describe': nodes.describe,
     'Enrollment.Join': nodes.join,
     'Enrollment.Refresh': nodes.refresh,
@@ -81,6 +87,22 @@ export function enrollmentHandlers(
       return rotations.advance(request, context)
     },
   }
+  async function foundCluster(): Promise<string> {
+    const { Claim } = enrollment.own.current
+    const { Node, Role, Credential, Voucher } = Claim
+    const JoinedAt = Voucher?.JoinedAt ?? host.date()
+    const From = config.advertiseAddr
+    await registry.registerFounder(Claim, {
+      Node,
+      Role,
+      CredentialHash: hashOf(Credential),
+      JoinedAt,
+      From,
+      TokenID: '',
+    })
+    return enrollment.managementToken()
+  }
+  return { handlers, foundCluster }
 }
 
 /** A join creates ACL tokens, and a server also gets a vote in Raft. */

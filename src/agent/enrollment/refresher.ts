@@ -12,7 +12,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { shuffle } from '../../base/random.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { type BackoffPolicy, backoffMs } from '../../base/time/backoff.ts'
-import { isAlive, isNewer, tagOf, versionOf } from '../../core/enrollment/versions.ts'
+import { isAlive, isNewer, versionOf } from '../../core/enrollment/versions.ts'
 import type { Host } from '../../host/host.ts'
 import { sleep } from '../../host/sleep.ts'
 import type { Grant, ServerAddresses } from '../../model/cluster/enrollment.ts'
@@ -148,7 +148,7 @@ export class Refresher {
       onRemoved()
       return true
     }
-    const isUsable = !isNewer(own.current.Trust, grant.Trust)
+    const isUsable = !isNewer(own.current.Trust, grant.Trust) || this.#hasLostKey(grant)
     if (isUsable) await this.#apply(grant)
     if (Membership === 'unregistered') {
       await joinThrough(this.#calls, address, { ...own.current.Claim, TokenID: '', TokenSecret: '' })
@@ -164,10 +164,8 @@ export class Refresher {
     const { own, config, log } = this.#deps
     const pools = this.#parts?.pools
     if (pools === undefined) return
-    // `consul keyring` changes keys without a new version, and an emptied data directory brings back the first key.
-    const hasLostKey = grant.IsConnected && this.#isCutOff() && !grant.LANKeys.includes(pools.lan.keyTexts()[0] ?? '')
     await own.adopt(grant, pools, ({ Trust }) => {
-      const isWanted = isNewer(grant.Trust, Trust) || (hasLostKey && tagOf(grant.Trust) === tagOf(Trust))
+      const isWanted = isNewer(grant.Trust, Trust) || this.#hasLostKey(grant)
       if (isWanted) log.info('fetched the current CAs and gossip keys', { step: grant.Trust.Step })
       return isWanted
     })
@@ -177,6 +175,15 @@ export class Refresher {
       // A failure is logged there, and the next server may work.
       if (Node !== config.nodeName && this.#isCutOff()) await pools.self.join(Gossip, 'lan').catch(() => {})
     }
+  }
+
+  /**
+   * Whether most servers gossip with keys that this agent does not use. Then theirs count, whatever the versions are:
+   * `consul keyring` makes no new version, an emptied data directory brings back the first key, and servers that were
+   * rebuilt from a backup have an old version.
+   */
+  #hasLostKey({ IsConnected, LANKeys }: Grant): boolean {
+    return IsConnected && this.#isCutOff() && !LANKeys.includes(this.#parts?.pools.lan.keyTexts()[0] ?? '')
   }
 
   #isCutOff(): boolean {

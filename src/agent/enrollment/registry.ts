@@ -82,6 +82,13 @@ export class Registry {
     })
   }
 
+  /** For the first leader of a cluster, which calls it before it serves requests. */
+  async registerFounder(claim: NodeClaim, record: NodeRecord): Promise<void> {
+    this.#term = this.#deps.raft.replica.role().term
+    await this.createAclTokens(claim)
+    await this.putNode(record)
+  }
+
   putToken(token: StoredJoinToken): Promise<void> {
     return this.#set(TOKENS + token.ID, token)
   }

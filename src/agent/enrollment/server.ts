@@ -10,7 +10,7 @@ import type { Enrollment } from './open.ts'
 import type { Registry } from './registry.ts'
 
 export interface EnrolledServer {
-  config: Pick<RuntimeConfig, 'datacenter' | 'dns' | 'nodeName'>
+  config: Pick<RuntimeConfig, 'datacenter' | 'dns' | 'nodeName' | 'advertiseAddr'>
   host: Host
   signer: CertSigner
   enrollment: Enrollment

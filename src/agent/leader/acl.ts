@@ -32,8 +32,8 @@ export interface AclInitDeps {
   host: Pick<Host, 'date' | 'random'>
   store: Store
   replica: Pick<Replica, 'propose'>
-  /** On an enrolled server, supplies the first token of a new cluster, so that no caller can ever bootstrap its ACLs. */
-  managementToken?: (() => Promise<string>) | undefined
+  /** On an enrolled server, supplies the management token of a new cluster, so that no caller can bootstrap its ACLs. */
+  foundCluster?: (() => Promise<string>) | undefined
   olderServer(): string | undefined
   /** Whether there are Consul servers that need the leader to create a server management token. */
   newerServer(): boolean
@@ -61,12 +61,12 @@ export class AclInitDuty implements Duty {
 
   /** Call whenever this server becomes leader. @throws ConsulError if a write fails */
   async prepare(): Promise<void> {
-    const { config, host, store, replica, managementToken, log } = this.#deps
+    const { config, host, store, replica, foundCluster, log } = this.#deps
     if (this.#isAclPrimary) {
       log.info('initializing acls')
       await this.#writePolicies()
       await this.#writeManagementToken(config.acl.initialManagement)
-      if (managementToken && !this.#isBootstrapped()) await this.#writeManagementToken(await managementToken())
+      if (foundCluster && !this.#isBootstrapped()) await this.#writeManagementToken(await foundCluster())
       await this.#writeAnonymousToken()
       await upgradeLegacyTokens({ random: host.random, store, replica, log })
     }

@@ -45,7 +45,6 @@ import { unusedVirtualIpsDuty } from './unused-virtual-ips.ts'
 import { makeUpgrade } from './upgrade.ts'
 
 export interface LeaderDeps {
-  enrollment?: { managementToken(): Promise<string> } | undefined
   config: RuntimeConfig
   host: Host
   tokens: AgentTokens
@@ -56,6 +55,7 @@ export interface LeaderDeps {
 }
 
 interface Components {
+  enrollment?: { foundCluster(): Promise<string> } | undefined
   raft: Pick<RaftState, 'id' | 'store' | 'replica'>
   pools: Pools
   forwarding: { pool: Pool }
@@ -119,7 +119,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
     host,
     store,
     replica,
-    managementToken: agent.enrollment?.managementToken,
+    foundCluster: components.enrollment?.foundCluster,
     olderServer,
     newerServer,
     knowsPrimary,

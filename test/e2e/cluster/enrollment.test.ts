@@ -32,6 +32,7 @@ suite('a cluster from init and join', { timeout: 600_000 }, () => {
     assert.equal((await cluster.http(client, 'GET', '/v1/catalog/services', undefined, '')).body.trim(), '{}')
     assert.equal((await cluster.http(second, 'PUT', '/v1/acl/bootstrap', undefined, '')).status, 403)
     assert.equal((await cluster.http(client, 'PUT', '/v1/operator/enrollment/token', '{}', '')).status, 403)
+    assert.doesNotMatch(first.process!.output(), /ACL not found|blocked by ACLs/)
     assert.match(second.process!.output(), /Gossip Encryption: true/)
     assert.match(
       second.process!.output(),

@@ -1,7 +1,7 @@
 /** An enrolled cluster recovers by itself from expired certificates, missed rotations, lost data and restores. */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
-import { renameSync, rmSync } from 'node:fs'
+import { cpSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { EnrolledCluster, type Machine } from '../../support/enrolled.ts'
@@ -133,4 +133,28 @@ suite('recovery of an enrolled cluster', { timeout: 1_800_000 }, () => {
     assert.match(third.process!.output(), /this node has been removed from the cluster/)
     assert.equal(third.read('cluster/agent.pem'), certificate)
   })
+})
+
+test('a cluster is rebuilt from a backup that is older than a gossip rotation', { timeout: 600_000 }, async (t) => {
+  const cluster = new EnrolledCluster(SETTINGS)
+  t.after(() => cluster.stop())
+  const [first, second] = [await cluster.init(), await cluster.add('server-2', 'server')]
+  const client = await cluster.add('web-1', 'client')
+  const [backup, snapshot] = [join(cluster.root, 'backup'), join(cluster.root, 'backup.snap')]
+  cpSync(second.configDir, backup, { recursive: true })
+  assert.equal((await cluster.command(client, 'cluster', 'rotate', '-gossip')).code, 0)
+  await cluster.http(client, 'PUT', '/v1/kv/kept', 'x')
+  assert.equal((await cluster.command(client, 'snapshot', 'save', snapshot)).code, 0)
+
+  await Promise.all([first.kill(), second.kill()])
+  for (const path of [second.configDir, second.dataDir]) rmSync(path, { recursive: true })
+  cpSync(backup, second.configDir, { recursive: true })
+  second.write('once.hcl', 'bootstrap = true')
+  await second.launch().printed(/cluster leadership acquired.*management token of the new cluster/s)
+  const token = `-token-file=${second.configDir}/cluster/management.token`
+  const restore = () => cluster.command(second, 'snapshot', 'restore', token, snapshot)
+  await cluster.until('the restore', async () => (await restore()).code === 0)
+  await cluster.until('the client', async () => (await cluster.http(client, 'GET', '/v1/kv/kept')).status === 200)
+  await cluster.registered(client)
+  assert.deepEqual(client.keyring(), second.keyring())
 })

@@ -76,7 +76,7 @@ interface Components {
   ownReport: Diagnostician['report']
   replicas: { handlers: ReplicaHandlers }
   /** Undefined unless this server has enrolled. */
-  enrollment: Pick<Handlers, keyof EnrollmentMethods> | undefined
+  enrollment: { handlers: Pick<Handlers, keyof EnrollmentMethods> } | undefined
 }
 
 export function serverHandlers({ config, host, disk, tls, callers }: HandlersDeps, components: Components): Handlers {
@@ -117,7 +117,7 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
     ...agentless,
     ...peering.handlers,
     ...components.replicas.handlers,
-    ...(components.enrollment ?? unenrolledHandlers(config.nodeName, authorize)),
+    ...(components.enrollment?.handlers ?? unenrolledHandlers(config.nodeName, authorize)),
     'KVS.Restore': rpc.kvRestores.restore,
     'Operator.Diagnose': async (request) => ({
       Report: JSON.stringify(await components.ownReport(request)),
