@@ -101,7 +101,7 @@ export class Autopilot implements Duty {
     this.#reconcileAll()
     repeat(RECONCILE_MS, () => this.#reconcileAll())
     this.#firstCheck = this.#updateHealth()
-    repeat(HEALTH_MS, () => this.#updateHealth())
+    repeat(HEALTH_MS, () => void this.#updateHealth().then(() => this.#promoteIfNoWait()))
     repeat(DISK_MS, () => {
       if (this.#handingOver) return
       this.#handingOver = true
@@ -243,11 +243,22 @@ export class Autopilot implements Duty {
     const autopilotConfig = this.#settings()
     if (autopilotConfig === undefined) return
     this.#enqueue(async () => {
-      const health = this.#lastHealth?.health ?? new Map()
-      const changes = promotions(this.#peers(), health, this.#deps.host.now(), autopilotConfig)
-      await this.#applyChanges(changes, 'promoting server to voter')
+      await this.#promote(autopilotConfig)
       await this.#prune()
     })
+  }
+
+  /** Whoever sets the stabilization time to zero does not want to wait for `PROMOTE_MS` either. */
+  #promoteIfNoWait(): void {
+    if (!this.#leading) return
+    const autopilotConfig = this.#settings()
+    if (autopilotConfig?.ServerStabilizationTime === 0) this.#enqueue(() => this.#promote(autopilotConfig))
+  }
+
+  #promote(autopilotConfig: AutopilotConfig): Promise<void> {
+    const health = this.#lastHealth?.health ?? new Map()
+    const changes = promotions(this.#peers(), health, this.#deps.host.now(), autopilotConfig)
+    return this.#applyChanges(changes, 'promoting server to voter')
   }
 
   /** Removes dead servers, as far as that is safe for the quorum. */

@@ -87,6 +87,7 @@ export function image(packages: string): void {
     t.after(spaces.remove)
     const on = (n: number, name: string) => [
       `--network=ns:/run/netns/${spaces.nameOf(`${spaces.network}.${n}`)}`,
+      `--add-host=server-1:${spaces.network}.1`,
       ...[`--hostname=${name}`, `--volume=${name}-config:/consul/config`, `--volume=${name}-data:/consul/data`],
     ]
     async function setUp(options: string[], ...args: string[]) {
@@ -102,7 +103,7 @@ export function image(packages: string): void {
       first.exec('consul', 'cluster', ...args, '-token-file=/consul/config/cluster/management.token')
     const joining = async (options: string[], ...flags: string[]) => {
       const token = await cluster('token', 'create', ...flags)
-      return setUp([...options, `--env=CONSUL_JOIN_TOKEN=${token.trim()}`], 'join', `${spaces.network}.1`)
+      return setUp([...options, `--env=CONSUL_JOIN_TOKEN=${token.trim()}`], 'join', 'server-1')
     }
     const restricted = ['--user=100:1000', '--read-only', '--cap-drop=ALL']
     const [, client] = await Promise.all([
