@@ -10,6 +10,7 @@ import { type ConfigEntries, makeConfigEntries } from './endpoints/config.ts'
 import { type Mesh, makeMesh } from './endpoints/connect.ts'
 import { type Coordinates, makeCoordinates } from './endpoints/coordinate.ts'
 import { type DiscoveryChains, makeDiscoveryChains } from './endpoints/discovery-chain.ts'
+import { type Drains, makeDrains } from './endpoints/drain.ts'
 import { type Events, makeEvents } from './endpoints/event.ts'
 import { type Health, makeHealth } from './endpoints/health.ts'
 import { type Intentions, makeIntentions } from './endpoints/intention.ts'
@@ -43,6 +44,8 @@ import type { WatchPrefixOptions } from './watching/watch-prefix.ts'
 export interface Consul {
   kv: KV
   catalog: Catalog
+  /** Takes instances and nodes out of service. A Proconsul extension. */
+  drains: Drains
   health: Health
   agent: Agent
   /** Runs a watch until its signal aborts (see `parseWatch`). */
@@ -107,6 +110,7 @@ export function makeConsul(options: ClientOptions = {}, routes?: AgentRoute[]): 
   return {
     kv,
     catalog,
+    drains: makeDrains(caller),
     health,
     agent,
     watch: (plan, run) => runWatch(caller, plan, run),

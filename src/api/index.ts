@@ -92,6 +92,7 @@ export {
   roundTripMs,
 } from './endpoints/coordinate.ts'
 export type { ChainOverrides, DiscoveryChain, DiscoveryChains } from './endpoints/discovery-chain.ts'
+export type { Drain, DrainRequest, Drains, StartedDrains } from './endpoints/drain.ts'
 export type { EventInput, Events, UserEvent } from './endpoints/event.ts'
 export type { CheckServiceNode, Health, HealthCheck, InstanceFilters } from './endpoints/health.ts'
 export type { Intention, IntentionInput, IntentionJwt, IntentionPermission, Intentions } from './endpoints/intention.ts'

@@ -1,10 +1,12 @@
 /** `consul services register -node` and `deregister -node`: services on a catalog node without an agent. */
+
 import type { CatalogCheck, Consul, HealthCheck, ServiceDefinition } from '../api/index.ts'
 import { deregisterIfKnown, nodeRegistration, readNode, requireAddress } from '../api/services/node-registration.ts'
 import { EXTERNAL_NODE_META } from '../model/catalog/agentless.ts'
 import { SERF_HEALTH } from '../model/catalog/health.ts'
 import type { Io } from './command.ts'
 import { filterString } from './filter-string.ts'
+import { shellWord } from './kv/display.ts'
 
 /** Checks that exist already keep their status, so that a repeated registration does not take the service out. */
 export async function registerOnNode(io: Io, consul: Consul, node: string, service: ServiceDefinition): Promise<void> {
@@ -26,10 +28,23 @@ export async function registerOnNode(io: Io, consul: Consul, node: string, servi
 }
 
 /** @returns false if the node had no such service */
-export async function deregisterFromNode(consul: Consul, node: string, id: string): Promise<boolean> {
+export async function deregisterFromNode(io: Io, consul: Consul, node: string, id: string): Promise<boolean> {
   const { catalog } = consul
   const stored = await checksOf(consul, node, id)
-  if (stored.some(({ CheckID, Status }) => CheckID === SERF_HEALTH && Status === 'passing')) throw hasAgent(node)
+  const agent = stored.find(({ CheckID }) => CheckID === SERF_HEALTH)
+  const drain = `consul drain start -node=${shellWord(node)} -id=${shellWord(id)} -reason=TEXT`
+  if (agent?.Status === 'passing') {
+    const advice = `Run the command against that agent, without -node, or take the instance out of service from here:`
+    throw new Error(
+      `node ${JSON.stringify(node)} has an agent, which would register it again. ${advice}\n\n    ${drain}`,
+    )
+  }
+  if (agent !== undefined) {
+    const advice = `To keep the instance out of service then, drain it:\n\n    ${drain} -service=NAME -force\n`
+    io.err(
+      `Warning: if the agent of node ${JSON.stringify(node)} comes back, it registers its services again. ${advice}`,
+    )
+  }
   const { value } = await catalog.nodeServices(node, { filter: `ID == ${filterString(id)}` })
   if (!(await deregisterIfKnown(catalog, node, id))) return false
   if (value?.Node) return Boolean(value.Services?.length)

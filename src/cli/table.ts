@@ -1,8 +1,8 @@
 /**
  * All commands by full name, with their synopsis and module. A module is loaded only when one of its commands runs. The
  * names are those of Consul 1.16.4, plus `acl translate-rules` and `configtest` from older versions and
- * `acl templated-policy` from later ones. `snapshot agent` is Consul Enterprise's. `acl explain`, `doctor`, `migrate`,
- * `status` and `snapshot decrypt` are Proconsul extensions.
+ * `acl templated-policy` from later ones. `snapshot agent` is Consul Enterprise's. `acl explain`, `doctor`, `drain`,
+ * `migrate`, `status` and `snapshot decrypt` are Proconsul extensions.
  * The top-level synopses match Consul's usage text (test/e2e/cli/quick-start.test.ts).
  */
 import type { Command } from './command.ts'
@@ -67,6 +67,7 @@ const connectEnvoy = large('connectEnvoy')
 const connectExpose = large('connectExpose')
 const connectRedirect = large('connectRedirect')
 const debug = large('debug')
+const drain = large('drain')
 const exec = large('exec')
 const keyring = large('keyring')
 const migrate = large('migrate')
@@ -162,6 +163,10 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   },
   debug: { synopsis: 'Records a debugging archive for operators', module: debug },
   doctor: { synopsis: 'Find out what is wrong, and what to do about it', module: doctor },
+  drain: { synopsis: 'Take instances or nodes out of service, through any agent', module: drain },
+  'drain list': { synopsis: 'List the drains', module: drain },
+  'drain start': { synopsis: 'Take instances or a node out of service', module: drain },
+  'drain stop': { synopsis: 'Put drained instances or nodes back into service', module: drain },
   event: { synopsis: 'Fire a new event', module: event },
   exec: { synopsis: 'Executes a command on Consul nodes', module: exec },
   'force-leave': { synopsis: 'Forces a member of the cluster to enter the "left" state', module: forceLeave },

@@ -25,7 +25,7 @@ export const LEASES_TAG = 'proconsul_leases'
 /** A server's `primary_datacenter`, if its configuration sets one. */
 export const PRIMARY_TAG = 'proconsul_primary'
 /** Raise it with the first release that adds a feature below. */
-export const FEATURE_LEVEL = 8
+export const FEATURE_LEVEL = 9
 /** From this level on, every change of a result raises its index, and wakes its blocking queries and streams. */
 export const EXACT_WATCHES_LEVEL = 3
 /** From this level on, a server loads the gateway mappings of a snapshot, and follows `KEEP_LISTED_SERVICES`. */
@@ -66,6 +66,7 @@ export const FEATURES = {
   'lease-extension': { title: 'repeatable renewals of leases', level: 7 },
   /** Never refused: an agent sends a write without an identity instead (agent/dispatch/writes/identified-writes.ts). */
   'exactly-once': { title: 'writes with an identity', level: 8 },
+  drains: { title: 'drains', level: 9 },
   'acl-cas': { title: 'conditional ACL writes' },
 } as const satisfies Record<string, FeatureInfo>
 

@@ -178,6 +178,7 @@ const READS = {
   'Coordinate.ListNodes': READ,
   'Coordinate.Node': READ,
   'DiscoveryChain.Get': READ,
+  'Drain.List': READ,
   'FederationState.Get': READ,
   'FederationState.List': AUTHORITATIVE_READ,
   'FederationState.ListMeshGateways': READ,
@@ -262,6 +263,9 @@ const WRITES = {
   },
   'ConfigEntry.Apply': { ...ENTRY_WRITE, size: 'config-entry', revokes: hasIntentions },
   'ConfigEntry.Delete': { ...ENTRY_WRITE, size: 'document', revokes: hasIntentions },
+  // Operators take instances out of service during incidents, when the servers may be overloaded too.
+  'Drain.Start': { ...WRITE, isUrgent: always, changes: 'data' },
+  'Drain.Stop': { ...WRITE, isUrgent: always, changes: 'data' },
   'FederationState.Apply': { ...WRITE, datacenter: 'primary', size: 'registration' },
   'Intention.Apply': { ...WRITE, datacenter: 'primary', revokes: always },
   'Internal.AssignManualServiceVIPs': WRITE,

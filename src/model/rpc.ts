@@ -5,6 +5,7 @@ import type { AclMethods } from './acl/methods.ts'
 import type { AgentlessMethods } from './catalog/agentless.ts'
 import type { CatalogMethods } from './catalog/catalog.ts'
 import type { CoordinateMethods } from './catalog/coordinate.ts'
+import type { DrainMethods } from './catalog/drain.ts'
 import type { HealthMethods } from './catalog/health-methods.ts'
 import type { InternalMethods } from './catalog/internal.ts'
 import type { PreparedQueryMethods } from './catalog/prepared-query.ts'
@@ -42,6 +43,7 @@ export interface Methods
     AgentlessMethods,
     HealthMethods,
     SharedNodeMethods,
+    DrainMethods,
     SessionMethods,
     StatusMethods,
     EventMethods,

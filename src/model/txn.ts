@@ -1,6 +1,8 @@
 /** Transactions: atomic batches of operations on keys, nodes, services and checks. */
+
 import type { Index, Nanos } from '../base/text/units.ts'
 import type { Node, NodeService } from './catalog/catalog.ts'
+import type { DrainCommand } from './catalog/drain.ts'
 import type { HealthCheck } from './catalog/health.ts'
 import type { ClockMs } from './kv/expiry.ts'
 import type { DirEntry, KVOp } from './kv/kv.ts'
@@ -80,6 +82,8 @@ export interface TxnRequest extends WriteRequest, ToDatacenter {
   WantIndex?: boolean
   /** In the log only: the leader's reading of the expiry clock. */
   ExpiryClock?: ClockMs
+  /** In the log only: drains to start or stop before the operations run. */
+  Drains?: DrainCommand
   /** Set after decoding, on the servers where a caller may ask for the results. Others apply only the writes. */
   awaited?: true
 }

@@ -28,6 +28,7 @@ import { AclInitDuty } from './acl.ts'
 import { aclReplicationDuty } from './acl-replication.ts'
 import { apiGatewayDuty } from './api-gateways.ts'
 import { Autopilot, type AutopilotDeps, makeExpectBootstrap } from './autopilot.ts'
+import { drainsDuty } from './drains.ts'
 import { leaderDuties } from './duties.ts'
 import { expiredTokensDuty } from './expired-tokens.ts'
 import { featureGatesDuty } from './feature-gates.ts'
@@ -134,6 +135,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   const kvHistory = adopt(kvHistoryDuty({ config, host, store, replica, hasHistoryPeer, log }))
   const listedServices = adopt(listedServicesDuty({ host, store, propose, members }))
   const gates = adopt(featureGatesDuty({ bootstrap: config.featureGates, store, propose, serialize, members, log }))
+  const drains = adopt(drainsDuty({ datacenter: config.datacenter, host, store, propose, log }))
   const autopilot = adopt(
     new Autopilot({ config, nodeId, host, store, replica, pool, ownStats, rejection, members, forceLeave, log }),
   )
@@ -154,7 +156,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   expectBootstrap.recheck()
 
   const duties: Duty[] = [timers, catalog, autopilot, replication, federation, aclInit, aclReplication, expired]
-  duties.push(peerings, virtualIps, ca, upgrade, apiGateways, kvHistory, listedServices, gates)
+  duties.push(peerings, virtualIps, ca, upgrade, apiGateways, kvHistory, listedServices, gates, drains)
   const leadership = takeLeadership({
     config,
     host,

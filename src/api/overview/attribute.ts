@@ -3,7 +3,7 @@ import type { UiService } from '../index.ts'
 import { type Verdict, worstVerdict } from './assess.ts'
 import { availabilityOfService, rankOfService, severityOf } from './availability.ts'
 import { type FailingCheck, Failures, isProxy, proxyFinder } from './failures.ts'
-import { conditionOf, healthOfCheck, isMaintenance, NODE_MAINTENANCE, withoutMaintenance } from './health.ts'
+import { conditionOf, healthOfCheck, isMaintenance, withoutMaintenance } from './health.ts'
 
 /** Selects instances, including those that fail only by a check of their node. */
 export const FAILING_INSTANCES = 'Checks.Status == "critical" or Checks.Status == "warning"'
@@ -43,7 +43,9 @@ export function attribute(reported: readonly FailingCheck[], isWhole: boolean, s
     // Without counts of instances, maintenance looks critical in a summary.
     .filter(({ service, checks }) => checks.length > 0 || service.InstanceHealth || !isPaused.has(service))
     .sort((a, b) => rankOfService(a.service) - rankOfService(b.service) || ownFirst(a) - ownFirst(b))
-  const pausedNodes = planned.checks.filter(({ CheckID }) => CheckID === NODE_MAINTENANCE)
+  // A node may have several drains.
+  const ofNodes = planned.checks.filter(({ ServiceID }) => ServiceID === '')
+  const pausedNodes = [...new Map(ofNodes.map((check) => [`${check.PeerName}/${check.Node}`, check])).values()]
   const rank = (checks: FailingCheck[]) => ['unreachable', 'critical', 'warning'].indexOf(conditionOf(checks))
   const nodes = failures.nodes().sort((a, b) => rank(a) - rank(b))
   const verdict = worstVerdict([

@@ -80,6 +80,19 @@ export const DUMPED_CHECKS_MAX = limit(
 /** Each execution interpolates them in one step. */
 export const TEMPLATE_CHARS_MAX = limit(64 << 10, 'characters in the strings of a query template', '500')
 
+// Drains.
+
+/** The leader reviews them in one step. */
+export const DRAINS_MAX = limit(4096, 'drains in a datacenter', '500')
+/** Each is a check, which reads repeat. */
+export const DRAINS_PER_TARGET_MAX = limit(16, 'drains of one instance or node, each by another author', '500')
+/** Every health query of the service carries it. */
+export const DRAIN_REASON_CHARS_MAX = limit(512, 'characters in the reason of a drain', '400')
+/** As for the reason. */
+export const DRAIN_AUTHOR_CHARS_MAX = limit(128, 'characters in the author of a drain', '400')
+/** A longer one needs no end. */
+export const DRAIN_DAYS_MAX = limit(366, 'days in the duration of a drain', '400')
+
 // Transactions.
 
 /** Consul's limit. */

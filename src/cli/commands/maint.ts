@@ -1,6 +1,8 @@
 /** `consul maint`: controls the maintenance mode of a node or service. */
+
 import type { Consul } from '../../api/index.ts'
 import { quoteGo } from '../../base/go/quote.ts'
+import { drainIdOf } from '../../model/catalog/drain-check.ts'
 import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/catalog/health.ts'
 import { withAgent } from '../client.ts'
 import { command, fail, type Io } from '../command.ts'
@@ -8,12 +10,14 @@ import { boolFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
 import { listed } from '../terminal.ts'
 
+const HINT_TIMEOUT_MS = 2_000
+
 export const commands = {
   maint: command({
     usage: 'consul maint [options]',
     about: `Puts the agent's node, or one of its services, into maintenance mode. This adds a critical health check, which excludes it from service discovery. Maintenance mode persists across agent restarts.
 
-Without -enable or -disable, lists what is currently in maintenance mode.`,
+Without -enable or -disable, lists what is currently in maintenance mode. To take an instance of another agent out of service, use "consul drain".`,
     flags: [
       ...CLIENT_FLAGS,
       boolFlag('disable', 'Disable maintenance mode.'),
@@ -38,6 +42,7 @@ Without -enable or -disable, lists what is currently in maintenance mode.`,
             ? `Node maintenance is now ${done}`
             : `Service maintenance is now ${done} for ${quoteGo(service)}`,
         )
+        if (disable) await warnOfDrains(io, consul, service)
         return 0
       })
     },
@@ -68,5 +73,25 @@ async function list(io: Io, consul: Consul): Promise<number> {
     if (CheckID === NODE_MAINTENANCE) show('Node', `  Name:   ${String(Config?.NodeName)}`, Notes)
     else if (CheckID.startsWith(SERVICE_MAINTENANCE_PREFIX)) show('Service', `  ID:     ${ServiceID}`, Notes)
   }
+  await warnOfDrains(io, consul)
   return 0
+}
+
+/**
+ * A drain is not the agent's, so ending maintenance leaves it. This is only a hint, and needs permissions and servers that
+ * the command does not.
+ * @param service the instance's ID, or "" for the node; undefined for all that the agent has
+ */
+async function warnOfDrains(io: Io, consul: Consul, service?: string): Promise<void> {
+  const options = { timeoutMs: HINT_TIMEOUT_MS }
+  const { value: checks } = await consul.agent
+    .self(options)
+    .then(({ Config }) => consul.health.node(String(Config?.NodeName), { ...options, stale: true }))
+    .catch(() => ({ value: [] }))
+  for (const { CheckID, ServiceID, Output } of checks) {
+    const id = drainIdOf(CheckID)
+    if (id === undefined || (service && ServiceID !== '' && ServiceID !== service)) continue
+    const what = ServiceID === '' ? 'the node' : quoteGo(ServiceID)
+    io.err(listed(io, `Warning: ${what} stays out of service until "consul drain stop ${id}". ${Output}`))
+  }
 }

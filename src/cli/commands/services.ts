@@ -128,7 +128,7 @@ const deregister = command({
       for (const each of ids) {
         let existed = known === undefined || Object.hasOwn(known, each)
         try {
-          if (node) existed = await deregisterFromNode(consul, node, each)
+          if (node) existed = await deregisterFromNode(io, consul, node, each)
           else await consul.agent.deregisterService(each)
         } catch (error) {
           return fail(io, `Error deregistering service ${JSON.stringify(each)}: ${messageOf(error)}`)
@@ -185,7 +185,7 @@ function malformedAddresses({ Address, TaggedAddresses }: ServiceDefinition): st
 
 function unknownServiceWarning(id: string, node: string | undefined): string {
   if (node) return `Warning: node ${JSON.stringify(node)} had no service with the ID ${JSON.stringify(id)}.`
-  return `Warning: this agent had no service with the ID ${JSON.stringify(id)}. Pass the service's ID, not its name, to the agent that it was registered with.`
+  return `Warning: this agent had no service with the ID ${JSON.stringify(id)}. Pass the service's ID, not its name, to the agent that it was registered with, or take it out of service from here with "consul drain start".`
 }
 
 export const commands = { services, 'services register': register, 'services deregister': deregister }

@@ -118,6 +118,10 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Agentless.Maintenance': requires('service:write'),
   'Agentless.Instances': { ...requires('service:read'), ...filters('service:read') },
 
+  'Drain.Start': requires('node:write', 'service:write'),
+  'Drain.Stop': requires('node:write', 'service:write'),
+  'Drain.List': INSTANCES,
+
   'Session.Apply': requires('session:write'),
   'Session.Get': filters('session:read'),
   'Session.List': filters('session:read'),

@@ -1,6 +1,8 @@
 /** The comparison step of anti-entropy (sync.ts): marks as dirty whatever differs between this node and the catalog. */
+
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import { NO_CHECK_SETTINGS } from '../../model/catalog/check-settings.ts'
+import { drainIdOf } from '../../model/catalog/drain-check.ts'
 import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
 import type { Checks } from './checks.ts'
 import type { LocalContext } from './messages.ts'
@@ -53,6 +55,8 @@ export function compareChecks({ log }: LocalContext, state: LocalState, checks: 
   const remote = new Map(found.map((check) => [check.CheckID, check]))
   for (const id of state.checks.keys()) if (!remote.has(id)) state.dirty.checks.add(id)
   for (const [id, theirs] of remote) {
+    // The servers own it, and may remove it at any time.
+    if (drainIdOf(id) !== undefined) continue
     state.listed.setCheck(theirs)
     const entry = state.checks.get(id)
     if (entry === undefined) {

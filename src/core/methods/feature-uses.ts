@@ -3,6 +3,7 @@
 import type { AclAuthMethod, AclBindingRule, AclRole, AclToken } from '../../model/acl/acl.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { NodeService } from '../../model/catalog/service.ts'
+import { DRAIN_PREFIX } from '../../model/cluster/system-metadata.ts'
 import { intentionPermission } from '../../model/config-entries/intentions.ts'
 import { type LaterParts, laterParts, laterPartsOf } from '../../model/config-entries/later-uses.ts'
 import type { Feature, FeatureUse } from '../../model/features.ts'
@@ -70,6 +71,7 @@ function txnUse({ KV, Check, Service: op }: TxnOp): FeatureUse | undefined {
 const PEERING_USE: FeatureUse = { feature: 'cluster-peering' }
 const historyUse = (): FeatureUse => ({ feature: 'kv-history' })
 const AGENTLESS_USE: FeatureUse = { feature: 'agentless' }
+const DRAIN_USE: FeatureUse = { feature: 'drains' }
 const agentlessUse = () => AGENTLESS_USE
 
 const REQUEST_USES: { readonly [M in Method]?: (args: Args<M>) => FeatureUse | undefined } = {
@@ -102,6 +104,8 @@ const REQUEST_USES: { readonly [M in Method]?: (args: Args<M>) => FeatureUse | u
   'Agentless.Deregister': agentlessUse,
   'Agentless.Maintenance': agentlessUse,
   'Agentless.Instances': agentlessUse,
+  // Drains can still be listed and stopped once an older server has joined.
+  'Drain.Start': () => DRAIN_USE,
   'KVS.History': historyUse,
   'KVS.Deleted': historyUse,
   'KVS.GetAt': historyUse,
@@ -155,5 +159,6 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   },
   'lease-extension': {},
   'exactly-once': {},
+  drains: { 'system-metadata': ({ Key }) => (Key.startsWith(DRAIN_PREFIX) ? DRAIN_USE : undefined) },
   'acl-cas': {},
 }

@@ -5,6 +5,7 @@ import { aclMethods } from './acl/acl.ts'
 import { agentlessMethods } from './catalog/agentless.ts'
 import { catalogMethods } from './catalog/catalog.ts'
 import { coordinateMethods } from './catalog/coordinate.ts'
+import { drainMethods } from './catalog/drain.ts'
 import { healthMethods } from './catalog/health.ts'
 import { healthHistoryMethods } from './catalog/health-history.ts'
 import { internalMethods } from './catalog/internal.ts'
@@ -39,6 +40,7 @@ export const methods: MethodTable = {
   ...kvChangesMethods(),
   ...catalogMethods,
   ...agentlessMethods,
+  ...drainMethods,
   ...healthMethods,
   ...healthHistoryMethods(),
   ...sharedNodeMethods(SHARED_NODE_DEFAULT),

@@ -17,10 +17,7 @@ export function applySystemMetadata(txn: WriteTxn, index: Index, { Op, Entry }: 
       putSystemMetadata(txn, index, Entry)
       return { kind: 'bool', value: true }
     case 'delete':
-      if (txn.get('system-metadata', exactKey(Entry.Key)) !== undefined) {
-        txn.delete('system-metadata', exactKey(Entry.Key))
-        raiseTableIndex(txn, INDEX_KEY, index)
-      }
+      deleteSystemMetadata(txn, index, Entry.Key)
       return { kind: 'done' }
     default:
       return { kind: 'failed', message: `invalid system metadata operation type: ${String(Op)}` }
@@ -29,6 +26,16 @@ export function applySystemMetadata(txn: WriteTxn, index: Index, { Op, Entry }: 
 
 export function setSystemMetadata(txn: WriteTxn, index: Index, Key: string, Value: string): void {
   putSystemMetadata(txn, index, { Key, Value, CreateIndex: index, ModifyIndex: index })
+}
+
+export function deleteSystemMetadata(txn: WriteTxn, index: Index, key: string): void {
+  if (txn.get('system-metadata', exactKey(key)) === undefined) return
+  txn.delete('system-metadata', exactKey(key))
+  raiseSystemMetadataIndex(txn, index)
+}
+
+export function raiseSystemMetadataIndex(txn: WriteTxn, index: Index): void {
+  raiseTableIndex(txn, INDEX_KEY, index)
 }
 
 function putSystemMetadata(txn: WriteTxn, index: Index, entry: SystemMetadata): void {

@@ -36,6 +36,8 @@ import {
   hasCaseMismatchedCheck,
   nodeById,
 } from './catalog/catalog.ts'
+import { drainHolding } from './catalog/drain-records.ts'
+import { applyDrains } from './catalog/drains.ts'
 import { deleteCheck, ensureCheck, type RaisedNodes } from './catalog/health.ts'
 import type { ReadTxn, WriteTxn } from './engine/rows.ts'
 import { setTableIndex } from './engine/table-indexes.ts'
@@ -58,6 +60,8 @@ class UnmetCondition extends OpError {}
 
 export function* applyTxn(txn: WriteTxn, index: Index, body: TxnRequest): Slices<Result> {
   if (body.ExpiryClock !== undefined) setExpiryClock(txn, body.ExpiryClock)
+  const refusal = body.Drains && (yield* applyDrains(txn, index, body.Drains))
+  if (refusal !== undefined) return refusal
   const pins = body.awaited && {}
   const context: TxnContext = { read: txn, write: txn, index, pins, raisedNodes: new Set() }
   return { kind: 'txn', ...outcomeOf(yield* runOps(context, body.Ops ?? [])) }
@@ -332,6 +336,8 @@ function* runCheck(context: TxnContext, { Verb, Check }: TxnCheckOp): Slices<Txn
   const key = checkKey(Check.Node, Check.CheckID)
   const before = read.get('checks', key)
   const name = `check ${quoteGo(Check.CheckID)} on node ${quoteGo(Check.Node)}`
+  if (Verb !== 'get' && drainHolding(read, Check) !== undefined)
+    throw new OpError(`${name} belongs to a drain: end that with "consul drain stop"`)
   switch (Verb) {
     case 'get':
       if (before === undefined) throw new OpError(`${name} doesn't exist`)

@@ -16,6 +16,7 @@ export const DNS_REASONS = [
   'node-denied',
   'denied',
   'not-synced',
+  'drained',
   'node-maintenance',
   'service-maintenance',
   'node-check',
@@ -108,6 +109,6 @@ export interface DnsInstance {
   ID: string
   Address: string
   Port: number
-  /** The first few that do not pass. A long output is cut. For maintenance mode, it is the reason. */
+  /** The first few that do not pass. A long output is cut. For maintenance mode, it is the reason; a drain's has its author and end too. */
   Checks: { CheckID: string; Status: string; Output: string }[]
 }

@@ -36,3 +36,6 @@ export const MISSING_SERVERS = 'proconsul-missing-servers'
 
 /** Holds the latest comparison of the servers' states, as JSON. */
 export const REPLICA_COMPARISON = 'proconsul-replica-comparison'
+
+/** Starts the key of each drain, whose value is JSON (core/store/catalog/drain-records.ts). */
+export const DRAIN_PREFIX = 'proconsul-drain:'

@@ -67,6 +67,7 @@ import { caConfiguration, caRequest, caSignRequest, indexedCaRoots, issuedCert }
 import { coordinateUpdateRequest, datacenterMap, nodeCoordinate } from '../structs/coordinate.ts'
 import { diagnoseReply, diagnoseRequest } from '../structs/diagnostics.ts'
 import { discoveryChainRequest, discoveryChainResponse } from '../structs/discovery-chain.ts'
+import { DRAIN_CODECS } from '../structs/drain.ts'
 import {
   featureGateSetResponse,
   indexedEnabledGates,
@@ -290,6 +291,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   ...KV_HISTORY_CODECS,
   ...AGENTLESS_CODECS,
   ...SHARED_NODE_CODECS,
+  ...DRAIN_CODECS,
   'KVS.Get': { args: key, reply: indexedDirEntries },
   'KVS.List': { args: key, reply: indexedDirEntries },
   'KVS.ListKeys': { args: keyList, reply: indexedKeyList },

@@ -1,4 +1,5 @@
 /** Wire structs of transactions (docs/internals/rpc.md). */
+
 import type {
   TxnApplyResponse,
   TxnCatalogVerb,
@@ -15,8 +16,9 @@ import type {
   TxnServiceOp,
   TxnSessionOp,
 } from '../../model/txn.ts'
-import { bool, int, list, pointer, sparse, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
+import { bool, int, list, optional, pointer, sparse, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
 import { node, nodeService } from './catalog.ts'
+import { drainCommand } from './drain.ts'
 import { healthCheck } from './health.ts'
 import { intentionRequest } from './intention.ts'
 import { dirEntry } from './kv.ts'
@@ -41,6 +43,7 @@ export const txnRequest = struct<Omit<TxnRequest, 'awaited'>>({
   Ops: list(txnOp),
   WantIndex: sparse(bool),
   ExpiryClock: sparse(int),
+  Drains: optional(drainCommand),
 })
 export const txnReadRequest = struct<TxnReadRequest>({ ...QUERY_OPTIONS, ...TO_DATACENTER, Ops: list(txnOp) })
 

@@ -17,18 +17,14 @@ export const useActionTexts = defineTexts({
     deregisterQuestion: (id: string, node: string) => `Deregister ${id} on ${node}?`,
     deregisterHelp: {
       own: 'The agent removes the instance and its checks. If a configuration file defines it, it returns at the next reload or restart.',
-      dead: 'The instance and its checks are removed from the catalog. If its agent comes back, it registers them again.',
+      dead: 'The instance and its checks are removed from the catalog. If its agent comes back, it registers them again. A drain would keep the instance out of service then too.',
       none: 'The instance and its checks are removed from the catalog.',
     },
     mayReturn: (source: string) => `It was registered by ${source}, which may register it again.`,
     deregistered: (id: string) => `${id} deregistered`,
-    noMaintenance: {
-      other: "Only this node's agent can start or end maintenance. Use its web UI, or run consul maint there.",
-      dead: "Maintenance needs this node's agent, which is unreachable.",
-      none: 'Maintenance needs an agent, and this node has none.',
-    },
     otherAgent: (node: string) =>
-      `Only the agent on ${node} can change maintenance or deregister this instance: it would undo a change of the catalog. Use its web UI, or run consul maint or consul services deregister there.`,
+      `The agent on ${node} would register this instance again. To remove it for good, run consul services deregister there. To take it out of service from here, drain it.`,
+    drainInstead: 'Drain instead',
     imported: "This instance is imported. Maintenance and deregistration happen in the peer's cluster.",
     server: 'The servers manage this registration. It has no maintenance mode, and cannot be deregistered.',
     needsWrite: (service: string) => `Changing this instance needs a token with service:write on ${service}.`,
@@ -48,18 +44,14 @@ export const useActionTexts = defineTexts({
     deregisterQuestion: (id, node) => `要注销 ${node} 上的 ${id} 吗？`,
     deregisterHelp: {
       own: 'agent 将移除此实例及其检查。如果它由配置文件定义，下次重新加载或重启时会恢复。',
-      dead: '此实例及其检查将从目录中移除。如果其 agent 恢复，会重新注册它们。',
+      dead: '此实例及其检查将从目录中移除。如果其 agent 恢复，会重新注册它们。摘流则在那时仍然有效。',
       none: '此实例及其检查将从目录中移除。',
     },
     mayReturn: (source) => `它由 ${source} 注册，可能会被再次注册。`,
     deregistered: (id) => `已注销 ${id}`,
-    noMaintenance: {
-      other: '只有此节点的 agent 能开始或结束维护。请使用它的 Web UI，或在该节点上运行 consul maint。',
-      dead: '维护需要此节点的 agent，但它不可达。',
-      none: '维护需要 agent，而此节点没有 agent。',
-    },
     otherAgent: (node) =>
-      `只有 ${node} 上的 agent 能维护或注销此实例：它会撤销对目录的直接修改。请使用它的 Web UI，或在该节点上运行 consul maint 或 consul services deregister。`,
+      `${node} 上的 agent 会重新注册此实例。要永久移除它，请在该节点上运行 consul services deregister。要在这里让它停止接收流量，请对它摘流。`,
+    drainInstead: '改为摘流',
     imported: '此实例是导入的，维护和注销需在对等集群中进行。',
     server: '此注册由服务器管理，没有维护模式，也不能注销。',
     needsWrite: (service) => `修改此实例需要对 ${service} 具有 service:write 权限的令牌。`,

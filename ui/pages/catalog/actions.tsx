@@ -1,16 +1,20 @@
 /**
- * Maintenance and deregistration. An agent owns its registrations: only it has a maintenance mode for them, and it
- * restores what is removed from the catalog. The page reaches only the agent that serves it.
+ * Drains, maintenance and deregistration. An agent owns its registrations: only it has a maintenance mode for them, and
+ * it restores what is removed from the catalog. The page reaches only the agent that serves it, but can drain anything.
  */
-import { Wrench } from 'lucide-preact'
+
+import { CirclePause, Wrench } from 'lucide-preact'
 import { useState } from 'preact/hooks'
 import type { UiNode } from '../../../src/api/index.ts'
 import { NODE_MAINTENANCE, SERF_HEALTH, SERVICE_MAINTENANCE } from '../../../src/api/overview/health.ts'
+import type { DrainTarget } from '../../../src/model/catalog/drain.ts'
 import { agentOf, reasonOf } from '../../agent.ts'
 import { Button, type Confirmation, confirm, TextField, toast } from '../../components/kit/index.ts'
 import { usePermissionState } from '../../permissions.ts'
 import { settings } from '../../settings.ts'
 import { useActionTexts } from './action-texts.ts'
+import { useDrainTexts } from './drain-texts.ts'
+import { DrainDialog, DrainNotices } from './drains.tsx'
 import { sourceOf } from './filters.ts'
 import type { Instance } from './instances.ts'
 
@@ -36,57 +40,99 @@ async function perform(question: Confirmation, request: () => Promise<void>, don
 export function InstanceActions({ datacenter, instance }: { datacenter: string; instance: Instance }) {
   const texts = useActionTexts()
   const { Node, Service, Checks } = instance
+  if (Node.PeerName) return <p class="quiet small">{texts.imported}</p>
+  return (
+    <>
+      <DrainNotices datacenter={datacenter} node={Node.Node} checks={Checks} />
+      <InstanceButtons datacenter={datacenter} instance={instance} />
+    </>
+  )
+}
+
+function InstanceButtons({ datacenter, instance }: { datacenter: string; instance: Instance }) {
+  const texts = useActionTexts()
+  const { Node, Service, Checks } = instance
   const owner = ownerOf(datacenter, Node.Node, Checks)
   const mayWriteService = usePermissionState(datacenter, 'service', 'write', Service.Service)
   const mayWriteNode = usePermissionState(datacenter, 'node', 'write', Node.Node)
-  if (Node.PeerName) return <p class="quiet small">{texts.imported}</p>
-  if (Service.ID === 'consul') return <p class="quiet small">{texts.server}</p>
-  if (owner === 'other') return <p class="quiet small">{texts.otherAgent(Node.Node)}</p>
+  const drain = useDrain(datacenter, { Node: Node.Node, ServiceName: Service.Service, ServiceID: Service.ID })
   // The catalog accepts either permission.
-  const mayWrite = mayWriteService || (owner !== 'own' && mayWriteNode)
+  const mayWrite = mayWriteService || (mayWriteNode && (owner === 'dead' || owner === 'none'))
   if (!mayWrite)
     return mayWriteService === false ? <p class="quiet small">{texts.needsWrite(Service.Service)}</p> : null
 
   const source = sourceOf(Service)
-  const body = (
-    <>
-      <p>{texts.deregisterHelp[owner]}</p>
-      {source && <p>{texts.mayReturn(source)}</p>}
-    </>
-  )
-  const deregister = () =>
-    perform(
-      { title: texts.deregisterQuestion(Service.ID, Node.Node), body, action: texts.deregister, danger: true },
+  const title = texts.deregisterQuestion(Service.ID, Node.Node)
+  async function deregister(): Promise<void> {
+    if (owner === 'other') {
+      if (await confirm({ title, body: texts.otherAgent(Node.Node), action: texts.drainInstead })) drain.open()
+      return
+    }
+    const body = (
+      <>
+        <p>{texts.deregisterHelp[owner]}</p>
+        {source && <p>{texts.mayReturn(source)}</p>}
+      </>
+    )
+    return perform(
+      { title, body, action: texts.deregister, danger: true },
       () =>
         owner === 'own'
           ? agentOf(datacenter).agent.deregisterService(Service.ID)
           : agentOf(datacenter).catalog.deregister({ Datacenter: datacenter, Node: Node.Node, ServiceID: Service.ID }),
       texts.deregistered(Service.ID),
     )
+  }
   const isOn = Checks.some(({ CheckID }) => CheckID === SERVICE_MAINTENANCE + Service.ID)
+  const isServer = Service.ID === 'consul'
   return (
     <div class="cluster">
-      {owner === 'own' && <MaintenanceButton datacenter={datacenter} service={Service.ID} isOn={isOn} />}
-      <Button small kind="danger" onClick={deregister}>
-        {texts.deregister}
-      </Button>
-      {owner !== 'own' && <span class="quiet small">{texts.noMaintenance[owner]}</span>}
+      {mayWriteService && drain.button}
+      {owner === 'own' && !isServer && <MaintenanceButton datacenter={datacenter} service={Service.ID} isOn={isOn} />}
+      {isServer ? (
+        <span class="quiet small">{texts.server}</span>
+      ) : (
+        <Button small kind="danger" onClick={deregister}>
+          {texts.deregister}
+        </Button>
+      )}
     </div>
   )
 }
 
 export function NodeActions({ datacenter, node }: { datacenter: string; node: UiNode }) {
-  const texts = useActionTexts()
-  const owner = ownerOf(datacenter, node.Node, node.Checks)
   const mayWrite = usePermissionState(datacenter, 'node', 'write', node.Node)
-  if (node.PeerName || !mayWrite) return null
-  if (owner !== 'own') return <p class="quiet small">{texts.noMaintenance[owner]}</p>
-  const isOn = node.Checks.some(({ CheckID }) => CheckID === NODE_MAINTENANCE)
+  const drain = useDrain(datacenter, { Node: node.Node, ServiceName: '', ServiceID: '' })
+  if (node.PeerName) return null
+  const own = node.Checks.filter(({ ServiceID }) => ServiceID === '')
+  const isOn = own.some(({ CheckID }) => CheckID === NODE_MAINTENANCE)
   return (
-    <div class="cluster">
-      <MaintenanceButton datacenter={datacenter} isOn={isOn} />
-    </div>
+    <>
+      <DrainNotices datacenter={datacenter} node={node.Node} checks={own} />
+      {mayWrite && (
+        <div class="cluster">
+          {drain.button}
+          {ownerOf(datacenter, node.Node, own) === 'own' && <MaintenanceButton datacenter={datacenter} isOn={isOn} />}
+        </div>
+      )}
+    </>
   )
+}
+
+/** The button that opens the dialog of a drain, together with that dialog. */
+function useDrain(datacenter: string, target: DrainTarget) {
+  const texts = useDrainTexts()
+  const [isOpen, setOpen] = useState(false)
+  const open = () => setOpen(true)
+  const button = (
+    <>
+      <Button small icon={CirclePause} onClick={open}>
+        {texts.drain}
+      </Button>
+      {isOpen && <DrainDialog datacenter={datacenter} target={target} onClose={() => setOpen(false)} />}
+    </>
+  )
+  return { open, button }
 }
 
 /** @param service the instance's ID; without it, the button is for the agent's node */

@@ -1,6 +1,8 @@
 /** Checks of the datacenter: gossip keys, backups, federation, peerings, nodes and services. */
+
 import { severityOfBackup, severityOfPeering } from '../../../api/overview/assess.ts'
 import { availabilityOfService } from '../../../api/overview/availability.ts'
+import { drainCheckId, drainIdOf } from '../../../model/catalog/drain-check.ts'
 import { type Check, hasFailed, isAlive, isServer, PRIMARY, REPLICATION } from '../facts.ts'
 import { oneLine, shell } from '../finding.ts'
 import { listOf, relativeTime } from '../wording.ts'
@@ -183,8 +185,8 @@ export const failedNodes: Check = function* ({ members = [] }, explained) {
 
 /** Maintenance is deliberate, so only that of the examined agent's own node is a finding. */
 export const maintenance: Check = function* ({ failing, agents: [own], nowMs }) {
-  for (const { Node, ServiceID, Time } of failing?.maintenance.planned.checks ?? []) {
-    if (Node !== own?.name) continue
+  for (const { Node, CheckID, ServiceID, Time } of failing?.maintenance.planned.checks ?? []) {
+    if (Node !== own?.name || drainIdOf(CheckID) !== undefined) continue
     yield {
       Severity: 'warning',
       Check: 'maintenance',
@@ -197,6 +199,23 @@ export const maintenance: Check = function* ({ failing, agents: [own], nowMs }) 
       Remedy: 'End the maintenance if the work is done.',
       Commands: [ServiceID === '' ? 'consul maint -disable' : shell`consul maint -disable -service=${ServiceID}`],
       Manual: 'guides/services.md#take-an-instance-out-of-service',
+    }
+  }
+}
+
+/** A drain has an author and a reason, so even on the agent's own node it is only advice. */
+export const drains: Check = function* ({ failing, agents: [own] }) {
+  for (const { Node, CheckID, ServiceID, Output } of failing?.maintenance.planned.checks ?? []) {
+    const id = drainIdOf(CheckID)
+    if (Node !== own?.name || id === undefined || CheckID !== drainCheckId(id)) continue
+    yield {
+      Severity: 'info',
+      Check: 'drain',
+      Summary: `${ServiceID && `${ServiceID} on `}${Node} is drained, and so out of discovery.`,
+      Evidence: [Output],
+      Remedy: 'Stop the drain if the work is done.',
+      Commands: [`consul drain stop ${id}`],
+      Manual: 'guides/drains.md',
     }
   }
 }

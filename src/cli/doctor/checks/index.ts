@@ -63,6 +63,7 @@ const CHECKS: readonly Check[] = [
   log.reachedLimits,
   datacenter.failedNodes,
   datacenter.maintenance,
+  datacenter.drains,
   datacenter.servicesDown,
   servers.serverSettings,
   security.privilegedDefaultToken,

@@ -24,6 +24,7 @@ const ADVICE: Record<Exclude<DnsReason, 'included'>, [Severity | undefined, stri
     'warning',
     'Register it with a token that has service:write, which for a configuration file is acl.tokens.config_file_service_registration. The log of the agent says why the sync fails.',
   ],
+  drained: ['info', 'If the work is done, end the drain with "consul drain stop" and its ID, through any agent.'],
   'node-maintenance': ['info', "End the node's maintenance mode on its own agent."],
   'service-maintenance': ['info', "End the instance's maintenance mode on its own agent."],
   'node-check': ['warning', 'Repair the node, or start its agent.'],

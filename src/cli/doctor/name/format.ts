@@ -1,7 +1,9 @@
 /** An explanation as text. */
+
 import type { DnsExplanation, DnsGroup, DnsInstance, DnsReason } from '../../../api/index.ts'
 import { joinHostPort } from '../../../base/net/host-port.ts'
 import { escapeControls } from '../../../base/text/controls.ts'
+import { drainIdOf } from '../../../model/catalog/drain-check.ts'
 
 /** Instances to show of each group. `-format=json` has more. */
 const SHOWN_MAX = 5
@@ -15,6 +17,7 @@ export const REASON_TEXTS: Record<DnsReason, string> = {
   'node-denied': 'because the DNS token lacks node:read',
   denied: 'because the DNS token may not read the service or the node',
   'not-synced': 'because the agent has not synced the registration to the catalog',
+  drained: 'because the instance or its node is drained',
   'node-maintenance': 'because the node is in maintenance mode',
   'service-maintenance': 'because the instance is in maintenance mode',
   'node-check': 'because a check of the node is critical',
@@ -63,6 +66,7 @@ export function instanceLines({ Instances, Count }: DnsGroup, shownMax: number):
 function instanceText({ Node, ID, Address, Port, Checks }: DnsInstance): string {
   const address = Address && ` (${Port === 0 ? Address : joinHostPort(Address, Port)})`
   const checks = Checks.map(({ CheckID, Status, Output }) => {
+    if (drainIdOf(CheckID) !== undefined) return `; ${Output} (drain ${drainIdOf(CheckID)})`
     return `; ${CheckID} is ${Status}${Output.trim() && `: ${Output.trim()}`}`
   })
   return escapeControls(`${ID && `${ID} on `}${Node}${address}${checks.join('')}`)

@@ -92,11 +92,16 @@ function healthRows({ FailingServices, FailingNodes, Drains, Unchecked, IsTrunca
       firstOf(lines, max),
     ]
   }
-  const drains = listOf(Drains.map(({ Node, ServiceID }) => (ServiceID === '' ? Node : `${ServiceID} on ${Node}`)))
+  const outOfService = (label: string, isDrain: boolean) => {
+    const some = Drains.filter(({ DrainID }) => (DrainID !== undefined) === isDrain)
+    const names = new Set(some.map(({ Node, ServiceID }) => (ServiceID === '' ? Node : `${ServiceID} on ${Node}`)))
+    return names.size === 0 ? [] : [`${label}: ${listOf([...names])}`]
+  }
+  const drains = [...outOfService('drained', true), ...outOfService('in maintenance', false)]
   return [
     row('Services', FailingServices, services, LINES_MAX.services),
     row('Nodes', FailingNodes, nodes, LINES_MAX.nodes),
-    ['Drains', undefined, Drains.length === 0 ? 'none' : `in maintenance: ${drains}`],
+    ['Drains', undefined, drains.join('; ') || 'none'],
   ]
 }
 

@@ -15,6 +15,7 @@ import type { FailingService } from '../../../api/overview/attribute.ts'
 import { availabilityOfService, type InstanceHealth, severityOf } from '../../../api/overview/availability.ts'
 import type { FailingCheck } from '../../../api/overview/failures.ts'
 import { causesOf, conditionOf } from '../../../api/overview/health.ts'
+import { drainCheckId, drainIdOf } from '../../../model/catalog/drain-check.ts'
 import { hasFailed, isAlive, isServer } from '../facts.ts'
 import type { Unchecked } from '../finding.ts'
 import { type NextExpiry, readNextExpiry } from './expiry.ts'
@@ -53,8 +54,8 @@ export interface Status {
   FailingNodes?: { Name: string; Status: Severity; Checks: FailedCheck[] }[]
   /** Set if more checks fail than the 1,000 that the servers list, so that further nodes may be failing or drained. */
   IsTruncated?: true
-  /** The nodes and instances in maintenance. `ServiceID` is "" for a node. */
-  Drains?: { Node: string; ServiceID: string; Since?: string | undefined }[]
+  /** The nodes and instances that are in maintenance or, with a `DrainID`, drained. `ServiceID` is "" for a node. */
+  Drains?: { Node: string; ServiceID: string; Since?: string | undefined; DrainID?: string }[]
   Certificate?: NextExpiry | undefined
   /** `Time` is "" if no backup has succeeded. Absent if none are scheduled. */
   Backup?: { Status: Severity; Time: string; Error: string }
@@ -194,6 +195,10 @@ function failuresOf({
       Status: conditionOf(checks) === 'warning' ? 'warning' : 'critical',
       Checks: checksOf(causesOf(checks)),
     })),
-    Drains: maintenance.planned.checks.map(({ Node, ServiceID, Time }) => ({ Node, ServiceID, Since: Time })),
+    Drains: maintenance.planned.checks.flatMap(({ Node, CheckID, ServiceID, Time }) => {
+      const DrainID = drainIdOf(CheckID)
+      const isOfSidecar = DrainID !== undefined && CheckID !== drainCheckId(DrainID)
+      return isOfSidecar ? [] : { Node, ServiceID, Since: Time, ...(DrainID && { DrainID }) }
+    }),
   }
 }

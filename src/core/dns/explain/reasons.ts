@@ -10,6 +10,7 @@ import {
   type DnsInstance,
   type DnsReason,
 } from '../../../model/catalog/dns-explanation.ts'
+import { drainIdOf } from '../../../model/catalog/drain-check.ts'
 import { type HealthCheck, NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../../model/catalog/health.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import type { ServiceQuery } from '../../../model/catalog/prepared-query.ts'
@@ -159,9 +160,12 @@ function absenceReason(answer: Answer, datacenter: string, scene: Scene, node: s
 const isMaintenance = ({ CheckID }: HealthCheck) =>
   CheckID === NODE_MAINTENANCE || CheckID.startsWith(SERVICE_MAINTENANCE_PREFIX)
 
+const isDrain = ({ CheckID }: HealthCheck) => drainIdOf(CheckID) !== undefined
+
 function healthReason(instance: CheckServiceNode, rule: HealthRule): DnsReason | undefined {
   const failing = (instance.Checks ?? []).filter((check) => !isHealthy({ ...instance, Checks: [check] }, rule))
   const reasons = failing.map((check): DnsReason => {
+    if (isDrain(check)) return 'drained'
     if (isMaintenance(check)) return check.ServiceID === '' ? 'node-maintenance' : 'service-maintenance'
     if (check.Status !== 'critical') return 'warning'
     return check.ServiceID === '' ? 'node-check' : 'service-check'
@@ -178,7 +182,7 @@ function describe({ Node, Service, Checks }: CheckServiceNode): DnsInstance {
     Address: Service.Address || Node.Address,
     Port: Service.Port,
     Checks: failing.slice(0, CHECKS_MAX).map((check) => {
-      const text = isMaintenance(check) ? check.Notes : check.Output
+      const text = isMaintenance(check) && !isDrain(check) ? check.Notes : check.Output
       const Output = text.length > OUTPUT_CHARS_MAX ? `${text.slice(0, OUTPUT_CHARS_MAX)}...` : text
       return { CheckID: check.CheckID, Status: check.Status, Output }
     }),

@@ -43,6 +43,7 @@ import {
   services,
   servicesById,
 } from '../../store/catalog/catalog-reads.ts'
+import { drainHolding } from '../../store/catalog/drain-records.ts'
 import { overwriteOps } from '../../store/catalog/overwrite.ts'
 import { serviceAllowance } from '../../store/catalog/stored-nesting.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
@@ -89,6 +90,8 @@ export const catalogMethods = withPeerReads({
     propose(txn, args, authorizer, env) {
       if (!args.Node) throw refused('Must provide node')
       vetDeregistration(txn, authorizer, args)
+      // Consul's agents delete every check that they do not know at each full sync, and repeat a sync that fails.
+      if (!args.ServiceID && drainHolding(txn, { ...args, CheckID: args.CheckID ?? '' })) return { response: DONE }
       const body: DeregisterRequest = args.Datacenter ? args : { ...args, Datacenter: env.datacenter }
       return { command: { type: 'Deregister', body } }
     },
@@ -261,7 +264,8 @@ function registration(
     Datacenter: args.Datacenter || datacenter,
     Service: service,
     Check: null,
-    Checks: checks === null ? null : checks.map((check) => checkOf(check, args.Node)),
+    // A caller that writes back what it has read sends the checks of drains too.
+    Checks: checks?.map((check) => checkOf(check, args.Node)).filter((check) => !drainHolding(txn, check)) ?? null,
   }
 }
 

@@ -11,6 +11,7 @@ import { NANOS_PER_MS } from '../../../base/text/units.ts'
 import { EXTERNAL_NODE_META, NOT_RUN_YET } from '../../../model/catalog/agentless.ts'
 import { NO_PROXY, type NodeService, type RegisterRequest } from '../../../model/catalog/catalog.ts'
 import { checkType } from '../../../model/catalog/check-settings.ts'
+import { drainIdOf } from '../../../model/catalog/drain-check.ts'
 import {
   type HealthCheck,
   NO_DEFINITION,
@@ -87,7 +88,9 @@ export function sharedNodeMethods(configured: string | undefined): Pick<MethodTa
           const check = checkOfService(given, given.CheckID, service)
           checks.set(fold(check.CheckID), checkOf(txn, node, check, authorizer))
         }
-        const others = checksOf(txn, node, service.ID).filter(({ CheckID }) => !checks.has(fold(CheckID)))
+        const others = checksOf(txn, node, service.ID).filter(
+          ({ CheckID }) => !checks.has(fold(CheckID)) && drainIdOf(CheckID) === undefined,
+        )
         const [kept, removed] = args.ReplaceChecks ? [[], others] : [others, []]
         limitChecks(checks.size + kept.length)
         // A check's row has copies of its service's ID, name and tags.

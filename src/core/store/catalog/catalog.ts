@@ -31,6 +31,8 @@ import { destroySession } from '../kv/session.ts'
 import { addInstanceToGateways, removeInstanceFromGateways } from '../mesh/gateway-services.ts'
 import { freeVirtualIp, withVirtualIps } from '../mesh/virtual-ip.ts'
 import { writableCatalogOf } from '../peering/imported.ts'
+import { drainHolding } from './drain-records.ts'
+import { drainNode, drainService, moveDrains } from './drains.ts'
 import { deleteCheck, ensureCheck, type RaisedNodes } from './health.ts'
 import { metadataError } from './metadata.ts'
 import { changesNode, matchesRegistration, nodeOf, sameNode, sameService, storedWeights } from './same.ts'
@@ -60,8 +62,10 @@ export function* applyDeregister(all: WriteTxn, index: Index, body: DeregisterRe
     if (hasCaseMismatchedCheck(txn, body.Node, body.ServiceID))
       return { kind: 'failed', message: 'Missing service registration' }
     yield* deleteService(txn, index, body.Node, body.ServiceID)
-  } else if (body.CheckID) yield* deleteCheck(txn, index, body.Node, body.CheckID)
-  else yield* deleteNode(txn, index, body.Node)
+  } else if (body.CheckID) {
+    const isHeld = drainHolding(all, { ...body, CheckID: body.CheckID }) !== undefined
+    if (!isHeld) yield* deleteCheck(txn, index, body.Node, body.CheckID)
+  } else yield* deleteNode(txn, index, body.Node)
   return { kind: 'done' }
 }
 
@@ -123,13 +127,17 @@ export function* ensureNode(txn: WriteTxn, index: Index, wanted: Node): Slices<s
         return `Error while renaming Node ID: ${subject}: ${conflict}`
       }
     }
-    if (before !== undefined && renames) yield* deleteNode(txn, index, before.Node)
+    if (before !== undefined && renames) {
+      yield* deleteNode(txn, index, before.Node)
+      if (!wanted.PeerName) yield* moveDrains(txn, index, before.Node, wanted.Node)
+    }
   }
   before ??= txn.get('nodes', nodeKey(wanted.Node))
   if (before !== undefined && sameNode(before, wanted)) return undefined
   txn.put('nodes', { ...wanted, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
   raiseNodeIndexes(txn, index, wanted.Node)
   yield* raiseServicesOfNode(txn, index, wanted.Node)
+  if (!wanted.PeerName) yield* drainNode(txn, index, wanted.Node)
   return undefined
 }
 
@@ -181,6 +189,7 @@ export function* ensureService(
   raiseTableIndex(txn, 'services', index)
   raiseServiceIndexes(txn, index, service)
   raiseNodeIndexes(txn, index, nodeName)
+  if (!service.PeerName) yield* drainService(txn, index, nodeName, service)
   return undefined
 }
 

@@ -12,6 +12,8 @@ import { raiseTableIndex, setTableIndex } from '../engine/table-indexes.ts'
 import { checkKey, checkPrefix, nodeKey, serviceKey } from '../engine/tables.ts'
 import { ROW_WRITE } from '../engine/write-costs.ts'
 import { destroySession } from '../kv/session.ts'
+import { raiseSystemMetadataIndex } from '../system-metadata.ts'
+import { drainHolding } from './drain-records.ts'
 import { sameCheck } from './same.ts'
 import { kindIndexKey, raiseServiceIndexes, raiseServicesOfNode, serviceIndexKey } from './service-indexes.ts'
 
@@ -52,7 +54,7 @@ export function* ensureCheck(
   if (check.Status === 'critical') yield* destroySessions(txn, index, check)
   if (isSame) return undefined
   txn.put('checks', check)
-  setTableIndex(txn, 'checks', index)
+  raiseCheckIndexes(txn, index, check)
   return undefined
 }
 
@@ -76,9 +78,15 @@ export function* deleteCheck(
     if (service !== undefined) raiseTableIndex(txn, kindIndexKey(service.Service.Kind), index)
   }
   txn.delete('checks', key)
-  setTableIndex(txn, 'checks', index)
+  raiseCheckIndexes(txn, index, check)
   if (txn.slice.full(ROW_WRITE)) yield
   yield* destroySessions(txn, index, check)
+}
+
+/** The list of drains says which of them have their check. */
+function raiseCheckIndexes(txn: WriteTxn, index: Index, check: HealthCheck): void {
+  setTableIndex(txn, 'checks', index)
+  if (drainHolding(txn, check) !== undefined) raiseSystemMetadataIndex(txn, index)
 }
 
 /** A service that the command adds later raises its own indexes. */

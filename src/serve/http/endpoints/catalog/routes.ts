@@ -30,6 +30,7 @@ import {
   services,
 } from './catalog.ts'
 import { coordinateDatacenters, coordinateNode, coordinateNodes, coordinateUpdate } from './coordinate.ts'
+import { drains, stopDrain } from './drains.ts'
 import { checksInState, connectHealth, ingressHealth, nodeChecks, serviceChecks, serviceHealth } from './health.ts'
 import { queries, query } from './query.ts'
 
@@ -70,6 +71,44 @@ export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
     parameters: ['dc', 'service', 'node', 'service-id'],
     response: 'Monitors',
   }),
+  {
+    path: '/v1/drains',
+    handler: drains,
+    bodyLimit: SMALL_BODY,
+    methods: {
+      GET: {
+        summary: 'List the drains',
+        permission: viaRpc('Drain.List'),
+        parameters: [...BLOCKING_PARAMS, 'node', 'service'],
+        response: 'Drain[]',
+        headers: CONSISTENCY_HEADERS,
+        blocking: true,
+      },
+      POST: {
+        summary: 'Drain instances or a node, which takes them out of service',
+        permission: viaRpc('Drain.Start'),
+        parameters: ['dc'],
+        body: 'DrainRequest',
+        response: 'StartedDrains',
+        statuses: {
+          404: { description: 'Nothing in the catalog matches', response: 'text' },
+          409: { description: 'A service would lose its last healthy instance; set Force', response: 'text' },
+        },
+      },
+    },
+  },
+  {
+    path: '/v1/drains/{id}',
+    handler: stopDrain,
+    methods: {
+      DELETE: {
+        summary: 'Stop a drain',
+        permission: viaRpc('Drain.Stop'),
+        parameters: ['dc'],
+        statuses: { 404: { description: 'There is no such drain', response: 'text' } },
+      },
+    },
+  },
   workerGet('/v1/catalog/datacenters', counted('catalog_datacenters', datacenters), {
     summary: 'List datacenters, nearest first',
     permission: NO_PERMISSION,

@@ -11,6 +11,8 @@ export const PARAMETER_NOTES: Readonly<Record<string, string>> = {
   'PUT /v1/catalog/renew/{check}?node': "Name of the check's node; required",
   'GET /v1/catalog/monitors?node': 'Return only the checks of this node',
   'GET /v1/catalog/monitors?service': 'Return only the checks of this service',
+  'GET /v1/drains?node': 'Return only the drains of this node and of its instances',
+  'GET /v1/drains?service': 'Return only the drains of the instances of this service',
   'GET /v1/operator/top?node': 'Report only on the server of this name',
   'GET /v1/internal/ui/health-history?node': 'Return only the checks of this node and its services',
   'GET /v1/internal/ui/health-history?service': 'Return only the checks of this service, its proxies and their nodes',

@@ -130,6 +130,33 @@ export const CATALOG_SCHEMAS = {
   GatewayService: row(gatewayService, {
     optional: ['Port', 'Protocol', 'Hosts', 'CAFile', 'CertFile', 'KeyFile', 'SNI', 'FromWildcard', 'ServiceKind'],
   }),
+  Drain: object({
+    ID: string,
+    Node: string,
+    ServiceID: string,
+    ServiceName: string,
+    Reason: string,
+    Author: string,
+    AccessorID: string,
+    StartedAt: time,
+    EndsAt: orNull(time),
+    Registered: boolean,
+  }),
+  DrainRequest: body(
+    {
+      Node: string,
+      ServiceName: string,
+      ServiceID: string,
+      Tag: string,
+      Reason: string,
+      Author: string,
+      Duration: requestDuration,
+      Force: boolean,
+      DryRun: boolean,
+    },
+    ['Reason'],
+  ),
+  StartedDrains: object({ Drains: list(ref('Drain')), LastHealthy: list(string) }),
   Monitors: object({ Monitors: list(ref('Monitor')), Truncated: boolean }),
   Monitor: object({
     Node: string,

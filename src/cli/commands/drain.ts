@@ -1,0 +1,199 @@
+/** `consul drain`: takes instances and nodes out of service through any agent. Consul lacks it. */
+import { userInfo } from 'node:os'
+import { ApiError, type Consul, type Drain } from '../../api/index.ts'
+import { withAgent } from '../client.ts'
+import { command, fail, group, type Io } from '../command.ts'
+import { boolFlag, FORMAT, stringFlag } from '../flag-kinds.ts'
+import { HTTP_FLAGS } from '../http-flags.ts'
+import { listed, printColumns, printJson } from '../terminal.ts'
+
+const NEEDS_FORCE_EXIT_CODE = 2
+const SELECTORS = ['service', 'node', 'id', 'tag'] as const
+
+type Selection = { [Name in (typeof SELECTORS)[number] | 'format']?: string | undefined }
+
+const drain = group(
+  'consul drain <subcommand> [options] [args]',
+  `Takes instances and nodes out of service, through any agent. A drained instance stays registered and keeps its sessions, but DNS, health queries and proxies no longer use it.
+
+    $ consul drain start -service=web -node=app-1 -reason="bad disk" -for=2h
+    $ consul drain list
+    $ consul drain stop -service=web -node=app-1`,
+)
+
+const start = command({
+  usage: 'consul drain start [options]',
+  about: `Drains the instances that the options select now, with their sidecars. With -node alone, it drains the node and everything on it. It requires service:write, or node:write for a node.
+
+A drain lasts until it is stopped or its time is up, also if its target is deregistered and returns. If a service would lose its last healthy instance, nothing is drained and the exit code is 2.
+
+    $ consul drain start -service=web -node=app-1 -reason="bad disk" -for=2h
+    $ consul drain start -service=web -tag=canary -reason="error rate" -dry-run
+    $ consul drain start -node=app-1 -reason="kernel update"`,
+  flags: [
+    ...HTTP_FLAGS,
+    FORMAT,
+    stringFlag('author', 'Name to record as the author. Defaults to the name of your user account.'),
+    boolFlag('dry-run', 'Show what would be drained, and change nothing.'),
+    stringFlag('for', 'End the drain after this time, such as 30m or 2h. By default it lasts until it is stopped.'),
+    boolFlag('force', 'Drain even the last healthy instance of a service, or a target that is not registered now.'),
+    stringFlag('id', 'Select the instances with this service ID. Requires -service or -node.'),
+    stringFlag('node', 'Select the instances on this node or, without -service and -id, the node itself.'),
+    stringFlag('reason', 'Why it is drained. Required.'),
+    stringFlag('service', 'Select the instances of the service with this name.'),
+    stringFlag('tag', 'Select the instances with this tag. Requires -service.'),
+  ],
+  async run(io, flags, args) {
+    const { service, node, id, tag, reason, force, 'dry-run': isDryRun } = flags
+    const problem = usageProblem(flags, args)
+    if (problem !== undefined) return fail(io, problem)
+    if (!service && !node) return fail(io, 'Must specify -service or -node')
+    if (!reason) return fail(io, 'Must specify -reason, so that others know why it is drained')
+    const selection = { ServiceName: service, Node: node, ServiceID: id, Tag: tag }
+    const terms = { Reason: reason, Author: flags.author ?? accountName(io), Duration: flags.for }
+    return withAgent(io, flags, 'Error starting the drain', async (consul) => {
+      try {
+        const started = await consul.drains.start({ ...selection, ...terms, Force: force, DryRun: isDryRun })
+        if (flags.format === 'json') printJson(io, started)
+        else for (const each of started.Drains) printStarted(io, each)
+        if (started.LastHealthy.length === 0) return 0
+        const names = started.LastHealthy.map((name) => name || 'a service that the token may not read').join(', ')
+        io.err(listed(io, `No healthy instance of ${names} would remain.${force ? '' : ' This needs -force.'}`))
+        return force ? 0 : NEEDS_FORCE_EXIT_CODE
+      } catch (error) {
+        if (!(error instanceof ApiError) || (error.status !== 409 && error.status !== 404)) throw error
+        const advice = error.status === 409 ? 'Nothing was drained. Use -force to drain anyway.' : NO_MATCH_ADVICE
+        io.err(`Error starting the drain: ${error.body.trim()}. ${advice}`)
+        return error.status === 409 ? NEEDS_FORCE_EXIT_CODE : 1
+      }
+    })
+  },
+})
+
+const NO_MATCH_ADVICE =
+  '-service takes a name, and -id the ID of an instance. To drain a node before it registers, add -force; for an instance, also give -node, -service and -id.'
+
+const list = command({
+  usage: 'consul drain list [options]',
+  about: 'Lists the drains of the instances and nodes that the token may read.',
+  flags: [
+    ...HTTP_FLAGS,
+    FORMAT,
+    stringFlag('node', 'List only the drains of this node and of its instances.'),
+    stringFlag('service', 'List only the drains of the instances of this service.'),
+  ],
+  async run(io, flags, args) {
+    const problem = usageProblem(flags, args)
+    if (problem !== undefined) return fail(io, problem)
+    return withAgent(io, flags, 'Error listing the drains', async ({ drains }) => {
+      const { value } = await drains.list({ node: flags.node, service: flags.service, stale: flags.stale })
+      if (flags.format === 'json') printJson(io, value)
+      else if (value.length === 0) io.err('No drains match the given query.')
+      else printColumns(io, [HEADER, ...value.map(rowOf)])
+      return 0
+    })
+  },
+})
+
+const stop = command({
+  usage: 'consul drain stop [options] [DRAIN_ID...]',
+  about: `Stops the drains with these IDs, or those that the options select, whoever started them. The health checks then decide again. A unique prefix of an ID is accepted.
+
+    $ consul drain stop 5f0c1a9e
+    $ consul drain stop -service=web -node=app-1
+    $ consul drain stop -node=app-1`,
+  flags: [
+    ...HTTP_FLAGS,
+    stringFlag('id', 'Select the drains of the instances with this service ID. Requires -service or -node.'),
+    stringFlag('node', 'Select the drains of the instances on this node or, without -service and -id, of the node.'),
+    stringFlag('service', 'Select the drains of the instances of this service.'),
+  ],
+  async run(io, flags, args) {
+    const hasSelection = Boolean(flags.service || flags.node)
+    const problem = usageProblem(flags, [])
+    if (problem !== undefined) return fail(io, problem)
+    if (args.includes('') || (args.length === 0 ? !hasSelection : hasSelection || flags.id))
+      return fail(io, 'Must specify either drain IDs, or -service or -node')
+    return withAgent(io, flags, 'Error stopping the drain', async (consul) => {
+      const { value: all } = await consul.drains.list()
+      const ids = hasSelection ? all.filter(selectedBy(flags)).map(({ ID }) => ID) : args.map((id) => fullId(id, all))
+      if (ids.length === 0) return fail(io, 'No drain matches. "consul drain list" shows all drains.')
+      return stopAll(io, consul, ids, all)
+    })
+  },
+})
+
+async function stopAll(io: Io, { drains }: Consul, ids: readonly string[], all: readonly Drain[]): Promise<number> {
+  let code = 0
+  for (const id of new Set(ids)) {
+    const known = all.find(({ ID }) => ID === id)
+    if (await drains.stop(id)) io.out(listed(io, `Stopped drain ${id}${known ? ` of ${targetOf(known)}` : ''}`))
+    else code = fail(io, `No drain has the ID ${JSON.stringify(id)}. It may have ended already.`)
+  }
+  const stopped = all.filter(({ ID }) => ids.includes(ID))
+  for (const other of all) {
+    if (stopped.includes(other) || !stopped.some((each) => overlap(each, other))) continue
+    io.err(listed(io, `Warning: ${targetOf(other)} is still drained by drain ${other.ID}: ${other.Reason}`))
+  }
+  return code
+}
+
+const same = (a: string, b: string) => a.toLowerCase() === b.toLowerCase()
+
+function overlap(a: Drain, b: Drain): boolean {
+  return same(a.Node, b.Node) && (a.ServiceID === '' || b.ServiceID === '' || same(a.ServiceID, b.ServiceID))
+}
+
+function selectedBy({ service, node, id }: Selection): (drain: Drain) => boolean {
+  const matches = (wanted: string | undefined, actual: string) => wanted === undefined || same(wanted, actual)
+  if (!service && !id) return ({ Node, ServiceID }) => ServiceID === '' && matches(node, Node)
+  return (each) => matches(node, each.Node) && matches(service, each.ServiceName) && matches(id, each.ServiceID)
+}
+
+/** A token may stop a drain that it cannot list, so an unknown ID is passed on. */
+function fullId(prefix: string, all: readonly Drain[]): string {
+  const found = all.filter(({ ID }) => ID.startsWith(prefix.toLowerCase()))
+  if (found.length > 1) throw new Error(`${found.length} drains have an ID that starts with ${JSON.stringify(prefix)}`)
+  return found[0]?.ID ?? prefix
+}
+
+function usageProblem(flags: Selection, args: readonly string[]): string | undefined {
+  // An unset shell variable must not widen the selection.
+  const empty = SELECTORS.find((name) => flags[name] === '')
+  if (empty !== undefined) return `-${empty} needs a value`
+  if (args.length > 0) return `Too many arguments (expected 0, got ${args.length})`
+  return [undefined, 'pretty', 'json'].includes(flags.format) ? undefined : `Unknown format: ${flags.format}`
+}
+
+function accountName({ env }: Io): string {
+  try {
+    return env.SUDO_USER || userInfo().username
+  } catch {
+    // The user ID of a container may have no account.
+    return ''
+  }
+}
+
+function targetOf({ Node, ServiceID }: Drain): string {
+  return ServiceID === '' ? `node ${Node}` : `${ServiceID}${Node && ` on ${Node}`}`
+}
+
+const inSeconds = (time: string) => time.replace(/\.\d+/, '')
+
+function printStarted(io: Io, drain: Drain): void {
+  const what = `${targetOf(drain)}${drain.EndsAt === null ? '' : ` until ${inSeconds(drain.EndsAt)}`}`
+  io.out(listed(io, drain.ID === '' ? `Would drain ${what}` : `Started drain ${drain.ID} of ${what}`))
+  if (!drain.Registered)
+    io.err(listed(io, `Warning: ${targetOf(drain)} is not in the catalog. The drain applies when it registers.`))
+}
+
+const HEADER = ['ID', 'Node', 'Service', 'Instance', 'Registered', 'Author', 'Started', 'Ends', 'Reason']
+
+function rowOf({ ID, Node, ServiceName, ServiceID, Registered, Author, StartedAt, EndsAt, Reason }: Drain): string[] {
+  const times = [StartedAt, EndsAt ?? ''].map(inSeconds)
+  return [ID, Node, ServiceName, ServiceID, Registered ? 'yes' : 'no', Author, ...times, Reason].map(
+    (cell) => cell || '-',
+  )
+}
+
+export const commands = { drain, 'drain list': list, 'drain start': start, 'drain stop': stop }
