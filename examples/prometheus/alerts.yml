@@ -109,8 +109,13 @@ groups:
     rules:
       - alert: ConsulServiceNoHealthyInstance
         # Only the leader reports. The range bridges an election, so that the alert neither resolves nor starts again.
+        # A service whose instances are all drained or in maintenance has not failed.
         expr: >-
           max by (cluster, service_name) (max_over_time(consul_health_service_instances{status=~"passing|warning"}[1m])) == 0
+          unless (
+            max by (cluster, service_name) (max_over_time(consul_health_service_instances{status="maintenance"}[1m])) > 0
+            unless max by (cluster, service_name) (max_over_time(consul_health_service_instances{status="critical"}[1m])) > 0
+          )
         for: 1m
         labels: { severity: critical }
         annotations: { summary: '{{ $labels.service_name }} has no healthy instance in {{ $labels.cluster }}' }

@@ -124,6 +124,9 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'catalog.register': ({ catalog }) => catalog.register({ Node: 'n', Address: '10.0.0.1' }),
   'catalog.deregister': ({ catalog }) => catalog.deregister({ Node: 'n' }),
   'catalog.renew': ({ catalog }) => catalog.renew('n', 'c', { status: 'warning', note: 'n' }),
+  'drains.start': ({ drains }) => drains.start({ Node: 'n', Reason: 'r' }),
+  'drains.list': ({ drains }) => drains.list({ node: 'n', service: 's' }),
+  'drains.stop': ({ drains }) => drains.stop('d'),
   'catalog.monitors': ({ catalog }) => [
     catalog.monitors({ service: 's' }),
     catalog.monitors({ node: 'n', serviceId: 's' }),

@@ -118,7 +118,8 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Agentless.Maintenance': requires('service:write'),
   'Agentless.Instances': { ...requires('service:read'), ...filters('service:read') },
 
-  'Drain.Start': requires('node:write', 'service:write'),
+  // Its reply names only the nodes and services that the token may read.
+  'Drain.Start': { ...requires('node:write', 'service:write'), ...filters('node:read') },
   'Drain.Stop': requires('node:write', 'service:write'),
   'Drain.List': INSTANCES,
 

@@ -2,10 +2,12 @@
  * Tests that every method checks exactly the permissions listed in core/acl/required-permissions.ts, and denies or filters without
  * them. Handlers are tested against a running agent, in test/e2e/acl/endpoint-permissions.test.ts.
  */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { aCheck, aRegistration, aService, aSession, makeCluster } from '../../../test/support/cluster.ts'
 import type { AclAuthMethod, AclBindingRule, AclPolicy, AclRole, AclToken } from '../../model/acl/acl.ts'
+import { NO_DRAIN_ORDER } from '../../model/catalog/drain.ts'
 import { NO_DEFINITION } from '../../model/catalog/health.ts'
 import { NO_QUERY, type PreparedQuery } from '../../model/catalog/prepared-query.ts'
 import { SHARED_NODE_DEFAULT } from '../../model/catalog/shared-node.ts'
@@ -64,6 +66,9 @@ const SHARED_SERVICE = {
   ReplaceChecks: false,
 }
 
+const DRAIN = { ...NO_DRAIN_ORDER, Node: SECRET, Reason: SECRET, Force: true }
+const DRAINS = [DRAIN, { ...DRAIN, ServiceName: SECRET }]
+
 /** A cluster with one object of each readable kind, all with the same name. */
 function withData() {
   const cluster = makeCluster({ applied: 9 })
@@ -101,11 +106,18 @@ function withData() {
     body: [{ Node: SECRET, Segment: '', Coord: { Vec: [0], Error: 1, Adjustment: 0, Height: 0 } }],
   })
   const session = cluster.call('Session.Apply', { Op: 'create', Session: aSession({ Node: SECRET, Name: SECRET }) })
+  // Their targets are absent, so that other reads still find healthy instances.
+  const absent = [
+    { ...DRAIN, Node: 'absent' },
+    { ...DRAIN, ServiceName: SECRET, ServiceID: 'absent' },
+  ]
+  const drains = absent.map((order) => cluster.call('Drain.Start', order).Drains[0]!.ID)
   const { AccessorID } = cluster.call('ACL.TokenSet', { ACLToken: { ...TOKEN, Description: SECRET } })
   return {
     cluster,
     ids: {
       session,
+      drains,
       applied: cluster.store.applied,
       token: AccessorID,
       query: cluster.call('PreparedQuery.Apply', { Op: 'create', Query: query({ Token: UUID }) }),
@@ -190,6 +202,9 @@ const SAMPLES: Samples = {
   'Agentless.Maintenance': () => [true, false].map((Enable) => ({ ...SHARED, Enable, Reason: '' })),
   'Agentless.Instances': () =>
     [SECRET, ''].map((ServiceID) => ({ ...SHARED, ServiceID, ServiceName: SECRET, WithChecks: true })),
+  'Drain.Start': () => DRAINS,
+  'Drain.Stop': ({ drains }) => drains.map((ID) => ({ ID })),
+  'Drain.List': () => [{ Node: '', ServiceName: '' }],
   'Session.Apply': ({ session }) => [
     { Op: 'create', Session: aSession({ Node: SECRET }) },
     { Op: 'destroy', Session: aSession({ ID: session }) },

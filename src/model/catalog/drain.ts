@@ -62,6 +62,18 @@ export interface DrainOrder extends DrainTarget {
   DryRun: boolean
 }
 
+export const NO_DRAIN_ORDER: DrainOrder = {
+  Node: '',
+  ServiceID: '',
+  ServiceName: '',
+  Tag: '',
+  Reason: '',
+  Author: '',
+  Duration: 0,
+  Force: false,
+  DryRun: false,
+}
+
 export interface DrainStartRequest extends DrainOrder, WriteRequest, ToDatacenter {}
 
 export interface DrainStartReply {

@@ -66,6 +66,8 @@ const SAMPLES: Record<string, Sample> = {
   'PUT /v1/catalog/deregister': { body: { Node: NAME, ServiceID: 'spare' } },
   'PUT /v1/catalog/renew/': { end: 'lease?node=external' },
   'GET /v1/catalog/monitors': { end: '?node=external' },
+  'POST /v1/drains': { body: { ServiceName: NAME, Reason: 'test', DryRun: true } },
+  'DELETE /v1/drains/': { end: '{drain}' },
   'GET /v1/catalog/gateway-services/': { end: GATE },
   'GET /v1/health/state/': { end: 'any' },
   'PUT /v1/config': { body: entry },
@@ -195,6 +197,8 @@ suite('endpoint permissions', () => {
     await manage('PUT', '/v1/config', { Kind: 'exported-services', Name: 'default', Services })
     await manage('PUT', `/v1/event/fire/${NAME}`, '')
     await manage('PUT', `/v1/connect/intentions/exact${intentionQuery}`, { Action: 'allow' })
+    const drain = { Node: NAME, ServiceName: NAME, ServiceID: 'absent', Reason: 'test', Force: true }
+    ids.drain = JSON.parse((await send(MANAGEMENT, 'POST', '/v1/drains', drain)).body).Drains[0].ID
     ids.session = (await manage('PUT', '/v1/session/create', { Node: NAME, Checks: [] })).ID
     ids.spare = (await manage('PUT', '/v1/session/create', { Node: NAME, Checks: [] })).ID
     ids.query = (await manage('POST', '/v1/query', query)).ID

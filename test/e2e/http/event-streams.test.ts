@@ -35,6 +35,8 @@ const NO_CHANGE = [
   ...['/v1/peerings', '/v1/peering/', '/v1/internal/ui/exported-services', '/v1/imported-services'],
   // No backups are scheduled.
   '/v1/operator/backups',
+  // Nothing is drained.
+  '/v1/drains',
   // No gate is set.
   ...['/v1/operator/features', '/v1/operator/feature/'],
 ]

@@ -3,6 +3,8 @@
  * rows that reads join: few names, so that instances are renamed, checks move, and gateways match.
  */
 
+import { stopCommand } from '../../../src/core/methods/catalog/drain.ts'
+import { storedDrains } from '../../../src/core/store/catalog/drain-records.ts'
 import type { ReadTxn } from '../../../src/core/store/engine/rows.ts'
 import { gatesCommand } from '../../../src/core/store/feature-gates.ts'
 import { ROOTS_INDEX_KEY } from '../../../src/core/store/mesh/connect-ca.ts'
@@ -54,6 +56,16 @@ function catalogChange(gen: CommandGenerator): Command {
   if (gen.chance(0.2)) return { type: 'Deregister', body: { ...where, ...gen.one([{ ServiceID }, { CheckID }, {}]) } }
   const part = gen.mostly({ Service: instance(gen) } as object, [{ Check }, { Check }, { SkipNodeUpdate: false }], 0.5)
   return { type: 'Register', body: { ...node, ...part } }
+}
+
+function drainChange(gen: CommandGenerator, state: ReadTxn): Command {
+  const stored = [...storedDrains(state)]
+  if (stored.length > 0 && gen.chance(0.4)) return stopCommand(state, 'dc1', [gen.one(stored)])
+  const instance = { ServiceName: gen.one(MESH_SERVICES), ServiceID: gen.one(['a', 'b', 'c']) }
+  const target = { Node: gen.one(['n1', 'n2']), ...gen.mostly(instance, [{ ServiceName: '', ServiceID: '' }]) }
+  const ID = `00000000-0000-4000-8000-${String(state.tableIndex('system-metadata')).padStart(12, '0')}`
+  const drain = { ...target, ID, Reason: 'test', Author: gen.one(['a', 'b']), AccessorID: '', StartedAt: 1, EndsAt: 0 }
+  return { type: 'Txn', body: { Ops: null, Drains: { Start: [drain], Force: gen.chance(0.7), Stop: [] } } }
 }
 
 function meshEntry(gen: CommandGenerator): Command {
@@ -192,6 +204,7 @@ export const MIXTURES: readonly (readonly Maker[])[] = [
   [configEntry, configEntry, configEntry, intention, caChange, featureGate],
   [register, register, deregister, txn, catalogChange, session, query, coordinates, keyCommand],
   [register, deregister, configEntry, configEntry, meshEntry, intention, peerings, federationState, systemMetadata],
+  [catalogChange, catalogChange, catalogChange, drainChange],
 ]
 
 /** The first commands of a leader, as far as they affect later ones. */

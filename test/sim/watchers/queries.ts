@@ -146,6 +146,7 @@ export const QUERIES: { [M in Method]?: (gen: Gen) => Partial<Args<M>> } = {
     ServiceName: gen.mostly('', MESH_SERVICES, 0.5),
     WithChecks: gen.chance(0.5),
   }),
+  'Drain.List': (gen) => ({ Node: gen.one(['', 'n1']), ServiceName: gen.one(['', 'web']) }),
   'Coordinate.ListNodes': none,
   'Coordinate.Node': (gen) => ({ Node: node(gen) }),
   'Session.Get': (gen) => ({ SessionID: gen.one(names.SESSIONS) }),

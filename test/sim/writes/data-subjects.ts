@@ -1,4 +1,5 @@
 /** Keys, sessions, the catalog, leases and prepared queries. */
+import { type ListedDrain, NO_DRAIN_ORDER } from '../../../src/model/catalog/drain.ts'
 import { NO_DEFINITION } from '../../../src/model/catalog/health.ts'
 import { NO_QUERY } from '../../../src/model/catalog/prepared-query.ts'
 import { SHARED_NODE_DEFAULT } from '../../../src/model/catalog/shared-node.ts'
@@ -183,6 +184,26 @@ const agentApi: Subject = {
   ],
 }
 
+const DRAINED = ['drained-a', 'drained-b']
+const addDrainable = (Node: string) => () =>
+  call('Catalog.Register', aRegistration({ Node, Service: aService({ Service: 'drainable' }) }))
+const withoutTimes = ({ Drains }: { Drains: ListedDrain[] }) => Drains.map(({ Node, Reason }) => ({ Node, Reason }))
+
+const drains: Subject = {
+  setUp: DRAINED.map(addDrainable),
+  reads: [call('Drain.List', { Node: '', ServiceName: 'drainable' }, withoutTimes)],
+  writes: [
+    (c) => {
+      const order = { ...NO_DRAIN_ORDER, Node: c.pick(DRAINED), ServiceName: 'drainable', Reason: `${c.serial()}` }
+      return call('Drain.Start', order, withoutTimes)
+    },
+    (c) => {
+      const read = c.earlier('Drain.List')
+      return call('Drain.Stop', (replyOf) => ({ ID: replyOf(read).Drains[0]?.ID ?? 'none' }))
+    },
+  ],
+}
+
 const query = (c: Choices) => {
   const Service = { ...NO_QUERY.Service, Service: `service-${c.serial()}` }
   return { ...NO_QUERY, Name: c.pick(['a', 'b', 'c']), Service }
@@ -201,4 +222,15 @@ const queries: Subject = {
   ],
 }
 
-export const DATA_SUBJECTS = { keys, versions, retention, sessions, catalog, leases, heartbeats, agentApi, queries }
+export const DATA_SUBJECTS = {
+  keys,
+  versions,
+  retention,
+  sessions,
+  catalog,
+  leases,
+  heartbeats,
+  agentApi,
+  drains,
+  queries,
+}

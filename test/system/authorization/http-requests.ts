@@ -169,6 +169,11 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
       ? { service: i.service(), ...maybe(i, 'node', i.node()) }
       : { node: i.node(), ...maybe(i, 'service-id', i.serviceId()) },
   }),
+  'POST /v1/drains': (i) => ({
+    body: { ...i.pick([{ Node: i.node() }, { ServiceName: i.service() }]), Reason: 'test', DryRun: true },
+  }),
+  'GET /v1/drains': (i) => ({ query: maybe(i, 'node', i.node()) }),
+  'DELETE /v1/drains/': () => ({ rest: 'none' }),
   'PUT /v1/txn': (i) => ({ body: i.some(3, () => operationBody(i.operation())) }),
   'GET /v1/catalog/nodes': (i) => ({ query: selecting(i, 'Meta.k') }),
   'GET /v1/catalog/services': (i) => ({ query: selecting(i, 'ServiceMeta.k', 'NodeMeta.k') }),

@@ -2,6 +2,7 @@
 
 import type { AclAuthMethod, AclBindingRule, AclPolicy, AclRole, AclToken } from '../../../src/model/acl/acl.ts'
 import { NODE_PROBE_DEFAULTS } from '../../../src/model/catalog/agentless.ts'
+import { NO_DRAIN_ORDER } from '../../../src/model/catalog/drain.ts'
 import { NO_DEFINITION } from '../../../src/model/catalog/health.ts'
 import { NO_PEERING } from '../../../src/model/peering/peering.ts'
 import type { Args, Method } from '../../../src/model/rpc.ts'
@@ -178,6 +179,14 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'Agentless.RegisterCheck': (i) => ({ Node: SHARED, Check: lease(i) }),
   'Agentless.Deregister': (i) => ({ ServiceID: '', CheckID: '', ...i.deregistration(), Node: SHARED }),
   'Agentless.Maintenance': (i) => ({ Node: SHARED, ServiceID: i.serviceId(), Enable: i.chance(0.7), Reason: '' }),
+  'Drain.Start': (i) => ({
+    ...NO_DRAIN_ORDER,
+    ...i.pick([{ Node: i.node() }, { ServiceName: i.service() }, { Node: i.node(), ServiceID: i.serviceId() }]),
+    Reason: 'test',
+    DryRun: true,
+  }),
+  'Drain.Stop': () => ({ ID: 'none' }),
+  'Drain.List': (i) => ({ Node: i.pick(['', i.node()]), ServiceName: i.pick(['', i.service()]) }),
   'Agentless.Instances': (i) => ({
     Node: SHARED,
     ServiceID: i.pick(['', i.serviceId()]),

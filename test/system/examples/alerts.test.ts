@@ -83,6 +83,11 @@ const FAULTS: [alerts: string[], series: Record<string, string>][] = [
   [['ConsulPeeringDown'], { 'consul_peering_healthy peer_name="east"': steady(0) }],
   [['ConsulServiceNoHealthyInstance'], { [web('passing')]: '2+0x20 0+0x9', [web('critical')]: '0+0x20 2+0x9' }],
   [[], { [web('passing')]: steady(0), [web('warning')]: steady(1) }],
+  [[], { [web('passing')]: steady(0), [web('maintenance')]: steady(2), [web('critical')]: steady(0) }],
+  [
+    ['ConsulServiceNoHealthyInstance'],
+    { [web('passing')]: steady(0), [web('maintenance')]: steady(1), [web('critical')]: steady(1) },
+  ],
   // Elections: one during an outage, one with a former leader that cannot be scraped, and one that does not end.
   [['ConsulServiceNoHealthyInstance'], { [web('passing')]: '0+0x29 stale', [web('passing', 'b')]: '_x30 0' }],
   [[], { [web('passing')]: '0+0x26', [web('passing', 'b')]: '_x28 2+0x2' }],

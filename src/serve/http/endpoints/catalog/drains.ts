@@ -1,6 +1,12 @@
 /** `/v1/drains`: takes instances and nodes out of service through any agent. Consul does not have it. */
 import type { HttpResponse } from '../../../../host/host.ts'
-import { type Drain, type DrainOrder, drainOrderError, type ListedDrain } from '../../../../model/catalog/drain.ts'
+import {
+  type Drain,
+  type DrainOrder,
+  drainOrderError,
+  type ListedDrain,
+  NO_DRAIN_ORDER,
+} from '../../../../model/catalog/drain.ts'
 import { bool, duration, struct, text } from '../../../../wire/json/decode.ts'
 import { readJson } from '../../decode/json-body.ts'
 import { badRequest, HttpError } from '../../framework/errors.ts'
@@ -10,7 +16,6 @@ import { callRpc } from '../../framework/read.ts'
 
 const NAMED_MAX = 10
 const TEXTS = { Node: text, ServiceName: text, ServiceID: text, Tag: text, Reason: text, Author: text }
-const NO_TEXTS = { Node: '', ServiceName: '', ServiceID: '', Tag: '', Reason: '', Author: '' }
 /** Unknown fields are refused, since a misspelled one would widen the selection. */
 const drainOrder = struct<DrainOrder>(
   { ...TEXTS, Duration: duration, Force: bool, DryRun: bool },
@@ -31,7 +36,7 @@ export function drains(exchange: Exchange): HttpResponse | Promise<HttpResponse>
 
 async function start(exchange: Exchange): Promise<HttpResponse> {
   const given = await readJson(exchange, drainOrder, (reason) => badRequest(`Request decode failed: ${reason}`))
-  const order: DrainOrder = { ...NO_TEXTS, Duration: 0, Force: false, DryRun: false, ...given }
+  const order: DrainOrder = { ...NO_DRAIN_ORDER, ...given }
   const problem = drainOrderError(order)
   if (problem !== undefined) throw new HttpError(400, problem)
   const args = { ...order, Datacenter: datacenter(exchange), Token: token(exchange) }

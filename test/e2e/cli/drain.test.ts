@@ -1,0 +1,57 @@
+/** `consul drain` against a dev agent, and what other commands say of a drain. */
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import { type Consul, connect } from '../../../src/api/index.ts'
+import { run } from '../../../src/cli/canned.suite.ts'
+import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
+
+let agent: AgentProcess
+let consul: Consul
+
+/** @returns the exit code and all output */
+async function cli(line: string): Promise<string> {
+  const { code, out, err } = await run(line.split(' '), { env: { CONSUL_HTTP_ADDR: `127.0.0.1:${agent.ports.http}` } })
+  return `${code} ${out}${err}`
+}
+
+before(async () => {
+  agent = await startAgentProcess(['-dev', '-node=a'])
+  consul = connect({ address: `http://127.0.0.1:${agent.ports.http}` })
+  await consul.agent.registerService({ Name: 'web' })
+  await consul.catalog.register({ Node: 'b', Address: '10.0.0.2', Service: { Service: 'web' } })
+  for (let reply = await consul.health.node('a'); reply.value.length === 0; )
+    reply = await consul.health.node('a', { index: reply.meta.index })
+})
+after(() => agent.kill())
+
+test('a drain is offered, started, explained and stopped', async () => {
+  const offer = /^1 .*would register it again.*consul drain start -node=a -id=web -reason=TEXT/s
+  assert.match(await cli('services deregister -node=a -id=web'), offer)
+  assert.equal(await cli('drain start -node=a -id=web -reason=disk -dry-run'), '0 Would drain web on a\n')
+  const started = await cli('drain start -node=a -id=web -reason=disk -author=ann -for=2h')
+  const id = /^0 Started drain (\S+) of web on a until \S+Z\n$/.exec(started)![1]!
+  assert.match(await cli('drain list'), new RegExp(`\n${id} +a +web +web +yes +ann +\\S+Z +\\S+Z +disk\n$`))
+  assert.match(
+    await cli('drain start -service=web -reason=x'),
+    /^2 .*No healthy instance of "web" would remain.*-force/,
+  )
+  assert.match(
+    await cli('maint -disable -service=web'),
+    new RegExp(`stays out of service until "consul drain stop ${id}"`),
+  )
+  assert.match(await cli('status'), /^0 .*Services +none failing.*Drains +drained: web on a\n/s)
+  assert.match(await cli('doctor web.service.consul'), /is drained: 1\n +web on a.*; Drained by ann until \S+: disk/)
+  await cli('drain start -node=a -reason=reboot -force')
+  assert.match(await cli(`drain stop ${id.slice(0, 8)}`), /^0 Stopped drain \S+ of web on a\nWarning: node a is still/)
+  assert.match(await cli('drain stop -node=a'), /^0 Stopped drain \S+ of node a\n$/)
+  assert.equal((await consul.health.service('web', { passing: true })).value.length, 2)
+  assert.match(await cli(`drain stop ${id}`), /^1 No drain has the ID/)
+})
+
+test('a selection that is empty, misspelled or matches nothing drains nothing', async () => {
+  assert.match(await cli('drain start -node=a -service= -reason=x'), /^1 -service needs a value/)
+  assert.match(await cli('drain start -service=wbe -reason=x'), /^1 .*No instance or node in the catalog matches/)
+  const { status, body } = await agent.http('POST', '/v1/drains', '{"Node":"a","Service":"web","Reason":"x"}')
+  assert.match(`${status} ${body}`, /^400 .*unknown field "Service"/)
+  assert.deepEqual((await consul.drains.list()).value, [])
+})
