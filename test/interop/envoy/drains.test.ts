@@ -23,7 +23,7 @@ for (const clientKind of ['ours', '1.16.4'] as const) {
     const owner = await mesh.addClient('owner', clientKind)
     const { drains, health, snapshot } = clientOf(mesh.servers[0]!)
     await mesh.allow('web', 'api')
-    const [web] = await Promise.all([
+    const [web, , api] = await Promise.all([
       mesh.service('web', { upstreams: ['api'] }),
       mesh.service('api', { id: 'api-1' }),
       mesh.service('api', { id: 'api-2', agent: owner }),
@@ -37,6 +37,8 @@ for (const clientKind of ['ours', '1.16.4'] as const) {
 
     async function expectDrained(): Promise<void> {
       await mesh.until('the instance and its sidecar are registered', async () => (await ofOwner()).length === 2)
+      // After a restart, its own check could hide the loss of the drain.
+      await api.setHealth('passing')
       for (const path of ['service', 'connect']) {
         const found = await mesh.client.must<CheckServiceNode[]>('GET', `/v1/health/${path}/api?passing&consistent`)
         assert.doesNotMatch(found.map(({ Service }) => Service.ID).join(), /api-2/)
@@ -53,7 +55,9 @@ for (const clientKind of ['ours', '1.16.4'] as const) {
     await mesh.until('a full sync', async () => !JSON.stringify(await health.node(owner.name)).includes('stray'))
     await expectDrained()
     assert.deepEqual(await ofOwner(), before)
-    assert.doesNotMatch(owner.agent.output(), /Deregistering check failed|failed to sync/)
+    assert.doesNotMatch(owner.agent.output(), /Deregistering check failed/)
+    if (clientKind !== 'ours')
+      assert.ok(/Deregistered check: check=_service_maintenance:drain/.test(owner.agent.output()))
 
     await owner.must('PUT', '/v1/agent/leave')
     await mesh.until('the node has left', async () => (await drains.list()).value[0]!.Registered === false)

@@ -15,13 +15,12 @@ import {
 import type { Command } from '../../../model/command.ts'
 import { NO_TXN_OP, type TxnOp } from '../../../model/txn.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
-import { requireStoredPermission } from '../../acl/denied.ts'
 import { checksOfDrain, findDrain, isInEffect, storedDrains } from '../../store/catalog/drain-records.ts'
 import { lastHealthy, registeredInstance } from '../../store/catalog/drains.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { fold, nodeKey, nodePrefix, serviceKey, serviceNamePrefix } from '../../store/engine/tables.ts'
 import { systemMetadataIndex } from '../../store/system-metadata.ts'
-import { refused, requirePermission } from '../errors.ts'
+import { denied, refused, requirePermission } from '../errors.ts'
 import { type MethodTable, sliced } from '../table.ts'
 import { authorizeNode, authorizeStoredService, storedNodeName } from './acl.ts'
 import { limitName } from './repetition-limits.ts'
@@ -60,7 +59,10 @@ export const drainMethods = {
       const drain = findDrain(txn, fold(ID))
       if (drain === undefined) return { response: { Found: false } }
       const resource = drain.ServiceID === '' ? 'node' : 'service'
-      requireStoredPermission(authorizer, resource, 'write', drain.ServiceName || drain.Node, `drain ID "${drain.ID}"`)
+      const name = drain.ServiceName || drain.Node
+      // The error names the target only to a token that may read it.
+      if (!authorizer.allowed(resource, 'write', name))
+        throw denied(authorizer, resource, 'write', authorizer.allowed(resource, 'read', name) ? name : '')
       return { command: stopCommand(txn, env.datacenter, [drain]) }
     },
     reply: () => ({ Found: true }),
