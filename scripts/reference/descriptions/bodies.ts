@@ -184,6 +184,17 @@ export const BODIES: Partial<Record<SchemaName, Descriptions>> = {
     PeeringToken: 'The token that the peer generated.',
     Meta: META,
   }),
+  DrainRequest: section('Drain request', {
+    Node: 'Alone, it selects the node itself; otherwise the instances on it.',
+    ServiceName: 'Selects the instances of this service.',
+    ServiceID: 'Selects the instances with this ID. Needs `Node` or `ServiceName`.',
+    Tag: 'Selects the instances with this tag. Needs `ServiceName`.',
+    Reason: 'Why it is drained, in one line.',
+    Author: 'Who drains it. It is not verified.',
+    Duration: 'How long the drain lasts; by default until it is stopped.',
+    Force: 'Drains even the last healthy instance, or a target that is named in full and is not registered.',
+    DryRun: 'Only reports what would be drained.',
+  }),
   FeatureGateSetting: section('Feature gate setting', { Enabled: 'Whether the gate is on.' }),
   KeyringRequest: section('Keyring request', {
     Key: 'The gossip key, in base64.',

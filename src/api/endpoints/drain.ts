@@ -1,7 +1,6 @@
 /** Drains, which take instances and nodes out of service through any agent. A Proconsul extension. */
 import type { Drain } from '../../model/catalog/drain.ts'
 import {
-  bodyText,
   type Caller,
   decodeJson,
   expectOk,
@@ -44,17 +43,21 @@ export interface Drains {
   stop(id: string, options?: RequestOptions): Promise<boolean>
 }
 
+/** Each call first asks for the feature, since an agent without the endpoints responds with 404 too. */
 export function makeDrains(caller: Caller): Drains {
   return {
     async start(request, options) {
-      // An agent without the endpoint responds with 404 too.
       await requireFeature(caller, 'drains', options)
       return decodeJson(expectOk(await caller.send('POST', '/v1/drains', options, {}, JSON.stringify(request))))
     },
-    list: (options) => caller.read('/v1/drains', options, { node: options?.node, service: options?.service }),
+    async list(options) {
+      await requireFeature(caller, 'drains', options)
+      return caller.read('/v1/drains', options, { node: options?.node, service: options?.service })
+    },
     async stop(id, options) {
+      await requireFeature(caller, 'drains', options)
       const response = await caller.send('DELETE', `/v1/drains/${encodeURIComponent(id)}`, options)
-      if (response.status === 404 && bodyText(response).startsWith('Unknown drain ID')) return false
+      if (response.status === 404) return false
       expectOk(response)
       return true
     },

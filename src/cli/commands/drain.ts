@@ -95,6 +95,9 @@ const list = command({
   },
 })
 
+const NO_DRAIN =
+  'No drain matches. -node alone selects only the drains of the node itself. "consul drain list" shows all drains.'
+
 const stop = command({
   usage: 'consul drain stop [options] [DRAIN_ID...]',
   about: `Stops the drains with these IDs, or those that the options select, whoever started them. The health checks then decide again. A unique prefix of an ID is accepted.
@@ -117,7 +120,7 @@ const stop = command({
     return withAgent(io, flags, 'Error stopping the drain', async (consul) => {
       const { value: all } = await consul.drains.list()
       const ids = hasSelection ? all.filter(selectedBy(flags)).map(({ ID }) => ID) : args.map((id) => fullId(id, all))
-      if (ids.length === 0) return fail(io, 'No drain matches. "consul drain list" shows all drains.')
+      if (ids.length === 0) return fail(io, NO_DRAIN)
       return stopAll(io, consul, ids, all)
     })
   },

@@ -336,7 +336,7 @@ function* runCheck(context: TxnContext, { Verb, Check }: TxnCheckOp): Slices<Txn
   const key = checkKey(Check.Node, Check.CheckID)
   const before = read.get('checks', key)
   const name = `check ${quoteGo(Check.CheckID)} on node ${quoteGo(Check.Node)}`
-  if (Verb !== 'get' && drainHolding(read, Check) !== undefined)
+  if (Verb !== 'get' && before !== undefined && drainHolding(read, before) !== undefined)
     throw new OpError(`${name} belongs to a drain: end that with "consul drain stop"`)
   switch (Verb) {
     case 'get':

@@ -1,9 +1,12 @@
 /** `consul drain` against a dev agent, and what other commands say of a drain. */
+
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type Consul, connect } from '../../../src/api/index.ts'
 import { run } from '../../../src/cli/canned.suite.ts'
+import { explainName, formatExplanation } from '../../../src/cli/doctor/name.ts'
 import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
+import { startPlainResolver } from './doctor-name.suite.ts'
 
 let agent: AgentProcess
 let consul: Consul
@@ -12,6 +15,12 @@ let consul: Consul
 async function cli(line: string): Promise<string> {
   const { code, out, err } = await run(line.split(' '), { env: { CONSUL_HTTP_ADDR: `127.0.0.1:${agent.ports.http}` } })
   return `${code} ${out}${err}`
+}
+
+async function explain(name: string): Promise<string> {
+  const resolver = await startPlainResolver()
+  const options = { resolvers: [resolver.address], signal: AbortSignal.timeout(60_000) }
+  return formatExplanation(await explainName(consul, name, options).finally(resolver.close))
 }
 
 before(async () => {
@@ -40,7 +49,8 @@ test('a drain is offered, started, explained and stopped', async () => {
     new RegExp(`stays out of service until "consul drain stop ${id}"`),
   )
   assert.match(await cli('status'), /^0 .*Services +none failing.*Drains +drained: web on a\n/s)
-  assert.match(await cli('doctor web.service.consul'), /is drained: 1\n +web on a.*; Drained by ann until \S+: disk/)
+  assert.match(await explain('web.service.consul'), /is drained: 1\n +web on a.*; Drained by ann until \S+: disk/)
+  assert.match(await cli('doctor'), new RegExp(`ADVICE +web on a is drained.*consul drain stop ${id}`, 's'))
   await cli('drain start -node=a -reason=reboot -force')
   assert.match(await cli(`drain stop ${id.slice(0, 8)}`), /^0 Stopped drain \S+ of web on a\nWarning: node a is still/)
   assert.match(await cli('drain stop -node=a'), /^0 Stopped drain \S+ of node a\n$/)

@@ -56,8 +56,10 @@ for (const clientKind of ['ours', '1.16.4'] as const) {
     await expectDrained()
     assert.deepEqual(await ofOwner(), before)
     assert.doesNotMatch(owner.agent.output(), /Deregistering check failed/)
-    if (clientKind !== 'ours')
-      assert.ok(/Deregistered check: check=_service_maintenance:drain/.test(owner.agent.output()))
+    assert.equal(
+      /Deregistered check: check=_service_maintenance:drain/.test(owner.agent.output()),
+      clientKind !== 'ours',
+    )
 
     await owner.must('PUT', '/v1/agent/leave')
     await mesh.until('the node has left', async () => (await drains.list()).value[0]!.Registered === false)

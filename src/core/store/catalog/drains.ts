@@ -18,9 +18,9 @@ import { deleteCheck, ensureCheck } from './health.ts'
 
 /** @returns the reason for a refusal, if any. The errors of a transaction name the services that need `Force` */
 export function* applyDrains(txn: WriteTxn, index: Index, command: DrainCommand): Slices<Result | undefined> {
-  for (const { ID, Node } of command.Stop) {
+  for (const { ID, Node, ServiceName, ServiceID } of command.Stop) {
     // The node may have been renamed since the command was proposed.
-    const drain = findDrain(txn, ID, Node) ?? findDrain(txn, ID)
+    const drain = findDrain(txn, ID, Node, ServiceName, ServiceID) ?? findDrain(txn, ID)
     if (drain !== undefined) yield* stop(txn, index, drain)
     if (txn.slice.full(ROW_WRITE)) yield
   }

@@ -6,6 +6,7 @@
 
 import type { Slices } from '../../../base/slices.ts'
 import type { Index } from '../../../base/text/units.ts'
+import { drainIdOf } from '../../../model/catalog/drain-check.ts'
 import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { WriteTxn } from '../engine/rows.ts'
 import { raiseTableIndex, setTableIndex } from '../engine/table-indexes.ts'
@@ -13,7 +14,7 @@ import { checkKey, checkPrefix, nodeKey, serviceKey } from '../engine/tables.ts'
 import { ROW_WRITE } from '../engine/write-costs.ts'
 import { destroySession } from '../kv/session.ts'
 import { raiseSystemMetadataIndex } from '../system-metadata.ts'
-import { drainHolding } from './drain-records.ts'
+import { hasDrains } from './drain-records.ts'
 import { sameCheck } from './same.ts'
 import { kindIndexKey, raiseServiceIndexes, raiseServicesOfNode, serviceIndexKey } from './service-indexes.ts'
 
@@ -86,7 +87,7 @@ export function* deleteCheck(
 /** The list of drains says which of them have their check. */
 function raiseCheckIndexes(txn: WriteTxn, index: Index, check: HealthCheck): void {
   setTableIndex(txn, 'checks', index)
-  if (drainHolding(txn, check) !== undefined) raiseSystemMetadataIndex(txn, index)
+  if (drainIdOf(check.CheckID) !== undefined && hasDrains(txn, check.Node)) raiseSystemMetadataIndex(txn, index)
 }
 
 /** A service that the command adds later raises its own indexes. */

@@ -52,7 +52,6 @@ export async function stopDrain(exchange: Exchange): Promise<HttpResponse> {
   if (exchange.rest === '') throw new HttpError(400, 'Missing drain ID')
   const args = { Datacenter: datacenter(exchange), Token: token(exchange), ID: exchange.rest }
   if ((await exchange.call('Drain.Stop', args)).Found) return done()
-  // Clients tell this from the 404 of an agent without the endpoint by its first words.
   throw new HttpError(404, 'Unknown drain ID: it may have ended already')
 }
 
