@@ -197,14 +197,13 @@ export const COMMAND_TYPES = Object.keys(MAKERS) as CommandType[]
 /** Each run draws from one mixture, because commands on the same subject interact. */
 export const MIXTURES: readonly (readonly Maker[])[] = [
   Object.values(MAKERS),
-  [catalogChange, catalogChange, catalogChange, meshEntry],
+  [catalogChange, catalogChange, catalogChange, meshEntry, drainChange],
   [treeChange, treeChange, treeChange, treeChange, keyCommand, historyCommand, keyRestore, reap],
   [aclCommand, aclCommand, aclCommand, aclCommand, aclCommand, legacyAcl],
   [catalogChange, catalogChange, meshEntry, meshEntry, peerings, intention, mesh.manualVirtualIps, mesh.caCommand],
   [configEntry, configEntry, configEntry, intention, caChange, featureGate],
   [register, register, deregister, txn, catalogChange, session, query, coordinates, keyCommand],
   [register, deregister, configEntry, configEntry, meshEntry, intention, peerings, federationState, systemMetadata],
-  [catalogChange, catalogChange, catalogChange, drainChange],
 ]
 
 /** The first commands of a leader, as far as they affect later ones. */

@@ -59,10 +59,9 @@ export const drainMethods = {
       const drain = findDrain(txn, fold(ID))
       if (drain === undefined) return { response: { Found: false } }
       const resource = drain.ServiceID === '' ? 'node' : 'service'
-      const name = drain.ServiceName || drain.Node
-      // The error names the target only to a token that may read it.
-      if (!authorizer.allowed(resource, 'write', name))
-        throw denied(authorizer, resource, 'write', authorizer.allowed(resource, 'read', name) ? name : '')
+      // The error does not name the target, which the token may not be allowed to read.
+      if (!authorizer.allowed(resource, 'write', drain.ServiceName || drain.Node))
+        throw denied(authorizer, resource, 'write', '')
       return { command: stopCommand(txn, env.datacenter, [drain]) }
     },
     reply: () => ({ Found: true }),
