@@ -75,6 +75,7 @@ const BODIES: Record<string, ((path: string[]) => object) | 'decoded like the ro
   '/v1/catalog/register': () => ({ Node: 'n', Address: '10.0.0.1', Check: NODE_CHECK, Checks: [NODE_CHECK] }),
   '/v1/config': entryWith,
   '/v1/discovery-chain/{service}': () => ({}),
+  '/v1/drains': () => ({ Node: 'n', Reason: 'test', Force: true }),
   '/v1/operator/autopilot/configuration': () => ({}),
   '/v1/session/create': () => ({}),
   '/v1/txn': ([, name]) => [
