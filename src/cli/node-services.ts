@@ -34,7 +34,7 @@ export async function deregisterFromNode(io: Io, consul: Consul, node: string, i
   const agent = stored.find(({ CheckID }) => CheckID === SERF_HEALTH)
   const drain = `consul drain start -node=${shellWord(node)} -id=${shellWord(id)} -reason=TEXT`
   if (agent?.Status === 'passing') {
-    const advice = `Run the command against that agent, without -node, or take the instance out of service from here:`
+    const advice = 'Run the command against that agent, without -node, or take the instance out of service from here:'
     throw new Error(
       `node ${JSON.stringify(node)} has an agent, which would register it again. ${advice}\n\n    ${drain}`,
     )
