@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { type CheckServiceNode, connect } from '../../../src/api/index.ts'
 import { http, NO_ENVOY, startMesh } from '../../support/envoy.ts'
@@ -10,7 +11,7 @@ import { MANAGEMENT, missing, type SecuredAgent, secured } from '../../support/s
 const timeout = 300_000
 const clientOf = ({ ports }: SecuredAgent) => connect({ address: `http://127.0.0.1:${ports.http}`, token: MANAGEMENT })
 
-const save = async (agent: SecuredAgent) => Array.fromAsync((await clientOf(agent).snapshot.save()).archive)
+const save = async (agent: SecuredAgent) => buffer((await clientOf(agent).snapshot.save()).archive)
 
 for (const clientKind of ['ours', '1.16.4'] as const) {
   const skip = missing(clientKind) || NO_ENVOY

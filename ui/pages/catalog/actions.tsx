@@ -39,7 +39,7 @@ async function perform(question: Confirmation, request: () => Promise<void>, don
 
 export function InstanceActions({ datacenter, instance }: { datacenter: string; instance: Instance }) {
   const texts = useActionTexts()
-  const { Node, Service, Checks } = instance
+  const { Node, Checks } = instance
   if (Node.PeerName) return <p class="quiet small">{texts.imported}</p>
   return (
     <>
