@@ -248,7 +248,7 @@ export class Autopilot implements Duty {
     })
   }
 
-  /** Whoever sets the stabilization time to zero does not want to wait for `PROMOTE_MS` either. */
+  /** With a stabilization time of zero, a new server does not wait for `PROMOTE_MS` either. */
   #promoteIfNoWait(): void {
     if (!this.#leading) return
     const autopilotConfig = this.#settings()

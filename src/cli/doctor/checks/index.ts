@@ -64,6 +64,7 @@ const CHECKS: readonly Check[] = [
   log.reachedLimits,
   datacenter.failedNodes,
   datacenter.maintenance,
+  datacenter.drains,
   datacenter.servicesDown,
   servers.serverSettings,
   security.privilegedDefaultToken,
