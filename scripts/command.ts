@@ -23,6 +23,7 @@ const ENTRIES: Record<BundleName, string> = {
   acl: 'src/cli/acl-commands.ts',
   kv: 'src/cli/kv-commands.ts',
   doctor: 'src/cli/doctor-commands.ts',
+  apply: 'src/cli/apply/commands.ts',
   signer: 'src/host/x509/signer.ts',
   envoy: 'src/agent/xds/envoy.ts',
   aws: 'src/host/aws/aws-client.ts',
@@ -83,6 +84,7 @@ const lazyBundles: Plugin = {
     context.onResolve({ filter: /^\.\/envoy\.ts$/ }, ({ importer }) =>
       /agent.xds.methods\.ts$/.test(importer) ? { path: './envoy.cjs', external: true } : undefined,
     )
+    context.onResolve({ filter: /^\.\/apply\/commands\.ts$/ }, () => ({ path: './apply.cjs', external: true }))
     context.onResolve({ filter: /^\.\/aws-client\.ts$/ }, () => ({ path: './aws.cjs', external: true }))
     context.onResolve({ filter: /^\.\/sdk-profile\.ts$/ }, () => ({ path: './aws_profile.cjs', external: true }))
     context.onResolve({ filter: /^\.\/sdk-container\.ts$/ }, () => ({ path: './aws_container.cjs', external: true }))

@@ -13,6 +13,7 @@ const SUBJECTS = (
     ['snapshots', 'Snapshots and migration', /^(snapshot|migrate)\b/],
     ['services', 'Services, events and watches', /^(catalog|services|maint|watch|event|exec)\b/],
     ['kv', 'Keys and locks', /^(kv|lock)\b/],
+    ['apply', 'Configuration in a directory', /^(export|diff|apply)\b/],
     ['login', 'Logins and auth methods', /^(login|logout|acl (auth-method|binding-rule))\b/],
     ['acl', 'Access control', /^acl\b/],
     ['encryption', 'TLS and gossip encryption', /^(tls|keygen|keyring)\b/],

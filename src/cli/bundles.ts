@@ -13,6 +13,7 @@ export type BundleName =
   | 'acl'
   | 'kv'
   | 'doctor'
+  | 'apply'
   | 'signer'
   | 'regexps'
   | 'envoy'

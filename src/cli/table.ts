@@ -2,7 +2,7 @@
  * All commands by full name, with their synopsis and module. A module is loaded only when one of its commands runs. The
  * names are those of Consul 1.16.4, plus `acl translate-rules` and `configtest` from older versions and
  * `acl templated-policy` from later ones. `snapshot agent` is Consul Enterprise's. `acl explain`, `doctor`, `migrate`,
- * `status` and `snapshot decrypt` are Proconsul extensions.
+ * `status`, `snapshot decrypt`, `apply`, `diff` and `export` are Proconsul extensions.
  * The top-level synopses match Consul's usage text (test/e2e/cli/quick-start.test.ts).
  */
 import type { Command } from './command.ts'
@@ -30,6 +30,7 @@ const aclTemplated = aclModule('templatedPolicy')
 const aclToken = aclModule('token')
 
 const catalog = () => import('./commands/catalog.ts')
+const apply = () => import('./apply/commands.ts')
 const config = () => import('./commands/config.ts')
 const connect = () => import('./commands/connect.ts')
 const connectProxy = () => import('./commands/connect-proxy.ts')
@@ -133,6 +134,7 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'acl token update': { synopsis: 'Change a token', module: aclToken },
   'acl translate-rules': { synopsis: 'Convert legacy rules (removed in Consul 1.11)', module: acl },
   agent: { synopsis: 'Runs a Consul agent', module: agent },
+  apply: { synopsis: 'Make the cluster match a directory', module: apply },
   catalog: { synopsis: 'Interact with the catalog', module: catalog },
   'catalog datacenters': { synopsis: 'List datacenters, nearest first', module: catalog },
   'catalog monitors': { synopsis: 'List who checks services without an agent, and when', module: agentless },
@@ -161,9 +163,11 @@ export const TABLE: Readonly<Record<string, Entry>> = {
     module: connectRedirect,
   },
   debug: { synopsis: 'Records a debugging archive for operators', module: debug },
+  diff: { synopsis: 'Show how the cluster differs from a directory', module: apply },
   doctor: { synopsis: 'Find out what is wrong, and what to do about it', module: doctor },
   event: { synopsis: 'Fire a new event', module: event },
   exec: { synopsis: 'Executes a command on Consul nodes', module: exec },
+  export: { synopsis: 'Write keys, ACL objects and config entries to a directory', module: apply },
   'force-leave': { synopsis: 'Forces a member of the cluster to enter the "left" state', module: forceLeave },
   info: { synopsis: 'Provides debugging information for operators.', module: info },
   intention: { synopsis: 'Interact with Connect service intentions', module: intention },

@@ -126,6 +126,9 @@ const MAY_IMPORT: Record<string, string[]> = {
     'base',
     'model',
   ],
+  /** Validates with the servers' own code, and has no effects. */
+  'cli/apply/core': ['cli', 'agent/config', 'serve', 'core/*', 'base', 'model'],
+  'cli/apply': ['cli', 'cli/apply/core', 'api', 'agent/xds', 'core/discovery-chain', 'host', 'base', 'model'],
   'cli/agent': ['cli', 'client', 'api', 'agent/config', 'host', 'base'],
   'cli/snapshot-agent': ['cli', 'cli/agent', 'client', 'api', 'agent/*', 'core/backup', 'host', 'base', 'model'],
   'cli/envoy': ['cli', 'client', 'api', 'agent/config', 'core/xds', 'host', 'base', 'model'],
@@ -147,6 +150,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   /** The command table, which loads commands on demand. */
   'cli/table.ts': [
     'cli',
+    'cli/apply',
     'cli/snapshot-agent',
     'cli/commands',
     'cli/commands/login.ts',

@@ -22,7 +22,8 @@ export function diffLines(key: string, from: KVPair | undefined, to: KVPair | un
   ]
 }
 
-function valueLines(from: Uint8Array | undefined, to: Uint8Array | undefined): string[] {
+/** @returns the hunks, or one line for a binary value */
+export function valueLines(from: Uint8Array | undefined, to: Uint8Array | undefined): string[] {
   const [before, after] = [from, to].map((value) => (value === undefined ? '' : textOfValue(value)))
   if (before === undefined || after === undefined) return [`Binary value: ${summary(from)} -> ${summary(to)}`]
   // Most values lack a final newline. With one added to each, a value that has it shows as an empty last line.

@@ -1,0 +1,214 @@
+/** Reads a cluster's objects. No read returns less than there is: what ACLs hide would look absent. */
+
+import type { AclToken } from '../../api/endpoints/acl-types.ts'
+import { ApiError, type Consul } from '../../api/index.ts'
+import type { KVPair } from '../../api/kv/kv.ts'
+import type { Transport } from '../../api/transport/client.ts'
+import { withDeadline } from '../../api/transport/timeouts.ts'
+import { pushAll } from '../../base/data/lists.ts'
+import type { Millis } from '../../base/text/units.ts'
+import { ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
+import { CONFIG_KINDS } from '../../model/config-entries/config-entry.ts'
+import { agentClient } from '../client.ts'
+import type { Io } from '../command.ts'
+import type { HttpFlagValues } from '../http-flags.ts'
+import { makeObserver } from '../observer.ts'
+import { storedDefinition } from './core/definitions.ts'
+import type { Desired } from './core/desired.ts'
+import { decodeInventories, INVENTORY_PREFIX, NO_INVENTORY } from './core/inventory.ts'
+import { type Definition, type DefinitionKind, type Item, idOf, type Key, type Kind, kindOfId } from './core/items.ts'
+import type { Live } from './core/plan.ts'
+import { Refusal } from './core/problems.ts'
+
+export interface Cluster {
+  consul: Consul
+  /** The caller's; undefined if ACLs are disabled or there is none. */
+  token: AclToken | undefined
+  hasAcls: boolean
+}
+
+const CONSISTENT = { consistent: true }
+const REQUESTS_AT_ONCE = 8
+
+/** @throws Refusal, or the error of the first request */
+export async function openCluster(
+  io: Io,
+  flags: HttpFlagValues,
+  timeoutMs: Millis,
+  warn: (text: string) => void,
+): Promise<Cluster> {
+  let deniesByDefault = false
+  const guard = (transport: Transport): Transport => {
+    return async (request) => {
+      const { host, pathname } = new URL(request.url)
+      const response = await withDeadline((signal) => transport({ ...request, signal }), timeoutMs, host, undefined)
+      deniesByDefault ||= response.header('X-Consul-Default-ACL-Policy') === 'deny'
+      if (response.header('X-Consul-Results-Filtered-By-ACLs') !== 'true') return response
+      throw new Refusal(
+        `ACLs hide a part of ${pathname}, which would look absent. The token needs ${rulesFor(pathname)}`,
+      )
+    }
+  }
+  const observer = makeObserver(io)
+  const consul = agentClient(flags, io, { keepAlive: true, intercept: (each) => guard(observer.intercept(each)) })
+  let token: AclToken | undefined
+  try {
+    token = await consul.acl.tokens.self()
+  } catch (error) {
+    if (error instanceof ApiError && error.status === 401) return { consul, token, hasAcls: false }
+    // Consul responds to an anonymous caller as to an unknown token. Only the latter fails on any other read too.
+    if (!isMissing(error)) throw error
+    await consul.kv.keys(INVENTORY_PREFIX).catch((cause) => {
+      if (!deniesByDefault || (cause instanceof ApiError && /ACL not found/.test(cause.body))) throw cause
+    })
+  }
+  if (token !== undefined && token.AccessorID !== ANONYMOUS_TOKEN_ID) return { consul, token, hasAcls: true }
+  const reason = 'without a token, the agent does not tell whether ACLs have hidden anything'
+  if (deniesByDefault) throw new Refusal(`${reason}. Set CONSUL_HTTP_TOKEN or CONSUL_HTTP_TOKEN_FILE`)
+  warn(reason)
+  return { consul, token: undefined, hasAcls: true }
+}
+
+function rulesFor(path: string): string {
+  if (path.startsWith('/v1/kv/')) return 'to read every key under that prefix'
+  if (path === '/v1/query') return 'query_prefix "" { policy = "read" }'
+  return 'mesh = "read" and service_prefix "" { policy = "read" intentions = "read" }'
+}
+
+function isMissing(error: unknown): boolean {
+  if (!(error instanceof ApiError)) return false
+  return error.status === 404 || (error.status === 403 && /not found|does not exist/.test(error.body))
+}
+
+function unlessMissing(error: unknown): undefined {
+  if (!isMissing(error)) throw error
+}
+
+/** Like `Promise.all` of a `map`, with few requests at a time. */
+export async function mapRequests<T, R>(inputs: readonly T[], request: (input: T) => Promise<R>): Promise<R[]> {
+  const results: R[] = []
+  const remaining = inputs.entries()
+  const work = async () => {
+    for (const [at, input] of remaining) results[at] = await request(input)
+  }
+  await Promise.all(Array.from({ length: REQUESTS_AT_ONCE }, work))
+  return results
+}
+
+/** The kinds that must be read with a kind, because one refers to the other. */
+const RELATED: Partial<Record<Kind, DefinitionKind>> = {
+  policy: 'role',
+  role: 'policy',
+  'auth-method': 'binding-rule',
+  'binding-rule': 'auth-method',
+}
+
+/** Reads the inventories, and then everything that the set's files or its inventory name. */
+export async function readLive({ consul }: Cluster, { manifest, items }: Desired): Promise<Live> {
+  const inventories = decodeInventories(await readKeys(consul, INVENTORY_PREFIX))
+  const own = inventories.get(manifest.name) ?? NO_INVENTORY
+  const ids = new Set([...items.keys(), ...own.members, ...own.claims.keys()])
+  const used = new Set([...ids].map(kindOfId))
+  const kinds = new Set([...used].flatMap((kind) => [kind, RELATED[kind] ?? kind]))
+  const stored = await readItems(consul, [...kinds], [...manifest.prefixes, ...own.prefixes], (id) => ids.has(id))
+  return { inventories, items: new Map(stored.map((item) => [item.id, item])) }
+}
+
+/** @param isWanted the rules of a policy take a request of their own, and are left out for the other policies */
+export async function readItems(
+  consul: Consul,
+  kinds: readonly Kind[],
+  prefixes: readonly string[],
+  isWanted: (id: string) => boolean,
+): Promise<Item[]> {
+  const items: Item[] = []
+  for (const kind of kinds) {
+    if (kind !== 'key') pushAll(items, await readDefinitions(consul, kind, isWanted))
+  }
+  const isInside = (prefix: string) => prefixes.some((other) => other !== prefix && prefix.startsWith(other))
+  const trees = kinds.includes('key') ? [...new Set(prefixes)].filter((prefix) => !isInside(prefix)) : []
+  const keys = (await mapRequests(trees, (prefix) => readKeys(consul, prefix))).flat()
+  return items.concat(keys.filter(({ name }) => !name.startsWith(INVENTORY_PREFIX)))
+}
+
+async function readKeys(consul: Consul, prefix: string): Promise<Key[]> {
+  const keys = (await consul.kv.list(prefix, CONSISTENT)).value.map(keyOf)
+  // JSON has replacement characters for bytes that are not UTF-8, so the listed name may not be the key's.
+  const doubtful = keys.filter(({ name }) => name.includes('\ufffd'))
+  await mapRequests(doubtful, async ({ name, stored }) => {
+    const { value } = await consul.kv.get(name, CONSISTENT)
+    if (value?.ModifyIndex !== stored!.index) stored!.protection = 'has a name that is not valid UTF-8'
+  })
+  return keys
+}
+
+function keyOf({ Key: name, Value: value, Flags: flags, ModifyIndex: index, Session, ExpiresAt }: KVPair): Key {
+  const protection = Session ? 'is locked by a session' : ExpiresAt && 'expires'
+  return { kind: 'key', id: idOf('key', name), name, value, flags, stored: { index, uuid: '', protection } }
+}
+
+async function readDefinitions(consul: Consul, kind: DefinitionKind, isWanted: (id: string) => boolean) {
+  const definitions = new Map<string, Definition>()
+  for (const response of await listOf(consul, kind, isWanted)) {
+    if (response === undefined) continue
+    const definition = storedDefinition(kind, response)
+    // Deleting or narrowing one of two equal rules would leave the other to grant the same.
+    if (kind === 'binding-rule' && definitions.has(definition.id)) definition.stored!.protection = 'exists twice'
+    definitions.set(definition.id, definition)
+  }
+  return [...definitions.values()]
+}
+
+/** @returns undefined in place of an object that was deleted after it was listed */
+async function listOf(consul: Consul, kind: DefinitionKind, isWanted: (id: string) => boolean) {
+  const { acl, config, query } = consul
+  switch (kind) {
+    case 'policy':
+      return mapRequests((await acl.policies.list(CONSISTENT)).value, async (listed) =>
+        isWanted(idOf(kind, listed.Name)) ? acl.policies.read(listed.ID, CONSISTENT).catch(unlessMissing) : listed,
+      )
+    case 'role':
+      return (await acl.roles.list(CONSISTENT)).value
+    case 'auth-method':
+      return mapRequests((await acl.authMethods.list(CONSISTENT)).value, ({ Name }) =>
+        acl.authMethods.read(Name, CONSISTENT).catch(unlessMissing),
+      )
+    case 'binding-rule':
+      return (await acl.bindingRules.list(CONSISTENT)).value
+    case 'query':
+      // Only its session and ID identify a query without a name, unless it is the template that matches every name.
+      return (await query.list(CONSISTENT)).value.filter(({ Name, Template }) => Name || Template?.Type)
+    case 'config': {
+      const kinds = CONFIG_KINDS.filter((each) => each !== 'bound-api-gateway')
+      const lists = await mapRequests(kinds, async (Kind) => {
+        const listed = await config.list(Kind, CONSISTENT).catch((error) => {
+          if (!(error instanceof ApiError && /invalid config entry kind/.test(error.body))) throw error
+        })
+        return (listed?.value ?? []).map((entry) => ({ ...entry, Kind }))
+      })
+      return lists.flat()
+    }
+  }
+}
+
+/** Reads the current version of one definition. */
+export async function readDefinition(consul: Consul, item: Definition): Promise<Definition | undefined> {
+  const { kind, name, fields } = item
+  const found = (response: object) => storedDefinition(kind, response)
+  switch (kind) {
+    case 'policy':
+      return consul.acl.policies.readByName(name, CONSISTENT).then(found, unlessMissing)
+    case 'role':
+      return consul.acl.roles.readByName(name, CONSISTENT).then(found, unlessMissing)
+    case 'auth-method':
+      return consul.acl.authMethods.read(name, CONSISTENT).then(found, unlessMissing)
+    case 'config': {
+      const reply = await consul.config.get(String(fields.Kind), entryName(item), CONSISTENT).catch(unlessMissing)
+      return reply && found({ ...reply.value, Kind: fields.Kind })
+    }
+    default:
+      return (await readDefinitions(consul, kind, () => true)).find(({ id }) => id === item.id)
+  }
+}
+
+export const entryName = ({ name }: Definition) => name.slice(name.indexOf('/') + 1)

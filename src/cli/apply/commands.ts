@@ -1,0 +1,189 @@
+/** `consul export`, `diff` and `apply`. They have a bundle of their own, which no agent loads (scripts/command.ts). */
+import { basename, resolve } from 'node:path'
+import { createInterface } from 'node:readline'
+import { isatty } from 'node:tty'
+import { TIMEOUT_MS } from '../../api/transport/timeouts.ts'
+import { quoteGo } from '../../base/go/quote.ts'
+import { NANOS_PER_MS } from '../../base/text/units.ts'
+import { isWindows } from '../../host/process/platform/os.ts'
+import { command, type Io } from '../command.ts'
+import { boolFlag, durationFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
+import { CLIENT_FLAGS, type HttpFlagValues, SERVER_FLAGS } from '../http-flags.ts'
+import { counted } from '../kv/display.ts'
+import { withProgress } from '../progress.ts'
+import { openCluster, readItems } from './cluster.ts'
+import { SET_NAME, SET_NAME_RULE, secretsError } from './core/desired.ts'
+import { exportOf } from './core/exported.ts'
+import { ACL_KINDS, FOLDERS, KINDS, subjectOf } from './core/items.ts'
+import { type PlanOptions, takeovers } from './core/plan.ts'
+import { problemOf, Refusal, refuseIfAny } from './core/problems.ts'
+import { shortened } from './core/render.ts'
+import { requireEmpty, writeSet } from './disk.ts'
+import { Output } from './output.ts'
+import { permissionProblems } from './preflight.ts'
+import { carryOut, type Invocation, prepare, verify } from './steps.ts'
+
+const [DATACENTER_FLAG] = SERVER_FLAGS
+
+const COMMON_FLAGS = [
+  ...CLIENT_FLAGS,
+  DATACENTER_FLAG,
+  stringFlag('format', 'Output format: "pretty" or "json".', '"pretty"'),
+  durationFlag('timeout', 'How long to wait for each response of the agent.', '1m0s'),
+] as const
+
+const PLAN_FLAGS = [
+  ...COMMON_FLAGS,
+  boolFlag('adopt', 'Take over the objects of the files that already exist and belong to no set.'),
+  boolFlag('forget', "Let the set's objects that the files no longer have leave the set, without deleting them."),
+  boolFlag('prune', "Delete the set's objects that the files no longer have."),
+] as const
+
+const LAYOUT = `    apply.hcl        name = "shop"  kv_prefixes = ["shop/"]
+    kv/              one file per key, with its exact name and bytes
+    policies/  roles/  auth-methods/  binding-rules/  config/  queries/
+                     one HCL or JSON file per object`
+
+const diff = command({
+  usage: 'consul diff [options] DIR',
+  about: `Shows how the cluster differs from the keys, ACL objects, config entries and prepared queries in a directory, and checks everything that "consul apply" would write. It changes nothing.
+
+    $ consul diff -prune production
+
+The exit code is 0 if nothing differs, 2 if something does, and 1 for an error. "consul apply -help" describes the directory.`,
+  flags: PLAN_FLAGS,
+  run: (io, flags, args) =>
+    invoke(io, flags, args, undefined, async (invocation) => {
+      const { plan } = await prepare(invocation, planOptions(flags))
+      return plan.changes.length + plan.leftOver.length > 0 ? 2 : 0
+    }),
+})
+
+const apply = command({
+  usage: 'consul apply [options] DIR',
+  about: `Makes the cluster match a directory. It checks all files, shows the changes, asks, and writes them in the order of their dependencies. "consul export" creates such a directory:
+
+${LAYOUT}
+
+The directory is a named set. The cluster records which objects the set has applied, and only those are changed, or deleted with -prune. To take over objects that already exist, pass -adopt.
+
+    $ consul apply -prune production
+
+After a failure, run the command again to finish.`,
+  flags: [...PLAN_FLAGS, boolFlag('yes', 'Do not ask. Required without a terminal, and with -format=json.')],
+  run: (io, flags, args) =>
+    invoke(io, flags, args, 'Nothing was written.', async (invocation) => {
+      const prepared = await prepare(invocation, planOptions(flags))
+      const { cluster, desired, plan, records } = prepared
+      invocation.output.say(undefined, { Written: [], Uncertain: [], Undo: [] })
+      if (records === undefined) return 0
+      const unowned = flags.adopt ? [] : takeovers(plan).map(subjectOf)
+      refuseIfAny(unowned.map((item) => problemOf(item, 'exists and is not part of the set: -adopt takes it over')))
+      refuseIfAny(await permissionProblems(cluster, desired.manifest, plan.changes))
+      if (!flags.yes) {
+        if (invocation.output.isJson || !isatty(0)) throw new Refusal('there is nobody to ask: pass -yes to apply')
+        if (!/^y(es)?$/i.test(await ask('Apply these changes? [y/N] '))) throw new Refusal('not confirmed')
+        await verify(prepared, records)
+      }
+      return (await carryOut(invocation, prepared, records)) ? 0 : 1
+    }),
+})
+
+const exportSet = command({
+  usage: 'consul export [options] DIR',
+  about: `Writes keys as plain files, and policies, roles, auth methods, binding rules, config entries and prepared queries as HCL, into a new directory for "consul diff" and "consul apply". Tokens are never exported.
+
+Without a flag that selects a kind, everything is exported:
+
+    $ consul export production
+
+Otherwise only the selected kinds are:
+
+    $ consul export -kv=shop/ -policies -roles -config shop
+
+The secrets of auth methods, prepared queries and certificates are written as "<hidden>", which "consul apply" leaves as they are in the cluster. The values of keys are exported, except under -kv-secrets.`,
+  flags: [
+    ...COMMON_FLAGS,
+    boolFlag('auth-methods', 'Export the auth methods.'),
+    boolFlag('binding-rules', 'Export the binding rules.'),
+    boolFlag('config', 'Export the config entries.'),
+    stringsFlag('kv', 'Export the keys in this folder, or with / in the whole store. May be repeated.'),
+    stringsFlag('kv-secrets', 'Prefix of keys that are secret, and that no diff shows. May be repeated.'),
+    stringFlag('name', "Name of the set. Defaults to the directory's name."),
+    boolFlag('policies', 'Export the ACL policies.'),
+    boolFlag('queries', 'Export the prepared queries.'),
+    boolFlag('roles', 'Export the ACL roles.'),
+    boolFlag('secrets', 'Also export secrets, into files that only their owner may read.'),
+  ],
+  run: (io, flags, args) =>
+    invoke(io, flags, args, undefined, async ({ output, directory, timeoutMs }) => {
+      const name = flags.name ?? basename(resolve(directory))
+      if (!SET_NAME.test(name)) throw new Refusal(`the name ${quoteGo(name)} ${SET_NAME_RULE}: pass another with -name`)
+      requireEmpty(directory)
+      const { consul, hasAcls } = await openCluster(io, flags, timeoutMs, output.warn)
+      const selected = KINDS.filter((kind) => flags[FOLDERS[kind]])
+      const kinds = selected.length > 0 ? selected : KINDS.filter((kind) => hasAcls || !ACL_KINDS.includes(kind))
+      const prefixes = kinds.includes('key') ? (flags.kv ?? ['']).map(asFolder) : []
+      const secretPrefixes = (flags['kv-secrets'] ?? []).map((prefix) => prefix.replace(/^\//, ''))
+      const stray = secretsError(secretPrefixes, prefixes)
+      if (stray !== undefined) throw new Refusal(`-kv-secrets ${stray}`)
+      const stored = await withProgress(
+        io,
+        () => 'Reading the cluster',
+        () => readItems(consul, kinds, prefixes, () => true),
+      )
+      const options = { name, prefixes, secretPrefixes, withSecrets: flags.secrets ?? false, onWindows: isWindows }
+      const { files, items, warnings } = exportOf(stored, options)
+      writeSet(directory, files)
+      for (const warning of output.isJson ? warnings : shortened(warnings)) output.warn(warning)
+      const counts = kinds.map((kind) => [FOLDERS[kind], items.filter((item) => item.kind === kind).length] as const)
+      const details = counts.flatMap(([folder, count]) => (count > 0 ? [`\n  ${folder}: ${count}`] : [])).join('')
+      output.say(`Exported ${counted(items.length, 'object')} as the set "${name}".${details}`, {
+        Set: name,
+        Counts: Object.fromEntries(counts),
+      })
+      return 0
+    }),
+})
+
+/** Without its final slash, the prefix `app` would also take the keys of `app-dev`. */
+function asFolder(prefix: string): string {
+  const folder = prefix.replace(/^\//, '')
+  return folder === '' || folder.endsWith('/') ? folder : `${folder}/`
+}
+
+function planOptions({ prune = false, forget = false, adopt = false }: Partial<PlanOptions>): PlanOptions {
+  if (prune && forget) throw new Refusal('-prune and -forget exclude each other')
+  return { prune, forget, adopt }
+}
+
+/** @param outcome printed after an error of `work` */
+function invoke(
+  io: Io,
+  flags: HttpFlagValues & { format?: string; timeout?: number },
+  args: readonly string[],
+  outcome: string | undefined,
+  work: (invocation: Invocation) => Promise<number>,
+): Promise<number> {
+  const { format = 'pretty', timeout } = flags
+  const output = new Output(io, format === 'json')
+  return output.run(async () => {
+    if (!['pretty', 'json'].includes(format))
+      throw new Refusal(`invalid format ${quoteGo(format)}: must be pretty or json`)
+    if (args.length !== 1 || args[0] === '') throw new Refusal('this command takes one directory, after its flags')
+    const timeoutMs = timeout === undefined ? TIMEOUT_MS : timeout / NANOS_PER_MS
+    if (timeoutMs <= 0) throw new Refusal('-timeout must be positive')
+    return work({ io, output, flags, directory: args[0]!, timeoutMs })
+  }, outcome)
+}
+
+/** @returns "" at the end of the input */
+function ask(question: string): Promise<string> {
+  process.stderr.write(question)
+  const lines = createInterface({ input: process.stdin })
+  return new Promise<string>((answer) => {
+    lines.once('line', (line) => answer(line.trim())).once('close', () => answer(''))
+  }).finally(() => lines.close())
+}
+
+export const commands = { apply, diff, export: exportSet }

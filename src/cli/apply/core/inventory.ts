@@ -1,0 +1,136 @@
+/**
+ * The record of what each set has applied, kept in ordinary keys. A set has one head key, which names the parts that hold
+ * its list. Parts are named by their content and written first, so one check-and-set of the head replaces the whole list.
+ *
+ * Most objects cannot be written in one transaction with that record. So a run first records a claim on each object
+ * that it will create, adopt or delete, and settles its claims at the end. A claim has the fingerprints of the contents
+ * that the run knew. After a killed run, an object with such a content belongs to the set, and one that somebody else
+ * has created under that name does not.
+ */
+import { createHash } from 'node:crypto'
+import type { Index } from '../../../base/text/units.ts'
+import { contentOf, type Item, type Key } from './items.ts'
+import { Refusal } from './problems.ts'
+import { withoutSecrets } from './secrets.ts'
+
+export const INVENTORY_PREFIX = 'proconsul/sets/'
+export const setPrefix = (set: string) => `${INVENTORY_PREFIX}${set}/`
+export const headKey = (set: string) => `${setPrefix(set)}inventory`
+
+const FORMAT = 1
+/** Half of the default limit of a value. */
+const PART_BYTES = 256 * 1024
+
+export interface Inventory {
+  /** Where the set has keys, which the manifest may no longer say. */
+  prefixes: string[]
+  /** The prefixes that were secret when those keys were written. */
+  secretPrefixes: string[]
+  members: ReadonlySet<string>
+  /** The fingerprints of each claimed ID. */
+  claims: ReadonlyMap<string, readonly string[]>
+}
+
+export interface StoredInventory extends Inventory {
+  /** The head's ModifyIndex; 0 if there is none. */
+  index: Index
+  /** The folder of the current parts. */
+  folder?: string
+  /** All folders of parts, with those that a killed run has left. */
+  folders: string[]
+}
+
+export const NO_INVENTORY: StoredInventory = {
+  prefixes: [],
+  secretPrefixes: [],
+  members: new Set(),
+  claims: new Map(),
+  index: 0,
+  folders: [],
+}
+
+interface Head {
+  Format: number
+  /** Makes every write of the head change its index. */
+  Run: string
+  Prefixes: string[]
+  SecretPrefixes: string[]
+  Digest: string
+  Parts: number
+}
+
+const digestOf = (content: Uint8Array | string) => createHash('sha256').update(content).digest('hex').slice(0, 16)
+
+/** Matches every content. It stands for a secret value, which could be guessed from its digest. */
+export const ANY_CONTENT = '*'
+
+export function fingerprintOf(item: Item): string {
+  return digestOf(item.kind === 'key' ? item.value : contentOf(withoutSecrets(item)))
+}
+
+export function hasClaim({ claims }: Inventory, stored: Item): boolean {
+  return claims.get(stored.id)?.some((each) => each === ANY_CONTENT || each === fingerprintOf(stored)) === true
+}
+
+export function encodeInventory(set: string, inventory: Inventory, run: string) {
+  const list = { Members: [...inventory.members].sort(), Claims: [...inventory.claims] }
+  const bytes = Buffer.from(JSON.stringify(list))
+  const Digest = digestOf(bytes)
+  const folder = `${setPrefix(set)}${Digest}/`
+  const parts = Array.from({ length: Math.ceil(bytes.length / PART_BYTES) }, (_, at) => ({
+    key: `${folder}${at}`,
+    value: bytes.subarray(at * PART_BYTES, (at + 1) * PART_BYTES),
+  }))
+  const { prefixes: Prefixes, secretPrefixes: SecretPrefixes } = inventory
+  const head: Head = { Format: FORMAT, Run: run, Prefixes, SecretPrefixes, Digest, Parts: parts.length }
+  return { head: JSON.stringify(head), folder, parts }
+}
+
+/**
+ * @param keys all keys under `INVENTORY_PREFIX`, from one read
+ * @returns the inventories by the names of their sets
+ * @throws Refusal
+ */
+export function decodeInventories(keys: readonly Key[]): Map<string, StoredInventory> {
+  const bySet = Map.groupBy(keys, ({ name }) => name.slice(INVENTORY_PREFIX.length).split('/', 1)[0]!)
+  return new Map(
+    [...bySet].map(([set, own]) => [set, decodeInventory(set, new Map(own.map((key) => [key.name, key])))]),
+  )
+}
+
+function decodeInventory(set: string, keys: ReadonlyMap<string, Key>): StoredInventory {
+  const parts = [...keys.keys()].filter((name) => /\/[0-9a-f]{16}\/\d+$/.test(name))
+  const folders = [...new Set(parts.map((name) => name.slice(0, name.lastIndexOf('/') + 1)))]
+  const stored = keys.get(headKey(set))
+  if (stored === undefined) return { ...NO_INVENTORY, folders }
+  const head = parseHead(stored.value)
+  if (head !== undefined && head.Format > FORMAT) {
+    throw new Refusal(`the inventory of the set "${set}" was written by a later release: use that release`)
+  }
+  const folder = `${setPrefix(set)}${head?.Digest}/`
+  const count = Math.min(head?.Parts ?? 0, keys.size)
+  const bytes = Buffer.concat(Array.from({ length: count }, (_, at) => keys.get(folder + at)?.value ?? Buffer.alloc(0)))
+  if (head === undefined || digestOf(bytes) !== head.Digest) {
+    throw new Refusal(
+      `the inventory of the set "${set}" is damaged. Remove it with "consul kv delete -recurse ${setPrefix(set)}", then apply that set with -adopt`,
+    )
+  }
+  const list: { Members: string[]; Claims: [string, string[]][] } = JSON.parse(bytes.toString())
+  return {
+    prefixes: head.Prefixes,
+    secretPrefixes: head.SecretPrefixes,
+    members: new Set(list.Members),
+    claims: new Map(list.Claims),
+    index: stored.stored!.index,
+    folder,
+    folders,
+  }
+}
+
+function parseHead(value: Uint8Array): Head | undefined {
+  try {
+    return JSON.parse(Buffer.from(value).toString()) ?? undefined
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,133 @@
+/**
+ * Orders changes by their dependencies. The servers check every write of a config entry against all the others, and
+ * have no transaction for them. So an order is searched for on a copy of the entries, and may mix writes and deletions.
+ */
+import { messageOf } from '../../../base/message-of.ts'
+import { seededRandom, shuffle } from '../../../base/random.ts'
+import { memoryRows } from '../../../core/store/engine/memory.ts'
+import { putConfigEntry, withProtocol } from '../../../core/store/mesh/config-entry.ts'
+import { checkGraph } from '../../../core/store/mesh/config-graph.ts'
+import { makeStore, type Store } from '../../../core/store/store.ts'
+import type { ConfigKind, KnownEntry } from '../../../model/config-entries/config-entry.ts'
+import { rowOf } from './definitions.ts'
+import { type Change, type Definition, type Item, KINDS, subjectOf, titleOf } from './items.ts'
+import { type Problem, problemIn, problemOf, Refusal, refuseIfAny } from './problems.ts'
+
+/** Entries mostly depend on those of earlier kinds. Intentions come early, so that no route opens before its rules. */
+const ENTRY_ORDER: readonly ConfigKind[] = [
+  'mesh',
+  'proxy-defaults',
+  'service-defaults',
+  'jwt-provider',
+  'service-intentions',
+  'service-resolver',
+  'service-splitter',
+  'service-router',
+  'inline-certificate',
+  'file-system-certificate',
+  'api-gateway',
+  'http-route',
+  'tcp-route',
+  'ingress-gateway',
+  'terminating-gateway',
+  'exported-services',
+]
+
+/** The search tries this many orders, and fewer for a large mesh: each costs about as much as there are entries. */
+const ATTEMPTS_MAX = 200
+const SEARCHED_ENTRIES_MAX = 20_000
+
+/** @throws Refusal if the config entries conflict, or if no order is found */
+export function inOrder(changes: readonly Change[], stored: Iterable<Item>): Change[] {
+  const sorted = changes.toSorted((a, b) => rankOf(a) - rankOf(b))
+  const isEntry = (change: Change) => subjectOf(change).kind === 'config'
+  const entries = sorted.filter(isEntry)
+  if (entries.length === 0) return sorted
+  const others = sorted.filter((change) => !isEntry(change))
+  const precedes = (change: Change) => rankOf(change) < KINDS.indexOf('config')
+  const before = [...stored].filter((item) => item.kind === 'config')
+  return [...others.filter(precedes), ...orderEntries(entries, before), ...others.filter((each) => !precedes(each))]
+}
+
+/** Writes come first, then deletions in the reverse order. Keys are in between, so that they can share a transaction. */
+function rankOf(change: Change): number {
+  const item = subjectOf(change)
+  const entryRank = item.kind === 'config' ? ENTRY_ORDER.indexOf(item.fields.Kind as ConfigKind) : 0
+  const rank = KINDS.indexOf(item.kind) + entryRank / ENTRY_ORDER.length
+  return change.action === 'delete' ? 2 * KINDS.length - rank : rank
+}
+
+function orderEntries(changes: readonly Change[], stored: readonly Item[]): Change[] {
+  const first = attempt(changes, stored)
+  if (first.refused.size === 0) return first.order
+  refuseIfAny(conflicts([...first.refused.keys()], changes, stored))
+  // A step that succeeds can still block a later one. Deletions first is the likeliest way around that.
+  const random = seededRandom(1)
+  let next = changes.toSorted((a, b) => Number(b.action === 'delete') - Number(a.action === 'delete'))
+  const attempts = Math.min(ATTEMPTS_MAX, SEARCHED_ENTRIES_MAX / (changes.length + stored.length))
+  for (let count = 0; count < attempts; count++) {
+    const { order, refused } = attempt(next, stored)
+    if (refused.size === 0) return order
+    next = shuffle(next, random)
+  }
+  const remedy =
+    'no order was found in which the servers accept these changes one by one. Apply them in two steps: first without the entries that tie the services together, then with them'
+  throw new Refusal([...[...first.refused].map(([change, reason]) => refusalOf(change, reason)), { message: remedy }])
+}
+
+const rows = new WeakMap<Item, KnownEntry>()
+
+function entryOf(item: Item): KnownEntry {
+  if (!rows.has(item)) rows.set(item, withProtocol(rowOf('config', (item as Definition).fields)) as KnownEntry)
+  return rows.get(item)!
+}
+
+function storeOf(entries: Iterable<Item>): Store {
+  const store = makeStore(memoryRows())
+  store.restore(1, (txn) => {
+    for (const item of entries) putConfigEntry(txn, 1, entryOf(item))
+  })
+  return store
+}
+
+/** Makes the changes in the given order, and repeats the refused ones for as long as that helps. */
+function attempt(changes: readonly Change[], stored: readonly Item[]) {
+  const store = storeOf(stored)
+  const order: Change[] = []
+  const refused = new Map(changes.map((change) => [change, '']))
+  for (let done = -1; done < order.length; ) {
+    done = order.length
+    for (const change of refused.keys()) {
+      const Op = change.action === 'delete' ? 'delete' : 'upsert'
+      const body = { Datacenter: 'dc1', Op, Entry: entryOf(subjectOf(change)) } as const
+      const { result } = store.apply(store.applied + 1, { type: 'ConfigEntry', body })
+      if (result.kind === 'failed') refused.set(change, result.message)
+      else if (refused.delete(change)) order.push(change)
+    }
+  }
+  return { order, refused }
+}
+
+/** Which of the refused changes are invalid even after all the others. */
+function conflicts(refused: readonly Change[], changes: readonly Change[], stored: readonly Item[]): Problem[] {
+  const replaced = new Set(changes.map(({ before }) => before))
+  const final = storeOf([
+    ...stored.filter((item) => !replaced.has(item)),
+    ...changes.flatMap(({ after }) => after ?? []),
+  ])
+  return refused.flatMap((change) => {
+    const entry = entryOf(subjectOf(change))
+    try {
+      final.read((txn) => checkGraph(txn, { kind: entry.Kind, name: entry.Name, next: change.after && entry }))
+      return []
+    } catch (error) {
+      return [refusalOf(change, messageOf(error))]
+    }
+  })
+}
+
+function refusalOf(change: Change, reason: string): Problem {
+  if (change.action === 'delete') return problemOf(change.before, `cannot be deleted: ${reason}`)
+  const problem = problemIn(change.after.source!, reason)
+  return { ...problem, message: `${titleOf(change.after)} is refused: ${problem.message}` }
+}

@@ -1,0 +1,203 @@
+/** Compares the files with a cluster, and decides what to write and what the set owns before and afterwards. */
+import { bindingOf } from './definitions.ts'
+import type { Desired } from './desired.ts'
+import {
+  ANY_CONTENT,
+  fingerprintOf,
+  hasClaim,
+  type Inventory,
+  NO_INVENTORY,
+  type StoredInventory,
+} from './inventory.ts'
+import { type Change, type Definition, hasPrefix, type Item, idOf, isSame, subjectOf, titleOf } from './items.ts'
+import { type Problem, problemIn, problemOf } from './problems.ts'
+import { HIDDEN, hiddenPath, withStoredSecrets } from './secrets.ts'
+
+export interface Live {
+  /** By ID. */
+  items: ReadonlyMap<string, Item>
+  /** By the name of the set. */
+  inventories: ReadonlyMap<string, StoredInventory>
+}
+
+export interface PlanOptions {
+  /** Delete the set's objects that the files lack. */
+  prune: boolean
+  /** Instead, only drop them from the inventory. */
+  forget: boolean
+  /** Take over the objects of the files that exist and belong to no set. */
+  adopt: boolean
+}
+
+export interface Plan {
+  changes: Change[]
+  unchanged: number
+  /** In the files and in the cluster, but in no set. */
+  unowned: Item[]
+  /** In the set, but no longer in the files, and not to be deleted. */
+  leftOver: Item[]
+  problems: Problem[]
+  warnings: string[]
+}
+
+export function makePlan({ manifest, items }: Desired, live: Live, options: PlanOptions): Plan {
+  const plan: Plan = { changes: [], unchanged: 0, unowned: [], leftOver: [], problems: [], warnings: [] }
+  const owned = ownedItems(manifest.name, live)
+  const removed = new Map([...owned].filter(([id]) => !items.has(id)))
+  const others = [...live.inventories].filter(([set]) => set !== manifest.name)
+  for (const written of items.values()) {
+    const before = live.items.get(written.id) ?? takeReplacedRule(written, removed)
+    const after = written.kind === 'key' ? written : withStoredSecrets(written, before as Definition | undefined)
+    const differs = before === undefined || !isSame(before, after)
+    const isOwned = before !== undefined && owned.has(before.id)
+    const owner = isOwned
+      ? undefined
+      : others.find(([, it]) => it.members.has(after.id) || (before && hasClaim(it, before)))
+    if (owner !== undefined) {
+      const predicate = `belongs to the set "${owner[0]}"`
+      if (differs || options.adopt) plan.problems.push(problemOf(after, predicate))
+      else plan.warnings.push(`${titleOf(after)} ${predicate}, so this set cannot change it`)
+    } else if (before !== undefined && !isOwned && !before.stored?.protection) plan.unowned.push(before)
+    if (!differs) plan.unchanged += 1
+    else plan.changes.push(before === undefined ? { action: 'create', after } : { action: 'update', before, after })
+  }
+  for (const before of removed.values()) {
+    if (options.prune) plan.changes.push({ action: 'delete', before })
+    else plan.leftOver.push(before)
+  }
+  plan.problems = plan.problems.concat(plan.changes.flatMap(obstaclesOf), brokenLinks(plan.changes, live))
+  return plan
+}
+
+/** The set's objects that exist. The claim of a killed run yields to a set that has completed its own. */
+function ownedItems(set: string, { items, inventories }: Live): Map<string, Item> {
+  const own = inventories.get(set) ?? NO_INVENTORY
+  const isSettled = (id: string) => [...inventories.values()].some(({ members }) => members.has(id))
+  return new Map([...items].filter(([id, item]) => own.members.has(id) || (hasClaim(own, item) && !isSettled(id))))
+}
+
+/** A new selector gives a binding rule a new ID. It must replace the old rule, which would otherwise go on granting. */
+function takeReplacedRule(written: Item, removed: Map<string, Item>): Item | undefined {
+  if (written.kind !== 'binding-rule') return undefined
+  for (const rule of removed.values()) {
+    if (rule.kind !== 'binding-rule' || bindingOf(rule.fields) !== bindingOf(written.fields)) continue
+    removed.delete(rule.id)
+    return rule
+  }
+  return undefined
+}
+
+function obstaclesOf(change: Change): Problem[] {
+  const { before, after } = change
+  const protection = before?.stored?.protection
+  if (protection) return [problemOf(subjectOf(change), `cannot be ${change.action}d, because it ${protection}`)]
+  if (after === undefined || after.kind === 'key') return []
+  const unreadable = hiddenPath(before as Definition | undefined)
+  if (unreadable) return [problemOf(after, `has a ${unreadable} that can be read and compared only with acl:write`)]
+  const missing = hiddenPath(after)
+  if (missing === undefined) return []
+  return [problemIn(after.source!, `${missing} is "${HIDDEN}", and the cluster has no value to keep: write the value`)]
+}
+
+/** The servers would let these deletions change or delete objects that are to stay. */
+function brokenLinks(changes: readonly Change[], live: Live): Problem[] {
+  const deleted = new Map(changes.flatMap(({ action, before }) => (action === 'delete' ? [[before.id, before]] : [])))
+  if (deleted.size === 0) return []
+  const remaining = new Map(live.items)
+  for (const { before, after } of changes) {
+    if (before !== undefined) remaining.delete(before.id)
+    if (after !== undefined) remaining.set(after.id, after)
+  }
+  return [...remaining.values()].flatMap((user) =>
+    linksOf(user)
+      .filter((id) => deleted.has(id))
+      .map((id) => problemOf(user, `still uses ${titleOf(deleted.get(id)!)}, which would be deleted`)),
+  )
+}
+
+/** The IDs of the objects that an ACL object refers to. */
+export function linksOf(item: Item): string[] {
+  if (item.kind === 'binding-rule') return [idOf('auth-method', String(item.fields.AuthMethod))]
+  if (item.kind !== 'role') return []
+  return ((item.fields.Policies ?? []) as string[]).map((name) => idOf('policy', name))
+}
+
+/** The changes to objects that belong to no set. They need `adopt`. */
+export function takeovers({ changes, unowned }: Plan): Change[] {
+  const ids = new Set(unowned.map(({ id }) => id))
+  return changes.filter(({ before }) => before !== undefined && ids.has(before.id))
+}
+
+export interface Records {
+  /** Written before the first change. */
+  during: Inventory
+  /** Written after the last. */
+  after: Inventory
+}
+
+/** @returns undefined if the plan needs no write at all */
+export function recordsOf({ manifest }: Desired, live: Live, plan: Plan, options: PlanOptions): Records | undefined {
+  const stored = live.inventories.get(manifest.name) ?? NO_INVENTORY
+  const members = new Set(ownedItems(manifest.name, live).keys())
+  if (options.forget) for (const { id } of plan.leftOver) members.delete(id)
+  const adopted = options.adopt ? plan.unowned : []
+  const shrinks = (options.prune || options.forget) && members.size < stored.members.size
+  if (plan.changes.length + adopted.length + stored.claims.size === 0 && !shrinks) return undefined
+
+  const secretPrefixes = [...manifest.secretPrefixes, ...stored.secretPrefixes]
+  // An earlier run may still be writing, so its claims stay until this run has stopped it and has looked again.
+  const claims = new Map([...stored.claims].filter(([id]) => !live.items.has(id)))
+  const claim = (item: Item) => {
+    const isSecret = item.kind === 'key' && hasPrefix(item.name, secretPrefixes)
+    claims.set(item.id, [...new Set(claims.get(item.id)).add(isSecret ? ANY_CONTENT : fingerprintOf(item))])
+  }
+  const final = new Set(members)
+  for (const item of adopted) {
+    claim(item)
+    final.add(item.id)
+  }
+  for (const { before, after } of plan.changes) {
+    if (after !== undefined && members.has(after.id)) continue
+    if (before !== undefined) {
+      claim(before)
+      members.delete(before.id)
+      final.delete(before.id)
+    }
+    if (after !== undefined) {
+      claim(after)
+      final.add(after.id)
+    }
+  }
+  const scopeOf = (ids: readonly string[]) => {
+    const inUse = (prefix: string) => ids.some((id) => id.startsWith(idOf('key', prefix)))
+    const outside = ids.filter((id) => !manifest.prefixes.some((prefix) => id.startsWith(idOf('key', prefix))))
+    const former = stored.prefixes.filter((prefix) => outside.some((id) => id.startsWith(idOf('key', prefix))))
+    return { prefixes: [...manifest.prefixes, ...former], secretPrefixes: [...new Set(secretPrefixes)].filter(inUse) }
+  }
+  return {
+    during: { ...scopeOf([...members, ...claims.keys()]), members, claims },
+    after: { ...scopeOf([...final]), members: final, claims: new Map() },
+  }
+}
+
+/** Whether an object is as it was. The leader raises the index of a gateway's entries with each change of their status. */
+export function isUnchanged(planned: Item | undefined, current: Item | undefined): boolean {
+  if (planned === undefined || current === undefined) return planned === current
+  if (planned.kind === 'key') return planned.stored?.index === current.stored?.index
+  return planned.stored?.uuid === current.stored?.uuid && isSame(planned, current)
+}
+
+/** What has happened since the plan to the objects that it writes or claims. */
+export function changesSince(set: string, plan: Plan, { during }: Records, planned: Live, current: Live): Problem[] {
+  const ids = new Set([...during.claims.keys(), ...plan.changes.map((change) => subjectOf(change).id)])
+  const rivals = [...current.inventories].filter(
+    ([name, { index }]) => name !== set && index !== planned.inventories.get(name)?.index,
+  )
+  const problems = [...ids].flatMap((id): Problem[] => {
+    const [was, is] = [planned.items.get(id), current.items.get(id)]
+    if (!isUnchanged(was, is)) return [problemOf((is ?? was)!, 'has changed since the plan was made')]
+    const rival = rivals.find(([, { members, claims }]) => members.has(id) || claims.has(id))
+    return rival === undefined ? [] : [{ message: `the set "${rival[0]}" has claimed ${id} since the plan was made` }]
+  })
+  return problems.concat(brokenLinks(plan.changes, current))
+}

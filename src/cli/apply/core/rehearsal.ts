@@ -1,0 +1,110 @@
+/** Validates changes by making them on a copy of the cluster's definitions, with the servers' own methods. */
+import { messageOf } from '../../../base/message-of.ts'
+import { seededRandom, uuid } from '../../../base/random.ts'
+import { drain } from '../../../base/slices.ts'
+import { allowAll } from '../../../core/acl/authorizer.ts'
+import { validateNewRules } from '../../../core/acl/rules.ts'
+import { aclLoginMethods } from '../../../core/methods/acl/login.ts'
+import { aclPolicyMethods, aclRoleMethods } from '../../../core/methods/acl/policy.ts'
+import { preparedQueryMethods } from '../../../core/methods/catalog/prepared-query.ts'
+import { configEntryMethods } from '../../../core/methods/mesh/config-entry.ts'
+import type { Env, Proposed } from '../../../core/methods/table.ts'
+import { memoryRows } from '../../../core/store/engine/memory.ts'
+import type { ReadTxn } from '../../../core/store/engine/rows.ts'
+import { makeStore, type Store } from '../../../core/store/store.ts'
+import type { Method } from '../../../model/rpc.ts'
+import { rowOf } from './definitions.ts'
+import type { Manifest } from './desired.ts'
+import { type Change, type Definition, hasPrefix, type Item, type Key, KINDS } from './items.ts'
+import { KEYS_FILE } from './paths.ts'
+import { type Problem, problemIn, problemOf } from './problems.ts'
+import { syntaxProblem } from './syntax.ts'
+
+/** Checks the new value of each key. */
+export function valueProblems(changes: readonly Change[], manifest: Manifest): Problem[] {
+  const keys = changes.map(({ after }) => after).filter((after): after is Key => after?.kind === 'key')
+  return keys.flatMap((key) => {
+    const found = hasPrefix(key.name, manifest.uncheckedPrefixes) ? undefined : syntaxProblem(key)
+    if (found === undefined) return []
+    const message = `invalid ${found.format}${hasPrefix(key.name, manifest.secretPrefixes) ? '' : `: ${found.reason}`}`
+    if (key.source?.file === KEYS_FILE) return [problemOf(key, `has ${message}, in line ${found.line} of its value`)]
+    return [{ file: key.source?.file, line: found.line, message }]
+  })
+}
+
+/** Checks each new definition. Config entries are checked against each other in order.ts. */
+export function definitionProblems(
+  changes: readonly Change[],
+  stored: Iterable<Item>,
+  validateKeyPair: Env['validateKeyPair'],
+): Problem[] {
+  const written = changes.flatMap(({ after }) => (after === undefined || after.kind === 'key' ? [] : [after]))
+  written.sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind))
+  const replaced = new Set(changes.map(({ before }) => before?.id))
+  const store = makeStore(memoryRows())
+  // What is replaced is left out, so that every write creates. Only an auth method's old version matters, for its type.
+  store.restore(1, (txn) => {
+    for (const item of stored) {
+      if (item.kind === 'auth-method') txn.put('acl-auth-methods', rowOf(item.kind, item.fields))
+      if (item.kind !== 'policy' || replaced.has(item.id)) continue
+      txn.put('acl-policies', rowOf(item.kind, { ...item.fields, ID: item.stored?.uuid }))
+    }
+  })
+  const random = seededRandom(1)
+  const env: Env = {
+    now: 0,
+    datacenter: 'dc1',
+    node: '',
+    uuid: () => uuid(random),
+    lockDelayed: () => false,
+    tryOut: (commands) => store.tryOut(commands),
+    validateKeyPair,
+  }
+  return written.flatMap((definition) => {
+    try {
+      rehearse(store, definition, env)
+      return []
+    } catch (error) {
+      return [problemIn(definition.source!, messageOf(error))]
+    }
+  })
+}
+
+/** @throws Error with the servers' reason */
+function rehearse(store: Store, definition: Definition, env: Env): void {
+  const proposal = store.read((txn) => propose(txn, definition, env))
+  if (definition.kind === 'config' || !('command' in proposal)) return
+  const { result } = store.apply(store.applied + 1, proposal.command)
+  if (result.kind === 'failed') throw new Error(result.message)
+  // After the write, so that invalid rules do not also fail every role that names the policy.
+  if (definition.kind === 'policy') drain(validateNewRules(String(definition.fields.Rules ?? '')))
+}
+
+function propose(txn: ReadTxn, { kind, fields }: Definition, env: Env): Proposed<Method> {
+  const row = <Row>() => rowOf<Row>(kind, fields)
+  const { datacenter: Datacenter } = env
+  switch (kind) {
+    case 'policy':
+      return aclPolicyMethods['ACL.PolicySet'].propose(txn, { Datacenter, Policy: row() }, allowAll, env, undefined)
+    case 'role':
+      return aclRoleMethods['ACL.RoleSet'].propose(txn, { Datacenter, Role: row() }, allowAll, env)
+    case 'auth-method':
+      return aclLoginMethods['ACL.AuthMethodSet'].propose(txn, { Datacenter, AuthMethod: row() }, allowAll, env)
+    case 'binding-rule':
+      return aclLoginMethods['ACL.BindingRuleSet'].propose(txn, { Datacenter, BindingRule: row() }, allowAll, env)
+    case 'config':
+      return configEntryMethods['ConfigEntry.Apply'].propose(
+        txn,
+        { Datacenter, Op: 'upsert', Entry: row() },
+        allowAll,
+        env,
+      )
+    case 'query':
+      return preparedQueryMethods['PreparedQuery.Apply'].propose(
+        txn,
+        { Datacenter, Op: 'create', Query: row() },
+        allowAll,
+        env,
+      )
+  }
+}

@@ -1,0 +1,135 @@
+/** The steps of `diff` and `apply`: prepare a validated plan, and carry it out. */
+import { ApiError } from '../../api/index.ts'
+import { messageOf } from '../../base/message-of.ts'
+import type { Millis } from '../../base/text/units.ts'
+import { validateKeyPair } from '../../host/tls/key-pair.ts'
+import type { Io } from '../command.ts'
+import type { HttpFlagValues } from '../http-flags.ts'
+import { interruptible } from '../interrupt.ts'
+import { counted } from '../kv/display.ts'
+import { withProgress } from '../progress.ts'
+import { type Cluster, openCluster, readLive } from './cluster.ts'
+import { batchesOf } from './core/batches.ts'
+import { type Desired, desiredState } from './core/desired.ts'
+import { NO_INVENTORY } from './core/inventory.ts'
+import { type Change, subjectOf, titleOf } from './core/items.ts'
+import { inOrder } from './core/order.ts'
+import { changesSince, type Live, makePlan, type Plan, type PlanOptions, type Records, recordsOf } from './core/plan.ts'
+import { Refusal, refuseIfAny } from './core/problems.ts'
+import { definitionProblems, valueProblems } from './core/rehearsal.ts'
+import { batchText, referenceTo } from './core/render.ts'
+import { readSet } from './disk.ts'
+import type { Output } from './output.ts'
+import { agentProblems, tokenWarnings } from './preflight.ts'
+import { undoCommands } from './undo.ts'
+import { Conflict, Writer } from './writer.ts'
+
+export interface Invocation {
+  io: Io
+  output: Output
+  flags: HttpFlagValues
+  directory: string
+  timeoutMs: Millis
+}
+
+export interface Prepared {
+  cluster: Cluster
+  desired: Desired
+  live: Live
+  /** Its changes are in the order of their writes. */
+  plan: Plan
+  /** Undefined if there is nothing to write. */
+  records: Records | undefined
+}
+
+/** Reads, compares, validates and shows the plan. @throws Refusal */
+export async function prepare(invocation: Invocation, options: PlanOptions): Promise<Prepared> {
+  const { io, output, flags, directory, timeoutMs } = invocation
+  const desired = desiredState(readSet(directory, output.warn))
+  const { manifest } = desired
+  const cluster = await openCluster(io, flags, timeoutMs, output.warn)
+  const live = await withProgress(
+    io,
+    () => 'Reading the cluster',
+    () => readLive(cluster, desired),
+  )
+  const stored = [...live.items.values()]
+  const unordered = makePlan(desired, live, options)
+  refuseIfAny(unordered.problems)
+  refuseIfAny([
+    ...valueProblems(unordered.changes, manifest),
+    ...definitionProblems(unordered.changes, stored, validateKeyPair),
+    ...(await agentProblems(cluster.consul, unordered.changes, flags.datacenter)),
+  ])
+  const plan = { ...unordered, changes: inOrder(unordered.changes, stored) }
+  const { secretPrefixes: formerSecretPrefixes } = live.inventories.get(manifest.name) ?? NO_INVENTORY
+  output.showPlan(manifest.name, { plan, options, secretPrefixes: manifest.secretPrefixes, formerSecretPrefixes })
+  for (const warning of [...plan.warnings, ...(await tokenWarnings(cluster, plan.changes, stored))])
+    output.warn(warning)
+  const keyBatches = batchesOf(plan.changes.filter((change) => subjectOf(change).kind === 'key')).length
+  if (keyBatches > 1) output.warn(`the keys do not change atomically: they take ${keyBatches} transactions`)
+  return { cluster, desired, live, plan, records: recordsOf(desired, live, plan, options) }
+}
+
+/** @throws Refusal if something that the plan relies on has changed */
+export async function verify({ cluster, desired, live, plan }: Prepared, records: Records): Promise<void> {
+  refuseIfAny(changesSince(desired.manifest.name, plan, records, live, await readLive(cluster, desired)))
+}
+
+/** Makes the changes, and says which were made. @returns whether all were */
+export async function carryOut({ io, output, flags }: Invocation, prepared: Prepared, records: Records) {
+  const { cluster, desired, live, plan } = prepared
+  const set = desired.manifest.name
+  const writer = new Writer(cluster.consul, set, live.inventories.get(set) ?? NO_INVENTORY)
+  const total = plan.changes.length
+  let [index, done] = [0, 0]
+  let inFlight: readonly Change[] = []
+  async function writeAll(interruption: AbortSignal): Promise<void> {
+    index = await writer.begin(records.during)
+    await verify(prepared, records)
+    for (const batch of batchesOf(plan.changes)) {
+      if (interruption.aborted) throw new Conflict('interrupted')
+      inFlight = batch
+      await writer.write(batch)
+      inFlight = []
+      done += batch.length
+      output.say(`[${done}/${total}] ${batchText(batch)}`)
+    }
+    if (records.during.claims.size > 0) await writer.record(records.after)
+  }
+  let isComplete = true
+  let uncertain: readonly Change[] = []
+  try {
+    await withProgress(
+      io,
+      () => `Applying: ${done} of ${total}`,
+      () => interruptible(writeAll),
+    )
+    output.say(`Applied ${counted(total, 'change')} to the set "${set}".`)
+  } catch (error) {
+    isComplete = false
+    const isRefused = error instanceof Conflict || (error instanceof ApiError && error.status < 500)
+    if (!isRefused) uncertain = inFlight
+    const step = inFlight.length === 0 || error instanceof Conflict ? undefined : stepText(inFlight)
+    const doubt = uncertain.length > 0 ? ' The failed request may have been carried out as well.' : ''
+    output.fail(
+      step === undefined
+        ? error
+        : new Refusal([{ file: inFlight[0]!.after?.source?.file, message: `${step}: ${messageOf(error)}` }]),
+      `${done} of ${counted(total, 'change')} were written${done > 0 ? ', as listed' : ''}.${doubt} Run the command again to finish.`,
+    )
+  }
+  const written = plan.changes.slice(0, done)
+  const keys = [...written, ...uncertain].map(subjectOf).flatMap(({ kind, name }) => (kind === 'key' ? [name] : []))
+  const Undo = await undoCommands(cluster.consul, flags, { keys, prefixes: records.during.prefixes, index })
+  const references = (changes: readonly Change[]) => changes.map((change) => referenceTo(subjectOf(change)))
+  output.say(undefined, { Written: references(written), Uncertain: references(uncertain), Undo })
+  for (const command of Undo) output.say(`To undo the changes of keys: ${command}`)
+  return isComplete
+}
+
+function stepText(batch: readonly Change[]): string {
+  return batch.length === 1
+    ? `cannot ${batch[0]!.action} ${titleOf(subjectOf(batch[0]!))}`
+    : `cannot change ${batch.length} keys`
+}
