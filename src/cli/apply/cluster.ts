@@ -22,6 +22,8 @@ import { Refusal } from './core/problems.ts'
 
 export interface Cluster {
   consul: Consul
+  /** Opens a connection for each request. On a reused one that is reset, a write would silently be sent again. */
+  unpooled: Consul
   /** The caller's; undefined if ACLs are disabled or there is none. */
   token: AclToken | undefined
   hasAcls: boolean
@@ -50,23 +52,25 @@ export async function openCluster(
     }
   }
   const observer = makeObserver(io)
-  const consul = agentClient(flags, io, { keepAlive: true, intercept: (each) => guard(observer.intercept(each)) })
+  const intercept = (transport: Transport) => guard(observer.intercept(transport))
+  const consul = agentClient(flags, io, { keepAlive: true, intercept })
+  const clients = { consul, unpooled: agentClient(flags, { ...io, err: () => {} }, { intercept }) }
   let token: AclToken | undefined
   try {
     token = await consul.acl.tokens.self()
   } catch (error) {
-    if (error instanceof ApiError && error.status === 401) return { consul, token, hasAcls: false }
+    if (error instanceof ApiError && error.status === 401) return { ...clients, token, hasAcls: false }
     // Consul responds to an anonymous caller as to an unknown token. Only the latter fails on any other read too.
     if (!isMissing(error)) throw error
     await consul.kv.keys(INVENTORY_PREFIX).catch((cause) => {
       if (!deniesByDefault || (cause instanceof ApiError && /ACL not found/.test(cause.body))) throw cause
     })
   }
-  if (token !== undefined && token.AccessorID !== ANONYMOUS_TOKEN_ID) return { consul, token, hasAcls: true }
+  if (token !== undefined && token.AccessorID !== ANONYMOUS_TOKEN_ID) return { ...clients, token, hasAcls: true }
   const reason = 'without a token, the agent does not tell whether ACLs have hidden anything'
   if (deniesByDefault) throw new Refusal(`${reason}. Set CONSUL_HTTP_TOKEN or CONSUL_HTTP_TOKEN_FILE`)
   warn(reason)
-  return { consul, token: undefined, hasAcls: true }
+  return { ...clients, token: undefined, hasAcls: true }
 }
 
 function rulesFor(path: string): string {
@@ -103,9 +107,11 @@ const RELATED: Partial<Record<Kind, DefinitionKind>> = {
   'binding-rule': 'auth-method',
 }
 
+export const readInventories = async (consul: Consul) => decodeInventories(await readKeys(consul, INVENTORY_PREFIX))
+
 /** Reads the inventories, and then everything that the set's files or its inventory name. */
 export async function readLive({ consul }: Cluster, { manifest, items }: Desired): Promise<Live> {
-  const inventories = decodeInventories(await readKeys(consul, INVENTORY_PREFIX))
+  const inventories = await readInventories(consul)
   const own = inventories.get(manifest.name) ?? NO_INVENTORY
   const ids = new Set([...items.keys(), ...own.members, ...own.claims.keys()])
   const used = new Set([...ids].map(kindOfId))

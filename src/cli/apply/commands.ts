@@ -1,24 +1,16 @@
 /** `consul export`, `diff` and `apply`. They have a bundle of their own, which no agent loads (scripts/command.ts). */
-import { basename, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { isatty } from 'node:tty'
 import { TIMEOUT_MS } from '../../api/transport/timeouts.ts'
 import { quoteGo } from '../../base/go/quote.ts'
 import { NANOS_PER_MS } from '../../base/text/units.ts'
-import { isWindows } from '../../host/process/platform/os.ts'
 import { command, type Io } from '../command.ts'
 import { boolFlag, durationFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, type HttpFlagValues, SERVER_FLAGS } from '../http-flags.ts'
-import { counted } from '../kv/display.ts'
-import { withProgress } from '../progress.ts'
-import { openCluster, readItems } from './cluster.ts'
-import { SET_NAME, SET_NAME_RULE, secretsError } from './core/desired.ts'
-import { exportOf } from './core/exported.ts'
-import { ACL_KINDS, FOLDERS, KINDS, subjectOf } from './core/items.ts'
+import { subjectOf } from './core/items.ts'
 import { type PlanOptions, takeovers } from './core/plan.ts'
 import { problemOf, Refusal, refuseIfAny } from './core/problems.ts'
-import { shortened } from './core/render.ts'
-import { requireEmpty, writeSet } from './disk.ts'
+import { exportTo } from './export.ts'
 import { Output } from './output.ts'
 import { permissionProblems } from './preflight.ts'
 import { carryOut, type Invocation, prepare, verify } from './steps.ts'
@@ -101,7 +93,7 @@ Otherwise only the selected kinds are:
 
     $ consul export -kv=shop/ -policies -roles -config shop
 
-The secrets of auth methods, prepared queries and certificates are written as "<hidden>", which "consul apply" leaves as they are in the cluster. The values of keys are exported, except under -kv-secrets.`,
+The secrets of auth methods, prepared queries and certificates are written as "<hidden>", which "consul apply" leaves as they are in the cluster. So are the values of the keys under -kv-secrets.`,
   flags: [
     ...COMMON_FLAGS,
     boolFlag('auth-methods', 'Export the auth methods.'),
@@ -115,42 +107,8 @@ The secrets of auth methods, prepared queries and certificates are written as "<
     boolFlag('roles', 'Export the ACL roles.'),
     boolFlag('secrets', 'Also export secrets, into files that only their owner may read.'),
   ],
-  run: (io, flags, args) =>
-    invoke(io, flags, args, undefined, async ({ output, directory, timeoutMs }) => {
-      const name = flags.name ?? basename(resolve(directory))
-      if (!SET_NAME.test(name)) throw new Refusal(`the name ${quoteGo(name)} ${SET_NAME_RULE}: pass another with -name`)
-      requireEmpty(directory)
-      const { consul, hasAcls } = await openCluster(io, flags, timeoutMs, output.warn)
-      const selected = KINDS.filter((kind) => flags[FOLDERS[kind]])
-      const kinds = selected.length > 0 ? selected : KINDS.filter((kind) => hasAcls || !ACL_KINDS.includes(kind))
-      const prefixes = kinds.includes('key') ? (flags.kv ?? ['']).map(asFolder) : []
-      const secretPrefixes = (flags['kv-secrets'] ?? []).map((prefix) => prefix.replace(/^\//, ''))
-      const stray = secretsError(secretPrefixes, prefixes)
-      if (stray !== undefined) throw new Refusal(`-kv-secrets ${stray}`)
-      const stored = await withProgress(
-        io,
-        () => 'Reading the cluster',
-        () => readItems(consul, kinds, prefixes, () => true),
-      )
-      const options = { name, prefixes, secretPrefixes, withSecrets: flags.secrets ?? false, onWindows: isWindows }
-      const { files, items, warnings } = exportOf(stored, options)
-      writeSet(directory, files)
-      for (const warning of output.isJson ? warnings : shortened(warnings)) output.warn(warning)
-      const counts = kinds.map((kind) => [FOLDERS[kind], items.filter((item) => item.kind === kind).length] as const)
-      const details = counts.flatMap(([folder, count]) => (count > 0 ? [`\n  ${folder}: ${count}`] : [])).join('')
-      output.say(`Exported ${counted(items.length, 'object')} as the set "${name}".${details}`, {
-        Set: name,
-        Counts: Object.fromEntries(counts),
-      })
-      return 0
-    }),
+  run: (io, flags, args) => invoke(io, flags, args, undefined, (invocation) => exportTo(invocation, flags)),
 })
-
-/** Without its final slash, the prefix `app` would also take the keys of `app-dev`. */
-function asFolder(prefix: string): string {
-  const folder = prefix.replace(/^\//, '')
-  return folder === '' || folder.endsWith('/') ? folder : `${folder}/`
-}
 
 function planOptions({ prune = false, forget = false, adopt = false }: Partial<PlanOptions>): PlanOptions {
   if (prune && forget) throw new Refusal('-prune and -forget exclude each other')

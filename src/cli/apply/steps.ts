@@ -1,11 +1,12 @@
 /** The steps of `diff` and `apply`: prepare a validated plan, and carry it out. */
 import { ApiError } from '../../api/index.ts'
+import { pause } from '../../api/transport/retry.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { validateKeyPair } from '../../host/tls/key-pair.ts'
 import type { Io } from '../command.ts'
 import type { HttpFlagValues } from '../http-flags.ts'
-import { interruptible } from '../interrupt.ts'
+import { aborted, interruptible } from '../interrupt.ts'
 import { counted } from '../kv/display.ts'
 import { withProgress } from '../progress.ts'
 import { type Cluster, openCluster, readLive } from './cluster.ts'
@@ -16,13 +17,15 @@ import { type Change, subjectOf, titleOf } from './core/items.ts'
 import { inOrder } from './core/order.ts'
 import { changesSince, type Live, makePlan, type Plan, type PlanOptions, type Records, recordsOf } from './core/plan.ts'
 import { Refusal, refuseIfAny } from './core/problems.ts'
-import { definitionProblems, valueProblems } from './core/rehearsal.ts'
+import { definitionProblems, definitionWarnings, valueProblems } from './core/rehearsal.ts'
 import { batchText, referenceTo } from './core/render.ts'
 import { readSet } from './disk.ts'
 import type { Output } from './output.ts'
 import { agentProblems, tokenWarnings } from './preflight.ts'
 import { undoCommands } from './undo.ts'
 import { Conflict, Writer } from './writer.ts'
+
+const INTERRUPTED_REQUEST_MS = 2000
 
 export interface Invocation {
   io: Io
@@ -57,14 +60,14 @@ export async function prepare(invocation: Invocation, options: PlanOptions): Pro
   const unordered = makePlan(desired, live, options)
   refuseIfAny(unordered.problems)
   refuseIfAny([
-    ...valueProblems(unordered.changes, manifest),
+    ...valueProblems(unordered, manifest),
     ...definitionProblems(unordered.changes, stored, validateKeyPair),
     ...(await agentProblems(cluster.consul, unordered.changes, flags.datacenter)),
   ])
   const plan = { ...unordered, changes: inOrder(unordered.changes, stored) }
-  const { secretPrefixes: formerSecretPrefixes } = live.inventories.get(manifest.name) ?? NO_INVENTORY
-  output.showPlan(manifest.name, { plan, options, secretPrefixes: manifest.secretPrefixes, formerSecretPrefixes })
-  for (const warning of [...plan.warnings, ...(await tokenWarnings(cluster, plan.changes, stored))])
+  output.showPlan(manifest.name, { plan, options })
+  const ofTokens = await tokenWarnings(cluster, plan.changes, stored)
+  for (const warning of [...plan.warnings, ...plan.changes.flatMap(definitionWarnings), ...ofTokens])
     output.warn(warning)
   const keyBatches = batchesOf(plan.changes.filter((change) => subjectOf(change).kind === 'key')).length
   if (keyBatches > 1) output.warn(`the keys do not change atomically: they take ${keyBatches} transactions`)
@@ -80,7 +83,7 @@ export async function verify({ cluster, desired, live, plan }: Prepared, records
 export async function carryOut({ io, output, flags }: Invocation, prepared: Prepared, records: Records) {
   const { cluster, desired, live, plan } = prepared
   const set = desired.manifest.name
-  const writer = new Writer(cluster.consul, set, live.inventories.get(set) ?? NO_INVENTORY)
+  const writer = new Writer(cluster.unpooled, set, live.inventories.get(set) ?? NO_INVENTORY)
   const total = plan.changes.length
   let [index, done] = [0, 0]
   let inFlight: readonly Change[] = []
@@ -103,7 +106,7 @@ export async function carryOut({ io, output, flags }: Invocation, prepared: Prep
     await withProgress(
       io,
       () => `Applying: ${done} of ${total}`,
-      () => interruptible(writeAll),
+      () => untilInterrupted(writeAll),
     )
     output.say(`Applied ${counted(total, 'change')} to the set "${set}".`)
   } catch (error) {
@@ -116,7 +119,7 @@ export async function carryOut({ io, output, flags }: Invocation, prepared: Prep
       step === undefined
         ? error
         : new Refusal([{ file: inFlight[0]!.after?.source?.file, message: `${step}: ${messageOf(error)}` }]),
-      `${done} of ${counted(total, 'change')} were written${done > 0 ? ', as listed' : ''}.${doubt} Run the command again to finish.`,
+      `Written: ${done} of ${counted(total, 'change')}${done > 0 ? ', as listed' : ''}.${doubt} Run the command again to finish.`,
     )
   }
   const written = plan.changes.slice(0, done)
@@ -126,6 +129,16 @@ export async function carryOut({ io, output, flags }: Invocation, prepared: Prep
   output.say(undefined, { Written: references(written), Uncertain: references(uncertain), Undo })
   for (const command of Undo) output.say(`To undo the changes of keys: ${command}`)
   return isComplete
+}
+
+/** A request that is under way gets a moment to end, so that its outcome is known. */
+function untilInterrupted(work: (interruption: AbortSignal) => Promise<void>): Promise<void> {
+  async function giveUp(signal: AbortSignal): Promise<never> {
+    await aborted(signal)
+    await pause(INTERRUPTED_REQUEST_MS)
+    throw new Error('interrupted')
+  }
+  return interruptible((signal) => Promise.race([work(signal), giveUp(signal)]))
 }
 
 function stepText(batch: readonly Change[]): string {

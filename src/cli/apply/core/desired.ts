@@ -184,9 +184,13 @@ function parseManifest(text: string): Manifest {
   }
 }
 
+/** Whether a key can have both the prefix and one of the others. */
+export function overlaps(prefix: string, others: readonly string[]): boolean {
+  return others.some((other) => prefix.startsWith(other) || other.startsWith(prefix))
+}
+
 /** A secret prefix that can match no key would leave the secrets unprotected. */
 export function secretsError(secretPrefixes: readonly string[], prefixes: readonly string[]): string | undefined {
-  const overlaps = (secret: string) => prefixes.some((each) => secret.startsWith(each) || each.startsWith(secret))
-  const stray = secretPrefixes.find((secret) => /^\/|\*/.test(secret) || !overlaps(secret))
+  const stray = secretPrefixes.find((secret) => /^\/|\*/.test(secret) || !overlaps(secret, prefixes))
   return stray === undefined ? undefined : `has ${quoteGo(stray)}, which is not a prefix of the set's keys`
 }

@@ -4,10 +4,10 @@ import { counted } from '../../kv/display.ts'
 import { BUILT_IN } from './definitions.ts'
 import { definitionIn } from './desired.ts'
 import { hclText } from './hcl-text.ts'
-import { type Definition, type Fields, FOLDERS, hasPrefix, type Item, isSame, type Key, titleOf } from './items.ts'
+import { type Definition, type Fields, FOLDERS, type Item, isSame, type Key, titleOf } from './items.ts'
 import { foldedPath, isUsableName, KEYS_FILE, keysAsFiles, MANIFEST_FILE, type SetFile } from './paths.ts'
 import { Refusal } from './problems.ts'
-import { HIDDEN, hiddenPath, secretsOf, withoutSecrets } from './secrets.ts'
+import { HIDDEN, hiddenPath, isSecretKey, secretsOf, withoutSecrets } from './secrets.ts'
 import { syntaxProblem } from './syntax.ts'
 
 export interface ExportOptions {
@@ -31,42 +31,15 @@ const FILE_NAME_CHARS_MAX = 128
 
 /** @throws Refusal */
 export function exportOf(stored: readonly Item[], options: ExportOptions): Export {
-  const { name, prefixes, secretPrefixes, withSecrets, onWindows } = options
-  const warnings: string[] = []
-  const isSecretKey = (item: Item) => item.kind === 'key' && hasPrefix(item.name, secretPrefixes)
-  const items = stored.filter((item) => {
-    const protection = item.stored?.protection
-    if (protection && protection !== BUILT_IN) warnings.push(`${titleOf(item)} is left out, because it ${protection}`)
-    return !protection && (withSecrets || !isSecretKey(item))
+  const { name, prefixes, secretPrefixes } = options
+  const warnings = stored.flatMap((item) => {
+    const reason = item.stored?.protection
+    return reason && reason !== BUILT_IN ? [`${titleOf(item)} is left out, because it ${reason}`] : []
   })
-  const secretKeys = withSecrets ? 0 : stored.filter(isSecretKey).length
-  if (secretKeys > 0) warnings.push(`left out ${counted(secretKeys, 'secret key')}; -secrets exports them`)
-
+  const items = stored.filter((item) => !item.stored?.protection)
   const keys = items.filter((item) => item.kind === 'key')
-  const names = keys.map((key) => key.name)
-  const asFiles = keysAsFiles(names, onWindows)
-  const [plain, others] = [keys.filter((key) => asFiles.has(key.name)), keys.filter((key) => !asFiles.has(key.name))]
-  const files = plain.map((key): SetFile => {
-    return { path: `${FOLDERS.key}/${key.name}`, bytes: key.value, isSecret: isSecretKey(key) }
-  })
-  if (plain.length > 0) files.push(GIT_ATTRIBUTES)
-  if (others.length > 0) {
-    files.push({ path: KEYS_FILE, bytes: bytesFromText(keysJson(others)), isSecret: others.some(isSecretKey) })
-    warnings.push(`${counted(others.length, 'key')} cannot be named as a file, and went into ${KEYS_FILE}`)
-  }
-
-  const taken = new Set<string>()
-  for (const item of items.filter((each) => each.kind !== 'key')) {
-    const secrets = [...secretsOf(item).keys()]
-    if (withSecrets && hiddenPath(item)) throw new Refusal(`the token needs acl:write to read all of ${titleOf(item)}`)
-    if (!withSecrets && secrets.length > 0) {
-      warnings.push(`${titleOf(item)} has "${HIDDEN}" in place of ${secrets.join(' and ')}; -secrets exports it`)
-    }
-    const file = definitionFile(withSecrets ? item : withoutSecrets(item), freeStem(item, taken))
-    files.push({ ...file, isSecret: withSecrets && secrets.length > 0 })
-  }
-
-  const flagged = plain.filter(({ flags }) => flags !== 0n)
+  const definitions = items.filter((item) => item.kind !== 'key')
+  const { files, flagged } = keyFiles(keys, options, warnings)
   const settings = Object.entries({
     name,
     kv_prefixes: prefixes,
@@ -74,10 +47,49 @@ export function exportOf(stored: readonly Item[], options: ExportOptions): Expor
     kv_unchecked: keys.filter(syntaxProblem).map((key) => key.name),
     kv_flags: Object.fromEntries(flagged.map((key) => [key.name, String(key.flags)])),
   })
-  const manifest: Fields = Object.fromEntries(settings.filter(([, value]) => Object.keys(value).length > 0))
-  if (items.length === 0) manifest.allow_empty = true
-  files.push({ path: MANIFEST_FILE, bytes: bytesFromText(hclText(manifest)) })
-  return { files, items, warnings }
+  const fields: Fields = Object.fromEntries(settings.filter(([, value]) => Object.keys(value).length > 0))
+  if (items.length === 0) fields.allow_empty = true
+  const manifest = { path: MANIFEST_FILE, bytes: bytesFromText(hclText(fields)) }
+  return { files: [...files, ...definitionFiles(definitions, options, warnings), manifest], items, warnings }
+}
+
+/** @returns also the keys whose flags the files cannot hold */
+function keyFiles(
+  stored: readonly Key[],
+  { secretPrefixes, withSecrets, onWindows }: ExportOptions,
+  warnings: string[],
+) {
+  const isHidden = (key: Key) => !withSecrets && isSecretKey(key, secretPrefixes)
+  const isShown = (key: Key) => withSecrets && isSecretKey(key, secretPrefixes)
+  const hidden = stored.filter(isHidden).length
+  if (hidden > 0) warnings.push(`"${HIDDEN}" stands for the values of ${counted(hidden, 'key')}; -secrets exports them`)
+  const keys = stored.map((key) => (isHidden(key) ? { ...key, value: bytesFromText(HIDDEN) } : key))
+  const names = keys.map(({ name }) => name)
+  const asFiles = keysAsFiles(names, onWindows)
+  const plain = keys.filter(({ name }) => asFiles.has(name))
+  const others = keys.filter(({ name }) => !asFiles.has(name))
+  const files = plain.map(
+    (key): SetFile => ({ path: `${FOLDERS.key}/${key.name}`, bytes: key.value, isSecret: isShown(key) }),
+  )
+  if (plain.length > 0) files.push(GIT_ATTRIBUTES)
+  if (others.length > 0) {
+    files.push({ path: KEYS_FILE, bytes: bytesFromText(keysJson(others)), isSecret: others.some(isShown) })
+    warnings.push(`${KEYS_FILE} holds ${counted(others.length, 'key')} that no file can be named after`)
+  }
+  return { files, flagged: plain.filter(({ flags }) => flags !== 0n) }
+}
+
+function definitionFiles(definitions: readonly Definition[], { withSecrets }: ExportOptions, warnings: string[]) {
+  const taken = new Set<string>()
+  return definitions.map((item): SetFile => {
+    const secrets = [...secretsOf(item).keys()]
+    if (withSecrets && hiddenPath(item)) throw new Refusal(`the token needs acl:write to read all of ${titleOf(item)}`)
+    if (!withSecrets && secrets.length > 0) {
+      warnings.push(`"${HIDDEN}" stands for ${secrets.join(' and ')} in ${titleOf(item)}; -secrets exports it`)
+    }
+    const file = definitionFile(withSecrets ? item : withoutSecrets(item), freeStem(item, taken))
+    return { ...file, isSecret: withSecrets && secrets.length > 0 }
+  })
 }
 
 /** Formatted by hand, because `JSON.stringify` cannot write the 64-bit flags. */

@@ -72,6 +72,10 @@ export function hasClaim({ claims }: Inventory, stored: Item): boolean {
   return claims.get(stored.id)?.some((each) => each === ANY_CONTENT || each === fingerprintOf(stored)) === true
 }
 
+export function secretPrefixesOf(inventories: ReadonlyMap<string, Inventory>): string[] {
+  return [...inventories.values()].flatMap(({ secretPrefixes }) => secretPrefixes)
+}
+
 export function encodeInventory(set: string, inventory: Inventory, run: string) {
   const list = { Members: [...inventory.members].sort(), Claims: [...inventory.claims] }
   const bytes = Buffer.from(JSON.stringify(list))

@@ -1,4 +1,5 @@
 /** Compares the files with a cluster, and decides what to write and what the set owns before and afterwards. */
+import { counted } from '../../kv/display.ts'
 import { bindingOf } from './definitions.ts'
 import type { Desired } from './desired.ts'
 import {
@@ -8,10 +9,11 @@ import {
   type Inventory,
   NO_INVENTORY,
   type StoredInventory,
+  secretPrefixesOf,
 } from './inventory.ts'
-import { type Change, type Definition, hasPrefix, type Item, idOf, isSame, subjectOf, titleOf } from './items.ts'
+import { type Change, type Definition, type Item, idOf, isSame, subjectOf, titleOf } from './items.ts'
 import { type Problem, problemIn, problemOf } from './problems.ts'
-import { HIDDEN, hiddenPath, withStoredSecrets } from './secrets.ts'
+import { HIDDEN, hiddenPath, isHiddenKey, isSecretKey, withStoredSecrets } from './secrets.ts'
 
 export interface Live {
   /** By ID. */
@@ -36,28 +38,37 @@ export interface Plan {
   unowned: Item[]
   /** In the set, but no longer in the files, and not to be deleted. */
   leftOver: Item[]
+  /** Those of the manifest, and those that any set has recorded: a manifest may lose a prefix along with its keys. */
+  secretPrefixes: string[]
   problems: Problem[]
   warnings: string[]
 }
 
 export function makePlan({ manifest, items }: Desired, live: Live, options: PlanOptions): Plan {
-  const plan: Plan = { changes: [], unchanged: 0, unowned: [], leftOver: [], problems: [], warnings: [] }
+  const secretPrefixes = [...manifest.secretPrefixes, ...secretPrefixesOf(live.inventories)]
+  const plan: Plan = {
+    changes: [],
+    unchanged: 0,
+    unowned: [],
+    leftOver: [],
+    secretPrefixes,
+    problems: [],
+    warnings: [],
+  }
+  const shared = new Map<string, number>()
   const owned = ownedItems(manifest.name, live)
   const removed = new Map([...owned].filter(([id]) => !items.has(id)))
   const others = [...live.inventories].filter(([set]) => set !== manifest.name)
   for (const written of items.values()) {
     const before = live.items.get(written.id) ?? takeReplacedRule(written, removed)
-    const after = written.kind === 'key' ? written : withStoredSecrets(written, before as Definition | undefined)
+    const after = withStoredSecrets(written, before, secretPrefixes)
     const differs = before === undefined || !isSame(before, after)
     const isOwned = before !== undefined && owned.has(before.id)
-    const owner = isOwned
-      ? undefined
-      : others.find(([, it]) => it.members.has(after.id) || (before && hasClaim(it, before)))
-    if (owner !== undefined) {
-      const predicate = `belongs to the set "${owner[0]}"`
-      if (differs || options.adopt) plan.problems.push(problemOf(after, predicate))
-      else plan.warnings.push(`${titleOf(after)} ${predicate}, so this set cannot change it`)
-    } else if (before !== undefined && !isOwned && !before.stored?.protection) plan.unowned.push(before)
+    const owner = isOwned ? undefined : ownerOf(after.id, before, others)
+    if (owner === undefined) {
+      if (before !== undefined && !isOwned && !before.stored?.protection) plan.unowned.push(before)
+    } else if (differs || options.adopt) plan.problems.push(problemOf(after, `belongs to the set "${owner}"`))
+    else shared.set(owner, (shared.get(owner) ?? 0) + 1)
     if (!differs) plan.unchanged += 1
     else plan.changes.push(before === undefined ? { action: 'create', after } : { action: 'update', before, after })
   }
@@ -65,8 +76,18 @@ export function makePlan({ manifest, items }: Desired, live: Live, options: Plan
     if (options.prune) plan.changes.push({ action: 'delete', before })
     else plan.leftOver.push(before)
   }
-  plan.problems = plan.problems.concat(plan.changes.flatMap(obstaclesOf), brokenLinks(plan.changes, live))
+  const obstacles = plan.changes.flatMap((change) => obstaclesOf(change, secretPrefixes))
+  plan.problems = plan.problems.concat(obstacles, brokenLinks(plan.changes, live))
+  for (const [owner, count] of shared) {
+    plan.warnings.push(
+      `the set "${owner}" has ${counted(count, 'object')} of these files, which this set cannot change`,
+    )
+  }
   return plan
+}
+
+function ownerOf(id: string, stored: Item | undefined, sets: readonly [string, Inventory][]): string | undefined {
+  return sets.find(([, inventory]) => inventory.members.has(id) || (stored && hasClaim(inventory, stored)))?.[0]
 }
 
 /** The set's objects that exist. The claim of a killed run yields to a set that has completed its own. */
@@ -87,16 +108,17 @@ function takeReplacedRule(written: Item, removed: Map<string, Item>): Item | und
   return undefined
 }
 
-function obstaclesOf(change: Change): Problem[] {
+function obstaclesOf(change: Change, secretPrefixes: readonly string[]): Problem[] {
   const { before, after } = change
   const protection = before?.stored?.protection
   if (protection) return [problemOf(subjectOf(change), `cannot be ${change.action}d, because it ${protection}`)]
+  const unknown = `is "${HIDDEN}", and the cluster has no value to keep: write the value`
+  if (before === undefined && isHiddenKey(after, secretPrefixes)) return [problemOf(after, unknown)]
   if (after === undefined || after.kind === 'key') return []
   const unreadable = hiddenPath(before as Definition | undefined)
   if (unreadable) return [problemOf(after, `has a ${unreadable} that can be read and compared only with acl:write`)]
   const missing = hiddenPath(after)
-  if (missing === undefined) return []
-  return [problemIn(after.source!, `${missing} is "${HIDDEN}", and the cluster has no value to keep: write the value`)]
+  return missing === undefined ? [] : [problemIn(after.source!, `${missing} ${unknown}`)]
 }
 
 /** The servers would let these deletions change or delete objects that are to stay. */
@@ -144,11 +166,11 @@ export function recordsOf({ manifest }: Desired, live: Live, plan: Plan, options
   const shrinks = (options.prune || options.forget) && members.size < stored.members.size
   if (plan.changes.length + adopted.length + stored.claims.size === 0 && !shrinks) return undefined
 
-  const secretPrefixes = [...manifest.secretPrefixes, ...stored.secretPrefixes]
+  const { secretPrefixes } = plan
   // An earlier run may still be writing, so its claims stay until this run has stopped it and has looked again.
   const claims = new Map([...stored.claims].filter(([id]) => !live.items.has(id)))
   const claim = (item: Item) => {
-    const isSecret = item.kind === 'key' && hasPrefix(item.name, secretPrefixes)
+    const isSecret = isSecretKey(item, secretPrefixes)
     claims.set(item.id, [...new Set(claims.get(item.id)).add(isSecret ? ANY_CONTENT : fingerprintOf(item))])
   }
   const final = new Set(members)

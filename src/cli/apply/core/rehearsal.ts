@@ -1,7 +1,10 @@
 /** Validates changes by making them on a copy of the cluster's definitions, with the servers' own methods. */
+import { quoteGo } from '../../../base/go/quote.ts'
+import { parseHcl } from '../../../base/hcl/hcl.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import { seededRandom, uuid } from '../../../base/random.ts'
 import { drain } from '../../../base/slices.ts'
+import { fold } from '../../../base/text/text.ts'
 import { allowAll } from '../../../core/acl/authorizer.ts'
 import { validateNewRules } from '../../../core/acl/rules.ts'
 import { aclLoginMethods } from '../../../core/methods/acl/login.ts'
@@ -12,21 +15,24 @@ import type { Env, Proposed } from '../../../core/methods/table.ts'
 import { memoryRows } from '../../../core/store/engine/memory.ts'
 import type { ReadTxn } from '../../../core/store/engine/rows.ts'
 import { makeStore, type Store } from '../../../core/store/store.ts'
+import { NAMED, UNNAMED } from '../../../model/acl/rule-words.ts'
+import { hasZeroWeight } from '../../../model/config-entries/gateway-routes.ts'
 import type { Method } from '../../../model/rpc.ts'
 import { rowOf } from './definitions.ts'
 import type { Manifest } from './desired.ts'
 import { type Change, type Definition, hasPrefix, type Item, type Key, KINDS } from './items.ts'
 import { KEYS_FILE } from './paths.ts'
+import type { Plan } from './plan.ts'
 import { type Problem, problemIn, problemOf } from './problems.ts'
 import { syntaxProblem } from './syntax.ts'
 
 /** Checks the new value of each key. */
-export function valueProblems(changes: readonly Change[], manifest: Manifest): Problem[] {
+export function valueProblems({ changes, secretPrefixes }: Plan, manifest: Manifest): Problem[] {
   const keys = changes.map(({ after }) => after).filter((after): after is Key => after?.kind === 'key')
   return keys.flatMap((key) => {
     const found = hasPrefix(key.name, manifest.uncheckedPrefixes) ? undefined : syntaxProblem(key)
     if (found === undefined) return []
-    const message = `invalid ${found.format}${hasPrefix(key.name, manifest.secretPrefixes) ? '' : `: ${found.reason}`}`
+    const message = `invalid ${found.format}${hasPrefix(key.name, secretPrefixes) ? '' : `: ${found.reason}`}`
     if (key.source?.file === KEYS_FILE) return [problemOf(key, `has ${message}, in line ${found.line} of its value`)]
     return [{ file: key.source?.file, line: found.line, message }]
   })
@@ -68,6 +74,22 @@ export function definitionProblems(
       return [problemIn(definition.source!, messageOf(error))]
     }
   })
+}
+
+const RULE_WORDS = new Set<string>([...UNNAMED, ...NAMED, ...NAMED.map((resource) => `${resource}_prefix`)])
+
+/** What the servers accept in a valid definition, and then do not treat as it is written. */
+export function definitionWarnings({ after }: Change): string[] {
+  if (after === undefined || after.kind === 'key') return []
+  const warnings: string[] = []
+  if (after.kind === 'policy') {
+    const unknown = Object.keys(parseHcl(String(after.fields.Rules ?? ''))).find((word) => !RULE_WORDS.has(fold(word)))
+    if (unknown !== undefined) warnings.push(`rules for ${quoteGo(unknown)} have no effect: there is no such resource`)
+  }
+  if (after.kind === 'config' && hasZeroWeight(rowOf(after.kind, after.fields))) {
+    warnings.push('a weight of 0 is stored as 1, unless the servers have proconsul.keep_zero_route_weights')
+  }
+  return warnings.map((warning) => `${after.source?.file}: ${warning}`)
 }
 
 /** @throws Error with the servers' reason */

@@ -12,9 +12,6 @@ import { withoutSecrets } from './secrets.ts'
 export interface View {
   plan: Plan
   options: PlanOptions
-  secretPrefixes: readonly string[]
-  /** A key is still secret while it is deleted, even if the manifest has lost its prefix along with it. */
-  formerSecretPrefixes: readonly string[]
 }
 
 const NEWLINE = 0x0a
@@ -32,7 +29,7 @@ function keyLines(before: Key | undefined, after: Key | undefined, view: View): 
   const { name } = (before ?? after)!
   const flags = after && after.flags !== (before?.flags ?? 0n) ? [`Flags: ${before?.flags ?? 0} -> ${after.flags}`] : []
   if (before && after && Buffer.compare(before.value, after.value) === 0) return flags
-  const isSecret = hasPrefix(name, view.secretPrefixes) || hasPrefix(name, view.formerSecretPrefixes)
+  const isSecret = hasPrefix(name, view.plan.secretPrefixes)
   return flags.concat(isSecret ? 'The value is secret.' : hunks(before?.value, after?.value))
 }
 

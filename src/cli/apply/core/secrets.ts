@@ -1,5 +1,6 @@
-/** The secret fields of definitions. In a file, the placeholder stands for the value that the cluster has. */
-import { type Definition, type DefinitionKind, type Fields, mapStrings } from './items.ts'
+/** Secret keys, and the secret fields of definitions. In a file, the placeholder stands for the value that the cluster has. */
+import { textOfFile } from '../../../base/text/file-text.ts'
+import { type Definition, type DefinitionKind, type Fields, hasPrefix, type Item, mapStrings } from './items.ts'
 
 /** Also what the servers return for a prepared query's token, unless the caller has `acl:write`. */
 export const HIDDEN = '<hidden>'
@@ -42,9 +43,22 @@ export function withoutSecrets(definition: Definition, earlier?: Definition): De
   return { ...definition, fields: mapSecrets(definition, hide) }
 }
 
+export const isSecretKey = ({ kind, name }: Item, prefixes: readonly string[]) =>
+  kind === 'key' && hasPrefix(name, prefixes)
+
+/** An editor may have added a newline to the placeholder. */
+export function isHiddenKey(item: Item, secretPrefixes: readonly string[]): boolean {
+  return item.kind === 'key' && isSecretKey(item, secretPrefixes) && textOfFile(item.value).trim() === HIDDEN
+}
+
 /** Replaces each placeholder for which the cluster has a value. */
-export function withStoredSecrets(written: Definition, stored: Definition | undefined): Definition {
-  const known = secretsOf(stored)
+export function withStoredSecrets(written: Item, stored: Item | undefined, secretPrefixes: readonly string[]): Item {
+  if (written.kind === 'key') {
+    return stored?.kind === 'key' && isHiddenKey(written, secretPrefixes)
+      ? { ...written, value: stored.value }
+      : written
+  }
+  const known = secretsOf(stored as Definition | undefined)
   return { ...written, fields: mapSecrets(written, (text, path) => (text === HIDDEN && known.get(path)) || text) }
 }
 

@@ -1,0 +1,232 @@
+/** The pure steps of `export`, `diff` and `apply`: from files to a plan, and from objects to files. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { parseHcl } from '../../../base/hcl/hcl.ts'
+import { seededRandom } from '../../../base/random.ts'
+import { batchesOf } from './batches.ts'
+import { storedDefinition } from './definitions.ts'
+import { desiredState } from './desired.ts'
+import { exportOf } from './exported.ts'
+import { hclText } from './hcl-text.ts'
+import { decodeInventories, encodeInventory, headKey, NO_INVENTORY } from './inventory.ts'
+import { type Item, idOf, type Key } from './items.ts'
+import { inOrder } from './order.ts'
+import { isIgnored, keysAsFiles } from './paths.ts'
+import { makePlan, recordsOf } from './plan.ts'
+import { Refusal, refuseIfAny } from './problems.ts'
+import { definitionProblems, definitionWarnings, valueProblems } from './rehearsal.ts'
+import { planText, problemText } from './render.ts'
+
+type Files = Record<string, string | Uint8Array>
+
+const MANIFEST = 'name = "s"\nkv_prefixes = [""]\nkv_secrets = ["secret/"]\n'
+const OPTIONS = { prune: true, forget: false, adopt: false }
+
+const keyOf = (name: string, value: string | Uint8Array): Key => {
+  return {
+    kind: 'key',
+    id: idOf('key', name),
+    name,
+    value: Buffer.from(value),
+    flags: 0n,
+    stored: { index: 1, uuid: '' },
+  }
+}
+
+function desiredOf(files: Files) {
+  const all = Object.entries({ 'apply.hcl': MANIFEST, ...files })
+  return desiredState(all.map(([path, content]) => ({ path, bytes: Buffer.from(content) })))
+}
+
+const liveOf = (stored: Item[], inventory = NO_INVENTORY) => ({
+  items: new Map(stored.map((item) => [item.id, item])),
+  inventories: new Map([['s', inventory]]),
+})
+
+function planOf(files: Files, stored: Item[] = []) {
+  const desired = desiredOf(files)
+  const plan = makePlan(desired, liveOf(stored), OPTIONS)
+  refuseIfAny([
+    ...plan.problems,
+    ...valueProblems(plan, desired.manifest),
+    ...definitionProblems(plan.changes, stored, undefined),
+  ])
+  return { ...plan, changes: inOrder(plan.changes, stored) }
+}
+
+const ROUTER =
+  'Kind = "service-router"\nName = "web"\nRoutes = [\n  {},\n  {\n    Match { HTTP {\n      PathPrefix = "/a"\n    } }\n  },\n]\n'
+
+const INVALID: [Files, RegExp][] = [
+  [{ 'kv/a.json': '{\n"a": 1,\n}' }, /^kv\/a.json:3: invalid JSON: /],
+  [{ 'kv/a.yml': 'a: 1\nb: 2\na: 3\n' }, /^kv\/a.yml:3: invalid YAML: /],
+  [{ 'kv/secret/a.json': '\nhunter2' }, /^kv\/secret\/a.json:2: invalid JSON$/],
+  [{ 'kv/proconsul/sets/s/inventory': '' }, /holds the inventories/],
+  [{ 'kv/a': '', 'keys.json': '[{"key": "a", "value": ""}]' }, /^keys.json: key a is also defined in kv\/a$/],
+  [{ 'kv/app-dev/a': '', 'apply.hcl': 'name = "s"\nkv_prefixes = ["app/"]' }, /under none of the kv_prefixes/],
+  [{ 'apply.hcl': 'name = "s"\nkv_prefixes = ["app"]' }, /^apply.hcl:2: .* must end in a slash/],
+  [{ 'apply.hcl': 'name = "s"\n\nkv_secret = ["a/"]' }, /^apply.hcl:3: unknown setting/],
+  [{ 'apply.hcl': 'name = "s"\nkv_prefixes = ["a/"]\nkv_secrets = ["kv/a/"]' }, /^apply.hcl:3: .* not a prefix/],
+  [{ 'kv/a': '', 'apply.hcl': `${MANIFEST}kv_flags { a = 9007199254740993 }` }, /^apply.hcl:4: .* in quotes/],
+  [{ 'policies/p.hcl': 'acl = "read"\nkey "a" {\n  policy = read\n}' }, /^policies\/p.hcl:3: /],
+  [{ 'policies/p.hcl': 'acl = "read"\nkey "a" {\n  policy = "raed"\n}' }, /^policies\/p.hcl:3: Invalid key policy/],
+  [{ 'policies/p.hcl': 'Name = "p"\nRules = <<EOT\nacl = "read"\nmesh = ]\nEOT\n' }, /^policies\/p.hcl:4: /],
+  [{ 'policies/p.hcl': Buffer.from('# ok\n# caf\xe9\n', 'latin1') }, /^policies\/p.hcl:2: .*not valid UTF-8/],
+  [{ 'roles/r.hcl': '\nPolicies = ["missing"]' }, /^roles\/r.hcl:2: No such ACL policy/],
+  [{ 'roles/r.yaml': '' }, /must end in .hcl or .json/],
+  [
+    { 'binding-rules/b.hcl': 'BindType = "role"\nAuthMethod = "none"' },
+    /^binding-rules\/b.hcl:2: cannot find auth method/,
+  ],
+  [
+    { 'queries/q.hcl': 'Name = "q"\nService {\n  Servce = "a"\n}' },
+    /^queries\/q.hcl:3: unknown field "Service.Servce"/,
+  ],
+  [{ 'config/r.hcl': ROUTER.replace('PathPrefix', 'Prefix') }, /^config\/r.hcl:7: invalid config key/],
+  [{ 'config/r.hcl': ROUTER.replace('"/a"', '"a"') }, /^config\/r.hcl:[57]: .*PathPrefix/],
+  [{ 'config/r.hcl': `${ROUTER}Name = "api"` }, /^config\/r.hcl:11: "Name" is set twice/],
+  [{ 'config/r.hcl': ROUTER }, /^config\/r.hcl:\d+: config service-router\/web is refused: .*protocol "tcp"/],
+]
+
+for (const [files, expected] of INVALID) {
+  test(`is refused: ${expected.source}`, () => {
+    assert.throws(
+      () => planOf(files),
+      (error) => {
+        assert.ok(error instanceof Refusal)
+        assert.match(error.problems.map(problemText).join('\n'), expected)
+        return true
+      },
+    )
+  })
+}
+
+test("a definition reads the same however it was saved, and a key's bytes stay as they are", () => {
+  const policy = '# web\nservice "web" {\n  policy = "write"\n}\n'
+  const stored = [storedDefinition('policy', { ID: 'x', Name: 'p', Rules: policy.trim() })]
+  const saved = [`\ufeff${policy}`, policy.replaceAll('\n', '\r\n'), Buffer.from(`\ufeff${policy}\n\n`, 'utf16le')]
+  for (const text of saved) assert.deepEqual(planOf({ 'policies/p.hcl': text }, stored).changes, [])
+  const value = Buffer.from('\ufeff{}\r\n')
+  assert.deepEqual((planOf({ 'kv/a.json': value }).changes[0]!.after as Key).value, value)
+  for (const name of ['.git', 'a.hcl~', '.a.hcl.swp', '#a#', '.#a', '.DS_Store', 'a.orig'])
+    assert.ok(isIgnored(name), name)
+  assert.ok(!isIgnored('.env'))
+})
+
+test('a misspelt resource in a policy gives a warning', () => {
+  const { changes } = planOf({ 'policies/p.hcl': 'servce "a" { policy = "deny" }' })
+  assert.match(changes.flatMap(definitionWarnings).join(), /"servce" have no effect/)
+})
+
+test('a diff has no character that a terminal would interpret', () => {
+  const plan = planOf({
+    'kv/a\u001b[2J': 'x\u001b]0;title\u0007\r\n\u202e',
+    'roles/r.json': '{"Description": "\\u009b2J\\n"}',
+  })
+  assert.doesNotMatch(
+    planText({ plan, options: OPTIONS }, (_, text) => text),
+    /[^\n -~]/,
+  )
+})
+
+test('only the keys that can be files on every file system become files', () => {
+  const impossible = [
+    'a',
+    'a/',
+    'b//c',
+    '..',
+    'x/../y',
+    'Case',
+    'case',
+    'Dir/a',
+    'dir/b',
+    'e\u0301',
+    'n\0',
+    'f~',
+    '.git/x',
+  ]
+  const possible = ['a/b', '\u00e9', 'db:port', '.env']
+  assert.deepEqual([...keysAsFiles([...impossible, 'l'.repeat(256), ...possible], false)], possible)
+  assert.deepEqual([...keysAsFiles(['db:port', 'nul.txt', 'dot.', 'fine'], true)], ['fine'])
+})
+
+test('an export has no defaults, computed fields or secrets', () => {
+  const Sources = [{ Name: 'a', Action: 'allow', Precedence: 9, Type: 'consul', LegacyID: 'x' }]
+  const stored = [
+    storedDefinition('config', { Kind: 'service-intentions', Name: '*', Sources, Hash: 5, ModifyIndex: 7 }),
+    storedDefinition('config', { Kind: 'inline-certificate', Name: 'c', Certificate: 'public', PrivateKey: 'private' }),
+    storedDefinition('auth-method', { Name: 'm', Config: { oidcclientsecret: 'private', BoundAudiences: ['one'] } }),
+  ]
+  const { files } = exportOf(stored, {
+    name: 's',
+    prefixes: [],
+    secretPrefixes: [],
+    withSecrets: false,
+    onWindows: false,
+  })
+  assert.deepEqual(Object.fromEntries(files.map(({ path, bytes }) => [path, Buffer.from(bytes).toString()])), {
+    'config/service-intentions/all.hcl':
+      'Kind = "service-intentions"\nName = "*"\nSources = [\n  {\n    Name   = "a"\n    Action = "allow"\n  },\n]\n',
+    'config/inline-certificate/c.hcl':
+      'Kind        = "inline-certificate"\nName        = "c"\nCertificate = "public"\nPrivateKey  = "<hidden>"\n',
+    'auth-methods/m.hcl': 'Name = "m"\nConfig = {\n  BoundAudiences   = ["one"]\n  oidcclientsecret = "<hidden>"\n}\n',
+    'apply.hcl': 'name = "s"\n',
+  })
+})
+
+test('any string reads back from HCL as it was written', () => {
+  const random = seededRandom(Number(process.env.FUZZ_SEED ?? 1))
+  const pieces = [
+    '$',
+    '{',
+    '}',
+    '$' + '{',
+    '"',
+    '\\',
+    '\n',
+    '\r',
+    '\t',
+    'EOT',
+    ' ',
+    'a',
+    '#',
+    '\0',
+    '\ue123',
+    '🙂',
+    'true',
+  ]
+  const text = () => Array.from({ length: random.int(8) }, () => pieces[random.int(pieces.length)]).join('')
+  for (let round = 0; round < 2000; round++) {
+    const fields = { [text()]: text() }
+    assert.deepEqual({ ...parseHcl(hclText(fields)) }, fields)
+  }
+})
+
+test('an inventory of 50,000 keys has parts within the limit of a value, and a damaged one is refused', () => {
+  const members = new Set(Array.from({ length: 50_000 }, (_, at) => `key:shop/some/folder/${at}`))
+  const { head, parts } = encodeInventory('s', { ...NO_INVENTORY, members }, 'run')
+  assert.ok(parts.every(({ value }) => value.length < 512 * 1024))
+  const keys = [keyOf(headKey('s'), head), ...parts.map(({ key, value }) => keyOf(key, value))]
+  assert.equal(decodeInventories(keys).get('s')!.members.size, members.size)
+  assert.throws(() => decodeInventories(keys.slice(0, -1)), /is damaged/)
+})
+
+test('a claim makes an object part of the set only if it has the claimed content', () => {
+  const desired = desiredOf({ 'kv/a': 'ours' })
+  const { during } = recordsOf(desired, liveOf([]), makePlan(desired, liveOf([]), OPTIONS), OPTIONS)!
+  const without = desiredOf({ 'kv/b': '' })
+  const deletions = (value: string) =>
+    makePlan(without, liveOf([keyOf('a', value)], { ...NO_INVENTORY, ...during }), OPTIONS).changes.filter(
+      ({ before }) => before,
+    )
+  assert.deepEqual([deletions('ours').length, deletions('theirs').length], [1, 0])
+})
+
+test('keys share a transaction as far as its limits allow', () => {
+  const sizes = (values: string[]) =>
+    batchesOf(values.map((value, at) => ({ action: 'create', after: keyOf(`k${at}`, value) }))).map(
+      ({ length }) => length,
+    )
+  assert.deepEqual(sizes(Array(130).fill('')), [127, 3])
+  assert.deepEqual(sizes(['', 'x'.repeat(200_000), 'x'.repeat(200_000), 'x'.repeat(500_000), '']), [2, 1, 1, 1])
+})

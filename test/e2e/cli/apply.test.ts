@@ -1,0 +1,4 @@
+/** `export`, `diff` and `apply` on a Proconsul agent. */
+import { applySuite } from './apply.suite.ts'
+
+applySuite()
