@@ -19,6 +19,10 @@ export const FULL_ONLY: readonly string[] = [
   'test/e2e/cli/doctor-name.test.ts',
   'test/interop/agent/doctor-name.test.ts',
 
+  // test/e2e/cli/apply-property.test.ts and the tests of src/cli/apply stay in the gate.
+  'test/e2e/cli/apply.test.ts',
+  'test/system/apply',
+
   // test/sim/last-known.test.ts and last-known-failover.test.ts stay in the gate.
   'test/system/cluster/last-known.test.ts',
 

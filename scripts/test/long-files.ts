@@ -16,6 +16,8 @@ export const LONG_FILES: readonly string[] = [
   'test/e2e/cli/exec.test.ts',
   'test/e2e/cli/doctor-name.test.ts',
   'test/e2e/cli/doctor.test.ts',
+  'test/e2e/cli/apply.test.ts',
+  'test/e2e/cli/apply-property.test.ts',
   'test/sim/kv-history.test.ts',
   'test/sim/last-known.test.ts',
   'test/sim/fleet.test.ts',

@@ -24,7 +24,7 @@ export function consoleSteps(page: string): Step[] {
 const VOLATILE: [RegExp, string][] = [
   [/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, '<id>'],
   [/\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d{4})/g, '<time>'],
-  [/((?:Create|Modify)Index"?:?\s+|\bindex |, id: )\d+/g, '$1<n>'],
+  [/((?:Create|Modify)Index"?:?\s+|\bindex |restore -at=|, id: )\d+/g, '$1<n>'],
   [/[ \t]+/g, ' '],
 ]
 

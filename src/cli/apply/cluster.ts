@@ -148,9 +148,10 @@ async function readKeys(consul: Consul, prefix: string): Promise<Key[]> {
   return keys
 }
 
-function keyOf({ Key: name, Value: value, Flags: flags, ModifyIndex: index, Session, ExpiresAt }: KVPair): Key {
+function keyOf({ Key: name, Value: value, Flags: flags, ModifyIndex, CreateIndex, Session, ExpiresAt }: KVPair): Key {
   const protection = Session ? 'is locked by a session' : ExpiresAt && 'expires'
-  return { kind: 'key', id: idOf('key', name), name, value, flags, stored: { index, uuid: '', protection } }
+  const stored = { index: ModifyIndex, createIndex: CreateIndex, uuid: '', protection }
+  return { kind: 'key', id: idOf('key', name), name, value, flags, stored }
 }
 
 async function readDefinitions(consul: Consul, kind: DefinitionKind, isWanted: (id: string) => boolean) {
@@ -199,7 +200,7 @@ async function listOf(consul: Consul, kind: DefinitionKind, isWanted: (id: strin
 
 /** Reads the current version of one definition. */
 export async function readDefinition(consul: Consul, item: Definition): Promise<Definition | undefined> {
-  const { kind, name, fields } = item
+  const { kind, name, fields, stored } = item
   const found = (response: object) => storedDefinition(kind, response)
   switch (kind) {
     case 'policy':
@@ -212,8 +213,15 @@ export async function readDefinition(consul: Consul, item: Definition): Promise<
       const reply = await consul.config.get(String(fields.Kind), entryName(item), CONSISTENT).catch(unlessMissing)
       return reply && found({ ...reply.value, Kind: fields.Kind })
     }
-    default:
-      return (await readDefinitions(consul, kind, () => true)).find(({ id }) => id === item.id)
+    case 'query':
+      // The servers refuse to create a second query of one name.
+      return stored && consul.query.get(stored.uuid, CONSISTENT).then((query) => (query ? found(query) : undefined))
+    case 'binding-rule': {
+      if (stored) return consul.acl.bindingRules.read(stored.uuid, CONSISTENT).then(found, unlessMissing)
+      const { value } = await consul.acl.bindingRules.list({ ...CONSISTENT, authMethod: String(fields.AuthMethod) })
+      const similar = value.filter(({ BindName }) => BindName === fields.BindName)
+      return similar.map(found).find(({ id }) => id === item.id)
+    }
   }
 }
 

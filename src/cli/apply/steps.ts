@@ -13,10 +13,10 @@ import { type Cluster, openCluster, readLive } from './cluster.ts'
 import { batchesOf } from './core/batches.ts'
 import { type Desired, desiredState } from './core/desired.ts'
 import { NO_INVENTORY } from './core/inventory.ts'
-import { type Change, subjectOf, titleOf } from './core/items.ts'
+import { type Change, subjectOf } from './core/items.ts'
 import { inOrder } from './core/order.ts'
 import { changesSince, type Live, makePlan, type Plan, type PlanOptions, type Records, recordsOf } from './core/plan.ts'
-import { Refusal, refuseIfAny } from './core/problems.ts'
+import { problemOf, Refusal, refuseIfAny } from './core/problems.ts'
 import { definitionProblems, definitionWarnings, valueProblems } from './core/rehearsal.ts'
 import { batchText, referenceTo } from './core/render.ts'
 import { readSet } from './disk.ts'
@@ -108,19 +108,18 @@ export async function carryOut({ io, output, flags }: Invocation, prepared: Prep
       () => `Applying: ${done} of ${total}`,
       () => untilInterrupted(writeAll),
     )
-    output.say(`Applied ${counted(total, 'change')} to the set "${set}".`)
+    output.say(
+      total > 0
+        ? `Applied ${counted(total, 'change')} to the set "${set}".`
+        : `Updated the inventory of the set "${set}".`,
+    )
   } catch (error) {
     isComplete = false
     const isRefused = error instanceof Conflict || (error instanceof ApiError && error.status < 500)
     if (!isRefused) uncertain = inFlight
-    const step = inFlight.length === 0 || error instanceof Conflict ? undefined : stepText(inFlight)
     const doubt = uncertain.length > 0 ? ' The failed request may have been carried out as well.' : ''
-    output.fail(
-      step === undefined
-        ? error
-        : new Refusal([{ file: inFlight[0]!.after?.source?.file, message: `${step}: ${messageOf(error)}` }]),
-      `Written: ${done} of ${counted(total, 'change')}${done > 0 ? ', as listed' : ''}.${doubt} Run the command again to finish.`,
-    )
+    const tally = `Written: ${done} of ${counted(total, 'change')}${done > 0 ? ', as listed' : ''}.`
+    output.fail(withStep(error, inFlight), `${tally}${doubt} Run the command again to finish.`)
   }
   const written = plan.changes.slice(0, done)
   const keys = [...written, ...uncertain].map(subjectOf).flatMap(({ kind, name }) => (kind === 'key' ? [name] : []))
@@ -141,8 +140,10 @@ function untilInterrupted(work: (interruption: AbortSignal) => Promise<void>): P
   return interruptible((signal) => Promise.race([work(signal), giveUp(signal)]))
 }
 
-function stepText(batch: readonly Change[]): string {
-  return batch.length === 1
-    ? `cannot ${batch[0]!.action} ${titleOf(subjectOf(batch[0]!))}`
-    : `cannot change ${batch.length} keys`
+/** Names the request that has failed, unless the error does. */
+function withStep(error: unknown, batch: readonly Change[]): unknown {
+  const [first] = batch
+  if (first === undefined || error instanceof Conflict) return error
+  if (batch.length > 1) return new Error(`cannot change ${batch.length} keys: ${messageOf(error)}`, { cause: error })
+  return new Refusal([problemOf(subjectOf(first), `cannot be ${first.action}d: ${messageOf(error)}`)])
 }

@@ -154,7 +154,7 @@ function failures(): void {
       ({ isWrite }) => isWrite,
       () => meddle().then(() => 'pass'),
     )
-    const next = set('acl-race', { 'policies/earlier.hcl': '', 'policies/raced.hcl': 'acl = "write"' })
+    const next = set('acl-race', { 'policies/earlier.hcl': '# no rules', 'policies/raced.hcl': 'acl = "write"' })
     await fails(/policy raced has changed since the plan.*0 of 2/s, next)
     assert.equal((await cluster.api('GET', `/v1/acl/policy/${ID}`)).Rules, 'mesh = "read"')
   })
@@ -166,7 +166,7 @@ function failures(): void {
   })
 
   test('an agent that hangs ends the run, which says what it wrote, and the next run finishes', async () => {
-    const directory = set('hang', { 'policies/hang.hcl': '', 'kv/hang/k': 'v' })
+    const directory = set('hang', { 'policies/hang.hcl': '# no rules', 'kv/hang/k': 'v' })
     once(changesKey('hang/k'), () => 'drop')
     const report = JSON.parse(
       await fails(/Written: 1 of 2 changes.* may have been carried out/, '-format=json', directory),
@@ -222,7 +222,7 @@ function permissions(): void {
 
   test('a token that may only read can diff, and is refused before its first write', async () => {
     const token = await tokenWith('reader', `${INVENTORIES}key_prefix "ro/" { policy = "read" }\nacl = "read"`)
-    const directory = set('ro', { 'kv/ro/k': '', 'policies/ro.hcl': '' })
+    const directory = set('ro', { 'kv/ro/k': '', 'policies/ro.hcl': '# no rules' })
     assert.equal((await cluster.consul('diff', token, directory)).code, 2)
     await refuses(/policy ro needs acl:write.*key ro\/k needs key:write/s, token, directory)
   })
@@ -242,7 +242,7 @@ function permissions(): void {
 
 function definitions(): void {
   test('a policy that a role outside the set uses is not pruned, and one that tokens use gives a warning', async () => {
-    await apply(set('links', { 'policies/linked.hcl': '' }))
+    await apply(set('links', { 'policies/linked.hcl': '# no rules' }))
     const role = await cluster.api('PUT', '/v1/acl/role', { Name: 'theirs', Policies: [{ Name: 'linked' }] })
     await refuses(/role theirs still uses policy linked/, '-prune', set('links'))
     await cluster.api('DELETE', `/v1/acl/role/${role.ID}`)

@@ -27,7 +27,11 @@ export type TestCluster = Awaited<ReturnType<typeof startTestCluster>>
 /** @param command the path of Consul; Proconsul by default */
 export async function startTestCluster(command?: string) {
   const acl = `acl { enabled = true default_policy = "deny" tokens { initial_management = "${ROOT_TOKEN}" } }`
-  const agent = await startAgentProcess(['-dev', '-log-level=warn', `-hcl=${acl}`], { command, token: ROOT_TOKEN })
+  const agent = await startAgentProcess(['-dev', '-log-level=warn', `-hcl=${acl}`], {
+    command,
+    token: ROOT_TOKEN,
+    checked: false,
+  })
   const scratch = mkdtempSync(join(tmpdir(), 'proconsul-apply-'))
   let lastWrite: Promise<unknown> | undefined
   const proxy = createServer(async (request, response) => {

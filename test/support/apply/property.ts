@@ -16,13 +16,18 @@ import { startTestCluster, type TestCluster } from './cluster.ts'
 import { contents, readState, wipe, writeRandomState } from './random-state.ts'
 
 const APPLY = ['apply', '-yes', '-prune']
+const SELECTION = '-name=shop -kv=set -policies -roles -auth-methods -binding-rules -config -queries'.split(' ')
 
 export async function checkProperty(context: TestContext, seeds: number, command?: string): Promise<void> {
   const [source, target] = await Promise.all([startTestCluster(command), startTestCluster(command)])
   context.after(() => Promise.all([source.stop(), target.stop()]))
   const certificate = await selfSigned({ names: ['gate.example'], key: 'rsa' })
-  const outsiders = await writeOutsiders(target)
   const first = Number(process.env.APPLY_SEED ?? 1)
+  await writeRandomState(target, seededRandom(first - 1), certificate)
+  const initial = target.directory()
+  assert.equal((await target.consul('export', ...SELECTION, initial)).code, 0)
+  assert.equal((await target.consul(...APPLY, '-adopt', initial)).code, 0)
+  const outsiders = await writeOutsiders(target)
   const last = first + Number(process.env.APPLY_SEEDS ?? seeds) - 1
   const tally = { kills: 0, abandoned: 0, inTwoSteps: 0, kinds: new Set<unknown>() }
   for (let seed = first; seed <= last; seed++) {
@@ -37,18 +42,8 @@ export async function checkProperty(context: TestContext, seeds: number, command
     for (const { Kind } of wanted.values()) if (Kind) tally.kinds.add(Kind)
 
     const [full, redacted] = [source.directory(), source.directory()]
-    const selection = [
-      '-name=shop',
-      '-kv=set',
-      '-policies',
-      '-roles',
-      '-auth-methods',
-      '-binding-rules',
-      '-config',
-      '-queries',
-    ]
-    await succeed(source, 'export', ...selection, '-secrets', full)
-    await succeed(source, 'export', ...selection, redacted)
+    await succeed(source, 'export', ...SELECTION, '-secrets', full)
+    await succeed(source, 'export', ...SELECTION, redacted)
     for (const directory of [full, redacted]) await succeed(source, ...APPLY, directory)
     assert.deepEqual(source.writes, [], `seed ${seed}: applying an export writes nothing`)
 
@@ -86,7 +81,7 @@ async function writeOutsiders(cluster: TestCluster) {
   await cluster.api('PUT', '/v1/acl/role', { Name: 'outside', Policies: [{ Name: 'outside' }] })
   await cluster.api('PUT', '/v1/config', { Kind: 'service-defaults', Name: 'outside', Protocol: 'http' })
   await cluster.api('POST', '/v1/query', { Name: 'outside', Service: { Service: 'outside' } })
-  return readState(cluster)
+  return new Map([...(await readState(cluster))].filter(([, row]) => String(row.Key ?? row.Name).endsWith('outside')))
 }
 
 /** Kills the command while one of its writes is under way, which the agent then receives or not. */

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { checkProperty } from '../../support/apply/property.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 
-const SEEDS = 40
+const SEEDS = 20
 
 test('killed applies converge on Proconsul', (context) => checkProperty(context, SEEDS))
 

@@ -18,6 +18,7 @@ const PAGES = {
   'docs/guides/access-control.md': false,
   'docs/guides/services.md': true,
   'docs/guides/kv.md': true,
+  'docs/guides/apply.md': true,
   'docs/guides/watches.md': true,
   'docs/guides/sessions.md': true,
   'docs/guides/prepared-queries.md': true,

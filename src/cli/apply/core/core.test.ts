@@ -22,14 +22,14 @@ type Files = Record<string, string | Uint8Array>
 const MANIFEST = 'name = "s"\nkv_prefixes = [""]\nkv_secrets = ["secret/"]\n'
 const OPTIONS = { prune: true, forget: false, adopt: false }
 
-const keyOf = (name: string, value: string | Uint8Array): Key => {
+const keyOf = (name: string, value: string | Uint8Array, createIndex = 1): Key => {
   return {
     kind: 'key',
     id: idOf('key', name),
     name,
     value: Buffer.from(value),
     flags: 0n,
-    stored: { index: 1, uuid: '' },
+    stored: { index: 1, createIndex, uuid: '' },
   }
 }
 
@@ -73,6 +73,7 @@ const INVALID: [Files, RegExp][] = [
   [{ 'policies/p.hcl': 'Name = "p"\nRules = <<EOT\nacl = "read"\nmesh = ]\nEOT\n' }, /^policies\/p.hcl:4: /],
   [{ 'policies/p.hcl': Buffer.from('# ok\n# caf\xe9\n', 'latin1') }, /^policies\/p.hcl:2: .*not valid UTF-8/],
   [{ 'roles/r.hcl': '\nPolicies = ["missing"]' }, /^roles\/r.hcl:2: No such ACL policy/],
+  [{ 'policies/p.hcl': '\n' }, /^policies\/p.hcl:1: the file is empty/],
   [{ 'roles/r.yaml': '' }, /must end in .hcl or .json/],
   [
     { 'binding-rules/b.hcl': 'BindType = "role"\nAuthMethod = "none"' },
@@ -211,15 +212,23 @@ test('an inventory of 50,000 keys has parts within the limit of a value, and a d
   assert.throws(() => decodeInventories(keys.slice(0, -1)), /is damaged/)
 })
 
-test('a claim makes an object part of the set only if it has the claimed content', () => {
-  const desired = desiredOf({ 'kv/a': 'ours' })
-  const { during } = recordsOf(desired, liveOf([]), makePlan(desired, liveOf([]), OPTIONS), OPTIONS)!
-  const without = desiredOf({ 'kv/b': '' })
-  const deletions = (value: string) =>
-    makePlan(without, liveOf([keyOf('a', value)], { ...NO_INVENTORY, ...during }), OPTIONS).changes.filter(
-      ({ before }) => before,
-    )
-  assert.deepEqual([deletions('ours').length, deletions('theirs').length], [1, 0])
+/** Whether a key is pruned after a run that was killed once it had recorded its claims. */
+function isPrunedAfterKill(files: Files, before: ReturnType<typeof liveOf>, found: Key): boolean {
+  const desired = desiredOf(files)
+  const { during } = recordsOf(desired, before, makePlan(desired, before, OPTIONS), OPTIONS)!
+  const { changes } = makePlan(desiredOf({ 'kv/other': '' }), liveOf([found], { ...NO_INVENTORY, ...during }), OPTIONS)
+  return changes.some(({ action }) => action === 'delete')
+}
+
+test('a killed run owns the key that it has created, and not one that somebody else has', () => {
+  assert.ok(isPrunedAfterKill({ 'kv/a': 'ours' }, liveOf([]), keyOf('a', 'ours')))
+  assert.ok(!isPrunedAfterKill({ 'kv/a': 'ours' }, liveOf([]), keyOf('a', 'theirs')))
+})
+
+test('a killed run keeps the key that it has not deleted, even if edited, and not one that was created again', () => {
+  const before = liveOf([keyOf('a', 'ours', 5)], { ...NO_INVENTORY, members: new Set(['key:a']) })
+  assert.ok(isPrunedAfterKill({ 'kv/other': '' }, before, keyOf('a', 'edited', 5)))
+  assert.ok(!isPrunedAfterKill({ 'kv/other': '' }, before, keyOf('a', 'ours', 9)))
 })
 
 test('keys share a transaction as far as its limits allow', () => {

@@ -118,7 +118,10 @@ export function storedDefinition(kind: DefinitionKind, response: object): Defini
   if (unknown !== undefined) protection = `has the field ${unknown}, which this version does not know`
   if (raw.Session) protection = 'is bound to a session'
   if (kind === 'policy' && BUILTIN_POLICIES.some(({ ID }) => ID === uuid)) protection = BUILT_IN
-  return { ...definitionOf(kind, row), stored: { index: Number(raw.ModifyIndex), uuid, protection } }
+  return {
+    ...definitionOf(kind, row),
+    stored: { index: Number(raw.ModifyIndex), createIndex: Number(raw.CreateIndex), uuid, protection },
+  }
 }
 
 export const BUILT_IN = 'is built in'
@@ -127,7 +130,9 @@ function definitionOf(kind: DefinitionKind, row: Fields): Definition {
   let normalized = row
   if (kind === 'policy') normalized = normalizedPolicy(row as unknown as AclPolicy)
   if (kind === 'role') normalized = normalizedRole(row as unknown as AclRole)
-  const fields = (plainOf(tableOf(kind, row), normalized) ?? {}) as Fields
+  const plain = (plainOf(tableOf(kind, row), normalized) ?? {}) as Fields
+  // Some tables list other fields before these two.
+  const fields: Fields = kind === 'config' ? { Kind: row.Kind, Name: row.Name, ...plain } : plain
   if (Array.isArray(fields.Policies)) fields.Policies = fields.Policies.map((link: Fields) => link.Name ?? '')
   if (kind === 'config' && row.Kind === 'mesh') delete fields.Name
   const name = nameOf(kind, row)

@@ -99,6 +99,8 @@ function itemsOf({ path, bytes }: SetFile, manifest: Manifest): Item[] {
 export function definitionIn(kind: DefinitionKind, file: string, text: string): Definition {
   const extension = /\.(hcl|json)$/i.exec(file)
   if (extension === null) throw new Error('the name of a definition must end in .hcl or .json')
+  // A failed save must not be taken for a policy without rules.
+  if (text.trim() === '') throw new Error('the file is empty')
   const Name = file.slice(file.lastIndexOf('/') + 1, extension.index)
   const fields = kind === 'policy' && hasOnlyRules(text) ? { Rules: text } : fieldsIn(text)
   const isNamedByFile =

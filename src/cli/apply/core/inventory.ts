@@ -3,15 +3,14 @@
  * its list. Parts are named by their content and written first, so one check-and-set of the head replaces the whole list.
  *
  * Most objects cannot be written in one transaction with that record. So a run first records a claim on each object
- * that it will create, adopt or delete, and settles its claims at the end. A claim has the fingerprints of the contents
- * that the run knew. After a killed run, an object with such a content belongs to the set, and one that somebody else
- * has created under that name does not.
+ * that it will create, adopt or delete, and settles its claims at the end. A claim has a fingerprint, so that after a
+ * killed run the object belongs to the set, and one that somebody else has created under the same name does not.
  */
 import { createHash } from 'node:crypto'
 import type { Index } from '../../../base/text/units.ts'
 import { contentOf, type Item, type Key } from './items.ts'
 import { Refusal } from './problems.ts'
-import { withoutSecrets } from './secrets.ts'
+import { isSecretKey, withoutSecrets } from './secrets.ts'
 
 export const INVENTORY_PREFIX = 'proconsul/sets/'
 export const setPrefix = (set: string) => `${INVENTORY_PREFIX}${set}/`
@@ -62,14 +61,19 @@ interface Head {
 const digestOf = (content: Uint8Array | string) => createHash('sha256').update(content).digest('hex').slice(0, 16)
 
 /** Matches every content. It stands for a secret value, which could be guessed from its digest. */
-export const ANY_CONTENT = '*'
+const ANY_CONTENT = '*'
 
-export function fingerprintOf(item: Item): string {
-  return digestOf(item.kind === 'key' ? item.value : contentOf(withoutSecrets(item)))
+const contentDigest = (item: Item) => digestOf(item.kind === 'key' ? item.value : contentOf(withoutSecrets(item)))
+
+/** An object that exists is known by the index of its creation. One that is yet to be created has only its content. */
+export function fingerprintOf(item: Item, secretPrefixes: readonly string[]): string {
+  if (item.stored !== undefined) return `@${item.stored.createIndex}`
+  return isSecretKey(item, secretPrefixes) ? ANY_CONTENT : contentDigest(item)
 }
 
 export function hasClaim({ claims }: Inventory, stored: Item): boolean {
-  return claims.get(stored.id)?.some((each) => each === ANY_CONTENT || each === fingerprintOf(stored)) === true
+  const matches = (each: string) => [ANY_CONTENT, fingerprintOf(stored, []), contentDigest(stored)].includes(each)
+  return claims.get(stored.id)?.some(matches) === true
 }
 
 export function secretPrefixesOf(inventories: ReadonlyMap<string, Inventory>): string[] {

@@ -31,6 +31,7 @@ export interface Source {
 
 export interface Stored {
   index: Index
+  createIndex: Index
   /** The ID that the servers have assigned; "" if the kind has none. */
   uuid: string
   /** Why the object must be left alone, as the end of a sentence: "is locked by a session". */

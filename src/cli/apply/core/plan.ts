@@ -3,7 +3,6 @@ import { counted } from '../../kv/display.ts'
 import { bindingOf } from './definitions.ts'
 import type { Desired } from './desired.ts'
 import {
-  ANY_CONTENT,
   fingerprintOf,
   hasClaim,
   type Inventory,
@@ -13,7 +12,7 @@ import {
 } from './inventory.ts'
 import { type Change, type Definition, type Item, idOf, isSame, subjectOf, titleOf } from './items.ts'
 import { type Problem, problemIn, problemOf } from './problems.ts'
-import { HIDDEN, hiddenPath, isHiddenKey, isSecretKey, withStoredSecrets } from './secrets.ts'
+import { HIDDEN, hiddenPath, isHiddenKey, withStoredSecrets } from './secrets.ts'
 
 export interface Live {
   /** By ID. */
@@ -170,8 +169,7 @@ export function recordsOf({ manifest }: Desired, live: Live, plan: Plan, options
   // An earlier run may still be writing, so its claims stay until this run has stopped it and has looked again.
   const claims = new Map([...stored.claims].filter(([id]) => !live.items.has(id)))
   const claim = (item: Item) => {
-    const isSecret = isSecretKey(item, secretPrefixes)
-    claims.set(item.id, [...new Set(claims.get(item.id)).add(isSecret ? ANY_CONTENT : fingerprintOf(item))])
+    claims.set(item.id, [...new Set(claims.get(item.id)).add(fingerprintOf(item, secretPrefixes))])
   }
   const final = new Set(members)
   for (const item of adopted) {
@@ -186,7 +184,7 @@ export function recordsOf({ manifest }: Desired, live: Live, plan: Plan, options
       final.delete(before.id)
     }
     if (after !== undefined) {
-      claim(after)
+      if (after.id !== before?.id) claim(after)
       final.add(after.id)
     }
   }

@@ -33,15 +33,17 @@ export function problemOf(item: Item, predicate: string): Problem {
 const POSITION = /\bAt (\d+):\d+: /
 const LIST_HEADING = /^\d+ errors?(?:\(s\) decoding| occurred):/
 
-/** Places a message of a parser or of the servers' validation in the file that it is about. */
-export function problemIn({ file, text = '' }: Source, reason: string): Problem {
+/**
+ * Places a message of a parser or of the servers' validation in the file that it is about.
+ * @param parsedField a position in the message is within this field's heredoc, if the file has that field
+ */
+export function problemIn({ file, text = '' }: Source, reason: string, parsedField = ''): Problem {
   const lines = reason.replace(LIST_HEADING, '').split('\n')
   const message = lines.flatMap((line) => line.trim().replace(/^\* /, '') || []).join('; ')
   const position = POSITION.exec(message)
   if (position === null) return { file, line: lineOfField(text, message) ?? lineOfValue(text, message) ?? 1, message }
-  // The position is relative to a policy's rules, which may be a heredoc inside the file.
-  const rulesLine = message.includes('ACL rules') ? lineOfField(text, 'Rules') : undefined
-  return { file, line: (rulesLine ?? 0) + Number(position[1]), message: message.replace(POSITION, '') }
+  const firstLine = lineOfField(text, parsedField) ?? 0
+  return { file, line: firstLine + Number(position[1]), message: message.replace(POSITION, '') }
 }
 
 /** The servers name a field by a path, such as `Routes[1].Match`. The longest path that the file has is taken. */
@@ -88,7 +90,7 @@ function isNamed(step: string): (item: HclItem) => boolean {
 }
 
 function lineOfValue(text: string, message: string): number | undefined {
-  const offsets = (message.match(/"[^"]+"/g) ?? []).map((quoted) => text.indexOf(quoted))
+  const offsets = Array.from(message.matchAll(/"[^"]+"/g), ([quoted]) => text.indexOf(quoted))
   const offset = offsets.find((each) => each >= 0)
   return offset === undefined ? undefined : text.slice(0, offset).split('\n').length
 }

@@ -71,7 +71,7 @@ export function definitionProblems(
       rehearse(store, definition, env)
       return []
     } catch (error) {
-      return [problemIn(definition.source!, messageOf(error))]
+      return [problemIn(definition.source!, messageOf(error), 'Rules')]
     }
   })
 }
