@@ -1,6 +1,6 @@
 /**
- * Ends the job of a `consul lock`, or the agents of `consul cluster demo`, when that command can no longer do so itself,
- * because it was killed, has crashed or is stopped.
+ * Ends the job of a `consul lock`, or the agents of `consul cluster demo`, when that command can no longer do so
+ * itself, because it was killed, has crashed or is stopped.
  *
  * The watchdog is a helper process in a session of its own, so that no signal to the terminal's process group reaches
  * it. Its standard input carries one line per second, which describes the job's process tree. When the input ends or

@@ -1,4 +1,4 @@
-/** What the demo tells its user once the cluster is ready, in the syntax of a POSIX shell, or of PowerShell on Windows. */
+/** What the demo prints once the cluster is ready, for a POSIX shell, or for PowerShell on Windows. */
 import { isWindows } from '../../../host/process/platform/os.ts'
 import { columnize } from '../../columns.ts'
 import { shellWord } from '../../kv/display.ts'

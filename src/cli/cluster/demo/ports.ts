@@ -18,8 +18,8 @@ export interface PortPicker {
 }
 
 /**
- * A port that is free now may be chosen by another demo before an agent binds it. So each demo locks a block of ports by
- * listening on its first one, and only the owner of the first block may use the preferred ports.
+ * A port that is free now may be chosen by another demo before an agent binds it. So each demo locks a block of ports
+ * by listening on its first one, and only the owner of the first block may use the preferred ports.
  */
 export async function openPortPicker(usesPreferred: boolean): Promise<PortPicker> {
   const { lock, first } = await lockBlock(usesPreferred ? 0 : 1)

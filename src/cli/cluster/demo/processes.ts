@@ -1,4 +1,4 @@
-/** The demo's child processes, which are further runs of this program. None outlives the demo, even if that is killed. */
+/** The demo's child processes, which are further runs of this program. None outlives the demo, even a killed one. */
 import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
 import { messageOf } from '../../../base/message-of.ts'
@@ -74,8 +74,9 @@ export class Processes {
 
   #spawn(args: readonly string[], stdio: StdioOptions, env: Record<string, string> = {}) {
     if (this.#isStopping) throw new Error('the demo is stopping')
+    const [program, programArgs] = ownCommand(args)
     // In a session of its own, a child gets no signal from the terminal. On Windows, it would outlive this process.
-    const child = spawn(...ownCommand(args), { stdio, env: { ...this.#env, ...env }, detached: !isWindows })
+    const child = spawn(program, programArgs, { stdio, env: { ...this.#env, ...env }, detached: !isWindows })
     const exited = new Promise<Exit>((resolve) => {
       child.on('error', (error) => resolve({ code: null, how: `could not start: ${messageOf(error)}` }))
       child.once('close', (code, signal) =>

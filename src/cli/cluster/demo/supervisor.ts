@@ -1,4 +1,4 @@
-/** Watches the running demo: reports elections, starts again the agents that have exited, and kills the leader on request. */
+/** Watches the running demo: reports elections, restarts agents that have exited, and kills the leader on request. */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Consul } from '../../../api/index.ts'
 import { type DemoCluster, logTail } from './cluster.ts'
