@@ -2,12 +2,14 @@
  * The folder of an enrolled node. `state.json` is authoritative, and the PEM files are written from it for the agent's
  * configuration and for other programs. The folder is outside the data directory, so it survives when that is emptied.
  */
+
 import { promises as fs } from 'node:fs'
 import { join } from 'node:path'
 import { codeOf } from '../../base/errno.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Random, uuid } from '../../base/random.ts'
 import { textOfFile } from '../../base/text/file-text.ts'
+import type { NodeRecord } from '../../core/enrollment/admission.ts'
 import { type FileOwner, writeWholeFile } from '../../host/disk/whole-file.ts'
 import type { CaKeyPair } from '../../host/x509/types.ts'
 import type { NodeClaim, ServerAddresses, Trust } from '../../model/cluster/enrollment.ts'
@@ -26,6 +28,9 @@ export interface NodeState {
   CAKeys: string[]
   /** The servers as last seen, possibly including this node. */
   Servers: ServerAddresses[]
+  /** On a server: copies from the replicated state (saved-records.ts). */
+  ServerRecords?: NodeRecord[]
+  RemovedHashes?: string[]
   /** Set once the node has learned that it was removed. */
   IsRemoved?: true
 }

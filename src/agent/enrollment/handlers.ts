@@ -1,4 +1,5 @@
 /** Assembles the RPC handlers of an enrolled server. Those for join tokens and for the list of nodes are here. */
+
 import type { Disposables } from '../../base/disposables.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
@@ -19,6 +20,7 @@ import { expiryOf } from './certificate.ts'
 import { NodeHandlers } from './node-handlers.ts'
 import { Registry } from './registry.ts'
 import { Rotations } from './rotations.ts'
+import { saveRecords } from './saved-records.ts'
 import { fingerprintOf, formatJoinToken, hashOf, randomHex, SECRET_BYTES, TOKEN_ID_BYTES } from './secrets.ts'
 import type { EnrolledServer } from './server.ts'
 import { addressesOf } from './servers.ts'
@@ -72,6 +74,7 @@ export function openServerEnrollment(
   }
   enrollment.attach({ pools, isConnected, onRegistered: local.leaderChanged })
   disposables.defer(raft.store.onReplace(enrollment.refreshSoon))
+  disposables.defer(saveRecords(server))
   const nodes = new NodeHandlers(server)
   const rotations = new Rotations(server)
   const handlers: EnrollmentHandlers = {
@@ -175,11 +178,11 @@ function memberHandlers({ host, pools, enrollment, registry, authorize, log }: E
     async 'Operator.EnrolledNodes'({ Token }) {
       requirePermission(await authorize(Token), 'operator', 'read', '')
       const { Trust } = enrollment.own.current
-      const records = registry.nodes().filter(({ RemovedAt }) => RemovedAt === undefined)
-      const Nodes = records.map(({ Node, Role, JoinedAt, From, TokenID }) => {
+      const Nodes = registry.nodes().flatMap(({ Node, Role, JoinedAt, From, TokenID, RemovedAt }) => {
         const member = pools.lan.serf.member(Node)
+        if (RemovedAt !== undefined && member?.status !== 'alive') return []
         const IsCurrent = member?.tags[ENROLLMENT_TAG] === tagOf(Trust)
-        const Status = member?.status ?? ''
+        const Status = RemovedAt === undefined ? (member?.status ?? '') : 'removed'
         return { Node, Role, JoinedAt: new Date(JoinedAt).toISOString(), From, TokenID, Status, IsCurrent }
       })
       return { Step: Trust.Step, CAExpiresAt: new Date(expiryOf(Trust.Roots[0]!)).toISOString(), Nodes }

@@ -17,7 +17,13 @@ import {
 import { isAlive } from '../../core/enrollment/versions.ts'
 import { nodeKey } from '../../core/store/engine/tables.ts'
 import type { Address } from '../../host/host.ts'
-import { type Grant, type JoinRequest, type NodeClaim, nodeNameProblem } from '../../model/cluster/enrollment.ts'
+import {
+  type Grant,
+  type JoinRequest,
+  type NodeClaim,
+  nodeNameProblem,
+  type RefreshResponse,
+} from '../../model/cluster/enrollment.ts'
 import { ConsulError, callerError, refused } from '../../model/errors.ts'
 import type { CallContext } from '../../model/rpc.ts'
 import type { Handlers } from '../dispatch/routing.ts'
@@ -49,16 +55,26 @@ export class NodeHandlers {
     return { Datacenter: config.datacenter, Domain, Roots: [...Roots, ...FormerRoots], Time: host.date() }
   }
 
-  /** Any server responds from its own state, since a server may need its grant before there can be a quorum. */
   readonly refresh: Handlers['Enrollment.Refresh'] = (claim) => {
     const { raft, registry } = this.#server
-    // A restarted server may not have applied a removal yet.
-    if (claim.Role !== 'server' && !raft.replica.isCaughtUp()) throw new ConsulError('no-leader')
+    if (!raft.replica.isCaughtUp()) return this.#refreshBeforeQuorum(claim)
     const Membership = this.#membershipOf(claim)
     if (Membership === undefined) throw denied('the cluster does not know this node: join it again')
-    if (Membership === 'removed') return { Membership, Grant: null }
-    const joinedAt = Membership === 'registered' ? registry.node(claim.Node)!.JoinedAt : claim.Voucher!.JoinedAt
-    return { Membership, Grant: this.#grant(claim, joinedAt) }
+    if (Membership === 'removed') return { Membership, Grant: null, LacksAgentToken: false }
+    const isRegistered = Membership === 'registered'
+    const joinedAt = isRegistered ? registry.node(claim.Node)!.JoinedAt : claim.Voucher!.JoinedAt
+    const LacksAgentToken = isRegistered && !registry.hasAclToken('agent', claim.Node)
+    return { Membership, Grant: this.#grant(claim, joinedAt), LacksAgentToken }
+  }
+
+  /** A restarted server has not applied its log yet, and the quorum for that may depend on the caller's grant. */
+  #refreshBeforeQuorum(claim: NodeClaim): RefreshResponse {
+    const { ServerRecords = [], RemovedHashes = [] } = this.#server.enrollment.own.current
+    const hash = hashOf(claim.Credential)
+    if (RemovedHashes.includes(hash)) return { Membership: 'removed', Grant: null, LacksAgentToken: false }
+    const record = ServerRecords.find(({ Node, CredentialHash }) => Node === claim.Node && CredentialHash === hash)
+    if (record === undefined || claim.Role !== 'server') throw new ConsulError('no-leader')
+    return { Membership: 'registered', Grant: this.#grant(claim, record.JoinedAt), LacksAgentToken: false }
   }
 
   readonly join: Handlers['Enrollment.Join'] = async (request, context = {}) => {
@@ -145,9 +161,14 @@ export class NodeHandlers {
 
   #membershipOf(claim: NodeClaim) {
     const { registry, enrollment } = this.#server
-    const record = registry.node(claim.Node)
-    const vouched = vouchedAt(enrollment.own.current.CAKeys, claim)
-    return membershipOf(record, { role: claim.Role, credentialHash: hashOf(claim.Credential), vouchedAt: vouched })
+    const { CAKeys, RemovedHashes = [] } = enrollment.own.current
+    const credentialHash = hashOf(claim.Credential)
+    if (RemovedHashes.includes(credentialHash)) return 'removed'
+    return membershipOf(registry.node(claim.Node), {
+      role: claim.Role,
+      credentialHash,
+      vouchedAt: vouchedAt(CAKeys, claim),
+    })
   }
 
   #grant(claim: NodeClaim, joinedAt: WallMs): Grant {

@@ -27,7 +27,7 @@ export interface OwnStateDeps {
   config: RuntimeConfig
   settings: EnrollmentConfig
   host: Pick<Host, 'now' | 'date' | 'wake'>
-  tls: Pick<AgentTls, 'reload' | 'updateAutoTls'>
+  tls: Pick<AgentTls, 'reload' | 'updateAutoTls' | 'closeUntrustedLinks'>
   expiry: Pick<ExpiryMonitor, 'configure'>
   signer: CertSigner
   folder: EnrollmentFolder
@@ -89,6 +89,8 @@ export class OwnState {
       if (next.WANKeys.length > 0) await pools.wan?.setKeys(next.WANKeys)
       await this.#renew(state)
       await this.#applyTls(state)
+      const hasRetiredCa = this.#state.Trust.Roots.some((root) => !next.Trust.Roots.includes(root))
+      if (hasRetiredCa) this.#deps.tls.closeUntrustedLinks()
       await this.#write(state)
       this.#state = state
       pools.setTags(this.tags)
@@ -135,7 +137,7 @@ export class OwnState {
       const endsWithCa = expiryOf(Roots[0]!) < expiryOf(own.certificate)
       const limitedBy = endsWithCa ? { cert: Roots[0]!, file: `${folder.path}/${CA_FILE}` } : undefined
       const options = { ...protocols[name].options, cert: own.certificate, key: own.privateKey }
-      const source = { ...protocols[name].source, limitedBy }
+      const source = { ...protocols[name].source, limitedBy, isRenewed: !endsWithCa }
       Object.assign(protocols, { [name]: { ...protocols[name], options, source } })
     }
     const config = { ...this.#config, tls: protocols }

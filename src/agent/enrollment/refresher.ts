@@ -142,11 +142,19 @@ export class Refresher {
   async #refreshFrom(address: string): Promise<boolean> {
     const { own, onRemoved, log } = this.#deps
     const { Claim } = own.current
-    const { Membership, Grant: grant } = await callServer(this.#calls, address, 'Enrollment.Refresh', Claim)
+    const {
+      Membership,
+      Grant: grant,
+      LacksAgentToken,
+    } = await callServer(this.#calls, address, 'Enrollment.Refresh', Claim)
     if (grant === null) {
       this.stop()
       onRemoved()
       return true
+    }
+    if (LacksAgentToken) {
+      const remedy = 'run consul cluster remove for it, delete the files of its join, and join it again'
+      log.error('the agent token of this enrolled node has been deleted', { remedy })
     }
     const isUsable = !isNewer(own.current.Trust, grant.Trust) || this.#hasLostKey(grant)
     if (isUsable) await this.#apply(grant)

@@ -2,11 +2,13 @@
  * The replicated part of enrollment: join tokens, node records and the nodes' ACL tokens. The first two are rows of the
  * system metadata, which no API exposes, and which Consul's servers keep without reading them.
  */
+
 import { uuid } from '../../base/random.ts'
 import type { NodeRecord, StoredJoinToken } from '../../core/enrollment/admission.ts'
 import { olderServer } from '../../core/gossip/older-server.ts'
 import { tokenByAccessor } from '../../core/store/acl/acl.ts'
 import { policyByName } from '../../core/store/acl/acl-reads.ts'
+import type { Change } from '../../core/store/engine/rows.ts'
 import { systemMetadata } from '../../core/store/system-metadata.ts'
 import { Admission } from '../../host/admission.ts'
 import type { Host } from '../../host/host.ts'
@@ -14,6 +16,7 @@ import type { AclToken } from '../../model/acl/acl.ts'
 import { EMPTY_TOKEN } from '../../model/acl/empty-token.ts'
 import { policyHash, tokenHash } from '../../model/acl/hash.ts'
 import type { NodeClaim } from '../../model/cluster/enrollment.ts'
+import type { SystemMetadata } from '../../model/cluster/system-metadata.ts'
 import type { Command } from '../../model/command.ts'
 import { ConsulError, refused } from '../../model/errors.ts'
 import type { CallContext } from '../../model/rpc.ts'
@@ -43,6 +46,12 @@ export interface RegistryDeps {
   isLeading(): boolean
 }
 
+/** @returns the node record that a change has written, if any */
+export function recordIn({ table, after }: Change): NodeRecord | undefined {
+  const row = table === 'system-metadata' ? (after as SystemMetadata | undefined) : undefined
+  return row?.Key.startsWith(NODES) ? (JSON.parse(row.Value) as NodeRecord) : undefined
+}
+
 export class Registry {
   readonly #deps: RegistryDeps
   readonly #turns: Admission
@@ -68,6 +77,10 @@ export class Registry {
 
   nodes(): NodeRecord[] {
     return this.#list(NODES)
+  }
+
+  hasAclToken(kind: NodeTokenKind, node: string): boolean {
+    return this.#deps.raft.store.read((txn) => tokenByAccessor(txn, nodeTokenAccessor(kind, node))) !== undefined
   }
 
   /**
@@ -129,8 +142,8 @@ export class Registry {
   }
 
   async deleteAclTokens(node: string): Promise<void> {
-    const exists = (id: string) => this.#deps.raft.store.read((txn) => tokenByAccessor(txn, id)) !== undefined
-    const TokenIDs = NODE_TOKEN_KINDS.map((kind) => nodeTokenAccessor(kind, node)).filter(exists)
+    const kinds = NODE_TOKEN_KINDS.filter((kind) => this.hasAclToken(kind, node))
+    const TokenIDs = kinds.map((kind) => nodeTokenAccessor(kind, node))
     if (TokenIDs.length > 0) await this.#propose({ type: 'ACLTokenDelete', body: { TokenIDs } })
   }
 

@@ -87,21 +87,23 @@ export class Rotations {
 
   #progress(lagging: readonly LaggingAgent[]): RotationProgress {
     const { Version, Step } = this.#trust
-    const running = this.#members().filter(isAlive)
+    const alive = this.#server.pools.lanMembers().filter(isAlive)
+    const removed = alive.filter((member) => this.#isRemoved(member))
+    const running = alive.filter((member) => !removed.includes(member))
+    const Removed = removed.slice(0, LAGGING_NAMED_MAX).map(({ name }) => name)
     const Unenrolled = running.filter((member) => !isEnrolled(member)).length
     const Lagging = lagging.slice(0, LAGGING_NAMED_MAX)
-    return { Version, Step, Agents: running.length, LaggingCount: lagging.length, Lagging, Unenrolled }
+    return { Version, Step, Agents: running.length, LaggingCount: lagging.length, Lagging, Unenrolled, Removed }
   }
 
   /** The agents that a rotation concerns. It is meant to shut out those that were removed. */
   #members(): SerfMember[] {
-    const { pools, registry } = this.#server
-    const current = tagOf(this.#trust)
-    const isRemoved = (member: SerfMember) =>
-      isEnrolled(member) &&
-      member.tags[ENROLLMENT_TAG] !== current &&
-      registry.node(member.name)?.RemovedAt !== undefined
-    return pools.lanMembers().filter((member) => !isRemoved(member))
+    return this.#server.pools.lanMembers().filter((member) => !this.#isRemoved(member))
+  }
+
+  /** One that reports the current version holds nothing up, which saves the lookup for most members. */
+  #isRemoved({ name, tags }: SerfMember): boolean {
+    return tags[ENROLLMENT_TAG] !== tagOf(this.#trust) && this.#server.registry.node(name)?.RemovedAt !== undefined
   }
 
   #otherDatacenters(): SerfMember[] {

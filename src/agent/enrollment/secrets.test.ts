@@ -15,6 +15,7 @@ test('a join token survives a round trip, and a damaged one is refused or parses
     const damaged = text.slice(0, at) + String.fromCharCode(random.int(128)) + text.slice(at + 1)
     const parsed = parseJoinToken(damaged)
     if (parsed !== undefined) assert.equal(formatJoinToken(parsed), damaged)
+    assert.deepEqual(parseJoinToken(`{"Token": "${text}"} and more`), parts)
   }
 })
 

@@ -30,11 +30,12 @@ export interface JoinTokenParts {
 
 export const TOKEN_ID_BYTES = 6
 export const SECRET_BYTES = 32
-const JOIN_TOKEN = /^join1\.(server|client)\.([0-9a-f]{64})\.([0-9a-f]{12})\.([0-9a-f]{64})$/
+const JOIN_TOKEN = /join1\.(server|client)\.([0-9a-f]{64})\.([0-9a-f]{12})\.([0-9a-f]{64})/
 
 export const formatJoinToken = ({ role, caFingerprint, id, secret }: JoinTokenParts): string =>
   `join1.${role}.${caFingerprint}.${id}.${secret}`
 
+/** Finds the token among other text, such as quotes or the rest of the output that it was printed with. */
 export function parseJoinToken(text: string): JoinTokenParts | undefined {
   const [, role, caFingerprint = '', id = '', secret] = JOIN_TOKEN.exec(text) ?? []
   return secret === undefined ? undefined : { role: role as NodeRole, caFingerprint, id, secret }

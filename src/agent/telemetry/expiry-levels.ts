@@ -14,7 +14,7 @@ const LOGGED_FRACTION = 0.4
 export interface OwnCertificate {
   listener: 'RPC' | 'HTTPS' | 'gRPC'
   certificate: X509Certificate
-  /** The servers issue it, and it has no file. */
+  /** It is renewed without an operator. If the servers issue it, it has no file. */
   isRenewed: boolean
   file?: string
   /** The CA of its chain that expires before it does. */

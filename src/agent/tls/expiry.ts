@@ -78,8 +78,8 @@ function configuredCertificates({ tls, ports }: Pick<RuntimeConfig, 'tls' | 'por
   ] as const
   return listeners.flatMap(([listener, { options, source }, isOpen]) => {
     if (!isOpen || source === undefined) return []
-    const { file, limitedBy: ca } = source
+    const { file, limitedBy: ca, isRenewed = false } = source
     const limitedBy = ca && { certificate: new X509Certificate(ca.cert), file: ca.file }
-    return { listener, certificate: new X509Certificate(options.cert), isRenewed: false, file, limitedBy }
+    return { listener, certificate: new X509Certificate(options.cert), isRenewed, file, limitedBy }
   })
 }

@@ -3,6 +3,7 @@
  * how outbound ones are secured. After a reload, new connections use the new certificates; open ones are unaffected.
  * Source: Consul's tlsutil/config.go.
  */
+
 import { messageOf } from '../../base/message-of.ts'
 import { isServerName, serverSni } from '../../core/mesh/server-names.ts'
 import type { Conn } from '../../host/host.ts'
@@ -20,13 +21,15 @@ import type { PortTls } from '../rpc/accept.ts'
 import { ALPN_RPC_TYPES, GOSSIP_PACKETS, GOSSIP_STREAM } from '../rpc/protocols.ts'
 import type { HandshakeLog } from './handshake-log.ts'
 import { Rejections } from './rejections.ts'
+import { ServerLinks } from './server-links.ts'
 
 /** The first byte of a connection that upgrades to TLS. */
 const TLS = new Uint8Array([3])
 /** The first byte of a bootstrap connection, whose client has no certificate yet. */
 const BOOTSTRAP_TLS = new Uint8Array([7])
 
-type TlsAgentConfig = Pick<RuntimeConfig, 'tls' | 'ports' | 'datacenter' | 'dns' | 'autoConfig'>
+type TlsAgentConfig = Pick<RuntimeConfig, 'tls' | 'ports' | 'datacenter' | 'dns' | 'autoConfig'> &
+  Partial<Pick<RuntimeConfig, 'server' | 'enrollment'>>
 
 /** TLS material that comes from the cluster instead of from files. All PEM. */
 export interface AutoTlsMaterial {
@@ -80,6 +83,8 @@ export interface AgentTls {
   secureNative(conn: Conn, serverName: string, protocol: string): Promise<Conn>
   /** Whether the client of a TLS connection has a server certificate of any datacenter. */
   isServer(conn: SecureConn): boolean
+  /** On an enrolled server, closes the connections of servers whose certificates the current CAs have not signed. */
+  closeUntrustedLinks(): void
   /** Why this server's connections to another one in its datacenter have just failed, if a certificate is the cause. */
   rejection(address: string): Rejection | undefined
   /** The agent's certificate and trusted CAs, for connections to anything but Consul servers. */
@@ -112,6 +117,12 @@ export async function openTls(
   const { domain } = initial.dns
   const serverName = (datacenter: string) => serverSni(datacenter, domain)
 
+  const links = initial.server && initial.enrollment !== undefined ? new ServerLinks() : undefined
+  function tracked(conn: SecureConn): SecureConn {
+    if (links !== undefined && conn.certifiedNames(current.rpc.options.ca).length > 0) links.add(conn, 'client')
+    return conn
+  }
+
   function unconfigured(direction: 'from' | 'to', conn: Conn): Promise<never> {
     const error = new Error('TLS is not configured on this agent: set ca_file, cert_file and key_file')
     failed('RPC', direction, conn.remote, error)
@@ -137,11 +148,11 @@ export async function openTls(
     get nativeTls() {
       return current.contexts?.native !== undefined
     },
-    accept: (conn, first) => current.contexts?.rpc.accept(conn, first) ?? unconfigured('from', conn),
+    accept: (conn, first) => current.contexts?.rpc.accept(conn, first).then(tracked) ?? unconfigured('from', conn),
     acceptBootstrap: (conn, first) => current.contexts?.bootstrap.accept(conn, first) ?? unconfigured('from', conn),
     async acceptNative(conn, first) {
       const secured = await (current.contexts?.native?.accept(conn, first) ?? unconfigured('from', conn))
-      return { conn: secured, purpose: ALPN_RPC_TYPES.get(secured.protocol) }
+      return { conn: tracked(secured), purpose: ALPN_RPC_TYPES.get(secured.protocol) }
     },
     mayBeServer(conn: SecureConn) {
       const { verifyIncoming, verifyServerHostname } = current.rpc
@@ -189,7 +200,12 @@ export async function openTls(
       const { verifyOutgoing, verifyServerHostname } = current.rpc
       if (!verifyOutgoing) return conn
       conn.write(TLS)
-      return current.contexts!.dialer.connect(conn, verifyServerHostname ? serverName(datacenter) : undefined)
+      const secured = await current.contexts!.dialer.connect(
+        conn,
+        verifyServerHostname ? serverName(datacenter) : undefined,
+      )
+      links?.add(secured, 'server')
+      return secured
     },
     secureBootstrap(conn, datacenter) {
       conn.write(BOOTSTRAP_TLS)
@@ -207,6 +223,7 @@ export async function openTls(
       // As in `mayBeServer`, the mesh CA does not count.
       return conn.certifiedNames(config.tls.internalRpc.options.ca).some((name) => isServerName(name, domain))
     },
+    closeUntrustedLinks: () => links?.closeUntrusted(current.rpc.options.ca),
     rejection: (address) => rejections.at(address, ownError),
     credentials: () => current.credentials,
     clientSettings() {

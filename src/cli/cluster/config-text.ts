@@ -23,6 +23,13 @@ export function requiredSettings(role: NodeRole): Draft {
     : { ...shared, 'auto_encrypt.tls': true }
 }
 
+/** The defaults of these keys are secure, so they are not written. */
+export const INSECURE_SETTINGS: Draft = {
+  encrypt_verify_incoming: false,
+  encrypt_verify_outgoing: false,
+  'acl.down_policy': 'allow',
+}
+
 /**
  * The files and the agent token. They replace those of a machine that had its own.
  * @param isSet whether an existing file sets a key

@@ -10,7 +10,7 @@ import { ConnectionLost } from '../../agent/rpc/pool.ts'
 import { attempt } from '../../base/attempt.ts'
 import { formatGoDuration } from '../../base/go/duration.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { joinHostPort } from '../../base/net/host-port.ts'
+import { joinHostPort, splitHostPort } from '../../base/net/host-port.ts'
 import { type Millis, NANOS_PER_SECOND } from '../../base/text/units.ts'
 import { serverSni } from '../../core/mesh/server-names.ts'
 import type { Conn, Host } from '../../host/host.ts'
@@ -20,6 +20,8 @@ import type { ClusterDescription } from '../../model/cluster/enrollment.ts'
 import { ConsulError, type ErrorCode } from '../../model/errors.ts'
 
 export const RPC_PORT = 8300
+/** The default ports of gossip, HTTP, gRPC and DNS. */
+const OTHER_PORTS = [8301, 8302, 8500, 8501, 8502, 8503, 8600]
 /** The first byte of a connection whose client has no certificate. */
 const BOOTSTRAP_TLS = Uint8Array.of(7)
 /** Certificates of client agents and services are backdated by this much. */
@@ -45,6 +47,8 @@ function callsOf(host: Host, verified?: { ca: string; name: string }): CallDeps 
   return { host, tls: { secureBootstrap }, datacenter: '', bindAddr: '0.0.0.0' }
 }
 
+class OtherCluster extends Error {}
+
 export interface VerifiedCluster extends Pick<ClusterDescription, 'Datacenter' | 'Domain'> {
   calls: CallDeps
 }
@@ -54,7 +58,7 @@ export async function verifyCluster(host: Host, address: string, token: JoinToke
   const { Datacenter, Domain, Roots, Time } = await callServer(callsOf(host), address, 'Enrollment.Describe', {})
   const ca = Roots.find((each) => attempt(() => fingerprintOf(each)) === token.caFingerprint)
   if (ca === undefined) {
-    throw new Error(
+    throw new OtherCluster(
       `the server at ${address} has another CA than the join token. The token's secret was not sent to it`,
     )
   }
@@ -84,23 +88,35 @@ export async function withAnyServer<T>(
     reasons.add(reason)
   }
   do {
+    const strangers: OtherCluster[] = []
+    let hasCandidate = false
     for (const server of servers) {
       const { at, problem } = await resolveJoin(host, server, RPC_PORT)
       if (problem !== undefined) note(problem)
+      hasCandidate ||= problem !== undefined
       for (const address of at.map((each) => joinHostPort(each.host, each.port))) {
         try {
           return await work(address)
         } catch (error) {
-          if (!isTemporary(error)) throw error
-          note(`${address}: ${messageOf(error).replace(/^rpcinsecure: /, '')}`)
+          if (error instanceof OtherCluster) strangers.push(error)
+          else if (isTemporary(error)) hasCandidate = true
+          else throw error
+          note(reasonOf(address, error))
         }
       }
     }
+    if (!hasCandidate && strangers[0] !== undefined) throw strangers[0]
     await sleep(host, RETRY_MS)
   } while (host.now() < deadline)
   throw new Error(
     `no server has admitted this machine in time. Check that one runs, and that its RPC port (${RPC_PORT} by default) is open`,
   )
+}
+
+function reasonOf(address: string, error: unknown): string {
+  const reason = messageOf(error).replace(/^rpcinsecure: /, '')
+  const isOtherPort = error instanceof ConnectionLost && OTHER_PORTS.includes(splitHostPort(address).port)
+  return `${address}: ${isOtherPort ? `this is usually not the RPC port, which is ${RPC_PORT} by default` : reason}`
 }
 
 function isTemporary(error: unknown): boolean {

@@ -46,9 +46,7 @@ With -adopt, it sets up one server of a running, secured cluster to renew its ce
     return setUpMachine(io, flags, 'Error setting up the cluster', async (machine, host) => {
       const { state: earlier, isComplete } = await machine.earlierRun()
       if (isComplete) {
-        if (earlier!.Claim.Role === 'client')
-          throw new Error('this machine has already joined a cluster as a client agent')
-        io.out(`==> This machine is already set up as the server ${earlier!.Claim.Node}. Nothing has been changed.`)
+        for (const line of machine.unchanged(earlier!, 'server')) io.out(line)
         return []
       }
       if (flags.datacenter !== undefined) machine.require({ datacenter: flags.datacenter })

@@ -29,6 +29,8 @@ The command verifies the server with the CA that the token names, and writes con
     if (servers.some((server) => server.startsWith('join1.'))) {
       return fail(io, 'Pass the join token with -token-file or CONSUL_JOIN_TOKEN: other users can see arguments')
     }
+    if (servers.some((server) => server.includes('://')))
+      return fail(io, `Give a server as HOST or HOST:RPC_PORT, not as a URL. Its RPC port is ${RPC_PORT} by default`)
     const timeoutMs = (flags.timeout ?? 60 * NANOS_PER_SECOND) / NANOS_PER_MS
     return setUpMachine(io, flags, 'Error joining the cluster', async (machine, host) => {
       const token = readToken(io, flags['token-file'])
@@ -37,9 +39,7 @@ The command verifies the server with the CA that the token names, and writes con
         throw new Error(`this machine belongs to a cluster with another CA. To start over, ${machine.reset()}`)
       }
       if (isComplete) {
-        io.out(
-          `==> This machine has already joined as the ${earlier!.Claim.Role} ${earlier!.Claim.Node}. Nothing has been changed.`,
-        )
+        for (const line of machine.unchanged(earlier!, token.role)) io.out(line)
         return []
       }
       // A server of a cluster that adopts enrollment keeps its data, and has the gossip key to show for it.
@@ -78,7 +78,7 @@ function readToken(io: Io, file: string | undefined): JoinTokenParts {
   // A terminal or a mail program may have wrapped the line.
   const token = parseJoinToken(text.replace(/\s/g, ''))
   if (token !== undefined) return token
-  const problem = text.trim().startsWith('join1.')
+  const problem = text.includes('join1.')
     ? 'is incomplete or damaged'
     : 'is not a join token, which starts with "join1."'
   throw new Error(`the token ${problem}. Create one with consul cluster token create`)

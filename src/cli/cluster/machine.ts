@@ -23,7 +23,14 @@ import { parseCertificate } from '../../host/x509/parse.ts'
 import { type NodeClaim, type NodeRole, nodeNameProblem } from '../../model/cluster/enrollment.ts'
 import type { Io } from '../command.ts'
 import { stringFlag, stringsFlag } from '../flag-kinds.ts'
-import { credentialSettings, type Draft, hclOf, requiredSettings, serverListeners } from './config-text.ts'
+import {
+  credentialSettings,
+  type Draft,
+  hclOf,
+  INSECURE_SETTINGS,
+  requiredSettings,
+  serverListeners,
+} from './config-text.ts'
 
 const FOLDER = 'cluster'
 const CREDENTIAL_FILE = 'credential'
@@ -146,6 +153,15 @@ export class Machine {
     return { state, isComplete: present.some((name) => name !== OWN_KEYS_FILE) }
   }
 
+  /** @returns what to print on a machine that is set up already. @throws Error if it is set up as something else */
+  unchanged({ Claim }: NodeState, role: NodeRole): string[] {
+    this.#requireSame(Claim, role, this.#flags.node ?? Claim.Node)
+    return [
+      `==> This machine is already set up as the ${Claim.Role} ${Claim.Node}. Nothing has been changed, whatever the options are.`,
+      `    To change a setting, edit the files in ${this.configDir}. To start over, ${this.reset()}.`,
+    ]
+  }
+
   /** What to delete before the machine can join a cluster anew. */
   reset(): string {
     const files = [FOLDER, ...OUR_FILES].map((name) => join(this.configDir, name)).filter((path) => existsSync(path))
@@ -158,15 +174,18 @@ export class Machine {
    */
   async claim(Role: NodeRole, earlier: NodeState | undefined): Promise<NodeClaim> {
     this.require(requiredSettings(Role))
+    for (const [key, value] of Object.entries(INSECURE_SETTINGS)) {
+      if (!this.isSet(key) || settingAt(this.#existing.settings, key) !== value) continue
+      throw new Error(
+        `a file in ${this.configDir} sets ${key} to ${JSON.stringify(value)}, which is not secure: remove that setting`,
+      )
+    }
     const isNamed = this.#flags.node !== undefined || this.isSet('node_name')
     if (earlier !== undefined && !isNamed) this.#draft.node_name = earlier.Claim.Node
     const Node = this.config().nodeName
     const problem = nodeNameProblem(Node)
     if (problem !== undefined) throw new Error(`${problem}: choose one with -node`)
-    if (earlier !== undefined && (earlier.Claim.Node !== Node || earlier.Claim.Role !== Role)) {
-      const { Role: was, Node: name } = earlier.Claim
-      throw new Error(`this machine has been set up as the ${was} ${name}. To start over, ${this.reset()}`)
-    }
+    if (earlier !== undefined) this.#requireSame(earlier.Claim, Role, Node)
     if (earlier !== undefined) return earlier.Claim
     for (const path of [this.configDir, this.folder.path]) {
       const isNew = (await mkdir(path, { recursive: true, mode: 0o755 })) !== undefined
@@ -212,6 +231,11 @@ export class Machine {
     const isRestart = existsSync(join(this.configDir, OVERRIDING_FILE))
     if (hasUnit) return isRestart ? 'sudo systemctl restart consul' : 'sudo systemctl enable --now consul'
     return `consul agent -config-dir=${this.configDir}`
+  }
+
+  #requireSame({ Role, Node }: NodeClaim, role: NodeRole, node: string): void {
+    if (Role === role && Node === node) return
+    throw new Error(`this machine has been set up as the ${Role} ${Node}. To start over, ${this.reset()}`)
   }
 
   #setting(key: string): string {

@@ -101,8 +101,10 @@ async function follow(io: Io, enrollment: Enrollment, { kind, force, timeoutMs }
   return 0
 }
 
-function announce(io: Io, { Step, Agents, Unenrolled }: RotationProgress, isFirst: boolean): void {
+function announce(io: Io, { Step, Agents, Unenrolled, Removed }: RotationProgress, isFirst: boolean): void {
   if (Step === 'idle') return
+  if (isFirst && Removed.length > 0)
+    io.out(listed(io, `==> Removed but still running, and so to be shut out: ${Removed.join(', ')}`))
   if (isFirst && Step.startsWith('gossip') && Unenrolled > 0) {
     io.out(
       `==> ${Unenrolled} of the agents have not enrolled, so the new key is also sent through gossip, under the old key.`,

@@ -36,6 +36,8 @@ export async function setUpMachine(
 
 function hintFor(error: unknown): string | undefined {
   if (error instanceof ConfigError && error.key === 'bind_addr') return "name this machine's address with -bind"
+  if (codeOf(error) === 'EEXIST')
+    return 'another consul cluster command may have run here at the same time. Run this one again'
   const isForbidden = ['EACCES', 'EPERM', 'EROFS'].includes(codeOf(error) ?? '')
   return isForbidden ? 'run this with sudo, or name a directory of your own with -config-dir' : undefined
 }

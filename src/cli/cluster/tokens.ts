@@ -97,7 +97,7 @@ export const revokeToken = command({
 
 function keysOf({ Status, IsCurrent }: EnrolledNode): string {
   if (IsCurrent) return 'current'
-  if (Status === '') return '-'
+  if (Status === '' || Status === 'removed') return '-'
   return Status === 'alive' ? 'lagging' : 'old'
 }
 

@@ -21,6 +21,8 @@ export interface Connected {
   socket: TLSSocket
   /** Undefined if verification was skipped. */
   path: VerifiedPath | undefined
+  /** As from `peerChain`; empty if verification was skipped. */
+  chain: readonly Buffer[]
 }
 
 /**
@@ -62,9 +64,10 @@ export function connectTls(plain: Duplex, options: ConnectOptions): Promise<Conn
     if (signal?.aborted) aborted()
     socket.once('secureConnect', () => {
       try {
-        const path = trust && verifyPeer(trust, peerChain(socket), { usage: 'server', name })
+        const chain = trust ? peerChain(socket) : []
+        const path = trust && verifyPeer(trust, chain, { usage: 'server', name })
         settle()
-        resolve({ socket, path })
+        resolve({ socket, path, chain })
       } catch (error) {
         fail(error)
       }

@@ -11,7 +11,15 @@ import type { FailureHandler, TlsOptions } from './options.ts'
 import { clientChainOf, makeTlsServer, type ServerOptions } from './server.ts'
 import { useSmallWrites } from './small-writes.ts'
 
+/** The other end of a TLS connection. */
+export interface Peer {
+  /** The certificates that it presented, as DER. */
+  chain(): readonly Buffer[]
+  onClose(run: () => void): void
+}
+
 export interface SecureConn extends Conn {
+  readonly peer: Peer
   /** As negotiated by ALPN; "" for none. */
   readonly protocol: string
   /**
@@ -35,7 +43,7 @@ export interface SecureAcceptor {
 
 export interface SecureDialer {
   /** The client side of the handshake. The server's certificate must be valid for `name`, unless that is undefined. */
-  connect(conn: Conn, name: string | undefined, alpn?: AlpnOptions): Promise<Conn>
+  connect(conn: Conn, name: string | undefined, alpn?: AlpnOptions): Promise<Conn & { peer: Peer }>
 }
 
 export interface AlpnOptions {
@@ -58,12 +66,12 @@ export function secureDialer(tlsOptions: TlsOptions, verify = true, onFailure?: 
       try {
         const trust = verify ? trustStoreOf(tlsOptions.ca) : undefined
         const plain = takeSocket(conn)
-        const { socket } = await connectTls(plain, { context, trust, name, ...alpn })
+        const { socket, chain } = await connectTls(plain, { context, trust, name, ...alpn })
         endWithoutAlert(socket, plain)
         if (!alpn?.oneWay) watchForRejection(socket, report)
         const secured = makeConn(socket, plain)
         socket.prependListener('error', (error) => secured.destroy(alertOf(error) ?? error))
-        return secured
+        return Object.assign(secured, { peer: peerOf(socket, () => chain) })
       } catch (error) {
         report(error as Error)
         throw error
@@ -94,6 +102,10 @@ function watchForRejection(socket: TLSSocket, report: (error: Error) => void): v
   socket.on('end', closed).on('error', closed)
 }
 
+function peerOf(socket: TLSSocket, chain: Peer['chain']): Peer {
+  return { chain, onClose: (run) => (socket.destroyed ? run() : void socket.once('close', run)) }
+}
+
 function secureConn(socket: TLSSocket): SecureConn {
   function verifiedLeaf(cas: readonly string[], name?: string) {
     try {
@@ -104,6 +116,7 @@ function secureConn(socket: TLSSocket): SecureConn {
     }
   }
   return Object.assign(makeConn(socket), {
+    peer: peerOf(socket, () => clientChainOf(socket)),
     protocol: socket.alpnProtocol || '',
     isCertified: (cas: readonly string[], name: string) => verifiedLeaf(cas, name) !== undefined,
     certifiedNames: (cas: readonly string[]) => verifiedLeaf(cas)?.names?.dns ?? [],

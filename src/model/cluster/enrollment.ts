@@ -88,6 +88,8 @@ export interface RefreshResponse {
   Membership: Membership
   /** Null for a removed node. */
   Grant: Grant | null
+  /** An operator has deleted it. That is a revocation, so it is not created again. */
+  LacksAgentToken: boolean
 }
 
 /** What a joining machine needs to verify the servers. It must check one of the CAs against its token. */
@@ -127,7 +129,7 @@ export interface EnrolledNode {
   From: string
   /** The join token that it used; "" if it registered with a voucher, as the first server does. */
   TokenID: string
-  /** Its status in gossip, such as "alive"; "" if gossip does not know it. */
+  /** Its status in gossip, such as "alive"; "" if gossip does not know it, and "removed" if it runs despite its removal. */
   Status: string
   /** Whether it last reported the leader's CAs and gossip keys. */
   IsCurrent: boolean
@@ -158,6 +160,8 @@ export interface RotationProgress {
   Lagging: LaggingAgent[]
   /** The number of running agents that have not enrolled. They receive a new gossip key through gossip itself. */
   Unenrolled: number
+  /** The running agents that were removed, and that the rotation shuts out; at most a hundred. */
+  Removed: string[]
 }
 
 type OperatorRequest = WriteRequest & ToDatacenter

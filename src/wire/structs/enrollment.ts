@@ -56,6 +56,7 @@ export const rotationProgress = struct<model.RotationProgress>({
   LaggingCount: int,
   Lagging: listOf(struct<model.LaggingAgent>({ Node: text, Reason: text })),
   Unenrolled: int,
+  Removed: texts,
 })
 
 const operatorRequest = struct<Omit<model.NamedRequest, 'Name'>>(WRITE_REQUEST)
@@ -72,7 +73,11 @@ export const ENROLLMENT_CODECS = {
   },
   'Enrollment.Refresh': {
     args: struct<model.NodeClaim>(CLAIM),
-    reply: struct<model.RefreshResponse>({ Membership: textOf<model.Membership>(), Grant: pointer(grant) }),
+    reply: struct<model.RefreshResponse>({
+      Membership: textOf<model.Membership>(),
+      Grant: pointer(grant),
+      LacksAgentToken: bool,
+    }),
   },
   'Operator.JoinTokenCreate': {
     args: struct<model.CreateJoinTokenRequest>({

@@ -74,6 +74,8 @@ suite('a cluster from init and join', { timeout: 600_000 }, () => {
     const token = await cluster.joinToken()
     const machine = await cluster.machine('blocked', 'acl { default_policy = "allow" }')
     assert.match((await machine.join(token, first)).stderr, /sets acl.default_policy to "allow", but this needs "deny"/)
+    const open = await cluster.machine('open', 'encrypt_verify_incoming = false')
+    assert.match((await open.join(token, first)).stderr, /sets encrypt_verify_incoming to false, which is not secure/)
     machine.write('cluster.hcl', '# mine')
     assert.match((await machine.join(token, first)).stderr, /cluster.hcl already exists, and is not overwritten/)
     assert.equal(machine.read('cluster.hcl'), '# mine')

@@ -48,14 +48,15 @@ suite('recovery of an enrolled cluster', { timeout: 1_800_000 }, () => {
   })
 
   test('a server that was off for two rotations of each kind catches up, also if the quorum needs it', async () => {
-    const [sleeper, , third] = servers as [Machine, Machine, Machine]
+    const [sleeper, second, third] = servers as [Machine, Machine, Machine]
     await cluster
       .api()
       .operator.setAutopilot({ ...(await cluster.api().operator.autopilot()), CleanupDeadServers: false })
     await sleeper.kill()
     for (const flag of ['-ca', '-gossip', '-ca', '-gossip']) await rotate(flag)
-    await third.kill()
-    await sleeper.start()
+    // The other server of the new quorum has not applied its log, and must know the caller without it.
+    await Promise.all([second.kill(), third.kill()])
+    await Promise.all([second.start(), sleeper.start()])
     await works(sleeper)
     await third.start()
     await cluster.voters(3)
@@ -103,8 +104,12 @@ suite('recovery of an enrolled cluster', { timeout: 1_800_000 }, () => {
     assert.equal((await cluster.command(client, 'snapshot', 'save', snapshot)).code, 0)
     const [running, stopped] = [await cluster.add('running', 'client'), await cluster.add('stopped', 'client')]
     await stopped.process!.kill('SIGTERM')
+    const removed = await cluster.add('removed', 'client')
+    await removed.process!.kill('SIGTERM')
+    await cluster.api().enrollment.removeNode(removed.name)
     await rotate('-gossip')
     assert.equal((await cluster.command(client, 'snapshot', 'restore', snapshot)).code, 0)
+    assert.equal(await removed.launch().exited, 1)
     await stopped.start()
     for (const machine of [running, stopped]) await Promise.all([isCurrent(machine), cluster.registered(machine)])
     await Promise.all([running, stopped].map((each) => each.process!.kill('SIGTERM')))
@@ -157,4 +162,37 @@ test('a cluster is rebuilt from a backup that is older than a gossip rotation', 
   await cluster.until('the client', async () => (await cluster.http(client, 'GET', '/v1/kv/kept')).status === 200)
   await cluster.registered(client)
   assert.deepEqual(client.keyring(), second.keyring())
+})
+
+test('rotations shut out a removed server that runs without enrollment', { timeout: 600_000 }, async (t) => {
+  const cluster = new EnrolledCluster('performance { raft_multiplier = 2 }')
+  t.after(() => cluster.stop())
+  const [first, , third] = [
+    await cluster.init(),
+    await cluster.add('server-2', 'server'),
+    await cluster.add('server-3', 'server'),
+  ]
+  await cluster.voters(3)
+  await third.kill()
+  await cluster.until(
+    'its removal',
+    async () => (await cluster.api().enrollment.removeNode(third.name)).Role === 'server',
+  )
+  rmSync(join(third.configDir, 'cluster-proconsul.hcl'))
+  await third.start()
+  const hasKey = async (key: string) => (await cluster.http(third, 'GET', `/v1/kv/${key}?stale`)).status === 200
+  await cluster.http(first, 'PUT', '/v1/kv/before', 'x')
+  await cluster.until('its return', () => hasKey('before'))
+
+  for (const flag of ['-ca', '-gossip']) {
+    const { stdout, stderr } = await cluster.command(first, 'cluster', 'rotate', flag)
+    assert.match(stdout, /to be shut out: server-3.*has been replaced/s, stderr)
+  }
+  assert.equal((await cluster.http(first, 'PUT', '/v1/kv/after', 'x')).status, 200)
+  await cluster.until(
+    'it to lose the leader',
+    async () => (await cluster.http(third, 'GET', '/v1/status/leader')).body.trim() === '""',
+  )
+  assert.equal(await hasKey('after'), false)
+  assert.ok(!third.keyring().includes(first.keyring()[0]!))
 })

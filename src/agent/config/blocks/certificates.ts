@@ -27,6 +27,8 @@ export interface CertificateSource {
   file: string
   /** The CA of its chain that expires first, as PEM, if that is before the certificate itself does. */
   limitedBy?: { cert: string; file: string }
+  /** The agent itself replaces the certificate in time. */
+  isRenewed?: boolean
 }
 
 export interface LoadedCertificates {

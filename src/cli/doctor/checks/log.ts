@@ -20,6 +20,20 @@ const FAILURES: readonly [message: RegExp, check: string, what: string, remedy: 
     'guides/recovery.md#full-and-damaged-disks',
   ],
   [
+    /failed to renew or save the certificate/,
+    'enrollment',
+    'cannot renew or save its certificate',
+    "Let the agent's user write to the folder cluster in its configuration directory. If the CA has expired, no certificate can be renewed.",
+    'reference/enrollment.md#files',
+  ],
+  [
+    /agent token of this enrolled node has been deleted/,
+    'enrollment',
+    'has lost its agent token',
+    'Run "consul cluster remove" for it, delete the files of its join, and join it again.',
+    'reference/enrollment.md#removing-a-machine',
+  ],
+  [
     /is reserved by node/,
     'node-conflict',
     'cannot register a node, because a live node has its name and another ID',
