@@ -172,6 +172,7 @@ export const PARTS = [
   'envoy',
   'streams',
   'start',
+  'history',
   'kv-history',
   'kv-expiry',
   'kv-paging',
@@ -186,6 +187,7 @@ export async function runPart(
 ): Promise<void> {
   if (!PARTS.includes(part)) throw new Error(`--only takes one of ${PARTS.join(', ')}`)
   mkdirSync(CACHE, { recursive: true })
+  if (part === 'history') return (await import('./history.ts')).benchHistory(stagePackage(), options)
   if (part === 'kv-history') return (await import('./kv-history.ts')).benchKvHistory(stagePackage(), options)
   if (part === 'workers') return (await import('./workers.ts')).benchWorkers(options)
   if (part === 'agentless') return (await import('./agentless/run.ts')).benchAgentless(options)

@@ -11,7 +11,7 @@ const SUBJECTS = (
     ['agent', 'Running an agent', /^(agent|validate|configtest|reload|monitor|info|status|doctor|debug|version)\b/],
     ['cluster', 'Operating a cluster', /^(members|join|leave|force-leave|rtt|operator|peering)\b/],
     ['snapshots', 'Snapshots and migration', /^(snapshot|migrate)\b/],
-    ['services', 'Services, events and watches', /^(catalog|services|maint|drain|watch|event|exec)\b/],
+    ['services', 'Services, events and watches', /^(catalog|services|maint|drain|history|notify|watch|event|exec)\b/],
     ['kv', 'Keys and locks', /^(kv|lock)\b/],
     ['login', 'Logins and auth methods', /^(login|logout|acl (auth-method|binding-rule))\b/],
     ['acl', 'Access control', /^acl\b/],

@@ -25,6 +25,7 @@ import { writeQueue } from './dispatch/writes/write-queue.ts'
 import type { Pools } from './gossip/pools.ts'
 import { openPools } from './gossip/pools.ts'
 import { grpcServices } from './grpc/open.ts'
+import { recordHistory, serveHistory } from './history/open.ts'
 import { healthMetricsDuty } from './leader/health-metrics.ts'
 import { keyExpiryDuty } from './leader/kv-expiry.ts'
 import { openLeader } from './leader/open.ts'
@@ -55,6 +56,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const port = await bindPort(deps)
   const bound = withPorts(deps, { server: port.address.port })
   const raft = await openRaft(bound, peersHost({ host, tls, datacenter, bindAddr }), deps.cluster)
+  const { journal, statusChanges } = recordHistory(bound, raft)
   const restoredAt = trackRestores(raft.store)
   const federation = bound.config.connect.gatewayFederation
     ? (await import('./wan-federation/open.ts')).openFederation(bound, raft.store)
@@ -81,6 +83,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     forwarding,
     acls,
     features,
+    statusChanges,
     serialize,
     streams,
     keyExpiry,
@@ -130,11 +133,13 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   // The leader's duties, and the RPC handlers, many of which call them.
   const backups = await openServerBackups(agent, { raft, pools, snapshots, local, internalToken })
   const replicas = openReplicas(agent, { raft, snapshots, pools, forwarding, acls, dispatch })
+  const history = await serveHistory(agent, { raft, pools, authorize: acls.authorize, journal })
   const duties = [
     disposables.adopt(streams, stop),
     keyExpiry,
     monitor,
     backups,
+    history,
     replicas.duty,
     disposables.adopt(healthMetricsDuty(agent, raft.store), stop),
     { start: local.leaderChanged, stop() {} },
@@ -156,6 +161,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
       peering,
       agentless,
       replicas,
+      history,
       ownReport,
     }),
     immediateRenewals({ raft, monitor, resolveToken }),

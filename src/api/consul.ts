@@ -13,6 +13,7 @@ import { type DiscoveryChains, makeDiscoveryChains } from './endpoints/discovery
 import { type Drains, makeDrains } from './endpoints/drain.ts'
 import { type Events, makeEvents } from './endpoints/event.ts'
 import { type Health, makeHealth } from './endpoints/health.ts'
+import { type History, makeHistory } from './endpoints/history.ts'
 import { type Intentions, makeIntentions } from './endpoints/intention.ts'
 import { type Federation, makeFederation, makeUi, type Ui } from './endpoints/internal.ts'
 import { type Keyring, makeKeyring } from './endpoints/keyring.ts'
@@ -47,6 +48,8 @@ export interface Consul {
   /** Takes instances and nodes out of service. A Proconsul extension. */
   drains: Drains
   health: Health
+  /** What has happened to services and nodes. A Proconsul extension. */
+  history: History
   agent: Agent
   /** Runs a watch until its signal aborts (see `parseWatch`). */
   watch(plan: WatchPlan, run: WatchRun): Promise<void>
@@ -112,6 +115,7 @@ export function makeConsul(options: ClientOptions = {}, routes?: AgentRoute[]): 
     catalog,
     drains: makeDrains(caller),
     health,
+    history: makeHistory(caller),
     agent,
     watch: (plan, run) => runWatch(caller, plan, run),
     session,

@@ -95,6 +95,14 @@ export type { ChainOverrides, DiscoveryChain, DiscoveryChains } from './endpoint
 export type { Drain, DrainRequest, Drains, StartedDrains } from './endpoints/drain.ts'
 export type { EventInput, Events, UserEvent } from './endpoints/event.ts'
 export type { CheckServiceNode, Health, HealthCheck, InstanceFilters } from './endpoints/health.ts'
+export type {
+  DestinationStatus,
+  History,
+  HistoryEvent,
+  HistoryFilters,
+  HistoryPage,
+  HistoryStatus,
+} from './endpoints/history.ts'
 export type { Intention, IntentionInput, IntentionJwt, IntentionPermission, Intentions } from './endpoints/intention.ts'
 export type {
   Federation,

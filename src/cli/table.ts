@@ -2,7 +2,7 @@
  * All commands by full name, with their synopsis and module. A module is loaded only when one of its commands runs. The
  * names are those of Consul 1.16.4, plus `acl translate-rules` and `configtest` from older versions and
  * `acl templated-policy` from later ones. `snapshot agent` is Consul Enterprise's. `acl explain`, `doctor`, `drain`,
- * `migrate`, `status` and `snapshot decrypt` are Proconsul extensions.
+ * `history`, `migrate`, `notify`, `status` and `snapshot decrypt` are Proconsul extensions.
  * The top-level synopses match Consul's usage text (test/e2e/cli/quick-start.test.ts).
  */
 import type { Command } from './command.ts'
@@ -69,6 +69,7 @@ const connectRedirect = large('connectRedirect')
 const debug = large('debug')
 const drain = large('drain')
 const exec = large('exec')
+const history = large('history')
 const keyring = large('keyring')
 const migrate = large('migrate')
 const monitor = large('monitor')
@@ -170,6 +171,7 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   event: { synopsis: 'Fire a new event', module: event },
   exec: { synopsis: 'Executes a command on Consul nodes', module: exec },
   'force-leave': { synopsis: 'Forces a member of the cluster to enter the "left" state', module: forceLeave },
+  history: { synopsis: 'Show what has happened to services and nodes', module: history },
   info: { synopsis: 'Provides debugging information for operators.', module: info },
   intention: { synopsis: 'Interact with Connect service intentions', module: intention },
   'intention check': { synopsis: 'Test whether one service may connect to another', module: intention },
@@ -205,6 +207,9 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   },
   'migrate data': { synopsis: 'Converts a Consul data directory for use by Proconsul', module: migrate },
   monitor: { synopsis: 'Stream logs from a Consul agent', module: monitor },
+  notify: { synopsis: 'Show and test the webhooks that are told of events', module: history },
+  'notify list': { synopsis: 'List the destinations of notifications', module: history },
+  'notify test': { synopsis: 'Send a sample notification', module: history },
   operator: { synopsis: 'Provides cluster-level tools for Consul operators', module: operator },
   'operator agentless': { synopsis: 'Show the status of leases and external checks', module: agentless },
   'operator autopilot': { synopsis: 'Inspect and configure Autopilot', module: operator },

@@ -104,6 +104,8 @@ export interface Disk {
   appendFile(name: string, bytes: Uint8Array): Promise<void>
   removeFile(name: string): Promise<void>
   listFiles(folder: string): Promise<string[]>
+  /** The same files, for a component that orders and watches its own changes, and must not hold up those of others. */
+  unqueued?: Pick<Disk, 'readFile' | 'writeFile' | 'removeFile' | 'listFiles'>
   openLog(): Promise<LogDisk>
   openSnapshots(): Promise<SnapshotDisk>
   /** Reloads the key file. Rejects, and changes nothing, if the file is unusable. */

@@ -2,6 +2,7 @@
  * The commands of the Raft log. Consul's types and bodies are used (docs/internals/fsm-and-snapshots.md), because an
  * unknown type crashes a Consul server unless it is marked as ignorable.
  */
+
 import type { Index, WallMs } from '../base/text/units.ts'
 import type {
   AclAuthMethodBatchDeleteRequest,
@@ -19,6 +20,7 @@ import type {
 } from './acl/acl.ts'
 import type { DeregisterRequest, RegisterRequest } from './catalog/catalog.ts'
 import type { NodeCoordinate } from './catalog/coordinate.ts'
+import type { Origin } from './catalog/origin.ts'
 import type { PreparedQueryRequest } from './catalog/prepared-query.ts'
 import type { AutopilotSetConfigRequest } from './cluster/autopilot.ts'
 import type { ResourceRequest } from './cluster/resource.ts'
@@ -94,10 +96,17 @@ export interface Stamp {
   accessor: string
   /** Turns on dev mode's retention, unless retention was ever set. The value is `KVHistoryCommand.LoadedIndex`. */
   devRetention?: Index
+  /** Why the command removes something from the catalog. */
+  origin?: Origin
+  /** The name of the server that announces its election with this command. */
+  leader?: string
 }
 
-/** `write` identifies the call that the command performs. Protobuf commands cannot have that either. */
-export type Command = CommandBody & { stamp?: Stamp; write?: LoggedWrite }
+/**
+ * `write` identifies the call that the command performs. Protobuf commands cannot have that either. `origin` is logged
+ * only as a part of the stamp that the leader adds.
+ */
+export type Command = CommandBody & { stamp?: Stamp; write?: LoggedWrite; origin?: Origin }
 
 /** It changes nothing, in any version. */
 export const EMPTY_COMMAND: Command = { type: 'Txn', body: { Datacenter: '', Token: '', Ops: null } }

@@ -7,6 +7,7 @@ import type { CatalogMethods } from './catalog/catalog.ts'
 import type { CoordinateMethods } from './catalog/coordinate.ts'
 import type { DrainMethods } from './catalog/drain.ts'
 import type { HealthMethods } from './catalog/health-methods.ts'
+import type { HistoryMethods } from './catalog/history.ts'
 import type { InternalMethods } from './catalog/internal.ts'
 import type { PreparedQueryMethods } from './catalog/prepared-query.ts'
 import type { SharedNodeMethods } from './catalog/shared-node.ts'
@@ -44,6 +45,7 @@ export interface Methods
     HealthMethods,
     SharedNodeMethods,
     DrainMethods,
+    HistoryMethods,
     SessionMethods,
     StatusMethods,
     EventMethods,

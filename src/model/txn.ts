@@ -4,6 +4,7 @@ import type { Index, Nanos } from '../base/text/units.ts'
 import type { Node, NodeService } from './catalog/catalog.ts'
 import type { DrainCommand } from './catalog/drain.ts'
 import type { HealthCheck } from './catalog/health.ts'
+import type { WithOrigin } from './catalog/origin.ts'
 import type { ClockMs } from './kv/expiry.ts'
 import type { DirEntry, KVOp } from './kv/kv.ts'
 import type { Session } from './kv/session.ts'
@@ -162,7 +163,7 @@ export interface TxnApplyResponse extends TxnResponse {
 export interface TxnReadResponse extends TxnResponse, QueryMeta {}
 
 export interface TxnMethods {
-  'Txn.Apply': { args: TxnRequest; reply: TxnApplyResponse }
+  'Txn.Apply': { args: TxnRequest & WithOrigin; reply: TxnApplyResponse }
   /** Returns no index and never blocks. */
   'Txn.Read': { args: TxnReadRequest; reply: TxnReadResponse }
 }

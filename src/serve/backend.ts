@@ -14,6 +14,7 @@ import type { Scheduler } from '../host/scheduler.ts'
 import type { NodeService } from '../model/catalog/catalog.ts'
 import type { CheckSettings, ExposedCheck } from '../model/catalog/check-settings.ts'
 import type { HealthCheck } from '../model/catalog/health.ts'
+import type { Origin } from '../model/catalog/origin.ts'
 import type { CertificateReport } from '../model/cluster/certificates.ts'
 import type { Diagnostician } from '../model/cluster/diagnostics.ts'
 import type { UserEvent } from '../model/cluster/event.ts'
@@ -100,9 +101,9 @@ export interface Self {
     confirm?: () => ServiceRegistration | undefined,
   ): Promise<void>
   /** Throws `ConsulError` (not-found: unknown service). */
-  deregisterService(id: string): Promise<void>
+  deregisterService(id: string, origin?: Origin): Promise<void>
   registerCheck(registration: CheckRegistration): Promise<void>
-  deregisterCheck(id: string): Promise<void>
+  deregisterCheck(id: string, origin?: Origin): Promise<void>
   /** Sets the status of a TTL check. Throws `ConsulError`. */
   updateCheck(id: string, status: string, output: string): Promise<void>
   /** Resolves to true when local services or checks may have changed, or false on timeout or abort. */

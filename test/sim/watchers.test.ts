@@ -5,12 +5,14 @@
  *
  * `PROCONSUL_WATCH_SEEDS=5000` makes a long run, and `PROCONSUL_WATCH_SEED` sets the first seed.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { healthHistoryMethods } from '../../src/core/methods/catalog/health-history.ts'
 import { sharedNodeMethods } from '../../src/core/methods/catalog/shared-node.ts'
 import { methods } from '../../src/core/methods/index.ts'
 import type { MethodTable, Read } from '../../src/core/methods/table.ts'
+import { eventsOf } from '../../src/core/store/catalog/history-events.ts'
 import { STATUS_CHANGES_KEY, StatusChanges } from '../../src/core/store/catalog/status-changes.ts'
 import type { Change, Store } from '../../src/core/store/store.ts'
 import { ENTRY_TOPICS, SERVICE_HEALTH, SERVICE_HEALTH_CONNECT } from '../../src/model/catalog/subscribe.ts'
@@ -39,8 +41,11 @@ interface Follower {
 
 /** The method table of a server, which records the status changes of checks. */
 function serverMethods(store: Store): MethodTable {
-  const record = new StatusChanges({ date: () => 0, timeliness: () => 'live', nodeName: ({ Node }) => Node }, 0)
-  store.onCommit((commit) => record.record(commit) && store.notify(STATUS_CHANGES_KEY))
+  const record = new StatusChanges(() => 0, 0)
+  store.onCommit((commit) => {
+    const events = store.read((txn) => eventsOf(commit, txn, { date: () => 0, redact: (text) => text }))
+    if (record.record(commit, events, 'live')) store.notify(STATUS_CHANGES_KEY)
+  })
   return { ...methods, ...healthHistoryMethods(record), ...sharedNodeMethods('n1') }
 }
 

@@ -25,6 +25,7 @@ const NOT_MODELLED: Record<string, Method[]> = {
   'they only read': ['ACL.Authorize', 'ACL.ReplicationStatus', 'ACL.WatchChanges', 'Operator.Diagnose'],
   'their effect is outside the store': [
     'ACL.OIDCAuthURL',
+    'History.Notify',
     'Internal.EventFire',
     'Internal.KeyringOperation',
     'Operator.RaftRemovePeerByAddress',

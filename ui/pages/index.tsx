@@ -36,6 +36,7 @@ const services = lazy(() => import('./catalog/services.tsx'))
 const service = lazy(() => import('./catalog/service.tsx'))
 const nodes = lazy(() => import('./catalog/nodes.tsx'))
 const node = lazy(() => import('./catalog/node.tsx'))
+const history = lazy(() => import('./history/index.tsx'))
 const kv = lazy(() => import('./kv/index.tsx'))
 const intentions = lazy(() => import('./intentions/index.tsx'))
 const queries = lazy(() => import('./queries/index.tsx'))
@@ -49,6 +50,7 @@ export const SECTIONS: readonly Section[] = [
   { path: 'overview', page: ([tab]) => (tab === 'server-status' ? servers() : Overview) },
   { path: 'services', page: ([name]) => (name ? service() : services()) },
   { path: 'nodes', page: ([name]) => (name ? node() : nodes()) },
+  { path: 'history', page: history },
   { path: 'kv', page: kv },
   { path: 'intentions', page: intentions },
   { path: 'queries', page: queries },

@@ -1,4 +1,5 @@
 /** Drives the leader's monitor of services without an agent (core/agentless/monitor.ts). */
+
 import type { Disposables } from '../../base/disposables.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { uuid } from '../../base/random.ts'
@@ -13,6 +14,7 @@ import { drive } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
 import type { PollReply, PollRequest } from '../../model/catalog/agentless.ts'
 import type { NodeCoordinate } from '../../model/catalog/coordinate.ts'
+import { originOf } from '../../model/catalog/origin.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { LEASES_TAG } from '../../model/features.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -71,7 +73,8 @@ export function openMonitor({ config, host, disposables }: MonitorDeps, componen
       return waiter.reject(failure ?? new ConsulError('not-leader'))
     }
     const { id, command } = effect
-    replica.propose(command).then(
+    // The history tells an expired lease and an unreachable node from this by what is removed.
+    replica.propose({ ...command, origin: originOf('critical-timeout') }).then(
       ({ result }) => {
         const conflicts = result.kind === 'txn' ? result.response.Errors?.map(({ OpIndex }) => OpIndex) : undefined
         driven.send({ kind: 'outcome', id, outcome: result.kind === 'txn' ? (conflicts ?? []) : 'failed' })

@@ -18,6 +18,7 @@ import { buildConnect } from './blocks/connect.ts'
 import { buildDns } from './blocks/dns.ts'
 import { buildFeatureGates } from './blocks/feature-gates.ts'
 import { buildGossip, isCidr } from './blocks/gossip.ts'
+import { buildHistory } from './blocks/history.ts'
 import { buildTelemetry } from './blocks/telemetry.ts'
 import { buildTls, type TlsBuildInput, tlsProblems } from './blocks/tls.ts'
 import { buildUi } from './blocks/ui.ts'
@@ -128,6 +129,7 @@ function buildConfig(
     datacenter,
     ...buildNode(read, dev),
     backup: scheduled?.backup,
+    ...buildHistory({ settings, read, disk: sources.disk, server, dev, problems, warnings }),
     ...cluster,
     ports,
     ...buildListeners(read, reader, clientAddrs),

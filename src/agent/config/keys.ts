@@ -9,6 +9,7 @@ import { ACL_KEYS } from './keys/acl.ts'
 import { AGENTLESS_KEYS } from './keys/agentless.ts'
 import { BACKUP_KEYS } from './keys/backup.ts'
 import { DEPRECATED_KEYS } from './keys/deprecated.ts'
+import { HISTORY_KEYS } from './keys/history.ts'
 import { INACTIVE_KEYS } from './keys/inactive.ts'
 import { INTERFACE_KEYS } from './keys/interfaces.ts'
 import type { ConfigKey, RenamedKey } from './keys/key.ts'
@@ -23,6 +24,7 @@ const DECLARATIONS = [
   ...NETWORK_KEYS,
   ...SERVER_KEYS,
   ...BACKUP_KEYS,
+  ...HISTORY_KEYS,
   ...AGENTLESS_KEYS,
   ...ACL_KEYS,
   ...TLS_KEYS,

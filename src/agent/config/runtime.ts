@@ -20,6 +20,7 @@ import type { AuditSink } from './blocks/audit.ts'
 import type { AutoConfigSettings } from './blocks/auto-config.ts'
 import type { BackupSettings } from './blocks/backup.ts'
 import type { ConnectConfig } from './blocks/connect.ts'
+import type { HistorySettings } from './blocks/history.ts'
 import type { TelemetryConfig } from './blocks/telemetry.ts'
 import type { TlsConfig } from './blocks/tls.ts'
 import type { Definitions } from './definitions/definitions.ts'
@@ -202,7 +203,7 @@ export interface RequestLimits {
   writeRate: number
 }
 
-export interface RuntimeConfig extends Definitions {
+export interface RuntimeConfig extends Definitions, HistorySettings {
   /** The merged settings and defaults under their current key names, for `DebugConfig` and secret redaction. */
   settings: Settings
   /** Dev mode: all state in memory, pretty-printed responses, and elections within milliseconds. */

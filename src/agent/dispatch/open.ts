@@ -6,6 +6,7 @@ import { olderServer } from '../../core/gossip/older-server.ts'
 import { healthHistoryMethods } from '../../core/methods/catalog/health-history.ts'
 import { peeringReads, type StreamLookup } from '../../core/methods/peering/peering.ts'
 import type { Env } from '../../core/methods/table.ts'
+import type { StatusChanges } from '../../core/store/catalog/status-changes.ts'
 import type { Host } from '../../host/host.ts'
 import { validateKeyPair } from '../../host/tls/key-pair.ts'
 import type { OnReload } from '../config/reload.ts'
@@ -20,7 +21,6 @@ import { callMeter } from './gate/call-meter.ts'
 import { type Gate, makeGate } from './gate/gate.ts'
 import { type Admit, requestLimiter } from './gate/request-limits.ts'
 import { methodTable } from './method-table.ts'
-import { recordStatusChanges } from './reads/health-history.ts'
 import type { ServerAcls } from './server-acls.ts'
 import { Condition, type ConditionDeps } from './servers/condition.ts'
 import type { Forwarding } from './servers/forwarding.ts'
@@ -41,6 +41,7 @@ interface Components extends Pick<DispatchDeps, 'serialize'> {
   forwarding: Forwarding
   acls: ServerAcls
   features: FeatureGate
+  statusChanges: StatusChanges
   streams: { view: StreamLookup }
   keyExpiry: { env: Env['expiry'] }
   registering: Env['registering'] & {}
@@ -68,7 +69,7 @@ export function openDispatch(agent: OpenDispatchDeps, components: Components): O
   const methods = {
     ...methodTable(config, host),
     ...peeringReads(streams.view),
-    ...healthHistoryMethods(recordStatusChanges({ host, store, replica, disposables })),
+    ...healthHistoryMethods(components.statusChanges),
   }
   const validators = makeValidators(host, log.named('authmethod'))
   const env = environment(agent, components, validators)

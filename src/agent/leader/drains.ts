@@ -1,4 +1,5 @@
 /** Ends drains while this server leads: those whose end has come, and those whose target is gone for good. */
+
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis, WallMs } from '../../base/text/units.ts'
@@ -10,6 +11,7 @@ import { systemMetadataIndex } from '../../core/store/system-metadata.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { wakeAtDate } from '../../host/wall-steps.ts'
 import { MISSING_TARGET_MS, type StoredDrain } from '../../model/catalog/drain.ts'
+import { originOf } from '../../model/catalog/origin.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Duty } from './leadership.ts'
 
@@ -64,7 +66,7 @@ export function drainsDuty({ datacenter, host, store, propose, log }: DrainsDeps
     timer = wakeAtDate(host, next, () => store.read(review))
     if (due.length === 0) return
     // Its commit causes the next review.
-    propose(stopCommand(txn, datacenter, due)).then(
+    propose({ ...stopCommand(txn, datacenter, due), origin: originOf('expired') }).then(
       () => {
         for (const { ID, Node, ServiceID } of due) log.info('drain ended', { id: ID, node: Node, service: ServiceID })
       },

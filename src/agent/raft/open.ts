@@ -102,7 +102,7 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
 export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]): Promise<RaftState> {
   const { config, nodeId, host, disk, reloads, disposables } = agent
   const log = host.log.named('server')
-  const { raftProtocol } = config
+  const { raftProtocol, dev, historyEnabled } = config
   const address = joinHostPort(config.advertiseAddr, config.ports.server)
   const self = { id: raftProtocol < 3 ? address : nodeId, address, suffrage: 'voter' as const }
   // Load the regexp engine now: applying a prepared query template compiles a regexp, and applying a log entry must not
@@ -198,7 +198,12 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
       log: log.named('snapshot'),
     }),
   )
-  const limited = limitGrowth(withStamps(replica, { host, store, dev: config.dev }), store, memory, limitReporter(host))
+  const limited = limitGrowth(
+    withStamps(replica, { host, store, dev, historyEnabled }),
+    store,
+    memory,
+    limitReporter(host),
+  )
   const sharedNode = config.agentless.agentApi ? config.agentless.nodeName : undefined
   const { tokenConflict, ...pendingRows } = trackPendingWrites(store, limited, sharedNode)
   const pendingWrites = { ...trackPendingLocks(store, pendingRows), tokenConflict }

@@ -1,7 +1,7 @@
-/** Adds the time and the author to the commands that can change a key, while the KV history is on. */
+/** Adds the time and the author to the commands that the KV history or the history of the catalog records. */
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
-import type { CommandType, Stamp } from '../../model/command.ts'
+import type { Command, CommandType, Stamp } from '../../model/command.ts'
 import type { Replica } from './replica.ts'
 
 /** A registration can end a session, which releases or deletes its keys. */
@@ -12,9 +12,16 @@ export interface StampsDeps {
   store: Pick<Store, 'history'>
   /** In dev mode the first stamp turns retention on. A command of its own would shift the indexes from Consul's. */
   dev: boolean
+  /** Whether the history of the catalog is on. */
+  historyEnabled?: boolean
 }
 
-export function withStamps(replica: Replica, { host, store, dev }: StampsDeps): Replica {
+function changesCatalog({ type, body }: Command): boolean {
+  if (type !== 'Txn') return type === 'Register' || type === 'Deregister'
+  return body.Drains !== undefined || (body.Ops ?? []).some(({ Node, Service, Check }) => Node || Service || Check)
+}
+
+export function withStamps(replica: Replica, { host, store, dev, historyEnabled }: StampsDeps): Replica {
   /** Proposals of rules that are not applied yet. The commands behind them need stamps already. */
   let pendingRules = 0
   return {
@@ -28,8 +35,10 @@ export function withStamps(replica: Replica, { host, store, dev }: StampsDeps): 
           pendingRules -= 1
         })
       }
-      if (!(isOn || startsDev || pendingRules > 0) || !STAMPED.has(command.type)) return replica.propose(command)
+      const isForKeys = (isOn || startsDev || pendingRules > 0) && STAMPED.has(command.type)
+      if (!isForKeys && !(historyEnabled && changesCatalog(command))) return replica.propose(command)
       const stamp: Stamp = command.stamp ?? { time: Math.floor(host.date()), accessor }
+      if (historyEnabled && command.origin !== undefined) stamp.origin = command.origin
       return replica.propose({ ...command, stamp: startsDev ? { ...stamp, devRetention: loadedIndex } : stamp })
     },
   }

@@ -142,9 +142,9 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
           sidecar: sidecar && { ...sidecar, ...confirmed },
         })
       },
-      deregisterService: (id) => driver.submit({ kind: 'deregister-service', id }),
+      deregisterService: (id, origin) => driver.submit({ kind: 'deregister-service', id, origin }),
       registerCheck: (registration) => driver.submit({ kind: 'register-check', registration }),
-      deregisterCheck: (id) => driver.submit({ kind: 'deregister-check', id }),
+      deregisterCheck: (id, origin) => driver.submit({ kind: 'deregister-check', id, origin }),
       sidecarPorts: config.sidecarPorts,
       maintain: (options) => driver.submit({ kind: 'maintain', ...options }),
       updateCheck: (id, status, output) =>

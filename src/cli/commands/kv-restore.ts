@@ -1,9 +1,11 @@
 /** `consul kv restore`, `purge` and `retention`: the commands that use or change the history of the KV store. */
+
 import type { KVRestore, KVRetentionRule } from '../../api/index.ts'
 import { maxOf } from '../../base/data/lists.ts'
 import { formatGoDuration } from '../../base/go/duration.ts'
 import { quoteGo } from '../../base/go/quote.ts'
 import { NANOS_PER_MS } from '../../base/text/units.ts'
+import { parseAge } from '../../base/time/age.ts'
 import { columnize } from '../columns.ts'
 import { command } from '../command.ts'
 import { boolFlag, intFlag, namedFlag } from '../flag-kinds.ts'
@@ -11,7 +13,7 @@ import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { counted, showBytes, showKey } from '../kv/display.ts'
 import { exclusionWarnings, readableRules, versionsWarning } from '../kv/exclusions.ts'
 import { keyArgument, suggest, withHistory } from '../kv/history-command.ts'
-import { parseAge, parsePoint, pointFlag } from '../kv/point.ts'
+import { parsePoint, pointFlag } from '../kv/point.ts'
 
 /** A dry run lists all the keys that the agent reports. */
 const RESTORED_KEYS_SHOWN = 20

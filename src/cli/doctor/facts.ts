@@ -6,6 +6,7 @@ import type {
   AgentReport,
   BackupStatus,
   CaRoots,
+  HistoryStatus,
   KeyringResponse,
   LinkReport,
   Peering,
@@ -122,6 +123,7 @@ export interface Facts {
   keyring?: KeyringResponse[]
   roots?: CaRoots
   backups?: BackupStatus[]
+  history?: HistoryStatus
   peerings?: Peering[]
   replication?: AclReplicationStatus
   /** The other datacenters, each with the error of a request to it, or "". */

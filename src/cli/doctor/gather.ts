@@ -101,7 +101,7 @@ async function readFromLeader(consul: Consul, self: AgentSelf | undefined, reads
   const hasAcls = self?.DebugConfig.ACLsEnabled !== false
   const isEncrypted = self?.Stats.serf_lan?.encrypted !== 'false'
   const result = <T>({ value }: { value: T }) => value
-  const [autopilot, replicas, backups, keyring, roots, peerings, replication, datacenters, policies, failing] =
+  const [autopilot, replicas, backups, keyring, roots, peerings, replication, datacenters, policies, failing, history] =
     await Promise.all([
       reads.attempt("the servers' health", 'operator:read', operator.autopilotState(options)),
       reads.attempt('the comparison of replicas', 'operator:read', operator.replicas(options)),
@@ -115,8 +115,21 @@ async function readFromLeader(consul: Consul, self: AgentSelf | undefined, reads
       reads.attempt('other datacenters', '', contactDatacenters(consul, Datacenter, options)),
       hasAcls ? reads.attempt('policies', 'acl:read', readPolicies(consul, reads, options)) : undefined,
       readFailing(consul, reads, options),
+      reads.attempt('notifications', 'operator:read', consul.history.status(options)),
     ])
-  return { autopilot, replicas, backups, keyring, roots, peerings, replication, datacenters, policies, failing }
+  return {
+    autopilot,
+    replicas,
+    backups,
+    keyring,
+    roots,
+    peerings,
+    replication,
+    datacenters,
+    policies,
+    failing,
+    history,
+  }
 }
 
 async function contactDatacenters(consul: Consul, own: string | undefined, options: RequestOptions) {

@@ -1,7 +1,8 @@
 /** The flags that name a point in the history of the KV store. */
-import { parseGoDuration } from '../../base/go/duration.ts'
+
 import { quoteGo } from '../../base/go/quote.ts'
-import { type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
+import type { Millis } from '../../base/text/units.ts'
+import { parseAge } from '../../base/time/age.ts'
 import { namedFlag } from '../flag-kinds.ts'
 
 export function pointFlag<const Name extends string>(name: Name, help: string) {
@@ -14,16 +15,8 @@ export function pointFlag<const Name extends string>(name: Name, help: string) {
 
 export const AT_FLAG = pointFlag('at', 'Read the keys as they were at this point of their history.')
 
-const DAY_MS: Millis = 86_400_000
 /** How far the servers' clocks may be ahead of this one. */
 const CLOCK_SKEW_MS: Millis = 60_000
-
-/** Parses a Go duration, or a number of days such as `7d`. */
-export function parseAge(text: string): Millis | undefined {
-  if (/^\d{1,5}d$/.test(text)) return Number.parseInt(text, 10) * DAY_MS
-  const nanos = parseGoDuration(text)
-  return nanos === undefined || nanos < 0 ? undefined : nanos / NANOS_PER_MS
-}
 
 /**
  * @returns the value of the API's `at`, or undefined without the flag

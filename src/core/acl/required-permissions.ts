@@ -123,6 +123,10 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Drain.Stop': requires('node:write', 'service:write'),
   'Drain.List': INSTANCES,
 
+  'History.List': filters('node:read', 'service:read', 'operator:read', 'acl:read'),
+  'History.Notify': requires('operator:write'),
+  'History.Status': OPERATOR_READ,
+
   'Session.Apply': requires('session:write'),
   'Session.Get': filters('session:read'),
   'Session.List': filters('session:read'),

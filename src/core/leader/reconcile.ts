@@ -10,6 +10,7 @@ import { pushAll } from '../../base/data/lists.ts'
 import { SliceCounter, type Slices } from '../../base/slices.ts'
 import { NO_SERVICE, type Node, type NodeService, type RegisterRequest } from '../../model/catalog/catalog.ts'
 import { type HealthCheck, NO_CHECK, SERF_HEALTH } from '../../model/catalog/health.ts'
+import { originOf } from '../../model/catalog/origin.ts'
 import type { Command, Result } from '../../model/command.ts'
 import { NO_TXN_OP, type TxnOp } from '../../model/txn.ts'
 import { deepEqual } from '../store/catalog/same.ts'
@@ -225,7 +226,8 @@ function deregister(
   if (txn.get('nodes', nodeKey(name)) === undefined) return undefined
   const body = { Datacenter: self.datacenter, Node: name, ServiceID: '', CheckID: '', Token: '' }
   const fields = { member: name, reason }
-  return { command: { type: 'Deregister', body }, level: 'info', message: 'deregistering member', fields }
+  const command: Command = { type: 'Deregister', body, origin: originOf(`node-${reason}`) }
+  return { command, level: 'info', message: 'deregistering member', fields }
 }
 
 function logOnly(level: 'info' | 'warn', message: string, member: string): Reconciliation {

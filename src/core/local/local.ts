@@ -11,6 +11,7 @@ import type { Instant } from '../../base/text/units.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import type { ExposedCheck } from '../../model/catalog/check-settings.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
+import { originOf } from '../../model/catalog/origin.ts'
 import { maintenanceCheck } from '../../model/catalog/registration-defaults.ts'
 import { Answers } from './answers.ts'
 import { hasDefaultsFor } from './carry-over.ts'
@@ -111,7 +112,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
     // At startup, ports are assigned only once those of the persisted checks are known.
     if (this.#restored || input.kind !== 'load') updateExposedChecks(this.#context, this.#state, this.#checks)
     for (const reaped of this.#checks.tick(now)) {
-      this.#registry.removeService(reaped.service)
+      this.#registry.removeService(reaped.service, originOf('critical-timeout'))
       this.#context.log('info', 'Check for service has been critical for too long; deregistered service', reaped)
     }
     this.#sync.tick(now)
@@ -202,11 +203,11 @@ export class Local implements Core<LocalInput, LocalEffect> {
         return this.#register(ticket, () => add(request.registration) ?? (request.sidecar && add(request.sidecar)))
       }
       case 'deregister-service':
-        return registry.removeService(request.id)
+        return registry.removeService(request.id, request.origin)
       case 'register-check':
         return this.#register(ticket, () => registry.addCheck(now, request.registration))
       case 'deregister-check':
-        return registry.removeCheck(request.id)
+        return registry.removeCheck(request.id, request.origin)
       case 'load':
         return this.#undo.record(ticket, () => this.#load(now, ticket, request.definitions))
       case 'maintain':

@@ -6,6 +6,7 @@ import type { NodeService } from '../../model/catalog/catalog.ts'
 import type { CheckSettings, Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { Locality } from '../../model/catalog/node.ts'
+import type { Origin } from '../../model/catalog/origin.ts'
 import type { CentralConfigRequest, CentralDefaults } from '../../model/config-entries/central-config.ts'
 import type { ErrorCode, ErrorKind } from '../../model/errors.ts'
 import type { PortRange } from '../../model/mesh/sidecar.ts'
@@ -94,9 +95,9 @@ export interface Refusal {
 /** A request, which gets a `refused` effect with the same ticket, or `done` and later `answer`. */
 export type LocalRequest = { ticket: number } & (
   | { kind: 'register-service'; registration: LocalServiceRegistration; sidecar?: LocalServiceRegistration | undefined }
-  | { kind: 'deregister-service'; id: string }
+  | { kind: 'deregister-service'; id: string; origin?: Origin | undefined }
   | { kind: 'register-check'; registration: LocalCheckRegistration }
-  | { kind: 'deregister-check'; id: string }
+  | { kind: 'deregister-check'; id: string; origin?: Origin | undefined }
   /**
    * Loads the configured services and checks atomically: nothing changes if it is rejected. At startup it precedes
    * `restore`.

@@ -2,12 +2,14 @@
  * Registers and deregisters this node's services and checks, from the API and the configuration. It updates the local
  * state and its files; sync.ts updates the catalog. Source: Consul's agent/agent.go (addServiceInternal, addCheck).
  */
+
 import { quoteGo } from '../../base/go/flags.ts'
 import { fold } from '../../base/text/text.ts'
 import { type Instant, NANOS_PER_MS, type WallMs } from '../../base/text/units.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import { type CheckSettings, checkType, NO_CHECK_SETTINGS } from '../../model/catalog/check-settings.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
+import { originOf, type Origin as Removal } from '../../model/catalog/origin.ts'
 import {
   checkOfService,
   maintenanceCheck,
@@ -109,7 +111,7 @@ export class Registry {
     this.#watchDefaults(id)
   }
 
-  removeService(id: string, withSidecar = true): Rejection {
+  removeService(id: string, removal?: Removal, withSidecar = true): Rejection {
     if (id === '') return 'ServiceID missing'
     const entry = this.#state.services.get(id)
     if (entry === undefined || entry.deleted) {
@@ -119,15 +121,16 @@ export class Registry {
     }
     this.#undo.services.track(id, entry)
     entry.deleted = true
+    entry.removal = removal
     this.#state.touchService(id)
     this.#checks.aliases.changed(id)
     if (entry.definition === undefined) this.#context.forget('services', id)
     if (entry.registered !== undefined) this.#unwatchDefaults(id)
-    for (const checkId of this.#liveChecksOf(id)) this.removeCheck(checkId)
+    for (const checkId of this.#liveChecksOf(id)) this.removeCheck(checkId, removal)
     this.#context.log('debug', 'removed service', { service: id })
     const sidecar = sidecarId(id)
     return withSidecar && this.#state.service(sidecar)?.LocallyRegisteredAsSidecar
-      ? this.removeService(sidecar)
+      ? this.removeService(sidecar, removal)
       : undefined
   }
 
@@ -139,12 +142,13 @@ export class Registry {
     return undefined
   }
 
-  removeCheck(id: string): Rejection {
+  removeCheck(id: string, removal?: Removal): Rejection {
     if (id === '') return 'CheckID missing'
     const entry = this.#state.check(id)
     if ((this.#state.checkIdLike(id) ?? id) === id) this.#undo.checks.track(id, entry)
     if (entry !== undefined) {
       entry.deleted = true
+      entry.removal = removal
       this.#checks.stopped(id)
       this.#state.touchCheck(id)
       if (!entry.configured) this.#context.forget('checks', id)
@@ -177,7 +181,7 @@ export class Registry {
     const enabled = this.#state.check(CheckID) !== undefined
     if (enabled === enable) return undefined
     if (enable) this.addCheck(now, { check, run: NO_CHECK_SETTINGS, token })
-    else this.removeCheck(CheckID)
+    else this.removeCheck(CheckID, originOf('request'))
     this.#context.log('info', `${what} ${enable ? 'entered' : 'left'} maintenance mode`, service && { service: id })
     return undefined
   }
@@ -194,10 +198,10 @@ export class Registry {
       return `Failed to register check '${check.Name}': ServiceID ${quoteGo(check.ServiceID)} does not exist`
     }
     for (const [id, { definition, deleted }] of [...this.#state.services]) {
-      if (definition !== undefined && !deleted && !wanted.has(id)) this.removeService(id)
+      if (definition !== undefined && !deleted && !wanted.has(id)) this.removeService(id, originOf('reload'))
     }
     for (const [id, { configured, deleted }] of [...this.#state.checks]) {
-      if (configured && !deleted && !wantedChecks.has(id)) this.removeCheck(id)
+      if (configured && !deleted && !wantedChecks.has(id)) this.removeCheck(id, originOf('reload'))
     }
     for (const [id, registration] of wanted) this.#loadService(now, id, registration)
     for (const [id, one] of wantedChecks) this.#loadCheck(now, id, one)
@@ -212,7 +216,7 @@ export class Registry {
     for (const [changed, entry] of previous.services) {
       const service = entry?.registered ?? entry?.service
       const current = this.#state.serviceIdLike(changed)
-      if (current !== undefined && current !== service?.ID) this.removeService(current, false)
+      if (current !== undefined && current !== service?.ID) this.removeService(current, undefined, false)
       if (entry && service) {
         const id = service.ID
         this.#checks.aliases.changed(id)

@@ -3,12 +3,14 @@
  * until the catalog has deleted them too. Timers and RPCs are in checks.ts and sync.ts. Source: Consul's
  * agent/local/state.go.
  */
+
 import { deepEqual } from '../../base/data/deep-equal.ts'
 import { fold } from '../../base/text/text.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { NodeService, ServiceAddress } from '../../model/catalog/catalog.ts'
 import type { CheckSettings } from '../../model/catalog/check-settings.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
+import type { Origin } from '../../model/catalog/origin.ts'
 import { ofService } from '../../model/catalog/registration-defaults.ts'
 import type { CentralDefaults } from '../../model/config-entries/central-config.ts'
 import { Listed } from './listed.ts'
@@ -18,6 +20,8 @@ export interface ServiceEntry {
   service: NodeService | null
   token: string
   deleted: boolean
+  /** Why it was deleted, unless a registration has replaced it. */
+  removal?: Origin | undefined
   /** The service as registered, if `service` is merged with central configuration. */
   registered?: NodeService | undefined
   /** The last central configuration received, if any. */
@@ -40,6 +44,7 @@ export interface CheckEntry {
   run: CheckSettings
   token: string
   deleted: boolean
+  removal?: Origin | undefined
   /** Whether it comes from the configuration, on its own or as part of a service. */
   configured?: boolean
   definition?: string | undefined

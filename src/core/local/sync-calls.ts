@@ -1,5 +1,7 @@
 /** The RPCs of one run of anti-entropy. Its tasks are generators, which yield a call and are resumed with its result. */
+
 import type { RegisterRequest } from '../../model/catalog/catalog.ts'
+import type { Origin } from '../../model/catalog/origin.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { isAclError } from '../../model/errors.ts'
 import type { Answers } from './answers.ts'
@@ -50,8 +52,13 @@ export function registration(settings: LocalSettings, Token: string, rows: Rows)
 
 export type RowId = { ServiceID: string } | { CheckID: string }
 
-export function deregistration({ datacenter, nodeName }: LocalSettings, Token: string, row: RowId): Call {
-  return { method: 'Catalog.Deregister', args: { Datacenter: datacenter, Node: nodeName, ...row, Token } }
+export function deregistration(
+  { datacenter, nodeName }: LocalSettings,
+  Token: string,
+  row: RowId,
+  Origin: Origin,
+): Call {
+  return { method: 'Catalog.Deregister', args: { Datacenter: datacenter, Node: nodeName, ...row, Token, Origin } }
 }
 
 /**

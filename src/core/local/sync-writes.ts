@@ -1,8 +1,10 @@
 /** The writes of one run of anti-entropy to the node and to single rows, and the record of how they ended. */
+
 import { CHECKS_MAX } from '../../base/limits/table.ts'
 import type { Fields } from '../../base/logging/log.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
+import { originOf } from '../../model/catalog/origin.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { PASSING, severity } from './listed.ts'
 import { runsDifferently } from './same.ts'
@@ -136,9 +138,11 @@ export class SyncWrites {
     const { state, settings } = this.deps
     const token = agentToken(settings)
     const own = entry && registrationToken(entry, settings.tokens)
-    let failure = yield* write(settings, deregistration(settings, token, row))
+    const isUnknown = entry !== undefined && ('service' in entry ? entry.service : entry.check) === null
+    const origin = entry?.removal ?? originOf(isUnknown ? 'unknown-to-agent' : 'replaced')
+    let failure = yield* write(settings, deregistration(settings, token, row, origin))
     if (failure?.cause === 'denied' && own && own !== token)
-      failure = yield* write(settings, deregistration(settings, own, row))
+      failure = yield* write(settings, deregistration(settings, own, row, origin))
     if (failure?.errorKind === 'unknown-service' || failure?.errorKind === 'unknown-check') failure = undefined
     if ('ServiceID' in row) this.#report('delete-service', { service: row.ServiceID }, failure)
     else this.#report('delete-check', { check: row.CheckID }, failure)

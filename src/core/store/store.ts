@@ -39,6 +39,8 @@ export interface Commit {
   index: Index
   changes: Change[]
   result: Result
+  /** What was applied. */
+  command?: Command
 }
 
 /** What commands would do: the changes of all, and the result of the last. */
@@ -131,6 +133,7 @@ const SLICING: Slicing = { unitsAtOnceMax: UNITS_AT_ONCE_MAX, unitsPerSlice: UNI
 /** The work of a trial, which is done in one tick and then rolled back. A command costs at least a row's write. */
 const TRIAL_UNITS_MAX = 4 * UNITS_AT_ONCE_MAX
 
+const isDevStart = ({ stamp }: Command) => stamp?.devRetention !== undefined
 const lastKvIndex = (txn: ReadTxn): Index => txn.tableIndex('kvs')
 
 class RowsStore implements Store {
@@ -162,12 +165,13 @@ class RowsStore implements Store {
     const { rows } = this
     const { history } = rows
     if (needsSlices(history, command)) return this.slicesOf(index, command, false)
-    const { stamp } = command
+    // The history of the catalog has commands stamped too, which means nothing to keys that never had retention.
+    const stamp = history.retention === undefined && !isDevStart(command) ? undefined : command.stamp
     const lastChange = stamp === undefined ? 0 : rows.read(lastKvIndex)
     const changes: Change[] = []
     const result = this.write(index, command, changes, new SliceCounter(this.slicing.unitsAtOnceMax))
     if (result === undefined) return this.slicesOf(index, command, true)
-    if (stamp === undefined && !history.isOn) return this.publish(index, changes, result)
+    if (stamp === undefined && !history.isOn) return this.publish(index, command, changes, result)
     const past = history.snapshot()
     try {
       if (stamp !== undefined) applyStamp(history, lastChange, index, stamp)
@@ -177,7 +181,7 @@ class RowsStore implements Store {
       return this.failAfterWrite(changes, past.view, error)
     }
     past.release()
-    return this.publish(index, changes, result)
+    return this.publish(index, command, changes, result)
   }
 
   tryOut(commands: readonly Command[]): Trial {
@@ -221,7 +225,7 @@ class RowsStore implements Store {
       const { result, changes } = yield* this.applySliced(sliced, command)
       this.raiseDropped(index, changes)
       thaw()
-      return this.publish(index, changes, result)
+      return this.publish(index, command, changes, result)
     } catch (error) {
       if (this.applied < index) yield* this.revertTo(before)
       throw error
@@ -265,9 +269,9 @@ class RowsStore implements Store {
     pushAll(changes, raised)
   }
 
-  private publish(index: Index, changes: Change[], result: Result): Commit {
+  private publish(index: Index, command: Command, changes: Change[], result: Result): Commit {
     this.rows.history.applied = index
-    const commit: Commit = { index, changes, result }
+    const commit: Commit = { index, changes, result, command }
     this.listeners.committed(commit)
     return commit
   }

@@ -110,6 +110,7 @@ export function watchDisk(disk: Disk, path: string, clock: Clock, log: Log): Wat
     writeFile: (name, bytes) => change(name, true, async () => disk.writeFile(name, bytes)),
     appendFile: (name, bytes) => change(name, false, async () => disk.appendFile(name, bytes)),
     removeFile: (name) => change(name, true, async () => disk.removeFile(name)),
+    unqueued: disk,
     openLog: async () => watchLog(await disk.openLog()),
     openSnapshots: () => disk.openSnapshots(),
     async changeKeys(encryption) {

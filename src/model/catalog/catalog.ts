@@ -4,6 +4,7 @@ import type { WithOthers } from '../fields.ts'
 import type { Imported, QueryMeta, QueryOptions, QuerySource, RaftIndex, ToDatacenter, WriteRequest } from '../query.ts'
 import type { HealthCheck } from './health.ts'
 import type { Locality, Node } from './node.ts'
+import type { WithOrigin } from './origin.ts'
 import type { NodeService, ServiceNode } from './service.ts'
 
 export {
@@ -116,7 +117,7 @@ export interface IndexedNodeServiceList extends QueryMeta {
 
 export interface CatalogMethods {
   'Catalog.Register': { args: RegisterRequest; reply: Empty }
-  'Catalog.Deregister': { args: DeregisterRequest; reply: Empty }
+  'Catalog.Deregister': { args: DeregisterRequest & WithOrigin; reply: Empty }
   'Catalog.ListDatacenters': { args: QueryOptions; reply: string[] }
   'Catalog.ListNodes': { args: CatalogRequest; reply: IndexedNodes }
   'Catalog.ListServices': { args: CatalogRequest; reply: IndexedServices }

@@ -2,12 +2,14 @@
  * The shared node: the one catalog node that holds what clients register through the agent API of any server
  * (`proconsul.agentless.agent_api`). Consul has none of these RPC methods.
  */
+
 import { quoteGo } from '../../base/go/quote.ts'
 import { fold } from '../../base/text/text.ts'
 import type { QueryMeta, QueryOptions, ToDatacenter, WriteRequest } from '../query.ts'
 import type { Empty, NodeService } from './catalog.ts'
 import { checkType } from './check-settings.ts'
 import { type HealthCheck, NODE_MAINTENANCE, SERF_HEALTH, SERVICE_MAINTENANCE_PREFIX } from './health.ts'
+import type { WithOrigin } from './origin.ts'
 
 export const SHARED_NODE_DEFAULT = 'agentless'
 
@@ -67,8 +69,8 @@ export interface IndexedSharedInstances extends QueryMeta {
 export interface SharedNodeMethods {
   'Agentless.RegisterService': { args: SharedServiceRequest; reply: Empty }
   'Agentless.RegisterCheck': { args: SharedCheckRequest; reply: SharedWriteReply }
-  'Agentless.Deregister': { args: SharedDeregisterRequest; reply: SharedWriteReply }
-  'Agentless.Maintenance': { args: SharedMaintenanceRequest; reply: SharedWriteReply }
+  'Agentless.Deregister': { args: SharedDeregisterRequest & WithOrigin; reply: SharedWriteReply }
+  'Agentless.Maintenance': { args: SharedMaintenanceRequest & WithOrigin; reply: SharedWriteReply }
   'Agentless.Instances': { args: SharedInstancesRequest; reply: IndexedSharedInstances }
 }
 

@@ -52,7 +52,7 @@ import {
 import { ACL_METHOD_CODECS } from '../structs/acl-methods.ts'
 import { autoConfigRequest, autoConfigResponse, signedResponse } from '../structs/auto-config.ts'
 import { autopilotConfig, autopilotSetConfigRequest } from '../structs/autopilot.ts'
-import { deregisterRequest, IMPORTED, node, nodeService, registerRequest, serviceNode } from '../structs/catalog.ts'
+import { deregisterArgs, IMPORTED, node, nodeService, registerRequest, serviceNode } from '../structs/catalog.ts'
 import {
   configEntryDeleteResponse,
   configEntryQuery,
@@ -84,6 +84,7 @@ import {
 import { extendedStruct } from '../structs/fields.ts'
 import { indexedGatewayServices, indexedServiceDump } from '../structs/gateway.ts'
 import { healthCheck } from '../structs/health.ts'
+import { HISTORY_CODECS } from '../structs/history.ts'
 import { checkServiceNode } from '../structs/instances.ts'
 import {
   indexedIntentionMatches,
@@ -148,7 +149,7 @@ import {
 } from '../structs/replicas.ts'
 import { session, sessionRequest } from '../structs/session.ts'
 import { topReport, topRequest } from '../structs/top.ts'
-import { txnReadRequest, txnReadResponse, txnRequest, txnResponse } from '../structs/txn.ts'
+import { txnArgs, txnReadRequest, txnReadResponse, txnResponse } from '../structs/txn.ts'
 import { assignVirtualIpsRequest, assignVirtualIpsResponse, virtualIpRequest } from '../structs/virtual-ip.ts'
 import { AGENTLESS_CODECS } from './agentless.ts'
 import type { GrpcOnlyMethod } from './grpc-methods.ts'
@@ -292,11 +293,12 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   ...AGENTLESS_CODECS,
   ...SHARED_NODE_CODECS,
   ...DRAIN_CODECS,
+  ...HISTORY_CODECS,
   'KVS.Get': { args: key, reply: indexedDirEntries },
   'KVS.List': { args: key, reply: indexedDirEntries },
   'KVS.ListKeys': { args: keyList, reply: indexedKeyList },
   'Catalog.Register': { args: registerRequest, reply: empty },
-  'Catalog.Deregister': { args: deregisterRequest, reply: empty },
+  'Catalog.Deregister': { args: deregisterArgs, reply: empty },
   'Catalog.ListDatacenters': { args: read, reply: texts },
   'Catalog.ListNodes': { args: catalogRequest, reply: indexedNodes },
   'Catalog.ListServices': { args: catalogRequest, reply: indexedServices },
@@ -387,7 +389,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   'Internal.PeeredUpstreams': { args: dcSpecific, reply: indexedPeeredServiceList },
   'Internal.ExportedPeeredServices': { args: dcSpecific, reply: indexedExportedServiceList },
   'Internal.ExportedServicesForPeer': { args: serviceDumpRequest, reply: indexedServiceList },
-  'Txn.Apply': { args: txnRequest, reply: txnResponse },
+  'Txn.Apply': { args: txnArgs, reply: txnResponse },
   'Txn.Read': { args: txnReadRequest, reply: txnReadResponse },
   'PreparedQuery.Apply': { args: preparedQueryRequest, reply: text },
   'PreparedQuery.Get': { args: preparedQuerySpecificRequest, reply: indexedPreparedQueries },

@@ -1,5 +1,7 @@
 /** Codecs of the RPC methods of the shared node (model/catalog/shared-node.ts). */
+
 import type { Empty } from '../../model/catalog/catalog.ts'
+import type { WithOrigin } from '../../model/catalog/origin.ts'
 import type {
   IndexedSharedInstances,
   SharedCheckRequest,
@@ -13,6 +15,7 @@ import type {
 import { bool, type Codec, filled, list, struct, text, WRITE_REQUEST } from '../schema.ts'
 import { nodeService } from '../structs/catalog.ts'
 import { healthCheck } from '../structs/health.ts'
+import { WITH_ORIGIN } from '../structs/origin.ts'
 import { type Consistency, QUERY_META, QUERY_OPTIONS, TO_DATACENTER } from '../structs/query.ts'
 
 const listOf = <T>(element: Codec<T>) => filled(list(element), (): T[] => [])
@@ -27,11 +30,17 @@ export const SHARED_NODE_CODECS = {
   },
   'Agentless.RegisterCheck': { args: struct<SharedCheckRequest>({ ...WRITE, Check: healthCheck }), reply: found },
   'Agentless.Deregister': {
-    args: struct<SharedDeregisterRequest>({ ...WRITE, ServiceID: text, CheckID: text }),
+    args: struct<SharedDeregisterRequest & WithOrigin>({ ...WRITE, ...WITH_ORIGIN, ServiceID: text, CheckID: text }),
     reply: found,
   },
   'Agentless.Maintenance': {
-    args: struct<SharedMaintenanceRequest>({ ...WRITE, ServiceID: text, Enable: bool, Reason: text }),
+    args: struct<SharedMaintenanceRequest & WithOrigin>({
+      ...WRITE,
+      ...WITH_ORIGIN,
+      ServiceID: text,
+      Enable: bool,
+      Reason: text,
+    }),
     reply: found,
   },
   'Agentless.Instances': {

@@ -1,6 +1,8 @@
 /** Wire structs of nodes and services (docs/internals/rpc.md). */
+
 import type { DeregisterRequest, RegisterRequest } from '../../model/catalog/catalog.ts'
 import * as nodes from '../../model/catalog/node.ts'
+import type { WithOrigin } from '../../model/catalog/origin.ts'
 import * as services from '../../model/catalog/service.ts'
 import {
   bool,
@@ -17,6 +19,7 @@ import {
 } from '../schema.ts'
 import { closedCodecOf, codecOf } from './fields.ts'
 import { healthCheck } from './health.ts'
+import { WITH_ORIGIN } from './origin.ts'
 
 export const IMPORTED = { PeerName: sparse(text) }
 
@@ -41,10 +44,6 @@ export const registerRequest = openStruct<RegisterRequest>({
   SkipNodeUpdate: bool,
 })
 
-export const deregisterRequest = struct<DeregisterRequest>({
-  ...WRITE_REQUEST,
-  ...IMPORTED,
-  Node: text,
-  ServiceID: text,
-  CheckID: text,
-})
+const DEREGISTER = { ...WRITE_REQUEST, ...IMPORTED, Node: text, ServiceID: text, CheckID: text }
+export const deregisterRequest = struct<DeregisterRequest>(DEREGISTER)
+export const deregisterArgs = struct<DeregisterRequest & WithOrigin>({ ...DEREGISTER, ...WITH_ORIGIN })

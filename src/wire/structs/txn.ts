@@ -1,5 +1,6 @@
 /** Wire structs of transactions (docs/internals/rpc.md). */
 
+import type { WithOrigin } from '../../model/catalog/origin.ts'
 import type {
   TxnApplyResponse,
   TxnCatalogVerb,
@@ -22,6 +23,7 @@ import { drainCommand } from './drain.ts'
 import { healthCheck } from './health.ts'
 import { intentionRequest } from './intention.ts'
 import { dirEntry } from './kv.ts'
+import { WITH_ORIGIN } from './origin.ts'
 import { type Consistency, QUERY_META, QUERY_OPTIONS, TO_DATACENTER } from './query.ts'
 import { session } from './session.ts'
 
@@ -38,13 +40,15 @@ const txnOp = struct<TxnOp>({
   Session: pointer(struct<TxnSessionOp>({ Verb: textOf<'delete'>(), Session: session })),
 })
 
-export const txnRequest = struct<Omit<TxnRequest, 'awaited'>>({
+const TXN = {
   ...WRITE_REQUEST,
   Ops: list(txnOp),
   WantIndex: sparse(bool),
   ExpiryClock: sparse(int),
   Drains: optional(drainCommand),
-})
+}
+export const txnRequest = struct<Omit<TxnRequest, 'awaited'>>(TXN)
+export const txnArgs = struct<Omit<TxnRequest, 'awaited'> & WithOrigin>({ ...TXN, ...WITH_ORIGIN })
 export const txnReadRequest = struct<TxnReadRequest>({ ...QUERY_OPTIONS, ...TO_DATACENTER, Ops: list(txnOp) })
 
 const txnResult = struct<TxnResult>({

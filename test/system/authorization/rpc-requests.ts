@@ -185,6 +185,12 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
     Reason: 'test',
     DryRun: true,
   }),
+  'History.List': (i) => ({
+    ...{ Node: i.pick(['', i.node()]), ServiceName: i.pick(['', i.service()]), ServiceID: '' },
+    ...{ Since: 0, Until: 0, After: '', Before: '', Limit: 0 },
+  }),
+  'History.Notify': () => ({ Name: 'none' }),
+  'History.Status': none,
   'Drain.Stop': () => ({ ID: 'none' }),
   'Drain.List': (i) => ({ Node: i.pick(['', i.node()]), ServiceName: i.pick(['', i.service()]) }),
   'Agentless.Instances': (i) => ({

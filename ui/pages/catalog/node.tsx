@@ -6,6 +6,7 @@ import type { UiNode } from '../../../src/api/index.ts'
 import { healthOfNode } from '../../../src/api/overview/health.ts'
 import { Copy, Empty, Facts, LiveValue, PageHeader, Tabs, useCommonTexts } from '../../components/kit/index.ts'
 import { linkTo, type Route } from '../../router.ts'
+import { HistoryLink } from '../history/link.tsx'
 import { NodeActions } from './actions.tsx'
 import { CheckList } from './check-list.tsx'
 import { versionOf } from './filters.ts'
@@ -37,6 +38,7 @@ export default function Node({ route: { datacenter, path, query } }: { route: Ro
       <PageHeader
         title={node?.Node ?? name}
         crumbs={[{ label: texts.nodes, href: linkTo(datacenter, ['nodes']) }]}
+        actions={<HistoryLink datacenter={datacenter} node={name} peer={peer} />}
         badges={
           node && (
             <>

@@ -23,6 +23,7 @@ import {
 import type { Live } from '../../live.ts'
 import { linkTo, type Route } from '../../router.ts'
 import { settings } from '../../settings.ts'
+import { HistoryLink } from '../history/link.tsx'
 import { SERVICE_TABS, type ServiceTabProps } from '../mesh/service-tabs.ts'
 import { AvailabilityStatus, HealthyCount, MaintenanceBadge } from './availability-status.tsx'
 import { DnsTab } from './dns.tsx'
@@ -120,7 +121,12 @@ function Frame(props: ServiceProps & { tab: Tab; rest: readonly string[]; hasEnd
         crumbs={[{ label: texts.services, href: linkTo(datacenter, ['services']) }]}
         badges={<ServiceBadges kind={kind} mesh={mesh} sources={sources} peer={peer} />}
         description={instances.length > 0 && <Summary datacenter={datacenter} instances={instances} />}
-        actions={isLocal && dashboardLinks(datacenter, name)}
+        actions={
+          <>
+            {isLocal && dashboardLinks(datacenter, name)}
+            <HistoryLink datacenter={datacenter} service={name} peer={peer} />
+          </>
+        }
       />
       <NoLeaderNotice datacenter={datacenter} />
       <Tabs

@@ -12,6 +12,7 @@ import type { Server } from '../../../core/raft/messages.ts'
 import type { Disk, Host } from '../../../host/host.ts'
 import type { AclReplicationStatus } from '../../../model/acl/methods.ts'
 import type { NodeCoordinate } from '../../../model/catalog/coordinate.ts'
+import type { HistoryMethods } from '../../../model/catalog/history.ts'
 import type { Diagnostician } from '../../../model/cluster/diagnostics.ts'
 import type { OperatorHealthReply } from '../../../model/cluster/operator.ts'
 import type { ReplicaMethods } from '../../../model/cluster/replicas.ts'
@@ -73,6 +74,7 @@ interface Components {
   agentless: AgentlessHandlers
   ownReport: Diagnostician['report']
   replicas: { handlers: ReplicaHandlers }
+  history: { handlers: Pick<Handlers, keyof HistoryMethods> }
 }
 
 export function serverHandlers({ config, host, disk, tls, callers }: HandlersDeps, components: Components): Handlers {
@@ -113,6 +115,7 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
     ...agentless,
     ...peering.handlers,
     ...components.replicas.handlers,
+    ...components.history.handlers,
     'KVS.Restore': rpc.kvRestores.restore,
     'Operator.Diagnose': async (request) => ({
       Report: JSON.stringify(await components.ownReport(request)),

@@ -21,6 +21,7 @@ import type { Checked, Env, Proposal, Write } from '../../../core/methods/table.
 import type { Store } from '../../../core/store/store.ts'
 import { Admission, type Leave } from '../../../host/admission.ts'
 import type { Host } from '../../../host/host.ts'
+import { reportedOrigin, type WithOrigin } from '../../../model/catalog/origin.ts'
 import type { Command } from '../../../model/command.ts'
 import { ConsulError, kindFromText, refused } from '../../../model/errors.ts'
 import type { QueryOptions } from '../../../model/query.ts'
@@ -217,8 +218,9 @@ export class LocalWrites {
     const { host, replica } = this.#deps
     const [proposedAt, usedBefore] = [host.now(), this.#window.used - weight]
     const { writeId, signal } = context
+    const { Origin } = args as WithOrigin
     const outcome = replica.propose(
-      proposal.command,
+      Origin === undefined ? proposal.command : { ...proposal.command, origin: reportedOrigin(Origin) },
       authorizer.accessor,
       writeId && { writeId, signal, reply: proposal.done },
     )

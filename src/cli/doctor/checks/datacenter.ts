@@ -32,6 +32,21 @@ export const gossipKeys: Check = function* ({ keyring = [] }) {
   }
 }
 
+export const notifications: Check = function* ({ history, nowMs }) {
+  for (const { Name, Failures, LastError, FailingSince } of history?.Destinations ?? []) {
+    if (FailingSince === null) continue
+    yield {
+      Severity: 'warning',
+      Check: 'notifications',
+      Summary: `Notifications to ${Name} fail on ${history!.Server}: ${oneLine(LastError)}`,
+      Evidence: [`the first failure was ${relativeTime(FailingSince, nowMs)}`, `failed attempts: ${Failures}`],
+      Remedy: 'Repair the receiver, or correct its URL or secret and reload. The events are kept, and delivered then.',
+      Commands: [shell`consul notify test ${Name}`],
+      Manual: 'guides/history.md#when-a-receiver-is-down',
+    }
+  }
+}
+
 export const backups: Check = function* ({ backups, nowMs, agents: [own] }) {
   const base = { Check: 'backups', Manual: 'guides/backups.md#monitoring' }
   if (backups?.length === 0 && !own?.DebugConfig.DevMode) {

@@ -58,6 +58,7 @@ const CHECKS: readonly Check[] = [
   datacenter.peerings,
   datacenter.gossipKeys,
   datacenter.backups,
+  datacenter.notifications,
   log.loggedFailures,
   log.refusedAgents,
   log.reachedLimits,

@@ -20,6 +20,13 @@ const FAILURES: readonly [message: RegExp, check: string, what: string, remedy: 
     'guides/recovery.md#full-and-damaged-disks',
   ],
   [
+    /failed to store the history/,
+    'history',
+    'cannot store the history of the catalog',
+    'Free space in its data directory, or repair the disk. The latest events are kept in memory until then.',
+    'reference/history.md#storage',
+  ],
+  [
     /is reserved by node/,
     'node-conflict',
     'cannot register a node, because a live node has its name and another ID',

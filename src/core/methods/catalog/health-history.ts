@@ -21,7 +21,7 @@ type Subject = Pick<HealthCheck, 'Node' | 'ServiceName'>
 
 /** A server passes its record. The table's default has none, and so knows no times. */
 export function healthHistoryMethods(
-  record = new StatusChanges({ date: () => 0, timeliness: () => 'replayed', nodeName: ({ Node }) => Node }, 0),
+  record = new StatusChanges(() => 0, 0),
 ): Pick<MethodTable, 'Internal.HealthHistory'> {
   const read = sliced<'Internal.HealthHistory'>(function* (txn, args, authorizer) {
     // `ResultsFilteredByACLs` follows from the token alone: otherwise it would tell whether a hidden check fails.

@@ -1,15 +1,16 @@
 /**
- * Notes when checks change their status, from the stream of commits. This is one server's memory and not part of the
- * replicated state, so applying entries does not depend on it. A commit without a failing check costs one comparison
- * per changed row.
+ * The part of the history that `Internal.HealthHistory` needs at once: since when each check has been failing, and the
+ * latest changes of checks. It is a cache of the history's events in one server's memory.
  */
 import type { Index, WallMs } from '../../../base/text/units.ts'
 import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { HealthChange, TimedCheck } from '../../../model/catalog/health-history.ts'
+import type { StoredEvent } from '../../../model/catalog/history.ts'
 import { checkKey, fold } from '../engine/tables.ts'
 import type { Commit } from '../store.ts'
+import { isFailing } from './history-events.ts'
 
-/** The name under which blocking queries watch the record. It has no row in the index table. */
+/** The name under which blocking queries watch the cache. It has no row in the index table. */
 export const STATUS_CHANGES_KEY = 'health-status-changes'
 export const CHANGES_MAX = 1024
 const OUTPUT_CHARS_MAX = 512
@@ -17,112 +18,111 @@ const OUTPUT_CHARS_MAX = 512
 export const FAILING_STATUSES: readonly string[] = ['critical', 'warning']
 
 /**
- * How the time at which an entry is applied relates to the time at which it was committed. `late`: the server may be
- * catching up. `replayed`: it is applying its log after a start, and the entry may be of any age.
+ * How the times of events relate to the time at which their entry was committed. `late`: the entry has no time, and the
+ * server may be catching up. `replayed`: it has none, and may be of any age.
  */
 export type Timeliness = 'live' | 'late' | 'replayed'
 
-export interface StatusChangesDeps {
-  date(): WallMs
-  timeliness(): Timeliness
-  /** The node's name as the catalog spells it, to which ACL rules apply. */
-  nodeName(check: HealthCheck): string
-}
+type Onset = Pick<TimedCheck, 'Time' | 'Exact'>
+type CheckName = Pick<HealthCheck, 'PeerName' | 'Node' | 'CheckID'>
 
-type Stamp = Pick<TimedCheck, 'Time' | 'Exact'>
+export const keyOfCheck = ({ PeerName = '', Node, CheckID }: CheckName) =>
+  `${fold(PeerName)}\0${checkKey(Node, CheckID)}`
 
-const keyOf = ({ PeerName = '', Node, CheckID }: HealthCheck) => `${fold(PeerName)}\0${checkKey(Node, CheckID)}`
+const isChange = ({ Status, Previous }: StoredEvent) => isFailing({ Status }) || isFailing({ Status: Previous })
 
 export class StatusChanges {
   /** The last commit that touched a failing check, or the index of the loaded state. */
   index: Index
   recordedSince: WallMs
-  readonly #deps: StatusChangesDeps
+  readonly #date: () => WallMs
   #loadedIndex: Index
-  /** Of the failing checks that were written since the state was loaded, with the index of their status change. */
-  readonly #stamps = new Map<string, Stamp & { index: Index }>()
-  /** A ring buffer. */
+  #loadedAt: WallMs
+  /** Of the failing checks, with the index of their status change; 0 if that change was not seen. */
+  readonly #onsets = new Map<string, Onset & { index: Index }>()
+  /** Oldest first. It may hold twice the number that is listed, so that it is seldom shortened. */
   #changes: HealthChange[] = []
-  #count = 0
 
   /** @param applied the index of the state so far */
-  constructor(deps: StatusChangesDeps, applied: Index) {
-    this.#deps = deps
+  constructor(date: () => WallMs, applied: Index) {
+    this.#date = date
     this.index = applied
     this.#loadedIndex = applied
-    this.recordedSince = deps.date()
+    this.#loadedAt = date()
+    this.recordedSince = this.#loadedAt
   }
 
   /** Starts over after the state was replaced: what happened between the two states is unknown. */
   reset(applied: Index): void {
     this.index = applied
     this.#loadedIndex = applied
-    this.recordedSince = this.#deps.date()
+    this.#loadedAt = this.#date()
+    this.recordedSince = this.#loadedAt
     this.#changes = []
-    this.#count = 0
-    this.#stamps.clear()
+    this.#onsets.clear()
   }
 
   /** @returns whether the commit touched a failing check */
-  record({ index, changes }: Commit): boolean {
-    for (const change of changes) {
-      if (change.table !== 'checks' && change.table !== 'imported-checks') continue
-      const before = change.before as HealthCheck | undefined
-      const after = change.after as HealthCheck | undefined
-      if (!isFailing(before) && !isFailing(after)) continue
-      this.index = index
-      if (before !== undefined && after !== undefined && before.ServiceName !== after.ServiceName) {
-        // Other tokens may read the other service, so nothing carries over.
-        if (isFailing(before)) this.#transition(before, undefined)
-        if (isFailing(after)) this.#transition(undefined, after)
-      } else if (before?.Status !== after?.Status) this.#transition(before, after)
-      else if (!this.#stamps.has(keyOf(after!)))
-        this.#stamps.set(keyOf(after!), { ...this.#stampOf(before!), index: 0 })
+  record({ index, changes }: Commit, events: readonly StoredEvent[], timeliness: Timeliness): boolean {
+    for (const { table, before, after } of changes) {
+      if (table !== 'checks' && table !== 'imported-checks') continue
+      const failed = isFailing(before as HealthCheck) ? (before as HealthCheck) : undefined
+      if (failed !== undefined || isFailing(after as HealthCheck)) this.index = index
+      // From now on the row's index no longer tells that it was loaded.
+      if (failed !== undefined && !this.#onsets.has(keyOfCheck(failed)))
+        this.#onsets.set(keyOfCheck(failed), { ...this.#onsetOf(failed), index: 0 })
     }
-    return this.index === index
+    if (this.index !== index) return false
+    for (const event of events.filter(isChange)) {
+      const Exact = timeliness === 'live'
+      if (isFailing(event)) this.#onsets.set(keyOfCheck(event), { Time: event.Time, Exact, index })
+      else this.#onsets.delete(keyOfCheck(event))
+      if (timeliness === 'replayed') continue
+      this.recordedSince = Math.min(this.recordedSince, event.Time)
+      if (this.#changes.push(changeOf(event, Exact)) > 2 * CHANGES_MAX) this.#changes.splice(0, CHANGES_MAX)
+    }
+    return true
+  }
+
+  /**
+   * Adds what the history's files have from before the state that was loaded at the start.
+   * @param events oldest first, and without a gap up to that state
+   * @param failsNow whether the check of an event still has its status
+   */
+  loadEarlier(events: readonly StoredEvent[], failsNow: (event: StoredEvent) => boolean): void {
+    const changes = events.filter(isChange)
+    for (const [key, event] of new Map(changes.map((each) => [keyOfCheck(each), each]))) {
+      const hasChangedSince = (this.#onsets.get(key)?.index ?? 0) > 0
+      if (hasChangedSince || !isFailing(event) || !failsNow(event)) continue
+      this.#onsets.set(key, { Time: event.Time, Exact: !event.Approximate, index: 0 })
+    }
+    const earlier = changes.slice(-CHANGES_MAX).map((event) => changeOf(event, !event.Approximate))
+    this.#changes = [...earlier, ...this.#changes]
+    this.recordedSince = Math.min(this.recordedSince, events[0]?.Time ?? this.recordedSince)
   }
 
   /** @param check a failing check of the state */
   timed(check: HealthCheck): TimedCheck {
-    return timedCheck(check, this.#stampOf(check))
+    const { Node, CheckID, Name, ServiceID, ServiceName, PeerName = '', Status } = check
+    const Output = check.Output.slice(0, OUTPUT_CHARS_MAX).toWellFormed()
+    const { Time, Exact } = this.#onsetOf(check)
+    return { Node, CheckID, Name, ServiceID, ServiceName, PeerName, Status, Output, Time, Exact }
   }
 
   /** Newest first. */
   changes(): HealthChange[] {
-    const oldest = this.#count % CHANGES_MAX
-    return [...this.#changes.slice(oldest), ...this.#changes.slice(0, oldest)].reverse()
+    return this.#changes.slice(-CHANGES_MAX).reverse()
   }
 
-  #stampOf(check: HealthCheck): Stamp {
-    const stamp = this.#stamps.get(keyOf(check))
-    if (stamp !== undefined && stamp.index <= check.ModifyIndex) return stamp
+  #onsetOf(check: HealthCheck): Onset {
+    const onset = this.#onsets.get(keyOfCheck(check))
+    if (onset !== undefined && onset.index <= check.ModifyIndex) return onset
     // Otherwise the row was loaded, or comes from the snapshot of a sliced read and has changed since.
-    return { Time: check.ModifyIndex <= this.#loadedIndex ? this.recordedSince : this.#deps.date(), Exact: false }
-  }
-
-  #transition(before: HealthCheck | undefined, after: HealthCheck | undefined): void {
-    const timeliness = this.#deps.timeliness()
-    const stamp = { Time: this.#deps.date(), Exact: timeliness === 'live', index: this.index }
-    if (isFailing(after)) this.#stamps.set(keyOf(after!), stamp)
-    else this.#stamps.delete(keyOf((after ?? before)!))
-    if (timeliness === 'replayed') return
-    const check = after ?? { ...before!, Status: '', Output: '' }
-    const change = { ...timedCheck(check, stamp), Node: this.#deps.nodeName(check), Previous: before?.Status ?? '' }
-    this.#changes[this.#count++ % CHANGES_MAX] = change
+    return { Time: check.ModifyIndex <= this.#loadedIndex ? this.#loadedAt : this.#date(), Exact: false }
   }
 }
 
-function isFailing(check: HealthCheck | undefined): boolean {
-  return check?.Status === 'critical' || check?.Status === 'warning'
-}
-
-function timedCheck(check: HealthCheck, { Time, Exact }: Stamp): TimedCheck {
-  const { Node, CheckID, Name, ServiceID, ServiceName, PeerName = '', Status } = check
-  return { Node, CheckID, Name, ServiceID, ServiceName, PeerName, Status, Output: shortened(check.Output), Time, Exact }
-}
-
-/** Copies the characters, because a slice would keep the whole output in memory. */
-function shortened(output: string): string {
-  if (output.length <= OUTPUT_CHARS_MAX) return output
-  return output.slice(0, OUTPUT_CHARS_MAX).toWellFormed().split('').join('')
+function changeOf(event: StoredEvent, Exact: boolean): HealthChange {
+  const { Node, CheckID, CheckName: Name, ServiceID, ServiceName, PeerName, Status, Output, Time, Previous } = event
+  return { Node, CheckID, Name, ServiceID, ServiceName, PeerName, Status, Output, Time, Exact, Previous }
 }

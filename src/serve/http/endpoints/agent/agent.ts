@@ -13,6 +13,7 @@ import {
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { NodeService } from '../../../../model/catalog/catalog.ts'
 import { type CheckStatus, type HealthCheck, serviceCheckId } from '../../../../model/catalog/health.ts'
+import { requestOrigin } from '../../../../model/catalog/origin.ts'
 import { agentView } from '../../../../model/catalog/service-rules.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import { CHECKS_PROBLEM, COPIED_TAGS_PROBLEM, LONG_TEXT_LIMITS, tagBytes } from '../../../../model/request-limits.ts'
@@ -228,8 +229,10 @@ export async function serviceDeregister(exchange: Exchange): Promise<HttpRespons
   if (exchange.rest === '') throw new HttpError(404, 'ServiceID missing')
   const shared = sharesService(exchange, exchange.rest) && (await deregisterShared(exchange, exchange.rest, ''))
   if (shared) return shared
-  vetServiceUpdate(await authorizer(exchange), exchange, exchange.rest)
-  await ignoreNotFound(exchange.backend.self.deregisterService(exchange.rest))
+  const caller = await authorizer(exchange)
+  vetServiceUpdate(caller, exchange, exchange.rest)
+  const origin = requestOrigin(exchange.request.remote.host, caller.accessor)
+  await ignoreNotFound(exchange.backend.self.deregisterService(exchange.rest, origin))
   return done()
 }
 
@@ -272,8 +275,10 @@ export async function checkDeregister(exchange: Exchange): Promise<HttpResponse>
   if (exchange.rest === '') throw new HttpError(404, 'CheckID missing')
   const shared = sharesCheck(exchange, exchange.rest) && (await deregisterShared(exchange, '', exchange.rest))
   if (shared) return shared
-  vetCheckUpdate(await authorizer(exchange), exchange, exchange.rest)
-  await ignoreNotFound(exchange.backend.self.deregisterCheck(exchange.rest))
+  const caller = await authorizer(exchange)
+  vetCheckUpdate(caller, exchange, exchange.rest)
+  const origin = requestOrigin(exchange.request.remote.host, caller.accessor)
+  await ignoreNotFound(exchange.backend.self.deregisterCheck(exchange.rest, origin))
   return done()
 }
 

@@ -2,6 +2,7 @@
  * The writes of the agent API on a server with `agent_api`: they go to the shared node (model/catalog/shared-node.ts). An
  * ID that is not there is passed to the local handler, which responds to an unknown one as any agent does.
  */
+
 import { formatGoDuration } from '../../../../base/go/duration.ts'
 import { quoteGo } from '../../../../base/go/quote.ts'
 import { requirePermission } from '../../../../core/acl/denied.ts'
@@ -16,6 +17,7 @@ import {
   NO_DEFINITION,
   serviceCheckId,
 } from '../../../../model/catalog/health.ts'
+import { requestOrigin } from '../../../../model/catalog/origin.ts'
 import { sharedCheckError, sharedServiceError } from '../../../../model/catalog/shared-node.ts'
 import type { CheckRegistration } from '../../../backend.ts'
 import {
@@ -75,14 +77,20 @@ export async function registerSharedCheck(exchange: Exchange, definition: CheckD
 }
 
 export async function deregisterShared(exchange: Exchange, ServiceID: string, CheckID: string): Outcome {
-  const request = { ...sharedRequest(exchange), ServiceID, CheckID }
+  const request = {
+    ...sharedRequest(exchange),
+    ServiceID,
+    CheckID,
+    Origin: requestOrigin(exchange.request.remote.host),
+  }
   const { Found } = await exchange.call('Agentless.Deregister', request)
   return Found ? doneWith(exchange, ServiceID) : undefined
 }
 
 export async function maintainShared(exchange: Exchange, Enable: boolean): Outcome {
   const { rest: ServiceID, params } = exchange
-  const request = { ...sharedRequest(exchange), ServiceID, Enable, Reason: params.get('reason') }
+  const Origin = requestOrigin(exchange.request.remote.host)
+  const request = { ...sharedRequest(exchange), ServiceID, Enable, Reason: params.get('reason'), Origin }
   return (await exchange.call('Agentless.Maintenance', request)).Found ? done() : undefined
 }
 

@@ -1,4 +1,5 @@
 /** `/v1/catalog/…`: the nodes and services of the catalog (agent/catalog_endpoint.go). */
+
 import type { HttpResponse } from '../../../../host/host.ts'
 import type {
   IndexedNodeServiceList,
@@ -7,6 +8,7 @@ import type {
   IndexedServices,
   Node,
 } from '../../../../model/catalog/catalog.ts'
+import { requestOrigin } from '../../../../model/catalog/origin.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
 import { atDepth, type Depth, inside, jsonObject, jsonTexts, sortedKeys } from '../../../../wire/json/json.ts'
 import { gatewayServiceJson } from '../../../../wire/json/mesh.ts'
@@ -60,7 +62,7 @@ export async function deregister(exchange: RpcExchange): Promise<HttpResponse> {
   const args = await decodeDeregister(exchange)
   args.Datacenter ||= exchange.backend.self.datacenter
   args.Token = token(exchange)
-  await exchange.call('Catalog.Deregister', args)
+  await exchange.call('Catalog.Deregister', { ...args, Origin: requestOrigin(exchange.request.remote.host) })
   return json(exchange, 'true')
 }
 

@@ -11,6 +11,7 @@ import {
   get,
   LIST_PARAMS,
   NODE_LIST_PARAMS,
+  post,
   put,
   QUERY_HEADERS,
   READ_PARAMS,
@@ -32,6 +33,7 @@ import {
 import { coordinateDatacenters, coordinateNode, coordinateNodes, coordinateUpdate } from './coordinate.ts'
 import { drains, stopDrain } from './drains.ts'
 import { checksInState, connectHealth, ingressHealth, nodeChecks, serviceChecks, serviceHealth } from './health.ts'
+import { history, historyStatus, testNotification } from './history.ts'
 import { queries, query } from './query.ts'
 
 export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
@@ -109,6 +111,32 @@ export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
       },
     },
   },
+  get('/v1/history', history, {
+    summary: 'List what has happened to services and nodes',
+    permission: viaRpc('History.List'),
+    parameters: [
+      ...BLOCKING_PARAMS,
+      ...(['service', 'service-id', 'node', 'peer', 'filter', 'since', 'until', 'after', 'before', 'limit'] as const),
+    ],
+    response: 'HistoryPage',
+    headers: CONSISTENCY_HEADERS,
+    blocking: true,
+  }),
+  get('/v1/operator/history', historyStatus, {
+    summary: "Report the size of a server's history, and the state of its notifications",
+    permission: viaRpc('History.Status'),
+    parameters: ['dc', 'stale'],
+    response: 'HistoryStatus',
+  }),
+  post('/v1/operator/notify-test/{name}', testNotification, SMALL_BODY, {
+    summary: 'Have the leader send a sample notification to a destination',
+    permission: viaRpc('History.Notify'),
+    parameters: ['dc'],
+    statuses: {
+      404: { description: 'The leader has no such destination', response: 'text' },
+      424: { description: 'The destination has not accepted the sample', response: 'text' },
+    },
+  }),
   workerGet('/v1/catalog/datacenters', counted('catalog_datacenters', datacenters), {
     summary: 'List datacenters, nearest first',
     permission: NO_PERMISSION,

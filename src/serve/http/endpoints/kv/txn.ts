@@ -8,6 +8,7 @@ import { TXN_OPS_MAX } from '../../../../base/limits/table.ts'
 import type { BodyChunks, HttpResponse } from '../../../../host/host.ts'
 import type { Node, NodeService } from '../../../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../../../model/catalog/health.ts'
+import { requestOrigin } from '../../../../model/catalog/origin.ts'
 import { isPut } from '../../../../model/kv/expiry.ts'
 import { LONG_TEXT_LIMITS } from '../../../../model/request-limits.ts'
 import {
@@ -47,7 +48,9 @@ export async function txn(exchange: Exchange): Promise<HttpResponse> {
   const isFenced = ops.some(({ KV }) => KV?.Verb === 'lock')
   const expires = ops.some(({ KV }) => KV?.ExpireAfter !== undefined)
   const WantIndex = isFenced || expires || undefined
-  const args = { Datacenter: datacenter(exchange), Token: token(exchange), Ops: ops, WantIndex }
+  const deregisters = ops.some(({ Node, Service, Check }) => (Node ?? Service ?? Check)?.Verb.startsWith('delete'))
+  const origin = deregisters && { Origin: requestOrigin(exchange.request.remote.host) }
+  const args = { Datacenter: datacenter(exchange), Token: token(exchange), Ops: ops, WantIndex, ...origin }
   return exchange.call('Txn.Apply', args).then((reply) => {
     const response = txnResponse(exchange, reply, '')
     if (isFenced) withFencingToken(response, reply.AppliedIndex)

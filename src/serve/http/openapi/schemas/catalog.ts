@@ -1,6 +1,7 @@
 /** Schemas of nodes, services, checks and instances in the catalog and UI APIs. */
 
 import { healthCheck, healthCheckDefinition } from '../../../../model/catalog/health.ts'
+import { EVENT_TYPES } from '../../../../model/catalog/history.ts'
 import { locality, node } from '../../../../model/catalog/node.ts'
 import { nodeService, serviceAddress, serviceNode, weights } from '../../../../model/catalog/service.ts'
 import {
@@ -157,6 +158,41 @@ export const CATALOG_SCHEMAS = {
     ['Reason'],
   ),
   StartedDrains: object({ Drains: list(ref('Drain')), LastHealthy: list(string) }),
+  HistoryEvent: object({
+    ID: string,
+    Time: time,
+    Type: { enum: [...EVENT_TYPES] },
+    ...{ Node: string, ServiceName: string, ServiceID: string, Address: string, PeerName: string },
+    ...{ CheckID: string, CheckName: string, Status: string, Previous: string, Output: string },
+    ...{ Cause: string, AccessorID: string, TokenDescription: string, CallerAddress: string, ReportedBy: string },
+    ...{ Author: string, Reason: string, Services: list(string), WithNode: boolean },
+    ...{ Repeats: integer, Since: orNull(time), Approximate: boolean },
+  }),
+  HistoryPage: object({
+    Events: list(ref('HistoryEvent')),
+    More: boolean,
+    Before: string,
+    After: string,
+    Complete: boolean,
+    Server: string,
+  }),
+  HistoryStatus: object({
+    Server: string,
+    Enabled: boolean,
+    Bytes: integer,
+    MaxBytes: integer,
+    OldestTime: orNull(time),
+    DiskError: string,
+    Destinations: list(ref('DestinationStatus')),
+  }),
+  DestinationStatus: object({
+    Name: string,
+    Format: string,
+    Failures: integer,
+    LastError: string,
+    FailingSince: orNull(time),
+    LastDelivery: orNull(time),
+  }),
   Monitors: object({ Monitors: list(ref('Monitor')), Truncated: boolean }),
   Monitor: object({
     Node: string,

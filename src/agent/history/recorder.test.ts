@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { aCheck, aRegistration, aService, makeCluster } from '../../../../test/support/cluster.ts'
-import type { Authorizer } from '../../../core/acl/authorizer.ts'
-import { DenialTracker } from '../../../core/acl/denial-tracker.ts'
-import { FAILING_MAX, healthHistoryMethods, LISTED_CHANGES_MAX } from '../../../core/methods/catalog/health-history.ts'
-import type { Read } from '../../../core/methods/table.ts'
-import { CHANGES_MAX } from '../../../core/store/catalog/status-changes.ts'
-import { samplePeeringRows } from '../../../core/store/testing/peering-samples.ts'
-import type { HealthHistoryRequest } from '../../../model/catalog/health-history.ts'
-import type { RoleChange } from '../../raft/replica.ts'
-import { CATCH_UP_MS, recordStatusChanges } from './health-history.ts'
+import { aCheck, aRegistration, aService, makeCluster } from '../../../test/support/cluster.ts'
+import type { Authorizer } from '../../core/acl/authorizer.ts'
+import { DenialTracker } from '../../core/acl/denial-tracker.ts'
+import { FAILING_MAX, healthHistoryMethods, LISTED_CHANGES_MAX } from '../../core/methods/catalog/health-history.ts'
+import type { Read } from '../../core/methods/table.ts'
+import { CHANGES_MAX } from '../../core/store/catalog/status-changes.ts'
+import { samplePeeringRows } from '../../core/store/testing/peering-samples.ts'
+import type { HealthHistoryRequest } from '../../model/catalog/health-history.ts'
+import type { RoleChange } from '../raft/replica.ts'
+import { CATCH_UP_MS, recordCommits } from './recorder.ts'
 
 const ALL: Authorizer = { all: true, allowed: () => true }
 
@@ -18,7 +18,7 @@ function server() {
   const { store } = cluster
   const state = { now: 1000, caughtUp: true, leading: true, roleChanged: () => {} }
   const role = (): RoleChange => ({ leading: state.leading, term: 1, leader: null })
-  const record = recordStatusChanges({
+  const record = recordCommits({
     store,
     host: { now: () => state.now, date: () => state.now },
     replica: {
@@ -28,6 +28,7 @@ function server() {
         state.roleChanged = () => listener(role())
       },
     },
+    redact: (text) => text,
     disposables: { defer() {} },
   })
   const method = healthHistoryMethods(record)['Internal.HealthHistory'] as Read<'Internal.HealthHistory'>

@@ -1,0 +1,52 @@
+/** Which events a request selects, and how much of each its token may see. ACLs apply to the recorded names. */
+import { fold } from '../../base/text/text.ts'
+import type { HistoryRequest, StoredEvent } from '../../model/catalog/history.ts'
+import type { Authorizer } from '../acl/authorizer.ts'
+import type { Field, Fields } from '../filter/fields.ts'
+import { importedAuthorizer } from '../methods/catalog/imported.ts'
+
+const text: Field = { kind: 'text' }
+const TEXT_FIELDS =
+  'Type Node ServiceName Service ServiceID Address CheckID CheckName Status Previous Output Cause AccessorID CallerAddress Author Reason'
+
+/** What a filter expression can test. `Service` is short for `ServiceName`. */
+export const EVENT_FIELDS: Fields = Object.fromEntries(TEXT_FIELDS.split(' ').map((name) => [name, text]))
+
+/** An event matches a filter if one of these does: that of a whole node also counts for each of the node's services. */
+export function filterRows(event: StoredEvent): object[] {
+  return [event.ServiceName, ...event.Services].map((name) => ({ ...event, ServiceName: name, Service: name }))
+}
+
+type Selection = Pick<HistoryRequest, 'Node' | 'ServiceName' | 'ServiceID' | 'PeerName'>
+
+/** @returns a function that gives an event as the token may see it, or undefined if it is hidden or not selected */
+export function eventSelector(selection: Selection, own: Authorizer): (event: StoredEvent) => StoredEvent | undefined {
+  const [node, service, id, peer] = [
+    selection.Node,
+    selection.ServiceName,
+    selection.ServiceID,
+    selection.PeerName ?? '',
+  ]
+  const authorizer = peer === '' ? own : importedAuthorizer(own)
+  const mayReadService = (name: string) => authorizer.allowed('service', 'read', name)
+  const seesTokens = own.allowed('acl', 'read', '')
+  const seesCallers = seesTokens || own.allowed('operator', 'read', '')
+  const same = (wanted: string, actual: string) => fold(wanted) === fold(actual)
+
+  return (event) => {
+    if (!same(peer, event.PeerName) || (node !== '' && !same(node, event.Node))) return undefined
+    if (!authorizer.allowed('node', 'read', event.Node)) return undefined
+    const isOfNode = event.ServiceID === ''
+    if (!isOfNode && (!mayReadService(event.ServiceName) || (id !== '' && !same(id, event.ServiceID)))) return undefined
+    // Only readable services count, or the node's events would show where a hidden service runs.
+    const Services = event.Services.filter(mayReadService)
+    const isOfService = isOfNode ? Services.some((name) => same(service, name)) : same(service, event.ServiceName)
+    if (service !== '' ? !isOfService : id !== '' && isOfNode && node === '') return undefined
+    return {
+      ...event,
+      Services,
+      ...(!seesTokens && { TokenDescription: '' }),
+      ...(!seesCallers && { AccessorID: '', CallerAddress: '', ReportedBy: '' }),
+    }
+  }
+}

@@ -1,0 +1,264 @@
+/**
+ * Derives the events of the history from a commit (docs/internals/history.md). Their number and order depend only on
+ * the commit, so an event has the same ID on every server and after every replay of the log.
+ */
+import { joinHostPort } from '../../../base/net/host-port.ts'
+import type { WallMs } from '../../../base/text/units.ts'
+import type { Node, ServiceRow } from '../../../model/catalog/catalog.ts'
+import type { StoredDrain } from '../../../model/catalog/drain.ts'
+import { drainCheckId } from '../../../model/catalog/drain-check.ts'
+import type { HealthCheck } from '../../../model/catalog/health.ts'
+import { type EventType, NO_EVENT, type StoredEvent } from '../../../model/catalog/history.ts'
+import type { Cause } from '../../../model/catalog/origin.ts'
+import { DRAIN_PREFIX, type SystemMetadata } from '../../../model/cluster/system-metadata.ts'
+import { tokenByAccessor } from '../acl/acl.ts'
+import type { Change, ReadTxn, TableName } from '../engine/rows.ts'
+import { checkKey, fold, nodeKey, nodePrefix, serviceKey } from '../engine/tables.ts'
+import { catalogOf } from '../peering/imported.ts'
+import type { Commit } from '../store.ts'
+
+const OUTPUT_CHARS_MAX = 512
+const DESCRIPTION_CHARS_MAX = 128
+const SERVICES_MAX = 5000
+
+const KINDS: Partial<Record<TableName, 'node' | 'service' | 'check' | 'metadata'>> = {
+  nodes: 'node',
+  services: 'service',
+  checks: 'check',
+  'imported-nodes': 'node',
+  'imported-services': 'service',
+  'imported-checks': 'check',
+  'system-metadata': 'metadata',
+}
+
+export interface EventContext {
+  /** The time of a commit without a stamp. */
+  date(): WallMs
+  /** Hides the secrets in a text. */
+  redact(text: string): string
+}
+
+/** Whether the commit can have events, or has changed the catalog in another way. */
+export function concernsHistory({ changes, command }: Commit): boolean {
+  return command?.stamp?.leader !== undefined || changes.some(({ table }) => KINDS[table] !== undefined)
+}
+
+export function isFailing(check: Pick<HealthCheck, 'Status'> | undefined): boolean {
+  return check?.Status === 'critical' || check?.Status === 'warning'
+}
+
+/** @param txn the state after the commit */
+export function eventsOf(commit: Commit, txn: ReadTxn, context: EventContext): StoredEvent[] {
+  return new Derivation(commit, txn, context).run()
+}
+
+/** What a commit deletes, which is needed to explain each of its removals. */
+class Removed {
+  readonly nodes = new Map<string, { name: string; services: Set<string> }>()
+  readonly instances = new Set<string>()
+  readonly lapsedLeases = new Set<string>()
+
+  constructor(changes: readonly Change[]) {
+    const deleted = (kind: string) =>
+      changes.filter(({ table, after }) => after === undefined && KINDS[table] === kind).map(({ before }) => before)
+    for (const { Node } of deleted('node') as Node[]) this.nodes.set(fold(Node), { name: Node, services: new Set() })
+    for (const { Node, Service } of deleted('service') as ServiceRow[]) {
+      this.instances.add(serviceKey(Node, Service.ID))
+      this.nodes.get(fold(Node))?.services.add(Service.Service)
+    }
+    for (const { Node, ServiceID, Status, Definition } of deleted('check') as HealthCheck[])
+      if (Status === 'critical' && Definition.TTL > 0) this.lapsedLeases.add(serviceKey(Node, ServiceID))
+  }
+}
+
+class Derivation {
+  readonly #commit: Commit
+  readonly #txn: ReadTxn
+  readonly #context: EventContext
+  readonly #events: StoredEvent[] = []
+  /** The events of drains, by the key of their check, which gets no event of its own. */
+  #drains: Map<string, StoredEvent> | undefined
+  #removed: Removed | undefined
+
+  constructor(commit: Commit, txn: ReadTxn, context: EventContext) {
+    this.#commit = commit
+    this.#txn = txn
+    this.#context = context
+  }
+
+  run(): StoredEvent[] {
+    const { changes, command } = this.#commit
+    if (command?.stamp?.leader !== undefined) this.#add('leader', command.stamp.leader, '')
+    for (const { table, before, after } of changes)
+      if (table === 'system-metadata') this.#drain(before as SystemMetadata, after as SystemMetadata)
+    for (const { table, before, after } of changes) {
+      const kind = KINDS[table]
+      if (kind === 'node') this.#node(before as Node, after as Node)
+      else if (kind === 'service') this.#service(before as ServiceRow, after as ServiceRow)
+      else if (kind === 'check') this.#check(before as HealthCheck, after as HealthCheck)
+    }
+    return this.#events
+  }
+
+  #node(before: Node | undefined, after: Node | undefined): void {
+    if (before !== undefined && after !== undefined) return
+    const { Node, Address, PeerName = '' } = (after ?? before)!
+    const event = this.#add(after ? 'node-registered' : 'node-deregistered', Node, PeerName)
+    event.Address = Address
+    if (after !== undefined) return
+    event.Services = [...this.#removals().nodes.get(fold(Node))!.services].slice(0, SERVICES_MAX)
+    this.#explain(event)
+  }
+
+  #service(before: ServiceRow | undefined, after: ServiceRow | undefined): void {
+    if (before?.Service.Service === after?.Service.Service) return
+    if (before !== undefined) this.#explain(this.#instance('instance-deregistered', before), after && 'replaced')
+    if (after === undefined) return
+    this.#instance('instance-registered', after).AccessorID = this.#commit.command?.stamp?.accessor ?? ''
+  }
+
+  #instance(type: EventType, { Node, Service }: ServiceRow): StoredEvent {
+    const peer = Service.PeerName ?? ''
+    const node = this.#storedNode(Node, peer)
+    const event = this.#add(type, node?.Node ?? this.#formerName(Node), peer)
+    const address = Service.Address || (node?.Address ?? '')
+    event.ServiceName = Service.Service
+    event.ServiceID = Service.ID
+    event.Address = address !== '' && Service.Port > 0 ? joinHostPort(address, Service.Port) : address
+    return event
+  }
+
+  #check(before: HealthCheck | undefined, after: HealthCheck | undefined): void {
+    if (after === undefined) {
+      if (isFailing(before) || !this.#losesTarget(before!)) this.#transition(before, undefined)
+    } else if (
+      before !== undefined &&
+      (before.ServiceName !== after.ServiceName || before.ServiceID !== after.ServiceID)
+    ) {
+      // Other tokens may read the other service, so nothing carries over.
+      if (isFailing(before)) this.#transition(before, undefined, 'replaced')
+      if (isFailing(after)) this.#transition(undefined, after)
+    } else if (before?.Status !== after.Status && (isFailing(before) || isFailing(after))) {
+      this.#transition(before, after)
+    }
+  }
+
+  #transition(before: HealthCheck | undefined, after: HealthCheck | undefined, cause?: Cause): void {
+    const check = (after ?? before)!
+    const { Node, CheckID, PeerName = '' } = check
+    const ofDrain = this.#drains?.get(`${after ? 'drain-started' : 'drain-ended'} ${checkKey(Node, CheckID)}`)
+    const name = this.#storedNode(Node, PeerName)?.Node ?? this.#formerName(Node)
+    const event = ofDrain ?? this.#add(this.#typeOf(check, after !== undefined), name, PeerName)
+    event.ServiceName = check.ServiceName
+    event.ServiceID = check.ServiceID
+    event.CheckID = CheckID
+    event.CheckName = this.#text(check.Name, OUTPUT_CHARS_MAX)
+    event.Status = after?.Status ?? ''
+    event.Previous = before?.Status ?? ''
+    event.Output = this.#text(after?.Output ?? '', OUTPUT_CHARS_MAX)
+    if (ofDrain !== undefined) return
+    if (event.Type === 'maintenance-started') event.Reason = this.#text(check.Notes, OUTPUT_CHARS_MAX)
+    if (check.ServiceID === '') event.Services = this.#servicesOn(Node, PeerName)
+    if (after === undefined) this.#explain(event, cause)
+  }
+
+  #typeOf(check: HealthCheck, remains: boolean): EventType {
+    const { CheckID } = check
+    const isMaintenance = CheckID === '_node_maintenance' || CheckID.startsWith('_service_maintenance:')
+    if (remains) return isMaintenance && isFailing(check) ? 'maintenance-started' : 'health'
+    return isMaintenance && !this.#losesTarget(check) ? 'maintenance-ended' : 'check-removed'
+  }
+
+  #drain(before: SystemMetadata | undefined, after: SystemMetadata | undefined): void {
+    const { Key, Value } = (after ?? before)!
+    if (!Key.startsWith(DRAIN_PREFIX) || (before !== undefined && after !== undefined)) return
+    const { ID, Node, ServiceName, ServiceID, Author, Reason, AccessorID }: StoredDrain = JSON.parse(Value)
+    const event = this.#add(after ? 'drain-started' : 'drain-ended', Node, '')
+    Object.assign(event, { ServiceName, ServiceID, Author, Reason: this.#text(Reason, OUTPUT_CHARS_MAX) })
+    if (ServiceID === '') event.Services = this.#servicesOn(Node, '')
+    if (after === undefined) this.#explain(event)
+    else this.#setToken(event, AccessorID)
+    this.#drains ??= new Map()
+    this.#drains.set(`${event.Type} ${checkKey(Node, drainCheckId(ID))}`, event)
+  }
+
+  #add(type: EventType, node: string, peer: string): StoredEvent {
+    const stamp = this.#commit.command?.stamp
+    const event = { ...NO_EVENT }
+    event.Index = this.#commit.index
+    event.Position = this.#events.length
+    event.Time = stamp?.time ?? Math.floor(this.#context.date())
+    event.Approximate = stamp === undefined
+    event.Type = type
+    event.Node = node
+    event.PeerName = peer
+    this.#events.push(event)
+    return event
+  }
+
+  /** Adds the cause and the requester of a removal. */
+  #explain(event: StoredEvent, cause?: Cause): void {
+    const { accessor = '', origin } = this.#commit.command?.stamp ?? {}
+    event.WithNode = event.Type !== 'node-deregistered' && this.#removals().nodes.has(fold(event.Node))
+    event.Cause = cause ?? this.#causeOf(event)
+    event.CallerAddress = origin?.Address ?? ''
+    this.#setToken(event, origin?.AccessorID || accessor)
+    if (origin?.AccessorID) event.ReportedBy = accessor
+  }
+
+  #causeOf({ Node, ServiceID }: StoredEvent): Cause {
+    const { command } = this.#commit
+    const cause = command?.stamp?.origin?.Cause
+    if (cause === undefined) {
+      const drains = command?.type === 'Txn' ? command.body.Drains : undefined
+      if (command?.type === 'Register' || drains?.Start.length) return 'replaced'
+      return drains === undefined ? 'unknown' : 'request'
+    }
+    // The leader's monitor removes instances and nodes for several reasons in one transaction.
+    if (cause !== 'critical-timeout' || command?.type !== 'Txn') return cause
+    const { nodes, lapsedLeases } = this.#removals()
+    if (nodes.has(fold(Node))) return 'node-unreachable'
+    return lapsedLeases.has(serviceKey(Node, ServiceID)) ? 'lease-expired' : cause
+  }
+
+  /** The description is recorded too, since the token may be gone when someone reads the event. */
+  #setToken(event: StoredEvent, accessor: string): void {
+    const description = accessor === '' ? '' : (tokenByAccessor(this.#txn, accessor)?.Description ?? '')
+    event.AccessorID = accessor
+    event.TokenDescription = this.#text(description, DESCRIPTION_CHARS_MAX)
+  }
+
+  #removals(): Removed {
+    this.#removed ??= new Removed(this.#commit.changes)
+    return this.#removed
+  }
+
+  #losesTarget({ Node, ServiceID }: HealthCheck): boolean {
+    const { nodes, instances } = this.#removals()
+    return nodes.has(fold(Node)) || instances.has(serviceKey(Node, ServiceID))
+  }
+
+  /** ACL rules apply to a node's own spelling of its name, from which its services and checks may differ. */
+  #storedNode(name: string, peer: string): Node | undefined {
+    return catalogOf(this.#txn, peer).get('nodes', nodeKey(name))
+  }
+
+  #formerName(name: string): string {
+    return this.#removals().nodes.get(fold(name))?.name ?? name
+  }
+
+  #servicesOn(node: string, peer: string): string[] {
+    const names = new Set<string>()
+    for (const { Service } of catalogOf(this.#txn, peer).prefix('services', nodePrefix(node)))
+      if (names.add(Service.Service).size === SERVICES_MAX) break
+    return [...names]
+  }
+
+  /** Redacts before it cuts, so that no half of a secret remains. */
+  #text(text: string, charsMax: number): string {
+    if (text === '') return text
+    const redacted = this.#context.redact(text.slice(0, 2 * charsMax))
+    // Copies the characters, because a slice would keep the whole text in memory.
+    return text.length <= charsMax ? redacted : redacted.slice(0, charsMax).toWellFormed().split('').join('')
+  }
+}

@@ -1,0 +1,24 @@
+/** The destinations to which the leader posts the events of the history (docs/reference/history.md). */
+import type { Millis } from '../../base/text/units.ts'
+
+export const NOTIFY_FORMATS = ['json', 'slack', 'dingtalk', 'feishu'] as const
+
+export type NotifyFormat = (typeof NOTIFY_FORMATS)[number]
+
+export interface Destination {
+  name: string
+  /** Any part of it after the host may be a credential. */
+  url: string
+  format: NotifyFormat
+  /** A filter expression; "" selects all events. */
+  filter: string
+  /** How long a change must last to be reported. */
+  stableMs: Millis
+  /** Signs the messages, unless it is "". */
+  secret: string
+  /** CA certificates (PEM) to trust instead of the system's, unless it is "". */
+  ca: string
+}
+
+/** Followed by a destination's name, it is the key of the system metadata with the index that has been delivered. */
+export const NOTIFY_CURSOR_PREFIX = 'proconsul-notify:'
