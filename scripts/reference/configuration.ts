@@ -49,7 +49,7 @@ const SUBJECTS = (
     ['security', 'Auto-encrypt and auto-config', /^auto_(encrypt|config)\./],
     ['security', 'Encryption at rest', /^proconsul\.encryption\./],
     ['servers', 'Raft and autopilot', /^(bootstrap|raft_|autopilot\.|server_rejoin|session_ttl)/],
-    ['servers', 'Services without an agent', /^proconsul\.(agentless|external_checks)\./],
+    ['servers', 'Services without an agent', /^proconsul\.(agentless|history|notify|external_checks)\./],
     ['servers', 'Backups', /^proconsul\.snapshot_agent\./],
     ['servers', 'Federation and peering', /^(primary_|federation_state|peering\.)/],
     [

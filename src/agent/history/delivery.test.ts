@@ -40,6 +40,8 @@ async function leader(fields: Partial<Destination> = {}) {
 test('only changes that last are reported, with their recoveries, and then nothing is written', async () => {
   const { rig, told, state } = await leader({ filter: 'Service == "web" and Status == "critical"' })
   rig.add(health('web', 'critical'), health('db', 'critical'))
+  const drained = { ...health('web', 'critical', ''), CheckID: '_service_maintenance:drain:1' }
+  rig.add({ ...drained, Type: 'drain-started' }, { ...drained, Type: 'maintenance-started' })
   await rig.advance(20_000)
   rig.add(health('web', 'passing'))
   await rig.advance(60_000)
@@ -47,6 +49,7 @@ test('only changes that last are reported, with their recoveries, and then nothi
   rig.add(health('web', 'critical'))
   await rig.advance(32_000)
   rig.add(health('web', 'passing'), health('db', 'passing'))
+  rig.add({ ...drained, Type: 'check-removed', Status: '', Previous: 'critical' })
   await rig.advance(32_000)
   assert.deepEqual([told(), state.cursor], [['web critical', 'web passing'], rig.index])
   const { saves } = state

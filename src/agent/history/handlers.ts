@@ -58,7 +58,7 @@ export function historyHandlers(deps: HistoryHandlersDeps): HistoryHandlers {
     async 'History.List'(args, context) {
       // An invalid request is refused before it waits.
       scanOf(args, await authorize(args.Token))
-      if (journal === undefined) throw refused(`proconsul.history must be enabled on the server ${Server}`)
+      if (journal === undefined) throw refused('proconsul.history must be enabled on the servers')
       await awaitChange(journal, args, context?.signal)
       const authorizer = await authorize(args.Token)
       const Index = Math.max(journal.changedIndex, 1)
@@ -66,7 +66,8 @@ export function historyHandlers(deps: HistoryHandlersDeps): HistoryHandlers {
       // It follows from the token alone: otherwise it would tell whether something hidden has happened.
       const Complete = authorizer.allowed('node', 'read-all', '') && authorizer.allowed('service', 'read-all', '')
       const cursors = { Before: eventId(before), After: eventId(after) }
-      const page: HistoryPage = { Events: events.map(publicEvent), More: more, ...cursors, Complete, Server }
+      const name = authorizer.allowed('node', 'read', Server) ? Server : ''
+      const page: HistoryPage = { Events: events.map(publicEvent), More: more, ...cursors, Complete, Server: name }
       const { leading, leader } = replica.role()
       const LastContact = leading ? 0 : Math.round(host.now() - (replica.status().lastContact ?? 0)) * NANOS_PER_MS
       return { Index, LastContact, KnownLeader: leader !== null, Page: JSON.stringify(page) }

@@ -5,6 +5,7 @@
  */
 import type { Index, Millis, WallMs } from '../../base/text/units.ts'
 import { comparePositions, type StoredEvent } from '../../model/catalog/history.ts'
+import { isMaintenanceId } from '../store/catalog/history-events.ts'
 import { keyOfCheck } from '../store/catalog/status-changes.ts'
 import { FLAP_WINDOW_MS } from './timeline.ts'
 
@@ -95,8 +96,8 @@ function subjectOf(event: StoredEvent): string | undefined {
 
 /** @returns undefined if all is as it was before the first event */
 function netChange(first: StoredEvent, latest: StoredEvent): StoredEvent | undefined {
-  // The event of the node stands for all that was on it.
-  if (latest.WithNode) return undefined
+  // The event of the node stands for all that was on it, except for the end of a failure that was reported.
+  if (latest.WithNode && latest.CheckID === '') return undefined
   if (latest.CheckID === '') return first.Type === latest.Type ? latest : undefined
   if (first.Repeats > 0) return latest
   const isSame = (first.Previous || 'passing') === (latest.Status || 'passing')
@@ -106,7 +107,7 @@ function netChange(first: StoredEvent, latest: StoredEvent): StoredEvent | undef
 /** Whoever is told of a failure is also told of its end, so a filter is also tried on these. */
 export function failuresEndedBy(event: StoredEvent): StoredEvent[] {
   const { Type, Previous, Status, Repeats } = event
-  if (Type !== 'health' && Type !== 'check-removed') return []
+  if ((Type !== 'health' && Type !== 'check-removed') || isMaintenanceId(event.CheckID)) return []
   const statuses = Repeats > 0 ? ['critical', 'warning'] : [Previous]
   const ended = statuses.filter((status) => status !== Status && (status === 'critical' || status === 'warning'))
   return ended.map((status) => ({ ...event, Type: 'health', Status: status }))

@@ -14,7 +14,10 @@ export const EVENT_FIELDS: Fields = Object.fromEntries(TEXT_FIELDS.split(' ').ma
 
 /** An event matches a filter if one of these does: that of a whole node also counts for each of the node's services. */
 export function filterRows(event: StoredEvent): object[] {
-  return [event.ServiceName, ...event.Services].map((name) => ({ ...event, ServiceName: name, Service: name }))
+  // The check of a drain or of maintenance is critical, but a filter for failures must not match it.
+  const isPlanned = /^(drain|maintenance)-/.test(event.Type)
+  const row = isPlanned ? { ...event, Status: '', Previous: '' } : event
+  return [event.ServiceName, ...event.Services].map((name) => ({ ...row, ServiceName: name, Service: name }))
 }
 
 type Selection = Pick<HistoryRequest, 'Node' | 'ServiceName' | 'ServiceID' | 'PeerName'>

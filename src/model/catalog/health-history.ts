@@ -1,6 +1,6 @@
 /**
- * When health checks changed their status. The catalog stores no times, so each server notes them in memory as it
- * applies the changes (docs/internals/health-history.md). Consul has no such method.
+ * When health checks changed their status. The catalog stores no times, so they come from each server's
+ * history (docs/internals/history.md). Consul has no such method.
  */
 import type { WallMs } from '../../base/text/units.ts'
 import type { Imported, QueryMeta, QueryOptions, ToDatacenter } from '../query.ts'
@@ -36,7 +36,7 @@ export interface HealthHistory<Timestamp = WallMs> {
   FailingCount: number
   /** The latest 100 changes to or from `warning` or `critical`, newest first. */
   Changes: HealthChange<Timestamp>[]
-  /** When the server started or loaded a snapshot. It knows of no earlier change. */
+  /** The server lists no earlier change. */
   RecordedSince: Timestamp
   /** Whether the token may read all nodes and services. If not, failures may be hidden. */
   Complete: boolean

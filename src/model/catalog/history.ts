@@ -162,7 +162,7 @@ export interface HistoryPage {
   After: string
   /** Whether the token may read all nodes and services. If not, events may be hidden. */
   Complete: boolean
-  /** The server whose history this is. */
+  /** The server whose history this is; "" if the token may not read its node. */
   Server: string
 }
 

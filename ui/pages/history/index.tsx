@@ -85,7 +85,7 @@ function Timeline(props: { datacenter: string; selection: Selection; page: Histo
       <div class="cluster">
         {!isLatest && pageLink(texts.latest)}
         {page.More && pageLink(texts.older, page.Before)}
-        <span class="quiet small">{texts.recordedBy(page.Server)}</span>
+        {page.Server && <span class="quiet small">{texts.recordedBy(page.Server)}</span>}
       </div>
     </>
   )

@@ -47,6 +47,11 @@ export function isFailing(check: Pick<HealthCheck, 'Status'> | undefined): boole
   return check?.Status === 'critical' || check?.Status === 'warning'
 }
 
+/** Drains have such IDs too. */
+export function isMaintenanceId(checkId: string): boolean {
+  return checkId === '_node_maintenance' || checkId.startsWith('_service_maintenance:')
+}
+
 /** @param txn the state after the commit */
 export function eventsOf(commit: Commit, txn: ReadTxn, context: EventContext): StoredEvent[] {
   return new Derivation(commit, txn, context).run()
@@ -163,8 +168,7 @@ class Derivation {
   }
 
   #typeOf(check: HealthCheck, remains: boolean): EventType {
-    const { CheckID } = check
-    const isMaintenance = CheckID === '_node_maintenance' || CheckID.startsWith('_service_maintenance:')
+    const isMaintenance = isMaintenanceId(check.CheckID)
     if (remains) return isMaintenance && isFailing(check) ? 'maintenance-started' : 'health'
     return isMaintenance && !this.#losesTarget(check) ? 'maintenance-ended' : 'check-removed'
   }
