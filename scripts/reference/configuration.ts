@@ -49,7 +49,8 @@ const SUBJECTS = (
     ['security', 'Auto-encrypt and auto-config', /^auto_(encrypt|config)\./],
     ['security', 'Encryption at rest', /^proconsul\.encryption\./],
     ['servers', 'Raft and autopilot', /^(bootstrap|raft_|autopilot\.|server_rejoin|session_ttl)/],
-    ['servers', 'Services without an agent', /^proconsul\.(agentless|history|notify|external_checks)\./],
+    ['servers', 'Services without an agent', /^proconsul\.(agentless|external_checks)\./],
+    ['servers', 'History and notifications', /^proconsul\.(history\.|notify)/],
     ['servers', 'Backups', /^proconsul\.snapshot_agent\./],
     ['servers', 'Federation and peering', /^(primary_|federation_state|peering\.)/],
     [

@@ -36,6 +36,17 @@ export const BLOCK_KEYS: Readonly<Record<string, Descriptions>> = {
     delivery_guarantee: 'Only `best-effort` is supported.',
     name: "Has no effect: the sink's name is its key in the map.",
   },
+  'proconsul.notify': {
+    url: 'Where to post.',
+    url_file: 'File that contains the URL, instead of `url`.',
+    format: '`json`, which is the default, `slack`, `dingtalk` or `feishu`.',
+    filter: 'Filter expression that events must match; by default all do.',
+    stable_for: 'How long a change must last to be reported, up to `10m`; `30s` by default.',
+    secret: 'Key with which messages are signed.',
+    secret_file: 'File that contains the key, instead of `secret`.',
+    ca: "CA certificates in PEM to trust instead of the system's.",
+    ca_file: 'File that contains them, instead of `ca`.',
+  },
   'ui_config.metrics_proxy.add_headers': { name: 'Name of the header.', value: 'Its value.' },
   'proconsul.instance_selection': {
     prefer: "`zone` or `region`: prefers instances in that part of the agent's `locality`. `none` by default.",

@@ -204,8 +204,15 @@ export async function sendSample(
   const now = Math.floor(host.date())
   const event: StoredEvent = {
     ...NO_EVENT,
-    ...{ Type: 'health', Time: now, Node: 'example-node', ServiceName: 'example', ServiceID: 'example-1' },
-    ...{ CheckID: 'example', CheckName: 'Example', Status: 'critical', Previous: 'passing' },
+    Type: 'health',
+    Time: now,
+    Node: 'example-node',
+    ServiceName: 'example',
+    ServiceID: 'example-1',
+    CheckID: 'example',
+    CheckName: 'Example',
+    Status: 'critical',
+    Previous: 'passing',
     Output: 'This is a sample from "consul notify test". Nothing has failed.',
   }
   return (await post(host, destination, { datacenter, events: [event], isTest: true, now }))?.error ?? ''

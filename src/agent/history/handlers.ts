@@ -107,7 +107,10 @@ function scanOf(args: HistoryRequest, authorizer: Authorizer): Scan {
   const filter = compileFilter(args.Filter, EVENT_FIELDS)
   const visible = eventSelector(args, authorizer)
   return {
-    ...{ after, before, since, until },
+    after,
+    before,
+    since,
+    until,
     tag: ServiceName ? nameTag('service', ServiceName) : Node ? nameTag('node', Node) : undefined,
     limit: Limit > 0 ? Math.min(Limit, PAGE_EVENTS_MAX) : PAGE_EVENTS,
     *select(stored) {

@@ -35,7 +35,12 @@ export function journalRig(retention: Partial<Retention> = {}) {
     },
   }
   const rig = {
-    ...{ host, advance, files, log, logged, counts },
+    host,
+    advance,
+    files,
+    log,
+    logged,
+    counts,
     index: 0,
     mark: 'mark',
     journal: undefined as unknown as Journal,

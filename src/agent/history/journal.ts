@@ -12,8 +12,7 @@ import type { GapCause, StoredEvent } from '../../model/catalog/history.ts'
 import type { CancelSignal } from '../../model/rpc.ts'
 import { DISK_TIMEOUT_MS, diskHangs, type HistoryDisk, SegmentFiles } from './files.ts'
 
-/** The delays of a write after the end of a segment, an event, a change without an event, and a failure. */
-const ENDED_FLUSH_MS: Millis = 500
+/** The delays of a write after an event, after a change of the catalog without one, and after a failure. */
 const FLUSH_MS: Millis = 2000
 const IDLE_FLUSH_MS: Millis = 30_000
 const RETRY_MS: Millis = 5000
@@ -129,9 +128,8 @@ export class Journal {
     if (!isNew) return
     this.#isOpenChanged = true
     if (hasNews) for (const listener of this.#listeners) listener()
-    if (timeline.open === open) return this.#flushWithin(hasNews ? FLUSH_MS : IDLE_FLUSH_MS)
-    for (const { number } of timeline.dropUnwritten()) this.#obsolete.add(number)
-    this.#flushWithin(this.diskError === '' ? ENDED_FLUSH_MS : RETRY_MS)
+    if (timeline.open !== open) for (const { number } of timeline.dropUnwritten()) this.#obsolete.add(number)
+    this.#flushWithin(hasNews ? FLUSH_MS : IDLE_FLUSH_MS)
   }
 
   #wait(entry: Entry): void {

@@ -66,6 +66,7 @@ const SAMPLES: Record<string, Sample> = {
   'PUT /v1/catalog/deregister': { body: { Node: NAME, ServiceID: 'spare' } },
   'PUT /v1/catalog/renew/': { end: 'lease?node=external' },
   'GET /v1/catalog/monitors': { end: '?node=external' },
+  'POST /v1/operator/notify-test/': { end: 'ops' },
   'POST /v1/drains': { body: { ServiceName: NAME, Reason: 'test', DryRun: true } },
   'DELETE /v1/drains/': { end: '{drain}' },
   'GET /v1/catalog/gateway-services/': { end: GATE },

@@ -124,7 +124,9 @@ describe('consul', () => {
     ])
     const listed = Object.entries(COMMANDS).map(([name, about]) => `    ${name.padEnd(15)} ${about}`)
     // These exist only in Proconsul.
-    const others = lines.slice(3).filter((line) => line !== '' && !/^ {4}(doctor|drain|migrate|status) /.test(line))
+    const others = lines
+      .slice(3)
+      .filter((line) => line !== '' && !/^ {4}(doctor|drain|history|migrate|notify|status) /.test(line))
     assert.deepEqual(others, listed)
   })
 

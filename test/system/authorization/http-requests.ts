@@ -172,6 +172,7 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
   'POST /v1/drains': (i) => ({
     body: { ...i.pick([{ Node: i.node() }, { ServiceName: i.service() }]), Reason: 'test', DryRun: true },
   }),
+  'GET /v1/operator/history': () => ({}),
   'GET /v1/history': (i) => ({ query: maybe(i, 'service', i.service()) }),
   'POST /v1/operator/notify-test/': () => ({ rest: 'none' }),
   'GET /v1/drains': (i) => ({ query: maybe(i, 'node', i.node()) }),

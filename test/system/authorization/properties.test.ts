@@ -100,7 +100,8 @@ function plan(seed: number, favored: readonly string[], times: number): [operati
 }
 
 const UUID = /[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}/gi
-const VOLATILE_FIELD = /Index$|^(index|LastContact|LTime|Hash|ContentHash|RecordedSince|Through|Checked)$|(Time|At)$/
+const VOLATILE_FIELD =
+  /Index$|^(index|LastContact|LTime|Hash|ContentHash|RecordedSince|Through|Checked|Bytes)$|(Time|At)$/
 
 /** Without indexes, times, ephemeral ports and generated IDs; lists sorted, since such IDs order some of them. */
 function comparable({ status, body }: Exchange, operation: string): unknown {
@@ -111,8 +112,12 @@ function comparable({ status, body }: Exchange, operation: string): unknown {
     .replace(/reset index: \d+/, '')
     .replace(/oldest point is index \d+, [\d:.TZ-]+/, '')
   if (!/^[[{]/.test(text)) return { status, body: text }
-  const stable = (name: string, value: unknown) => {
-    if (VOLATILE_FIELD.test(name)) return undefined
+  const stable = (name: string, value: unknown): unknown => {
+    // A position in the history is an index too.
+    if (VOLATILE_FIELD.test(name) || (/^(ID|After|Before)$/.test(name) && /^[\d.]+$/.test(String(value))))
+      return undefined
+    if (operation.startsWith('History.') && /^(Page|Status)$/.test(name) && String(value).startsWith('{'))
+      return JSON.parse(value as string, stable)
     return Array.isArray(value) ? value.toSorted((a, b) => json(a).localeCompare(json(b))) : value
   }
   return { status, body: JSON.parse(text, stable) }

@@ -181,8 +181,13 @@ test('each removal has its cause, and the times of failures survive a restart', 
     assert.deepEqual(
       { ...causes, reaped: '' },
       {
-        ...{ 'by-agent': 'request true', 'by-catalog': 'request true', 'by-txn': 'request true', reaped: '' },
-        ...{ critical: 'critical-timeout false', lease: 'lease-expired false', stray: 'unknown-to-agent false' },
+        'by-agent': 'request true',
+        'by-catalog': 'request true',
+        'by-txn': 'request true',
+        reaped: '',
+        critical: 'critical-timeout false',
+        lease: 'lease-expired false',
+        stray: 'unknown-to-agent false',
         left: 'node-left false',
       },
     )

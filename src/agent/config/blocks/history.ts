@@ -1,7 +1,6 @@
 /** The blocks `proconsul.history` and `proconsul.notify`. No message repeats a URL, which is often a credential. */
 import { quoteGo } from '../../../base/go/quote.ts'
 import { messageOf } from '../../../base/message-of.ts'
-import type { Millis } from '../../../base/text/units.ts'
 import { parseAge } from '../../../base/time/age.ts'
 import { filterValidationError } from '../../../core/filter/filter.ts'
 import { EVENT_FIELDS } from '../../../core/history/selection.ts'
@@ -28,7 +27,6 @@ interface Input {
   warnings: string[]
 }
 
-const RETENTION_MIN_MS: Millis = 60_000
 /** Dev mode keeps its files in memory. */
 const [SIZE_MB, DEV_SIZE_MB] = [256, 16]
 
@@ -37,8 +35,8 @@ export function buildHistory(input: Input): HistorySettings {
   const historyEnabled = read.boolean('proconsul.history.enabled') ?? true
   const retention = read.string('proconsul.history.retention') ?? ''
   const retentionMs = parseAge(retention) ?? 0
-  if (retentionMs < RETENTION_MIN_MS)
-    problems.push(`proconsul.history.retention cannot be ${quoteGo(retention)}: expected 1m or more, such as 36h or 7d`)
+  if (retentionMs === 0)
+    problems.push(`proconsul.history.retention cannot be ${quoteGo(retention)}: expected a duration such as 36h or 7d`)
   const sizeMb = Number(settingAt(settings, 'proconsul.history.max_size_mb') ?? (dev ? DEV_SIZE_MB : SIZE_MB))
   if (sizeMb < 1) problems.push(`proconsul.history.max_size_mb cannot be ${sizeMb}: it must be at least 1`)
   const blocks = Object.entries((settingAt(settings, 'proconsul.notify') ?? {}) as Record<string, Settings>)
