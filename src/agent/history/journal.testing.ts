@@ -6,7 +6,7 @@ import { memoryDisk } from '../../host/disk/memory.ts'
 import { Scheduler } from '../../host/scheduler.ts'
 import { endOf, NO_EVENT, type StoredEvent } from '../../model/catalog/history.ts'
 import { Journal } from './journal.ts'
-import { type Scan, scan } from './scan.ts'
+import { type Scan, type Scanned, scan } from './scan.ts'
 
 export const DAY_MS = 86_400_000
 
@@ -28,7 +28,7 @@ export function journalRig(retention: Partial<Retention> = {}) {
       counts.reads += 1
       return files.readFile(name)
     },
-    async writeFile(name: string, bytes: Uint8Array) {
+    async writeFile(name: string, bytes: Uint8Array): Promise<void> {
       counts.writes += 1
       await rig.beforeWrite()
       await files.writeFile(name, bytes)
@@ -46,13 +46,14 @@ export function journalRig(retention: Partial<Retention> = {}) {
     journal: undefined as unknown as Journal,
     beforeWrite: async () => {},
     /** @param applied the index of the snapshot that the server starts from */
-    async start(applied = 0, lastLogIndex = rig.index) {
+    async start(applied = 0, lastLogIndex?: number): Promise<void> {
+      lastLogIndex ??= rig.index
       const limits = { retentionMs: 7 * DAY_MS, maxBytes: 256 << 20, ...retention }
       rig.journal = new Journal({ host, disk, log, retention: limits, applied, lastLogIndex, mark: () => rig.mark })
       await rig.journal.loaded
     },
     /** Records one commit. */
-    add(...events: Partial<StoredEvent>[]) {
+    add(...events: Partial<StoredEvent>[]): void {
       const Index = ++rig.index
       const common = { ...NO_EVENT, Index, Time: date(), Type: 'instance-registered', Node: 'n1' } as const
       rig.journal.record(
@@ -60,8 +61,8 @@ export function journalRig(retention: Partial<Retention> = {}) {
         events.map((event, Position) => ({ ...common, Position, ...event })),
       )
     },
-    scan: (query: Partial<Scan> = {}) => scan(host, rig.journal, { limit: 1_000_000, ...query }),
-    all: async () => (await rig.scan({ after: endOf(0) })).events,
+    scan: (query: Partial<Scan> = {}): Promise<Scanned> => scan(host, rig.journal, { limit: 1_000_000, ...query }),
+    all: async (): Promise<StoredEvent[]> => (await rig.scan({ after: endOf(0) })).events,
   }
   return rig
 }
