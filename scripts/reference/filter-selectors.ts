@@ -1,5 +1,7 @@
 /** The selectors that `?filter=` accepts at each endpoint, from the tables that filters are compiled against. */
+
 import * as filter from '../../src/core/filter/fields.ts'
+import { EVENT_FIELDS } from '../../src/core/history/selection.ts'
 import type { Operation } from '../../src/serve/http/framework/endpoint.ts'
 import { anchor, code, codes, grouped, type Page, page, table } from './markdown.ts'
 
@@ -11,6 +13,7 @@ export const FILTERED = (
     ['Catalog instances', /^GET \/v1\/catalog\/(service|connect)/, filter.SERVICE_NODE_FIELDS],
     ['Checks', /^GET \/v1\/(agent\/checks|health\/(checks|node|state))/, filter.HEALTH_CHECK_FIELDS],
     ['Instances with health', /^GET \/v1\/(health\/|internal\/ui\/services)/, filter.CHECK_SERVICE_NODE_FIELDS],
+    ['Events', /^GET \/v1\/history/, EVENT_FIELDS],
     ['Members', /^GET \/v1\/agent\/members/, filter.MEMBER_FIELDS],
     ['Intentions', /^GET \/v1\/connect\/intentions/, filter.INTENTION_FIELDS],
     ['Service defaults', /^GET \/v1\/config\//, filter.SERVICE_DEFAULTS_FIELDS],
