@@ -50,6 +50,7 @@ const SAMPLES: Record<string, Setting> = {
   'proconsul.external_checks.allowed_networks': ['10.0.0.0/8'],
   'proconsul.instance_selection': { a: { weighted: true } },
   'proconsul.last_known_answers.enabled': false,
+  'proconsul.notify': { a: { url: 'http://a' } },
   'telemetry.prefix_filter': ['+a'],
   'ui_config.dashboard_url_templates': { service: 'http://a' },
   'ui_config.metrics_provider_options_json': '{}',
