@@ -51,6 +51,7 @@ const SUBJECTS = (
     ['security', 'Encryption at rest', /^proconsul\.encryption\./],
     ['servers', 'Raft and autopilot', /^(bootstrap|raft_|autopilot\.|server_rejoin|session_ttl)/],
     ['servers', 'Services without an agent', /^proconsul\.(agentless|external_checks)\./],
+    ['servers', 'History and notifications', /^proconsul\.(history\.|notify)/],
     ['servers', 'Backups', /^proconsul\.snapshot_agent\./],
     ['servers', 'Federation and peering', /^(primary_|federation_state|peering\.)/],
     [

@@ -106,6 +106,14 @@ export type { Drain, DrainRequest, Drains, StartedDrains } from './endpoints/dra
 export type { Enrollment, JoinTokenRequest, RotationRequest } from './endpoints/enrollment.ts'
 export type { EventInput, Events, UserEvent } from './endpoints/event.ts'
 export type { CheckServiceNode, Health, HealthCheck, InstanceFilters } from './endpoints/health.ts'
+export type {
+  DestinationStatus,
+  History,
+  HistoryEvent,
+  HistoryFilters,
+  HistoryPage,
+  HistoryStatus,
+} from './endpoints/history.ts'
 export type { Intention, IntentionInput, IntentionJwt, IntentionPermission, Intentions } from './endpoints/intention.ts'
 export type {
   Federation,

@@ -319,6 +319,9 @@ const HANDLERS = {
   // A follower names the leader instead of forwarding the call.
   'Enrollment.Join': { ...SINGLE_ATTEMPT, server: 'any', size: 'small' },
   'Enrollment.Refresh': { ...LOCAL_READ, size: 'small' },
+  'History.List': { ...READ, retry: 'repeatable' },
+  'History.Notify': { ...SINGLE_ATTEMPT, size: 'small' },
+  'History.Status': { ...OPERATOR_READ, retry: 'repeatable' },
   'Internal.EventFire': { ...SINGLE_ATTEMPT, server: 'any' },
   'Internal.KeyringOperation': LOCAL_READ,
   'KVS.Restore': { ...WRITE, changes: 'data' },

@@ -43,6 +43,7 @@ const MAY_IMPORT: Record<string, string[]> = {
     'core/login',
     'core/gossip',
   ],
+  'core/history': ['base', 'model', 'core/store', 'core/acl', 'core/filter', 'core/methods'],
   'core/xds': ['base', 'model', 'core/mesh', 'core/dns', 'core/discovery-chain', 'core/filter'],
   'core/mesh': ['base', 'model', 'core/acl'],
   'core/leader': ['base', 'model', 'core/store', 'core/gossip', 'core/mesh'],
@@ -106,6 +107,7 @@ const MAY_IMPORT: Record<string, string[]> = {
     'agent/acl',
     'agent/dispatch',
   ],
+  'agent/history': [...AGENT_BASE, 'agent/raft', 'agent/acl', 'agent/dispatch'],
   'agent/agentless': [...AGENT_BASE, 'agent/raft', 'agent/gossip', 'agent/acl', 'agent/dispatch', 'agent/leader'],
   'agent/enrollment': [
     ...AGENT_BASE,

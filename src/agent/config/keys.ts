@@ -10,6 +10,7 @@ import { AGENTLESS_KEYS } from './keys/agentless.ts'
 import { BACKUP_KEYS } from './keys/backup.ts'
 import { DEPRECATED_KEYS } from './keys/deprecated.ts'
 import { ENROLLMENT_KEYS } from './keys/enrollment.ts'
+import { HISTORY_KEYS } from './keys/history.ts'
 import { INACTIVE_KEYS } from './keys/inactive.ts'
 import { INTERFACE_KEYS } from './keys/interfaces.ts'
 import type { ConfigKey, RenamedKey } from './keys/key.ts'
@@ -24,6 +25,7 @@ const DECLARATIONS = [
   ...NETWORK_KEYS,
   ...SERVER_KEYS,
   ...BACKUP_KEYS,
+  ...HISTORY_KEYS,
   ...AGENTLESS_KEYS,
   ...ACL_KEYS,
   ...TLS_KEYS,

@@ -124,9 +124,8 @@ describe('consul', () => {
     ])
     const listed = Object.entries(COMMANDS).map(([name, about]) => `    ${name.padEnd(15)} ${about}`)
     // These exist only in Proconsul.
-    const others = lines
-      .slice(3)
-      .filter((line) => line !== '' && !/^ {4}(apply|cluster|diff|doctor|drain|export|migrate|status) /.test(line))
+    const extensions = /^ {4}(apply|cluster|diff|doctor|drain|export|history|migrate|notify|status) /
+    const others = lines.slice(3).filter((line) => line !== '' && !extensions.test(line))
     assert.deepEqual(others, listed)
   })
 

@@ -12,6 +12,7 @@ import type { Server } from '../../../core/raft/messages.ts'
 import type { Disk, Host } from '../../../host/host.ts'
 import type { AclReplicationStatus } from '../../../model/acl/methods.ts'
 import type { NodeCoordinate } from '../../../model/catalog/coordinate.ts'
+import type { HistoryMethods } from '../../../model/catalog/history.ts'
 import type { Diagnostician } from '../../../model/cluster/diagnostics.ts'
 import type { EnrollmentMethods } from '../../../model/cluster/enrollment.ts'
 import type { OperatorHealthReply } from '../../../model/cluster/operator.ts'
@@ -77,6 +78,7 @@ interface Components {
   replicas: { handlers: ReplicaHandlers }
   /** Undefined unless this server has enrolled. */
   enrollment: { handlers: Pick<Handlers, keyof EnrollmentMethods> } | undefined
+  history: { handlers: Pick<Handlers, keyof HistoryMethods> }
 }
 
 export function serverHandlers({ config, host, disk, tls, callers }: HandlersDeps, components: Components): Handlers {
@@ -118,6 +120,7 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
     ...peering.handlers,
     ...components.replicas.handlers,
     ...(components.enrollment?.handlers ?? unenrolledHandlers(config.nodeName, authorize)),
+    ...components.history.handlers,
     'KVS.Restore': rpc.kvRestores.restore,
     'Operator.Diagnose': async (request) => ({
       Report: JSON.stringify(await components.ownReport(request)),

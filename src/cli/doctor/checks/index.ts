@@ -59,6 +59,7 @@ const CHECKS: readonly Check[] = [
   datacenter.rotation,
   datacenter.gossipKeys,
   datacenter.backups,
+  datacenter.notifications,
   log.loggedFailures,
   log.refusedAgents,
   log.reachedLimits,
