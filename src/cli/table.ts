@@ -1,9 +1,10 @@
 /**
  * All commands by full name, with their synopsis and module. A module is loaded only when one of its commands runs. The
  * names are those of Consul 1.16.4, plus `acl translate-rules` and `configtest` from older versions and
- * `acl templated-policy` from later ones. `snapshot agent` is Consul Enterprise's. `acl explain`, `doctor`, `drain`,
- * `history`, `migrate`, `notify`, `status`, `snapshot decrypt`, `apply`, `diff` and `export` are Proconsul extensions.
- * The top-level synopses match Consul's usage text (test/e2e/cli/quick-start.test.ts).
+ * `acl templated-policy` from later ones. `snapshot agent` is Consul Enterprise's. `acl explain`, `apply`,
+ * `cluster`, `diff`, `doctor`, `drain`, `export`, `history`, `migrate`, `notify`, `status` and `snapshot decrypt` are
+ * Proconsul extensions. The top-level synopses match Consul's usage text
+ * (test/e2e/cli/quick-start.test.ts).
  */
 import type { Command } from './command.ts'
 
