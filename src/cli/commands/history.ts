@@ -1,4 +1,4 @@
-/** `consul history` and `consul notify`: what has happened to the catalog, and who is told. Consul lacks both. */
+/** `consul history` and `consul notify`: the history of the catalog, and its notifications. Consul lacks both. */
 import { ApiError, type Consul, type HistoryEvent, type HistoryFilters, type ReadOptions } from '../../api/index.ts'
 import { isTransient, pause } from '../../api/transport/retry.ts'
 import { messageOf } from '../../base/message-of.ts'

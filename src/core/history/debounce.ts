@@ -1,5 +1,5 @@
 /**
- * Decides which events one destination is told about. A change counts once it has lasted for `stableMs`, and only if
+ * Decides which events are sent to one destination. A change counts once it has lasted for `stableMs`, and only if
  * the result differs from what was there before. That is judged by the events' own times, so a new leader that reads the
  * same events decides as the old one did, and never omits the recovery from a failure that was reported.
  */
@@ -104,7 +104,7 @@ function netChange(first: StoredEvent, latest: StoredEvent): StoredEvent | undef
   return isSame ? undefined : { ...latest, Previous: first.Previous }
 }
 
-/** Whoever is told of a failure is also told of its end, so a filter is also tried on these. */
+/** A destination that gets a failure also gets its end, so a filter is also tried on these. */
 export function failuresEndedBy(event: StoredEvent): StoredEvent[] {
   const { Type, Previous, Status, Repeats } = event
   if ((Type !== 'health' && Type !== 'check-removed') || isMaintenanceId(event.CheckID)) return []
