@@ -63,7 +63,9 @@ export async function openCluster(
     // Consul responds to an anonymous caller as to an unknown token. Only the latter fails on any other read too.
     if (!isMissing(error)) throw error
     await consul.kv.keys(INVENTORY_PREFIX).catch((cause) => {
-      if (!deniesByDefault || (cause instanceof ApiError && /ACL not found/.test(cause.body))) throw cause
+      if (cause instanceof ApiError && /ACL not found/.test(cause.body))
+        throw new Refusal('this cluster does not have the token (ACL not found). Check the token and the address')
+      if (!deniesByDefault) throw cause
     })
   }
   if (token !== undefined && token.AccessorID !== ANONYMOUS_TOKEN_ID) return { ...clients, token, hasAcls: true }

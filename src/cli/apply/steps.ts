@@ -25,6 +25,7 @@ import { agentProblems, tokenWarnings } from './preflight.ts'
 import { undoCommands } from './undo.ts'
 import { Conflict, Writer } from './writer.ts'
 
+const INTERRUPTED = 'interrupted'
 const INTERRUPTED_REQUEST_MS = 2000
 
 export interface Invocation {
@@ -91,7 +92,7 @@ export async function carryOut({ io, output, flags }: Invocation, prepared: Prep
     index = await writer.begin(records.during)
     await verify(prepared, records)
     for (const batch of batchesOf(plan.changes)) {
-      if (interruption.aborted) throw new Conflict('interrupted')
+      if (interruption.aborted) throw new Conflict(INTERRUPTED)
       inFlight = batch
       await writer.write(batch)
       inFlight = []
@@ -119,7 +120,9 @@ export async function carryOut({ io, output, flags }: Invocation, prepared: Prep
     if (!isRefused) uncertain = inFlight
     const doubt = uncertain.length > 0 ? ' The failed request may have been carried out as well.' : ''
     const tally = `Written: ${done} of ${counted(total, 'change')}${done > 0 ? ', as listed' : ''}.`
-    output.fail(withStep(error, inFlight), `${tally}${doubt} Run the command again to finish.`)
+    const hasRival = error instanceof Refusal || (error instanceof Conflict && error.message !== INTERRUPTED)
+    const advice = hasRival ? 'Look at "consul diff" before you run it again.' : 'Run the command again to finish.'
+    output.fail(withStep(error, inFlight), `${tally}${doubt} ${advice}`)
   }
   const written = plan.changes.slice(0, done)
   const keys = [...written, ...uncertain].map(subjectOf).flatMap(({ kind, name }) => (kind === 'key' ? [name] : []))
@@ -127,6 +130,8 @@ export async function carryOut({ io, output, flags }: Invocation, prepared: Prep
   const references = (changes: readonly Change[]) => changes.map((change) => referenceTo(subjectOf(change)))
   output.say(undefined, { Written: references(written), Uncertain: references(uncertain), Undo })
   for (const command of Undo) output.say(`To undo the changes of keys: ${command}`)
+  if (Undo.some((command) => command.includes(' -recurse ')))
+    output.say('A restore with -recurse also reverts later writes to that folder: -dry-run shows them.')
   return isComplete
 }
 
@@ -135,7 +140,7 @@ function untilInterrupted(work: (interruption: AbortSignal) => Promise<void>): P
   async function giveUp(signal: AbortSignal): Promise<never> {
     await aborted(signal)
     await pause(INTERRUPTED_REQUEST_MS)
-    throw new Error('interrupted')
+    throw new Error(INTERRUPTED)
   }
   return interruptible((signal) => Promise.race([work(signal), giveUp(signal)]))
 }

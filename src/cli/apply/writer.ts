@@ -73,9 +73,8 @@ export class Writer {
   }
 
   #refusal(reason = ''): Conflict {
-    return new Conflict(
-      isDenial(reason) ? reason : `another apply of the set "${this.#set}" has begun since the plan was made`,
-    )
+    const cause = `another apply of the set "${this.#set}" has begun since the plan was made, or a snapshot was restored`
+    return new Conflict(isDenial(reason) ? reason : cause)
   }
 
   async #writeKeys(batch: readonly Change[]): Promise<void> {

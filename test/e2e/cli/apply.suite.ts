@@ -108,6 +108,9 @@ function ownership(): void {
     await apply('-adopt', first)
     const second = set('second', { 'apply.hcl': 'name = "second"\nkv_prefixes = ["first/"]', 'kv/first/k': 'newer' })
     await refuses(/belongs to the set "first"/, '-adopt', second)
+    const copy = { 'apply.hcl': 'name = "copy"\nkv_prefixes = ["first/"]', 'kv/first/k': 'new' }
+    assert.match(await apply(set('copy', copy)), /No changes/)
+    await refuses(/the set "first" has 1 object.*right cluster/, set('copy', { ...copy, 'kv/first/more': '' }))
     await apply('-forget', set('first'))
     await apply('-adopt', second)
     assert.equal(await valueAt('first/k'), 'newer')
@@ -301,6 +304,15 @@ function extensions(): void {
     await succeeds(...undo.split(' '))
     assert.match(await succeeds('diff', set('undo', { 'kv/undo/app/a': '1', 'kv/undo/app/b': '1' })), /No changes/)
     assert.equal(await valueAt('undo/app/c'), undefined)
+  })
+
+  test('a token that cannot list the retention rules gets that command too, and none names the whole store', async () => {
+    await succeeds('kv', 'retention', '-age=1h', 'wide')
+    const token = await tokenWith('wide', 'key_prefix "" { policy = "write" }')
+    const files = { 'kv/wide-a/1': '', 'kv/wide-a/2': '', 'kv/wide-b/1': '' }
+    const output = await apply(token, set('wide', { 'apply.hcl': 'name = "wide"\nkv_prefixes = [""]', ...files }))
+    const targets = Array.from(output.matchAll(/kv restore .*-at=\d+ (.*)$/gm), ([, target]) => target)
+    assert.deepEqual(targets, ['-recurse wide-a/', 'wide-b/1'])
   })
 
   test('an expiring key is left alone', async () => {

@@ -114,6 +114,16 @@ test("a definition reads the same however it was saved, and a key's bytes stay a
   assert.ok(!isIgnored('.env'))
 })
 
+test('a syntax error does not quote a secret that lacks its quotation marks', () => {
+  const secret = 'eyJhbGciOiJSUzI1NiJ9.eyJzdWIiOiJ3ZWIifQ.c2lnbmF0dXJl'
+  for (const text of [`Name = "k8s"\nServiceAccountJWT = ${secret}\n`, `Name = "k8s"\n${secret}`]) {
+    assert.throws(
+      () => desiredOf({ 'auth-methods/k8s.hcl': text }),
+      ({ problems }: Refusal) => problems[0]!.line! >= 2 && !problems[0]!.message.includes('eyJ'),
+    )
+  }
+})
+
 test('a misspelt resource in a policy gives a warning', () => {
   const { changes } = planOf({ 'policies/p.hcl': 'servce "a" { policy = "deny" }' })
   assert.match(changes.flatMap(definitionWarnings).join(), /"servce" have no effect/)
@@ -145,6 +155,8 @@ test('only the keys that can be files on every file system become files', () => 
     'n\0',
     'f~',
     '.git/x',
+    '.git./x',
+    'y/GIT~1 ',
   ]
   const possible = ['a/b', '\u00e9', 'db:port', '.env']
   assert.deepEqual([...keysAsFiles([...impossible, 'l'.repeat(256), ...possible], false)], possible)

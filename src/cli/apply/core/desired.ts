@@ -101,6 +101,7 @@ export function definitionIn(kind: DefinitionKind, file: string, text: string): 
   if (extension === null) throw new Error('the name of a definition must end in .hcl or .json')
   // A failed save must not be taken for a policy without rules.
   if (text.trim() === '') throw new Error('the file is empty')
+  if (/^json$/i.test(extension[1]!) && /^\s*(#|\/[/*])/.test(text)) throw new Error('JSON cannot have comments')
   const Name = file.slice(file.lastIndexOf('/') + 1, extension.index)
   const fields = kind === 'policy' && hasOnlyRules(text) ? { Rules: text } : fieldsIn(text)
   const isNamedByFile =

@@ -27,10 +27,12 @@ const NAME_BYTES_MAX = 255
 /** macOS allows 1,024 bytes, which must also hold the directory's own path. */
 const PATH_BYTES_MAX = 768
 const UNUSABLE = /^\.{0,2}$|[\p{C}\\]/u
+/** Windows takes these for `.git`, so Git refuses them on every system. */
+const REFUSED_BY_GIT = /^(\.git|git~1)[. ]*(:|$)/i
 const UNUSABLE_ON_WINDOWS = /[<>:"|?*]|[. ]$|^(con|prn|aux|nul|com\d|lpt\d)(\.|$)/i
 
 export function isUsableName(name: string, onWindows: boolean): boolean {
-  if (UNUSABLE.test(name) || (onWindows && UNUSABLE_ON_WINDOWS.test(name))) return false
+  if (UNUSABLE.test(name) || REFUSED_BY_GIT.test(name) || (onWindows && UNUSABLE_ON_WINDOWS.test(name))) return false
   return !isIgnored(name) && !exceedsBytes(name, NAME_BYTES_MAX) && name === name.normalize('NFC')
 }
 

@@ -78,9 +78,10 @@ export function makePlan({ manifest, items }: Desired, live: Live, options: Plan
   const obstacles = plan.changes.flatMap((change) => obstaclesOf(change, secretPrefixes))
   plan.problems = plan.problems.concat(obstacles, brokenLinks(plan.changes, live))
   for (const [owner, count] of shared) {
-    plan.warnings.push(
-      `the set "${owner}" has ${counted(count, 'object')} of these files, which this set cannot change`,
-    )
+    const message = `the set "${owner}" has ${counted(count, 'object')} of these files`
+    // An export of a whole cluster may be compared with it, but the files of another cluster must not be applied.
+    if (plan.changes.length === 0) plan.warnings.push(`${message}, which this set cannot change`)
+    else plan.problems.push({ message: `${message}. Is this the right cluster? If so, remove them from this set` })
   }
   return plan
 }
