@@ -303,6 +303,7 @@ test('the agent reads only configuration and credential files without its host',
     'agent/config/input/async-disk.ts',
     'agent/config/input/files.ts',
     'agent/discover/files.ts',
+    'agent/enrollment/folder.ts',
   ])
 })
 

@@ -94,11 +94,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   const newerServer = () => hasNewerServer(members())
   const mayDelete = ({ Local }: AclToken) => Local || config.datacenter === config.primaryDatacenter
   const forceLeave = (name: string) => pools.self.forceLeave(name, false)
-  const hasHistoryPeer = () =>
-    members().some((each) => {
-      const isPeer = each.name !== config.nodeName && each.status === 'alive' && isServer(each.tags)
-      return isPeer && !lacksFeature(each, 'kv-history')
-    })
+  const hasHistoryPeer = () => hasPeerWithKvHistory(pools, config.nodeName)
 
   const timers = adopt(leaderDuties(config, host, store, replica))
   const catalog = adopt(
@@ -237,4 +233,11 @@ function openUpgrade({ config, host }: LeaderDeps, components: Components, repli
   })
   replication.onAllInEntries(upgrade.recheck)
   return upgrade
+}
+
+function hasPeerWithKvHistory(pools: Components['pools'], ownName: string): boolean {
+  return pools.lanServers().some((each) => {
+    const isPeer = each.name !== ownName && each.status === 'alive' && isServer(each.tags)
+    return isPeer && !lacksFeature(each, 'kv-history')
+  })
 }
