@@ -97,6 +97,17 @@ export interface AgentTls {
   updateAutoTls(autoTls: Partial<AutoTlsMaterial>): Promise<void>
 }
 
+/** Why a server with the same CAs and settings would reject this one as a Raft peer. */
+function ownError({ options, verifyServerHostname }: TlsConfig['internalRpc'], serverName: string): string | undefined {
+  const name = verifyServerHostname ? serverName : undefined
+  try {
+    trustStoreOf(options.ca).verify(certificatesIn(options.cert), { usage: 'client', name })
+    return undefined
+  } catch (error) {
+    return messageOf(error)
+  }
+}
+
 /** @param log called for every failed handshake, inbound or outbound */
 export async function openTls(
   initial: TlsAgentConfig,
@@ -127,18 +138,6 @@ export async function openTls(
     const error = new Error('TLS is not configured on this agent: set ca_file, cert_file and key_file')
     failed('RPC', direction, conn.remote, error)
     return Promise.reject(error)
-  }
-
-  /** Why a server with the same CAs and settings would reject this one as a Raft peer. */
-  function ownError(): string | undefined {
-    const { options, verifyServerHostname } = current.rpc
-    const name = verifyServerHostname ? serverName(initial.datacenter) : undefined
-    try {
-      trustStoreOf(options.ca).verify(certificatesIn(options.cert), { usage: 'client', name })
-      return undefined
-    } catch (error) {
-      return messageOf(error)
-    }
   }
 
   const port: PortTls = {
@@ -224,7 +223,7 @@ export async function openTls(
       return conn.certifiedNames(config.tls.internalRpc.options.ca).some((name) => isServerName(name, domain))
     },
     closeUntrustedLinks: () => links?.closeUntrusted(current.rpc.options.ca),
-    rejection: (address) => rejections.at(address, ownError),
+    rejection: (address) => rejections.at(address, () => ownError(current.rpc, serverName(initial.datacenter))),
     credentials: () => current.credentials,
     clientSettings() {
       const { options, verifyServerHostname } = config.tls.internalRpc
