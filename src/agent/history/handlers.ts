@@ -2,7 +2,7 @@
 import { type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { compileFilter } from '../../core/filter/filter.ts'
-import { EVENT_FIELDS, eventSelector, filterRows } from '../../core/history/selection.ts'
+import { EVENT_FIELDS, eventSelector, filterRows, seesNoEvent } from '../../core/history/selection.ts'
 import { refused, requirePermission } from '../../core/methods/errors.ts'
 import type { Host } from '../../host/host.ts'
 import { sleep } from '../../host/sleep.ts'
@@ -112,6 +112,7 @@ function scanOf(args: HistoryRequest, authorizer: Authorizer): Scan {
     since,
     until,
     tag: ServiceName ? nameTag('service', ServiceName) : Node ? nameTag('node', Node) : undefined,
+    onlyGaps: seesNoEvent(authorizer),
     limit: Limit > 0 ? Math.min(Limit, PAGE_EVENTS_MAX) : PAGE_EVENTS,
     *select(stored) {
       // The filter sees only what the token may, so it cannot be used to guess the rest.

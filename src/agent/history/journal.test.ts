@@ -79,6 +79,7 @@ test('pages in both directions list each event once, and a name is found without
   rig.counts.reads = 0
   const { events } = await rig.scan({ tag: nameTag('service', 'S123'), before: endOf(800) })
   assert.deepEqual([events.map(({ ServiceName }) => ServiceName), rig.counts.reads], [['s123'], 1])
+  assert.deepEqual([(await rig.scan({ onlyGaps: true })).events, rig.counts.reads], [[], 1])
 })
 
 test('a damaged, torn or missing file is a gap, whether it is found at the start or by a read', async () => {

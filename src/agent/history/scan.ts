@@ -24,6 +24,8 @@ export interface Scan {
   until?: WallMs
   /** Of a name that all wanted events have. */
   tag?: NameTag | undefined
+  /** No other event is wanted, so no file is read. */
+  onlyGaps?: boolean
   limit: number
   /** @returns the event to list, or undefined to leave it out. Gaps are always listed */
   select?(event: StoredEvent): Slices<StoredEvent | undefined>
@@ -90,7 +92,8 @@ class Page {
   }
 
   needs({ after, through, firstTime, lastTime, names }: Segment): boolean {
-    const { after: lower, before: upper, tag } = this.#query
+    const { after: lower, before: upper, tag, onlyGaps } = this.#query
+    if (onlyGaps) return false
     if (lower !== undefined && comparePositions(endOf(through), lower) <= 0) return false
     if (upper !== undefined && after >= upper.Index) return false
     return this.#overlaps(firstTime, lastTime) && (tag === undefined || names === undefined || mayContain(names, tag))

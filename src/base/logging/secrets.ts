@@ -35,6 +35,11 @@ const HEADER_NAME = /consul-token|authorization/i
 /** The legacy ACL API (before Consul 1.11) had secrets in its paths. */
 const LEGACY_PATH = /(\/v1\/acl\/(?:create|update|destroy|info|clone|list)\/)[^\s?"']+/g
 
+/** Redacts the UUIDs that are secrets. */
+export function withoutSecretIds(text: string, isSecret: (id: string) => boolean): string {
+  return text.replace(ID, (id) => (isSecret(id) ? HIDDEN : id))
+}
+
 export function makeSecrets(): Secrets {
   const ids = new Set<string>()
   const others = new Set<string>()
@@ -52,7 +57,7 @@ export function makeSecrets(): Secrets {
     },
     redact(text) {
       let out = redactPatterns(text)
-      if (ids.size > 0) out = out.replace(ID, (id) => (ids.has(id.toLowerCase()) ? HIDDEN : id))
+      if (ids.size > 0) out = withoutSecretIds(out, (id) => ids.has(id.toLowerCase()))
       for (const secret of others) if (out.includes(secret)) out = out.replaceAll(secret, HIDDEN)
       return out
     },

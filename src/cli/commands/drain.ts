@@ -35,7 +35,7 @@ A drain lasts until it is stopped or its time is up, also if its target is dereg
     FORMAT,
     stringFlag('author', 'Name to record as the author. Defaults to the name of your user account.'),
     boolFlag('dry-run', 'Show what would be drained, and change nothing.'),
-    stringFlag('for', 'End the drain after this time, such as 30m or 2h. By default it lasts until it is stopped.'),
+    stringFlag('for', 'End the drain after this time, such as 30m, 2h or 3d. By default it lasts until it is stopped.'),
     boolFlag('force', 'Drain even the last healthy instance of a service, or a target that is not registered now.'),
     stringFlag('id', 'Select the instances with this service ID. Requires -service or -node.'),
     stringFlag('node', 'Select the instances on this node or, without -service and -id, the node itself.'),
@@ -96,7 +96,9 @@ const list = command({
 })
 
 const NO_DRAIN =
-  'No drain matches. -node alone selects only the drains of the node itself. "consul drain list" shows all drains.'
+  'No drain matches. -node alone selects only the drains of the node itself. "consul drain list" shows all drains whose node and service the token may read.'
+const PREFIX_HINT = 'A prefix finds only the drains that the token may list.'
+const STOPS_AT_ONCE = 32
 
 const stop = command({
   usage: 'consul drain stop [options] [DRAIN_ID...]',
@@ -128,14 +130,21 @@ const stop = command({
 
 async function stopAll(io: Io, { drains }: Consul, ids: readonly string[], all: readonly Drain[]): Promise<number> {
   let code = 0
-  for (const id of new Set(ids)) {
-    const known = all.find(({ ID }) => ID === id)
-    if (await drains.stop(id)) io.out(listed(io, `Stopped drain ${id}${known ? ` of ${targetOf(known)}` : ''}`))
-    else code = fail(io, `No drain has the ID ${JSON.stringify(id)}. It may have ended already.`)
+  const byId = new Map(all.map((each) => [each.ID, each]))
+  const wanted = new Set(ids)
+  const remaining = wanted.values()
+  async function stopRemaining(): Promise<void> {
+    for (const id of remaining) {
+      const known = byId.get(id)
+      if (await drains.stop(id)) io.out(listed(io, `Stopped drain ${id}${known ? ` of ${targetOf(known)}` : ''}`))
+      else code = fail(io, `No drain has the ID ${JSON.stringify(id)}. It may have ended already. ${PREFIX_HINT}`)
+    }
   }
-  const stopped = all.filter(({ ID }) => ids.includes(ID))
+  // A few drains are stopped in order, and many share the servers' disk writes.
+  await Promise.all(Array.from({ length: Math.min(Math.ceil(wanted.size / 10), STOPS_AT_ONCE) }, stopRemaining))
+  const stopped = all.filter(({ ID }) => wanted.has(ID))
   for (const other of all) {
-    if (stopped.includes(other) || !stopped.some((each) => overlap(each, other))) continue
+    if (wanted.has(other.ID) || !stopped.some((each) => overlap(each, other))) continue
     io.err(listed(io, `Warning: ${targetOf(other)} is still drained by drain ${other.ID}: ${other.Reason}`))
   }
   return code

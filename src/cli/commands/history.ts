@@ -162,7 +162,8 @@ const list = command({
     return withAgent(io, flags, 'Error listing the destinations', async (consul) => {
       const { Server, Destinations } = await consul.history.status({ stale: flags.stale })
       const rows = Destinations.map(({ Name, Format, LastDelivery, FailingSince, LastError }) => {
-        return [Name, Format, LastDelivery ?? '-', FailingSince ? `failing since ${FailingSince}: ${LastError}` : 'ok']
+        const calm = LastDelivery === null ? 'no delivery yet' : 'ok'
+        return [Name, Format, LastDelivery ?? '-', FailingSince ? `failing since ${FailingSince}: ${LastError}` : calm]
       })
       if (flags.format === 'json') printJson(io, Destinations)
       else if (rows.length === 0) io.err(listed(io, `The server ${Server} has no destinations.`))

@@ -1,4 +1,5 @@
 /** The events of commits, and what a token sees of them. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { aCheck, aRegistration, aService, makeCluster } from '../../../test/support/cluster.ts'
@@ -8,8 +9,11 @@ import { reportedOrigin, requestOrigin } from '../../model/catalog/origin.ts'
 import type { Command } from '../../model/command.ts'
 import { decodeCommand, encodeCommand } from '../../wire/raft/command.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
+import { makeAuthorizer, Permissions } from '../acl/permissions.ts'
+import { parseRules } from '../acl/rules.ts'
 import { eventsOf } from '../store/catalog/history-events.ts'
-import { eventSelector } from './selection.ts'
+import { sampleMeshRows } from '../store/testing/mesh-samples.ts'
+import { eventSelector, seesNoEvent } from './selection.ts'
 
 const ANY = { Node: '', ServiceName: '', ServiceID: '' }
 
@@ -58,4 +62,23 @@ test('an operator sees who asked for a removal, and which agent says so', () => 
   )
   const forged = reportedOrigin({ Cause: 'node-reaped', AccessorID: 'x'.repeat(999), Address: '' })
   assert.deepEqual([forged.Cause, forged.AccessorID.length], ['unknown', 64])
+})
+
+test('no file needs to be read for a token that may read no node', () => {
+  const isBlind = (rules: string) => seesNoEvent(makeAuthorizer(new Permissions(parseRules(rules)), 'deny', ''))
+  const rules = ['', 'key "a" { policy = "write" }', 'node "a" { policy = "read" }', 'service "a" { policy = "write" }']
+  assert.deepEqual(rules.map(isBlind), [true, true, false, false])
+})
+
+test('the secret of a token is hidden in an output, also on a server that has never resolved it', () => {
+  const { store, apply } = makeCluster()
+  const token = { ...sampleMeshRows()['acl-tokens'][0]!, Policies: null, Roles: null, AuthMethod: '', Hash: null }
+  const options = { CAS: false, AllowMissingLinks: false, ProhibitUnprivileged: false, FromReplication: false }
+  apply({ type: 'ACLTokenSet', body: { Tokens: [token], ...options } })
+  const events: StoredEvent[] = []
+  const context = { date: () => 1, redact: makeSecrets().redact }
+  store.onCommit((commit) => events.push(...store.read((txn) => eventsOf(commit, txn, context))))
+  const Check = aCheck({ Node: 'n', CheckID: 'c', Status: 'critical', Output: `${token.AccessorID} ${token.SecretID}` })
+  apply({ type: 'Register', body: { ...aRegistration({ Node: 'n' }), Check } })
+  assert.equal(events.at(-1)?.Output, `${token.AccessorID} hidden`)
 })

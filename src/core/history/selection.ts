@@ -2,6 +2,7 @@
 import { fold } from '../../base/text/text.ts'
 import type { HistoryRequest, StoredEvent } from '../../model/catalog/history.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
+import { readScope } from '../acl/read-scope.ts'
 import type { Field, Fields } from '../filter/fields.ts'
 import { importedAuthorizer } from '../methods/catalog/imported.ts'
 
@@ -18,6 +19,13 @@ export function filterRows(event: StoredEvent): object[] {
   const isPlanned = /^(drain|maintenance)-/.test(event.Type)
   const row = isPlanned ? { ...event, Status: '', Previous: '' } : event
   return [event.ServiceName, ...event.Services].map((name) => ({ ...row, ServiceName: name, Service: name }))
+}
+
+/** Whether no event can be visible to the token, as for an anonymous one under default deny. */
+export function seesNoEvent(authorizer: Authorizer): boolean {
+  const nodes = readScope(authorizer, 'node')
+  // A token that may write any service may read everything that is imported.
+  return nodes.kind === 'listed' && nodes.names.length === 0 && !authorizer.allowed('service', 'write-any', '')
 }
 
 type Selection = Pick<HistoryRequest, 'Node' | 'ServiceName' | 'ServiceID' | 'PeerName'>

@@ -51,7 +51,7 @@ test('a drain is offered, started, explained and stopped', async () => {
   assert.match(await cli('status'), /^0 .*Services +none failing.*Drains +drained: web on a\n/s)
   assert.match(await explain('web.service.consul'), /is drained: 1\n +web on a.*; Drained by ann until \S+: disk/)
   assert.match(await cli('doctor'), new RegExp(`ADVICE +web on a is drained.*consul drain stop ${id}`, 's'))
-  await cli('drain start -node=a -reason=reboot -force')
+  await cli('drain start -node=a -reason=reboot -force -for=2d')
   assert.match(await cli(`drain stop ${id.slice(0, 8)}`), /^0 Stopped drain \S+ of web on a\nWarning: node a is still/)
   assert.match(await cli('drain stop -node=a'), /^0 Stopped drain \S+ of node a\n$/)
   assert.equal((await consul.health.service('web', { passing: true })).value.length, 2)

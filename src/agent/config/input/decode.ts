@@ -108,6 +108,12 @@ function decode(state: DecodeState, raw: unknown, shape: Shape, path: string, in
     const parts = raw.map((part) => decodeStruct(state, part, shape, path, inside))
     return parts.reduce((merged, part) => mergeSettings(merged, part, shape))
   }
+  // So do its labelled blocks, such as `notify "a" {} notify "b" {}`.
+  if (path.startsWith(`${OWN_BLOCK}.`) && shape.kind === 'map' && Array.isArray(raw) && raw.every(isMap)) {
+    return Object.fromEntries(
+      raw.flatMap((part) => Object.entries(decode(state, part, shape, path, inside) as Settings)),
+    )
+  }
   if (!isMap(raw)) {
     state.typeErrors.push(`'${path}' expected a map, got '${goKind(raw)}'${secondBlock(raw, path)}`)
     return undefined

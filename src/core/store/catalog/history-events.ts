@@ -2,6 +2,7 @@
  * Derives the events of the history from a commit (docs/internals/history.md). Their number and order depend only on
  * the commit, so an event has the same ID on every server and after every replay of the log.
  */
+import { withoutSecretIds } from '../../../base/logging/secrets.ts'
 import { joinHostPort } from '../../../base/net/host-port.ts'
 import type { WallMs } from '../../../base/text/units.ts'
 import type { Node, ServiceRow } from '../../../model/catalog/catalog.ts'
@@ -12,6 +13,7 @@ import { type EventType, NO_EVENT, type StoredEvent } from '../../../model/catal
 import type { Cause } from '../../../model/catalog/origin.ts'
 import { DRAIN_PREFIX, type SystemMetadata } from '../../../model/cluster/system-metadata.ts'
 import { tokenByAccessor } from '../acl/acl.ts'
+import { tokenBySecret } from '../acl/acl-reads.ts'
 import type { Change, ReadTxn, TableName } from '../engine/rows.ts'
 import { checkKey, fold, nodeKey, nodePrefix, serviceKey } from '../engine/tables.ts'
 import { catalogOf } from '../peering/imported.ts'
@@ -261,7 +263,9 @@ class Derivation {
   /** Redacts before it cuts, so that no half of a secret remains. */
   #text(text: string, charsMax: number): string {
     if (text === '') return text
-    const redacted = this.#context.redact(text.slice(0, 2 * charsMax))
+    // The store has every token, whereas a follower's process may have seen none.
+    const isToken = (id: string) => tokenBySecret(this.#txn, id) !== undefined
+    const redacted = this.#context.redact(withoutSecretIds(text.slice(0, 2 * charsMax), isToken))
     // Copies the characters, because a slice would keep the whole text in memory.
     return text.length <= charsMax ? redacted : redacted.slice(0, charsMax).toWellFormed().split('').join('')
   }

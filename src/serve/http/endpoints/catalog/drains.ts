@@ -1,4 +1,6 @@
 /** `/v1/drains`: takes instances and nodes out of service through any agent. Consul does not have it. */
+import { NANOS_PER_MS } from '../../../../base/text/units.ts'
+import { parseAge } from '../../../../base/time/age.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import {
   type Drain,
@@ -16,9 +18,13 @@ import { callRpc } from '../../framework/read.ts'
 
 const NAMED_MAX = 10
 const TEXTS = { Node: text, ServiceName: text, ServiceID: text, Tag: text, Reason: text, Author: text }
+const durationOrDays: typeof duration = (value, at) => {
+  const ms = typeof value === 'string' && value.endsWith('d') ? parseAge(value) : undefined
+  return ms === undefined ? duration(value, at) : ms * NANOS_PER_MS
+}
 /** Unknown fields are refused, since a misspelled one would widen the selection. */
 const drainOrder = struct<DrainOrder>(
-  { ...TEXTS, Duration: duration, Force: bool, DryRun: bool },
+  { ...TEXTS, Duration: durationOrDays, Force: bool, DryRun: bool },
   { type: 'DrainRequest' },
 )
 
