@@ -300,15 +300,16 @@ suite('catalog pages', { skip, timeout: 600_000 }, () => {
     assert.deepEqual(errors, [])
   })
 
-  test('after a restart, the server gives a bound and does not pass the replay off as the failure', async () => {
-    const restartedAt = new Date().toISOString()
-    await go('overview')
-    await ui.servers[0]!.restart('SIGKILL')
-    await item('Failing services', 'payments').getByText('or earlier').waitFor()
-    const { Failing, Changes } = await ui.must<HealthHistory<string>>('GET', `${HISTORY}?service=payments`)
+  test('after a restart, the server still knows since when a check has been failing', async () => {
+    const read = () => ui.must<HealthHistory<string>>('GET', `${HISTORY}?service=payments`)
+    const { Failing } = await read()
     assert.deepEqual(
-      [Failing.map(({ Time, Exact }) => [Time > restartedAt, Exact]), Changes],
-      [Array(2).fill([true, false]), []],
+      Failing.map(({ Exact }) => Exact),
+      [true, true],
     )
+    await ui.servers[0]!.restart('SIGKILL')
+    await go('overview')
+    await item('Failing services', 'payments').waitFor()
+    assert.deepEqual((await read()).Failing, Failing)
   })
 })

@@ -76,10 +76,10 @@ suite('a server with read workers', { timeout: 180_000 }, () => {
       '?stale&max_stale=1s',
       '?%63ached',
     ]
-    // The agent cache reports a hit only the second time.
+    // The agent cache reports a hit only the second time, and the last contact of a cached result is its age.
     const comparable = ({ status, headers: { date, age, 'x-cache': cache, ...headers }, body }: Response) => ({
       status,
-      headers,
+      headers: cache === undefined ? headers : { ...headers, 'x-consul-lastcontact': undefined },
       body,
     })
     const connection = server.connection()
