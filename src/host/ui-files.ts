@@ -36,8 +36,6 @@ const COMPRESSIBLE = /^(text|application)\/|svg/
 /** Maximum total size of a UI directory. */
 const BYTES_MAX = 256 << 20
 
-const gzipAsync = promisify(gzip)
-
 /**
  * @param folder a custom UI directory; "" for the built-in UI
  * @returns undefined if there is no UI
@@ -49,7 +47,7 @@ export async function readUiFiles(folder: string): Promise<UiFiles | undefined> 
   if (texts === undefined || texts.size === 0) return undefined
   const files = [...texts].map(async ([path, bytes]) => {
     const type = TYPES[extname(path).toLowerCase()] ?? 'application/octet-stream'
-    const gzipped = COMPRESSIBLE.test(type) ? await gzipAsync(bytes, { level: 9 }) : undefined
+    const gzipped = COMPRESSIBLE.test(type) ? await promisify(gzip)(bytes, { level: 9 }) : undefined
     return [path, gzipped === undefined ? { type, bytes } : { type, bytes, gzipped }] as const
   })
   return new Map(await Promise.all(files))

@@ -3,10 +3,11 @@
  * Go's rules (docs/internals/msgpack.md). The writer writes every field, sorted by name. The reader accepts any order,
  * skips unknown keys, gives missing and nil fields the zero value, and keeps the last of duplicate keys.
  *
- * Order, header and key bytes are computed once, at module load. Absent properties (`undefined`) are written as zero,
+ * Order, header and key bytes are computed once, on first use. Absent properties (`undefined`) are written as zero,
  * so optional model fields need no special handling.
  */
 import { declareShape } from '../base/data/fast-shape.ts'
+import { lazy } from '../base/lazy.ts'
 import type { WithOthers } from '../model/fields.ts'
 import { Encoded, type Reader, setEntry, Writer } from './msgpack/msgpack.ts'
 import { compileStruct, type Row, type StructCode } from './struct-compiler.ts'
@@ -309,37 +310,19 @@ export function openStruct<T extends object>(fields: Fields<Omit<T, keyof WithOt
 export const COMPILE_AFTER_USES = 500
 
 function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T> {
-  const all: Slot[] = Object.entries<Codec<unknown>>(fields as Record<string, Codec<unknown>>)
-    .map(([name, codec]) => ({ name, key: keyOf(name), codec }))
-    .sort((a, b) => (a.name < b.name ? -1 : 1))
-  const slots = all.filter(({ codec }) => !codec.sparse)
-  const sparseSlots = all.filter(({ codec }) => codec.sparse)
-  const sparseByName = new Map(sparseSlots.map((slot) => [slot.name, slot]))
-  const count = slots.length
-  const names = slots.map(({ name }) => name)
-  const positions = new Map(slots.map((slot, position) => [slot.name, position]))
-  const weight = slots.reduce((sum, slot) => sum + 1 + slot.codec.fields, 0)
-
-  let uses = 0
-  let code: StructCode = {
-    writeFields(w, from, extraCount) {
-      countUse()
-      writeFields(w, from, extraCount)
-    },
-    readFields(r, pairs) {
-      countUse()
-      declareShape(names)
-      return readRest(r, pairs, {}, 0)
-    },
-  }
-
-  function countUse(): void {
-    if (++uses !== COMPILE_AFTER_USES) return
-    declareShape(names)
-    code = compileStruct(slots, sparseSlots, readRest) ?? code
-  }
+  const codecs = fields as FieldCodecs
+  let weight = 0
+  for (const name in codecs) if (!codecs[name]!.sparse) weight += 1 + codecs[name]!.fields
+  let compiled: StructCode | undefined
+  // Most structs are never used at all.
+  const interpreter = lazy(() =>
+    interpretStruct(codecs, open, (code) => {
+      compiled = code
+    }),
+  )
 
   function write(w: Writer, value: T | undefined): void {
+    const code = compiled ?? interpreter()
     const from = (value ?? {}) as Row
     const others = open ? (from.others as Row | undefined) : undefined
     if (others === undefined) return code.writeFields(w, from, 0)
@@ -350,7 +333,65 @@ function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T
     }
   }
 
+  function read(r: Reader): T {
+    const pairs = r.mapHeader()
+    r.charge(weight)
+    return (compiled ?? interpreter()).readFields(r, pairs) as T
+  }
+
+  return { write, read, zero: () => interpreter().fill({}) as T, fields: weight, shape: new StructShape(codecs) }
+}
+
+type FieldCodecs = Record<string, Codec<unknown>>
+
+const sortedByName = (codecs: FieldCodecs) => Object.entries(codecs).sort(([a], [b]) => (a < b ? -1 : 1))
+
+/** Only the OpenAPI description reads the fields. */
+class StructShape {
+  readonly kind = 'struct'
+  readonly #codecs: FieldCodecs
+
+  constructor(codecs: FieldCodecs) {
+    this.#codecs = codecs
+  }
+
+  get fields(): Record<string, FieldShape> {
+    const markSparse = (shape: Shape): FieldShape =>
+      shape.kind === 'struct' ? { kind: 'struct', fields: shape.fields, sparse: true } : { ...shape, sparse: true }
+    return Object.fromEntries(
+      sortedByName(this.#codecs).map(([name, { shape, sparse }]) => [name, sparse ? markSparse(shape) : shape]),
+    )
+  }
+}
+
+interface Interpreter extends StructCode {
+  /** Gives the missing fields their zero values. */
+  fill(out: Row): Row
+}
+
+/** @param onCompiled gets the generated code that takes over, if there can be any */
+function interpretStruct(
+  codecs: FieldCodecs,
+  open: boolean,
+  onCompiled: (code: StructCode | undefined) => void,
+): Interpreter {
+  const all = sortedByName(codecs).map(([name, codec]): Slot => ({ name, key: keyOf(name), codec }))
+  const slots = all.filter(({ codec }) => !codec.sparse)
+  const sparseSlots = all.filter(({ codec }) => codec.sparse)
+  const sparseByName = new Map(sparseSlots.map((slot) => [slot.name, slot]))
+  const count = slots.length
+  const names = slots.map(({ name }) => name)
+  const positions = new Map(slots.map((slot, position) => [slot.name, position]))
+  let uses = 0
+
+  function countUse(): void {
+    if (++uses !== COMPILE_AFTER_USES) return
+    declareShape(names)
+    onCompiled(compileStruct(slots, sparseSlots, readRest))
+  }
+
   function writeFields(w: Writer, from: Row, extraCount: number): void {
+    countUse()
     let sparseCount = 0
     for (const { name } of sparseSlots) if (from[name] !== undefined) sparseCount += 1
     w.mapHeader(count + sparseCount + extraCount)
@@ -368,10 +409,10 @@ function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T
     }
   }
 
-  function read(r: Reader): T {
-    const pairs = r.mapHeader()
-    r.charge(weight)
-    return code.readFields(r, pairs) as T
+  function readFields(r: Reader, pairs: number): Row {
+    countUse()
+    declareShape(names)
+    return readRest(r, pairs, {}, 0)
   }
 
   /** @param pairs -1 for nil */
@@ -415,13 +456,7 @@ function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T
     return out
   }
 
-  const shape: Shape = {
-    kind: 'struct',
-    fields: Object.fromEntries(
-      all.map(({ name, codec: { shape, sparse } }) => [name, sparse ? { ...shape, sparse } : shape]),
-    ),
-  }
-  return { write, read, zero: () => fill({}) as T, fields: weight, shape }
+  return { writeFields, readFields, fill }
 }
 
 /** The fields of structs that Consul embeds in many others. */

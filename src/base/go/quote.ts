@@ -14,8 +14,11 @@ const ESCAPES: Record<string, string> = {
 }
 /** Fast path: printable ASCII without quotes or backslashes needs no escaping. */
 const PLAIN = /^[ !#-[\]-~]*$/
-/** Approximates Go's strconv.IsPrint: letters, marks, numbers, punctuation, symbols and the ASCII space. */
-const PRINTABLE = /^[\p{L}\p{M}\p{N}\p{P}\p{S} ]$/u
+/**
+ * Approximates Go's strconv.IsPrint: letters, marks, numbers, punctuation, symbols and the ASCII space. The expression is
+ * built on first use, because that takes a millisecond, and every command loads this module.
+ */
+const isPrintable = (char: string) => /^[\p{L}\p{M}\p{N}\p{P}\p{S} ]$/u.test(char)
 
 /** Escaping takes up to ten characters for one, and about 50 ns. */
 export const QUOTED_CHARS_MAX = 16 << 10
@@ -25,7 +28,7 @@ export function quoteGo(text: string): string {
   if (text.length > QUOTED_CHARS_MAX) return `${quoteGo(text.slice(0, QUOTED_CHARS_MAX))}...`
   if (PLAIN.test(text)) return `"${text}"`
   let out = ''
-  for (const char of text) out += ESCAPES[char] ?? (PRINTABLE.test(char) ? char : escaped(char.codePointAt(0)!))
+  for (const char of text) out += ESCAPES[char] ?? (isPrintable(char) ? char : escaped(char.codePointAt(0)!))
   return `"${out}"`
 }
 

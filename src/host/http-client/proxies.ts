@@ -3,6 +3,7 @@
  * Requests to localhost are never proxied. Source: golang.org/x/net/http/httpproxy.
  */
 import { BlockList, isIP } from 'node:net'
+import { lazy } from '../../base/lazy.ts'
 import { joinHostPort } from '../../base/net/host-port.ts'
 import { type HttpUrl, hostAndPort, parseUrl } from './url.ts'
 
@@ -56,12 +57,15 @@ function parseProxy(text: string): HttpUrl | undefined {
   return undefined
 }
 
-const LOOPBACK = new BlockList()
-LOOPBACK.addSubnet('127.0.0.0', 8)
-LOOPBACK.addAddress('::1', 'ipv6')
+const loopback = lazy(() => {
+  const list = new BlockList()
+  list.addSubnet('127.0.0.0', 8)
+  list.addAddress('::1', 'ipv6')
+  return list
+})
 
 function isLoopback(name: string): boolean {
-  return name === '' || name === 'localhost' || contains(LOOPBACK, name)
+  return name === '' || name === 'localhost' || contains(loopback(), name)
 }
 
 function contains(list: BlockList, address: string): boolean {

@@ -24,7 +24,6 @@ const IDLE_MS = 30 * 60_000
 /** V8's pseudo-function for idle time. */
 const IDLE = '(idle)'
 
-const gzipAsync = promisify(gzip)
 const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 export function openProfiler(): Profiler {
@@ -149,7 +148,7 @@ async function encodeGzipped(profile: Profile): Promise<Uint8Array> {
   const encoding = encodePprof(profile)
   for (;;) {
     const { done, value } = encoding.next()
-    if (done) return gzipAsync(value)
+    if (done) return promisify(gzip)(value)
     await nextTick()
   }
 }

@@ -104,18 +104,24 @@ function reasonOf(error: Error & { reason?: string; code?: string }): Error {
  * Node.js destroys a socket as soon as its handshake fails. The alert may still be queued behind the previous write, whose
  * completion Node.js handles just before the next immediates. Without the alert, the client cannot tell why it was refused.
  */
-class ServerSocket extends TLSSocket {
-  override _destroy(error: Error | null, done: (error?: Error | null) => void): void {
-    if (error !== null && 'library' in error) setImmediate(() => super._destroy(error, done))
-    else super._destroy(error, done)
+function defineServerSocket(): typeof TLSSocket {
+  return class ServerSocket extends TLSSocket {
+    override _destroy(error: Error | null, done: (error?: Error | null) => void): void {
+      if (error !== null && 'library' in error) setImmediate(() => super._destroy(error, done))
+      else super._destroy(error, done)
+    }
   }
 }
+
+/** Defined on first use, so that an agent without TLS never loads `node:tls`. */
+let ServerSocket: typeof TLSSocket | undefined
 
 /**
  * Creates a server-side `TLSSocket` and initializes it as `tls.Server` would, using Node internals because there is no
  * public API for that.
  */
 function serverSocket(plain: Socket, options: ConstructorParameters<typeof TLSSocket>[1]): TLSSocket {
+  ServerSocket ??= defineServerSocket()
   const socket = new ServerSocket(plain, { ...options, isServer: true })
   const internals = socket as unknown as { _releaseControl?(): void }
   // Emit errors as 'error' events. Until then, only a failed handshake closes the socket, and later errors are silent.

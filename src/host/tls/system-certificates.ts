@@ -5,7 +5,6 @@
 
 import { readdir, readFile } from 'node:fs/promises'
 import { delimiter, join } from 'node:path'
-import tls from 'node:tls'
 import { certificateBlocks } from '../../base/text/pem.ts'
 import { isOutOfDescriptors } from '../process/descriptors.ts'
 import { isMac, isWindows } from '../process/platform/os.ts'
@@ -35,7 +34,7 @@ export async function systemCertificates(
 ): Promise<string[]> {
   if (hasSystemStore && !env.SSL_CERT_FILE && !env.SSL_CERT_DIR) {
     // Node reads only what was added to the keychain, and Windows downloads public roots when it first needs them.
-    return [...new Set([...(tls.getCACertificates?.('system') ?? []), ...nodeCertificates()])]
+    return [...new Set([...(tls().getCACertificates?.('system') ?? []), ...nodeCertificates()])]
   }
   const files = env.SSL_CERT_FILE ? [env.SSL_CERT_FILE] : FILES
   const folders = env.SSL_CERT_DIR ? env.SSL_CERT_DIR.split(delimiter) : FOLDERS
@@ -47,9 +46,12 @@ export async function systemCertificates(
   return [...found]
 }
 
+/** Not an `import`: older versions lack an export, and an agent without TLS should not load the module. */
+const tls = () => process.getBuiltinModule('node:tls')
+
 /** Node's public roots. `getCACertificates` includes NODE_EXTRA_CA_CERTS, but Node before 22.15 lacks it. */
 export function nodeCertificates(): readonly string[] {
-  return tls.getCACertificates?.('default') ?? tls.rootCertificates
+  return tls().getCACertificates?.('default') ?? tls().rootCertificates
 }
 
 /** @returns false if the file cannot be read */

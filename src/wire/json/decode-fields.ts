@@ -1,4 +1,5 @@
 /** Strict JSON decoders (decode.ts) derived from field tables (model/fields.ts). */
+import { lazy } from '../../base/lazy.ts'
 import {
   type Field,
   type FieldTable,
@@ -46,6 +47,11 @@ export interface DecoderOptions<F> extends FieldDecoding<F>, Partial<StructOptio
 
 /** Decodes a complete struct: fields that the JSON lacks have their zero value. The Go type defaults to `structs.NAME`. */
 export function decoderOf<F extends FieldTable, T>(shape: Struct<F, T>, options: DecoderOptions<F> = {}): Decode<T> {
+  const decoder = lazy(() => makeDecoder(shape, options))
+  return (value, at) => decoder()(value, at)
+}
+
+function makeDecoder<F extends FieldTable, T>(shape: Struct<F, T>, options: DecoderOptions<F>): Decode<T> {
   const { decoders, build } = decodingOf(shape.fields, options)
   const decode = struct<Row>({ ...decoders, ...options.ignored }, { type: goTypeOf(shape), ...options })
   const respelled = Object.entries(shape.fields).filter(([, field]) => field.jsonSpelling !== undefined)

@@ -5,6 +5,7 @@
  */
 import { BlockList, isIP } from 'node:net'
 import { quoteGo } from '../../../base/go/flags.ts'
+import { lazy } from '../../../base/lazy.ts'
 import { attribute, type Interface, TemplateError, withMath } from './sockaddr-values.ts'
 
 export type { Interface } from './sockaddr-values.ts'
@@ -190,11 +191,11 @@ function selector(what: string, value: string): (one: Interface) => boolean {
   }
 }
 
-function withinAny(lists: readonly BlockList[]): (one: Interface) => boolean {
+function withinAny(lists: readonly Networks[]): (one: Interface) => boolean {
   return (one) => lists.some((list) => list.check(one.address, familyOf(one)))
 }
 
-function networksOfRfc(rfc: string): BlockList {
+function networksOfRfc(rfc: string): Networks {
   const list = RFCS[rfc]
   if (list === undefined) throw new TemplateError(`unknown RFC ${rfc}: must be one of ${Object.keys(RFCS).join(', ')}`)
   return list
@@ -337,13 +338,20 @@ function isPublic(one: Interface): boolean {
   return !one.internal && !NOT_PUBLIC.check(one.address, familyOf(one))
 }
 
-function listOf(...subnets: string[]): BlockList {
-  const list = new BlockList()
-  for (const subnet of subnets) {
-    const [network, bits] = subnet.split('/')
-    list.addSubnet(network!, Number(bits), network!.includes(':') ? 'ipv6' : 'ipv4')
-  }
-  return list
+interface Networks {
+  check(address: string, family: 'ipv4' | 'ipv6'): boolean
+}
+
+function listOf(...subnets: string[]): Networks {
+  const blockList = lazy(() => {
+    const list = new BlockList()
+    for (const subnet of subnets) {
+      const [network, bits] = subnet.split('/')
+      list.addSubnet(network!, Number(bits), network!.includes(':') ? 'ipv6' : 'ipv4')
+    }
+    return list
+  })
+  return { check: (address, family) => blockList().check(address, family) }
 }
 
 const RFC1918 = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16'] as const
@@ -388,7 +396,7 @@ export const NOT_PUBLIC = listOf(
   '2001:db8::/32',
 )
 
-const RFCS: Record<string, BlockList> = {
+const RFCS: Record<string, Networks> = {
   '1918': listOf(...RFC1918),
   '3927': listOf('169.254.0.0/16'),
   '4193': listOf('fc00::/7'),

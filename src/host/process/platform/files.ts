@@ -3,7 +3,7 @@
  * virus scanners and indexers briefly are on any new file. So these operations are retried.
  */
 import { constants, type RmOptions } from 'node:fs'
-import * as fs from 'node:fs/promises'
+import { open, rename as renameOnce, rm as rmOnce } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
 import { codeOf } from '../../../base/errno.ts'
 import { isWindows } from './os.ts'
@@ -29,9 +29,9 @@ export async function retryWhileInUse(
   return operation()
 }
 
-export const rename = (from: string, to: string) => retryWhileInUse(() => fs.rename(from, to))
+export const rename = (from: string, to: string) => retryWhileInUse(() => renameOnce(from, to))
 
-export const rm = (path: string, options: RmOptions) => retryWhileInUse(() => fs.rm(path, options))
+export const rm = (path: string, options: RmOptions) => retryWhileInUse(() => rmOnce(path, options))
 
 /** Fsyncs a directory, making its added and removed entries durable. */
 export async function syncFolder(path: string): Promise<void> {
@@ -41,7 +41,7 @@ export async function syncFolder(path: string): Promise<void> {
 }
 
 async function syncFile(path: string, flags: number): Promise<void> {
-  const file = await fs.open(path, flags)
+  const file = await open(path, flags)
   try {
     await file.sync()
   } finally {

@@ -1,4 +1,5 @@
 /** Derives weakly typed decoders (weak-decode.ts) from field tables (model/fields.ts). */
+import { lazy } from '../../../base/lazy.ts'
 import { bytesFromText } from '../../../base/text/text.ts'
 import { isInUse } from '../../../model/config-entries/later-uses.ts'
 import { type Field, hclName, type Infer, type ScalarKind } from '../../../model/fields.ts'
@@ -71,11 +72,14 @@ function anyWeakOf(field: Field, overrides: Readonly<Record<string, Weak<unknown
     case 'pointer':
       return weakOptional(anyWeakOf(field.of))
     case 'struct': {
-      // Fields that are neither on the wire nor in JSON cannot be set by users.
-      const fields = Object.entries(field.fields).filter(([, { skipWire, skipJson }]) => !(skipWire && skipJson))
-      const readers = fields.map(([name, each]) => [name, overrides[name] ?? memberOf(each)])
-      const aliases = fields.map(([name, each]) => [hclName(name, each), name])
-      return weakStruct(Object.fromEntries(readers), Object.fromEntries(aliases))
+      const reader = lazy(() => {
+        // Fields that are neither on the wire nor in JSON cannot be set by users.
+        const fields = Object.entries(field.fields).filter(([, { skipWire, skipJson }]) => !(skipWire && skipJson))
+        const readers = fields.map(([name, each]) => [name, overrides[name] ?? memberOf(each)])
+        const aliases = fields.map(([name, each]) => [hclName(name, each), name])
+        return weakStruct(Object.fromEntries(readers), Object.fromEntries(aliases))
+      })
+      return (value, at, found) => reader()(value, at, found)
     }
     default:
       return SCALARS[field.kind]
