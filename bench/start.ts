@@ -1,80 +1,126 @@
 /**
- * `npm run bench -- --only start`: measures the run time of short commands, and an agent's time until a leader
- * responds. Each of our distribution forms alternates with Consul, and the result is the median of the pairs' ratios.
+ * `npm run bench -- --only start`: measures the run time of short commands, and the start of an agent. Each of our
+ * distribution forms, and a minimal Node.js program, alternates with Consul. A ratio is the median of the pairs' ratios.
  */
 import { execFileSync, spawn } from 'node:child_process'
+import { readdirSync, readFileSync } from 'node:fs'
+import { connect } from 'node:net'
 import { resolve } from 'node:path'
-import { performance } from 'node:perf_hooks'
+import { launchAgent } from '../test/support/launch.ts'
+import { freePorts, portFlags } from '../test/support/ports.ts'
 import { median } from './load.ts'
 import { hasGrpcTls, stageExecutable, startAgent, type TargetName } from './targets.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
-/** Runs of a short command per requested pair, because single runs vary a lot. */
+/** Runs per requested pair, because single runs vary a lot. */
 const RUNS = 5
 const COMMANDS = ['version', 'kv get greeting']
-const AGENT = 'agent -dev, until a leader answers'
+const POLLING = { pollMs: 2 }
 
-async function timed(command: string, words: string, address: string): Promise<number> {
+/** The command line before the command's name. */
+type Program = [string, ...string[]]
+/** Milliseconds, by the label of their row. */
+type Times = Record<string, number>
+
+async function timeCommand([binary, ...args]: Program, words: string, address: string): Promise<Times> {
   const startedAt = performance.now()
-  const child = spawn(command, words.split(' '), {
+  const child = spawn(binary, [...args, ...words.split(' ')], {
     stdio: 'ignore',
     env: { ...process.env, CONSUL_HTTP_ADDR: address },
   })
   const code = await new Promise((done) => child.once('exit', done))
-  if (code !== 0) throw new Error(`${command} ${words} exited with ${code}`)
-  return performance.now() - startedAt
+  if (code !== 0) throw new Error(`${binary} ${words} exited with ${code}`)
+  return { [words]: performance.now() - startedAt }
 }
 
-async function untilReady(name: TargetName, command: string): Promise<number> {
-  const agent = await startAgent(name, command, [
-    '-dev',
-    '-node=bench',
-    ...(name === 'consul' && hasGrpcTls(command) ? ['-hcl=ports { grpc_tls = -1 }'] : []),
-  ])
-  await agent.stop()
-  return agent.startMs
+async function timeStart(program: Program, flags: string[]): Promise<Times> {
+  const ports = await freePorts()
+  const startedAt = performance.now()
+  const agent = launchAgent(program, ['-dev', '-node=bench', '-grpc-port=-1', ...portFlags(ports), ...flags])
+  try {
+    await agent.until('HTTP', () => succeeds(ports.http, 'GET /v1/status/leader'), POLLING)
+    const httpMs = performance.now() - startedAt
+    const cpuMs = cpuMsOfThreads(agent.child.pid!)
+    await agent.until('a write', () => succeeds(ports.http, 'PUT /v1/kv/first'), POLLING)
+    return {
+      'agent -dev, until HTTP answers': httpMs,
+      'agent -dev, CPU time until then': cpuMs,
+      'agent -dev, until its first write': performance.now() - startedAt,
+    }
+  } finally {
+    await agent.kill()
+  }
 }
 
-/** @returns Consul's median, ours, and the median of the ratios */
-async function alternate(count: number, theirs: () => Promise<number>, ours: () => Promise<number>): Promise<number[]> {
+/** Uses a bare socket, so that polling takes little CPU time from the agent. */
+function succeeds(port: number, request: string): Promise<boolean> {
+  const socket = connect(port, '127.0.0.1', () => socket.write(`${request} HTTP/1.0\r\nContent-Length: 0\r\n\r\n`))
+  return new Promise((done) => {
+    socket.once('data', (response) => done(response.includes(' 200 OK')))
+    socket.on('error', () => {}).once('close', () => done(false))
+  })
+}
+
+/** The scheduler counts nanoseconds, whereas /proc/PID/stat has only hundredths of a second. */
+function cpuMsOfThreads(pid: number): number {
+  const nanosOf = (thread: string) => Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8'), 10)
+  return readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + nanosOf(thread), 0) / 1e6
+}
+
+function printRow(label: string, theirs: string, ours: string, ratio: string): void {
+  console.log(`${label.padEnd(56)}${theirs.padStart(10)}${ours.padStart(11)}${ratio.padStart(8)}`)
+}
+
+async function compare(form: string, count: number, theirs: () => Promise<Times>, ours: () => Promise<Times>) {
   // Warm the page cache first.
   await theirs()
-  await ours()
-  const pairs: [number, number][] = []
+  const labels = Object.keys(await ours())
+  const pairs: { theirs: Times; ours: Times }[] = []
   for (let i = 0; i < count; i++) {
-    if (i % 2 === 0) pairs.push([await theirs(), await ours()])
-    else {
-      const ourTime = await ours()
-      pairs.push([await theirs(), ourTime])
-    }
+    pairs.push(
+      i % 2 === 0 ? { theirs: await theirs(), ours: await ours() } : { ours: await ours(), theirs: await theirs() },
+    )
   }
-  return [median(pairs.map(([a]) => a)), median(pairs.map(([, b]) => b)), median(pairs.map(([a, b]) => b / a))]
+  for (const label of labels) {
+    const timeOf = (side: 'theirs' | 'ours') => `${median(pairs.map((pair) => pair[side][label]!)).toFixed(0)} ms`
+    const ratio = median(pairs.map((pair) => pair.ours[label]! / pair.theirs[label]!))
+    printRow(`${form}: ${label}`, timeOf('theirs'), timeOf('ours'), ratio.toFixed(2))
+  }
 }
 
 export async function benchStart(commands: Record<TargetName, string>, { pairs }: { pairs: string }): Promise<void> {
   // Build the checkout as `npm ci` does.
   execFileSync('npm', ['run', 'prepare'], { cwd: ROOT, stdio: ['ignore', 'ignore', 'inherit'] })
-  const forms = {
-    'single executable': stageExecutable(),
-    'npm package': commands.proconsul,
-    checkout: resolve(ROOT, 'bin/consul'),
+  const forms: Record<string, Program> = {
+    'single executable': [stageExecutable()],
+    'npm package': [commands.proconsul],
+    checkout: [resolve(ROOT, 'bin/consul')],
+    floor: [process.execPath, resolve(ROOT, 'bench/start-floor.cjs')],
   }
-  console.log(`\n${'start'.padEnd(56)}${'Consul'.padStart(10)}${'Proconsul'.padStart(11)}${'ratio'.padStart(8)}`)
+  const consul: Program = [commands.consul]
+  const noGrpcTls = ['-hcl=ports { grpc_tls = -1 }']
+  const consulFlags = hasGrpcTls(commands.consul) ? noGrpcTls : []
+  const count = Number(pairs) * RUNS
+  printRow('start', 'Consul', 'Proconsul', 'ratio')
+  // This agent also fills the user's code cache, from which the npm package starts.
   const agent = await startAgent('proconsul', commands.proconsul, ['-dev', '-node=bench'])
-  const address = agent.http
   try {
-    await fetch(`${address}/v1/kv/greeting`, { method: 'PUT', body: 'hello' })
-    for (const [form, command] of Object.entries(forms)) {
-      const show = (what: string, [theirs, ours, ratio]: number[]) =>
-        console.log(
-          `${`${form}: ${what}`.padEnd(56)}${`${theirs!.toFixed(0)} ms`.padStart(10)}${`${ours!.toFixed(0)} ms`.padStart(11)}${ratio!.toFixed(2).padStart(8)}`,
-        )
+    await fetch(`${agent.http}/v1/kv/greeting`, { method: 'PUT', body: 'hello' })
+    for (const [form, program] of Object.entries(forms)) {
       for (const words of COMMANDS) {
-        const run = (program: string) => () => timed(program, words, address)
-        show(words, await alternate(Number(pairs) * RUNS, run(commands.consul), run(command)))
+        await compare(
+          form,
+          count,
+          () => timeCommand(consul, words, agent.http),
+          () => timeCommand(program, words, agent.http),
+        )
       }
-      const start = (name: TargetName, program: string) => () => untilReady(name, program)
-      show(AGENT, await alternate(Number(pairs), start('consul', commands.consul), start('proconsul', command)))
+      await compare(
+        form,
+        count,
+        () => timeStart(consul, consulFlags),
+        () => timeStart(program, noGrpcTls),
+      )
     }
   } finally {
     await agent.stop()
