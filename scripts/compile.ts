@@ -1,20 +1,20 @@
 /**
- * Writes a V8 code cache next to each CLI bundle (command.ts) after a warm-up: an agent on 127.0.0.1 and a few commands
- * against it. Functions that the warm-up does not call are compiled on first use.
+ * Writes the V8 code caches of the command's chunks (command.ts) after a warm-up: an agent on 127.0.0.1 and a few
+ * commands against it. Functions that the warm-up does not call are compiled on first use.
  *
- *   node FLAGS compile.ts FOLDER
+ *   node FLAGS compile.ts FOLDER BUILD
  */
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
-import { seededRandom } from '../src/base/random.ts'
+import { Script } from 'node:vm'
 import type { WallMs } from '../src/base/text/units.ts'
-import { type BundleName, codeCacheFile, makeBundleLoader, START } from '../src/cli/bundles.ts'
+import { makeLoader } from '../src/cli/built/loader.ts'
+import { chunksFile, codeCacheFile, START, sourcesMember } from '../src/cli/built/names.ts'
+import { encodePack, packOnDisk } from '../src/cli/built/pack.ts'
 import type { Io } from '../src/cli/command.ts'
 import type * as main from '../src/cli/main.ts'
-import type * as aws from '../src/host/aws/aws-client.ts'
-import type { AwsDeps } from '../src/host/aws/types.ts'
 import type { RootOptions } from '../src/host/x509/mesh.ts'
 import { PROGRAM } from '../src/host/x509/program.ts'
 import { freePorts } from './free-ports.ts'
@@ -24,13 +24,22 @@ const DAY_MS = 86_400_000
 
 const folder = resolve(process.argv[2]!)
 const start = join(folder, START)
-const scripts = new Map<BundleName, { createCachedData(): Uint8Array }>()
-const load = makeBundleLoader(
-  start,
-  (name) => ({ source: readFileSync(join(folder, `${name}.cjs`)).toString('latin1') }),
-  createRequire(start),
-  (name, script) => scripts.set(name, script),
-)
+const build = process.argv[3]!
+const chunks = packOnDisk(join(folder, chunksFile(build)))
+const scripts = new Map<string, Script>()
+
+/** Each loader evaluates its own copy of the modules, as a new process would. */
+const newLoader = () =>
+  makeLoader({
+    filename: start,
+    chunks,
+    cache: {
+      read: () => undefined,
+      onCompiled: (chunk, script) => void scripts.set(chunk, scripts.get(chunk) ?? script),
+      close() {},
+    },
+    require: createRequire(start),
+  })
 
 const output: string[] = []
 const io: Io = {
@@ -42,7 +51,7 @@ const io: Io = {
 }
 
 async function warmUpAgent(): Promise<void> {
-  const { main: run } = load('commands') as typeof main
+  const { main: run } = newLoader().load('main') as typeof main
   const [http, ...others] = await freePorts(5)
   const ports = ['dns', 'server', 'serf-lan', 'serf-wan'].map((name, i) => `-${name}-port=${others[i]}`)
   const local = [
@@ -84,7 +93,7 @@ async function warmUpSigner(): Promise<void> {
       return true
     }
   })
-  load('signer')
+  newLoader().load('signer')
   const options: RootOptions = {
     keyType: 'ec',
     keyBits: 256,
@@ -100,36 +109,13 @@ async function warmUpSigner(): Promise<void> {
   if (fault !== undefined) throw new Error(fault)
 }
 
-/** Signs a request and parses its response. Nothing is sent. */
-async function warmUpAws(): Promise<void> {
-  const host: AwsDeps['host'] = {
-    now: () => 0,
-    date: Date.now,
-    wake: () => () => {},
-    random: seededRandom(1),
-    fetch: async () => ({
-      status: 200,
-      reason: '200 OK',
-      contentType: 'text/xml',
-      body: Buffer.from('<ListResponse><a>b</a></ListResponse>'),
-    }),
-  }
-  const env = { AWS_ENDPOINT_URL: 'http://127.0.0.1' }
-  const options = { region: 'us-east-1', accessKeyId: 'built', secretAccessKey: 'built' }
-  await (load('aws') as typeof aws).makeAws({ host, env }, options).query('sts', 'List')
-}
-
 await warmUpAgent()
 await warmUpSigner()
-load('envoy')
-load('discover')
-await warmUpAws()
-load('aws_profile')
-load('aws_container')
-load('direct_lookup')
-load('backup')
-load('snapshot_agent')
-load('proxy')
-load('child')
-for (const [piece, script] of scripts) writeFileSync(join(folder, codeCacheFile(piece)), script.createCachedData())
+const caches = new Map<string, Uint8Array>()
+for (const chunk of chunks.names()) {
+  if (chunk.endsWith(sourcesMember(''))) continue
+  const script = scripts.get(chunk) ?? new Script(chunks.read(chunk)!.toString('latin1'))
+  caches.set(chunk, script.createCachedData())
+}
+writeFileSync(join(folder, codeCacheFile(build)), encodePack(caches))
 process.exit()

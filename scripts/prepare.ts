@@ -1,9 +1,9 @@
 /**
- * npm's `prepare` script. In a checkout it builds the web UI, and the CLI bundles for faster startup. When the package
+ * npm's `prepare` script. In a checkout it builds the web UI, and the command for faster startup. When the package
  * is installed as a git dependency, npm packs the checkout afterwards, so it runs the full build.
  */
 import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { isAbsolute, join, relative, resolve } from 'node:path'
 import { buildUi } from './build-ui.ts'
 import { buildCommand } from './command.ts'
 
@@ -18,6 +18,14 @@ const BUILT_MARKER = join(ROOT, '.built')
 /** `prepack` has built the package. */
 const isPacking = ['pack', 'publish'].includes(process.env.npm_command ?? '')
 
+/** What bin/consul needs in order to trust this Node.js without running it: its path and version, then its libraries. */
+function describeRuntime(): string {
+  const { sharedObjects } = process.report.getReport() as { sharedObjects: string[] }
+  // macOS lists libraries that exist only in its shared cache.
+  const libraries = sharedObjects.filter((path) => isAbsolute(path) && existsSync(path))
+  return [`${relative(ROOT, process.execPath)} ${process.version}`, ...libraries, ''].join('\n')
+}
+
 if (isDependency) {
   await import('./build.ts')
   writeFileSync(BUILT_MARKER, '')
@@ -31,6 +39,7 @@ if (isDependency) {
   ]
   for (const path of [fresh, former]) rmSync(path, { recursive: true, force: true })
   await buildCommand(fresh, { inCheckout: true })
+  writeFileSync(join(fresh, 'runtime'), describeRuntime())
   if (existsSync(built)) renameSync(built, former)
   renameSync(fresh, built)
   rmSync(former, { recursive: true, force: true })

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
-import { START } from '../../src/cli/bundles.ts'
+import { START } from '../../src/cli/built/names.ts'
 import { buildUi } from '../build-ui.ts'
 import { buildCommand, NODE_FLAGS } from '../command.ts'
 import { withoutSymbols } from './elf.ts'
@@ -11,7 +11,7 @@ import { isInstalled, nodeOf, type Platform } from './platforms.ts'
 
 /** The platform-independent assets. */
 export interface Assets {
-  /** The folder of the CLI bundles. */
+  /** The folder of the built command. */
   command: string
   ui: string
 }

@@ -17,9 +17,6 @@ import { KILL_GRACE_MS, terminateTree } from '../host/process/terminate.ts'
 import type { Watchdog } from '../host/process/watchdog.ts'
 import type { Io } from './command.ts'
 
-// The watchdog process loads this module's bundle.
-export { SILENCE_MS_MAX, startWatchdog } from '../host/process/watchdog.ts'
-
 export interface Child {
   pid: number
   /** Resolves when the process has exited. */

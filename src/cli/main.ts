@@ -12,6 +12,7 @@ import { writeToWindowsConsole } from '../host/process/platform/console.ts'
 import { isLinux } from '../host/process/platform/os.ts'
 import { ignoreSignals, UNUSED_SIGNALS } from '../host/process/platform/signals.ts'
 import { enlargeThreadPool } from '../host/process/thread-pool.ts'
+import { tuneV8AfterStart } from '../host/process/v8-flags.ts'
 import { type Command, fail, type Io } from './command.ts'
 import { type Output, type Outputs, queueOutputs } from './output-queue.ts'
 import { makeStatusLine } from './status-line.ts'
@@ -301,6 +302,7 @@ export async function start(argv: string[]): Promise<number> {
 // In a bundle, import.meta.filename is empty and process.argv[1] may be any argument.
 const isMain = () => process.argv[1] !== undefined && realpathSync(process.argv[1]) === import.meta.filename
 if (import.meta.filename !== '' && isMain()) {
+  tuneV8AfterStart()
   // All output has been written. Open handles, such as connections or stdin readers, must not keep the process alive.
   void start(process.argv.slice(2)).then((code) => process.exit(code))
 }

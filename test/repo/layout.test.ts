@@ -162,25 +162,10 @@ const MAY_IMPORT: Record<string, string[]> = {
     'model',
   ],
   'cli/commands/doctor.ts': ['cli', 'cli/doctor', 'client', 'base'],
-  'cli/commands/login.ts': ['cli', 'cli/large.ts', 'api', 'host', 'base'],
   /** The command table, which loads commands on demand. */
-  'cli/table.ts': [
-    'cli',
-    'cli/apply',
-    'cli/snapshot-agent',
-    'cli/commands',
-    'cli/commands/login.ts',
-    'cli/large.ts',
-    'cli/acl-commands.ts',
-    'cli/kv-commands.ts',
-    'cli/doctor-commands.ts',
-  ],
-  /** The entry point of the bundles. */
-  'cli/built.ts': ['cli', 'cli/large.ts', 'host'],
-  'cli/acl-commands.ts': ['cli/commands'],
-  'cli/kv-commands.ts': ['cli/commands'],
-  'cli/doctor-commands.ts': ['cli/commands', 'cli/commands/doctor.ts'],
-  'cli/large.ts': ['cli/commands', 'agent'],
+  'cli/table.ts': ['cli', 'cli/apply', 'cli/snapshot-agent', 'cli/commands', 'cli/commands/doctor.ts'],
+  /** The entry point and the loader of the built command. */
+  'cli/built': ['cli', 'host', 'base'],
   '': ['agent/*', 'host', 'base', 'model', 'core/store', 'api'],
 }
 

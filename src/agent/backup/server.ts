@@ -1,6 +1,6 @@
 /**
  * The backups of a server that has a `proconsul.snapshot_agent` block: it takes them while it leads, and always keeps
- * its health check current. This is the entry of the `backup` bundle, which open.ts loads.
+ * its health check current. open.ts loads this module on first use.
  */
 import { deepEqual } from '../../base/data/deep-equal.ts'
 import { messageOf } from '../../base/message-of.ts'

@@ -1,4 +1,4 @@
-/** Expands a list of join addresses. The code for lookups is in a bundle of its own, loaded with the first one. */
+/** Expands a list of join addresses. The code for lookups is loaded with the first one. */
 import { messageOf } from '../../base/message-of.ts'
 import type { Host } from '../../host/host.ts'
 import { isDiscovery } from '../config/blocks/auto-join.ts'

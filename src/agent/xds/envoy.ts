@@ -1,5 +1,5 @@
 /**
- * Assembles the xDS server. It is the entry of the bundle `envoy` (scripts/command.ts), which holds the schema, the
+ * Assembles the xDS server. This module is loaded on first use, and with it the schema, the
  * generator and the watches: other modules may import only its types.
  */
 import type { Host } from '../../host/host.ts'

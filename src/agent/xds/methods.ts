@@ -31,9 +31,9 @@ export function xdsMethods(deps: XdsDeps): GrpcMethods {
   }
 }
 
-const loadBundle = lazyModule(() => import('./envoy.ts'))
+const loadServer = lazyModule(() => import('./envoy.ts'))
 
 /** Validates an extension of a config entry, which needs Envoy's schema and so loads the implementation too. */
 export async function validateExtension(extension: EnvoyExtension): Promise<string | undefined> {
-  return (await loadBundle()).extensionError(extension)
+  return (await loadServer()).extensionError(extension)
 }

@@ -1,4 +1,4 @@
-/** `consul export`, `diff` and `apply`. They have a bundle of their own, which no agent loads (scripts/command.ts). */
+/** `consul export`, `diff` and `apply`. */
 import { createInterface } from 'node:readline'
 import { isatty } from 'node:tty'
 import { TIMEOUT_MS } from '../../api/transport/timeouts.ts'

@@ -105,7 +105,7 @@ async function bearerToken(io: Io, flags: BearerFlags): Promise<string> {
   if (problem !== undefined) throw new Error(problem)
   if (flags['aws-auto-bearer-token']) {
     if (file !== '') throw new Error("Cannot use '-bearer-token-file' flag with '-aws-auto-bearer-token'")
-    const { awsBearerToken } = await (await import('../large.ts')).loginAws()
+    const { awsBearerToken } = await import('./login-aws.ts')
     return awsBearerToken(io.env, {
       includeEntity: flags['aws-include-entity'],
       serverId: flags['aws-server-id-header-value'],

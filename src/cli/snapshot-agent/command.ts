@@ -1,4 +1,4 @@
-/** `consul snapshot agent`: takes backups once or on a schedule. This is the entry of the `snapshot_agent` bundle. */
+/** `consul snapshot agent`: takes backups once or on a schedule. */
 
 import { type Log, makeLog } from '../../base/logging/log.ts'
 import { textLine } from '../../base/logging/log-lines.ts'

@@ -1,4 +1,4 @@
-/** Assembles the AWS client. This is the entry of the `aws` bundle: import index.ts instead. */
+/** Assembles the AWS client. Import index.ts instead, which loads this module on first use. */
 import { withoutSecret } from '../../base/logging/secrets.ts'
 import type { OutboundResponse } from '../host.ts'
 import { makeCredentialCache } from './credential-cache.ts'

@@ -1,4 +1,4 @@
-/** Opens a client for AWS APIs. The client and the AWS SDK's libraries are loaded on first use, as a separate bundle. */
+/** Opens a client for AWS APIs. The client and the AWS SDK's libraries are loaded on first use. */
 import { setImmediate as nextTick } from 'node:timers/promises'
 import type { Aws, AwsDeps, AwsOptions } from './types.ts'
 

@@ -1,2 +1,2 @@
-/** The AWS SDK's provider for a container's credential endpoint, as a bundle of its own. */
+/** The AWS SDK's provider for a container's credential endpoint, which is loaded on first use. */
 export { fromHttp } from '@aws-sdk/credential-provider-http'

@@ -1,6 +1,6 @@
 /**
- * Helper processes are further runs of this program, selected by their first argument. In a bundle, cli/built.ts loads
- * the helper's module; from the source, that module is the script.
+ * Helper processes are further runs of this program, selected by their first argument. In a build, cli/built/start.ts
+ * loads the helper's module; from the source, that module is the script.
  */
 import { existsSync } from 'node:fs'
 import { isSea } from 'node:sea'

@@ -7,6 +7,7 @@
  */
 import { attempt } from '../../base/attempt.ts'
 import { loadFfi } from './ffi.ts'
+import { ownDescriptors } from './own-descriptors.ts'
 import { isLinux, isWindows } from './platform/os.ts'
 
 // Not an `import`: every command loads this module (see cli/main.ts).
@@ -27,7 +28,7 @@ export interface Inheritance {
 const MASK_VARIABLE = 'PROCONSUL_IGNORED_SIGNALS'
 const bitOf = (signal: IgnorableSignal) => 1 << (SIGNAL_NUMBERS[signal] - 1)
 
-/** Each bundle has its own copy of this module, so the record is global. */
+/** The record is global, because a command that runs from a checkout's changed sources has its own copy of this module. */
 const RECORD = Symbol.for('proconsul.inheritance')
 const NOTHING: Inheritance = { ignoredSignals: [], descriptors: [] }
 
@@ -116,7 +117,9 @@ interface Descriptor {
 
 /** So far Node.js has opened only its event loops: anonymous inodes, and pipes of which it holds both ends. */
 function findDescriptors(): number[] {
-  const open = descriptorsOf('self').filter(({ fd, target }) => fd > 2 && !target.startsWith('anon_inode:'))
+  const open = descriptorsOf('self').filter(
+    ({ fd, target }) => fd > 2 && !target.startsWith('anon_inode:') && !ownDescriptors().includes(fd),
+  )
   const isWritable = (fd: number) => (fs.lstatSync(`/proc/self/fd/${fd}`).mode & fs.constants.S_IWUSR) !== 0
   const hasBothEnds = ({ fd, target }: Descriptor) =>
     target.startsWith('pipe:') &&

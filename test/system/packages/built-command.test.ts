@@ -1,47 +1,180 @@
-/** The prebuilt command of a checkout: the sources are authoritative, and the code cache only affects speed. */
+/**
+ * The built command: the sources of a checkout are authoritative, code caches only affect speed, and a process loads only
+ * the code that it uses.
+ */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { after, before, suite, test } from 'node:test'
-import { buildStart } from '../../../scripts/command.ts'
-import type { BundleSources } from '../../../src/cli/built.ts'
-import { codeCacheFile } from '../../../src/cli/bundles.ts'
-import { runCommand } from '../../support/process.ts'
+import { after, before, suite, type TestContext, test } from 'node:test'
+import { buildCommand, NODE_FLAGS, writeCommand } from '../../../scripts/command.ts'
+import { chunksFile, codeCacheFile, sourcesMember } from '../../../src/cli/built/names.ts'
+import type { Sources } from '../../../src/cli/built/stale.ts'
+import { launchAgent } from '../../support/launch.ts'
+import { freePorts, portFlags } from '../../support/ports.ts'
+import { ROOT, runCommand } from '../../support/process.ts'
 
-const scriptPrinting = (what: string) =>
-  `exports.start = async (argv) => { console.log('${what}', ...argv); return 0 }; exports.url = require('./consul.cjs')`
+const work = mkdtempSync(join(tmpdir(), 'proconsul-built-'))
+after(() => rmSync(work, { recursive: true }))
+
+/** Reports at the exit what the process has loaded. */
+const OBSERVER = join(work, 'observer.cjs')
+writeFileSync(
+  OBSERVER,
+  `const vm = require('node:vm')
+   const loaded = { bytes: 0, compiled: 0 }
+   vm.Script = class extends vm.Script {
+     constructor(source, options) {
+       super(source, options)
+       loaded.bytes += source.length
+       if (this.cachedDataRejected !== false) loaded.compiled++
+     }
+   }
+   process.on('exit', () => {
+     const builtins = process.moduleLoadList.flatMap((line) => /^NativeModule (\\w+)$/.exec(line)?.[1] ?? [])
+     require('node:fs').writeFileSync(__dirname + '/loaded', JSON.stringify({ ...loaded, builtins }))
+   })`,
+)
+const lastLoaded = (): { bytes: number; compiled: number; builtins: string[] } =>
+  JSON.parse(readFileSync(join(work, 'loaded'), 'utf8'))
+
+function node(args: string[], env: NodeJS.ProcessEnv = {}): string {
+  return execFileSync(process.execPath, args, { encoding: 'utf8', stdio: 'pipe', env, timeout: 60_000 })
+}
 
 test('the built command handles non-ASCII input', async () => {
   const { stderr } = await runCommand(['debug', '-duration=10µs'])
   assert.match(stderr, /duration must be longer than 10s/)
 })
 
-suite('the prebuilt command', () => {
-  const root = mkdtempSync(join(tmpdir(), 'proconsul-built-'))
-  const folder = join(root, 'built')
-  const source = join(root, 'source.cjs')
-  const run = () => execFileSync(process.execPath, [join(folder, 'consul.cjs'), 'a b'], { encoding: 'utf8' })
+test("the flags of the launcher and of the executable keep Node's own code caches valid", () => {
+  const tagWith = (flags: string[]) => node([...flags, '-p', 'v8.cachedDataVersionTag()'])
+  assert.equal(tagWith(NODE_FLAGS), tagWith([]))
+  const launcher = /^exec "\$node" .*/m.exec(readFileSync(join(ROOT, 'bin/consul'), 'utf8'))![0]
+  for (const flag of launcher.match(/--\S+/g)!) assert.ok(NODE_FLAGS.includes(flag), flag)
+})
 
-  before(async () => {
-    mkdirSync(folder)
-    writeFileSync(source, scriptPrinting('source').replace(/;[^;]*$/, ''))
-    writeFileSync(join(folder, 'commands.cjs'), scriptPrinting('built'))
+suite('the loader', () => {
+  const chunk = (body: string) => Buffer.from(`(function(runtime,module,require){${body}})`)
+  const program = (body: string) => `module.exports = { async start(argv) { ${body}; return 0 } }`
+
+  async function build(body: string, others: Record<string, Buffer> = {}) {
+    const folder = mkdtempSync(join(work, 'build-'))
+    const hash = await writeCommand(folder, new Map(Object.entries({ main: chunk(program(body)), ...others })))
+    const run = (env?: NodeJS.ProcessEnv) => node(['-r', OBSERVER, join(folder, 'consul.cjs'), 'a b'], env)
+    return { folder, hash, run }
+  }
+
+  test('runs with a missing or corrupt code cache, and names a truncated pack', async () => {
+    const { folder, hash, run } = await build('console.log(...argv)')
+    assert.equal(run(), 'a b\n')
+    writeFileSync(join(folder, codeCacheFile(hash)), 'nothing that V8 knows')
+    assert.equal(run(), 'a b\n')
+    truncateSync(join(folder, chunksFile(hash)), 40)
+    assert.throws(run, /a file of the program is damaged/)
+  })
+
+  test("fills the user's code cache, and repairs a damaged one", async () => {
+    const { folder, hash, run } = await build('console.log(...argv)')
+    const cache = join(folder, 'cache')
+    function chunksCompiled(): number {
+      assert.equal(run({ NODE_COMPILE_CACHE: cache }), 'a b\n')
+      return lastLoaded().compiled
+    }
+    assert.deepEqual([chunksCompiled(), chunksCompiled()], [1, 0])
+    const file = join(cache, readdirSync(cache)[0]!, codeCacheFile(hash))
+    const bytes = readFileSync(file)
+    writeFileSync(file, bytes.fill(0xff, bytes.length - 100))
+    assert.deepEqual([chunksCompiled(), chunksCompiled()], [1, 0])
+  })
+
+  test('loads a chunk after the program was removed from the disk', async () => {
+    const { run } = await build(
+      `require('node:fs').rmSync(new URL('.', runtime.url), { recursive: true })
+       console.log(await runtime.import('late'))`,
+      { late: chunk('module.exports = "late"') },
+    )
+    assert.equal(run(), 'late\n')
+  })
+
+  test('runs a failing chunk once, and rejects every import of it', async () => {
+    const { run } = await build(`for (const _ of [1, 2]) await runtime.import('bad').catch(console.log)`, {
+      bad: chunk('console.log("ran"); throw "failed"'),
+    })
+    assert.equal(run(), 'ran\nfailed\nfailed\n')
+  })
+
+  test('sets the remaining flags of V8 in a process that keeps running, which can still load chunks', async () => {
+    const { run } = await build(
+      `const tag = require('node:v8').cachedDataVersionTag
+       for (const first = tag(); tag() === first; ) await require('node:timers/promises').setTimeout(20)
+       console.log(await runtime.import('late'))`,
+      { late: chunk('module.exports = "late"') },
+    )
+    assert.equal(run(), 'late\n')
+  })
+
+  test('falls back to the sources if one has changed', async () => {
+    const source = join(work, 'source.cjs')
+    writeFileSync(source, program('console.log("source")'))
     const { size, mtimeMs } = statSync(source)
-    const origin: BundleSources = { entry: '../source.cjs', files: [['../source.cjs', size, mtimeMs]] }
-    writeFileSync(join(folder, 'commands.json'), JSON.stringify(origin))
-    await buildStart(folder, true)
+    const sources: Sources = { root: '..', entry: 'source.cjs', files: [['source.cjs', size, mtimeMs]] }
+    const { run } = await build('console.log("built")', {
+      [sourcesMember('main')]: Buffer.from(JSON.stringify(sources)),
+    })
+    assert.equal(run(), 'built\n')
+    writeFileSync(source, program('console.log("changed")'))
+    assert.equal(run(), 'changed\n')
   })
-  after(() => rmSync(root, { recursive: true }))
+})
 
-  test('runs with a valid, missing or corrupt code cache', () => {
-    assert.equal(run(), 'built a b\n')
-    writeFileSync(join(folder, codeCacheFile('commands')), 'nothing that V8 knows')
-    assert.equal(run(), 'built a b\n')
+suite('the real command', () => {
+  const folder = join(work, 'real')
+  const observed = ['-r', OBSERVER, join(folder, 'consul.cjs')]
+  before(() => buildCommand(folder, { standalone: true, codeCaches: false }))
+
+  async function startAgent(t: TestContext, flags: string[]) {
+    const ports = await freePorts()
+    const local = ['-bind=127.0.0.1', '-grpc-port=-1', '-grpc-tls-port=-1', ...portFlags(ports)]
+    const agent = launchAgent([process.execPath, ...observed], [...flags, ...local, '-hcl=leave_on_terminate = false'])
+    t.after(() => agent.kill())
+    await agent.printed(/Consul agent running!/)
+    return { agent, ports }
+  }
+
+  /** The time of a start grows with this code. If a bound fails, load the new feature with a dynamic import. */
+  function assertLoaded(kilobytesMax: number, unused: string[]): void {
+    const { bytes, builtins } = lastLoaded()
+    assert.ok(bytes > 0 && bytes <= kilobytesMax * 1000, `loaded ${bytes} bytes`)
+    assert.deepEqual(
+      ['net', ...unused].filter((name) => builtins.includes(name)),
+      ['net'],
+    )
+  }
+
+  test('a server and `kv put` load only what they use', async (t) => {
+    const { agent, ports } = await startAgent(t, ['-dev'])
+    assert.match(node([...observed, 'kv', 'put', `-http-addr=127.0.0.1:${ports.http}`, 'a', 'b']), /^Success/)
+    assertLoaded(250, ['tls', 'crypto', 'child_process'])
+    await agent.kill('SIGTERM')
+    assertLoaded(3600, ['tls', 'http', 'http2'])
   })
-  test('falls back to the sources if one has changed', () => {
-    writeFileSync(source, scriptPrinting('changed').replace(/;[^;]*$/, ''))
-    assert.equal(run(), 'changed a b\n')
+
+  test('a client agent loads less than a server', async (t) => {
+    const { agent } = await startAgent(t, [`-data-dir=${work}/client`])
+    await agent.kill('SIGTERM')
+    assertLoaded(2600, ['tls', 'http', 'http2'])
+  })
+
+  test('every chunk can be evaluated, and has no undefined export', () => {
+    const script = `
+      const { makeLoader } = require('${ROOT}/src/cli/built/loader.ts')
+      const chunks = require('${ROOT}/src/cli/built/pack.ts').packOnDisk(fs.globSync('${folder}/*.chunks')[0])
+      const { load } = makeLoader({ filename: '${folder}/consul.cjs', chunks, cache: { read() {} }, require })
+      // The client's helpers are left out on purpose.
+      for (const chunk of chunks.names().filter((name) => !name.startsWith('helpers-')))
+        for (const [name, value] of Object.entries(load(chunk) ?? {})) if (value === undefined) console.log(chunk, name)`
+    assert.equal(node(['-e', script]), '')
   })
 })

@@ -180,9 +180,10 @@ describe('the published package', { skip: NO_OLDEST_NODE }, () => {
     assert.ok(scripts.length > 1)
     for (const path of scripts) {
       // A message of the AWS SDK quotes `[require("...");]`.
-      const called = readFileSync(join(installed, path), 'utf8').matchAll(/(?<!calling \[)\brequire\("([\w@./:-]+)"\)/g)
-      const known = (name: string) =>
-        isBuiltin(name) || all.has(posix.join('dist/cli', name)) || name in MANIFEST.peerDependencies
+      const called = readFileSync(join(installed, path), 'utf8').matchAll(
+        /(?<!calling \[)\b_*require\("(?:lazy:)?([\w@./:-]+)"\)/g,
+      )
+      const known = (name: string) => isBuiltin(name) || name in MANIFEST.peerDependencies
       assert.deepEqual(
         [...called].map(([, name]) => name!).filter((name) => !known(name)),
         [],
