@@ -64,7 +64,7 @@ export const ACCESS_LOGS = [
 export const ENVOY_EXTENSIONS = [
   "Extensions that modify Envoy's configuration, in order.",
   {
-    Name: '`builtin/aws/lambda`, `builtin/ext-authz`, `builtin/lua`, `builtin/property-override` or `builtin/wasm`.',
+    Name: '`builtin/aws/lambda`, `builtin/ext-authz`, `builtin/lua`, `builtin/otel-access-logging`, `builtin/property-override` or `builtin/wasm`.',
     Required:
       "If the extension fails, the service's own proxy gets no new configuration. Otherwise, and for `builtin/aws/lambda`, it is skipped.",
     Arguments: 'The settings of the [extension](../envoy.md#extensions).',
