@@ -22,6 +22,7 @@ import { pageSettled } from '../test/system/ui/settled.ts'
 /** File name, path and view. */
 const DOCS_IMAGES = [
   ['web-ui-overview', 'overview', '1280'],
+  ['web-ui-overview-zh', 'overview', '1280-zh'],
   ['web-ui-services', 'services', '1280'],
   ['web-ui-service', 'services/api/routing', '1280-dark'],
   ['web-ui-key-value', 'kv/shop/settings.yaml/edit?tab=history', '1280'],

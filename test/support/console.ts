@@ -25,6 +25,7 @@ const VOLATILE: [RegExp, string][] = [
   [/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, '<id>'],
   [/\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d{4})/g, '<time>'],
   [/((?:Create|Modify)Index"?:?\s+|\bindex |restore -at=|, id: )\d+/g, '$1<n>'],
+  [/( drained +)\S+:/g, '$1<user>:'],
   [/[ \t]+/g, ' '],
 ]
 

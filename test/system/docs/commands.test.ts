@@ -36,6 +36,7 @@ const SKIPPED: Record<string, string> = {
   'npm ci': 'slow, and done before any test can run',
   'export PATH=': 'the test sets the same for each command',
   'npm run package': 'slow, and covered by the package tests',
+  'bin/consul cluster demo': 'runs until it is stopped; it has tests of its own',
   'unzip ': 'may not be installed; the package tests cover the archive',
   'sudo ': 'modifies this machine; the package tests cover the service',
   'docker ': 'may not be installed; the package tests cover the image',
