@@ -47,7 +47,7 @@ const INTENDED_DIFFERENCES: Record<string, string> = {
  * @param live Consul's results, if it was run
  */
 export function assertSameSteps(scenario: string, ours: readonly Step[], live: readonly Step[] | undefined): void {
-  const path = join(import.meta.dirname, '../testdata/consul-1.16.4', `client ${scenario.replaceAll('/', ' ')}.br`)
+  const path = join(import.meta.dirname, '../testdata/consul-1.16.4', `client-${scenario.replaceAll(/\W+/g, '-')}.br`)
   if (live !== undefined && process.env.INTEROP_RECORD === 'clients') {
     writeFileSync(path, brotliCompressSync(JSON.stringify(live)))
   }
