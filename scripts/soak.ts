@@ -1,16 +1,18 @@
-/**
- * `npm run soak` has three modes (docs/internals/testing.md):
- *
- * - `--from 1 --count 10000` runs simulated clusters with fault injection over a range of seeds. It prints totals every
- *   thousand seeds, stops at the first violation, and shrinks it to a minimal set of faults. With `--shrink no` it only
- *   prints the seed and continues.
- * - `--churn [--cycles 200] [--years 5] [--from 1] [--heap-snapshots DIR]` runs the churn soak in virtual time.
- * - `--churn --processes [--duration 1h] [--from 1]` runs it with real processes.
- */
+/** `npm run soak`: long simulations (docs/internals/testing.md). */
 import { parseArgs } from 'node:util'
 import { type Outcome, simulate } from '../src/sim/run.ts'
 import { shrink } from '../src/sim/shrink.ts'
 import { parseDuration } from '../test/system/soak/duration.ts'
+
+const HELP = `The simulation has three modes:
+
+  [--from 1] [--count 10000] [--shrink no]
+      Runs simulated clusters with injected faults over a range of seeds, and prints totals every thousand seeds. It stops
+      at the first violation, and shrinks it to a minimal set of faults. With --shrink no it prints the seed and continues.
+  --churn [--cycles 200] [--years 5] [--from 1] [--heap-snapshots DIR]
+      Creates and removes every kind of object, in virtual time.
+  --churn --processes [--duration 1h] [--from 1]
+      Does the same with real processes.`
 
 const REPORT_EVERY = 1000
 const YEAR_MS = 365 * 86_400_000
@@ -26,8 +28,13 @@ const { values } = parseArgs({
     'heap-snapshots': { type: 'string' },
     processes: { type: 'boolean', default: false },
     duration: { type: 'string', default: '1h' },
+    help: { type: 'boolean', default: false },
   },
 })
+if (values.help) {
+  console.log(HELP)
+  process.exit()
+}
 const from = Number(values.from)
 const failures = values.churn || values.processes ? await churn() : await injectFaults()
 process.exitCode = failures > 0 ? 1 : 0
