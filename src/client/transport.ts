@@ -4,6 +4,7 @@
  */
 import type { Agent, ClientRequest, RequestOptions } from 'node:http'
 import type { Socket } from 'node:net'
+import { setImmediate } from 'node:timers/promises'
 import type { ApiRequest, ApiResponse, Transport } from '../api/transport/client.ts'
 import { systemErrorMessage } from '../base/errno.ts'
 import { quoteGo } from '../base/go/flags.ts'
@@ -22,7 +23,7 @@ export interface TransportOptions {
   socket?: string
   /** Set for https addresses. */
   tls?: TlsOptions
-  /** Reuses connections. A request may be sent twice if the agent closes its connection at that moment. */
+  /** Reuses connections. If the agent closes one during a request, a read is sent again and a write fails. */
   keepAlive?: boolean
   /** Source of the proxy variables; defaults to `process.env`. */
   env?: Record<string, string | undefined>
@@ -78,17 +79,30 @@ async function sendOnce(request: ApiRequest, options: TransportOptions): Promise
     const sent = request.url.startsWith('https:')
       ? (await import('./https.ts')).openHttps(settings, options, route?.socket)
       : openPlain(settings, options, route?.socket)
-    try {
-      return await exchange(sent, request)
-    } catch (error) {
-      const wasReset = sent.reusedSocket && (error as NodeJS.ErrnoException).code === 'ECONNRESET'
-      if (!wasReset || request.signal?.aborted) throw error
-      // The first attempt may have arrived, so the error of a write must not suggest that it was never sent.
-      return await sendOnce(request, options).catch((again) => Promise.reject(request.method === 'GET' ? again : error))
+    // As in Go's client, a write moves to another connection only while none of it has been sent.
+    const isRead = request.method === 'GET'
+    if (isRead || !sent.reusedSocket || (await isStillOpen(sent))) {
+      try {
+        return await exchange(sent, request)
+      } catch (error) {
+        const wasReset = sent.reusedSocket && (error as NodeJS.ErrnoException).code === 'ECONNRESET'
+        if (!isRead || !wasReset) throw error
+      }
     }
+    sent.destroy()
+    request.signal?.throwIfAborted()
   } catch (error) {
     throw failure(request, goReason(error, target.host, options.socket), error)
   }
+  return sendOnce(request, options)
+}
+
+/** Node notices that an idle connection was closed only when it polls for I/O, which it does between two immediates. */
+async function isStillOpen(unsent: ClientRequest): Promise<boolean> {
+  unsent.on('error', () => {})
+  await setImmediate()
+  await setImmediate()
+  return !unsent.destroyed && unsent.socket?.readyState === 'open'
 }
 
 /** Loopback IP addresses, which need no resolver or proxy, so Node can connect directly. */
