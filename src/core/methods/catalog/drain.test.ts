@@ -13,6 +13,7 @@ import { SHARED_NODE_DEFAULT } from '../../../model/catalog/shared-node.ts'
 import { NO_TXN_OP } from '../../../model/txn.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { makeCompiler } from '../../acl/compile.ts'
+import { findDrain } from '../../store/catalog/drain-records.ts'
 
 const NODE_ID = '11111111-2222-4333-8444-555555555555'
 const WEB_A = { ServiceName: 'web', Node: 'a' }
@@ -63,6 +64,17 @@ suite('a drain', () => {
     assert.deepEqual(cluster.call('Drain.Stop', { ID: drain!.ID }), { Found: true })
     assert.deepEqual([checksOf('a'), list()], [before, []])
     assert.deepEqual(cluster.call('Drain.Stop', { ID: drain!.ID }), { Found: false })
+  })
+
+  test('is found by its ID without reading the others', (t) => {
+    const { cluster, start } = setup()
+    const ids = ['x', 'y', 'z"'].map((Node) => start({ Node, Force: true }).Drains[0]!.ID)
+    cluster.store.read((txn) => {
+      const scans = t.mock.method(txn, 'prefix')
+      assert.equal(findDrain(txn, ids[2]!)?.Node, 'z"')
+      assert.equal(findDrain(txn, ids[2]!, 'x'), undefined)
+      assert.equal(scans.mock.callCount(), 0)
+    })
   })
 
   test('of a tag selects the instances that have it now, and that of a node also later ones', () => {

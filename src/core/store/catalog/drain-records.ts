@@ -8,7 +8,7 @@ import { drainCheckId, drainIdOf } from '../../../model/catalog/drain-check.ts'
 import type { HealthCheck } from '../../../model/catalog/health.ts'
 import { DRAIN_PREFIX, type SystemMetadata } from '../../../model/cluster/system-metadata.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
-import { checkKey, exactKey, fold } from '../engine/tables.ts'
+import { checkKey, drainIdPrefix, exactKey, fold } from '../engine/tables.ts'
 import { deleteSystemMetadata, setSystemMetadata } from '../system-metadata.ts'
 
 /** Names may contain any character, so each is quoted. */
@@ -20,10 +20,12 @@ const parsed = new WeakMap<SystemMetadata, StoredDrain>()
 
 /** @param scope the node, the service name and the service ID, or the first of these; none for all drains */
 export function* storedDrains(txn: ReadTxn, ...scope: string[]): Iterable<StoredDrain> {
-  for (const row of txn.prefix('system-metadata', exactKey(keyOf(scope)))) {
-    if (!parsed.has(row)) parsed.set(row, JSON.parse(row.Value))
-    yield parsed.get(row)!
-  }
+  for (const row of txn.prefix('system-metadata', exactKey(keyOf(scope)))) yield drainIn(row)
+}
+
+function drainIn(row: SystemMetadata): StoredDrain {
+  if (!parsed.has(row)) parsed.set(row, JSON.parse(row.Value))
+  return parsed.get(row)!
 }
 
 export function drainsOf(txn: ReadTxn, { Node, ServiceName, ServiceID }: DrainTarget): StoredDrain[] {
@@ -36,7 +38,8 @@ export function hasDrains(txn: ReadTxn, node: string): boolean {
 }
 
 export function findDrain(txn: ReadTxn, id: string, ...scope: string[]): StoredDrain | undefined {
-  for (const drain of storedDrains(txn, ...scope)) if (drain.ID === id) return drain
+  for (const row of txn.by('drains-by-id', drainIdPrefix(id) + exactKey(keyOf(scope))))
+    if (drainIn(row).ID === id) return drainIn(row)
   return undefined
 }
 

@@ -119,6 +119,7 @@ export interface Indexes {
   /** source namespace \0 source name \0 primary key, of sources in this cluster */
   'intentions-by-source': 'intentions'
   /** name \0 id */
+  'drains-by-id': 'system-metadata'
   'peerings-by-name': 'peerings'
   /** accessor id \0 secret id, of tokens that have one */
   'acl-tokens-by-accessor': 'acl-tokens'

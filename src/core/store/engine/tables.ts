@@ -8,6 +8,7 @@
 import { byteKey, fold } from '../../../base/text/text.ts'
 import type { NodeService } from '../../../model/catalog/catalog.ts'
 import type { ResourceId } from '../../../model/cluster/resource.ts'
+import { DRAIN_PREFIX, type SystemMetadata } from '../../../model/cluster/system-metadata.ts'
 import type { Intention } from '../../../model/mesh/intention.ts'
 import type { Indexes, IndexName, TableName, Tables } from './rows.ts'
 
@@ -163,6 +164,16 @@ export function nodeIdPrefix(id: string): string {
   return `${fold(id)}\0`
 }
 
+/** Prefix of a drain's row in `drains-by-id`, where its primary key follows. */
+export function drainIdPrefix(id: string): string {
+  return `${fold(id)}\0`
+}
+
+/** The key of a drain ends with its ID in quotes (catalog/drain-records.ts). */
+function drainIndexKey({ Key }: SystemMetadata): string | undefined {
+  return Key.startsWith(DRAIN_PREFIX) ? drainIdPrefix(Key.split('"').at(-2) ?? '') + exactKey(Key) : undefined
+}
+
 /** Returns the service for which an instance accepts mesh connections, if any. */
 export function destinationOf(row: NodeService): string | undefined {
   if (row.Kind === 'connect-proxy') return row.Proxy.DestinationServiceName
@@ -306,7 +317,7 @@ export const TABLES: { [T in TableName]: TableSpec<T> } = {
       },
     ],
   },
-  'system-metadata': { key: (row) => exactKey(row.Key), indexes: [] },
+  'system-metadata': { key: (row) => exactKey(row.Key), indexes: [{ name: 'drains-by-id', key: drainIndexKey }] },
   'service-virtual-ips': { key: ({ Service }) => virtualIpKey(Service.Peer, Service.ServiceName.Name), indexes: [] },
   'free-virtual-ips': { key: ({ IsCounter }) => (IsCounter ? 'counter' : 'freed'), indexes: [] },
   peerings: {
@@ -370,6 +381,7 @@ export const INDEX_TABLES: { [I in IndexName]: Indexes[I] } = {
   'gateway-services-by-service': 'gateway-services',
   'intentions-by-ends': 'intentions',
   'intentions-by-source': 'intentions',
+  'drains-by-id': 'system-metadata',
   'peerings-by-name': 'peerings',
   'acl-tokens-by-accessor': 'acl-tokens',
   'acl-tokens-by-auth-method': 'acl-tokens',
