@@ -65,3 +65,10 @@ test('a selection that is empty, misspelled or matches nothing drains nothing', 
   assert.match(`${status} ${body}`, /^400 .*unknown field "Service"/)
   assert.deepEqual((await consul.drains.list()).value, [])
 })
+
+test('an invalid filter of the history is a bad request', async () => {
+  for (const filter of ['Type ==', 'Drained == yes']) {
+    const { status, body } = await agent.http('GET', `/v1/history?filter=${encodeURIComponent(filter)}`)
+    assert.match(`${status} ${body}`, /^400 Failed to create boolean expression evaluator/)
+  }
+})

@@ -1,6 +1,7 @@
 /** `/v1/history`, and the operator's endpoints for it and its notifications. Consul has none of them. */
 import type { WallMs } from '../../../../base/text/units.ts'
 import { parseAge } from '../../../../base/time/age.ts'
+import { isInvalidFilter } from '../../../../core/filter/filter.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import { PAGE_EVENTS_MAX, parseEventId } from '../../../../model/catalog/history.ts'
 import { badRequest, HttpError } from '../../framework/errors.ts'
@@ -10,7 +11,7 @@ import { callRpc } from '../../framework/read.ts'
 
 const RFC_3339 = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?(Z|[+-]\d\d:\d\d)$/i
 
-export function history(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export async function history(exchange: Exchange): Promise<HttpResponse> {
   refuseNamespace(exchange)
   const { params } = exchange
   const args = {
@@ -27,11 +28,15 @@ export function history(exchange: Exchange): HttpResponse | Promise<HttpResponse
     Limit: readLimit(exchange),
   }
   if (args.Until !== 0 && args.Until < args.Since) throw badRequest('until is earlier than since')
-  return callRpc(exchange, 'History.List', args, (_, reply) => {
-    const response = jsonCompact(exchange, reply.Page)
-    pushMeta(response.headers, reply, consistencyOf(args))
-    return response
-  })
+  try {
+    return await callRpc(exchange, 'History.List', args, (_, reply) => {
+      const response = jsonCompact(exchange, reply.Page)
+      pushMeta(response.headers, reply, consistencyOf(args))
+      return response
+    })
+  } catch (error) {
+    throw isInvalidFilter(error) ? badRequest(error.message) : error
+  }
 }
 
 export function historyStatus(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
