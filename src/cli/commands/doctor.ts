@@ -13,7 +13,7 @@ import { printPainted } from '../paint.ts'
 import { printJson } from '../terminal.ts'
 
 const NAME_MS = 13_000
-const TYPES = ['A', 'AAAA', 'SRV'] as const
+const TYPES = ['A', 'AAAA', 'SRV', 'PTR'] as const
 
 export const commands = {
   doctor: command({
@@ -36,13 +36,13 @@ The command changes nothing, ends within 15 seconds, and prints no secret. It li
       stringsFlag('config-dir', "Directory of the agent's configuration files. May be repeated."),
       stringsFlag('config-file', "One of the agent's configuration files. May be repeated."),
       stringFlag('format', 'Output format: "pretty" or "json".', '"pretty"'),
-      stringFlag('type', 'The record type to explain for a DNS name: A, AAAA or SRV.'),
+      stringFlag('type', 'The record type to explain for a DNS name: A, AAAA, SRV or PTR.'),
     ],
     async run(io, flags, args) {
       const format = flags.format ?? 'pretty'
       if (!['pretty', 'json'].includes(format)) return fail(io, `Invalid format "${format}": must be pretty or json`)
       const type = TYPES.find((each) => each === flags.type?.toUpperCase())
-      if (flags.type && type === undefined) return fail(io, `Invalid type "${flags.type}": must be A, AAAA or SRV`)
+      if (flags.type && type === undefined) return fail(io, `Invalid type "${flags.type}": must be A, AAAA, SRV or PTR`)
       const name = args[0]?.startsWith('-') ? undefined : args[0]
       if (name !== undefined && args.length > 1) return fail(io, 'This command takes one DNS name, after its flags')
       try {

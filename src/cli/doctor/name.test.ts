@@ -25,7 +25,12 @@ const instance = (n: number, Status = 'passing') => ({
 })
 
 /** @param seen what DNS reads, which may differ from the catalog */
-async function explainWeb(catalog: Registrations, seen: Registrations, overrides: Partial<Scene> = {}) {
+async function explainWeb(
+  catalog: Registrations,
+  seen: Registrations,
+  overrides: Partial<Scene> = {},
+  name = 'web.service.consul',
+) {
   const scene: Scene = {
     zone: DEFAULT_ZONE,
     env: { random: seededRandom(1), measure: measureMessage, unixTime: 0, keepsSource: true },
@@ -39,7 +44,7 @@ async function explainWeb(catalog: Registrations, seen: Registrations, overrides
   const backend = fakeBackend(fakeCatalog(catalog))
   const reads = new DnsReads(fakeBackend(fakeCatalog(seen)), { zone: scene.zone })
   let slices = 0
-  const Explanation = await serveRequests(explain('web.service.consul', scene), (request) => {
+  const Explanation = await serveRequests(explain(name, scene), (request) => {
     if (request === undefined) return slices++
     if (request.method === 'Resolve') return reads.resolve(request.query, scene.zone, scene.env)
     return backend.call(request.method, request.args)
@@ -99,4 +104,9 @@ test('a failing check is critical only if no instance remains, and a closed port
   assert.deepEqual((await explainWeb(catalog, catalog)).checks, ['critical dns-service-check'])
   const agent = { Node: 'agent', Datacenter: 'dc1', Domain: 'consul.', Addresses: [] }
   assert.equal((await explainWeb(catalog, catalog, { agent })).checks[0], 'critical dns-disabled')
+})
+
+test('a reverse name is explained as a PTR lookup', async () => {
+  const { text } = await explainWeb([instance(5)], [instance(5)], {}, '5.0.0.10.in-addr.arpa')
+  assert.equal(text, '5.0.0.10.in-addr.arpa. PTR on agent: NOERROR with 1 record')
 })

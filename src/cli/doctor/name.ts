@@ -17,7 +17,7 @@ export interface NameReport {
 
 export interface NameOptions {
   signal: AbortSignal
-  /** By default SRV for a name that starts with an underscore, and A for others. */
+  /** By default PTR for a reverse name, SRV for a name that starts with an underscore, and A for others. */
   type?: DnsExplainedType
   /** Name servers to ask instead of the host's, as `ip:port`. */
   resolvers?: readonly string[]

@@ -1,6 +1,6 @@
 /** The response of `/v1/agent/dns/explain`: why a DNS name has its answer. */
 
-export const DNS_EXPLAINED_TYPES = ['A', 'AAAA', 'SRV'] as const
+export const DNS_EXPLAINED_TYPES = ['A', 'AAAA', 'SRV', 'PTR'] as const
 export type DnsExplainedType = (typeof DNS_EXPLAINED_TYPES)[number]
 
 /** How many instances of each group are listed. */

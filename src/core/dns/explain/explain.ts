@@ -29,16 +29,14 @@ const ERROR_PROBLEMS: Partial<Record<ErrorCode, DnsProblem>> = {
   'query-not-found': 'not-found',
 }
 
-/** @param Type by default SRV for a name in the form of RFC 2782, and A for others */
-export function* explain(
-  name: string,
-  scene: Scene,
-  Type: DnsExplainedType = name.startsWith('_') ? 'SRV' : 'A',
-): Explaining<DnsExplanation> {
+/** @param type by default PTR for a reverse name, SRV for a name in the form of RFC 2782, and A for others */
+export function* explain(name: string, scene: Scene, type?: DnsExplainedType): Explaining<DnsExplanation> {
   const { zone, agent: Agent } = scene
   const Name = toFqdn(name)
   const isExpressible = isEncodable(Name) && !ESCAPED.test(Name)
   const scope = scopeOf(Name.toLowerCase(), zone.domain, zone.altDomain)
+  const forwardType = name.startsWith('_') ? 'SRV' : 'A'
+  const Type = type ?? (scope.kind === 'reverse' ? 'PTR' : forwardType)
   const form = isExpressible && scope.kind === 'domain' ? parseForm(scope.below, TYPE[Type]) : undefined
   const found: DnsExplanation = { Name, Type, Lookup: lookupOf(form, scene), Agent, Groups: [], MissingPermissions: [] }
   if (!isExpressible) return { ...found, Problem: 'inexpressible-name' }

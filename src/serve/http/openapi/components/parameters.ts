@@ -97,7 +97,9 @@ export const PARAMETERS = {
   address: parameter('Raft address of the server, as host:port'),
   limit: parameter('Maximum number of results', integer),
   relative: present("The name lacks the domain, and the agent's is appended"),
-  type: parameter('Record type: A, AAAA or SRV; by default SRV if the name starts with an underscore, and otherwise A'),
+  type: parameter(
+    'Record type: A, AAAA, SRV or PTR; by default PTR for a reverse name, SRV if the name starts with an underscore, and otherwise A',
+  ),
   'group-by': parameter(
     'What tells callers apart, separated by commas: accessor, address, method or node; by default the first three',
   ),
