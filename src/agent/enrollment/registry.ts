@@ -4,11 +4,12 @@
  */
 
 import { uuid } from '../../base/random.ts'
+import { SliceCounter, type Slices } from '../../base/slices.ts'
 import type { NodeRecord, StoredJoinToken } from '../../core/enrollment/admission.ts'
 import { olderServer } from '../../core/gossip/older-server.ts'
 import { tokenByAccessor } from '../../core/store/acl/acl.ts'
 import { policyByName } from '../../core/store/acl/acl-reads.ts'
-import type { Change } from '../../core/store/engine/rows.ts'
+import type { Change, ReadTxn } from '../../core/store/engine/rows.ts'
 import { systemMetadata } from '../../core/store/system-metadata.ts'
 import { Admission } from '../../host/admission.ts'
 import type { Host } from '../../host/host.ts'
@@ -50,6 +51,20 @@ export interface RegistryDeps {
 export function recordIn({ table, after }: Change): NodeRecord | undefined {
   const row = table === 'system-metadata' ? (after as SystemMetadata | undefined) : undefined
   return row?.Key.startsWith(NODES) ? (JSON.parse(row.Value) as NodeRecord) : undefined
+}
+
+/** The work of parsing one record, in the units of a time slice. */
+const RECORD_UNITS = 4
+
+export function* scanRecords(txn: ReadTxn, isWanted: (record: NodeRecord) => boolean): Slices<NodeRecord[]> {
+  const records: NodeRecord[] = []
+  const slice = new SliceCounter()
+  for (const { Value } of txn.prefix('system-metadata', NODES)) {
+    const record = JSON.parse(Value) as NodeRecord
+    if (isWanted(record)) records.push(record)
+    if (slice.full(RECORD_UNITS)) yield
+  }
+  return records
 }
 
 export class Registry {
