@@ -1,4 +1,4 @@
-/** Drives a generator that yields requests, such as a core that needs lookups in the middle of its work. */
+/** Performs a series of requests: those of a list, or of a generator such as a core that needs lookups in its work. */
 
 /** Sends the generator the result of each request, or throws the request's error into it. */
 export async function serveRequests<Request, Result>(
@@ -12,4 +12,21 @@ export async function serveRequests<Request, Result>(
     step = outcome.status === 'fulfilled' ? generator.next(outcome.value as never) : generator.throw(outcome.reason)
   }
   return step.value
+}
+
+const REQUESTS_AT_ONCE = 8
+
+/** Like `Promise.all` of a `map`, with few requests at a time. */
+export async function mapRequests<T, R>(
+  inputs: readonly T[],
+  request: (input: T) => Promise<R>,
+  atOnce = REQUESTS_AT_ONCE,
+): Promise<R[]> {
+  const results: R[] = []
+  const remaining = inputs.entries()
+  const work = async () => {
+    for (const [at, input] of remaining) results[at] = await request(input)
+  }
+  await Promise.all(Array.from({ length: atOnce }, work))
+  return results
 }

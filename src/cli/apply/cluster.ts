@@ -6,6 +6,7 @@ import type { KVPair } from '../../api/kv/kv.ts'
 import type { Transport } from '../../api/transport/client.ts'
 import { withDeadline } from '../../api/transport/timeouts.ts'
 import { pushAll } from '../../base/data/lists.ts'
+import { mapRequests } from '../../base/requests.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
 import { CONFIG_KINDS } from '../../model/config-entries/config-entry.ts'
@@ -22,7 +23,7 @@ import { Refusal } from './core/problems.ts'
 
 export interface Cluster {
   consul: Consul
-  /** Opens a connection for each request. On a reused one that is reset, a write would silently be sent again. */
+  /** Opens a connection for each request, so that no write fails because the agent is just closing an idle one. */
   unpooled: Consul
   /** The caller's; undefined if ACLs are disabled or there is none. */
   token: AclToken | undefined
@@ -30,7 +31,6 @@ export interface Cluster {
 }
 
 const CONSISTENT = { consistent: true }
-const REQUESTS_AT_ONCE = 8
 
 /** @throws Refusal, or the error of the first request */
 export async function openCluster(
@@ -88,17 +88,6 @@ function isMissing(error: unknown): boolean {
 
 function unlessMissing(error: unknown): undefined {
   if (!isMissing(error)) throw error
-}
-
-/** Like `Promise.all` of a `map`, with few requests at a time. */
-export async function mapRequests<T, R>(inputs: readonly T[], request: (input: T) => Promise<R>): Promise<R[]> {
-  const results: R[] = []
-  const remaining = inputs.entries()
-  const work = async () => {
-    for (const [at, input] of remaining) results[at] = await request(input)
-  }
-  await Promise.all(Array.from({ length: REQUESTS_AT_ONCE }, work))
-  return results
 }
 
 /** The kinds that must be read with a kind, because one refers to the other. */

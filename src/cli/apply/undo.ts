@@ -1,9 +1,9 @@
 /** The commands that undo a run's changes of keys, where the KV store keeps their history. */
 import { ApiError, type Consul } from '../../api/index.ts'
+import { mapRequests } from '../../base/requests.ts'
 import type { Index } from '../../base/text/units.ts'
 import type { HttpFlagValues } from '../http-flags.ts'
 import { suggest } from '../kv/history-command.ts'
-import { mapRequests } from './cluster.ts'
 
 /** With more top-level folders than this, one command for the whole store is more useful than one for each. */
 const COMMANDS_MAX = 20

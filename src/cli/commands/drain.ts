@@ -1,6 +1,7 @@
 /** `consul drain`: takes instances and nodes out of service through any agent. Consul lacks it. */
 import { userInfo } from 'node:os'
 import { ApiError, type Consul, type Drain } from '../../api/index.ts'
+import { mapRequests } from '../../base/requests.ts'
 import { withAgent } from '../client.ts'
 import { command, fail, group, type Io } from '../command.ts'
 import { boolFlag, FORMAT, stringFlag } from '../flag-kinds.ts'
@@ -102,7 +103,7 @@ const STOPS_AT_ONCE = 32
 
 const stop = command({
   usage: 'consul drain stop [options] [DRAIN_ID...]',
-  about: `Stops the drains with these IDs, or those that the options select, whoever started them. The health checks then decide again. A unique prefix of an ID is accepted.
+  about: `Stops the drains with these IDs, or those that the options select, including drains that other users started. The health checks then decide again. A unique prefix of an ID is accepted.
 
     $ consul drain stop 5f0c1a9e
     $ consul drain stop -service=web -node=app-1
@@ -132,19 +133,16 @@ async function stopAll(io: Io, { drains }: Consul, ids: readonly string[], all: 
   let code = 0
   const byId = new Map(all.map((each) => [each.ID, each]))
   const wanted = new Set(ids)
-  const remaining = wanted.values()
-  async function stopRemaining(): Promise<void> {
-    for (const id of remaining) {
-      const known = byId.get(id)
-      if (await drains.stop(id)) io.out(listed(io, `Stopped drain ${id}${known ? ` of ${targetOf(known)}` : ''}`))
-      else code = fail(io, `No drain has the ID ${JSON.stringify(id)}. It may have ended already. ${PREFIX_HINT}`)
-    }
+  async function stopOne(id: string): Promise<void> {
+    const known = byId.get(id)
+    if (await drains.stop(id)) io.out(listed(io, `Stopped drain ${id}${known ? ` of ${targetOf(known)}` : ''}`))
+    else code = fail(io, `No drain has the ID ${JSON.stringify(id)}. It may have ended already. ${PREFIX_HINT}`)
   }
   // A few drains are stopped in order, and many share the servers' disk writes.
-  await Promise.all(Array.from({ length: Math.min(Math.ceil(wanted.size / 10), STOPS_AT_ONCE) }, stopRemaining))
-  const stopped = all.filter(({ ID }) => wanted.has(ID))
+  await mapRequests([...wanted], stopOne, Math.min(Math.ceil(wanted.size / 10), STOPS_AT_ONCE))
+  const overlapsStopped = overlapsAny(all.filter(({ ID }) => wanted.has(ID)))
   for (const other of all) {
-    if (wanted.has(other.ID) || !stopped.some((each) => overlap(each, other))) continue
+    if (wanted.has(other.ID) || !overlapsStopped(other)) continue
     io.err(listed(io, `Warning: ${targetOf(other)} is still drained by drain ${other.ID}: ${other.Reason}`))
   }
   return code
@@ -152,8 +150,13 @@ async function stopAll(io: Io, { drains }: Consul, ids: readonly string[], all: 
 
 const same = (a: string, b: string) => a.toLowerCase() === b.toLowerCase()
 
-function overlap(a: Drain, b: Drain): boolean {
-  return same(a.Node, b.Node) && (a.ServiceID === '' || b.ServiceID === '' || same(a.ServiceID, b.ServiceID))
+/** Two drains on a node overlap if they have the same instance, or if either is that of the whole node. */
+function overlapsAny(drains: readonly Drain[]): (other: Drain) => boolean {
+  const keyOf = (...names: string[]) => JSON.stringify(names.map((name) => name.toLowerCase()))
+  const nodes = new Set(drains.map(({ Node }) => keyOf(Node)))
+  const targets = new Set(drains.map(({ Node, ServiceID }) => keyOf(Node, ServiceID)))
+  return ({ Node, ServiceID }) =>
+    ServiceID === '' ? nodes.has(keyOf(Node)) : targets.has(keyOf(Node, '')) || targets.has(keyOf(Node, ServiceID))
 }
 
 function selectedBy({ service, node, id }: Selection): (drain: Drain) => boolean {
