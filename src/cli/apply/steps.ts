@@ -92,7 +92,7 @@ export async function carryOut({ io, output, flags }: Invocation, prepared: Prep
     index = await writer.begin(records.during)
     await verify(prepared, records)
     for (const batch of batchesOf(plan.changes)) {
-      if (interruption.aborted) throw new Conflict(INTERRUPTED)
+      if (interruption.aborted) throw new Error(INTERRUPTED)
       inFlight = batch
       await writer.write(batch)
       inFlight = []
@@ -120,17 +120,18 @@ export async function carryOut({ io, output, flags }: Invocation, prepared: Prep
     if (!isRefused) uncertain = inFlight
     const doubt = uncertain.length > 0 ? ' The failed request may have been carried out as well.' : ''
     const tally = `Written: ${done} of ${counted(total, 'change')}${done > 0 ? ', as listed' : ''}.`
-    const hasRival = error instanceof Refusal || (error instanceof Conflict && error.message !== INTERRUPTED)
+    const hasRival = error instanceof Refusal || error instanceof Conflict
     const advice = hasRival ? 'Look at "consul diff" before you run it again.' : 'Run the command again to finish.'
     output.fail(withStep(error, inFlight), `${tally}${doubt} ${advice}`)
   }
   const written = plan.changes.slice(0, done)
   const keys = [...written, ...uncertain].map(subjectOf).flatMap(({ kind, name }) => (kind === 'key' ? [name] : []))
-  const Undo = await undoCommands(cluster.consul, flags, { keys, prefixes: records.during.prefixes, index })
+  const undos = await undoCommands(cluster.consul, flags, { keys, prefixes: records.during.prefixes, index })
+  const Undo = undos.map(({ command }) => command)
   const references = (changes: readonly Change[]) => changes.map((change) => referenceTo(subjectOf(change)))
   output.say(undefined, { Written: references(written), Uncertain: references(uncertain), Undo })
   for (const command of Undo) output.say(`To undo the changes of keys: ${command}`)
-  if (Undo.some((command) => command.includes(' -recurse ')))
+  if (undos.some(({ recurse }) => recurse))
     output.say('A restore with -recurse also reverts later writes to that folder: -dry-run shows them.')
   return isComplete
 }

@@ -13,6 +13,11 @@ interface Restore {
   recurse: boolean
 }
 
+interface Undo {
+  command: string
+  recurse: boolean
+}
+
 interface Written {
   keys: readonly string[]
   /** Those of the set. */
@@ -21,11 +26,14 @@ interface Written {
   index: Index
 }
 
-export async function undoCommands({ kv }: Consul, flags: HttpFlagValues, written: Written): Promise<string[]> {
+export async function undoCommands({ kv }: Consul, flags: HttpFlagValues, written: Written): Promise<Undo[]> {
   if (written.keys.length === 0) return []
   const restores = await possibleRestores(kv, written)
   const at = `-at=${written.index}`
-  return restores.map(({ key, recurse }) => suggest(flags, ['restore', at, ...(recurse ? ['-recurse'] : [])], key))
+  return restores.map(({ key, recurse }) => ({
+    command: suggest(flags, ['restore', at, ...(recurse ? ['-recurse'] : [])], key),
+    recurse,
+  }))
 }
 
 async function possibleRestores(kv: Consul['kv'], { keys, prefixes, index }: Written): Promise<Restore[]> {

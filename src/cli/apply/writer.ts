@@ -118,9 +118,10 @@ export class Writer {
       return config.set(body as ConfigEntry, { cas })
     }
     if (subject.kind === 'query') {
+      const definition = body as Fields & PreparedQuery
       if (next === undefined) await query.delete(ID)
-      else if (current === undefined) await query.create(body as unknown as PreparedQuery)
-      else await query.update({ ...(body as unknown as PreparedQuery), ID })
+      else if (current === undefined) await query.create(definition)
+      else await query.update({ ...definition, ID })
       return true
     }
     const resources = {
@@ -129,7 +130,7 @@ export class Writer {
       'auth-method': acl.authMethods,
       'binding-rule': acl.bindingRules,
     }
-    const resource = resources[subject.kind] as unknown as AclResource<unknown, Fields, unknown>
+    const resource: AclResource<unknown, object, unknown> = resources[subject.kind]
     const [id, options] = [ID || subject.name, this.#hasAclCas ? { cas } : {}]
     try {
       if (next === undefined) await resource.delete(id, options)

@@ -128,8 +128,8 @@ export const BUILT_IN = 'is built in'
 
 function definitionOf(kind: DefinitionKind, row: Fields): Definition {
   let normalized = row
-  if (kind === 'policy') normalized = normalizedPolicy(row as unknown as AclPolicy)
-  if (kind === 'role') normalized = normalizedRole(row as unknown as AclRole)
+  if (kind === 'policy') normalized = normalizedPolicy(row as Fields & AclPolicy)
+  if (kind === 'role') normalized = normalizedRole(row as Fields & AclRole)
   const plain = (plainOf(tableOf(kind, row), normalized) ?? {}) as Fields
   // Some tables list other fields before these two.
   const fields: Fields = kind === 'config' ? { Kind: row.Kind, Name: row.Name, ...plain } : plain
