@@ -147,8 +147,9 @@ export class ReplicaComparer implements Duty {
 
   #peers(): Peer[] {
     const { datacenter, raft, members } = this.#deps
+    const byId = Map.groupBy(members(), (each) => serverOf(each, datacenter)?.id)
     const peers = raft.replica.status().configuration.servers.map(({ id, address, suffrage }) => {
-      const known = members().filter((each) => serverOf(each, datacenter)?.id === id)
+      const known = byId.get(id) ?? []
       const member = known.find(({ status }) => status === 'alive') ?? known[0]
       const info = member && serverInfo(member)
       const traits = { isConsul: info !== undefined && !info.proconsul, isAlive: member?.status === 'alive' }

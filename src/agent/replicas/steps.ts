@@ -7,7 +7,7 @@ import { uuid } from '../../base/random.ts'
 import type { Index, Millis } from '../../base/text/units.ts'
 import type { RowsSnapshot } from '../../core/store/engine/rows.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import { sleep } from '../../host/sleep.ts'
+import { settledWithin, sleep } from '../../host/sleep.ts'
 import type { ReplicaDigests, ReplicaStepRequest } from '../../model/cluster/replicas.ts'
 import { refused } from '../../model/errors.ts'
 import type { Snapshots } from '../dispatch/handlers/snapshots.ts'
@@ -65,17 +65,15 @@ export class ReplicaSteps {
   }
 
   /** Has a server perform a step, which may be this one. The deadline also covers connecting. */
-  request({ id, address }: { id: string; address: string }, step: Step): Promise<ReplicaDigests> {
+  async request({ id, address }: { id: string; address: string }, step: Step): Promise<ReplicaDigests> {
     const { datacenter: Datacenter, host, raft, pool } = this.#deps
     this.#secret ??= uuid(host.random)
     const request = { Datacenter, Index: 0, Secret: this.#secret, ...step }
     const timeoutMs = STEP_MS[step.Step]
-    return new Promise((resolve, reject) => {
-      const cancel = host.wake(host.now() + timeoutMs, () => reject(refused('it did not respond in time')))
-      const reply =
-        id === raft.id ? this.handle(request) : pool.call(address, 'Operator.ReplicaStep', request, { timeoutMs })
-      void reply.then(resolve, reject).then(cancel)
-    })
+    const reply =
+      id === raft.id ? this.handle(request) : pool.call(address, 'Operator.ReplicaStep', request, { timeoutMs })
+    if (!(await settledWithin(host, timeoutMs, reply))) throw refused('it did not respond in time')
+    return reply
   }
 
   /** Writes a barrier, at which the prepared servers keep a view of their state. @returns its index */
