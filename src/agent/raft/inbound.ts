@@ -151,7 +151,7 @@ class InboundConnection implements ConnHandler {
 
   close(): void {
     this.#shared.conns.delete(this.#conn)
-    this.#slots.length = 0
+    for (const { id } of this.#slots.splice(0)) if (id !== undefined) this.#shared.pending.delete(id)
     if (this.#receiving?.sink !== undefined) this.#abortSnapshot(this.#receiving, new Error('the connection was lost'))
   }
 
@@ -189,7 +189,7 @@ class InboundConnection implements ConnHandler {
     const { host, core, pending, sink } = this.#shared
     const id = ++this.#shared.lastRequestId
     const heartbeat = body.type === 'append' && body.entries === null
-    const slot: ResponseSlot = { received: body.type !== 'install', connection: this, at: host.now(), heartbeat }
+    const slot: ResponseSlot = { id, received: body.type !== 'install', connection: this, at: host.now(), heartbeat }
     this.#push(slot)
     pending.set(id, slot)
     if (body.type === 'timeout-now' && body.term === null)
@@ -198,7 +198,6 @@ class InboundConnection implements ConnHandler {
     if (body.type !== 'pre-vote' && body.term > (this.#peerTerm ?? 0)) this.#peerTerm = body.term
     if (body.type !== 'install') return core().step({ kind: 'request', id, body })
     this.#receiving = slot
-    slot.id = id
     slot.begin = (restore) => {
       slot.begin = undefined
       slot.meta = restore.meta

@@ -161,6 +161,20 @@ suite('a server that lost the end of its log in term 3', () => {
     assert.equal(votes(script, 5, [3, 4]), true)
   })
 
+  test('does not make the leader back off while its floor cannot be written', () => {
+    const script = damaged()
+    const append = appendOf(3, [70, 3], [], 60)
+    script.durable = false
+    script.receive(append)
+    const held = script.lastRequest
+    script.step({ kind: 'persist-failed', write: script.takeEffects('persist')[0]!.write, why: 'disk full' })
+    assert.equal(script.responseTo(held), undefined)
+    assert.equal(script.receive(append), undefined)
+    assert.equal(script.receive(heartbeatOf(3))?.type, 'append')
+    script.durable = true
+    assert.equal(script.wait(LONG_MS).receive(append)?.type, 'append')
+  })
+
   test('persists its floor from the first append of that term before the leader backs off', () => {
     const script = damaged()
     script.durable = false

@@ -133,9 +133,9 @@ export function onAppend(raft: RaftState, id: number, request: AppendRequest): v
 /**
  * Fills in the unknown index of the vote floor (`HardState.floor`). A server that lost the end of its log does not know
  * what it acknowledged in its last term, but that term's leader does: it keeps sending from beyond the last
- * acknowledged entry until we reject an append. That rejection is held until the new floor is durable, or its write has
- * failed. Heartbeats are ignored, since they carry no log position. A leader of a later term clears the floor by
- * committing (`RaftState.advance`).
+ * acknowledged entry until we reject an append. No rejection is sent until the new floor is durable, even if its write
+ * fails: after a crash, we would take a lower floor from the leader's earlier position. Heartbeats are ignored, since
+ * they carry no log position. A leader of a later term clears the floor by committing (`RaftState.advance`).
  */
 function resolveFloor(raft: RaftState, { term, prevIndex, entries, commit }: AppendRequest): void {
   if (raft.floor?.index !== UNKNOWN_INDEX || raft.floor.term !== term) return

@@ -197,7 +197,7 @@ export type Role = 'follower' | 'candidate' | 'leader' | 'shutdown'
 
 export type RaftInput =
   | Tick
-  /** A peer's request. The response is a `respond` effect with the same ID. */
+  /** A peer's request. The response, if any, is a `respond` effect with the same ID. */
   | { kind: 'request'; id: number; body: RaftRequest }
   /** A peer's response to the `send` effect with the same ID. */
   | { kind: 'reply'; id: number; body: RaftReply }

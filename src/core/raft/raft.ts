@@ -367,9 +367,7 @@ function persisted(raft: RaftState, write: number): void {
 
 function persistFailed(raft: RaftState, write: number, reason: string): void {
   raft.vitals.writeEnded(raft.now)
-  for (const { id, body } of raft.writes.failed(write, raft.now)) {
-    raft.effects.push({ kind: 'respond', id, body: raft.asRejection(body) })
-  }
+  for (const { id, body } of raft.writes.failed(write, raft.now)) raft.rejectUnpersisted(id, body)
   const { leaderState } = raft
   raft.emitLog('error', leaderState === null ? 'failed to append to logs' : 'failed to commit logs', { error: reason })
   if (leaderState === null) return

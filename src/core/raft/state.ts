@@ -265,8 +265,19 @@ export class RaftState {
   /** Sends a response once the hard state and the log up to `index` are durable. */
   respond(id: number, body: RaftReply, index: Index): void {
     if (!this.writes.waitsFor(index)) this.effects.push({ kind: 'respond', id, body })
-    else if (!this.writes.canHold) this.effects.push({ kind: 'respond', id, body: this.asRejection(body) })
+    else if (!this.writes.canHold) this.rejectUnpersisted(id, body)
     else this.writes.hold(id, body, index)
+  }
+
+  /**
+   * Rejects a request whose response cannot wait for the disk. The exception is the rejection of an append while the
+   * vote floor of this term is not durable (`resolveFloor` in follower.ts): that request is left to time out.
+   */
+  rejectUnpersisted(id: number, body: RaftReply): void {
+    const mayLoseFloor = this.floor?.term === this.term && !this.writes.hardStateDurable
+    const rewindsLeader = body.type === 'append' && !body.success
+    if (mayLoseFloor && rewindsLeader) return
+    this.effects.push({ kind: 'respond', id, body: this.asRejection(body) })
   }
 
   asRejection(body: RaftReply): RaftReply {

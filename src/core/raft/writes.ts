@@ -16,7 +16,7 @@
  *
  * A held response becomes a rejection if a write fails, if its entries are truncated, or if the term has changed by the
  * time it is released. While writes fail, or too many responses are held, one that would have to wait is sent at once
- * as a rejection.
+ * as a rejection. `RaftState.rejectUnpersisted` has the one exception.
  */
 import { assert } from '../../base/assert.ts'
 import type { Index, Instant } from '../../base/text/units.ts'
