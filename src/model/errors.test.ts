@@ -7,6 +7,7 @@ test("a forwarded error gets its kind from Consul's text, and keeps its code and
     ["rpc: can't find service Peering.List", 'unknown-method'],
     ['the server at 10.0.0.1:8300 runs a version without ACL.CheckAndSet: upgrade the servers', 'unknown-method'],
     ['Connect must be enabled in order to use this endpoint', 'mesh-disabled'],
+    ['Failed to create boolean expression evaluator: 1:8 (7): no match found', 'invalid-filter'],
     ['SPIFFE ID in CSR from a different datacenter: dc2, we are dc1', 'invalid-identity'],
     ['Rate limit reached, try again later', 'signing-rate-limited'],
     ['failed intention lookup: index error: UUID must be 36 characters', 'invalid-intention-id'],

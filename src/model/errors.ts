@@ -72,6 +72,7 @@ const KINDS = {
   /** Waiting does not help `consul cluster rotate`. */
   'rotation-impossible': /another rotation is unfinished|CA cannot be rotated|was not set up with consul cluster/,
   'unknown-config-kind': /invalid config entry kind/,
+  'invalid-filter': /Failed to create boolean expression evaluator: /,
   /** A refusal of admission control. Unlike other rate limit errors, agents do not retry it. */
   overloaded: /try again later(?: or against a different server)?: overloaded/,
   /** A waiting read has outlasted any election (agent/dispatch/servers/hold.ts). */

@@ -133,11 +133,6 @@ export function compileStreamFilter(expression: string | undefined, fields: Fiel
   return new Filter(compiled)
 }
 
-/** Whether a filter was refused as invalid. An error that has crossed an RPC connection keeps only its text. */
-export function isInvalidFilter(error: unknown): error is ConsulError {
-  return error instanceof ConsulError && error.message.includes(PREFIX)
-}
-
 /** Whether a stored filter matches the row. One that is invalid for these fields does not. */
 export function* matchesStored(expression: string, fields: Fields, row: unknown): Slices<boolean> {
   try {
@@ -235,7 +230,7 @@ function withConsulErrors<T>(run: () => T, prefix = PREFIX): T {
   } catch (error) {
     if (!(error instanceof FilterSyntaxError) && !(error instanceof FilterError)) throw error
     const message = (error instanceof FilterSyntaxError ? PREFIX : prefix) + error.message
-    throw new ConsulError('refused', message, { cause: error })
+    throw new ConsulError('refused', message, { cause: error, kind: 'invalid-filter' })
   }
 }
 

@@ -1,9 +1,11 @@
 /** `/v1/history`, and the operator's endpoints for it and its notifications. Consul has none of them. */
+
+import { messageOf } from '../../../../base/message-of.ts'
 import type { WallMs } from '../../../../base/text/units.ts'
 import { parseAge } from '../../../../base/time/age.ts'
-import { isInvalidFilter } from '../../../../core/filter/filter.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import { PAGE_EVENTS_MAX, parseEventId } from '../../../../model/catalog/history.ts'
+import { kindOf } from '../../../../model/errors.ts'
 import { badRequest, HttpError } from '../../framework/errors.ts'
 import { done, type Exchange, jsonCompact, pushMeta, refuseNamespace } from '../../framework/exchange.ts'
 import { consistencyOf, datacenter, quoteGo, readFilter, readOptions, token } from '../../framework/options.ts'
@@ -35,7 +37,7 @@ export async function history(exchange: Exchange): Promise<HttpResponse> {
       return response
     })
   } catch (error) {
-    throw isInvalidFilter(error) ? badRequest(error.message) : error
+    throw kindOf(error) === 'invalid-filter' ? badRequest(messageOf(error)) : error
   }
 }
 
