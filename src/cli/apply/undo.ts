@@ -1,15 +1,20 @@
 /** The commands that undo a run's changes of keys, where the KV store keeps their history. */
 import { ApiError, type Consul } from '../../api/index.ts'
+import { mapRequests } from '../../base/requests.ts'
 import type { Index } from '../../base/text/units.ts'
 import type { HttpFlagValues } from '../http-flags.ts'
 import { suggest } from '../kv/history-command.ts'
-import { mapRequests } from './cluster.ts'
 
 /** With more top-level folders than this, one command for the whole store is more useful than one for each. */
 const COMMANDS_MAX = 20
 
 interface Restore {
   key: string
+  recurse: boolean
+}
+
+interface Undo {
+  command: string
   recurse: boolean
 }
 
@@ -21,11 +26,14 @@ interface Written {
   index: Index
 }
 
-export async function undoCommands({ kv }: Consul, flags: HttpFlagValues, written: Written): Promise<string[]> {
+export async function undoCommands({ kv }: Consul, flags: HttpFlagValues, written: Written): Promise<Undo[]> {
   if (written.keys.length === 0) return []
   const restores = await possibleRestores(kv, written)
   const at = `-at=${written.index}`
-  return restores.map(({ key, recurse }) => suggest(flags, ['restore', at, ...(recurse ? ['-recurse'] : [])], key))
+  return restores.map(({ key, recurse }) => ({
+    command: suggest(flags, ['restore', at, ...(recurse ? ['-recurse'] : [])], key),
+    recurse,
+  }))
 }
 
 async function possibleRestores(kv: Consul['kv'], { keys, prefixes, index }: Written): Promise<Restore[]> {

@@ -230,7 +230,7 @@ function withConsulErrors<T>(run: () => T, prefix = PREFIX): T {
   } catch (error) {
     if (!(error instanceof FilterSyntaxError) && !(error instanceof FilterError)) throw error
     const message = (error instanceof FilterSyntaxError ? PREFIX : prefix) + error.message
-    throw new ConsulError('refused', message, { cause: error })
+    throw new ConsulError('refused', message, { cause: error, kind: 'invalid-filter' })
   }
 }
 

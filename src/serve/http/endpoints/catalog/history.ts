@@ -1,8 +1,11 @@
 /** `/v1/history`, and the operator's endpoints for it and its notifications. Consul has none of them. */
+
+import { messageOf } from '../../../../base/message-of.ts'
 import type { WallMs } from '../../../../base/text/units.ts'
 import { parseAge } from '../../../../base/time/age.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import { PAGE_EVENTS_MAX, parseEventId } from '../../../../model/catalog/history.ts'
+import { kindOf } from '../../../../model/errors.ts'
 import { badRequest, HttpError } from '../../framework/errors.ts'
 import { done, type Exchange, jsonCompact, pushMeta, refuseNamespace } from '../../framework/exchange.ts'
 import { consistencyOf, datacenter, quoteGo, readFilter, readOptions, token } from '../../framework/options.ts'
@@ -10,7 +13,7 @@ import { callRpc } from '../../framework/read.ts'
 
 const RFC_3339 = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?(Z|[+-]\d\d:\d\d)$/i
 
-export function history(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export async function history(exchange: Exchange): Promise<HttpResponse> {
   refuseNamespace(exchange)
   const { params } = exchange
   const args = {
@@ -27,11 +30,15 @@ export function history(exchange: Exchange): HttpResponse | Promise<HttpResponse
     Limit: readLimit(exchange),
   }
   if (args.Until !== 0 && args.Until < args.Since) throw badRequest('until is earlier than since')
-  return callRpc(exchange, 'History.List', args, (_, reply) => {
-    const response = jsonCompact(exchange, reply.Page)
-    pushMeta(response.headers, reply, consistencyOf(args))
-    return response
-  })
+  try {
+    return await callRpc(exchange, 'History.List', args, (_, reply) => {
+      const response = jsonCompact(exchange, reply.Page)
+      pushMeta(response.headers, reply, consistencyOf(args))
+      return response
+    })
+  } catch (error) {
+    throw kindOf(error) === 'invalid-filter' ? badRequest(messageOf(error)) : error
+  }
 }
 
 export function historyStatus(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
