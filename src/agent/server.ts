@@ -21,7 +21,7 @@ import { openDispatch } from './dispatch/open.ts'
 import { trackRestores } from './dispatch/reads/blocking-queries.ts'
 import { openServerAcls, type ServerAcls } from './dispatch/server-acls.ts'
 import { openForwarding } from './dispatch/servers/forwarding.ts'
-import { writeQueue } from './dispatch/writes/write-queue.ts'
+import { makeWriteQueues } from './dispatch/writes/write-queue.ts'
 import type { Pools } from './gossip/pools.ts'
 import { openPools } from './gossip/pools.ts'
 import { grpcServices } from './grpc/open.ts'
@@ -73,8 +73,8 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const forwarding = openForwarding(agent, { raft, pools, features, federation })
   const acls = openServerAcls(agent, { raft, pools, forwarding })
   const { resolveToken, internalToken }: ServerAcls = acls
-  const serialize = writeQueue(host)
-  const streams = openPeeringStreams(agent, { raft, pools, features, serialize })
+  const writeQueues = makeWriteQueues(host)
+  const streams = openPeeringStreams(agent, { raft, pools, features, serialize: writeQueues.peering })
   const keyExpiry = disposables.adopt(keyExpiryDuty(agent, raft), (duty) => duty.end())
   const monitor = openMonitor(agent, { raft, pools, features })
   const rpc = openDispatch(agent, {
@@ -84,7 +84,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     acls,
     features,
     statusChanges,
-    serialize,
+    writeQueues,
     streams,
     keyExpiry,
     registering: monitor.registering,
@@ -154,7 +154,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
       dispatch,
       local,
     })
-  const leaderDeps = { raft, pools, forwarding, dispatch, ownStats, serialize, internalToken, duties, enrollment }
+  const leaderDeps = { raft, pools, forwarding, dispatch, ownStats, writeQueues, internalToken, duties, enrollment }
   const leader = openLeader(agent, leaderDeps)
   snapshots.afterRestore(leader.reassert)
   monitor.onCoordinate(leader.queueCoordinate)

@@ -9,7 +9,7 @@ import { Dispatch } from '../agent/dispatch/dispatch.ts'
 import { userSnapshot } from '../agent/dispatch/handlers/snapshots.ts'
 import type { Handlers } from '../agent/dispatch/routing.ts'
 import { makeKvRestores } from '../agent/dispatch/writes/kv-restore.ts'
-import { writeQueue } from '../agent/dispatch/writes/write-queue.ts'
+import { makeWriteQueues } from '../agent/dispatch/writes/write-queue.ts'
 import { kvHistoryDuty } from '../agent/leader/kv-history.ts'
 import { takeLeadership } from '../agent/leader/leadership.ts'
 import { type CommandDecoder, DEFAULT_DECODER, findUnreadableEntry } from '../agent/raft/apply.ts'
@@ -383,7 +383,7 @@ export class SimServer {
       config: DISPATCH,
       methods,
       kvRestores,
-      serialize: writeQueue(host),
+      writeQueues: makeWriteQueues(host),
       callRemote: () => Promise.reject(new ConsulError('no-path-to-datacenter')),
       store,
       replica,

@@ -35,7 +35,7 @@ export interface OpenDispatchDeps {
   disposables: Disposables
 }
 
-interface Components extends Pick<DispatchDeps, 'serialize'> {
+interface Components extends Pick<DispatchDeps, 'writeQueues'> {
   raft: RaftState
   pools: Pools
   forwarding: Forwarding
@@ -62,7 +62,7 @@ export interface OpenDispatch {
 /** The methods that need a handler (handlers.ts) are not served until `dispatch.register`. */
 export function openDispatch(agent: OpenDispatchDeps, components: Components): OpenDispatch {
   const { config, host, reloads, disposables } = agent
-  const { raft, forwarding, acls, features, serialize, streams } = components
+  const { raft, forwarding, acls, features, writeQueues, streams } = components
   const { store, replica, pendingWrites, logRoom } = raft
   const { resolveToken } = acls
   const log = host.log.named('server')
@@ -90,7 +90,7 @@ export function openDispatch(agent: OpenDispatchDeps, components: Components): O
     pendingWrites,
     logRoom,
     kvRestores,
-    serialize,
+    writeQueues,
     resolveToken,
     pool: { call: forwarding.calls.call, evict: forwarding.pool.evict },
     condition,

@@ -20,7 +20,7 @@ import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Dispatch } from '../dispatch/dispatch.ts'
 import type { Leader } from '../dispatch/handlers/handlers.ts'
-import type { Serialize } from '../dispatch/writes/write-queue.ts'
+import type { WriteQueues } from '../dispatch/writes/write-queue.ts'
 import type { Pools } from '../gossip/pools.ts'
 import type { RaftState } from '../raft/open.ts'
 import type { Pool } from '../rpc/pool.ts'
@@ -62,7 +62,7 @@ interface Components {
   forwarding: { pool: Pool }
   dispatch: Dispatch
   ownStats: AutopilotDeps['ownStats']
-  serialize: Serialize
+  writeQueues: WriteQueues
   internalToken: string
   /** The duties of other components. */
   duties: Duty[]
@@ -76,7 +76,7 @@ export interface RunningLeader extends Leader, Pick<Leadership, 'reassert'> {
 
 export function openLeader(agent: LeaderDeps, components: Components): RunningLeader {
   const { config, host, tokens, signer, reloads, disposables } = agent
-  const { raft, pools, forwarding, dispatch, ownStats, serialize } = components
+  const { raft, pools, forwarding, dispatch, ownStats, writeQueues } = components
   const { id: nodeId, store, replica } = raft
   const { pool } = forwarding
   const { propose } = replica
@@ -132,6 +132,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   )
   const kvHistory = adopt(kvHistoryDuty({ config, host, store, replica, hasHistoryPeer, log }))
   const listedServices = adopt(listedServicesDuty({ host, store, propose, members }))
+  const serialize = writeQueues.featureGates
   const gates = adopt(featureGatesDuty({ bootstrap: config.featureGates, store, propose, serialize, members, log }))
   const drains = adopt(drainsDuty({ datacenter: config.datacenter, host, store, propose, log }))
   const autopilot = adopt(
@@ -209,14 +210,14 @@ function openReplication(agent: LeaderDeps, components: Components, caller: Pick
 
 /** The duty that upgrades the state of older versions, once no server and no primary datacenter needs its old form. */
 function openUpgrade({ config, host }: LeaderDeps, components: Components, replication: ConfigReplicationDuty) {
-  const { raft, pools, serialize } = components
+  const { raft, pools, writeQueues } = components
   const wanMembers = () => pools.wan?.serf.members() ?? []
   const upgrade = makeUpgrade({
     config,
     host,
     store: raft.store,
     propose: raft.replica.propose,
-    serialize,
+    serialize: writeQueues.mesh,
     blockingServer() {
       // A lone datacenter also waits for older servers that left recently. A federated one cannot: secondaries expect
       // intentions to be in config entries as soon as the gossip tags announce support.

@@ -125,12 +125,19 @@ export type ProposeInSteps<M extends Method> = (
   env: Env,
 ) => Slices<Proposed<M>>
 
+/**
+ * A part of the state whose serialized writes read nothing that those of another part change. `mesh` has config entries,
+ * intentions and virtual IPs.
+ */
+export type WriteDomain = 'mesh' | 'peering' | 'featureGates' | 'kvRetention'
+
 /** For a write whose `propose` may be too long for one tick. It is serialized, so that what it has read stays valid. */
 export function inSteps<M extends Method>(
+  serialized: WriteDomain,
   proposeInSteps: ProposeInSteps<M>,
 ): Required<Pick<Write<M>, 'serialized' | 'propose' | 'proposeInSteps'>> {
   return {
-    serialized: true,
+    serialized,
     proposeInSteps,
     propose: (txn, args, authorizer, env) =>
       drain(proposeInSteps({ read: (query) => query(txn) }, args, authorizer, env)),
@@ -141,9 +148,10 @@ export type Write<M extends Method> = {
   kind: 'write'
   /**
    * Set if the command depends on more of the state than its write scope names (write-scope.ts), as a config entry does on
-   * the others of its discovery chains. Such writes run one at a time, so that none reads what another is about to change.
+   * the others of its discovery chains. The writes of a domain run one at a time, so that none reads what another is
+   * about to change.
    */
-  serialized?: true
+  serialized?: WriteDomain
   /** Names the only part of the state that a serialized write concerns, if there is one. Other parts need not wait for it. */
   subjectOf?(txn: ReadTxn, args: Args<M>): string | undefined
   /**

@@ -11,7 +11,7 @@ import type { Command } from '../../../model/command.ts'
 import { completeEntry } from '../../../model/config-entries/config-entry.ts'
 import { RevocableToken } from '../../acl/resolved-token.ts'
 import { LocalWrites, type LocalWritesDeps } from './local-writes.ts'
-import { writeQueue } from './write-queue.ts'
+import { makeWriteQueues } from './write-queue.ts'
 
 for (const isAllowed of [true, false]) {
   test(`a write whose token ${isAllowed ? 'keeps' : 'loses'} its permission between two steps`, async () => {
@@ -27,7 +27,7 @@ for (const isAllowed of [true, false]) {
       env,
       replica: { propose: async (command: Command) => apply(command) },
       kvRestores: { conflict: () => undefined },
-      serialize: writeQueue(host),
+      writeQueues: makeWriteQueues(host),
       resolveToken: () => tokens[0],
     }
     const method = methods['ConfigEntry.Apply'] as Write<'ConfigEntry.Apply'>

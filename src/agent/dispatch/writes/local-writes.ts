@@ -38,7 +38,7 @@ import { type ClaimOf, claims, watchQueue } from '../gate/overload.ts'
 import type { LeaderCalls } from '../servers/leader-calls.ts'
 import type { KvRestores } from './kv-restore.ts'
 import { proposeInSteps } from './propose-in-steps.ts'
-import type { Serialize } from './write-queue.ts'
+import type { WriteQueues } from './write-queue.ts'
 import { WriteWindow } from './write-window.ts'
 
 const CONTENDED = 'write timed out: concurrent writes keep replacing the same entries, try again'
@@ -54,7 +54,7 @@ export interface LocalWritesDeps {
   kvRestores: Pick<KvRestores, 'conflict'>
   /** Absent where no write has an identity. */
   exactlyOnce?: Pick<ExactlyOnce, 'admit' | 'fence'>
-  serialize: Serialize
+  writeQueues: WriteQueues
   resolveToken: ResolveToken
   env: Env
 }
@@ -100,13 +100,13 @@ export class LocalWrites {
   }
 
   async #prepare<M extends Method>(write: WriteCall<M>): Promise<Reply<M>> {
-    const { store, env, serialize } = this.#deps
+    const { store, env, writeQueues } = this.#deps
     const { method, definition, args, context } = write
     // Also keeps a token that must be fetched from holding up the serialized writes.
     const { authorizer } = await this.#resolveToken(write)
     await definition.before?.(store, args, authorizer, env)
     if (!definition.serialized) return this.#attempt(write)
-    return serialize(
+    return writeQueues[definition.serialized](
       (onProposed) => this.#attempt({ ...write, onProposed }),
       this.#serialClaim(method, args, context),
       () => store.read((txn) => definition.subjectOf?.(txn, args)),

@@ -1,20 +1,37 @@
 /**
- * The queue of serialized writes (`Write.serialized`), which run one at a time so that none reads what another is about
- * to change. A write that concerns only one subject ends its turn once it is proposed, and so is pipelined with those of
- * other subjects.
+ * The queues of serialized writes (`Write.serialized`), which run one at a time so that none reads what another is
+ * about to change. A queue passes only one write per commit, so each domain has its own. A write that concerns only one
+ * subject ends its turn once it is proposed, and so is pipelined with those of other subjects.
  */
+import type { WriteDomain } from '../../../core/methods/table.ts'
 import { Admission, type Claim } from '../../../host/admission.ts'
 import { type OverloadHost, watchQueue } from '../gate/overload.ts'
 
 /** @param subjectOf called in the write's turn; undefined if the write may concern anything */
-export type Serialize = <T>(
+type Serialize = <T>(
   run: (onProposed?: () => void) => Promise<T>,
   claim?: Claim,
   subjectOf?: () => string | undefined,
 ) => Promise<T>
 
-export function writeQueue(host: OverloadHost): Serialize {
-  const turns = watchQueue(host, 'serialized_writes', new Admission(host, { slots: 1 }))
+export type WriteQueues = Record<WriteDomain, Serialize>
+
+export function makeWriteQueues(host: OverloadHost): WriteQueues {
+  const all: Admission[] = []
+  watchQueue(host, 'serialized_writes', {
+    get waiting() {
+      return all.reduce((sum, { waiting }) => sum + waiting, 0)
+    },
+  })
+  function addQueue(): Serialize {
+    const turns = new Admission(host, { slots: 1 })
+    all.push(turns)
+    return serializeBy(turns)
+  }
+  return { mesh: addQueue(), peering: addQueue(), featureGates: addQueue(), kvRetention: addQueue() }
+}
+
+function serializeBy(turns: Admission): Serialize {
   /** The unfinished writes that have a subject. The promises never reject. */
   const pipelined = new Map<string, Promise<unknown>>()
   return async (run, claim, subjectOf) => {

@@ -32,7 +32,7 @@ export const featureGateMethods = {
 
   'Operator.SetFeatureGate': {
     kind: 'write',
-    serialized: true,
+    serialized: 'featureGates',
     propose(txn, { Name, Enabled, CAS }, authorizer, env) {
       requirePermission(authorizer, 'operator', 'write', '')
       const problem = gateProblem(Name, Enabled)

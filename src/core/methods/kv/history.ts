@@ -113,7 +113,7 @@ export const kvHistoryMethods = {
 
   'KVS.RetentionApply': {
     kind: 'write',
-    serialized: true,
+    serialized: 'kvRetention',
     propose(txn, { Op, Rule }, authorizer, env) {
       requirePermission(authorizer, 'operator', 'write', '')
       const before = (txn.history().retention?.rules ?? []).map(({ limits }) => limits)

@@ -65,14 +65,14 @@ export const configEntryMethods = {
         if (problem !== undefined) throw refused(`invalid EnvoyExtensions[${i}]${problem}`)
       }
     },
-    ...inSteps(proposeEntry),
+    ...inSteps('mesh', proposeEntry),
     subjectOf: (txn, { Entry }) => soleService(txn, Entry),
     reply: (result) => result.kind === 'bool' && result.value,
   },
 
   'ConfigEntry.Delete': {
     kind: 'write',
-    serialized: true,
+    serialized: 'mesh',
     propose(txn, args, authorizer, env) {
       const requested = normalizedEntry(args.Entry)
       rejectUnknownKind(txn, requested.Kind)

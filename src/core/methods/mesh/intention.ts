@@ -63,7 +63,7 @@ const CONSUL_SOURCE = 'consul'
 export const intentionMethods = {
   'Intention.Apply': {
     kind: 'write',
-    ...inSteps<'Intention.Apply'>(function* (state, args, authorizer, env) {
+    ...inSteps<'Intention.Apply'>('mesh', function* (state, args, authorizer, env) {
       const Datacenter = args.Datacenter || env.datacenter
       const change = state.read((txn) => changeOf(txn, args, authorizer, env))
       if (change === undefined) return { response: '' }

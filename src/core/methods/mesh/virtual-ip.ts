@@ -27,7 +27,7 @@ export const virtualIpMethods = {
 
   'Internal.AssignManualServiceVIPs': {
     kind: 'write',
-    serialized: true,
+    serialized: 'mesh',
     propose(txn, { Service, ManualVIPs }, authorizer, env) {
       requirePermission(authorizer, 'mesh', 'write', '')
       const addresses = ManualVIPs ?? []

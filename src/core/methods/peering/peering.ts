@@ -104,7 +104,7 @@ export const peeringMethods = {
 
   'Peering.Write': {
     kind: 'write',
-    serialized: true,
+    serialized: 'peering',
     propose(txn, { Peering, SecretsRequest }, authorizer, env) {
       requirePermission(authorizer, 'peering', 'write', '')
       if (Peering === null) throw refused('missing required peering body')

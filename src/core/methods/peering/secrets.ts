@@ -19,7 +19,7 @@ export function isEstablishmentSecret(txn: ReadTxn, { PeerID, EstablishmentSecre
 export const peeringSecretMethods = {
   'Peering.ExchangeSecret': {
     kind: 'write',
-    serialized: true,
+    serialized: 'peering',
     propose(txn, request, _authorizer, env) {
       if (!isEstablishmentSecret(txn, request)) throw new ConsulError('permission-denied', INVALID_ESTABLISHMENT_SECRET)
       const { PeerID, EstablishmentSecret } = request
