@@ -26,6 +26,11 @@ export interface LogDisk {
    */
   load(from?: Index): Promise<LoadedLog>
   /**
+   * Reads durable entries back. Absent if the disk stores nothing.
+   * @returns the first entries in [from, to], as many as one segment has; none if `from` is compacted
+   */
+  read?(from: Index, to: Index): Promise<Entry[]>
+  /**
    * Resolves when the change is durable; changes are applied in order. Rejects on a disk error, with nothing written.
    */
   write(change: {

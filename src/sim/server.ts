@@ -230,6 +230,8 @@ export class SimServer {
         preVote: this.supportsPreVote,
         trailingLogs: settings.trailingLogs,
         appendEntriesMax: settings.appendEntriesMax,
+        // Small, so that followers often catch up from the leader's disk.
+        logCache: { bytes: 1 << 10, unreplicatedBytes: 2 << 10 },
         codec: CODEC,
         saved,
         now: this.now(),

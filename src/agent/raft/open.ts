@@ -12,7 +12,9 @@ import { hasFeatureLevel } from '../../core/gossip/feature-support.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { serverOf } from '../../core/leader/autopilot.ts'
 import { type LockDelays, trackLockDelays } from '../../core/leader/lock-delay.ts'
+import type { LogBytes } from '../../core/raft/log.ts'
 import type { ConfigurationCodec, RaftTiming, Server } from '../../core/raft/messages.ts'
+import type { LogCache } from '../../core/raft/options.ts'
 import { makeRaft } from '../../core/raft/raft.ts'
 import { AppliedWrites } from '../../core/retry/applied-writes.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
@@ -58,6 +60,8 @@ const DEV_TIMING: RaftTiming = {
   commitTimeoutMs: 50,
 }
 const APPEND_ENTRIES_MAX = 64
+/** Large entries are evicted while still in V8's young generation, where freeing them takes no full collection. */
+const LOG_CACHE: LogCache = { bytes: 1 << 20, unreplicatedBytes: 16 << 20 }
 /**
  * Matches the state database that older Proconsul versions kept in `raft/`, its lock file and its `.open` marker file.
  */
@@ -134,12 +138,13 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
     preVote: config.raftPreVote,
     trailingLogs: config.raftTrailingLogs,
     appendEntriesMax: APPEND_ENTRIES_MAX,
+    logCache: opened.logDisk.read && LOG_CACHE,
     codec: CONFIGURATION_CODEC,
     saved,
     now: host.now(),
   })
-  memory.watchRaftLog(raft.logSize)
-  disposables.defer(releaseUnusedMemory({ host, rows, logBytes: () => raft.logSize().bytes }))
+  memory.watchRaftLog(() => raft.logSize().inMemory)
+  disposables.defer(releaseUnusedMemory({ host, rows, logBytes: () => raft.logSize().inMemory.bytes }))
   const { logDisk, snapshots, retained, chunks } = opened
   const peers = gossipedPeers(config.datacenter)
   const isExact = () => peers.loadExactSnapshots(raft.status(host.now()).configuration.servers)
@@ -221,7 +226,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
     marks,
     pendingWrites,
     lockDelays,
-    logRoom: watchGrowth(host, memory, rows, replica),
+    logRoom: watchGrowth(host, memory, rows, replica, raft.logSize()),
     accept: transport.accept,
     isExact,
     updatePeer: peers.update,
@@ -243,12 +248,12 @@ function gossipedPeers(datacenter: string) {
 }
 
 /** Tells the memory watch how the state grows, and lets large writes wait for the log. */
-function watchGrowth(host: Host, memory: MemoryWatch, rows: Rows, replica: Replica): LogRoom {
+function watchGrowth(host: Host, memory: MemoryWatch, rows: Rows, replica: Replica, log: LogBytes): LogRoom {
   const watchState = () =>
     memory.watchState(() => ({ packedBytes: rows.packedBytes(), commandBytes: replica.commandBytes() }))
   watchState()
   replica.onReplaced(watchState)
-  const isOverfull = () => memory.isLogOverfull() && replica.sinceSnapshot().entries > 0
+  const isOverfull = () => memory.isLogOverfull(log.bytes) && replica.sinceSnapshot().entries > 0
   return new LogRoom({ host, isOverfull, report: limitReporter(host) })
 }
 

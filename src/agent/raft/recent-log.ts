@@ -3,22 +3,20 @@
  * size. Older ones serve only a follower that was away, which can as well get a snapshot.
  */
 import type { Instant, Millis } from '../../base/text/units.ts'
-import type { LogSize } from '../../core/raft/log.ts'
+import type { LogBytes } from '../../core/raft/log.ts'
 
 const RECENT_MS: Millis = 30_000
 
-type Size = Pick<LogSize, 'bytes' | 'droppedBytes'>
-
-const appendedBytes = ({ bytes, droppedBytes }: Size): number => bytes + droppedBytes
+const appendedBytes = ({ bytes, droppedBytes }: LogBytes): number => bytes + droppedBytes
 
 export class RecentLog {
-  readonly #size: () => Size
+  readonly #size: () => LogBytes
   /** Those of the last `RECENT_MS`, oldest first. */
   readonly #samples: { at: Instant; appendedBytes: number }[] = []
   /** What had been appended `RECENT_MS` ago, or a little earlier. */
   #oldBytes = 0
 
-  constructor(size: () => Size) {
+  constructor(size: () => LogBytes) {
     this.#size = size
   }
 

@@ -22,6 +22,7 @@ import type { CallContext } from '../../model/rpc.ts'
 import { replicaMeters } from '../telemetry/raft-meters.ts'
 import { Applier, type ApplierDeps, type ReplicaObserver } from './applier.ts'
 import type { ApplyError } from './apply.ts'
+import { LogReader } from './log-reader.ts'
 import { LogWriter } from './log-writer.ts'
 import { type Proposer, propose } from './propose.ts'
 import { Restores, type UserSnapshot } from './restores.ts'
@@ -201,6 +202,7 @@ class RaftDriver {
   readonly writer: LogWriter
   readonly #deps: ReplicaDeps
   readonly #waiters = new Waiters()
+  readonly #reader: LogReader
   readonly #restores: Restores
   #stopped = false
 
@@ -217,6 +219,7 @@ class RaftDriver {
     this.driven = driven
     this.applier = applier
     this.writer = new LogWriter({ host, disk, driven, log, onStored: this.#onStored.bind(this) })
+    this.#reader = new LogReader(deps)
     this.#restores = new Restores({ host, flush: driven.flush, replace: applier.replace.bind(applier), log })
     transport.start({ step: driven.send, stepNow: driven.sendNow, installed: applier.install.bind(applier) })
   }
@@ -262,6 +265,8 @@ class RaftDriver {
     switch (effect.kind) {
       case 'persist':
         return this.writer.write(effect)
+      case 'read':
+        return void this.#read(effect)
       case 'commit':
         this.meters.committedBatch(effect.entries.length)
         return this.applier.commit(effect.entries)
@@ -292,6 +297,11 @@ class RaftDriver {
       default:
         unreachable(effect)
     }
+  }
+
+  async #read({ id, from, to }: RaftEffect & { kind: 'read' }): Promise<void> {
+    const entries = await this.#reader.read(from, to)
+    if (!this.#stopped) this.driven.send({ kind: 'entries-read', id, entries })
   }
 
   #onStored({ entries, compactTo }: RaftEffect & { kind: 'persist' }, durationMs: number): void {

@@ -20,7 +20,7 @@ import type { RetainedSnapshots } from './open-state.ts'
 import { RecentLog } from './recent-log.ts'
 import type { Replica } from './replica.ts'
 
-/** A snapshot is due after this much log however few the entries, because the log is held in memory. */
+/** A snapshot is due after this much log however few the entries, because a restart loads them into memory. */
 const LOG_BYTES_MAX = 64 << 20
 /** Upper limit on the interval between threshold checks. Consul's `raft_snapshot_interval` is normally longer. */
 const CHECK_INTERVAL_MS_MAX = 5_000
@@ -42,7 +42,7 @@ const CHECK_INTERVAL_MS_MIN = 5
 export type SnapshotSettings = Pick<RuntimeConfig, 'raftSnapshotInterval' | 'raftSnapshotThreshold'> &
   Partial<Pick<RuntimeConfig, 'raftTrailingLogs'>>
 
-/** The size of the log in memory, and its limits. */
+/** The size of the log, and the limits that let a restart load it into memory. */
 interface LogMemory {
   size(): LogSize
   /** Beyond it, a snapshot is taken at once. */
@@ -169,7 +169,7 @@ function hasSkipped({ marks, retained }: SnapshotterDeps): boolean {
 
 interface TakeSnapshotDeps extends SnapshotterDeps {
   meters: SnapshotMeters
-  /** Entries to keep for lagging followers, in memory and on disk. Called once the snapshot is saved. */
+  /** Entries to keep for lagging followers. Called once the snapshot is saved. */
   trailingLogs(): number | undefined
 }
 

@@ -175,7 +175,7 @@ test('growth of the state is refused, whether in KV values, in rows, in the log 
   const log = setUpServer()
   log.state.buffers = 95
   log.raftLog.bytes = 75 * MB
-  assert.deepEqual([log.liveAt(10), log.watch.isLogOverfull()], ['full', true])
+  assert.deepEqual([log.liveAt(10), log.watch.isLogOverfull(log.raftLog.bytes)], ['full', true])
 
   const restore = setUpServer()
   restore.state.heap = 65

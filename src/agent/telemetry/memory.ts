@@ -11,7 +11,7 @@ import { CACHES, type CacheBudget } from '../../base/cache/cache-budget.ts'
 import { TRANSFER_LIMITS, transferLimitsOf } from '../../base/limits/transfer-budget.ts'
 import type { Fields, Log } from '../../base/logging/log.ts'
 import type { Millis } from '../../base/text/units.ts'
-import type { LogSize } from '../../core/raft/log.ts'
+import type { LogBytes } from '../../core/raft/log.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { Memory, MemoryUsage } from '../../host/process/memory.ts'
 import type { OnReload } from '../config/reload.ts'
@@ -62,8 +62,6 @@ const SWEEP_MS: Millis = 50
 const WARN_INTERVAL_MS: Millis = 300_000
 const MB = 1 << 20
 
-type RaftLogSize = Pick<LogSize, 'bytes' | 'droppedBytes'>
-
 export interface MemoryWatchDeps {
   host: Pick<Host, 'now' | 'wake' | 'metrics' | 'memory'>
   config: Pick<RuntimeConfig, 'memoryLimitMb'>
@@ -80,10 +78,10 @@ export interface MemoryWatch {
   logBytesMax(): number
   /** The room for its older entries: about the size of the state, beyond which a snapshot is cheaper to send. */
   oldLogBytesMax(): number
-  /** Call on a server once its log is loaded. */
-  watchRaftLog(size: () => RaftLogSize): void
-  /** Whether the log has so far outgrown its room that it counts as used memory. */
-  isLogOverfull(): boolean
+  /** Call on a server once its log is loaded, with the size of the entries in memory. */
+  watchRaftLog(size: () => LogBytes): void
+  /** Whether a log of this size has so far outgrown its room that it would count as used memory once it is loaded. */
+  isLogOverfull(bytes: number): boolean
   /** Call on a server once its state is loaded, and whenever a snapshot has replaced it. */
   watchState(growth: () => StateGrowth): void
   stop(): void
@@ -123,7 +121,7 @@ class MeasuredMemory implements MemoryWatch {
   #cacheShare = CACHE_SHARE
   /** Entries that were dropped since the last collection can survive the next one, if it had already begun. */
   #collectedLogBytes = 0
-  #raftLog = (): RaftLogSize => ({ bytes: 0, droppedBytes: 0 })
+  #raftLog = (): LogBytes => ({ bytes: 0, droppedBytes: 0 })
   #growth: (() => StateGrowth) | undefined
   #cancelPoll: Cancel
   #cancelSweep: Cancel = () => {}
@@ -158,12 +156,12 @@ class MeasuredMemory implements MemoryWatch {
   readonly oldLogBytesMax = (): number =>
     Math.max(OLD_LOG_BYTES_MIN, this.#live.heapBytes + (this.#growth?.().packedBytes ?? 0))
 
-  watchRaftLog(size: () => RaftLogSize): void {
+  watchRaftLog(size: () => LogBytes): void {
     this.#raftLog = size
   }
 
-  isLogOverfull(): boolean {
-    return this.#raftLog().bytes > Math.max(this.logBytesMax() * OVERFULL_LOG_FACTOR, this.#limit * UNCOUNTED_LOG_SHARE)
+  isLogOverfull(bytes: number): boolean {
+    return bytes > Math.max(this.logBytesMax() * OVERFULL_LOG_FACTOR, this.#limit * UNCOUNTED_LOG_SHARE)
   }
 
   watchState(growth: () => StateGrowth): void {

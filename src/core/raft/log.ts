@@ -1,6 +1,7 @@
 /**
- * The in-memory Raft log: the contiguous entries after the snapshot, plus some trailing ones before it. writes.ts
- * tracks which are durable. See the Raft paper, sections 5.3 (log matching) and 7 (compaction).
+ * The Raft log: the contiguous entries after the snapshot, plus some trailing ones before it. writes.ts tracks which are
+ * durable. Of the older ones only the terms and sizes are in memory (eviction.ts).
+ * See the Raft paper, sections 5.3 (log matching) and 7 (compaction).
  */
 import { assert } from '../../base/assert.ts'
 import type { Index, Term } from '../../base/text/units.ts'
@@ -8,6 +9,8 @@ import type { Entry, LogEnd } from './messages.ts'
 
 /** Approximate wire overhead per entry, so that tiny entries count towards the batch size too. */
 const ENTRY_OVERHEAD_BYTES = 64
+/** An eviction goes below its limit, so that the remaining entries are not moved for every new one. */
+const SHARE_AFTER_EVICTION = 0.75
 
 /** Whether a log ending at `a` is less up to date than one ending at `b` (paper, section 5.4.1). */
 export function endsBefore(a: LogEnd, b: LogEnd): boolean {
@@ -18,33 +21,58 @@ export function asNoop({ index, term }: LogEnd): Entry {
   return { index, term, type: 'noop', data: new Uint8Array(0), extensions: null }
 }
 
-/** The memory that a log's entries take with their data. */
-export interface LogSize {
+/** The size of some entries' data. */
+export interface LogBytes {
   readonly bytes: number
   /** The sum over all entries that were ever removed. */
   readonly droppedBytes: number
+}
+
+/** The size of the whole log, with its evicted entries. */
+export interface LogSize extends LogBytes {
+  readonly inMemory: LogBytes
   /** How many of the last entries fit into `bytesMax`. */
   entriesWithin(bytesMax: number): number
 }
 
-const dataBytes = (entries: readonly Entry[]) => entries.reduce((sum, { data }) => sum + data.length, 0)
+const total = (sizes: readonly number[]) => sizes.reduce((sum, size) => sum + size, 0)
+
+/**
+ * Returns a batch of contiguous `entries` that starts at `from` and is within both limits, but has at least one entry
+ * if that one exists.
+ */
+export function batchOf(entries: readonly Entry[], from: Index, entriesMax: number, bytesMax: number): Entry[] {
+  const start = from - (entries[0]?.index ?? from)
+  if (start < 0) return []
+  let end = start
+  let bytes = 0
+  while (end < entries.length && end - start < entriesMax) {
+    bytes += entries[end]!.data.length + ENTRY_OVERHEAD_BYTES
+    if (bytes > bytesMax && end > start) break
+    end++
+  }
+  return entries.slice(start, end)
+}
 
 export class RaftLog implements LogSize {
-  bytes: number
+  bytes = 0
   droppedBytes = 0
+  readonly inMemory = { bytes: 0, droppedBytes: 0 }
   /** Index just before the first entry; 0 if nothing has been compacted. */
   private base: Index
   /** Term at `base`; undefined if that entry was compacted before this process started. */
   private baseTerm: Term | undefined
-  private entries: Entry[]
+  /** The terms and data sizes of all entries. */
+  private readonly terms: Term[] = []
+  private readonly sizes: number[] = []
+  /** The last entries, which are not evicted. */
+  private readonly entries: Entry[] = []
 
-  constructor(base: Index, baseTerm: Term | undefined, entries: Entry[]) {
+  constructor(base: Index, baseTerm: Term | undefined, entries: readonly Entry[]) {
     this.base = base
     this.baseTerm = baseTerm
-    this.entries = entries
-    this.bytes = dataBytes(entries)
     assert(entries.length > 0 || baseTerm !== undefined, 'an empty log needs a base term')
-    for (let i = 0; i < entries.length; i++) assert(entries[i]!.index === base + 1 + i, 'log entries have a gap')
+    for (const entry of entries) this.append(entry)
   }
 
   get firstIndex(): Index {
@@ -52,11 +80,16 @@ export class RaftLog implements LogSize {
   }
 
   get lastIndex(): Index {
-    return this.base + this.entries.length
+    return this.base + this.terms.length
+  }
+
+  /** The entries after this index are in memory. */
+  get evictedIndex(): Index {
+    return this.lastIndex - this.entries.length
   }
 
   get lastTerm(): Term {
-    return this.entries.length > 0 ? this.entries[this.entries.length - 1]!.term : this.baseTerm!
+    return this.terms.at(-1) ?? this.baseTerm!
   }
 
   get end(): LogEnd {
@@ -65,7 +98,7 @@ export class RaftLog implements LogSize {
 
   /** Returns undefined for an index that is compacted or beyond the end. */
   termAt(index: Index): Term | undefined {
-    return index === this.base ? this.baseTerm : this.entries[index - this.base - 1]?.term
+    return index === this.base ? this.baseTerm : this.terms[index - this.base - 1]
   }
 
   /** Whether an entry with this index and term is incompatible with our log. */
@@ -73,55 +106,65 @@ export class RaftLog implements LogSize {
     const ours = this.termAt(index)
     if (ours !== undefined) return ours !== term
     // For compacted entries we only know that terms never decrease.
-    return index <= this.base && term > (this.baseTerm ?? this.entries[0]!.term)
+    return index <= this.base && term > (this.baseTerm ?? this.terms[0]!)
   }
 
-  /** Returns the entries in [from, to], which must all be present. */
+  /** Returns the entries in [from, to], which must all be in memory. */
   slice(from: Index, to: Index): Entry[] {
-    assert(from > this.base && to <= this.lastIndex, 'log slice out of range')
-    return this.entries.slice(from - this.base - 1, to - this.base)
+    const { evictedIndex } = this
+    assert(from > evictedIndex && to <= this.lastIndex, 'log slice out of range')
+    return this.entries.slice(from - evictedIndex - 1, to - evictedIndex)
   }
 
-  /** Returns a batch starting at `from` within both limits, but at least one entry if any exists. */
+  /** Like `batchOf`. The batch is empty if the entry at `from` is evicted. */
   batch(from: Index, entriesMax: number, bytesMax: number): Entry[] {
-    const start = from - this.base - 1
-    let end = start
-    let bytes = 0
-    while (end < this.entries.length && end - start < entriesMax) {
-      bytes += this.entries[end]!.data.length + ENTRY_OVERHEAD_BYTES
-      if (bytes > bytesMax && end > start) break
-      end++
-    }
-    return this.entries.slice(start, end)
+    return batchOf(this.entries, from, entriesMax, bytesMax)
   }
 
   entriesWithin(bytesMax: number): number {
-    if (this.bytes <= bytesMax) return this.entries.length
+    if (this.bytes <= bytesMax) return this.sizes.length
     let count = 0
     for (let bytes = 0; ; count++) {
-      bytes += this.entries[this.entries.length - 1 - count]!.data.length
+      bytes += this.sizes[this.sizes.length - 1 - count]!
       if (bytes > bytesMax) return count
     }
   }
 
   append(entry: Entry): void {
-    assert(entry.index === this.base + this.entries.length + 1, 'appended entry does not follow the last one')
+    assert(entry.index === this.lastIndex + 1, 'appended entry does not follow the last one')
     this.entries.push(entry)
+    this.terms.push(entry.term)
+    this.sizes.push(entry.data.length)
     this.bytes += entry.data.length
+    this.inMemory.bytes += entry.data.length
   }
 
-  /** Replaces a command with a no-op, if the log has it. */
+  /** Replaces a command with a no-op, if it is in memory. The driver does so for the entries that it reads back. */
   skip({ index, term }: LogEnd): void {
-    const entry = this.entries[index - this.base - 1]
+    const at = index - this.evictedIndex - 1
+    const entry = this.entries[at]
     if (entry?.term !== term || entry.type !== 'command') return
-    this.entries[index - this.base - 1] = asNoop(entry)
-    this.onDropped(entry.data.length)
+    this.onFreed(this.entries.splice(at, 1, asNoop(entry)))
+    this.onDropped(this.sizes.splice(index - this.base - 1, 1, 0))
+  }
+
+  /** If the entries in memory exceed `bytesMax`, evicts the oldest ones, but none after `upTo`. */
+  evict(upTo: Index, bytesMax: number): void {
+    let bytes = this.inMemory.bytes + this.entries.length * ENTRY_OVERHEAD_BYTES
+    if (bytes <= bytesMax) return
+    const countMax = upTo - this.evictedIndex
+    let count = 0
+    while (count < countMax && bytes > bytesMax * SHARE_AFTER_EVICTION)
+      bytes -= this.entries[count++]!.data.length + ENTRY_OVERHEAD_BYTES
+    if (count > 0) this.onFreed(this.entries.splice(0, count))
   }
 
   /** Drops the entries from `index` on. */
   truncateFrom(index: Index): void {
     assert(index > this.base, 'truncation below the first entry')
-    this.onDropped(dataBytes(this.entries.splice(index - this.base - 1)))
+    this.onFreed(this.entries.splice(Math.max(0, index - this.evictedIndex - 1)))
+    this.onDropped(this.sizes.splice(index - this.base - 1))
+    this.terms.length = this.sizes.length
   }
 
   /** Drops the entries up to and including `index`, which must be present. */
@@ -129,15 +172,16 @@ export class RaftLog implements LogSize {
     if (index <= this.base) return
     const term = this.termAt(index)
     assert(term !== undefined, 'compaction beyond the last entry')
-    this.onDropped(dataBytes(this.entries.splice(0, index - this.base)))
+    this.onFreed(this.entries.splice(0, Math.max(0, index - this.evictedIndex)))
+    this.onDropped(this.sizes.splice(0, index - this.base))
+    this.terms.splice(0, index - this.base)
     this.base = index
     this.baseTerm = term
   }
 
   /** Drops all entries and continues after a snapshot's last index and term. */
   reset(index: Index, term: Term): void {
-    this.onDropped(this.bytes)
-    this.entries = []
+    this.truncateFrom(this.firstIndex)
     this.base = index
     this.baseTerm = term
   }
@@ -153,7 +197,14 @@ export class RaftLog implements LogSize {
     return at
   }
 
-  private onDropped(bytes: number): void {
+  private onFreed(entries: readonly Entry[]): void {
+    const bytes = total(entries.map(({ data }) => data.length))
+    this.inMemory.bytes -= bytes
+    this.inMemory.droppedBytes += bytes
+  }
+
+  private onDropped(sizes: readonly number[]): void {
+    const bytes = total(sizes)
     this.bytes -= bytes
     this.droppedBytes += bytes
   }

@@ -213,6 +213,8 @@ export type RaftInput =
    * retries.
    */
   | { kind: 'persist-failed'; write: number; why: string }
+  /** The result of a `read` effect: one or more entries from the start of its range, or none if it has failed. */
+  | { kind: 'entries-read'; id: number; entries: Entry[] }
   | { kind: 'propose'; ticket: number; data: Uint8Array; extensions?: Uint8Array | null }
   /** An entry that is committed but changes no state. Resolves once all earlier entries are applied. */
   | { kind: 'barrier'; ticket: number }
@@ -292,6 +294,8 @@ export type RaftEffect =
       hardState: HardState | null
       compactTo: Index | null
     }
+  /** Read the durable entries in [from, to] from disk, then report `entries-read`. */
+  | { kind: 'read'; id: number; from: Index; to: Index }
   /** Apply these committed entries. Each is emitted once per process, in order. */
   | { kind: 'commit'; entries: Entry[] }
   /** The proposal was appended at this index. A `commit` or `refused` effect follows. */

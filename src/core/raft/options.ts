@@ -11,6 +11,13 @@ export interface PersistedState {
   entries: Entry[]
 }
 
+/** The sizes of the log in memory beyond which applied entries are evicted (eviction.ts). */
+export interface LogCache {
+  bytes: number
+  /** On a leader, for the entries that some follower has not acknowledged. */
+  unreplicatedBytes: number
+}
+
 export interface RaftOptions {
   id: ServerId
   address: string
@@ -22,6 +29,8 @@ export interface RaftOptions {
   trailingLogs: number
   /** Maximum number of entries per append (Consul: 64). */
   appendEntriesMax: number
+  /** Absent if the driver cannot read entries back. All of them then stay in memory. */
+  logCache?: LogCache | undefined
   codec: ConfigurationCodec
   saved: PersistedState
   now: Instant

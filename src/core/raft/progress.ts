@@ -12,7 +12,7 @@
 import type { Random } from '../../base/random.ts'
 import type { Index, Instant, Millis } from '../../base/text/units.ts'
 import { type BackoffPolicy, backoffMs } from '../../base/time/backoff.ts'
-import type { FollowerReport, RaftTiming, Server } from './messages.ts'
+import type { Entry, FollowerReport, RaftTiming, Server } from './messages.ts'
 import { Pace } from './pace.ts'
 
 /**
@@ -29,6 +29,8 @@ const LEASE_MS_MIN: Millis = 500
 const ROUND_TRIP_STEP_MS: Millis = 20
 /** Backoff after failed sends. It doubles from the third failure on. */
 const BACKOFF: BackoffPolicy = { firstMs: 10, maxMs: 10_240 }
+
+type ReadBack = { state: 'reading'; id: number } | { state: 'read'; entries: Entry[] } | { state: 'failed' }
 
 export class Progress {
   server: Server
@@ -58,6 +60,8 @@ export class Progress {
   removedAtIndex: Index | null = null
   /** The follower's state has diverged from ours, so it needs a snapshot. */
   diverged = false
+  /** The last read of evicted entries for this follower (eviction.ts). */
+  readBack: ReadBack | undefined
   /** A failure has been logged, and the follower has not responded since. */
   unreachable = false
   /** The last heartbeat got no response. */
@@ -98,16 +102,20 @@ export class Progress {
     return this.removedAtIndex === null ? lastIndex : Math.min(this.removedAtIndex, lastIndex)
   }
 
+  private get isBusy(): boolean {
+    return this.mode === 'install' || this.readBack?.state === 'reading'
+  }
+
   /** Whether to send an append now, either with entries or empty to propagate the commit index. */
   wantsAppend(now: Instant, lastIndex: Index): boolean {
-    if (this.mode === 'install' || now < this.retryAt || !this.pace.allows(now, lastIndex)) return false
+    if (this.isBusy || now < this.retryAt || !this.pace.allows(now, lastIndex)) return false
     if (this.inflightAppends >= (this.mode === 'pipeline' ? INFLIGHT_APPENDS_MAX : 1)) return false
     return this.next <= this.target(lastIndex) || (this.inflightAppends === 0 && now >= this.idleAt)
   }
 
   /** When `wantsAppend` can next turn true without further input. */
   appendDueAt(lastIndex: Index): Instant {
-    if (this.mode === 'install' || this.inflightAppends > 0) return Number.POSITIVE_INFINITY
+    if (this.isBusy || this.inflightAppends > 0) return Number.POSITIVE_INFINITY
     const allowedAt = Math.max(this.retryAt, this.pace.dueAt)
     return this.next <= this.target(lastIndex) ? allowedAt : Math.max(allowedAt, this.idleAt)
   }
@@ -123,6 +131,7 @@ export class Progress {
 
   sentInstall(): void {
     this.mode = 'install'
+    this.readBack = undefined
     this.resetInflight()
   }
 

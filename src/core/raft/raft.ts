@@ -11,6 +11,7 @@
  * - configuration.ts    membership changes of one server at a time, with `startChange` in leader-requests.ts
  * - leader-state.ts     the leader lease, and what it assumes
  * - leader-requests.ts  read confirmation, leadership transfer, and restores of user-supplied snapshots
+ * - eviction.ts         which entries are on disk only
  * - state-age.ts        the age of a follower's state
  * - raft.ts             compaction (`compact`) and abstaining (`abstain`)
  * - messages.ts         the vote floor after a lost log (`HardState.floor`), which agent/raft/lost-log.ts sets
@@ -37,6 +38,7 @@ import {
   startElection,
   tickNonLeader,
 } from './election.ts'
+import { evictApplied, onRead } from './eviction.ts'
 import { onAppend, onInstall, onSnapshotRestored } from './follower.ts'
 import { advanceLeader, onPeerRequestLost, onPeerResponse, tickLeader, withdrawUnpersisted } from './leader.ts'
 import {
@@ -172,6 +174,9 @@ function step(raft: RaftState, now: Instant, input: RaftInput): void {
       break
     case 'persist-failed':
       persistFailed(raft, input.write, input.why)
+      break
+    case 'entries-read':
+      onRead(raft, input.id, input.entries)
       break
     case 'barrier':
       barrier(raft, input.ticket)
@@ -351,6 +356,7 @@ function shutdown(raft: RaftState): void {
 function applied(raft: RaftState, index: Index): void {
   assert(index <= raft.commitIndex, 'applied beyond the commit index')
   if (index > raft.appliedIndex) raft.appliedIndex = index
+  evictApplied(raft)
   raft.updateAge()
   if (raft.leaderState !== null) settleApplied(raft, raft.leaderState)
 }

@@ -4,8 +4,10 @@
  */
 import { assert } from '../../base/assert.ts'
 import type { Index, Term } from '../../base/text/units.ts'
+import { startRead } from './eviction.ts'
 import type { LeaderState } from './leader-state.ts'
-import type { AppendRequest, InstallRequest, LeaderStatus, SnapshotMeta } from './messages.ts'
+import { batchOf } from './log.ts'
+import type { AppendRequest, Entry, InstallRequest, LeaderStatus, SnapshotMeta } from './messages.ts'
 import { INFLIGHT_HEARTBEATS_MAX, Progress } from './progress.ts'
 import type { RaftState } from './state.ts'
 
@@ -46,7 +48,7 @@ export function replicate(raft: RaftState, leaderState: LeaderState, peer: Progr
   const { log } = raft
   while (peer.wantsAppend(raft.now, log.lastIndex)) {
     if (peer.diverged) {
-      sendSnapshotToDiverged(raft, leaderState, peer)
+      sendSnapshotCovering(raft, leaderState, peer, 0)
       return
     }
     const prevTerm = log.termAt(peer.next - 1)
@@ -55,8 +57,20 @@ export function replicate(raft: RaftState, leaderState: LeaderState, peer: Progr
       sendSnapshot(raft, leaderState, peer, raft.snapshot)
       return
     }
-    sendAppend(raft, leaderState, peer, prevTerm)
+    const entries = nextEntries(raft, peer)
+    const needsRead = entries.length === 0 && peer.next <= peer.target(log.evictedIndex)
+    if (!needsRead) sendAppend(raft, leaderState, peer, prevTerm, entries)
+    else if (peer.readBack?.state === 'failed') sendSnapshotCovering(raft, leaderState, peer, peer.next)
+    else startRead(raft, peer)
   }
+}
+
+/** The entries of the follower's next append; none if they have yet to be read from disk. */
+function nextEntries({ log, appendEntriesMax }: RaftState, peer: Progress): Entry[] {
+  const { next, readBack } = peer
+  const entriesMax = Math.min(appendEntriesMax, peer.target(log.lastIndex) - next + 1)
+  if (next > log.evictedIndex) return log.batch(next, entriesMax, APPEND_BYTES_MAX)
+  return readBack?.state === 'read' ? batchOf(readBack.entries, next, entriesMax, APPEND_BYTES_MAX) : []
 }
 
 /** Sends the commit index at once, without flow control, for a leader that is about to step down. */
@@ -64,15 +78,15 @@ export function announceCommit(raft: RaftState, leaderState: LeaderState): void 
   for (const peer of leaderState.peers.values()) {
     const prevTerm = raft.log.termAt(peer.next - 1)
     if (prevTerm !== undefined && peer.mode !== 'install' && !peer.diverged)
-      sendAppend(raft, leaderState, peer, prevTerm)
+      sendAppend(raft, leaderState, peer, prevTerm, nextEntries(raft, peer))
   }
 }
 
-function sendAppend(raft: RaftState, leaderState: LeaderState, peer: Progress, prevTerm: Term): void {
+function sendAppend(raft: RaftState, leaderState: LeaderState, peer: Progress, prevTerm: Term, entries: Entry[]): void {
   const { log } = raft
   const prevIndex = peer.next - 1
-  const entriesMax = Math.min(raft.appendEntriesMax, peer.target(log.lastIndex) - prevIndex)
-  const body = appendFor(raft, leaderState, prevIndex, prevTerm, entriesMax)
+  if (peer.next > log.evictedIndex) peer.readBack = undefined
+  const body = appendFor(raft, leaderState, prevIndex, prevTerm, entries)
   const upTo = prevIndex + body.entries!.length
   raft.send(peer.server, body, {
     kind: 'append',
@@ -93,10 +107,9 @@ function appendFor(
   leaderState: LeaderState,
   prevIndex: Index,
   prevTerm: Term,
-  entriesMax: number,
+  entries: Entry[],
 ): AppendRequest {
   const last = leaderState.lastAppend
-  const entries = raft.log.batch(prevIndex + 1, entriesMax, APPEND_BYTES_MAX)
   if (
     last !== null &&
     last.prevIndex === prevIndex &&
@@ -135,10 +148,10 @@ function statusOf(raft: RaftState, leaderState: LeaderState): LeaderStatus {
   }
 }
 
-/** Sends the latest snapshot or, if there is none, has the driver take one of the applied state. */
-function sendSnapshotToDiverged(raft: RaftState, leaderState: LeaderState, peer: Progress): void {
+/** Sends the latest snapshot or, if none reaches `index`, has the driver take one of the applied state. */
+function sendSnapshotCovering(raft: RaftState, leaderState: LeaderState, peer: Progress, index: Index): void {
   const { snapshot, appliedIndex, configurations } = raft
-  if (snapshot !== null) {
+  if (snapshot !== null && snapshot.index >= index) {
     sendSnapshot(raft, leaderState, peer, snapshot)
     return
   }
@@ -155,7 +168,7 @@ function sendSnapshotToDiverged(raft: RaftState, leaderState: LeaderState, peer:
   })
 }
 
-/** For a follower that needs compacted entries or has diverged. */
+/** For a follower that needs compacted or unreadable entries, or has diverged. */
 function sendSnapshot(raft: RaftState, leaderState: LeaderState, peer: Progress, snapshot: SnapshotMeta): void {
   peer.sentInstall()
   const body: InstallRequest = {

@@ -114,6 +114,7 @@ export class Node {
 
 /** A request without a response counts as lost after this long. */
 const REPLY_TIMEOUT_MS = 1500
+const READ_ENTRIES_MAX = 50
 
 export interface Network {
   loss: number
@@ -197,6 +198,7 @@ export class Simulation {
       preVote: node.preVote,
       trailingLogs: this.trailingLogs,
       appendEntriesMax: 8,
+      logCache: { bytes: 200, unreplicatedBytes: 600 },
       codec,
       saved: { hardState: disk.hardState, snapshot: disk.snapshot?.meta ?? null, entries: disk.entries.slice() },
       now: this.now,
@@ -320,6 +322,12 @@ export class Simulation {
     switch (effect.kind) {
       case 'persist':
         this.persist(node, effect)
+        return
+      case 'read':
+        this.schedule(node, node.disk.delayMs, () => {
+          const entries = node.disk.entries.filter(({ index }) => index >= effect.from && index <= effect.to)
+          this.step(node, { kind: 'entries-read', id: effect.id, entries: entries.slice(0, READ_ENTRIES_MAX) })
+        })
         return
       case 'send':
         this.send(node, effect)

@@ -24,7 +24,7 @@ import type {
   Server,
   SnapshotMeta,
 } from './messages.ts'
-import type { RaftOptions } from './options.ts'
+import type { LogCache, RaftOptions } from './options.ts'
 import { StateAge } from './state-age.ts'
 import { Vitals } from './vitals.ts'
 import { Writes } from './writes.ts'
@@ -79,6 +79,7 @@ export class RaftState {
   readonly preVote: boolean
   readonly trailingLogs: number
   readonly appendEntriesMax: number
+  readonly logCache: LogCache | undefined
   readonly codec: ConfigurationCodec
 
   now: Instant
@@ -161,6 +162,7 @@ export class RaftState {
     this.preVote = options.preVote
     this.trailingLogs = options.trailingLogs
     this.appendEntriesMax = options.appendEntriesMax
+    this.logCache = options.logCache
     this.codec = options.codec
     this.now = options.now
     this.electionDeadline = options.now

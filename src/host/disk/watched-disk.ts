@@ -98,6 +98,7 @@ export function watchDisk(disk: Disk, path: string, clock: Clock, log: Log): Wat
     return {
       load: (from) => raftLog.load(from),
       write: (batch) => watch.track(raftLog.write(batch)),
+      ...(raftLog.read && { read: raftLog.read.bind(raftLog) }),
       ...(lowSpace && { lowSpace: lowSpace.bind(raftLog) }),
       ...(withReserve && { withReserve: withReserve.bind(raftLog) }),
       close: () => raftLog.close(),

@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { close, constants, fdatasync, open, write } from 'node:fs'
-import { readdir, readFile, statfs } from 'node:fs/promises'
+import { open as openHandle, readdir, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
@@ -30,7 +30,7 @@ export function openLogFiles(path: string): LogFiles {
       await syncFolder(path)
       return names.filter((name) => !unfinished.includes(name))
     },
-    read: (name) => readFile(join(path, name)),
+    read: (name) => readWhole(join(path, name)),
     async create(name, head, fill, bytes) {
       const target = join(path, name)
       const unfinished = target + UNFINISHED
@@ -64,6 +64,23 @@ export function openLogFiles(path: string): LogFiles {
       timer.unref()
       return () => clearTimeout(timer)
     },
+  }
+}
+
+/** `readFile` would wait for a tick of a busy event loop after every 512 KiB. */
+async function readWhole(path: string): Promise<Uint8Array> {
+  const file = await openHandle(path)
+  try {
+    const bytes = Buffer.allocUnsafeSlow((await file.stat()).size)
+    let at = 0
+    while (at < bytes.length) {
+      const { bytesRead } = await file.read(bytes, at, bytes.length - at, at)
+      if (bytesRead === 0) break
+      at += bytesRead
+    }
+    return bytes.subarray(0, at)
+  } finally {
+    await file.close()
   }
 }
 

@@ -10,6 +10,7 @@ import { Buffer } from 'node:buffer'
 import { maxOf } from '../../base/data/lists.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
+import type { Index } from '../../base/text/units.ts'
 import type { Entry } from '../../core/raft/messages.ts'
 import { DiskError, diskError, REPLACE_DATA_DIR } from '../disk/error.ts'
 import type { LogDisk } from '../host.ts'
@@ -24,6 +25,7 @@ import {
 } from './format.ts'
 import { applyBody, clipped, endOf, type WalState } from './manifest.ts'
 import type { LogFile, LogFiles } from './port.ts'
+import { readRun } from './read-run.ts'
 import { type Recovered, readEntries, recover, segmentName } from './recover.ts'
 import { checkHeadroom, RESERVE, Reserve, segmentFactor } from './reserve.ts'
 import { type MarkerWitness, TAIL_MARKER, TailMarker } from './tail-marker.ts'
@@ -86,6 +88,7 @@ export async function openLog(options: LogOptions): Promise<LogDisk> {
     }
     return {
       load: (from) => log.load(from),
+      read: (from, to) => log.read(from, to),
       write: (change) => log.write(change),
       lowSpace: () => log.lowSpace(),
       withReserve: (run) => log.withReserve(run),
@@ -169,6 +172,15 @@ class SegmentedLog implements LogDisk {
     const { entries, lost } = await readEntries(this.files, recovered, from, this.seal)
     this.recovered = undefined
     return { hardState, entries, last, lost: recovered.lost ?? lost }
+  }
+
+  async read(from: Index, to: Index): Promise<Entry[]> {
+    const { state, current } = this
+    const run = state.runs.find((each) => each.from <= from && from <= each.to)
+    if (run === undefined) return []
+    // The newest segment's run names no batch yet, and that segment becomes `current` only after its first batch.
+    const batch = run.batch || (run.segment === current?.segment.number ? current.batch : this.batch)
+    return readRun(this.files, { segment: run.segment, from, to: Math.min(to, run.to), batch }, this.seal)
   }
 
   write(change: Change): Promise<void> {

@@ -68,7 +68,7 @@ export function scanSegment(bytes: Uint8Array, segment: Segment, { until, seal }
       classifyUnreadable(at, found)
       break
     }
-    bodies.push(bodyOf(found, segment, seal))
+    bodies.push(decodeRecord(found, segment, seal))
     newest = found.batch
     at = found.to
     if (found.more) continue
@@ -110,7 +110,7 @@ export function scanSegment(bytes: Uint8Array, segment: Segment, { until, seal }
 }
 
 /** @throws Error if the record cannot be decrypted. Its checksum matched, so that does not count as disk corruption. */
-function bodyOf(found: FoundRecord, segment: Segment, seal: RecordCipher | undefined): Body {
+export function decodeRecord(found: FoundRecord, segment: Segment, seal: RecordCipher | undefined): Body {
   const body = found.body!
   if (!segment.sealed) return decodeBody(body)
   if (seal === undefined) throw new Error('it is encrypted, and no key is configured')
