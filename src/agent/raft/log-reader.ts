@@ -7,7 +7,7 @@ import type { Host, LogDisk } from '../../host/host.ts'
 import { settledWithin } from '../../host/sleep.ts'
 import type { EntryMarks } from './entry-marks.ts'
 
-export const READ_TIMEOUT_MS: Millis = 10_000
+const READ_TIMEOUT_MS: Millis = 10_000
 
 interface LogReaderDeps {
   host: Pick<Host, 'now' | 'wake'>

@@ -79,6 +79,21 @@ suite('the segmented raft log', () => {
     assert.deepEqual(await reload(log), { hardState: STATE, entries: [entry(1), entry(2, 3_000_000), odd] })
   })
 
+  test('reads the latest version of each entry back, a segment at a time', async () => {
+    const log = await open()
+    for (const each of entries(1, 20, 1000)) await log.write(change({ entries: [each] }))
+    await log.write(change({ truncateFrom: 19, entries: entries(19, 22, 500, 2), compactTo: 2 }))
+    const first = await log.read!(3, 21)
+    const all = [...first, ...(await log.read!(3 + first.length, 21))]
+    assert.deepEqual(all.map(plain), [...entries(3, 18, 1000), ...entries(19, 21, 500, 2)])
+    assert.deepEqual(await log.read!(2, 21), [])
+
+    const path = join(folder, segments()[0]!)
+    writeFileSync(path, readFileSync(path).fill(0xff, 5000, 5008))
+    await assert.rejects(log.read!(3, 21), /checksum mismatch/)
+    await log.close()
+  })
+
   test('loads from a given index and still reports the last index', async () => {
     const log = await open()
     assert.equal((await log.load()).last, 0)
