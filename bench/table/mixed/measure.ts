@@ -1,4 +1,5 @@
 /** Measures the mixed rows: three secured servers per product, and in front of them one client agent after another. */
+import { writeFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Disposables } from '../../../src/base/disposables.ts'
 import { requireTool } from '../../load.ts'
@@ -14,11 +15,20 @@ import type { Loadable } from '../workload.ts'
 import { generateBurst, PACED_FACTOR, PACED_PER_SECOND } from './burst.ts'
 import { CHANGES_PER_SECOND, HealthChanges, INSTANCES, KEYS, SERVICES, storeMixedData } from './data.ts'
 import { generateRequests, type Target } from './requests.ts'
-import { CLIENTS, type ClientName, MEMORY_LOADS, type MixedIdleRow, type MixedLoadRow, type MixedRow } from './rows.ts'
+import {
+  CLIENTS,
+  type ClientName,
+  MEMORY_LOADS,
+  type MixedIdleRow,
+  type MixedLoadRow,
+  type MixedMemoryRow,
+  type MixedRow,
+} from './rows.ts'
 import { Watchers } from './watchers.ts'
 
 /** Multiplies the warm-up of DNS, in which views and cache entries are created for all names. */
 const DNS_WARM_UP_FACTOR = 3
+const COLD_SECONDS = 5
 /** After the bulk load. */
 const IDLE_SECONDS = { from: 10, to: 30 }
 
@@ -26,6 +36,8 @@ export const MIXED_METHOD = [
   `Mixed: three secured servers and a client agent; ${SERVICES} services of ${INSTANCES} instances, ${KEYS} keys, and ${CHANGES_PER_SECOND} health changes a second, whose CPU time is included.`,
   `Every mixed read is for a random name, and puts take their keys in turn, over UDP or HTTPS (wrk), with default consistency. DNS warms up ${DNS_WARM_UP_FACTOR} times as long.`,
   'Peak memory is VmHWM of one client agent after DNS lookups, health reads and KV gets.',
+  'That of a server is the highest VmHWM of the three during one run of puts.',
+  `Each run of cold DNS has a new client agent, and lasts ${COLD_SECONDS} s.`,
   `A burst is a second of each of those. ${PACED_PER_SECOND} gets a second follow it, ${PACED_FACTOR} times as long as other runs.`,
   `Idle CPU time is that from ${IDLE_SECONDS.from} to ${IDLE_SECONDS.to} s after storing the data through a client agent.`,
   "The leader's ceiling is the CPU time of Proconsul's main thread, and of all of Consul's threads, without the health changes.",
@@ -41,6 +53,8 @@ interface Servers {
   agents: Agent[]
   security: Security
   changes: HealthChanges
+  /** Gives each client agent a node name of its own. */
+  startedClients: number
 }
 
 type Front = Target & { product: Product; servers: Agent[] }
@@ -54,7 +68,7 @@ export async function measureMixed(plan: Plan): Promise<Result[]> {
     const clusters: Servers[] = await Promise.all(
       plan.products.map(async (product) => {
         const { agents, security } = await startProductionServers(disposables, product)
-        return { product, agents, security, changes: new HealthChanges(agents[0]!) }
+        return { product, agents, security, changes: new HealthChanges(agents[0]!), startedClients: 0 }
       }),
     )
     const idleRows = rows.filter((row) => row.kind === 'mixed-idle')
@@ -62,7 +76,11 @@ export async function measureMixed(plan: Plan): Promise<Result[]> {
     // Writes come last, since they leave the servers with snapshots to take.
     for (const name of Object.keys(CLIENTS) as ClientName[]) {
       const ofClient = rows.filter(({ client, kind }) => client === name && kind !== 'mixed-idle')
-      if (ofClient.length > 0) results.push(...(await measureClient(plan, name, ofClient, clusters)))
+      const [first] = ofClient
+      if (first?.kind === 'mixed-load' && name === 'cold') results.push(await measureCold(plan, first, clusters))
+      else if (first?.kind === 'mixed-memory' && name === 'large')
+        results.push(await measureServerMemory(plan, first, clusters))
+      else if (first !== undefined) results.push(...(await measureClient(plan, name, ofClient, clusters)))
     }
   })
   return rows.map((row) => results.find((result) => result.row === row)!)
@@ -72,7 +90,7 @@ async function startFront(disposables: Disposables, name: ClientName, servers: S
   const { product, agents, security, changes } = servers
   const settings = { ...security.client, ...CLIENT_SETTINGS, ...CLIENTS[name] }
   for (let attempt = 1; attempt <= START_ATTEMPTS_MAX; attempt++) {
-    const role = `client-${name}-${attempt}`
+    const role = `client-${name}-${++servers.startedClients}`
     // The server that it joins decides its first choice, and changes its mind only once per round of probes.
     const joined = agents[attempt % agents.length]!
     const agent = await startClient(disposables, product, joined, role, settings, security.managementToken)
@@ -137,6 +155,49 @@ function measureClient(plan: Plan, name: ClientName, rows: MixedRow[], clusters:
     if (memoryRow) results.push({ row: memoryRow, figures: fronts.map(({ client }) => [treePeakMb(client.pid)]) })
     return results
   })
+}
+
+/** The servers are warmed up through another client agent. */
+async function measureCold(plan: Plan, row: MixedLoadRow, clusters: Servers[]): Promise<Result> {
+  console.error(`measuring ${row.id}`)
+  const withNewClient = <T>(servers: Servers, run: (subject: Loadable) => Promise<T>) =>
+    scoped(async (disposables) =>
+      run(await loadableOf(disposables, row.operation, await startFront(disposables, row.client, servers))),
+    )
+  const sample = (servers: Servers) => withNewClient(servers, (subject) => takeSample(subject, COLD_SECONDS))
+  for (const servers of clusters) await withNewClient(servers, ({ generate }) => generate(plan.warmUpSeconds))
+  const samples = await inPairs(clusters, plan.pairs, sample)
+  const { profileFolder } = plan
+  for (const servers of clusters) {
+    if (servers.product.profiled && profileFolder)
+      await withNewClient(servers, (subject) => profile(subject, COLD_SECONDS, profileFolder, row.id))
+  }
+  return { row, samples }
+}
+
+function measureServerMemory(plan: Plan, row: MixedMemoryRow, clusters: Servers[]): Promise<Result> {
+  console.error(`measuring ${row.id}`)
+  return scoped(async (disposables) => {
+    const figures: number[][] = []
+    for (const servers of clusters) {
+      const front = await startFront(disposables, row.client, servers)
+      await generateRequests('put', front, plan.warmUpSeconds)
+      const peaks: number[] = []
+      while (peaks.length < plan.pairs) {
+        for (const { pid } of servers.agents) resetPeak(pid)
+        const { failed, wrong } = await generateRequests('put', front, plan.seconds)
+        if (failed || wrong?.length) throw new Error(`${servers.product.name}: puts failed or stored a wrong value`)
+        peaks.push(Math.max(...servers.agents.map(({ pid }) => treePeakMb(pid))))
+      }
+      figures.push(peaks)
+    }
+    return { row, figures }
+  })
+}
+
+/** Lowers VmHWM to the current resident size; see proc(5). */
+function resetPeak(pid: number): void {
+  writeFileSync(`/proc/${pid}/clear_refs`, '5')
 }
 
 function warmUpSecondsOf({ warmUpSeconds }: Plan, operation: MixedLoadRow['operation']): number {

@@ -4,10 +4,12 @@
 export const CLIENTS = {
   idle: {},
   reads: {},
+  cold: {},
   cache: { dns_config: { use_cache: true } },
   ceiling: {},
   burst: {},
   watches: {},
+  large: {},
   writes: {},
 }
 export type ClientName = keyof typeof CLIENTS
@@ -52,6 +54,7 @@ export const MEMORY_LOADS: Request[] = ['dns', 'health', 'get']
 export const MIXED_ROWS: MixedRow[] = [
   { kind: 'mixed-load', id: 'mixed-dns', title: 'mixed: DNS', client: 'reads', operation: 'dns', target: 6 },
   { kind: 'mixed-load', id: 'mixed-dns-cache', title: 'mixed: DNS with use_cache', client: 'cache', operation: 'dns', target: 4 },
+  { kind: 'mixed-load', id: 'mixed-cold', title: 'mixed: DNS in the first 5 s of a client agent', client: 'cold', operation: 'dns', target: 2 },
   { kind: 'mixed-load', id: 'mixed-health', title: 'mixed: health of a service', client: 'reads', operation: 'health', target: 5 },
   { kind: 'mixed-load', id: 'mixed-get', title: 'mixed: KV get', client: 'reads', operation: 'get', target: 3 },
   { kind: 'mixed-load', id: 'mixed-put', title: 'mixed: KV put of 100 kB', client: 'writes', operation: 'put', target: 2 },
@@ -64,4 +67,5 @@ export const MIXED_ROWS: MixedRow[] = [
   { kind: 'mixed-idle', id: 'mixed-idle-servers', title: 'mixed: idle CPU time after a bulk load, servers', client: 'idle', of: 'servers', unit: 'ms/s', target: 1 },
   { kind: 'mixed-memory', id: 'mixed-memory', title: 'mixed: peak memory of the client agent', client: 'reads', target: 0.8 },
   { kind: 'mixed-memory', id: 'mixed-memory-cache', title: 'mixed: peak memory with use_cache', client: 'cache', target: 0.8 },
+  { kind: 'mixed-memory', id: 'mixed-server-memory', title: 'mixed: peak memory of a server under puts of 100 kB', client: 'large', target: 1 },
 ]
