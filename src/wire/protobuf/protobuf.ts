@@ -4,12 +4,12 @@
  * field occurs twice, the last one wins. Non-nullable submessages are written even when empty, as Go does.
  */
 import { assert } from '../../base/assert.ts'
-import { declareShape } from '../../base/data/fast-shape.ts'
 import { NANOS_PER_SECOND } from '../../base/text/units.ts'
 import type { WithOthers, WithUnknown } from '../../model/fields.ts'
 import { setEntry } from '../msgpack/msgpack.ts'
 import { readStruct, writeStruct } from './json-value.ts'
 import { type FieldWriter, messageWriter } from './message-writer.ts'
+import { messageZero } from './message-zero.ts'
 import { BYTES, ProtobufError, Reader, VARINT } from './reader.ts'
 import { type Write, Writer } from './writer.ts'
 
@@ -183,13 +183,12 @@ function makeMessage<T extends object>(
   slots.sort((a, b) => b.number - a.number)
   const byNumber = new Map(slots.map((slot) => [slot.number, slot]))
   assert(byNumber.size === slots.length, 'two fields of a protobuf message have the same number')
-  const names = Object.keys(fields)
+  let zeroFields: (() => object) | undefined
   let writeFields: Write<object> | undefined
 
   function zero(): T {
-    declareShape(names)
-    const out = {} as T
-    for (const [name, field] of named) out[name] = field.zero() as T[keyof T]
+    zeroFields ??= messageZero(Object.fromEntries(named))
+    const out = zeroFields() as T
     for (const [, type] of embedded) Object.assign(out, type.zero())
     return out
   }
