@@ -260,8 +260,8 @@ export class Publisher {
     const key = healthSubject(subject)
     const existing = this.#subjects.get(key)
     if (existing !== undefined) return existing
-    const start = this.#view(subject)
-    start.release()
+    const index = this.#store.read((txn) => healthSnapshot(txn, subject).index)
+    const start = { index: Math.max(1, index), applied: this.#store.applied }
     const feed: Feed = new Feed(key, start, {
       host: this.#host,
       scheduler: this.#scheduler,
