@@ -2,6 +2,9 @@
  * Decides which queries get a view. A frequent query always does. An occasional one does if the agent has enough such
  * reads to pay for the probes, and within the agent's share of what the servers can hold. Queries that find nothing must
  * be frequent and have a small quota of their own, so unknown names cannot crowd out others.
+ *
+ * Many services that get a view at once are a surge, as when a busy agent starts. Further services are then likely to be
+ * read again too, so they count as occasional from their first read, which saves two of the three RPCs before a view.
  */
 import { detached } from '../../base/cache/heap-size.ts'
 import { TokenBucket } from '../../base/limits/token-bucket.ts'
@@ -23,6 +26,9 @@ export const CANDIDATES_MAX = 4_096
 export const EMPTY_VIEWS_MAX = 128
 const EMPTY_VIEWS_PER_SECOND = 1
 export const EMPTY_VIEWS_BURST = 16
+/** A surge begins when more services than this get a view within about a second. */
+export const SURGE_VIEWS = 16
+export const SURGE_MS: Millis = 5_000
 
 interface Candidate {
   /** Within the window that starts at `countedFrom`. */
@@ -39,10 +45,14 @@ export class Candidates {
   readonly #candidates = new Map<string, Candidate>()
   readonly #admittedEmpty = new Set<string>()
   readonly #occasional = new Set<string>()
+  readonly #calmRate: TokenBucket
+  /** It applies only to the token that has last added to it. */
+  #surge: { token: string; until: Instant } | undefined
 
   constructor(now: Instant, agentsPerServer: () => number) {
     this.#agentsPerServer = agentsPerServer
     this.#emptyRate = new TokenBucket(EMPTY_VIEWS_PER_SECOND, EMPTY_VIEWS_BURST, now)
+    this.#calmRate = new TokenBucket(SURGE_VIEWS, SURGE_VIEWS, now)
   }
 
   get candidates(): number {
@@ -77,6 +87,15 @@ export class Candidates {
     if (this.#admittedEmpty.size >= EMPTY_VIEWS_MAX || !this.#emptyRate.take(now)) return false
     this.#admittedEmpty.add(detached(key))
     return true
+  }
+
+  /** Counts a service that `admit` has accepted. Those that a surge admits do not prolong it. */
+  onServiceAdmitted(token: string, now: Instant): void {
+    if (!this.#calmRate.take(now)) this.#surge = { token: detached(token), until: now + SURGE_MS }
+  }
+
+  isSurging(token: string, now: Instant): boolean {
+    return this.#surge?.token === token && now < this.#surge.until
   }
 
   /** Counts a view against the quota of occasional queries. @returns false if it exceeds that */

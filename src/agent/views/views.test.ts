@@ -9,7 +9,15 @@ import { NANOS_PER_MS } from '../../base/text/units.ts'
 import { RETENTIONS } from '../../core/live/policies.ts'
 import { VIEW_PROBE_INTERVAL_MS as PROBE_INTERVAL_MS } from '../../core/servers/health.ts'
 import { noArchive } from '../../model/cluster/snapshot.ts'
-import { CANDIDATES_MAX, Candidates, EMPTY_VIEWS_BURST, EMPTY_VIEWS_MAX, READS_MIN } from './candidates.ts'
+import {
+  CANDIDATES_MAX,
+  Candidates,
+  EMPTY_VIEWS_BURST,
+  EMPTY_VIEWS_MAX,
+  READS_MIN,
+  SURGE_MS,
+  SURGE_VIEWS,
+} from './candidates.ts'
 import { keyOf, LARGE_INSTANCES_MIN, matchInstances, sameResult, type ViewArgs } from './queries.ts'
 import { COMPARE_MS, EVICTION_MS, REOPEN_MS, STALENESS_MS_MAX } from './read-view.ts'
 import { instances, settled, setup } from './views.testing.ts'
@@ -342,6 +350,28 @@ suite('views', () => {
     assert.equal(world.streams.length, 1 + EMPTY_VIEWS_BURST)
     await world.warm('new')
     assert.ok(world.peek() && world.peek('new'))
+  })
+
+  test('during a surge, the first read of an existing service with the same token opens its view', async () => {
+    const world = setup({ streaming: true })
+    const opensView = async (name: string, extra?: ViewArgs) => {
+      const before = world.gauge('entries')
+      await world.read(name, extra)
+      await settled()
+      return world.gauge('entries') > before
+    }
+    for (let name = 0; name < SURGE_VIEWS; name++) await world.warm(`service-${name}`)
+    assert.ok(!(await opensView('before')))
+    await world.warm('one-more')
+    assert.ok((await opensView('new')) && world.peek('new'))
+    assert.ok(!(await opensView('unknown')) && !(await opensView('other', { Token: 'other' })))
+
+    const inFlight = world.read('revoked')
+    world.revoke()
+    await inFlight
+    assert.equal(world.gauge('entries'), 0)
+    world.advance(SURGE_MS)
+    assert.ok(!(await opensView('after')))
   })
 
   test('admission is bounded, and admits a frequent query among rare ones', () => {

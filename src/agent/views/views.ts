@@ -18,7 +18,7 @@ import type { KVSRequest } from '../../model/kv/kv.ts'
 import { type ChangeScope, traitsOf } from '../../model/method-traits.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
 import type { TxnResponse } from '../../model/txn.ts'
-import type { ResolveToken } from '../acl/resolved-token.ts'
+import type { ResolvedToken, ResolveToken } from '../acl/resolved-token.ts'
 import { LiveStore } from '../live/store.ts'
 import { Candidates } from './candidates.ts'
 import {
@@ -180,18 +180,25 @@ export class Views implements Caller {
     const send = (args: ViewArgs, own = context): Promise<Result> => direct.call(query.method, args as never, own)
     const key = keyOf(query.method, query.args, datacenter)
     if (key === undefined) return send(query.args)
-    const view = this.#store.get(key)
-    const result = this.#serve(view, query.args)
+    const known = this.#store.get(key)
+    const result = this.#serve(known, query.args)
     if (result !== undefined) return result
     this.#misses.add(1)
-    if (view !== undefined) this.#candidates.onViewRead(host.now())
+    if (known !== undefined) this.#candidates.onViewRead(host.now())
+    let view = known ?? this.#addEarly(key, query)
     const ticket = view?.begin()
-    let reply = await send(query.args)
+    let reply: Result | undefined
+    try {
+      reply = await send(query.args)
+    } finally {
+      // An early view stays only if its service exists.
+      if (view !== undefined && view !== known && (reply === undefined || isEmpty(reply))) {
+        this.#store.drop(view)
+        view = undefined
+      }
+    }
     if (view === undefined || ticket === undefined) {
-      const added = this.#store.get(key)
-      if (added !== undefined) added.observe(reply.Index)
-      else if (this.#candidates.admit(key, isEmpty(reply), host.now(), readWeight(reply)))
-        void this.#add(key, query, reply)
+      this.#onReadWithoutView(key, query, reply)
       return reply
     }
     if (mayBeOlder(reply, ticket.index)) {
@@ -210,22 +217,52 @@ export class Views implements Caller {
     return reply
   }
 
+  #onReadWithoutView(key: string, query: Query, reply: Result): void {
+    const added = this.#store.get(key)
+    if (added !== undefined) return added.observe(reply.Index)
+    const now = this.#deps.host.now()
+    if (!this.#candidates.admit(key, isEmpty(reply), now, readWeight(reply))) return
+    if (query.method === 'Health.ServiceNodes' && !isEmpty(reply))
+      this.#candidates.onServiceAdmitted(query.args.Token ?? '', now)
+    void this.#add(key, query, reply)
+  }
+
   /** The view gets its result from a later RPC, since this one may have been authorized with older permissions. */
   async #add(key: string, query: Query, reply: Result): Promise<void> {
     try {
-      const token = await this.#deps.resolveToken(query.args.Token ?? '')
-      if (this.#store.stopped || this.#store.get(key) !== undefined || sizeOf(query) > QUERY_BYTES_MAX) return
-      // Copied, because the strings may be slices that keep a whole HTTP request alive.
-      const view = new ReadView(detached(key), structuredClone(query), token, this.#viewDeps)
-      view.observe(reply.Index)
-      const { Key } = view.query.args
-      if (!this.#resize(view, 0)) view.close()
-      else if (Key !== undefined) this.#byKey.set(Key, (this.#byKey.get(Key) ?? new Set<ReadView>()).add(view))
+      this.#create(key, query, await this.#deps.resolveToken(query.args.Token ?? ''))?.observe(reply.Index)
     } catch {
       // The servers report the token's error to the caller.
     } finally {
       if (this.#store.get(key) === undefined) this.#candidates.release(key)
     }
+  }
+
+  /** During a surge, gives a service a view before its first RPC, unless the token would have to be fetched first. */
+  #addEarly(key: string, query: Query): ReadView | undefined {
+    const { host, resolveToken } = this.#deps
+    const { Token = '' } = query.args
+    if (query.method !== 'Health.ServiceNodes' || !this.#candidates.isSurging(Token, host.now())) return undefined
+    let view: ReadView | undefined
+    try {
+      const token = resolveToken(Token)
+      if (token instanceof Promise) token.catch(() => {})
+      else if (this.#candidates.keepOccasional(key)) view = this.#create(key, query, token)
+    } catch {
+      // The servers report the token's error to the caller.
+    }
+    if (view === undefined) this.#candidates.release(key)
+    return view
+  }
+
+  #create(key: string, query: Query, token: ResolvedToken): ReadView | undefined {
+    if (this.#store.stopped || this.#store.get(key) !== undefined || sizeOf(query) > QUERY_BYTES_MAX) return undefined
+    // Copied, because the strings may be slices that keep a whole HTTP request alive.
+    const view = new ReadView(detached(key), structuredClone(query), token, this.#viewDeps)
+    if (!this.#resize(view, 0)) return void view.close()
+    const { Key } = view.query.args
+    if (Key !== undefined) this.#byKey.set(Key, (this.#byKey.get(Key) ?? new Set<ReadView>()).add(view))
+    return view
   }
 
   #resize(view: ReadView, bytes: number): boolean {
