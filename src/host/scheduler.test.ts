@@ -47,6 +47,15 @@ test('the promise jobs that a task causes count as its time', async () => {
   assert.deepEqual(ticks(), ['aa', 'aa', 'aa'])
 })
 
+test('background work yields after each step, unless it has to wait for other work', async () => {
+  const { scheduler, steps, ticks } = setUp()
+  await scheduler.run(steps('b', 3), undefined, 'background')
+  assert.deepEqual(ticks(), ['b', 'b', 'b'])
+  const busy = setUp()
+  await Promise.all([busy.scheduler.run(busy.steps('a', 8)), busy.scheduler.run(busy.steps('b', 8), undefined, 'background')])
+  assert.deepEqual(busy.ticks(), ['aaaa', 'bbbb', 'aaaa', 'bbbb'])
+})
+
 test('tasks alternate by step, and lanes by slice', async () => {
   const { scheduler, steps, ticks } = setUp()
   await Promise.all([

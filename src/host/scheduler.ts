@@ -14,6 +14,11 @@ import { threadClock } from './clock.ts'
 import { LongWork } from './long-work.ts'
 
 export const SLICE_MS: Millis = 4
+/**
+ * A request takes several ticks, and in each would wait for a slice of background work. So that lane runs only for as
+ * long as it has waited, from this minimum up to a whole slice on a busy thread.
+ */
+const BACKGROUND_SLICE_MS_MIN: Millis = 0.25
 /** Requests that wait less than this to be read are a batch, not a backlog. */
 export const LAG_MS_MAX: Millis = 25
 /** Ends a slice where the clock stands still, as in simulations. */
@@ -62,6 +67,8 @@ export class Scheduler {
   #steps = 0
   /** When the input of the running task arrived; outside tasks, the start of the slice. */
   #since: Instant = 0
+  /** Since when the background lane has waited for its turn; undefined during that. */
+  #backgroundSince: Instant | undefined
 
   constructor(loop: EventLoop) {
     this.#loop = loop
@@ -93,6 +100,7 @@ export class Scheduler {
   defer(lane: Lane, run: () => void, since: Instant = Number.POSITIVE_INFINITY): void {
     const task = { run, since, next: undefined }
     const tasks = this.#lanes.get(lane)
+    if (tasks === undefined && lane === 'background') this.#backgroundSince = this.#loop.now()
     if (tasks === undefined) this.#lanes.set(lane, { first: task, last: task, size: 1 })
     else {
       tasks.last.next = task
@@ -224,6 +232,11 @@ export class Scheduler {
     tasks.first = task.next
     tasks.size--
     this.#since = Math.min(task.since, this.#endsAt! - SLICE_MS)
+    if (this.#backgroundSince !== undefined && tasks === this.#lanes.get('background')) {
+      const now = this.#loop.now()
+      this.#endsAt = Math.min(this.#endsAt!, now + Math.max(BACKGROUND_SLICE_MS_MIN, now - this.#backgroundSince))
+      this.#backgroundSince = undefined
+    }
     return task
   }
 
@@ -232,6 +245,7 @@ export class Scheduler {
     for (const [lane, tasks] of this.#lanes) {
       this.#lanes.delete(lane)
       if (tasks.first !== undefined) this.#lanes.set(lane, tasks)
+      if (lane === 'background') this.#backgroundSince = this.#loop.now()
       break
     }
     this.#endsAt = undefined
