@@ -20,7 +20,7 @@ const REPEAT_MS: Millis = 1_000
 const SAME_FIRST_MIN = 8
 
 export interface AnswersDeps {
-  host: Pick<Host, 'now' | 'wake' | 'wallSteps'>
+  host: Pick<Host, 'now' | 'wake' | 'scheduler' | 'wallSteps'>
   maxAgeMs(): Millis
   /** The token may have lost its last answer. */
   onRemoved(grant: Grant, removal: Removal): void

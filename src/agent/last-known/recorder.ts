@@ -25,7 +25,7 @@ const BYTES: Limit = {
 }
 
 export interface RecorderDeps extends GrantsDeps {
-  host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'metrics' | 'wallSteps'>
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'scheduler' | 'random' | 'metrics' | 'wallSteps'>
   datacenter: string
   /** The current result of a read's view, if it has one. */
   viewed(method: Method, args: ReadArgs): Result | undefined

@@ -9,12 +9,15 @@ import type { Watch } from './watch.ts'
 
 /** Has one timer for all entries, and none while it is empty. */
 export class LiveStore<E extends Retained> extends Results<E> {
-  readonly #host: Pick<Host, 'now' | 'wake'>
+  readonly #host: Pick<Host, 'now' | 'wake' | 'scheduler'>
   readonly #sweepMs: Millis
   #cancelSweep: Cancel | undefined
   #stopped = false
 
-  constructor(host: Pick<Host, 'now' | 'wake'>, retention: Required<Pick<Retention, 'sweepMs'>> & Retention) {
+  constructor(
+    host: Pick<Host, 'now' | 'wake' | 'scheduler'>,
+    retention: Required<Pick<Retention, 'sweepMs'>> & Retention,
+  ) {
     super(retention)
     this.#host = host
     this.#sweepMs = retention.sweepMs
@@ -40,7 +43,7 @@ export class LiveStore<E extends Retained> extends Results<E> {
   #scheduleSweep(): void {
     this.#cancelSweep ??= this.#host.wake(this.#host.now() + this.#sweepMs, () => {
       this.#cancelSweep = undefined
-      this.sweep(this.#host.now())
+      void this.#host.scheduler.run(this.sweep(this.#host.now()), undefined, 'background')
       if (this.size > 0) this.#scheduleSweep()
     })
   }

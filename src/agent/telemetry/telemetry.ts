@@ -3,10 +3,12 @@
  * statsite (statsd.ts) or OpenTelemetry (otlp.ts) if configured. Process and host metrics are in
  * host/process/process-stats.ts and host/process/machine-stats.ts.
  */
+
 import type { Disposables } from '../../base/disposables.ts'
 import { type Limit, limitReporter } from '../../base/limits/limits.ts'
 import { INTERVAL_MS, type MetricsNaming, Registry } from '../../base/metrics/metrics.ts'
 import { socketPath } from '../../base/net/host-port.ts'
+import type { Slices } from '../../base/slices.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { Host } from '../../host/host.ts'
 import { every } from '../../host/sleep.ts'
@@ -89,17 +91,28 @@ export async function startTelemetry(
     }
   }
   disposables.defer(every(host, sweepMs, () => void sweep()))
+  let isStopped = false
+  /** The gauges of a stopped agent must not be read. */
+  function* rotate(): Slices<void> {
+    for (const _ of registry.rotate(Math.floor(host.date() / INTERVAL_MS) * INTERVAL_MS)) {
+      yield
+      if (isStopped) return
+    }
+  }
   let cancel = () => {}
   const arm = () => {
     // Intervals are aligned to the wall clock, so that those of different agents are comparable.
     const wait = INTERVAL_MS - (host.date() % INTERVAL_MS)
     cancel = host.wake(host.now() + wait, () => {
-      registry.rotate(Math.floor(host.date() / INTERVAL_MS) * INTERVAL_MS)
+      void host.scheduler.run(rotate(), undefined, 'background')
       arm()
     })
   }
   arm()
-  disposables.defer(() => cancel())
+  disposables.defer(() => {
+    isStopped = true
+    cancel()
+  })
   return { registry, reload: (reloaded) => registry.rename(namingOf(reloaded, host)) }
 }
 

@@ -68,6 +68,11 @@ export class BoundedCache<V> {
     return entry.value
   }
 
+  /** Like `get`, but does not count as a use. */
+  peek(key: string): V | undefined {
+    return this.#entries.get(key)?.value
+  }
+
   /**
    * Stores or replaces a value. One that exceeds `bytesMax` by itself only removes the key.
    * @param bytes the size of the value

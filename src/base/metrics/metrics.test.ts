@@ -1,6 +1,7 @@
 /** Instruments, intervals, names and filters. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { drain } from '../slices.ts'
 import { quantiles, standardDeviation } from './aggregate.ts'
 import { type MetricsNaming, Registry } from './metrics.ts'
 
@@ -16,7 +17,7 @@ test('an interval contains the values recorded since the previous one', () => {
   puts.add(1)
   puts.add(3)
   registry.counter('rpc.query').add(1)
-  registry.rotate(10_000)
+  drain(registry.rotate(10_000))
   puts.add(7)
   const { startedAt, samples, counters } = registry.latest()
   assert.equal(startedAt, 0)
@@ -25,7 +26,7 @@ test('an interval contains the values recorded since the previous one', () => {
     [['consul.kvs.apply', { count: 2, sum: 4, sumOfSquares: 10, min: 1, max: 3 }]],
   )
   assert.equal(counters[0]?.series.name, 'consul.rpc.query')
-  registry.rotate(20_000)
+  drain(registry.rotate(20_000))
   assert.deepEqual(
     registry.latest().samples.map(({ aggregate }) => aggregate.sum),
     [7],
@@ -38,12 +39,12 @@ test('values for quantiles are dropped after the following interval', () => {
   const puts = registry.sample('kvs.apply')
   const recent = () => registry.series()[0]!.recent()
   puts.add(1)
-  registry.rotate(10_000)
+  drain(registry.rotate(10_000))
   puts.add(2)
   assert.deepEqual(recent(), [2, 1])
-  registry.rotate(20_000)
+  drain(registry.rotate(20_000))
   assert.deepEqual(recent(), [2])
-  registry.rotate(30_000)
+  drain(registry.rotate(30_000))
   assert.deepEqual(recent(), [])
   assert.deepEqual(registry.series()[0]?.total, { count: 2, sum: 3 }, 'totals are not reset')
 })
@@ -74,7 +75,7 @@ test('gauges are read at collection time and include the hostname', () => {
   registry.gauge('raft.last_index', () => value)
   registry.gauge('unknown', () => Number.NaN)
   value = 5
-  registry.rotate(1)
+  drain(registry.rotate(1))
   const shown = registry.latest().gauges.map(({ series, value: now }) => [series.name, now])
   assert.deepEqual(shown, [['consul.web1.raft.last_index', 5]])
   assert.deepEqual(

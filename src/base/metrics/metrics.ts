@@ -6,7 +6,7 @@
  */
 
 import { detached } from '../cache/heap-size.ts'
-import type { Slices } from '../slices.ts'
+import { drain, SliceCounter, type Slices } from '../slices.ts'
 import type { Instant, Millis } from '../text/units.ts'
 import { type Aggregate, accumulate, emptyAggregate } from './aggregate.ts'
 import { SERIES_CHARS_MAX, SeriesTable, type TableEntry } from './series-table.ts'
@@ -172,6 +172,8 @@ export interface MetricsNaming {
 export const INTERVAL_MS = 10_000
 /** Maximum number of sample values retained per interval for quantiles. Newer values overwrite the oldest. */
 const RECENT_MAX = 512
+/** The work of collecting a series. A gauge runs code that is rarely used, and may read a file in /proc. */
+const COLLECT_UNITS = { counter: 4, sample: 4, gauge: 128 }
 /** An expired series stays listed until the sinks that collect once per interval have seen its last values. */
 const REMOVAL_MS_MIN: Millis = 2 * INTERVAL_MS
 /** Alerts look for these rare events long after they occurred. Their labels come from a fixed set. */
@@ -387,9 +389,9 @@ export class Registry implements Metrics {
       .filter(({ name }) => isAllowed(name, this.#naming))
   }
 
-  /** Finishes the current interval. Call it at multiples of INTERVAL_MS. */
-  rotate(date: number): void {
-    this.#finished = this.#collect(this.#startedAt, true)
+  /** Finishes the current interval. Run it at multiples of INTERVAL_MS. */
+  *rotate(date: number): Slices<void> {
+    this.#finished = yield* this.#collect(this.#startedAt, true)
     this.#startedAt = date
     for (const listener of this.#listeners) listener(this.#finished)
   }
@@ -405,7 +407,7 @@ export class Registry implements Metrics {
 
   /** The last finished interval, or the current one if none has finished yet. */
   latest(): Interval {
-    return this.#finished ?? this.#collect(this.#startedAt, false)
+    return this.#finished ?? drain(this.#collect(this.#startedAt, false))
   }
 
   /** All allowed series, sorted by name. */
@@ -418,9 +420,13 @@ export class Registry implements Metrics {
     return this.#sorted
   }
 
-  #collect(startedAt: number, reset: boolean): Interval {
+  *#collect(startedAt: number, reset: boolean): Slices<Interval> {
+    const slice = new SliceCounter()
     const interval: Interval = { startedAt, counters: [], samples: [], gauges: [] }
     for (const series of this.#allowed()) {
+      if (slice.full(COLLECT_UNITS[series.kind])) yield
+      // It was removed between two slices.
+      if (!series.isListed) continue
       if (series.kind === 'gauge') {
         const value = series.read()
         if (!Number.isNaN(value)) interval.gauges.push({ series, value })

@@ -60,7 +60,7 @@ test('a retention shorter than an interval loses no value of the interval', () =
   registry.counter('a').add(3)
   idle(1000, 1000)
   assert.deepEqual(totals(), [['a', 0]])
-  registry.rotate(10_000)
+  drain(registry.rotate(10_000))
   assert.equal(registry.latest().counters[0]?.aggregate.sum, 3)
 })
 

@@ -10,7 +10,7 @@ import type { Instant, Millis } from '../text/units.ts'
 export const SERIES_CHARS_MAX = 512
 const ALL_SERIES_CHARS_MAX = 2 << 20
 /** The cost of removing a series. */
-const SWEEP_UNITS = 4
+const SWEEP_UNITS = 8
 
 /** @param keyChars the length of the keys of the existing series */
 export function hasRoomFor(key: string, series: number, keyChars: number): boolean {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '../random.ts'
+import { drain } from '../slices.ts'
 import { labelled, type Metrics, Registry } from './metrics.ts'
 import { DELTA_VALUES_MAX, mergeMetrics, PART_VALUES_MAX, splitDelta, workerMetrics } from './worker-metrics.ts'
 
@@ -48,7 +49,7 @@ test('merged counters and samples equal those recorded on one thread', () => {
       }
       for (const { flush } of workers) flush()
       assert.deepEqual(merged.report(), single.report(), `seed ${seed}`)
-      for (const { registry } of [single, merged]) registry.rotate(interval * 10_000)
+      for (const { registry } of [single, merged]) drain(registry.rotate(interval * 10_000))
     }
   }
 })

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Registry } from '../../base/metrics/metrics.ts'
+import { drain } from '../../base/slices.ts'
 import { metricsText } from './metrics-text.ts'
 
 test('prints one line per gauge, counter and sample', () => {
@@ -11,7 +12,7 @@ test('prints one line per gauge, counter and sample', () => {
   registry.counter('rpc.request').add(1)
   const took = registry.sample('http', { path: 'v1 kv:_' })
   for (const value of [1, 2]) took.add(value)
-  registry.rotate(date + 10_000)
+  drain(registry.rotate(date + 10_000))
   assert.deepEqual(metricsText(registry.latest()).split('\n'), [
     "[2026-11-23 04:42:00 +0000 UTC][G] 'consul.runtime.alloc_bytes': 12.500",
     "[2026-11-23 04:42:00 +0000 UTC][C] 'consul.rpc.request': Count: 2 Sum: 2.000 LastUpdated: 2026-11-23 04:42:10 +0000 UTC",

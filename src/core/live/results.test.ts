@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
+import { drain } from '../../base/slices.ts'
 import { type Removal, Results } from './results.ts'
 
 class Entry {
@@ -33,7 +34,7 @@ for (const whenFull of ['evict', 'refuse'] as const) {
         const key = String(random.int(30))
         const entry = results.get(key) ?? new Entry(key)
         const action = random.int(20)
-        if (action === 0) results.sweep(random.int(3))
+        if (action === 0) drain(results.sweep(random.int(3)))
         else if (action === 1) results.drop(entry)
         else if (action === 2) for (const each of results.all()) each.inUse = each === entry
         else {

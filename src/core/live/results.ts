@@ -4,6 +4,7 @@
  */
 import { BoundedCache } from '../../base/cache/bounded-cache.ts'
 import { CACHES } from '../../base/cache/cache-budget.ts'
+import { SliceCounter, type Slices } from '../../base/slices.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 
 export interface Retention {
@@ -16,6 +17,9 @@ export interface Retention {
   /** How often idle entries are removed. Absent if entries do not expire. */
   readonly sweepMs?: Millis
 }
+
+/** The work of sweeping an entry, which may close its stream. */
+const SWEEP_UNITS = 64
 
 export type Removal = 'evicted' | 'idle' | 'dropped'
 
@@ -83,8 +87,13 @@ export class Results<E extends Retained> {
     entry.close?.(removal)
   }
 
-  sweep(now: Instant): void {
-    for (const entry of this.all()) if (!entry.inUse && entry.isIdle?.(now)) this.drop(entry, 'idle')
+  *sweep(now: Instant): Slices<void> {
+    const slice = new SliceCounter()
+    for (const entry of this.all()) {
+      if (slice.full(SWEEP_UNITS)) yield
+      const isPresent = this.#entries.peek(entry.key) === entry
+      if (isPresent && !entry.inUse && entry.isIdle?.(now)) this.drop(entry, 'idle')
+    }
   }
 
   clear(): void {

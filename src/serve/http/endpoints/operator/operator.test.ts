@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { headerOf, makeTestHttpApi } from '../../../../../test/support/http-api.ts'
+import { drain } from '../../../../base/slices.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import { DELETING, NO_PEERING } from '../../../../model/peering/peering.ts'
 
@@ -22,11 +23,11 @@ suite('operator endpoints', () => {
     assert.equal(live, true)
     assert.ok(headers.includes('application/json'))
     const chunks = (body as AsyncIterable<Uint8Array>)[Symbol.asyncIterator]()
-    server.metrics.rotate(10_000)
+    drain(server.metrics.rotate(10_000))
     const first = Buffer.from((await chunks.next()).value as Uint8Array).toString()
     assert.match(first, /^\{\n {4}"Timestamp": "1970-01-01 00:00:00 \+0000 UTC",\n[\s\S]*\n\}\n$/)
     assert.equal(JSON.parse(first).Counters[0].Name, 'consul.things')
-    server.metrics.rotate(20_000)
+    drain(server.metrics.rotate(20_000))
     assert.equal(JSON.parse(Buffer.from((await chunks.next()).value as Uint8Array).toString()).Counters.length, 0)
     for (const run of abortListeners) run()
     assert.equal((await chunks.next()).done, true)
