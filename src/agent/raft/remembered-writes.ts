@@ -23,8 +23,10 @@ export interface Remembered {
 export type WriteMemory = AppliedWrites<Remembered>
 
 /** The replies to these have IDs or secrets that the leader has generated. Other commands hold large values. */
-const isNeededForReply = ({ type }: Command) =>
-  type === 'PreparedQuery' || type === 'Intention' || type.startsWith('ACL')
+function isNeededForReply({ type, body }: Command): boolean {
+  if (type === 'Txn') return (body.Drains?.Start?.length ?? 0) > 0
+  return type === 'PreparedQuery' || type === 'Intention' || type.startsWith('ACL')
+}
 
 export function remember(memory: WriteMemory, now: Instant, index: Index, applied: Command, outcome: Result): void {
   const { write } = applied
