@@ -9,7 +9,7 @@ import { Dispatch } from '../agent/dispatch/dispatch.ts'
 import { userSnapshot } from '../agent/dispatch/handlers/snapshots.ts'
 import type { Handlers } from '../agent/dispatch/routing.ts'
 import { makeKvRestores } from '../agent/dispatch/writes/kv-restore.ts'
-import { writeQueue } from '../agent/dispatch/writes/write-queue.ts'
+import { makeWriteQueues } from '../agent/dispatch/writes/write-queue.ts'
 import { kvHistoryDuty } from '../agent/leader/kv-history.ts'
 import { takeLeadership } from '../agent/leader/leadership.ts'
 import { type CommandDecoder, DEFAULT_DECODER, findUnreadableEntry } from '../agent/raft/apply.ts'
@@ -230,6 +230,8 @@ export class SimServer {
         preVote: this.supportsPreVote,
         trailingLogs: settings.trailingLogs,
         appendEntriesMax: settings.appendEntriesMax,
+        // Small, so that followers often catch up from the leader's disk.
+        logCache: { bytes: 1 << 10, unreplicatedBytes: 2 << 10 },
         codec: CODEC,
         saved,
         now: this.now(),
@@ -383,7 +385,7 @@ export class SimServer {
       config: DISPATCH,
       methods,
       kvRestores,
-      serialize: writeQueue(host),
+      writeQueues: makeWriteQueues(host),
       callRemote: () => Promise.reject(new ConsulError('no-path-to-datacenter')),
       store,
       replica,
