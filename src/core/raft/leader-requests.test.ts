@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { LEFT_OUT_MS_MAX, WIDEN_ROUND_MS } from './leader-requests.ts'
 import type { Entry, RaftInput, RaftReply, RaftRequest, ServerChange } from './messages.ts'
 import { appendOf, command, configurationEntry, heartbeatOf, Script, votersOf } from './script.suite.ts'
 import { serverOf, TIMING } from './simulation.suite.ts'
@@ -42,6 +43,32 @@ suite('a verified read (thesis, section 6.4)', () => {
     const [second] = script.heartbeatsTo('s2')
     script.step({ kind: 'reply', id: second!.id, body: ack(script) })
     assert.deepEqual(tickets(script.takeEffects('resolved')), [3, 4])
+  })
+
+  test('asks only the last quorum in quick succession, and the others when that is silent or after a while', () => {
+    const script = new Script({ voters: 5 }).leadAll('s2', 's3').step({ kind: 'applied', index: 2 })
+    const verify = (ticket: number) => script.step({ kind: 'verify', ticket })
+    function expectRound(asked: string[], responding: string[], resolved: number[]): void {
+      const sent = script.takeEffects('send').filter(({ heartbeat }) => heartbeat)
+      assert.deepEqual(
+        sent.map(({ peer }) => peer),
+        asked,
+      )
+      for (const id of responding) script.accept(sent.find(({ peer }) => peer === id)!)
+      assert.deepEqual(tickets(script.takeEffects('resolved')), resolved)
+    }
+    verify(1)
+    expectRound(['s2', 's3', 's4', 's5'], ['s5', 's3', 's2', 's4'], [1])
+    verify(2)
+    expectRound(['s3', 's5'], ['s3'], [])
+    script.wait(WIDEN_ROUND_MS)
+    expectRound(['s2', 's4'], ['s4'], [2])
+    verify(3)
+    expectRound(['s3', 's4'], ['s3', 's4'], [3])
+    script.wait(LEFT_OUT_MS_MAX)
+    expectRound([], [], [])
+    verify(4)
+    expectRound(['s2', 's3', 's4', 's5'], ['s2', 's5'], [4])
   })
 
   test('waits until the leader has committed and applied an entry of its term', () => {

@@ -4,13 +4,18 @@
  * thesis, sections 4.1 (membership changes), 3.10 (transfer) and 6.4 (reads).
  */
 import { assert } from '../../base/assert.ts'
-import type { Index, ServerId } from '../../base/text/units.ts'
+import type { Index, Millis, ServerId } from '../../base/text/units.ts'
 import { applyChange, describeServers, validateConfiguration } from './configuration.ts'
 import { type LeaderState, PENDING_CHANGES_MAX, type PendingRequest } from './leader-state.ts'
 import type { ServerChange, SnapshotMeta } from './messages.ts'
 import type { Progress } from './progress.ts'
 import { sendHeartbeat, syncPeers } from './replication.ts'
 import { NO_DATA, type RaftState } from './state.ts'
+
+/** A verify round that takes longer asks the voters that it has left out. */
+export const WIDEN_ROUND_MS: Millis = 3
+/** A voter is left out of verify rounds only if its last heartbeat is more recent than this. */
+export const LEFT_OUT_MS_MAX: Millis = 20
 
 export function propose(raft: RaftState, ticket: number, data: Uint8Array, extensions: Uint8Array | null): void {
   const leaderState = writableLeader(raft, ticket)
@@ -59,6 +64,9 @@ function writableLeader(raft: RaftState, ticket: number): LeaderState | null {
  * Starts a round of heartbeats that confirms our leadership for the waiting verify requests. Only one round is in
  * flight at a time, and requests that arrive meanwhile share the next. They cannot join the current one, because its
  * responses may predate both them and the election of a successor.
+ *
+ * Rounds in quick succession ask only the quorum that confirmed the previous one, which halves their messages. The other
+ * voters are asked at intervals and when a round is late, and so take the place of one that is slow or silent.
  */
 export function beginVerifyRound(raft: RaftState, leaderState: LeaderState): void {
   leaderState.round++
@@ -66,13 +74,20 @@ export function beginVerifyRound(raft: RaftState, leaderState: LeaderState): voi
   leaderState.verifyNext = []
   for (const { id } of raft.configurations.voters) {
     const peer = leaderState.peers.get(id)
-    if (peer !== undefined) sendHeartbeat(raft, leaderState, peer)
+    if (peer === undefined) continue
+    const isLeftOut = peer.missedRound && raft.now < peer.heartbeatSentAt + LEFT_OUT_MS_MAX
+    if (isLeftOut) peer.joinsRoundAt = raft.now + WIDEN_ROUND_MS
+    else sendHeartbeat(raft, leaderState, peer)
   }
   settleVerifyRound(raft, leaderState)
 }
 
 export function settleVerifyRound(raft: RaftState, leaderState: LeaderState): void {
   if (leaderState.verifyNow.length === 0 || !leaderState.roundConfirmed(raft.configurations.voters)) return
+  for (const peer of leaderState.peers.values()) {
+    peer.missedRound = peer.round < leaderState.round
+    peer.joinsRoundAt = Number.POSITIVE_INFINITY
+  }
   for (const read of leaderState.verifyNow) leaderState.awaitingApply.push(read)
   leaderState.verifyNow = []
   settleApplied(raft, leaderState)

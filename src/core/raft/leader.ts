@@ -45,7 +45,7 @@ export function tickLeader(raft: RaftState, leaderState: LeaderState): void {
   raft.recordLeaderAge()
   checkHandover(raft, leaderState)
   for (const peer of leaderState.peers.values()) {
-    if (raft.now >= peer.heartbeatAt) sendHeartbeat(raft, leaderState, peer)
+    if (raft.now >= peer.heartbeatDueAt) sendHeartbeat(raft, leaderState, peer)
   }
 }
 

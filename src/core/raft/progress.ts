@@ -49,7 +49,12 @@ export class Progress {
   ackedSentAt: Instant = Number.NEGATIVE_INFINITY
   /** The newest round of leadership verification in which the follower responded. */
   round = 0
+  /** The last round was confirmed before the follower had responded in it. */
+  missedRound = false
+  /** When to ask the follower, if the current round has left it out. */
+  joinsRoundAt: Instant = Number.POSITIVE_INFINITY
   heartbeatAt: Instant
+  heartbeatSentAt: Instant = Number.NEGATIVE_INFINITY
   /** When to send an empty append to propagate the commit index. */
   idleAt: Instant
   /** End of the backoff after failures. */
@@ -91,6 +96,10 @@ export class Progress {
   promisedUntil(leaseMs: Millis): Instant {
     const { report } = this
     return this.ackedSentAt + (report === undefined ? 0 : Math.min(leaseMs, report.leaseMs ?? LEASE_MS_MIN))
+  }
+
+  get heartbeatDueAt(): Instant {
+    return Math.min(this.heartbeatAt, this.joinsRoundAt)
   }
 
   /** The last index to replicate to the follower. */

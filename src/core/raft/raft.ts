@@ -264,7 +264,7 @@ function wakeAt(raft: RaftState): Instant | null {
   } else {
     at = Math.min(at, leaderState.leaseCheckAt, leaderState.transfer?.deadline ?? NEVER)
     for (const peer of leaderState.peers.values()) {
-      at = Math.min(at, peer.heartbeatAt, peer.appendDueAt(raft.log.lastIndex))
+      at = Math.min(at, peer.heartbeatDueAt, peer.appendDueAt(raft.log.lastIndex))
     }
   }
   return at === NEVER ? null : at

@@ -182,8 +182,10 @@ function sendSnapshot(raft: RaftState, leaderState: LeaderState, peer: Progress,
 export function sendHeartbeat(raft: RaftState, leaderState: LeaderState, peer: Progress): void {
   const intervalMs = raft.timing.heartbeatTimeoutMs / HEARTBEATS_PER_TIMEOUT
   peer.heartbeatAt = raft.now + intervalMs * (1 + raft.random.float())
+  peer.joinsRoundAt = Number.POSITIVE_INFINITY
   if (peer.inflightHeartbeats >= INFLIGHT_HEARTBEATS_MAX) return
   peer.inflightHeartbeats++
+  peer.heartbeatSentAt = raft.now
   // A heartbeat names no log position, so the follower acknowledges no entries and need not wait for them to be
   // written. For the same reason it cannot advance the follower's commit index.
   const heartbeat: AppendRequest = {
