@@ -2,6 +2,7 @@
  * Detects operations that hang on a disk, and tells the operator. A system call cannot be cancelled, so the operation
  * continues: only its callers can stop waiting.
  */
+import { InFlightSet } from '../../base/data/in-flight.ts'
 import type { Log } from '../../base/logging/log.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
@@ -32,11 +33,20 @@ export class DiskHung extends DiskError {
   }
 }
 
+interface Pending {
+  startedAt: Instant
+  stepAt: Instant
+  waitedMs: Millis
+  onHung: (() => void) | undefined
+}
+
 export class HangWatch {
   readonly #clock: Clock
   readonly #log: Log
   readonly #path: string
-  readonly #timers = new Set<{ cancel: Cancel }>()
+  readonly #pending = new InFlightSet<Pending>()
+  /** All operations share one timer, which outlasts them, so that an append to the Raft log sets none. */
+  #cancelTimer: Cancel | undefined
   #hung = 0
   /** When the hang that was reported began. */
   #reportedSince: Instant | undefined
@@ -51,22 +61,12 @@ export class HangWatch {
 
   /** @param onHung called every second from `HUNG_MS` on. @returns `operation` */
   track<T>(operation: Promise<T>, onHung?: () => void): Promise<T> {
-    const clock = this.#clock
-    const startedAt = clock.now()
-    let waitedMs = 0
-    const step = () => {
-      timer.cancel = clock.wake(clock.now() + STEP_MS, step)
-      waitedMs += STEP_MS
-      if (waitedMs < HUNG_MS) return
-      if (waitedMs === HUNG_MS) this.#hung += 1
-      this.#report(startedAt)
-      onHung?.()
-    }
-    const timer = { cancel: clock.wake(startedAt + STEP_MS, step) }
-    this.#timers.add(timer)
+    const startedAt = this.#clock.now()
+    const pending = { startedAt, stepAt: startedAt + STEP_MS, waitedMs: 0, onHung }
+    this.#pending.add(pending)
+    this.#arm(pending.stepAt)
     const end = () => {
-      timer.cancel()
-      if (this.#timers.delete(timer) && waitedMs >= HUNG_MS && --this.#hung === 0) this.#recovered()
+      if (this.#pending.delete(pending) && pending.waitedMs >= HUNG_MS && --this.#hung === 0) this.#recovered()
     }
     operation.then(end, end)
     return operation
@@ -74,8 +74,33 @@ export class HangWatch {
 
   /** Stops watching the pending operations. */
   stop(): void {
-    for (const { cancel } of this.#timers) cancel()
-    this.#timers.clear()
+    this.#cancelTimer?.()
+    this.#cancelTimer = undefined
+    this.#pending.clear()
+  }
+
+  #arm(at: Instant): void {
+    this.#cancelTimer ??= this.#clock.wake(at, () => this.#onTimer(Math.max(at, this.#clock.now())))
+  }
+
+  #onTimer(now: Instant): void {
+    const hung: Pending[] = []
+    let nextAt = Number.POSITIVE_INFINITY
+    for (const pending of this.#pending) {
+      if (pending.stepAt <= now) {
+        pending.stepAt = now + STEP_MS
+        pending.waitedMs += STEP_MS
+        if (pending.waitedMs === HUNG_MS) this.#hung += 1
+        if (pending.waitedMs >= HUNG_MS) hung.push(pending)
+      }
+      nextAt = Math.min(nextAt, pending.stepAt)
+    }
+    this.#cancelTimer = undefined
+    if (this.#pending.size > 0) this.#arm(nextAt)
+    for (const { startedAt, onHung } of hung) {
+      this.#report(startedAt)
+      onHung?.()
+    }
   }
 
   #report(since: Instant): void {
