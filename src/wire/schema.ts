@@ -308,6 +308,10 @@ export function openStruct<T extends object>(fields: Fields<Omit<T, keyof WithOt
 /** A struct gets generated code after so many values. Most of the hundreds of structs never have that many. */
 export const COMPILE_AFTER_USES = 500
 
+function isKept({ keepsZero }: { keepsZero?: boolean }, value: unknown): boolean {
+  return keepsZero ? value !== null : !isUnset(value)
+}
+
 function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T> {
   const all: Slot[] = Object.entries<Codec<unknown>>(fields as Record<string, Codec<unknown>>)
     .map(([name, codec]) => ({ name, key: keyOf(name), codec }))
@@ -336,7 +340,7 @@ function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T
   function countUse(): void {
     if (++uses !== COMPILE_AFTER_USES) return
     declareShape(names)
-    code = compileStruct(slots, sparseSlots, readRest) ?? code
+    code = compileStruct(slots, sparseSlots, readRest, isKept) ?? code
   }
 
   function write(w: Writer, value: T | undefined): void {
@@ -389,7 +393,7 @@ function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T
           const sparseSlot = sparseByName.get(name)
           if (sparseSlot !== undefined) {
             const value = sparseSlot.codec.read(r)
-            if (sparseSlot.codec.keepsZero ? value !== null : !isUnset(value)) out[name] = value
+            if (isKept(sparseSlot.codec, value)) out[name] = value
           } else if (open) {
             const other = r.other()
             if (isZero(other)) continue

@@ -11,7 +11,7 @@ export interface Slot {
   name: string
   /** The encoded field name, including its header. */
   key: Uint8Array
-  codec: { write(w: Writer, value: unknown): void; read(r: Reader): unknown }
+  codec: { write(w: Writer, value: unknown): void; read(r: Reader): unknown; keepsZero?: boolean }
 }
 
 export interface StructCode {
@@ -21,22 +21,30 @@ export interface StructCode {
   readFields(r: Reader, pairs: number): Row
 }
 
-/** Reads the remaining pairs in any order, given that `out` has the first `done` fields. */
+/** Reads `pairs - done` pairs in any order, given that `out` has the first `done` fields. */
 export type ReadRest = (r: Reader, pairs: number, out: Row, done: number) => Row
 
+/** Whether a sparse field keeps the value that was read for it. */
+export type IsKept = (codec: Slot['codec'], value: unknown) => boolean
+
 /** @returns undefined in a program that runs with --disallow-code-generation-from-strings */
-export function compileStruct(slots: Slot[], sparseSlots: Slot[], readRest: ReadRest): StructCode | undefined {
+export function compileStruct(
+  slots: Slot[],
+  sparseSlots: Slot[],
+  readRest: ReadRest,
+  isKept: IsKept,
+): StructCode | undefined {
   const all = [...slots, ...sparseSlots]
   const source = `
     ${all.map((_, i) => `const { key: key${i}, codec: codec${i} } = all[${i}]`).join('\n')}
-    return { writeFields(w, from, pairs) { ${writerSource(all, slots.length)} }, readFields(r, pairs) { ${readerSource(slots)} } }`
+    return { writeFields(w, from, pairs) { ${writerSource(all, slots.length)} }, readFields(r, pairs) { ${readerSource(slots, sparseSlots)} } }`
   const resume = (r: Reader, pairs: number, values: unknown[], done: number) => {
     const out: Row = {}
     for (let i = 0; i < done; i++) out[slots[i]!.name] = values[i]
     return readRest(r, pairs, out, done)
   }
   try {
-    return new Function('all', 'readRest', 'resume', source)(all, readRest, resume)
+    return new Function('all', 'readRest', 'resume', 'isKept', source)(all, readRest, resume, isKept)
   } catch (error) {
     if (error instanceof EvalError) return undefined
     throw error
@@ -55,14 +63,21 @@ function writerSource(all: Slot[], count: number): string {
     ${all.map((_, i) => ifSet(i, `w.append(key${i}); codec${i}.write(w, ${value(i)})`)).join('\n')}`
 }
 
-/** Handles the fields for as long as they come in their sorted order, as peers write them. */
-function readerSource(slots: Slot[]): string {
+/** Handles the fields for as long as they come in their sorted order, as peers write them, and then sparse ones. */
+function readerSource(slots: Slot[], sparseSlots: Slot[]): string {
+  const readSparse = ({ name }: Slot, i: number) => `
+    if (pairs > done && r.key(key${i})) {
+      const value = codec${i}.read(r)
+      if (isKept(codec${i}, value)) out[${JSON.stringify(name)}] = value
+      pairs--
+    }`
   const values = slots.map((_, i) => `value${i}`)
   return `
     let ${['done = 0', ...values].join(', ')}
     inOrder: if (pairs >= ${slots.length}) {
       ${slots.map((_, i) => `if (!r.key(key${i})) break inOrder; value${i} = codec${i}.read(r); done++`).join('\n')}
       const out = { ${slots.map(({ name }, i) => `${JSON.stringify(name)}: value${i}`).join(', ')} }
+      ${sparseSlots.map((slot, i) => readSparse(slot, slots.length + i)).join('')}
       return pairs === done ? out : readRest(r, pairs, out, done)
     }
     return resume(r, pairs, [${values.join(', ')}], done)`
