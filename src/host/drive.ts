@@ -35,6 +35,8 @@ export function drive<In, Out>(
   let stopped = false
   let scheduled = false
   let flushing = false
+  /** Whether `send` was called since the last flush began. */
+  let hasInput = false
   let armedFor: Instant | null = null
   let cancel: Cancel | undefined
 
@@ -42,13 +44,17 @@ export function drive<In, Out>(
     scheduled = false
     if (stopped || flushing) return
     flushing = true
+    hasInput = false
     try {
       for (let effects = core.take(); effects.length > 0; effects = core.take()) {
         for (const effect of effects) perform(effect)
       }
-    } finally {
+    } catch (error) {
       flushing = false
+      if (hasInput) schedule()
+      throw error
     }
+    flushing = false
     arm(core.wakeAt())
   }
 
@@ -75,7 +81,8 @@ export function drive<In, Out>(
   }
 
   function schedule(): void {
-    if (scheduled || stopped) return
+    // A flush in progress takes the effects of the inputs that it causes.
+    if (scheduled || stopped || flushing) return
     scheduled = true
     host.soon(flush)
   }
@@ -87,6 +94,7 @@ export function drive<In, Out>(
     send(input) {
       if (stopped) return
       core.step(host.now(), input)
+      hasInput = true
       schedule()
     },
     sendNow(input) {

@@ -108,3 +108,32 @@ test('tasks run on after one has thrown into the event loop', () => {
   due.shift()!()
   assert.ok(ran)
 })
+
+test('flushes follow the tasks of their tick, with those that they cause, and otherwise wait for the end of the tick', async () => {
+  const { scheduler, work, ticks } = setUp()
+  const flushed = Promise.withResolvers<void>()
+  scheduler.defer('http', () => {
+    work('a')
+    scheduler.flushSoon(() => {
+      work('1')
+      scheduler.flushSoon(() => flushed.resolve(work('2')))
+    })
+  })
+  scheduler.defer('http', () => work('b'))
+  await flushed.promise
+  await new Promise<void>((done) => scheduler.flushSoon(() => done(work('3'))))
+  assert.deepEqual(ticks(), ['ab12', '3'])
+})
+
+test('a flush that throws loses no other', () => {
+  const queue: (() => void)[] = []
+  const scheduler = new Scheduler({ now: () => 0, soon: (run) => queue.push(run) })
+  let flushes = 0
+  scheduler.defer('http', () => {
+    scheduler.flushSoon(() => assert.fail('broken'))
+    scheduler.flushSoon(() => flushes++)
+  })
+  assert.throws(queue.shift()!, /broken/)
+  for (const run of queue) run()
+  assert.equal(flushes, 1)
+})

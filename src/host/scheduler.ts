@@ -57,6 +57,8 @@ export class Scheduler {
   /** The lanes that have tasks, in the order of their turns. The first is empty while its last task runs. */
   readonly #lanes = new Map<Lane, { first: Task | undefined; last: Task; size: number }>()
   #isScheduled = false
+  /** What waits for the end of this tick's tasks; undefined while none run. */
+  #flushes: (() => void)[] | undefined
   /** The end of the current slice; undefined if none has begun. */
   #endsAt: Instant | undefined
   #steps = 0
@@ -101,6 +103,16 @@ export class Scheduler {
       tasks.size++
     }
     this.#schedule()
+  }
+
+  /**
+   * Like `soon`, for sending what has been batched. Tasks already run at the end of a tick, where `soon` means the next
+   * one, so a lone request would wait a tick for each layer that batches. Their flushes run right after them instead.
+   * This does not yield to the event loop, so `run` must not pass itself again.
+   */
+  readonly flushSoon = (run: () => void): void => {
+    if (this.#flushes === undefined) this.#loop.soon(run)
+    else this.#flushes.push(run)
   }
 
   /** @returns a `defer` for the tasks of one connection. They hold one place in the lane, so that connections take turns */
@@ -195,6 +207,7 @@ export class Scheduler {
 
   /** An exception of a task is uncaught, like that of any callback of the event loop, and the other tasks run on. */
   #runTasks(): void {
+    this.#flushes ??= []
     try {
       do this.#take().run()
       while (this.#loop.afterJobs === undefined && this.#mayContinue())
@@ -237,7 +250,24 @@ export class Scheduler {
     this.#endsAt = undefined
     this.#isScheduled = false
     if (this.#lanes.size > 0) this.#schedule()
+    if (this.#flushes !== undefined) this.#flush(this.#flushes)
   }
+
+  /** After an exception, the remaining flushes run in the next tick. */
+  #flush(flushes: (() => void)[]): void {
+    let next = 0
+    try {
+      while (next < flushes.length) flushes[next++]!()
+    } finally {
+      this.#flushes = undefined
+      while (next < flushes.length) this.#loop.soon(flushes[next++]!)
+    }
+  }
+}
+
+/** The timers of a component whose `soon` only sends a batch (`Scheduler.flushSoon`). */
+export function flushingTimers<Wake>(host: { now(): Instant; wake: Wake; scheduler: Scheduler }) {
+  return { now: host.now, wake: host.wake, soon: host.scheduler.flushSoon }
 }
 
 /** The event loop of this thread. */

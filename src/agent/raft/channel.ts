@@ -27,7 +27,8 @@ export interface Channel {
 export type LossCause = { unknownType: true } | { refused: true }
 
 export interface ChannelOwner {
-  onResponse(id: number, body: RaftReply, tookMs: Millis): void
+  /** @param isLast no other response is due, so there is none to batch this one with */
+  onResponse(id: number, body: RaftReply, tookMs: Millis, isLast: boolean): void
   lost(id: number, cause?: LossCause): void
   onClose(): void
 }
@@ -76,7 +77,7 @@ export function makeChannel(
   function onResponse(response: RaftResponse): void {
     const { id, after, sentAt } = waiting.shift()!
     if (!response.ok) owner.lost(id)
-    else if (after === undefined) owner.onResponse(id, response.body, host.now() - sentAt)
+    else if (after === undefined) owner.onResponse(id, response.body, host.now() - sentAt, waiting.length === 0)
     else if (confirmsPreVote(response.body)) {
       supportsPreVote = true
       send(id, after)

@@ -130,8 +130,9 @@ class InboundConnection implements ConnHandler {
   data(chunk: Uint8Array): void {
     if (this.#shared.stopped) return
     try {
-      for (const incoming of this.#reader.push(chunk)) {
-        if (incoming.kind === 'request') this.#onRequest(incoming.body)
+      const received = this.#reader.push(chunk)
+      for (const incoming of received) {
+        if (incoming.kind === 'request') this.#onRequest(incoming.body, received.length === 1)
         else if (incoming.kind === 'snapshot') this.#onSnapshotBytes(incoming.bytes, incoming.last)
         else this.#push({ bytes: encodeRefusal(incoming.error), received: true, connection: this })
       }
@@ -183,7 +184,8 @@ class InboundConnection implements ConnHandler {
     if (this.#slots.push(slot) >= PENDING_REQUESTS_MAX) this.#pause()
   }
 
-  #onRequest(body: RaftRequest): void {
+  /** @param isAlone it arrived without others. All appends come on one connection, so none can join its batch. */
+  #onRequest(body: RaftRequest, isAlone: boolean): void {
     if (isPreVoteProbe(body))
       return this.#push({ bytes: encodeReply(PRE_VOTE_SUPPORTED), received: true, connection: this })
     const { host, core, pending, sink } = this.#shared
@@ -196,6 +198,7 @@ class InboundConnection implements ConnHandler {
       return core().step({ kind: 'request', id, body: { ...body, term: this.#peerTerm, resumesOnReply: true } })
     if (body.type === 'timeout-now') return core().step({ kind: 'request', id, body })
     if (body.type !== 'pre-vote' && body.term > (this.#peerTerm ?? 0)) this.#peerTerm = body.term
+    if (body.type === 'append' && isAlone) return core().stepNow({ kind: 'request', id, body })
     if (body.type !== 'install') return core().step({ kind: 'request', id, body })
     this.#receiving = slot
     slot.id = id

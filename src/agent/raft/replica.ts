@@ -16,6 +16,7 @@ import type {
 import type { Raft, RaftStatus } from '../../core/raft/raft.ts'
 import { type Driven, driveVital } from '../../host/drive.ts'
 import type { LogDisk } from '../../host/host.ts'
+import { flushingTimers } from '../../host/scheduler.ts'
 import type { Command } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { CallContext } from '../../model/rpc.ts'
@@ -210,7 +211,7 @@ class RaftDriver {
     this.meters = replicaMeters(host, raft)
     const driven = driveVital<RaftInput, RaftEffect>(
       { ...raft, take: () => this.#take() },
-      host,
+      flushingTimers(host),
       this.#perform.bind(this),
     )
     const applier = new Applier(deps, driven, this.#waiters, { now: host.now, applied: this.meters.applied })

@@ -75,9 +75,10 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportD
       const path = kind === 'heartbeat' ? paths.to(address, kind) : (appendPaths.get(peer) ?? new PathTiming())
       if (kind === 'append') appendPaths.set(peer, path)
       found = makeChannel(host, address, path, {
-        onResponse(id, body, tookMs) {
+        onResponse(id, body, tookMs, isLast) {
           meter.responded(body, kind === 'heartbeat', tookMs)
-          core?.step({ kind: 'reply', id, body })
+          if (isLast) core?.stepNow({ kind: 'reply', id, body })
+          else core?.step({ kind: 'reply', id, body })
         },
         lost,
         onClose: () => channels.delete(key),

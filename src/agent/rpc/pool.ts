@@ -12,6 +12,7 @@ import { dialErrorMessage } from '../../host/net/dial-error.ts'
 import { PacedConn } from '../../host/net/paced-conn.ts'
 import { Paths, type PathTiming } from '../../host/net/paths.ts'
 import { SilentConnection, Watchdog, type Watched } from '../../host/net/watchdog.ts'
+import { flushingTimers } from '../../host/scheduler.ts'
 import { isRepeatable } from '../../model/method-traits.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CancelSignal, Method, Reply } from '../../model/rpc.ts'
@@ -273,7 +274,13 @@ class Connection implements StreamOwner, Watched {
   open(dialed: Conn): void {
     const host = this.#host
     const conn = new PacedConn(dialed, host.scheduler, RECEIVING, () => this.#watchdog.onHeard())
-    this.mux = new Mux({ host, conn, role: 'client', from: this.address, closed: () => this.#end() })
+    this.mux = new Mux({
+      host: flushingTimers(host),
+      conn,
+      role: 'client',
+      from: this.address,
+      closed: () => this.#end(),
+    })
     conn.open(this.mux.handler)
     for (const call of this.#calls) this.#send(call)
   }

@@ -15,7 +15,7 @@ import { type CallOptions, ConnectionLost, type Pool } from './pool.ts'
 import { ResultCache } from './result-cache.ts'
 
 /** Callers share the reply, and must not modify it. */
-export function withSharedReads(pool: Pick<Pool, 'call'>, host: Pick<Host, 'soon'>): Pick<Pool, 'call'> {
+export function withSharedReads(pool: Pick<Pool, 'call'>, host: Pick<Host, 'scheduler'>): Pick<Pool, 'call'> {
   const cache = new ResultCache()
   /** The reads that may still be joined, by method and arguments, which include the token. */
   let unsent = new Map<string, SharedRead>()
@@ -42,7 +42,7 @@ export function withSharedReads(pool: Pick<Pool, 'call'>, host: Pick<Host, 'soon
       const key = method + JSON.stringify(args)
       let read = unsent.get(key)
       if (read === undefined || read.abandoned.aborted) {
-        if (unsent.size === 0) host.soon(sendAll)
+        if (unsent.size === 0) host.scheduler.flushSoon(sendAll)
         read = new SharedRead(key, address, method, args, options.timeoutMs)
         unsent.set(key, read)
       } else if (read.address !== address) return pool.call(address, method, args, options)
