@@ -17,6 +17,7 @@ Measures this checkout against Consul 1.16.4. Needs Linux, wrk, h2load and dnspe
 ${COMMON_HELP}
   --consul PATH        Consul 1.16.4 (default: $REAL_CONSUL_1_16)
   --etcd PATH          etcd, for the KV rows (default: $REAL_ETCD; skipped without it)
+  --floor              also measure a minimal Node.js program, in the rows leader-1 and everyday
   --alone              measure only Proconsul, and print the CPU time of each process
   --profile DIR        run each row once more under the profiler, and write a .cpuprofile and a .txt summary per thread
   --build              only build the command; the build is cached until a source file changes
@@ -35,6 +36,7 @@ const { values } = parseArgs({
     ...COMMON_OPTIONS,
     consul: { type: 'string' },
     etcd: { type: 'string' },
+    floor: { type: 'boolean', default: false },
     alone: { type: 'boolean', default: false },
     profile: { type: 'string' },
     build: { type: 'boolean', default: false },
@@ -82,13 +84,15 @@ async function runAgainstConsul(): Promise<void> {
     "HTTP/2 requests (h2load) accept gzip, as Consul's Go client does; HTTP/1.1 requests (wrk) have only the token.",
     etcd === undefined
       ? 'etcd was skipped: set REAL_ETCD to its path.'
-      : `etcd ${firstLineOf(etcd, '--version').split(' ').at(-1)} serves gRPC in every row, secured with TLS and a user's token (${pairs} × ${seconds} s).`,
+      : `etcd ${firstLineOf(etcd, '--version').split(' ').at(-1)} serves gRPC in every row, secured with TLS and a user's token (${pairs} × ${seconds} s). In the rows with a ratio to it, it takes part in the pairs, and h2load sends all requests.`,
   ]
+  if (values.floor) notes.push('The floor is a minimal Node.js program that makes the same system calls.')
   const plan = {
     ...settings,
     products: [consul, await checkoutProduct()],
     profileFolder: values.profile,
     etcd,
+    floor: values.floor,
   }
   const results = await measureRows(plan)
   printRun({ plan, results, tables: [targetTable(results), costTable(results)], notes }, values)

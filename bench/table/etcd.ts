@@ -29,12 +29,12 @@ export interface EtcdCluster {
 
 /** etcd has nothing like a client agent. */
 export function hasEtcdEquivalent({ operation, at }: LoadRow): boolean {
-  return (operation === 'get' || operation === 'put') && at !== 'client'
+  return ['get', 'consistent-get', 'put'].includes(operation) && at !== 'client'
 }
 
 /** In the secured topology, etcd has TLS, authentication, and a user with a role. */
 export async function startEtcd(disposables: Disposables, command: string, topology: Topology): Promise<EtcdCluster> {
-  const size = topology === 'three' ? 3 : 1
+  const size = topology.startsWith('three') ? 3 : 1
   const folder = makeDataFolder(disposables)
   const ports = await pickPorts(2 * size)
   const peers = ports.slice(size).map((port) => `http://127.0.0.1:${port}`)
@@ -79,7 +79,10 @@ async function enableAuthentication(member: Member): Promise<string> {
   return (await call<{ token: string }>(member, 'auth/authenticate', { name: 'application', password })).token
 }
 
-export function etcdSubjectOf({ operation, at }: LoadRow, { members, token }: EtcdCluster): Subject {
+export function etcdSubjectOf(
+  { operation, at, connections = CONNECTIONS }: LoadRow,
+  { members, token }: EtcdCluster,
+): Subject {
   const loaded = members[at.startsWith('follower') ? 1 : 0]!
   const [method, fields] = operation === 'put' ? ['Put', [PUT_KEYS[0]!, VALUE]] : ['Range', [KEY]]
   const workload: HttpWorkload = {
@@ -88,13 +91,14 @@ export function etcdSubjectOf({ operation, at }: LoadRow, { members, token }: Et
     method: 'POST',
     paths: [`/etcdserverpb.KV/${method}`],
     headers: { 'content-type': 'application/grpc', te: 'trailers', ...(token !== undefined && { token }) },
+    connections,
     body: grpcMessage(fields),
   }
   let failedBefore: number | undefined
   async function verify(): Promise<Response> {
     const response = await probe(workload)
     assert.equal(response.headers['grpc-status'], '0', `etcd: ${response.headers['grpc-message']}`)
-    if (operation === 'get') assert.ok(response.bytes.includes(VALUE), 'etcd returned another value')
+    if (operation !== 'put') assert.ok(response.bytes.includes(VALUE), 'etcd returned another value')
     // gRPC reports errors in trailers, which h2load ignores. The calls that are in flight when a run ends may fail.
     const metrics = await probe({
       protocol: 'http/1.1',
@@ -104,7 +108,7 @@ export function etcdSubjectOf({ operation, at }: LoadRow, { members, token }: Et
       headers: {},
     })
     const failed = parseGrpcFailures(String(metrics.bytes), method)
-    assert.ok(failed - (failedBefore ?? failed) <= CONNECTIONS, `etcd: calls of ${method} failed`)
+    assert.ok(failed - (failedBefore ?? failed) <= connections, `etcd: calls of ${method} failed`)
     failedBefore = failed
     return response
   }

@@ -34,7 +34,7 @@ const QUESTIONS = 200_000
 export function generateLoad(workload: Workload, seconds: number): Promise<LoadOutcome> {
   return inTemporaryFolder(async (folder) => {
     if (workload.protocol === 'dns') return parseDnsperf(await dnsperf(folder, workload, seconds))
-    return workload.protocol === 'h2'
+    return workload.protocol === 'h2' || workload.usesH2load
       ? h2load(folder, workload, seconds)
       : parseWrk(await wrk(folder, workload, seconds))
   })
@@ -63,7 +63,7 @@ export function dnsP99Ms(workload: DnsWorkload, seconds: number): Promise<number
 }
 
 function wrk(folder: string, workload: HttpWorkload, seconds: number): Promise<string> {
-  const { origin, method, paths, random, headers, body, bodies } = workload
+  const { origin, method, paths, random, headers, body, bodies, connections = CONNECTIONS } = workload
   const script = [`wrk.method = "${method}"`]
   if (body !== undefined) script.push(`wrk.body = io.open([[${write(folder, 'body', body)}]], "rb"):read("*a")`)
   if (bodies !== undefined || paths.length > 1) {
@@ -76,19 +76,20 @@ function wrk(folder: string, workload: HttpWorkload, seconds: number): Promise<s
       `request = function() n = ${random ? 'math.random(#requests)' : 'n % #requests + 1'}; return requests[n] end`,
     )
   }
-  const args = ['-t1', `-c${CONNECTIONS}`, `-d${seconds}`, '--timeout=20s', '--latency', ...headerFlags(headers)]
+  const args = ['-t1', `-c${connections}`, `-d${seconds}`, '--timeout=20s', '--latency', ...headerFlags(headers)]
   args.push('-s', write(folder, 'script.lua', script.join('\n')), origin + paths[0])
   return run(folder, 'wrk', args)
 }
 
 async function h2load(folder: string, workload: HttpWorkload, seconds: number): Promise<LoadOutcome> {
-  const { origin, method, paths, headers, body } = workload
+  const { protocol, origin, method, paths, headers, body, connections = CONNECTIONS } = workload
   const log = join(folder, 'requests.tsv')
-  const args = ['-t1', `-c${CONNECTIONS}`, '-m1', `-D${seconds}`, `--log-file=${log}`]
+  const args = ['-t1', `-c${connections}`, '-m1', `-D${seconds}`, `--log-file=${log}`]
   args.push(...headerFlags({ ':method': method, ...headers }))
+  if (protocol === 'http/1.1') args.push('--h1')
   args.push('-i', write(folder, 'uris', paths.map((path) => `${origin}${path}\n`).join('')))
   if (body !== undefined) args.push('-d', write(folder, 'body', body))
-  const throughput = parseH2load(await run(folder, 'h2load', args), CONNECTIONS)
+  const throughput = parseH2load(await run(folder, 'h2load', args), connections, protocol)
   return { ...throughput, p99Ms: percentile(parseH2loadLog(readFileSync(log, 'utf8')), 0.99) }
 }
 

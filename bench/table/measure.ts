@@ -6,6 +6,7 @@ import { mkdirSync } from 'node:fs'
 import { CACHE, requireTool } from '../load.ts'
 import { type EtcdCluster, etcdSubjectOf, hasEtcdEquivalent, startEtcd } from './etcd.ts'
 import { measureEveryday } from './everyday/measure.ts'
+import { type FloorProcess, floorSubjectOf, hasFloor, startFloorServers } from './floor/cluster.ts'
 import { dnsP99Ms, GENERATORS, generateLoad, loadableOf } from './generators.ts'
 import { measureMemory } from './memory.ts'
 import { measureMixed } from './mixed/measure.ts'
@@ -21,7 +22,7 @@ type Schedule = Pick<Plan, 'pairs' | 'seconds' | 'warmUpSeconds'>
 
 const DNS_LATENCY_SECONDS = 1
 
-/** etcd has no target, and gets shorter runs. */
+/** In the rows that have no target against it, etcd gets shorter runs. */
 export function referenceSchedule({ pairs, seconds }: Schedule): Schedule {
   return { pairs: Math.min(pairs, 3), seconds: Math.min(seconds, 2), warmUpSeconds: 1 }
 }
@@ -29,6 +30,7 @@ export function referenceSchedule({ pairs, seconds }: Schedule): Schedule {
 export async function measureRows(plan: Plan): Promise<Result[]> {
   const loadRows = plan.rows.filter((row) => row.kind === 'load')
   for (const { protocol } of loadRows) requireTool(GENERATORS[protocol])
+  if (loadRows.some(({ etcdTarget }) => etcdTarget !== undefined)) requireTool(GENERATORS.h2)
   mkdirSync(CACHE, { recursive: true })
   // Exit handlers kill the agents and remove their data. Each agent adds some.
   process.setMaxListeners(0)
@@ -41,7 +43,8 @@ export async function measureRows(plan: Plan): Promise<Result[]> {
       for (const product of plan.products) clusters.push(await TOPOLOGIES[topology](disposables, product))
       const etcd =
         plan.etcd && rows.some(hasEtcdEquivalent) ? await startEtcd(disposables, plan.etcd, topology) : undefined
-      for (const row of rows) results.push(await measureLoad(plan, row, clusters, etcd))
+      const floor = plan.floor && rows.some(hasFloor) ? await startFloorServers(disposables) : undefined
+      for (const row of rows) results.push(await measureLoad(plan, row, clusters, etcd, floor))
     })
   }
   for (const row of plan.rows.filter((row) => row.kind === 'memory')) {
@@ -51,17 +54,29 @@ export async function measureRows(plan: Plan): Promise<Result[]> {
   return [...results, ...(await measureEveryday(plan)), ...(await measureMixed(plan))]
 }
 
-async function measureLoad(plan: Plan, row: LoadRow, clusters: Cluster[], etcd?: EtcdCluster): Promise<LoadResult> {
+async function measureLoad(
+  plan: Plan,
+  row: LoadRow,
+  clusters: Cluster[],
+  etcd?: EtcdCluster,
+  floor?: FloorProcess[],
+): Promise<LoadResult> {
   console.error(`measuring ${row.id}`)
   const subjects = clusters.map((cluster) => subjectOf(row, cluster))
-  const samples = await alternate(subjects, plan)
+  const ofEtcd = etcd && hasEtcdEquivalent(row) ? etcdSubjectOf(row, etcd) : undefined
+  const ofFloor = floor && hasFloor(row) ? floorSubjectOf(subjects[0]!.workload, floor) : undefined
+  const isEtcdPaired = row.etcdTarget !== undefined
+  // Proconsul runs between Consul and etcd, and the floor next to Consul, so that each ratio is of adjacent runs.
+  const paired = [ofFloor, ...subjects, isEtcdPaired ? ofEtcd : undefined].filter((each) => each !== undefined)
+  const samples = await alternate(paired, plan)
+  const samplesOf = (subject: Subject) => samples[paired.indexOf(subject)]!
   for (const [i, { profiled }] of plan.products.entries()) {
     if (profiled && plan.profileFolder)
       await profile(loadableOf(subjects[i]!), plan.seconds, plan.profileFolder, row.id)
   }
-  const result: LoadResult = { row, samples }
+  const result: LoadResult = { row, samples: subjects.map(samplesOf), floor: ofFloor && samplesOf(ofFloor) }
   const reference = async (subject: Subject) => (await alternate([subject], referenceSchedule(plan)))[0]
-  if (etcd !== undefined && hasEtcdEquivalent(row)) result.etcd = await reference(etcdSubjectOf(row, etcd))
+  if (ofEtcd !== undefined) result.etcd = isEtcdPaired ? samplesOf(ofEtcd) : await reference(ofEtcd)
   return result
 }
 

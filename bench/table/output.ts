@@ -22,7 +22,7 @@ export function printRun({ plan, results, tables, notes }: Run, options: { markd
   const machine = `${availableParallelism()} × ${cpus()[0]?.model}`
   const { rows, products, pairs, seconds, warmUpSeconds } = plan
   const method = [
-    `${machine}, shared with the load. Medians of ${pairs} × ${seconds} s on ${CONNECTIONS} connections, after ${warmUpSeconds} s of warm-up.`,
+    `${machine}, shared with the load. Medians of ${pairs} × ${seconds} s on ${CONNECTIONS} connections unless a row names their number, after ${warmUpSeconds} s of warm-up.`,
     'CPU time is per request, of all agent processes; "main thread" is that of the agent under load.',
     ...notes,
   ]

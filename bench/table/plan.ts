@@ -16,6 +16,8 @@ export interface Plan {
   profileFolder?: string
   /** Path of etcd, to measure it in the KV rows. */
   etcd?: string
+  /** Also measures the floor (floor/program.mjs), in the rows that send one request at a time. */
+  floor?: boolean
 }
 
 export interface LoadResult {
@@ -23,12 +25,14 @@ export interface LoadResult {
   /** For each product, one sample per pair. */
   samples: Sample[][]
   etcd?: Sample[]
+  floor?: Sample[]
 }
 
 export interface FigureResult {
   row: MemoryRow | MixedMemoryRow | MixedIdleRow | EverydayRow
   /** For each product, one figure per pair; a single one for peak memory and idle CPU time. */
   figures: number[][]
+  floor?: number[]
 }
 
 export type Result = LoadResult | FigureResult

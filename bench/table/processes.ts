@@ -68,6 +68,11 @@ export function treeResidentMb(pid: number): number {
   return sumOverTree(pid, (member) => residentMb(member).all)
 }
 
+/** Sum of RssAnon, the resident memory that no file backs, of the process and its descendants. */
+export function treePrivateMb(pid: number): number {
+  return sumOverTree(pid, (member) => residentMb(member).anonymous)
+}
+
 /** Sum of VmHWM, the highest VmRSS since the start, of the process and its descendants. */
 export function treePeakMb(pid: number): number {
   const peakKb = (member: number) =>

@@ -45,16 +45,37 @@ export function summaryOf(result: Result): Summary {
 export function targetTable(results: Result[]): Table {
   const lines = results.map((result) => {
     const { title, target, better, ratio = Number.NaN } = summaryOf(result)
-    const met = better === 'lower' ? ratio <= target : ratio >= target
-    const verdict = [ratio.toFixed(2), `${better === 'lower' ? '≤' : '≥'} ${target}${met ? '' : ', missed'}`]
     return [
       title,
       ...formatFigures(result),
-      ...verdict,
-      ...formatEach(['etcd' in result ? result.etcd : undefined], rate),
+      ...verdict(ratio, target, better),
+      ...etcdCells(result),
+      ...floorCells(result),
     ]
   })
-  return [['', 'Consul', 'Proconsul', 'ratio', 'target', 'etcd'], ...lines]
+  return [
+    ['', 'Consul', 'Proconsul', 'ratio', 'target', 'etcd', 'ratio', 'target', 'floor', 'floor to Consul'],
+    ...lines,
+  ]
+}
+
+function verdict(ratio: number, target: number, better: Summary['better']): string[] {
+  const met = better === 'lower' ? ratio <= target : ratio >= target
+  return [ratio.toFixed(2), `${better === 'lower' ? '≤' : '≥'} ${target}${met ? '' : ', missed'}`]
+}
+
+function etcdCells(result: Result): string[] {
+  if (!('samples' in result) || result.etcd === undefined) return ['', '', '']
+  const { row, etcd } = result
+  if (row.kind !== 'load' || row.etcdTarget === undefined) return [rate(etcd), '', '']
+  const ratio = median(pairRatios([etcd.map(FIGURES.rate.of), figuresOf(result)[1]!]))
+  return [rate(etcd), ...verdict(ratio, row.etcdTarget, 'higher')]
+}
+
+function floorCells(result: Result): string[] {
+  const floor = 'samples' in result ? result.floor?.map(figureOf(result).of) : result.floor
+  if (floor === undefined) return []
+  return [`${round(median(floor))} ${unitOf(result)}`, median(pairRatios([figuresOf(result)[0]!, floor])).toFixed(2)]
 }
 
 /** For the mixed load: where the CPU time goes, and the requests that failed or got a wrong response. */

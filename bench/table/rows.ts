@@ -7,7 +7,7 @@ import { addressesOf, jsonOf, probe } from './probe.ts'
 import type { Cluster, Topology } from './topologies.ts'
 import type { HttpWorkload, Response, Subject, Workload } from './workload.ts'
 
-type HttpOperation = 'get' | 'put' | 'health'
+type HttpOperation = 'get' | 'consistent-get' | 'put' | 'health'
 type DnsOperation = 'node' | 'service'
 
 interface RowBase {
@@ -22,6 +22,10 @@ export type LoadRow = RowBase & {
   topology: Topology
   /** Role of the agent that receives the load. */
   at: string
+  /** In place of `CONNECTIONS`. */
+  connections?: number
+  /** The minimum for Proconsul's rate divided by etcd's. With it, etcd takes part in the alternating pairs. */
+  etcdTarget?: number
 } & ({ protocol: HttpWorkload['protocol']; operation: HttpOperation } | { protocol: 'dns'; operation: DnsOperation })
 
 export interface MemoryRow extends RowBase {
@@ -35,6 +39,7 @@ const CLIENT = { kind: 'load', topology: 'secured', at: 'client' } as const
 const SERVER = { kind: 'load', topology: 'secured', at: 'server' } as const
 const PLAIN = { kind: 'load', topology: 'plain', at: 'server' } as const
 const THREE = { kind: 'load', topology: 'three', protocol: 'http/1.1' } as const
+const LEADER = { kind: 'load', topology: 'three-wal', at: 'leader', protocol: 'http/1.1', etcdTarget: 1 } as const
 
 // biome-ignore format: one row per line
 export const ROWS: Row[] = [
@@ -49,6 +54,10 @@ export const ROWS: Row[] = [
   { ...PLAIN, id: 'plain-dns-service', title: 'plain: DNS, 20 instances', protocol: 'dns', operation: 'service', target: 6 },
   { ...THREE, id: 'three-put', title: 'three servers: KV put', at: 'leader', operation: 'put', target: 2.5 },
   { ...THREE, id: 'three-get', title: 'three servers: KV get at a follower', at: 'follower-1', operation: 'get', target: 4 },
+  { ...LEADER, id: 'leader-64-get', title: '64 connections to the leader: consistent KV get', connections: 64, operation: 'consistent-get', target: 1 },
+  { ...LEADER, id: 'leader-64-put', title: '64 connections to the leader: KV put', connections: 64, operation: 'put', target: 1 },
+  { ...LEADER, id: 'leader-1-get', title: 'one connection to the leader: consistent KV get', connections: 1, operation: 'consistent-get', target: 1 },
+  { ...LEADER, id: 'leader-1-put', title: 'one connection to the leader: KV put', connections: 1, operation: 'put', target: 1 },
   { kind: 'memory', id: 'memory-catalog', title: 'memory of a server with 10,000 instances', of: 'catalog', target: 0.45 },
   { kind: 'memory', id: 'memory-client', title: 'memory of an idle client agent', of: 'idle-client', target: 1 },
   ...EVERYDAY_ROWS,
@@ -74,6 +83,7 @@ const GO_HEADERS = { 'user-agent': 'proconsul-bench/2.0', 'accept-encoding': 'gz
 
 const REQUESTS: Record<HttpOperation, Pick<HttpWorkload, 'method' | 'paths' | 'body'>> = {
   get: { method: 'GET', paths: [`/v1/kv/${KEY}`] },
+  'consistent-get': { method: 'GET', paths: [`/v1/kv/${KEY}?consistent`] },
   put: { method: 'PUT', paths: PUT_KEYS.map((key) => `/v1/kv/${key}`), body: Buffer.from(VALUE) },
   health: { method: 'GET', paths: [`/v1/health/service/${SERVICE}`] },
 }
@@ -86,6 +96,7 @@ const UDP_ANSWERS = 3
 
 const VERIFIERS: Record<HttpOperation | DnsOperation, (response: Response) => void> = {
   get: (response) => assert.equal((jsonOf(response) as { Value: string }[])[0]?.Value, btoa(VALUE)),
+  'consistent-get': (response) => VERIFIERS.get(response),
   put: (response) => assert.equal(jsonOf(response), true),
   health(response) {
     const entries = jsonOf(response) as { Node: { Address: string } }[]
@@ -105,6 +116,8 @@ export function subjectOf(row: LoadRow, { agents, token }: Cluster): Subject {
           protocol: row.protocol,
           origin: token === undefined ? `http://127.0.0.1:${ports.http}` : `https://127.0.0.1:${ports.https}`,
           ...REQUESTS[row.operation],
+          connections: row.connections,
+          usesH2load: row.etcdTarget !== undefined,
           headers: {
             ...(row.protocol === 'h2' && GO_HEADERS),
             ...(row.protocol === 'h2' && row.operation === 'put' && { 'content-type': 'application/octet-stream' }),

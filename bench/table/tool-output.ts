@@ -35,7 +35,7 @@ function successesOf({ requests, rate }: Throughput, successes: number): Through
 }
 
 /** Parses the report of `h2load`, which exits with 0 even if connections failed. */
-export function parseH2load(output: string, connections: number): Throughput {
+export function parseH2load(output: string, connections: number, expected = 'h2'): Throughput {
   const failures = [
     ...capture(output, /(\d+) failed, (\d+) errored, (\d+) timeout/),
     ...capture(output, /(\d+) 3xx, (\d+) 4xx, (\d+) 5xx/),
@@ -47,7 +47,8 @@ export function parseH2load(output: string, connections: number): Throughput {
   const [started, done] = capture(output, /(\d+) started, (\d+) done/)
   if (Number(started) - Number(done) < connections) throw new Error(`h2load: lost connections:\n${output}`)
   const [protocol] = capture(output, /Application protocol: (\S+)/)
-  if (protocol !== 'h2' && protocol !== 'h2c') throw new Error(`h2load: negotiated ${protocol} instead of HTTP/2`)
+  if (expected === 'h2' && protocol !== 'h2' && protocol !== 'h2c')
+    throw new Error(`h2load: negotiated ${protocol} instead of HTTP/2`)
   return { requests: positive(output, /(\d+) succeeded/), rate: positive(output, /finished in \S+ ([\d.]+) req\/s/) }
 }
 

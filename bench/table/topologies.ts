@@ -12,7 +12,15 @@ export interface Cluster {
   token?: string
 }
 
-export const TOPOLOGIES = { secured: startSecured, plain: startPlain, three: startThree }
+/** Default timing, and Consul's fastest log store. */
+const PRODUCTION_RAFT = { performance: {}, raft_logstore: { backend: 'wal' } }
+
+export const TOPOLOGIES = {
+  secured: startSecured,
+  plain: startPlain,
+  three: startThree,
+  'three-wal': (disposables: Disposables, product: Product) => startThree(disposables, product, PRODUCTION_RAFT),
+}
 export type Topology = keyof typeof TOPOLOGIES
 
 const APPLICATION_RULES = `
@@ -91,8 +99,8 @@ async function startPlain(disposables: Disposables, product: Product): Promise<C
 }
 
 /** Three voters, without TLS and ACLs. */
-async function startThree(disposables: Disposables, product: Product): Promise<Cluster> {
-  const agents = await startServers(disposables, product)
+async function startThree(disposables: Disposables, product: Product, extra: object = {}): Promise<Cluster> {
+  const agents = await startServers(disposables, product, extra)
   await storeSmallData(agents[0]!)
   return { agents }
 }
@@ -123,7 +131,7 @@ export async function startProductionServers(
   product: Product,
 ): Promise<{ agents: Agent[]; security: Security }> {
   const security = await makeSecurity(disposables)
-  const settings = { ...security.server, performance: {}, raft_logstore: { backend: 'wal' } }
+  const settings = { ...security.server, ...PRODUCTION_RAFT }
   const agents = await startServers(disposables, product, settings, security.managementToken)
   await security.createTokens(agents[0]!)
   return { agents, security }

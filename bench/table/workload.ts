@@ -13,6 +13,10 @@ export interface HttpWorkload {
   paths: string[]
   /** Only with HTTP/1.1: all of `h2load`'s connections request the paths in the same order. */
   random?: boolean
+  /** In place of `CONNECTIONS`. */
+  connections?: number
+  /** Sends HTTP/1.1 with `h2load` too, so that the generator costs as much as with etcd. */
+  usesH2load?: boolean
   headers: Record<string, string>
   body?: Buffer
   /** Only with HTTP/1.1, in place of `body`: sent in turn to the first path. Each is one line. */

@@ -2,11 +2,11 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { atRate } from '../mixed/data.ts'
 import type { Plan, Result } from '../plan.ts'
-import { preciseCpuMs, treeResidentMb } from '../processes.ts'
+import { preciseCpuMs, treePrivateMb, treeResidentMb } from '../processes.ts'
 import { profile } from '../profile.ts'
 import { scoped } from '../scoped.ts'
 import { median } from '../statistics.ts'
-import { CHECK_INTERVAL, type EverydayNode, KEYS, LOCAL_CHECKS, SERVICES, startNode } from './node.ts'
+import { CHECK_INTERVAL, type EverydayNode, KEYS, LOCAL_CHECKS, SERVICES, startFloorNode, startNode } from './node.ts'
 import type { Figure, Request } from './rows.ts'
 
 const PER_SECOND = 20
@@ -32,6 +32,7 @@ export async function measureEveryday(plan: Plan): Promise<Result[]> {
   console.error('measuring everyday')
   return scoped(async (disposables) => {
     const nodes = await Promise.all(plan.products.map((product) => startNode(disposables, product)))
+    if (plan.floor) nodes.push(await startFloorNode(disposables))
     async function runAll(seconds: number): Promise<Record<Figure, number>[]> {
       for (const node of nodes) await node.useFollower()
       const offsetMs = 1000 / PER_SECOND / nodes.length
@@ -42,9 +43,12 @@ export async function measureEveryday(plan: Plan): Promise<Result[]> {
     const pairs: Record<Figure, number>[][] = []
     while (pairs.length < plan.pairs) pairs.push(await runAll(plan.seconds * RUN_FACTOR))
     for (const [i, node] of nodes.entries()) {
-      if (plan.products[i]!.profiled && plan.profileFolder) await profileNode(node, plan.seconds, plan.profileFolder)
+      if (plan.products[i]?.profiled && plan.profileFolder) await profileNode(node, plan.seconds, plan.profileFolder)
     }
-    return rows.map((row) => ({ row, figures: nodes.map((_, i) => pairs.map((pair) => pair[i]![row.figure])) }))
+    return rows.map((row) => {
+      const figures = nodes.map((_, i) => pairs.map((pair) => pair[i]![row.figure]))
+      return { row, figures: figures.slice(0, plan.products.length), floor: figures[plan.products.length] }
+    })
   })
 }
 
@@ -65,6 +69,7 @@ async function run({ client, send }: EverydayNode, seconds: number): Promise<Rec
     put: median(timesUs.put),
     cpu: (preciseCpuMs(client.pid) - cpuBeforeMs) / seconds,
     memory: treeResidentMb(client.pid),
+    private: treePrivateMb(client.pid),
   }
 }
 

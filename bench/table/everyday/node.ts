@@ -1,18 +1,21 @@
 /** An ordinary node: a client agent with local checks in front of three servers, and the requests of its applications. */
 import assert from 'node:assert/strict'
-import { randomBytes, randomInt } from 'node:crypto'
+import { randomBytes, randomInt, randomUUID } from 'node:crypto'
 import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import dnsPacket from 'dns-packet'
 import type { Disposables } from '../../../src/base/disposables.ts'
+import { selfSigned, serverNames } from '../../../test/support/certificates.ts'
 import type { Agent, Product } from '../agents.ts'
-import { nodeAddress } from '../data.ts'
+import { nodeAddress, VALUE } from '../data.ts'
+import { startFloor, startFloorServers } from '../floor/cluster.ts'
 import { keyName, keyValue, nodesOf, range, storeMixedData } from '../mixed/data.ts'
 import { dnsName } from '../mixed/requests.ts'
 import { usesLeader } from '../own-server.ts'
 import { addressesOf } from '../probe.ts'
+import type { Process } from '../processes.ts'
 import { TimedHttp } from '../timed-http.ts'
 import { startClient, startProductionServers } from '../topologies.ts'
 import type { Request } from './rows.ts'
@@ -20,12 +23,13 @@ import type { Request } from './rows.ts'
 export const SERVICES = 100
 export const KEYS = 100
 export const LOCAL_CHECKS = 20
-export const CHECK_INTERVAL = '10s'
+const CHECK_INTERVAL_MS = 10_000
+export const CHECK_INTERVAL = `${CHECK_INTERVAL_MS / 1000}s`
 const TIMEOUT_MS = 10_000
 
 export interface EverydayNode {
-  client: Agent
-  servers: Agent[]
+  client: Process
+  servers: Process[]
   /** Each sends one request for a random name, and throws unless the response is right. @returns its time in ms */
   send: Record<Request, () => Promise<number>>
   /** Moves the leadership if the client agent's own server has it. */
@@ -55,11 +59,33 @@ export async function startNode(disposables: Disposables, product: Product): Pro
   return { client, servers, send, useFollower }
 }
 
-async function registerLocalChecks(disposables: Disposables, client: Agent): Promise<void> {
+/** The floor gets the same requests. Its responses mean nothing, and are not verified. */
+export async function startFloorNode(disposables: Disposables): Promise<EverydayNode> {
+  const tls = await selfSigned(serverNames())
+  const servers = await startFloorServers(disposables, tls)
+  const checks = { port: await startCheckTarget(disposables), intervalMs: CHECK_INTERVAL_MS / LOCAL_CHECKS }
+  const client = await startFloor(disposables, 'client', { role: 'client', peers: [servers[0]!.port], tls, checks })
+  const http = new TimedHttp(client.port, randomUUID())
+  disposables.defer(() => http.close())
+  let previous = Promise.resolve(0)
+  const inTurn = (method: 'GET' | 'PUT', body?: string) => () => {
+    previous = previous.then(async () => (await http.send(method, `/v1/kv/${keyName(0)}`, body)).ms)
+    return previous
+  }
+  const send = { dns: async () => (await sendQuery(client.port, 0)).ms, get: inTurn('GET'), put: inTurn('PUT', VALUE) }
+  return { client, servers, send, async useFollower() {} }
+}
+
+/** @returns its port */
+async function startCheckTarget(disposables: Disposables): Promise<number> {
   const target = createServer((_, response) => response.end('ok')).listen(0, '127.0.0.1')
   disposables.defer(() => void target.close())
   await once(target, 'listening')
-  const Port = (target.address() as AddressInfo).port
+  return (target.address() as AddressInfo).port
+}
+
+async function registerLocalChecks(disposables: Disposables, client: Agent): Promise<void> {
+  const Port = await startCheckTarget(disposables)
   for (const i of range(LOCAL_CHECKS)) {
     const Check = { HTTP: `http://127.0.0.1:${Port}/health`, Interval: CHECK_INTERVAL }
     await client.api('PUT', '/v1/agent/service/register', { Name: `local-${i}`, Port, Check })
@@ -68,17 +94,21 @@ async function registerLocalChecks(disposables: Disposables, client: Agent): Pro
 
 async function lookUp({ ports }: Agent): Promise<number> {
   const service = randomInt(SERVICES)
+  const { ms, bytes } = await sendQuery(ports.dns, service)
+  const [addresses, expected] = [addressesOf({ headers: {}, bytes }), nodesOf(service).map(nodeAddress)]
+  const isRight = addresses.length > 0 && addresses.every((address) => expected.includes(address))
+  assert.ok(isRight, `${dnsName(service)}: got [${addresses}], expected some of [${expected}]`)
+  return ms
+}
+
+async function sendQuery(port: number, service: number): Promise<{ ms: number; bytes: Buffer }> {
   const questions = [{ type: 'A' as const, name: dnsName(service) }]
   const query = dnsPacket.encode({ id: randomInt(2 ** 16), flags: dnsPacket.RECURSION_DESIRED, questions })
   const socket = createSocket('udp4')
   try {
-    socket.connect(ports.dns, '127.0.0.1')
+    socket.connect(port, '127.0.0.1')
     await once(socket, 'connect')
-    const { ms, bytes } = await exchange(socket, query)
-    const [addresses, expected] = [addressesOf({ headers: {}, bytes }), nodesOf(service).map(nodeAddress)]
-    const isRight = addresses.length > 0 && addresses.every((address) => expected.includes(address))
-    assert.ok(isRight, `${dnsName(service)}: got [${addresses}], expected some of [${expected}]`)
-    return ms
+    return await exchange(socket, query)
   } finally {
     socket.close()
   }

@@ -1,0 +1,63 @@
+/** Starts the floor (program.mjs) in the roles of three servers and of a client agent. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { connect } from 'node:net'
+import { join } from 'node:path'
+import type { Disposables } from '../../../src/base/disposables.ts'
+import type { Pair } from '../../../test/support/certificates.ts'
+import { pickPorts } from '../../../test/support/ports.ts'
+import { makeDataFolder } from '../agents.ts'
+import { probe } from '../probe.ts'
+import { type Process, startProcess } from '../processes.ts'
+import type { LoadRow } from '../rows.ts'
+import type { Subject, Workload } from '../workload.ts'
+
+const PROGRAM = join(import.meta.dirname, 'program.mjs')
+
+export interface FloorProcess extends Process {
+  port: number
+}
+
+interface Settings {
+  role: 'follower' | 'leader' | 'client'
+  /** The ports of a leader's followers, or that of a client's leader. */
+  peers?: number[]
+  tls?: Pair
+  checks?: { port: number; intervalMs: number }
+}
+
+export const hasFloor = ({ connections }: LoadRow) => connections === 1
+
+export async function startFloor(disposables: Disposables, name: string, settings: Settings): Promise<FloorProcess> {
+  const [port = 0] = await pickPorts(1)
+  const logPath = join(makeDataFolder(disposables), 'log')
+  const started = startProcess(disposables, name, [
+    process.execPath,
+    PROGRAM,
+    JSON.stringify({ ...settings, port, logPath }),
+  ])
+  await started.until('its listener', async () => {
+    const socket = connect(port, '127.0.0.1')
+    await once(socket, 'connect')
+    socket.destroy()
+    return true
+  })
+  return { ...started, port }
+}
+
+/** @returns the leader first */
+export async function startFloorServers(disposables: Disposables, tls?: Pair): Promise<FloorProcess[]> {
+  const followers: FloorProcess[] = []
+  for (const name of ['follower-1', 'follower-2'])
+    followers.push(await startFloor(disposables, name, { role: 'follower', tls }))
+  const peers = followers.map(({ port }) => port)
+  return [await startFloor(disposables, 'leader', { role: 'leader', peers, tls }), ...followers]
+}
+
+/** @param ofAgents the workload that the agents get */
+export function floorSubjectOf(ofAgents: Workload, processes: FloorProcess[]): Subject {
+  assert.ok(ofAgents.protocol === 'http/1.1')
+  const loaded = processes[0]!
+  const workload = { ...ofAgents, origin: `http://127.0.0.1:${loaded.port}` }
+  return { workload, processes, loaded, verify: () => probe(workload) }
+}
