@@ -303,3 +303,10 @@ suite('snapshots (paper, section 7)', () => {
     assert.equal(script.status.committedConfiguration.servers.length, 1)
   })
 })
+
+test('a follower starts to write new entries before it applies the committed ones', () => {
+  const script = new Script({ entries: [command(2, 1)] })
+  script.receive(appendOf(1, [2, 1], [command(3, 1)], 2))
+  const kinds = script.effects.map(({ kind }) => kind).filter((kind) => kind === 'persist' || kind === 'commit')
+  assert.deepEqual(kinds, ['persist', 'commit'])
+})

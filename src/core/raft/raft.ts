@@ -246,7 +246,10 @@ function take(raft: RaftState): RaftEffect[] {
   const write = raft.writes.flush(raft.now, raft.log)
   if (write !== null) {
     raft.vitals.writeStarted(raft.now)
-    raft.effects.push(write)
+    // Committed entries are applied while the disk works, and so do not delay the next ones.
+    const firstCommit = raft.effects.findIndex(({ kind }) => kind === 'commit')
+    if (firstCommit === -1) raft.effects.push(write)
+    else raft.effects.splice(firstCommit, 0, write)
   }
   raft.vitals.setSampling(raft.now, raft.configurations.latest.servers.length > 1)
   const { effects } = raft

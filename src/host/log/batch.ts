@@ -62,38 +62,39 @@ export class BatchEncoder {
 
   /**
    * @param at the batch's offset in its segment
-   * @returns bytes that are valid until the next call
+   * @returns bytes that are valid until the next call; a promise only for a batch that takes several ticks
    */
-  async encode(
+  encode(
     bodies: Body[],
     { segment, at }: { segment: Segment; at: number },
     headerFields: Omit<RecordHeader, 'more'>,
-  ): Promise<Buffer> {
+  ): Buffer | Promise<Buffer> {
     const { seal } = this
     const bytes = this.bytesOf(bodies)
     const out = this.bufferOf(bytes).subarray(0, bytes)
     let filled = 0
-    let pauseAt = YIELD_BYTES
-    for (const [n, body] of bodies.entries()) {
-      if (filled > pauseAt) {
-        await this.pause()
-        pauseAt = filled + YIELD_BYTES
+    const encodeFrom = (first: number): Buffer | Promise<Buffer> => {
+      const pauseAt = filled + YIELD_BYTES
+      for (let n = first; n < bodies.length; n++) {
+        if (filled > pauseAt) return this.pause().then(() => encodeFrom(n))
+        const body = bodies[n]!
+        const plainBytes = bodyBytes(body)
+        const length = plainBytes + (seal?.overhead ?? 0)
+        const header: RecordHeader = { ...headerFields, more: n < bodies.length - 1 }
+        const record = out.subarray(filled, filled + recordBytes(length))
+        const bodySlot = record.subarray(RECORD_HEADER_BYTES, RECORD_HEADER_BYTES + length)
+        if (seal === undefined) encodeBody(body, bodySlot)
+        else {
+          const plaintext = Buffer.allocUnsafe(plainBytes)
+          encodeBody(body, plaintext)
+          bodySlot.set(seal.seal(plaintext, associatedData(at + filled, length, header, segment)))
+        }
+        finishRecord(record, at + filled, length, header, segment)
+        filled += record.length
       }
-      const plainBytes = bodyBytes(body)
-      const length = plainBytes + (seal?.overhead ?? 0)
-      const header: RecordHeader = { ...headerFields, more: n < bodies.length - 1 }
-      const record = out.subarray(filled, filled + recordBytes(length))
-      const bodySlot = record.subarray(RECORD_HEADER_BYTES, RECORD_HEADER_BYTES + length)
-      if (seal === undefined) encodeBody(body, bodySlot)
-      else {
-        const plaintext = Buffer.allocUnsafe(plainBytes)
-        encodeBody(body, plaintext)
-        bodySlot.set(seal.seal(plaintext, associatedData(at + filled, length, header, segment)))
-      }
-      finishRecord(record, at + filled, length, header, segment)
-      filled += record.length
+      return out
     }
-    return out
+    return encodeFrom(0)
   }
 
   private bufferOf(bytes: number): Buffer {

@@ -135,6 +135,28 @@ suite('the segmented raft log', () => {
     assert.deepEqual(indexes(await reload(again)), [501, 502])
   })
 
+  test('makes one write for an append, and starts it before returning', async () => {
+    const files = openLogFiles(folder)
+    let writes = 0
+    const openCounting: LogFiles['open'] = async (name) => {
+      const file = await files.open(name)
+      return {
+        ...file,
+        write(at, bytes) {
+          if (name !== TAIL_MARKER) writes++
+          return file.write(at, bytes)
+        },
+      }
+    }
+    const log = await open({ files: { ...files, open: openCounting } })
+    writes = 0
+    const written = log.write(change({ entries: entries(1, 2) }))
+    const started = writes
+    await written
+    await log.close()
+    assert.deepEqual([started, writes], [1, 1])
+  })
+
   test('rejects entries that leave a gap, and all changes queued after them', async () => {
     const log = await open()
     await log.write(change({ entries: entries(1, 3) }))

@@ -203,14 +203,13 @@ class SegmentedLog implements LogDisk {
     this.log.trace('closed the raft log', { path: this.files.path })
   }
 
+  /** An ordinary batch reaches the disk before the first `await`, so that the caller's further work overlaps with it. */
   private async writeQueued(): Promise<void> {
-    // Wait a microtask, so that all synchronously submitted changes share the first batch.
-    await undefined
     while (this.queue.length > 0) {
-      const group = this.takeGroup()
-      if (group.length === 0) continue
+      const { group, refusal } = this.takeGroup()
       try {
-        await this.commit(group.map(({ change }) => change))
+        // A refusal takes a promise job too, and so includes the changes that were submitted with this one.
+        await (refusal ? Promise.reject(refusal) : this.commit(group.map(({ change }) => change)))
         for (const pending of group) pending.resolve()
       } catch (error) {
         const rejection = diskError(`raft log "${this.files.path}"`, error)
@@ -221,24 +220,23 @@ class SegmentedLog implements LogDisk {
     this.writing = undefined
   }
 
-  /** Takes the changes for the next batch. Rejects an out-of-order change and all after it. */
-  private takeGroup(): Pending[] {
+  /** Takes the changes for the next batch. They end before one that is out of order, which is refused in its turn. */
+  private takeGroup(): { group: Pending[]; refusal?: DiskError } {
     let { state } = this
     let bytes = 0
     let count = 0
     for (const { change } of this.queue) {
       const after = applyBody(state, bodyOf(change), 0)
       if (typeof after === 'string') {
-        const rejection = new DiskError('out-of-order', `raft log "${this.files.path}": ${after}`)
-        for (const late of this.queue.splice(count)) late.reject(rejection)
-        break
+        if (count > 0) break
+        return { group: [], refusal: new DiskError('out-of-order', `raft log "${this.files.path}": ${after}`) }
       }
       state = after
       count += 1
       for (const entry of change.entries) bytes += entryBytes(entry)
       if (bytes > BATCH_BYTES) break
     }
-    return this.queue.splice(0, count)
+    return { group: this.queue.splice(0, count) }
   }
 
   private async commit(changes: Change[]): Promise<void> {
@@ -262,7 +260,8 @@ class SegmentedLog implements LogDisk {
     }
     // Batch numbers are never reused, even after a failed write.
     const batch = ++this.batch
-    const bytes = await this.encoder.encode(bodies, current, { batch, end: endOf(state), term: state.hardState.term })
+    const encoded = this.encoder.encode(bodies, current, { batch, end: endOf(state), term: state.hardState.term })
+    const bytes = encoded instanceof Promise ? await encoded : encoded
     try {
       await current.file.write(current.at, bytes)
     } catch (error) {
