@@ -15,6 +15,17 @@ const STEPS_MAX = 10_000
  * @returns undefined if there is such an order; otherwise a report
  */
 export function findViolation(history: readonly Operation[], reads: readonly Call[]): string | undefined {
+  // At a dead end, the full search tries every order of the writes with an unknown outcome before it goes back. Few
+  // histories need two of those in a row, so a narrower search may find an order for which the full one has no time.
+  const report = searchOrder(history, reads, Number.POSITIVE_INFINITY)
+  return report === undefined || searchOrder(history, reads, 1) === undefined ? undefined : report
+}
+
+function searchOrder(
+  history: readonly Operation[],
+  reads: readonly Call[],
+  unknownInRowMax: number,
+): string | undefined {
   const operations = history.filter(({ result }) => result !== NO_EFFECT).sort((a, b) => a.returned - b.returned)
   const known = operations.filter(({ result }) => result !== UNKNOWN)
   const unknown = operations.filter(({ result }) => result === UNKNOWN)
@@ -33,13 +44,14 @@ export function findViolation(history: readonly Operation[], reads: readonly Cal
     return model
   }
 
-  function search(): boolean {
+  function search(unknownInRow = 0): boolean {
     const left = known.filter((operation) => !taken.has(operation))
     if (left.length === 0) return true
     const configuration = `${operations.map((each) => Number(taken.has(each))).join('')} ${current().fingerprint(reads)}`
     if (visited.has(configuration)) return false
     visited.add(configuration)
-    const candidates = [...left, ...unknown].filter((each) => !taken.has(each) && each.invoked < left[0]!.returned)
+    const allowed = unknownInRow < unknownInRowMax ? [...left, ...unknown] : left
+    const candidates = allowed.filter((each) => !taken.has(each) && each.invoked < left[0]!.returned)
     for (const operation of candidates) {
       if (operation.isAbandoned && order.some((later) => isAcknowledgedAfter(later, operation))) continue
       if (++steps > STEPS_MAX) return false
@@ -50,7 +62,7 @@ export function findViolation(history: readonly Operation[], reads: readonly Cal
       if (operation.result === UNKNOWN ? hasWritten : operation.result === result) {
         order.push(operation)
         taken.add(operation)
-        if (search()) return true
+        if (search(operation.result === UNKNOWN ? unknownInRow + 1 : 0)) return true
         order.pop()
         taken.delete(operation)
         model = undefined
