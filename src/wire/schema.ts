@@ -309,6 +309,10 @@ export function openStruct<T extends object>(fields: Fields<Omit<T, keyof WithOt
 /** A struct gets generated code after so many values. Most of the hundreds of structs never have that many. */
 export const COMPILE_AFTER_USES = 500
 
+function isKept({ keepsZero }: { keepsZero?: boolean }, value: unknown): boolean {
+  return keepsZero ? value !== null : !isUnset(value)
+}
+
 function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T> {
   const codecs = fields as FieldCodecs
   let weight = 0
@@ -387,7 +391,7 @@ function interpretStruct(
   function countUse(): void {
     if (++uses !== COMPILE_AFTER_USES) return
     declareShape(names)
-    onCompiled(compileStruct(slots, sparseSlots, readRest))
+    onCompiled(compileStruct(slots, sparseSlots, readRest, isKept))
   }
 
   function writeFields(w: Writer, from: Row, extraCount: number): void {
@@ -430,7 +434,7 @@ function interpretStruct(
           const sparseSlot = sparseByName.get(name)
           if (sparseSlot !== undefined) {
             const value = sparseSlot.codec.read(r)
-            if (sparseSlot.codec.keepsZero ? value !== null : !isUnset(value)) out[name] = value
+            if (isKept(sparseSlot.codec, value)) out[name] = value
           } else if (open) {
             const other = r.other()
             if (isZero(other)) continue

@@ -251,7 +251,10 @@ function take(raft: RaftState): RaftEffect[] {
   const write = raft.writes.flush(raft.now, raft.log)
   if (write !== null) {
     raft.vitals.writeStarted(raft.now)
-    raft.effects.push(write)
+    // Committed entries are applied while the disk works, and so do not delay the next ones.
+    const firstCommit = raft.effects.findIndex(({ kind }) => kind === 'commit')
+    if (firstCommit === -1) raft.effects.push(write)
+    else raft.effects.splice(firstCommit, 0, write)
   }
   raft.vitals.setSampling(raft.now, raft.configurations.latest.servers.length > 1)
   const { effects } = raft
@@ -269,7 +272,7 @@ function wakeAt(raft: RaftState): Instant | null {
   } else {
     at = Math.min(at, leaderState.leaseCheckAt, leaderState.transfer?.deadline ?? NEVER)
     for (const peer of leaderState.peers.values()) {
-      at = Math.min(at, peer.heartbeatAt, peer.appendDueAt(raft.log.lastIndex))
+      at = Math.min(at, peer.heartbeatDueAt, peer.appendDueAt(raft.log.lastIndex))
     }
   }
   return at === NEVER ? null : at
