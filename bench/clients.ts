@@ -1,5 +1,5 @@
 /**
- * `npm run bench:clients`: compares client agents of Consul and Proconsul, each with a server of its own kind,
+ * `npm run bench -- clients`: compares client agents of Consul and Proconsul, each with a server of its own kind,
  * alternately on one machine. Measures reads and writes through a client agent, the latency from a write at one agent
  * to a blocking query at another, the server connections used by a thousand blocking queries, and idle memory.
  *

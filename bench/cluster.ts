@@ -1,5 +1,5 @@
 /**
- * `npm run bench:cluster`: compares three durable Consul servers with three Proconsul servers, alternately on one
+ * `npm run bench -- cluster`: compares three durable Consul servers with three Proconsul servers, alternately on one
  * machine. Measures writes at the leader, reads at a follower, write downtime after the leader is killed, a lagging
  * follower catching up, and optionally restart time and memory with a million keys.
  *

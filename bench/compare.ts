@@ -1,4 +1,4 @@
-/** `npm run bench:compare`: measures the rows of `npm run bench` for two commits, and prints their ratios. */
+/** `npm run bench -- compare`: measures the rows of `npm run bench` for two commits, and prints their ratios. */
 import { parseArgs } from 'node:util'
 import { buildCommit } from './table/commits.ts'
 import { measureRows } from './table/measure.ts'
@@ -6,7 +6,7 @@ import { COMMON_HELP, COMMON_OPTIONS, planOf, proconsulProduct, ROWS_HELP } from
 import { printRun } from './table/output.ts'
 import { comparisonTable } from './table/report.ts'
 
-const HELP = `Usage: npm run bench:compare -- REV1 [REV2] [OPTIONS]
+const HELP = `Usage: npm run bench -- compare REV1 [REV2] [OPTIONS]
 
 Builds two commits in temporary worktrees, and measures REV2 (default: HEAD) against REV1. Uncommitted changes are not
 included. Builds are cached in .cache/commits.

@@ -1,8 +1,8 @@
 /**
- * `npm run bench:reload`: measures `PUT /v1/agent/reload` with many service files, for Consul and Proconsul: with no
+ * `npm run bench -- reload`: measures `PUT /v1/agent/reload` with many service files, for Consul and Proconsul: with no
  * files changed, all changed, and half deleted.
  *
- *   npm run bench:reload -- [--files 1000] [--consul PATH]
+ *   npm run bench -- reload [--files 1000] [--consul PATH]
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:scale`: runs one durable server as a separate process, with a million keys and a hundred thousand
+ * `npm run bench -- scale`: runs one durable server as a separate process, with a million keys and a hundred thousand
  * service instances. Measures event loop stalls, restart time and memory.
  *
  *   node bench/scale.ts [--keys 1000000] [--instances 100000] [--writes 8] [--data DIR]

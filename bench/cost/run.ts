@@ -1,11 +1,11 @@
-/** `npm run bench:cost`: searches for requests that crash, freeze or fill an agent (bench/cost/README.md). */
+/** `npm run bench -- cost`: searches for requests that crash, freeze or fill an agent (bench/cost/README.md). */
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { ROOT } from '../../test/support/process.ts'
 import type { Finding } from './findings.ts'
 import { listIds, runSuite, type SuiteOptions } from './suite.ts'
 
-const HELP = `Usage: npm run bench:cost -- [OPTIONS]
+const HELP = `Usage: npm run bench -- cost [OPTIONS]
 
   --only TEXT      run the cases whose ID contains TEXT, in which * matches anything and a leading ^ the start; repeatable
   --skip TEXT      omit such cases; repeatable

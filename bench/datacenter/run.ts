@@ -1,4 +1,4 @@
-/** `npm run bench:datacenter`: three servers against thousands of simulated agents. See bench/datacenter/README.md for the method. */
+/** `npm run bench -- datacenter`: three servers against thousands of simulated agents. See bench/datacenter/README.md for the method. */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { availableParallelism, cpus } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -13,7 +13,7 @@ import { comparisonTable, growthTable, LEGEND, notesOf, type Run, runTable } fro
 import { SCENARIOS, selectScenarios } from './scenarios.ts'
 import { Workload } from './workload.ts'
 
-const HELP = `Usage: npm run bench:datacenter -- [OPTIONS]
+const HELP = `Usage: npm run bench -- datacenter [OPTIONS]
 
 Measures three secured servers with simulated agents; also Consul 1.16.4, if REAL_CONSUL_1_16 has its path. Needs Linux.
 

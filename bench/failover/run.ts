@@ -1,4 +1,4 @@
-/** `npm run bench:failover`: what applications see while a server, link or disk is sick. README.md has the method. */
+/** `npm run bench -- failover`: what applications see while a server, link or disk is sick. README.md has the method. */
 import { existsSync, writeFileSync } from 'node:fs'
 import { availableParallelism, cpus } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -10,7 +10,7 @@ import { FAULTS } from './faults.ts'
 import { measure } from './measure.ts'
 import { type Row, report } from './report.ts'
 
-const HELP = `Usage: npm run bench:failover -- [OPTIONS]
+const HELP = `Usage: npm run bench -- failover [OPTIONS]
 
 Injects faults into secured clusters in network namespaces, and prints the outages at a client agent.
 Needs Linux and root, and on Debian: apt-get install iproute2 nftables e2fsprogs vde-switch vde-wirefilter

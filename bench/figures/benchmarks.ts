@@ -24,17 +24,17 @@ const FAULTS = [
 export const BENCHMARKS: Record<string, Benchmark> = {
   everyday: { command: 'npm run bench -- --rows everyday --pairs 3', times: 3, read: readTable },
   mixed: { command: 'npm run bench -- --rows mixed --pairs 2 --warm-up 6', times: 3, read: readTable },
-  failover: { command: `npm run bench:failover -- --runs 3 --parallel 6 --only ${FAULTS.join()}`, read: readFailover },
+  failover: { command: `npm run bench -- failover --runs 3 --parallel 6 --only ${FAULTS.join()}`, read: readFailover },
   datacenter: {
-    command: 'npm run bench:datacenter -- --agents 2000 --steady 20 --only steady,removal,deployment,leader',
+    command: 'npm run bench -- datacenter --agents 2000 --steady 20 --only steady,removal,deployment,leader',
     read: readDatacenter,
   },
-  overload: { command: 'npm run bench:overload -- --loads 10 --only get,list,txn,register,renew', read: readOverload },
+  overload: { command: 'npm run bench -- overload --loads 10 --only get,list,txn,register,renew', read: readOverload },
   envoy: { command: 'npm run bench -- --only envoy --pairs 1' },
   connect: { command: 'npm run bench -- --only connect --pairs 3 --seconds 1' },
   start: { command: 'npm run bench -- --only start --pairs 5' },
   scale: {
-    command: 'npm run bench:scale -- --instances 0',
+    command: 'npm run bench -- scale --instances 0',
     details: /^(register|snapshots|change|GET \/v1\/(health|catalog|kv\/\?keys))/,
   },
   agentless: {

@@ -1,4 +1,4 @@
-/** `npm run bench:figures`: runs the benchmarks behind the manual's figures, and records their results. */
+/** `npm run bench -- figures`: runs the benchmarks behind the manual's figures, and records their results. */
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { availableParallelism, cpus } from 'node:os'
@@ -10,7 +10,7 @@ import { hashOfSources, ROOT } from '../table/stage.ts'
 import { BENCHMARKS, type Benchmark } from './benchmarks.ts'
 import { type Recording, readRecording, type Setup, writeRecording } from './recording.ts'
 
-const HELP = `Usage: npm run bench:figures -- [NAME]...
+const HELP = `Usage: npm run bench -- figures [NAME]...
 
 Runs the named benchmarks, or all, and records their results for \`npm run docs\`. The results of the others are kept only
 if they are of the same sources and machine. Needs root, an idle machine, and Consul 1.16.4 in REAL_CONSUL_1_16.

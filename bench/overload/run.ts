@@ -1,4 +1,4 @@
-/** `npm run bench:overload`: what two tenants see while one of them offers more than the servers can do. README.md has the method. */
+/** `npm run bench -- overload`: what two tenants see while one of them offers more than the servers can do. README.md has the method. */
 import { writeFileSync } from 'node:fs'
 import { availableParallelism, cpus } from 'node:os'
 import { resolve } from 'node:path'
@@ -10,7 +10,7 @@ import { stageCheckout } from '../table/stage.ts'
 import { KINDS } from './kinds.ts'
 import { type Measured, measure, type Options, type Result } from './measure.ts'
 
-const HELP = `Usage: npm run bench:overload -- [OPTIONS]
+const HELP = `Usage: npm run bench -- overload [OPTIONS]
 
 Offers multiples of a secured cluster's capacity, and prints what succeeds and what a second tenant sees. Needs Linux.
 

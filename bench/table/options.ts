@@ -1,4 +1,4 @@
-/** The command line options that `npm run bench` and `npm run bench:compare` share. */
+/** The command line options that `npm run bench` and `npm run bench -- compare` share. */
 import type { Product } from './agents.ts'
 import type { Plan } from './plan.ts'
 import { ROWS, selectRows } from './rows.ts'

@@ -35,13 +35,13 @@ export const CELLS: Record<string, (recording: Recording, name: string) => strin
 
 export function outputOf({ results }: Recording, benchmark: string): string {
   const output = results[benchmark]
-  if (typeof output !== 'string') throw new Error(`no output is recorded: run npm run bench:figures -- ${benchmark}`)
+  if (typeof output !== 'string') throw new Error(`no output is recorded: run npm run bench -- figures ${benchmark}`)
   return output
 }
 
 function runsOf({ results }: Recording, benchmark: string): Pairs[] {
   const runs = results[benchmark]
-  if (!Array.isArray(runs)) throw new Error(`no runs are recorded: run npm run bench:figures -- ${benchmark}`)
+  if (!Array.isArray(runs)) throw new Error(`no runs are recorded: run npm run bench -- figures ${benchmark}`)
   return runs
 }
 

@@ -31,7 +31,7 @@ test('a ratio is the median of the runs, beside their range', () => {
   assert.equal(filled('mixed:get', { mixed }), '| 200 | 1,230 | 6.2 | 3.1–12 |')
   assert.equal(filled('mixed:get', { mixed: [{ 'mixed-get': [10, 20, 3] }] }), '| 10 | 20 | 3.0 |')
   assert.throws(() => filled('mixed:put', { mixed }), /lacks the figure "mixed-put"/)
-  assert.throws(() => filled('mixed:get', {}), /npm run bench:figures -- mixed/)
+  assert.throws(() => filled('mixed:get', {}), /npm run bench -- figures mixed/)
 })
 
 test('an outage that lasts as long as the fault has no length', () => {

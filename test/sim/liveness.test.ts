@@ -1,7 +1,7 @@
 /**
  * The promise of availability holds while a fault lasts. Whole agents run in virtual time, with default timing.
  *
- * `npm run sim:liveness -- NAME --seeds N --trace` repeats a run with the agents' logs.
+ * `npm run soak -- liveness NAME --seeds N --trace` repeats a run with the agents' logs.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,7 +2,7 @@
  * Runs unmodified Patroni with a PostgreSQL primary and replica on Proconsul, through python3-consul: sessions, locks,
  * blocking queries, service registration with HTTP checks, and DNS. The primary is killed, the replica takes over and
  * appears in DNS, and the old primary returns as a replica. It takes about a minute, mostly the dead primary's session
- * TTL, and runs only with `npm run soak:patroni`.
+ * TTL, and runs only with `npm run soak -- patroni`.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'

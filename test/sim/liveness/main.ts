@@ -1,4 +1,4 @@
-/** The command line of the liveness mode: `npm run sim:liveness -- --help`. */
+/** The command line of the liveness mode: `npm run soak -- liveness --help`. */
 import { parseArgs } from 'node:util'
 import { randomScenario } from './random-faults.ts'
 import { detailOf, kindsOf, summaryOf } from './report.ts'
@@ -7,7 +7,7 @@ import { FALSE_ALARMS, OUTAGES } from './scenarios.ts'
 
 const SCENARIOS = { ...OUTAGES, ...FALSE_ALARMS }
 const GROUPS: Record<string, string[]> = { outages: Object.keys(OUTAGES), alarms: Object.keys(FALSE_ALARMS) }
-const USAGE = `Usage: npm run sim:liveness -- [SCENARIO...] [--seeds FIRST[-LAST]] [--failed] [--details] [--trace]
+const USAGE = `Usage: npm run soak -- liveness [SCENARIO...] [--seeds FIRST[-LAST]] [--failed] [--details] [--trace]
 
 Prints one line per run: its faults (* marks the leader), the longest wait of each kind in seconds, and the violations.
 

@@ -1,4 +1,4 @@
-/** One fault of `npm run bench:failover`, without bounds that depend on the machine's speed. */
+/** One fault of `npm run bench -- failover`, without bounds that depend on the machine's speed. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { measure } from '../../../bench/failover/measure.ts'

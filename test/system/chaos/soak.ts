@@ -1,6 +1,6 @@
 /**
  * Soak test: kills, pauses and partitions servers in random order under load, and checks the history after each round.
- * Run it with `npm run soak:processes`. PROCONSUL_CHAOS_ROUNDS and PROCONSUL_CHAOS_STEPS (faults per round) set the
+ * Run it with `npm run soak -- processes`. PROCONSUL_CHAOS_ROUNDS and PROCONSUL_CHAOS_STEPS (faults per round) set the
  * length, and PROCONSUL_CHAOS_KINDS=ours,real,ours mixes in Consul servers. Partitions require root.
  */
 import { after, suite, test } from 'node:test'

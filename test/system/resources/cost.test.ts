@@ -1,4 +1,4 @@
-/** A short seeded run of `npm run bench:cost`, without what depends on the clock: crashes, refusals and memory. */
+/** A short seeded run of `npm run bench -- cost`, without what depends on the clock: crashes, refusals and memory. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ContentDealer, casesOf } from '../../../bench/cost/cases.ts'

@@ -1,4 +1,4 @@
-/** A small run of `npm run bench:datacenter`, without what depends on the clock: members, views and responses. */
+/** A small run of `npm run bench -- datacenter`, without what depends on the clock: members, views and responses. */
 import assert from 'node:assert/strict'
 import { mkdirSync } from 'node:fs'
 import { test } from 'node:test'

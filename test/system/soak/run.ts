@@ -1,5 +1,5 @@
 /**
- * `npm run soak:production -- [--duration 2m] [--executable PATH]`: builds what the soak test needs, then runs
+ * `npm run soak -- production [--duration 2m] [--executable PATH]`: builds what the soak test needs, then runs
  * production.ts in a loopback-only network namespace where one can be created.
  */
 

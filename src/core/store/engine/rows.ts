@@ -118,8 +118,9 @@ export interface Indexes {
   'intentions-by-ends': 'intentions'
   /** source namespace \0 source name \0 primary key, of sources in this cluster */
   'intentions-by-source': 'intentions'
-  /** name \0 id */
+  /** drain id \0 key, of the rows that hold drains */
   'drains-by-id': 'system-metadata'
+  /** name \0 id */
   'peerings-by-name': 'peerings'
   /** accessor id \0 secret id, of tokens that have one */
   'acl-tokens-by-accessor': 'acl-tokens'
