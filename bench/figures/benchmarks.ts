@@ -22,7 +22,8 @@ const FAULTS = [
 ]
 
 export const BENCHMARKS: Record<string, Benchmark> = {
-  everyday: { command: 'npm run bench -- --rows everyday --pairs 3', times: 3, read: readTable },
+  everyday: { command: 'npm run bench -- --rows everyday --pairs 3 --floor', times: 3, read: readTable },
+  leader: { command: 'npm run bench -- --rows leader --pairs 5 --floor', read: readTable },
   mixed: { command: 'npm run bench -- --rows mixed --pairs 2 --warm-up 6', times: 3, read: readTable },
   failover: { command: `npm run bench -- failover --runs 3 --parallel 6 --only ${FAULTS.join()}`, read: readFailover },
   datacenter: {
@@ -65,7 +66,12 @@ function byProduct<T extends { product: string }>(items: T[]): [T[], T[]] {
 
 function readTable({ summary }: { summary: Summary[] }): Pairs[] {
   const run: Pairs = {}
-  for (const { id, values, ratio } of summary) run[id] = [rounded(values[0]), rounded(values[1]), rounded(ratio)]
+  for (const { id, values, ratio, etcd, floor } of summary) {
+    run[id] = [rounded(values[0]), rounded(values[1]), rounded(ratio)]
+    for (const [peer, figures] of Object.entries({ etcd, floor })) {
+      if (figures !== undefined) run[`${id}-${peer}`] = [rounded(figures[0]), rounded(figures[1]), rounded(figures[2])]
+    }
+  }
   return [run]
 }
 

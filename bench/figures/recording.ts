@@ -1,4 +1,4 @@
-/** The measurements behind the manual's figures, all of one build on one machine. `npm run docs` puts them in the pages. */
+/** The measurements behind the manual's figures. `npm run docs` puts them in the pages. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
@@ -17,6 +17,8 @@ export type Pairs = Record<string, [consul: number | null, proconsul: number | n
 
 export interface Recording {
   setup: Setup
+  /** The benchmarks that have not been repeated with that setup, each with its own. A release has none. */
+  earlier?: Record<string, Setup>
   /** By benchmark: its runs, or the text that it printed. */
   results: Record<string, Pairs[] | string>
 }

@@ -12,8 +12,9 @@ import { type Recording, readRecording, type Setup, writeRecording } from './rec
 
 const HELP = `Usage: npm run bench -- figures [NAME]...
 
-Runs the named benchmarks, or all, and records their results for \`npm run docs\`. The results of the others are kept only
-if they are of the same sources and machine. Needs root, an idle machine, and Consul 1.16.4 in REAL_CONSUL_1_16.
+Runs the named benchmarks, or all, and records their results for \`npm run docs\`. The results of the others are kept, and
+the manual names them if they are of other sources or another machine. Needs root, an idle machine, Consul 1.16.4 in
+REAL_CONSUL_1_16, and etcd in REAL_ETCD.
 
 ${Object.entries(BENCHMARKS)
   .map(([name, { command }]) => `  ${name.padEnd(12)}${command}`)
@@ -51,18 +52,22 @@ function record(names: string[]): void {
   const unknown = names.find((name) => !Object.hasOwn(BENCHMARKS, name))
   if (unknown !== undefined) throw new Error(`no benchmark is named "${unknown}": --help lists them`)
   if (!process.env.REAL_CONSUL_1_16) throw new Error('Consul 1.16.4 is needed: set REAL_CONSUL_1_16 to its path')
+  if (names.includes('leader') && !process.env.REAL_ETCD) throw new Error('etcd is needed: set REAL_ETCD to its path')
   const setup: Setup = {
     version: PROCONSUL_VERSION,
     build: hashOfSources(),
     node: process.version,
     machine: `${availableParallelism()} × ${cpus()[0]?.model}`,
   }
-  const earlier = readRecording()
-  const results = earlier !== undefined && isDeepStrictEqual(earlier.setup, setup) ? earlier.results : {}
+  const previous = readRecording() ?? { setup, results: {} }
+  const { results } = previous
+  const setups = Object.keys(results).map((name) => [name, previous.earlier?.[name] ?? previous.setup] as const)
+  const earlier = Object.fromEntries(setups.filter(([, own]) => !isDeepStrictEqual(own, setup)))
   for (const name of names) {
     try {
       results[name] = measure(name, BENCHMARKS[name]!)
-      writeRecording({ setup, results })
+      delete earlier[name]
+      writeRecording({ setup, earlier, results })
     } catch (error) {
       console.error(`${name} was not recorded: ${error}`)
       process.exitCode = 1

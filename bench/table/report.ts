@@ -31,6 +31,17 @@ export interface Summary {
   /** For the ratio to Consul. */
   target: number
   better: 'higher' | 'lower'
+  /** Of etcd and Proconsul, if they have alternated. */
+  etcd?: Comparison
+  /** Of Consul and the floor. */
+  floor?: Comparison
+}
+
+/** Two medians, and the median of the second figure divided by the first. */
+type Comparison = [first: number, second: number, ratio: number]
+
+function compare(first: number[] | undefined, second: number[] | undefined): Comparison | undefined {
+  return first && second && [median(first), median(second), median(pairRatios([first, second]))]
 }
 
 export function summaryOf(result: Result): Summary {
@@ -38,7 +49,11 @@ export function summaryOf(result: Result): Summary {
   const unit = unitOf(result)
   const figures = figuresOf(result)
   const ratio = figures.length > 1 ? median(pairRatios(figures)) : undefined
-  return { id, title, unit, values: figures.map(median), ratio, target, better: unit === '/s' ? 'higher' : 'lower' }
+  const isPairedWithEtcd = 'samples' in result && 'etcdTarget' in result.row
+  const etcd = compare(isPairedWithEtcd ? result.etcd?.map(FIGURES.rate.of) : undefined, figures[1])
+  const floor = compare(figures[0], 'samples' in result ? result.floor?.map(figureOf(result).of) : result.floor)
+  const better = unit === '/s' ? 'higher' : 'lower'
+  return { id, title, unit, values: figures.map(median), ratio, target, better, etcd, floor }
 }
 
 /** Each row's figure against Consul, with the targets. */
@@ -68,14 +83,13 @@ function etcdCells(result: Result): string[] {
   if (!('samples' in result) || result.etcd === undefined) return ['', '', '']
   const { row, etcd } = result
   if (row.kind !== 'load' || row.etcdTarget === undefined) return [rate(etcd), '', '']
-  const ratio = median(pairRatios([etcd.map(FIGURES.rate.of), figuresOf(result)[1]!]))
+  const [, , ratio] = summaryOf(result).etcd!
   return [rate(etcd), ...verdict(ratio, row.etcdTarget, 'higher')]
 }
 
 function floorCells(result: Result): string[] {
-  const floor = 'samples' in result ? result.floor?.map(figureOf(result).of) : result.floor
-  if (floor === undefined) return []
-  return [`${round(median(floor))} ${unitOf(result)}`, median(pairRatios([figuresOf(result)[0]!, floor])).toFixed(2)]
+  const { floor, unit } = summaryOf(result)
+  return floor === undefined ? [] : [`${round(floor[1])} ${unit}`, floor[2].toFixed(2)]
 }
 
 /** For the mixed load: where the CPU time goes, and the requests that failed or got a wrong response. */

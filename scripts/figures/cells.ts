@@ -1,5 +1,5 @@
 /** Computes the cells of the manual's tables of figures from the recording of the benchmarks. */
-import type { Pairs, Recording } from '../../bench/figures/recording.ts'
+import type { Pairs, Recording, Setup } from '../../bench/figures/recording.ts'
 import { median } from '../../bench/table/statistics.ts'
 
 const CONSUL = 0
@@ -14,10 +14,11 @@ const UNRESOLVED = '†'
 
 /** The cells that follow a row's label, by the first word of its tag. */
 export const CELLS: Record<string, (recording: Recording, name: string) => string[]> = {
-  setup: ({ setup }, name) => [
-    { version: `${setup.version}, on Node.js ${setup.node}`, machine: setup.machine }[name]!,
+  setup: ({ setup, earlier = {} }, name) => [
+    { version: `${describeBuild(setup)}, on Node.js ${setup.node}`, machine: setup.machine, earlier: listEarlier(earlier) }[name]!,
   ],
   everyday: (recording, name) => comparison(runsOf(recording, 'everyday'), `everyday-${name}`),
+  leader: (recording, name) => comparison(runsOf(recording, 'leader'), `leader-${name}`),
   mixed: (recording, name) => comparison(runsOf(recording, 'mixed'), `mixed-${name}`),
   datacenter: (recording, name) => comparison(runsOf(recording, 'datacenter'), name),
   failover: (recording, fault) =>
@@ -31,6 +32,13 @@ export const CELLS: Record<string, (recording: Recording, name: string) => strin
   envoy: (recording, label) => printedRow(outputOf(recording, 'envoy'), label),
   connect: (recording, label) => printedRow(outputOf(recording, 'connect'), label),
   start: (recording, label) => printedRow(outputOf(recording, 'start'), label),
+}
+
+const describeBuild = ({ version, build }: Setup) => `${version}, build ${build.slice(0, 8)}`
+
+function listEarlier(earlier: Record<string, Setup>): string {
+  const bySetup = Map.groupBy(Object.keys(earlier), (name) => `${describeBuild(earlier[name]!)}, on ${earlier[name]!.machine}`)
+  return [...bySetup].map(([setup, names]) => `${names.join(', ')} (${setup})`).join('; ') || 'none'
 }
 
 export function outputOf({ results }: Recording, benchmark: string): string {
