@@ -38,10 +38,13 @@ function openLog() {
 
 function follower() {
   const append = openLog()
+  let unreadBytes = 0
   listen((bytes, socket) => {
     if (bytes[0] === HEARTBEAT[0]) return socket.write(ACK)
-    // A follower that lags reads several appends at once.
-    const count = Math.round(bytes.length / APPEND.length)
+    // A follower that lags reads several appends at once, and perhaps a part of one.
+    unreadBytes += bytes.length
+    const count = Math.floor(unreadBytes / APPEND.length)
+    unreadBytes %= APPEND.length
     append(() => socket.write(count === 1 ? ACK : Buffer.alloc(count * ACK.length)))
   })
 }
@@ -53,9 +56,10 @@ function leader() {
   const onDone = () => --awaited === 0 && caller.write(RESPONSE)
   const heartbeats = connect(peers[0]).on('data', () => caller.write(RESPONSE))
   const followers = peers.map((peer) => {
-    let match = 0
+    let ackedBytes = 0
     return connect(peer).on('data', ({ length }) => {
-      for (match += length / ACK.length; replicatedIndex < match; replicatedIndex++) onDone()
+      ackedBytes += length
+      for (; replicatedIndex < Math.floor(ackedBytes / ACK.length); replicatedIndex++) onDone()
     })
   })
   listen((bytes, socket) => {
