@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- checks`: runs an agent with many HTTP checks, first Consul and then Proconsul. Measures CPU time and
- * memory, whether each check runs at its interval, and how soon a status change becomes visible.
+ * `npm run bench -- checks`: runs an agent with many HTTP checks, first Consul and then Proconsul. Measures CPU time
+ * and memory, whether each check runs at its interval, and how soon a status change becomes visible.
  *
  *   npm run bench -- checks [--checks 1000] [--seconds 20] [--changes 20] [--consul PATH]
  */

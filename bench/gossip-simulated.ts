@@ -1,5 +1,6 @@
 /**
- * Simulates gossip in virtual time, at a larger scale than tests can. The results are in docs/internals/measurements.md.
+ * Simulates gossip in virtual time, at a larger scale than tests can. The results are in
+ * docs/internals/measurements.md.
  *
  *     node bench/gossip-simulated.ts large [10000]   a join, a failure, packet loss and slow members in a pool of that size
  *     node bench/gossip-simulated.ts lifeguard       false positives with and without Lifeguard, as in its paper

@@ -1,4 +1,7 @@
-/** `npm run bench`: measures Proconsul against Consul 1.16.4 as production runs them. See bench/README.md for the method. */
+/**
+ * `npm run bench`: measures Proconsul against Consul 1.16.4 as production runs them. See bench/README.md for the
+ * method.
+ */
 import { execFileSync } from 'node:child_process'
 import { parseArgs } from 'node:util'
 import { PARTS, runPart } from './parts.ts'

@@ -1,6 +1,6 @@
 /**
- * The floor of bench/start.ts: the least that a Node.js program can do in place of each measured command. As an agent it
- * draws a node ID, binds the same sockets, and answers every request with 200.
+ * The floor of bench/start.ts: the least that a Node.js program can do in place of each measured command. As an agent
+ * it draws a node ID, binds the same sockets, and answers every request with 200.
  */
 const [command, ...args] = process.argv.slice(2)
 const print = (text) => require('node:fs').writeSync(1, text)

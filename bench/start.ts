@@ -1,6 +1,7 @@
 /**
  * `npm run bench -- --only start`: measures the run time of short commands, and the start of an agent. Each of our
- * distribution forms, and a minimal Node.js program, alternates with Consul. A ratio is the median of the pairs' ratios.
+ * distribution forms, and a minimal Node.js program, alternates with Consul. A ratio is the median of the pairs'
+ * ratios.
  */
 import { execFileSync, spawn } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'

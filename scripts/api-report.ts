@@ -1,6 +1,6 @@
 /**
- * Compares the package's public API with the checked-in report, and exits with 1 if they differ. `--accept` rewrites the
- * report.
+ * Compares the package's public API with the checked-in report, and exits with 1 if they differ. `--accept` rewrites
+ * the report.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'

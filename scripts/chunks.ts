@@ -85,8 +85,8 @@ async function withoutExternalImports(text: string, { imports }: Output): Promis
 }
 
 /**
- * esbuild assigns the variables of an ES module that a library loads with `require` in such a function. The fallbacks for
- * the oldest Node.js have only functions.
+ * esbuild assigns the variables of an ES module that a library loads with `require` in such a function. The fallbacks
+ * for the oldest Node.js have only functions.
  */
 const INITIALIZER = /^init_(?!fallbacks$)/
 
@@ -101,7 +101,9 @@ function checkExports({ inputs, exports }: Output, root: string): void {
   }
 }
 
-/** Chunks are read as Latin-1 for speed. esbuild escapes other characters in strings, but not in regular expressions. */
+/**
+ * Chunks are read as Latin-1 for speed. esbuild escapes other characters in strings, but not in regular expressions.
+ */
 function toAscii(script: string): string {
   return script.replace(/[^\0-\x7f]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }

@@ -1,6 +1,6 @@
 /**
- * Builds the command: a small script (src/cli/built/start.ts), a pack of the chunks into which dynamic imports split the
- * program, and a pack of their V8 code caches for this platform, recorded after a warm-up run.
+ * Builds the command: a small script (src/cli/built/start.ts), a pack of the chunks into which dynamic imports split
+ * the program, and a pack of their V8 code caches for this platform, recorded after a warm-up run.
  */
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -43,8 +43,8 @@ export const NODE_FLAGS = [
 export const LOADS_REGEXP_ENGINE = /base.regexp.regexp\.ts$/
 
 /**
- * tsyringe, which @peculiar/x509 uses, expects its importer to have loaded a polyfill. When esbuild splits a program, it
- * keeps only the order between a module and its own imports.
+ * tsyringe, which @peculiar/x509 uses, expects its importer to have loaded a polyfill. When esbuild splits a program,
+ * it keeps only the order between a module and its own imports.
  */
 export const reflectPolyfill: Plugin = {
   name: 'reflect-polyfill',

@@ -1,7 +1,7 @@
 /**
- * `npm run test:portability -- [ARGUMENTS OF npm test]` checks on Linux that `npm test` starts on Node.js 22, and that it
- * passes under a Mac's conditions (portability/like-mac.sh). That is no substitute for a Mac: the kernel, the file system
- * and the options of the shell's tools stay those of Linux. It needs root or user namespaces.
+ * `npm run test:portability -- [ARGUMENTS OF npm test]` checks on Linux that `npm test` starts on Node.js 22, and that
+ * it passes under a Mac's conditions (portability/like-mac.sh). That is no substitute for a Mac: the kernel, the file
+ * system and the options of the shell's tools stay those of Linux. It needs root or user namespaces.
  */
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'

@@ -18,7 +18,9 @@ const BUILT_MARKER = join(ROOT, '.built')
 /** `prepack` has built the package. */
 const isPacking = ['pack', 'publish'].includes(process.env.npm_command ?? '')
 
-/** What bin/consul needs in order to trust this Node.js without running it: its path and version, then its libraries. */
+/**
+ * What bin/consul needs in order to trust this Node.js without running it: its path and version, then its libraries.
+ */
 function describeRuntime(): string {
   const { sharedObjects } = process.report.getReport() as { sharedObjects: string[] }
   // macOS lists libraries that exist only in its shared cache.

@@ -1,4 +1,7 @@
-/** `npm run docs`: regenerates `docs/reference` from the declarations in the code, and the figures from the benchmarks' recording. */
+/**
+ * `npm run docs`: regenerates `docs/reference` from the declarations in the code, and the figures from the benchmarks'
+ * recording.
+ */
 import { writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { readRecording } from '../bench/figures/recording.ts'

@@ -6,8 +6,8 @@ export const PAUSE_MS_MAX = 250
 
 export interface Finding {
   /**
-   * `growth` is worse than linear. `retained` memory stays after the client has gone, and `held` memory is taken while it
-   * is connected. An `exception` was logged, or kept an operator's request from succeeding.
+   * `growth` is worse than linear. `retained` memory stays after the client has gone, and `held` memory is taken while
+   * it is connected. An `exception` was logged, or kept an operator's request from succeeding.
    */
   kind: 'crash' | 'freeze' | 'exception' | 'pause' | 'growth' | 'retained' | 'held'
   /** The case or load, as `--only` selects it. */

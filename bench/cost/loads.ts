@@ -66,7 +66,9 @@ async function storeValues(cluster: Cluster): Promise<void> {
   for (let n = 0; n < 12; n++) await cluster.must('server', 'PUT', `/v1/kv/app/${n}`, filler.subarray(0, MB / 2))
 }
 
-/** The first connection makes an agent load its gRPC server, and the first stream its xDS server: pauses of their own. */
+/**
+ * The first connection makes an agent load its gRPC server, and the first stream its xDS server: pauses of their own.
+ */
 async function loadGrpcServer({ ports }: Cluster): Promise<void> {
   const session = connectHttp2(`http://127.0.0.1:${ports.server.grpc}`)
   await once(session.request(XDS_HEADERS), 'response')

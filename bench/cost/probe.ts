@@ -1,6 +1,6 @@
 /**
- * Preloaded into an agent with `node --import`. It records the CPU time that the main thread spends between two firings of
- * a timer, which other programs on the machine do not affect, and measures live memory. The parent asks over IPC.
+ * Preloaded into an agent with `node --import`. It records the CPU time that the main thread spends between two firings
+ * of a timer, which other programs on the machine do not affect, and measures live memory. The parent asks over IPC.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { isMainThread } from 'node:worker_threads'

@@ -1,4 +1,7 @@
-/** Three durable servers with mutual TLS, gossip encryption and default deny, a real client agent, and the simulated agents. */
+/**
+ * Three durable servers with mutual TLS, gossip encryption and default deny, a real client agent, and the simulated
+ * agents.
+ */
 import { randomBytes } from 'node:crypto'
 import type { Disposables } from '../../src/base/disposables.ts'
 import { makeTestCa, type Pair, serverNames, writeAll } from '../../test/support/certificates.ts'

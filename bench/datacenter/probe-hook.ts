@@ -1,6 +1,6 @@
 /**
- * Preloaded into Proconsul's agents (products.ts). It records the main thread's longest pause, as the CPU time between two
- * firings of a timer, and runs V8's profiler on request. The benchmark asks over IPC.
+ * Preloaded into Proconsul's agents (products.ts). It records the main thread's longest pause, as the CPU time between
+ * two firings of a timer, and runs V8's profiler on request. The benchmark asks over IPC.
  */
 import { writeFileSync } from 'node:fs'
 import type { Session } from 'node:inspector/promises'

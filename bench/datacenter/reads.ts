@@ -38,7 +38,9 @@ export function listReads({ agents, instances, services, watched }: Workload): R
   ]
 }
 
-/** What the pages in `ui/pages` read that grows with the datacenter, and Consul's own overview. Consul ignores `brief`. */
+/**
+ * What the pages in `ui/pages` read that grows with the datacenter, and Consul's own overview. Consul ignores `brief`.
+ */
 export function pageReads({ agents, services, watched }: Workload): Read[] {
   return [
     // Overview

@@ -1,4 +1,6 @@
-/** Formats the results as tables: each run alone, Proconsul against Consul with the targets, and the growth with size. */
+/**
+ * Formats the results as tables: each run alone, Proconsul against Consul with the targets, and the growth with size.
+ */
 import type { Table } from '../table/report.ts'
 import type { Row } from './measure.ts'
 import type { Figures, LongestPause } from './meter.ts'

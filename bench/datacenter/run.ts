@@ -1,4 +1,7 @@
-/** `npm run bench -- datacenter`: three servers against thousands of simulated agents. See bench/datacenter/README.md for the method. */
+/**
+ * `npm run bench -- datacenter`: three servers against thousands of simulated agents. See bench/datacenter/README.md
+ * for the method.
+ */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { availableParallelism, cpus } from 'node:os'
 import { dirname, join } from 'node:path'

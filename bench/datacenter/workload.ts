@@ -1,4 +1,7 @@
-/** What each simulated agent registers and watches, and what its views must hold. All follows from the datacenter's size. */
+/**
+ * What each simulated agent registers and watches, and what its views must hold. All follows from the datacenter's
+ * size.
+ */
 
 export interface Size {
   agents: number

@@ -1,4 +1,6 @@
-/** The benchmark's mesh: backends in the catalog, and sidecars that each have their own service, token and upstreams. */
+/**
+ * The benchmark's mesh: backends in the catalog, and sidecars that each have their own service, token and upstreams.
+ */
 import { randomUUID } from 'node:crypto'
 import type { Disposables } from '../../src/base/disposables.ts'
 import type { Agent, Product } from '../table/agents.ts'

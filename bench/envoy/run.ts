@@ -1,4 +1,7 @@
-/** `npm run bench -- --only envoy`: what serving xDS costs the agents, on the secured setup (docs/reference/performance.md). */
+/**
+ * `npm run bench -- --only envoy`: what serving xDS costs the agents, on the secured setup
+ * (docs/reference/performance.md).
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { figure } from '../figure.ts'
 import { median } from '../load.ts'

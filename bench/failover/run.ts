@@ -1,4 +1,6 @@
-/** `npm run bench -- failover`: what applications see while a server, link or disk is sick. README.md has the method. */
+/**
+ * `npm run bench -- failover`: what applications see while a server, link or disk is sick. README.md has the method.
+ */
 import { existsSync, writeFileSync } from 'node:fs'
 import { availableParallelism, cpus } from 'node:os'
 import { join, resolve } from 'node:path'

@@ -12,7 +12,9 @@ export interface Setup {
   machine: string
 }
 
-/** One run, by figure. Null is for a product that has none. A run of alternating pairs has the median of their ratios. */
+/**
+ * One run, by figure. Null is for a product that has none. A run of alternating pairs has the median of their ratios.
+ */
 export type Pairs = Record<string, [consul: number | null, proconsul: number | null, ratio?: number | null]>
 
 export interface Recording {

@@ -43,7 +43,9 @@ const INTENTIONS = Buffer.from(
   }),
 )
 
-/** Mostly reads without a token. The rest has invented tokens, and claims to be urgent. One request in 47 is cancelled. */
+/**
+ * Mostly reads without a token. The rest has invented tokens, and claims to be urgent. One request in 47 is cancelled.
+ */
 function hostileRequest(n: number): Request {
   const timeoutMs = n % 47 === 0 ? 400 : 15_000
   if (n % 100 === 1) return { method: 'PUT', path: '/v1/config', body: INTENTIONS, token: randomUUID(), timeoutMs }

@@ -1,4 +1,7 @@
-/** `npm run bench -- overload`: what two tenants see while one of them offers more than the servers can do. README.md has the method. */
+/**
+ * `npm run bench -- overload`: what two tenants see while one of them offers more than the servers can do. README.md
+ * has the method.
+ */
 import { writeFileSync } from 'node:fs'
 import { availableParallelism, cpus } from 'node:os'
 import { resolve } from 'node:path'

@@ -1,4 +1,7 @@
-/** Runs a workload with `wrk` (HTTP/1.1), `h2load` (HTTP/2) or `dnsperf`, each with one request in flight per connection. */
+/**
+ * Runs a workload with `wrk` (HTTP/1.1), `h2load` (HTTP/2) or `dnsperf`, each with one request in flight per
+ * connection.
+ */
 import { spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
@@ -53,7 +56,9 @@ export function generateCountedLoad(workload: Workload, seconds: number): Promis
   )
 }
 
-/** dnsperf reports percentiles only by printing each response, which lowers the rate. So latency has a run of its own. */
+/**
+ * dnsperf reports percentiles only by printing each response, which lowers the rate. So latency has a run of its own.
+ */
 export function dnsP99Ms(workload: DnsWorkload, seconds: number): Promise<number> {
   return inTemporaryFolder(async (folder) => {
     const output = await dnsperf(folder, workload, seconds, '-v')

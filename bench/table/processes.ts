@@ -34,7 +34,10 @@ export function startProcess(
   return { role, pid: child.pid, child, until: (what, check) => until(`${what} (${role})`, check, { pollMs: POLL_MS }) }
 }
 
-/** Parses /proc/PID/stat. @returns user and system time, of the process itself and of the children that it has reaped */
+/**
+ * Parses /proc/PID/stat.
+ * @returns user and system time, of the process itself and of the children that it has reaped
+ */
 export function parseStat(stat: string): { ownMs: number; reapedMs: number } {
   // The command name is in parentheses, and may contain any character.
   const fields = stat.slice(stat.lastIndexOf(') ') + 2).split(' ')

@@ -1,4 +1,7 @@
-/** Parses the output of `wrk`, `h2load` and `dnsperf`. A `parse` function throws if a single request failed; a `count` function counts. */
+/**
+ * Parses the output of `wrk`, `h2load` and `dnsperf`. A `parse` function throws if a single request failed; a `count`
+ * function counts.
+ */
 
 export interface Throughput {
   requests: number

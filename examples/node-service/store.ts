@@ -1,6 +1,6 @@
 /**
- * The service `store`: a resource that only the current leader may write to. It remembers the highest fencing token that
- * it has seen, and rejects lower ones. A real store would persist that number with the data.
+ * The service `store`: a resource that only the current leader may write to. It remembers the highest fencing token
+ * that it has seen, and rejects lower ones. A real store would persist that number with the data.
  *
  * Usage: store.ts PORT
  */

@@ -1,4 +1,6 @@
-/** The newer APIs that the source uses where they exist. They may be undefined, so the type checker demands a fallback. */
+/**
+ * The newer APIs that the source uses where they exist. They may be undefined, so the type checker demands a fallback.
+ */
 declare namespace NodeJS {
   interface Process {
     execve?(file: string, args: string[], env: ProcessEnv): never

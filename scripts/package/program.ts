@@ -47,7 +47,8 @@ export function buildProgram(platform: Platform, { command, ui }: Assets, work: 
     disableExperimentalSEAWarning: true,
     assets: { 'ui.json': ui, ...Object.fromEntries(scripts.map((name) => [name, join(command, name)])) },
     execArgv: NODE_FLAGS,
-    // Ignore NODE_OPTIONS, which users set for their own programs. src/host/process/heap-limit.ts needs `--node-options`.
+    // Ignore NODE_OPTIONS, which users set for their own programs. src/host/process/heap-limit.ts needs
+    // `--node-options`.
     execArgvExtension: platform.name.startsWith('linux') ? 'cli' : 'none',
   }
   const file = join(work, `${platform.name}.json`)

@@ -1,4 +1,7 @@
-/** Makes `process.platform` "darwin" for our code. Node.js and the libraries, which load native programs, get the real one. */
+/**
+ * Makes `process.platform` "darwin" for our code. Node.js and the libraries, which load native programs, get the real
+ * one.
+ */
 const { getCallSites } = require('node:util')
 
 const real = process.platform

@@ -1,4 +1,6 @@
-/** Reduces the two kinds of declarations, configuration shapes and JSON schemas, to what the reference shows of them. */
+/**
+ * Reduces the two kinds of declarations, configuration shapes and JSON schemas, to what the reference shows of them.
+ */
 import type { Shape } from '../../src/agent/config/input/shapes.ts'
 import { SCHEMAS, type SchemaName } from '../../src/serve/http/openapi/components/schemas.ts'
 import { goDuration, requestDuration } from '../../src/serve/http/openapi/schemas/schema.ts'

@@ -5,7 +5,10 @@ import { EVENT_FIELDS } from '../../src/core/history/selection.ts'
 import type { Operation } from '../../src/serve/http/framework/endpoint.ts'
 import { anchor, code, codes, grouped, type Page, page, table } from './markdown.ts'
 
-/** What each endpoint filters, by the first pattern that matches. test/e2e/docs/reference.test.ts checks it with an agent. */
+/**
+ * What each endpoint filters, by the first pattern that matches. test/e2e/docs/reference.test.ts checks it with an
+ * agent.
+ */
 export const FILTERED = (
   [
     ['Nodes', /^GET \/v1\/catalog\/nodes$/, filter.NODE_FIELDS],

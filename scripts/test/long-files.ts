@@ -1,6 +1,6 @@
 /**
- * The long tier: files that need no more than `npm test` does, but would make it slow. Each takes seconds of CPU time or
- * waits for real timeouts, and its folder keeps quicker tests in the default tier.
+ * The long tier: files that need no more than `npm test` does, but would make it slow. Each takes seconds of CPU time
+ * or waits for real timeouts, and its folder keeps quicker tests in the default tier.
  */
 export const LONG_FILES: readonly string[] = [
   // Files start in this order, so those that take longest come first.

@@ -1,4 +1,6 @@
-/** Preloaded into the processes of background test files (tiers.ts). The programs that they start inherit the priority. */
+/**
+ * Preloaded into the processes of background test files (tiers.ts). The programs that they start inherit the priority.
+ */
 import { constants, setPriority } from 'node:os'
 
 setPriority(constants.priority.PRIORITY_LOW)

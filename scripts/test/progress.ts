@@ -1,4 +1,6 @@
-/** The runner's usual output: progress, and each failure with what its file has printed. A passing file prints nothing. */
+/**
+ * The runner's usual output: progress, and each failure with what its file has printed. A passing file prints nothing.
+ */
 import { relative } from 'node:path'
 import type { TestEvent } from 'node:test/reporters'
 import { inspect } from 'node:util'

@@ -1,4 +1,7 @@
-/** Preloaded into the process of each test file. At its exit, appends a line of JSON to the file in PROCONSUL_TEST_TIMES. */
+/**
+ * Preloaded into the process of each test file. At its exit, appends a line of JSON to the file in
+ * PROCONSUL_TEST_TIMES.
+ */
 import { appendFileSync, readFileSync } from 'node:fs'
 import { relative } from 'node:path'
 

@@ -1,4 +1,6 @@
-/** Decides which failed files may run once more: those that only ran out of time, as any can on an overloaded machine. */
+/**
+ * Decides which failed files may run once more: those that only ran out of time, as any can on an overloaded machine.
+ */
 import type { TestEvent } from 'node:test/reporters'
 
 /** More timeouts than this have a common cause, and none is repeated. */

@@ -20,8 +20,8 @@ export interface Results {
 }
 
 /**
- * The summary is all that some CI systems show, so it has the start and the end of each failure's message. Many end with
- * the output of a process, whose last lines say why it failed.
+ * The summary is all that some CI systems show, so it has the start and the end of each failure's message. Many end
+ * with the output of a process, whose last lines say why it failed.
  */
 const CAUSE_CHARS = { head: 150, tail: 550 }
 

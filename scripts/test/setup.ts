@@ -25,7 +25,9 @@ import { unpackDebian } from './debian.ts'
 import { ROOT } from './tiers.ts'
 
 interface Recipe {
-  /** What installs it. Each tool works through its programs in a process of its own, since most wait for the network. */
+  /**
+   * What installs it. Each tool works through its programs in a process of its own, since most wait for the network.
+   */
   tool: 'apt' | 'conda' | 'go' | 'maven' | 'npm' | 'pip'
   /** The packages to install. A change triggers a reinstall. */
   contents: string[]

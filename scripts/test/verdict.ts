@@ -3,7 +3,8 @@
  *
  *     node scripts/test/verdict.ts FOLDER [FAILED-STEP]...
  *
- * FOLDER holds a file for each run that was started: its results as run.ts writes them, or nothing if it did not finish.
+ * FOLDER holds a file for each run that was started: its results as run.ts writes them, or nothing if it did not
+ * finish.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -205,7 +205,9 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
     return { reply: this.reply(this.host.now()), hit: true, ageMs: this.#ageMs() }
   }
 
-  /** The result with its age at that time. A refresh is silent both when nothing changes and when its server is cut off. */
+  /**
+   * The result with its age at that time. A refresh is silent both when nothing changes and when its server is cut off.
+   */
   reply(at: Instant): AnyReply {
     const result = this.result!
     if (!this.#refreshed || result.LastContact === undefined) return result

@@ -151,7 +151,9 @@ interface SourcesDeps {
   resolveToken: ResolveToken
 }
 
-/** The sources of results, and the path of blocking and cached reads: a stream, or else RPCs that end with their token. */
+/**
+ * The sources of results, and the path of blocking and cached reads: a stream, or else RPCs that end with their token.
+ */
 function startSources({ config, disposables }: NodeDeps, deps: SourcesDeps) {
   const { host, pools, pool, router, direct, resolveToken } = deps
   const { datacenter } = config

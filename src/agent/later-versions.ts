@@ -1,7 +1,8 @@
 /**
  * Warns about newer servers in the same Raft cluster, whose leader may write commands that this version does not know.
- * A warning is logged when such a server joins, or a client agent that relies on its servers to filter by health. If this server stalls, on such a command or a bug, that is shown in the
- * log, in `consul members` and by the leader's autopilot (agent/dispatch/handlers/handlers.ts) for as long as it lasts.
+ * A warning is logged when such a server joins, or a client agent that relies on its servers to filter by health. If
+ * this server stalls, on such a command or a bug, that is shown in the log, in `consul members` and by the leader's
+ * autopilot (agent/dispatch/handlers/handlers.ts) for as long as it lasts.
  */
 
 import type { Log } from '../base/logging/log.ts'

@@ -1,6 +1,7 @@
 /**
  * Warns when stored data uses a feature of later Consul versions (model/features.ts) that a server, or a client agent
- * with a proxy, lacks. New writes are refused (dispatch/feature-gate.ts), but an agent can join, or a snapshot be restored, after the data was written.
+ * with a proxy, lacks. New writes are refused (dispatch/feature-gate.ts), but an agent can join, or a snapshot be
+ * restored, after the data was written.
  */
 
 import type { Log } from '../base/logging/log.ts'

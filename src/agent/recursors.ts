@@ -89,8 +89,8 @@ export function makeRecursors(
 }
 
 /**
- * A server may truncate a response at any byte. What remains of such a one is replaced by a well-formed response without
- * records, which makes the client retry over TCP.
+ * A server may truncate a response at any byte. What remains of such a one is replaced by a well-formed response
+ * without records, which makes the client retry over TCP.
  */
 function repairTruncated(response: Uint8Array, query: Uint8Array): Uint8Array {
   const header = decodeHeader(response)

@@ -21,7 +21,9 @@ const SETTINGS = {
 /** The program that starts the agent applies these, in `StartOptions.reloaded`. */
 const APPLIED_BY_CALLER = ['logLevel', 'watches']
 
-/** Counts only reads through the getters that `onReload` handlers get: `onReread` handlers copy the whole configuration. */
+/**
+ * Counts only reads through the getters that `onReload` handlers get: `onReread` handlers copy the whole configuration.
+ */
 async function fieldsReadByReload(args: string[]): Promise<Set<string>> {
   const host = nodeHost(silentLog)
   const sources = { args, settings: SETTINGS, hostname: 'node', interfaces: host.interfaces() }

@@ -1,6 +1,6 @@
 /**
- * Assembles a server. Each component is built from `agent`, which is what agent.ts has opened, and from components above
- * it. They stop in reverse order.
+ * Assembles a server. Each component is built from `agent`, which is what agent.ts has opened, and from components
+ * above it. They stop in reverse order.
  */
 
 import { stop } from '../base/disposables.ts'

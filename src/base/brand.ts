@@ -1,6 +1,6 @@
 /**
- * Makes `instanceof` work across copies of a class. A program may have two versions of the package, and a checkout whose
- * sources have changed runs them beside a part of its build.
+ * Makes `instanceof` work across copies of a class. A program may have two versions of the package, and a checkout
+ * whose sources have changed runs them beside a part of its build.
  */
 export function brand(type: abstract new (...args: never[]) => object, name: string): void {
   const mark = Symbol.for(`proconsul.${name}`)

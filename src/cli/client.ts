@@ -65,7 +65,9 @@ export function withLookups(
 const UNEXPECTED_RESPONSE =
   'the response has an unexpected format: check that the address is that of a Consul agent, and if so, report this as a bug'
 
-/** The client does not validate responses, so a wrong shape shows as a TypeError of the engine. Node's own have a code. */
+/**
+ * The client does not validate responses, so a wrong shape shows as a TypeError of the engine. Node's own have a code.
+ */
 const isShapeError = (error: unknown) => error instanceof TypeError && !('code' in error)
 
 /** @throws ClientConfigError */

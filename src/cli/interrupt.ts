@@ -8,8 +8,9 @@ const HANGUP_CLEANUP_MS_MAX = 15_000
 export const HANGUP_EXIT_CODE = 129
 
 /**
- * Runs `work` with a signal that aborts on SIGINT, SIGTERM or SIGHUP, and waits for it to finish. After SIGHUP the process
- * then ends by that signal, as Consul's does at once. If SIGHUP was ignored at the start, as under `nohup`, it has no effect.
+ * Runs `work` with a signal that aborts on SIGINT, SIGTERM or SIGHUP, and waits for it to finish. After SIGHUP the
+ * process then ends by that signal, as Consul's does at once. If SIGHUP was ignored at the start, as under `nohup`, it
+ * has no effect.
  * @param onHangup replaces the reaction to SIGHUP; calling `hangUp` causes it after all
  */
 export async function interruptible<T>(

@@ -1,7 +1,7 @@
 /**
- * The locks and semaphores of api/coordination/lock.ts as `consul lock` needs them: errors name the failed step with the messages of
- * Consul's Go client, an abort ends a wait without an error, and unused keys can be removed. Source: Consul's
- * api/lock.go, semaphore.go.
+ * The locks and semaphores of api/coordination/lock.ts as `consul lock` needs them: errors name the failed step with
+ * the messages of Consul's Go client, an abort ends a wait without an error, and unused keys can be removed. Source:
+ * Consul's api/lock.go, semaphore.go.
  */
 import {
   acquireLock,

@@ -48,7 +48,8 @@ export async function deregisterFromNode(io: Io, consul: Consul, node: string, i
   const { value } = await catalog.nodeServices(node, { filter: `ID == ${filterString(id)}` })
   if (!(await deregisterIfKnown(catalog, node, id))) return false
   if (value?.Node) return Boolean(value.Services?.length)
-  // The node is missing or unreadable. Only a token that may write it succeeds again, and that token would have seen it.
+  // The node is missing or unreadable. Only a token that may write it succeeds again, and that token would have seen
+  // it.
   return !(await deregisterIfKnown(catalog, node, id))
 }
 

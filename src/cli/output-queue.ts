@@ -1,6 +1,6 @@
 /**
- * Standard output and error of the commands that serve others. A reader that stalls, such as journald or a terminal after
- * Ctrl-S, must not stop them, nor must a hung disk: lines are queued within a bound, and dropped beyond it.
+ * Standard output and error of the commands that serve others. A reader that stalls, such as journald or a terminal
+ * after Ctrl-S, must not stop them, nor must a hung disk: lines are queued within a bound, and dropped beyond it.
  */
 
 import { attempt } from '../base/attempt.ts'

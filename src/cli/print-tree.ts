@@ -2,8 +2,8 @@
  * Prints all KV entries with a prefix, in constant memory and as they were at one point in time.
  *
  * One read is always consistent, but the agents hold its whole result. So a large tree is first tried in pages, which
- * are spooled, and printed if they turn out to be the tree as it was when they began. If not, or if anything else fails,
- * nothing has been printed, and the one read follows.
+ * are spooled, and printed if they turn out to be the tree as it was when they began. If not, or if anything else
+ * fails, nothing has been printed, and the one read follows.
  */
 import type { KV, KVPair } from '../api/kv/kv.ts'
 import type { Io } from './command.ts'

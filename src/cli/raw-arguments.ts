@@ -1,8 +1,8 @@
 /**
  * Handles arguments that are not valid UTF-8. A program receives bytes (execve(2)), but Node decodes them and silently
  * replaces invalid sequences. Commands that pass arguments on as bytes get the originals, in strings that represent
- * invalid bytes as lone surrogates (base/text/text.ts). Other commands reject such an argument, because JSON encoding would
- * change it.
+ * invalid bytes as lone surrogates (base/text/text.ts). Other commands reject such an argument, because JSON encoding
+ * would change it.
  */
 import { readFileSync } from 'node:fs'
 import { textFromBytes } from '../base/text/text.ts'

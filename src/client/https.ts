@@ -1,4 +1,7 @@
-/** HTTPS requests of the API client: node:http over connections that host/tls/tls.ts has verified before a request is written. */
+/**
+ * HTTPS requests of the API client: node:http over connections that host/tls/tls.ts has verified before a request is
+ * written.
+ */
 import type { Agent, ClientRequest, RequestOptions } from 'node:http'
 import { connect, type Socket } from 'node:net'
 import { type TlsClientOptions, upgradeToTls } from '../host/tls/tls.ts'

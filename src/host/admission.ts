@@ -1,7 +1,7 @@
 /**
  * Admits work to a resource that can be overloaded: a limited amount at a time, the rest from a fair queue
- * (base/limits/fair-queue.ts), each as a task of the scheduler. Waiting work is dropped when its caller leaves, and refused
- * when it has waited too long. Admitted work is never interrupted (docs/internals/overload.md).
+ * (base/limits/fair-queue.ts), each as a task of the scheduler. Waiting work is dropped when its caller leaves, and
+ * refused when it has waited too long. Admitted work is never interrupted (docs/internals/overload.md).
  */
 import { InFlightMap, InFlightSet } from '../base/data/in-flight.ts'
 import { FairQueue, type Flow, type Identity } from '../base/limits/fair-queue.ts'
@@ -31,8 +31,8 @@ export interface AdmissionLimits {
 }
 
 /**
- * The TLS handshakes in progress on a port. Each takes about a millisecond when its client's bytes arrive, and those of a
- * crowd would arrive in one event loop tick. Agents give up after 10 s and dial again.
+ * The TLS handshakes in progress on a port. Each takes about a millisecond when its client's bytes arrive, and those of
+ * a crowd would arrive in one event loop tick. Agents give up after 10 s and dial again.
  */
 export const HANDSHAKES = { slots: 16, leaseMs: 50, waitMsMax: 5_000 } satisfies AdmissionLimits
 
@@ -195,8 +195,8 @@ export class Admission {
   }
 
   /**
-   * Schedules the next start and the next refusal, or sets the timer for them. Each has a lane of its own: a flood can keep
-   * work overdue for as long as it lasts, and refusing that must not keep other work from starting.
+   * Schedules the next start and the next refusal, or sets the timer for them. Each has a lane of its own: a flood can
+   * keep work overdue for as long as it lasts, and refusing that must not keep other work from starting.
    */
   #continue(): void {
     if (this.#waiting.size === 0) {

@@ -1,7 +1,7 @@
 /**
- * The clock behind `Host.now` and `Host.wake`. Linux's monotonic clock stands still while the machine is suspended, which would prolong
- * a leader's lease and hide the age of every result. This clock adds that time, so that the rest of the program sees a
- * suspend as a pause of its process. The system's timers stand still too, so they are set again.
+ * The clock behind `Host.now` and `Host.wake`. Linux's monotonic clock stands still while the machine is suspended,
+ * which would prolong a leader's lease and hide the age of every result. This clock adds that time, so that the rest of
+ * the program sees a suspend as a pause of its process. The system's timers stand still too, so they are set again.
  *
  * The boot clock counts a suspend, but reading it takes a file operation. So it is read only when the wall clock has
  * moved against the monotonic one. A step of the wall clock alone moves no instant and no timer, and is only reported
@@ -18,7 +18,9 @@ import { StepLog } from './wall-steps.ts'
 const BOOT_TICK_MS: Millis = 10
 /** Smaller differences between two clocks are errors of measurement. */
 const JUMP_MS_MIN: Millis = 30
-/** The kernel takes far longer than this to stop the monotonic clock, so no suspend fits between two closer readings. */
+/**
+ * The kernel takes far longer than this to stop the monotonic clock, so no suspend fits between two closer readings.
+ */
 const CHECK_INTERVAL_MS: Millis = 0.02
 /** A thread can be preempted between its readings of two clocks. */
 const READ_ATTEMPTS_MAX = 5

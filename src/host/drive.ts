@@ -111,8 +111,8 @@ export function drive<In, Out>(
 }
 
 /**
- * Like `drive`, for a core whose exceptions must stop the process. An input may come from a request, whose handler would
- * contain them. So the core stops at once, and the exception is thrown again from a tick of its own.
+ * Like `drive`, for a core whose exceptions must stop the process. An input may come from a request, whose handler
+ * would contain them. So the core stops at once, and the exception is thrown again from a tick of its own.
  */
 export function driveVital<In, Out>(
   core: Core<In, Out>,

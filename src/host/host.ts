@@ -265,7 +265,10 @@ export interface Conn {
   readonly unsent: number
   /** Half-closes the connection after flushing pending writes. */
   end(): void
-  /** Closes immediately and drops pending writes; for `Abandoned`, also those in the kernel. `error` is passed to `close`. */
+  /**
+   * Closes immediately and drops pending writes; for `Abandoned`, also those in the kernel. `error` is passed to
+   * `close`.
+   */
   destroy(error?: Error): void
   /** Sets the time at which the connection is destroyed; null clears the deadline. */
   deadline(at: Instant | null): void

@@ -1,6 +1,6 @@
 /**
- * Wraps a host to record the resources that an agent holds, for the test harness's leak checks (docs/internals/testing.md). It
- * adds a small cost per timer and request, so it is enabled only by tests.
+ * Wraps a host to record the resources that an agent holds, for the test harness's leak checks
+ * (docs/internals/testing.md). It adds a small cost per timer and request, so it is enabled only by tests.
  */
 import type { Interval } from '../base/metrics/metrics.ts'
 import type { Host, HttpHandler, Listener } from './host.ts'

@@ -123,7 +123,9 @@ export class Scheduler {
     else this.#flushes.push(run)
   }
 
-  /** @returns a `defer` for the tasks of one connection. They hold one place in the lane, so that connections take turns */
+  /**
+   * @returns a `defer` for the tasks of one connection. They hold one place in the lane, so that connections take turns
+   */
   deferInTurns(lane: Lane): (run: () => void, since: Instant) => void {
     let first: Task | undefined
     let last: Task | undefined

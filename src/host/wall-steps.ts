@@ -1,7 +1,7 @@
 /**
- * Steps of the wall clock against `Host.now`. A virtual machine that was frozen, or whose host slept, shows the gap on no
- * other clock, and meanwhile certificates and tokens have expired. A step may also be a mere correction, so leases and TTLs
- * ignore it. Only what expires by date follows it, and ages that must be upper bounds.
+ * Steps of the wall clock against `Host.now`. A virtual machine that was frozen, or whose host slept, shows the gap on
+ * no other clock, and meanwhile certificates and tokens have expired. A step may also be a mere correction, so leases
+ * and TTLs ignore it. Only what expires by date follows it, and ages that must be upper bounds.
  */
 import type { Instant, Millis, WallMs } from '../base/text/units.ts'
 
@@ -31,7 +31,10 @@ export function ageOf(host: Pick<Clocks, 'now' | 'wallSteps'>, at: Instant): Mil
   return host.now() - at + (host.wallSteps?.gainedSince(at) ?? 0)
 }
 
-/** Calls `run` once, when the wall clock has reached `date`, however it gets there. @returns a function that cancels that */
+/**
+ * Calls `run` once, when the wall clock has reached `date`, however it gets there.
+ * @returns a function that cancels that
+ */
 export function wakeAtDate(host: Clocks, date: WallMs, run: () => void): () => void {
   if (date === Number.POSITIVE_INFINITY) return () => {}
   const arm = (): (() => void) =>

@@ -63,8 +63,8 @@ function pipe(from: Socket, to: Socket): void {
 }
 
 /**
- * Node stops polling a socket after its FIN, so a later RST or keepalive failure would go unnoticed for as long as the other
- * side is silent. An empty write sends nothing, but returns the socket's pending error.
+ * Node stops polling a socket after its FIN, so a later RST or keepalive failure would go unnoticed for as long as the
+ * other side is silent. An empty write sends nothing, but returns the socket's pending error.
  */
 function pollHalfClosed(socket: Socket): void {
   if (!socket.writable) return

@@ -7,8 +7,8 @@ import { UNCONFIRMED_TEXT } from './kv/unconfirmed.ts'
 
 export const ERRORS = {
   /**
-   * Ends a read that may guard a lock, with a status that the Go client does not retry. It comes first, because its message
-   * may quote another error.
+   * Ends a read that may guard a lock, with a status that the Go client does not retry. It comes first, because its
+   * message may quote another error.
    */
   unconfirmed: { text: UNCONFIRMED_TEXT, status: 503 },
   'no-leader': { text: 'No cluster leader', status: 500 },
@@ -115,7 +115,9 @@ export class ConsulError extends Error {
 }
 brand(ConsulError, 'ConsulError')
 
-/** An error that is the caller's fault. Its stack trace would be most of the cost, and one request can cause thousands. */
+/**
+ * An error that is the caller's fault. Its stack trace would be most of the cost, and one request can cause thousands.
+ */
 export function callerError(code: ErrorCode, message?: string, kind?: ErrorKind): ConsulError {
   const { stackTraceLimit } = Error
   Error.stackTraceLimit = 0

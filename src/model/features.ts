@@ -18,7 +18,9 @@ export interface FeatureInfo {
   configuresProxies?: true
 }
 
-/** The Serf tag in which Proconsul advertises `FEATURE_LEVEL`. Without it the level is 0, as on client agents below 6. */
+/**
+ * The Serf tag in which Proconsul advertises `FEATURE_LEVEL`. Without it the level is 0, as on client agents below 6.
+ */
 export const FEATURE_TAG = 'proconsul_ft'
 /** The Serf tag of a server with `proconsul.agentless.leases`. */
 export const LEASES_TAG = 'proconsul_leases'

@@ -1,4 +1,7 @@
-/** Operations on field tables (fields.ts): deriving one table from another, equality, and compile-time completeness checks. */
+/**
+ * Operations on field tables (fields.ts): deriving one table from another, equality, and compile-time completeness
+ * checks.
+ */
 import { deepEqual } from '../base/data/deep-equal.ts'
 import { type Field, type FieldTable, type Sparse, sparse, type Values } from './fields.ts'
 
@@ -68,8 +71,8 @@ export function equalityOf<F extends FieldTable>(
 }
 
 /**
- * For hand-written code that must cover a table: compiles only if `Handled` has every key of `T`, and otherwise names the
- * missing keys. Use as `true satisfies Covers<T, Handled>`.
+ * For hand-written code that must cover a table: compiles only if `Handled` has every key of `T`, and otherwise names
+ * the missing keys. Use as `true satisfies Covers<T, Handled>`.
  */
 export type Covers<T, Handled extends PropertyKey> = [Exclude<keyof T, Handled | 'others'>] extends [never]
   ? true

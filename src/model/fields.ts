@@ -1,11 +1,12 @@
 /**
- * Field tables: one table per Consul struct. The TypeScript type is inferred from the table, and these are derived from it
- * once, when their modules load:
+ * Field tables: one table per Consul struct. The TypeScript type is inferred from the table, and these are derived from
+ * it once, when their modules load:
  *
  * - msgpack (wire/structs/fields.ts), JSON (wire/json/fields.ts), OpenAPI schemas (serve/http/openapi/schemas)
  * - decoders of HTTP bodies (wire/json/decode-fields.ts, serve/http/decode/weak-fields.ts), of configuration files
  *   (agent/config/definitions/fields.ts) and of persisted registrations (core/local/persisted-fields.ts)
- * - filter selectors (core/filter/fields.ts), equality (model/field-tables.ts), hashes (model/config-entries/content-hash.ts)
+ * - filter selectors (core/filter/fields.ts), equality (model/field-tables.ts), hashes
+ *   (model/config-entries/content-hash.ts)
  *
  * Fields are listed in JSON order. JSON omits an empty field unless it is marked `always` or is a struct.
  */
@@ -57,7 +58,9 @@ export interface FieldOptions<T> {
   readonly [valueType]?: T
   /** Written to JSON even when empty. */
   readonly always?: boolean
-  /** An optional property: when empty, it is absent from the object and from msgpack. For fields added after Consul 1.8. */
+  /**
+   * An optional property: when empty, it is absent from the object and from msgpack. For fields added after Consul 1.8.
+   */
   readonly sparse?: boolean
   /** In a JSON body, an empty value of any type leaves it unset; see `onceUnknown`. */
   readonly acceptsAnyZero?: boolean
@@ -81,7 +84,9 @@ export interface FieldOptions<T> {
   readonly default?: unknown
   /** The name in HCL, where it is not the snake case of the field name. */
   readonly alias?: string
-  /** A spelling in another case, under which JSON repeats the value. In a request with both, the field's own name wins. */
+  /**
+   * A spelling in another case, under which JSON repeats the value. In a request with both, the field's own name wins.
+   */
   readonly jsonSpelling?: string
 }
 
@@ -112,8 +117,8 @@ export const pointer = <T>(of: Field<T>): Field<T | null> => ({ kind: 'pointer',
 export const always = <F extends Field>(field: F): F => ({ ...field, always: true })
 export const sparse = <F extends Field>(field: F): F & Sparse => ({ ...field, sparse: true })
 /**
- * A field that a version after 1.16 added to a config entry. While it is unset, the entry's bytes, JSON and hash are those of
- * 1.16. A write that sets it needs every server's support (model/config-entries/later-uses.ts).
+ * A field that a version after 1.16 added to a config entry. While it is unset, the entry's bytes, JSON and hash are
+ * those of 1.16. A write that sets it needs every server's support (model/config-entries/later-uses.ts).
  */
 export const since = <F extends Field>(version: Version, field: F): F & Sparse => sparse({ ...field, since: version })
 /** A sparse field that an earlier release did not know. It accepts the empty values that any unknown field may have. */

@@ -1,7 +1,7 @@
 /**
- * The traits of every RPC method: where it runs, whether it may be sent again, and how servers limit and order it. A new
- * method does not compile without its row. What a method does is defined in core/methods, and which permissions it needs
- * in core/acl/required-permissions.ts.
+ * The traits of every RPC method: where it runs, whether it may be sent again, and how servers limit and order it. A
+ * new method does not compile without its row. What a method does is defined in core/methods, and which permissions it
+ * needs in core/acl/required-permissions.ts.
  */
 import type { Args, Method } from './rpc.ts'
 
@@ -30,15 +30,17 @@ export interface Traits<M extends Method = Method> {
   /** The call writes without the write window, whose slots an identity provider that hangs would take. */
   readonly isLogin: boolean
   /**
-   * Replication, token resolution or the configuration of proxies rests on this read. Consul's agents make it as a stale
-   * read and adopt any result, so an old snapshot would revive revoked tokens and delete newer entries.
+   * Replication, token resolution or the configuration of proxies rests on this read. Consul's agents make it as a
+   * stale read and adopt any result, so an old snapshot would revive revoked tokens and delete newer entries.
    */
   readonly isAuthoritative: boolean
   /** The result depends only on the state, the arguments and the token, and callers never modify it. */
   readonly isShareable: boolean
   /** In a mixed cluster, any server that has the method acts for all, so an agent tries the next if one lacks it. */
   readonly actsForAll: boolean
-  /** The caller loses its locks if the call fails, so it is held through an election (agent/dispatch/servers/hold.ts). */
+  /**
+   * The caller loses its locks if the call fails, so it is held through an election (agent/dispatch/servers/hold.ts).
+   */
   readonly keepsLock: boolean
   readonly changes: ChangeScope | undefined
 }
@@ -67,7 +69,9 @@ export type DatacenterRule =
  */
 export type Retry =
   | 'never'
-  /** A write that is sent again with the same identity (docs/internals/exactly-once.md). Its command must be msgpack. */
+  /**
+   * A write that is sent again with the same identity (docs/internals/exactly-once.md). Its command must be msgpack.
+   */
   | 'identified'
   /** Sent again once the first copy has failed. */
   | 'repeatable'
@@ -287,7 +291,10 @@ const WRITES = {
   },
 } satisfies Partial<Table>
 
-/** Those with `server: 'leader'` need what only it owns: session and lease timers, coordinate batches, token creation, the CA. */
+/**
+ * Those with `server: 'leader'` need what only it owns: session and lease timers, coordinate batches, token creation,
+ * the CA.
+ */
 const HANDLERS = {
   'ACL.Authorize': { ...LOCAL_READ, size: 'small' },
   'ACL.BootstrapTokens': { ...LEADER_READ, retry: 'identified', size: 'small' },
@@ -302,7 +309,8 @@ const HANDLERS = {
   'ACL.WatchChanges': { ...LOCAL_READ, size: 'small', isProbe: true },
   'Agentless.Extend': { ...RENEWAL, direct: 'when-busy', retry: 'hedged' },
   'Agentless.Monitors': { ...LEADER_READ, retry: 'repeatable' },
-  // The leader accepts the result of a job once. If polls were limited, a flood of reads would stop the external checks.
+  // The leader accepts the result of a job once. If polls were limited, a flood of reads would stop the external
+  // checks.
   'Agentless.Poll': { ...LEADER_READ, retry: 'repeatable', rate: 'exempt', isUrgent: always },
   'Agentless.Renew': { ...RENEWAL, direct: 'when-busy' },
   'Agentless.Status': { ...LEADER_READ, retry: 'repeatable' },

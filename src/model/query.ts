@@ -28,8 +28,8 @@ export interface QueryMeta {
 }
 
 /**
- * The `LastContact` of a restarted server that has not caught up with a leader, whose state may be of any age: 100 days.
- * That exceeds any real `max_stale`, but not the ten years that stand for no limit in DNS.
+ * The `LastContact` of a restarted server that has not caught up with a leader, whose state may be of any age: 100
+ * days. That exceeds any real `max_stale`, but not the ten years that stand for no limit in DNS.
  */
 export const UNKNOWN_AGE: Nanos = 100 * 86_400e9
 

@@ -93,7 +93,10 @@ export interface CallContext {
   isRemote?: boolean
   /** For a blocking query: learns until when the result with its `MinQueryIndex` has been current. */
   age?: WatchAge | undefined
-  /** For a call that goes on without its caller, and so whose `signal` is not aborted: aborted when the caller disconnects. */
+  /**
+   * For a call that goes on without its caller, and so whose `signal` is not aborted: aborted when the caller
+   * disconnects.
+   */
   callerLeft?: CancelSignal
   /** The identity that another hop has given this write. */
   writeId?: WriteId | undefined

@@ -27,7 +27,9 @@ export interface TxnKVOp {
   DirEnt: DirEntry
   /** In requests only; see `KVSRequest`. */
   ExpireAfter?: Nanos
-  /** In the log only: the first half of the put that follows (core/methods/kv/expiry.ts). It has no result of its own. */
+  /**
+   * In the log only: the first half of the put that follows (core/methods/kv/expiry.ts). It has no result of its own.
+   */
   Touch?: boolean
 }
 

@@ -1,7 +1,7 @@
 /**
- * The age of a result on which a blocking query or stream waits. Silence proves nothing: the query may sit in a queue, or
- * its reply may. So only the place where it waits for a change can say that there has been none, and each hop passes that
- * on to its caller (docs/internals/live-queries.md).
+ * The age of a result on which a blocking query or stream waits. Silence proves nothing: the query may sit in a queue,
+ * or its reply may. So only the place where it waits for a change can say that there has been none, and each hop passes
+ * that on to its caller (docs/internals/live-queries.md).
  */
 import type { Instant } from '../base/text/units.ts'
 

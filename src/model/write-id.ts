@@ -1,6 +1,7 @@
 /**
  * The identity that an agent gives a write, so that the leader recognizes a second copy of it
- * (docs/internals/exactly-once.md). core/retry/sender.ts makes identities, and core/retry/applied-writes.ts judges them.
+ * (docs/internals/exactly-once.md). core/retry/sender.ts makes identities, and core/retry/applied-writes.ts judges
+ * them.
  */
 import type { Index, Millis } from '../base/text/units.ts'
 import { type ConsulError, refused } from './errors.ts'
@@ -37,7 +38,9 @@ export interface LoggedWrite extends WriteNumber {
   reply?: string | undefined
 }
 
-/** A server remembers the writes after this index of its datacenter's log, which was committed at least that long ago. */
+/**
+ * A server remembers the writes after this index of its datacenter's log, which was committed at least that long ago.
+ */
 export interface MemoryStart {
   datacenter: string
   index: Index

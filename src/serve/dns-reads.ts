@@ -1,4 +1,7 @@
-/** Performs the reads that the DNS resolver yields: from the backend, its cache, its last known answers or the recursors. */
+/**
+ * Performs the reads that the DNS resolver yields: from the backend, its cache, its last known answers or the
+ * recursors.
+ */
 
 import type { Limit, ReportLimit } from '../base/limits/limits.ts'
 import { DNS_WAITING_MAX } from '../base/limits/table.ts'
@@ -30,8 +33,8 @@ export interface DnsOptions {
   /** Read on every query, so it can be replaced on reload. */
   zone: Zone
   /**
-   * If set, reads that neither the state nor a view can serve go through the agent cache with this maximum age; otherwise they
-   * go to the servers.
+   * If set, reads that neither the state nor a view can serve go through the agent cache with this maximum age;
+   * otherwise they go to the servers.
    */
   cache?: { MaxAge: Nanos } | undefined
   /** Forwards a query to the recursors; resolves to undefined if all fail. If absent, they are treated as down. */
@@ -82,7 +85,10 @@ export class DnsReads {
     this.#staleReplies = backend.registry.counter('dns.stale_queries')
   }
 
-  /** Runs the resolver and performs the RPCs it yields. Stays synchronous until it has to wait for a reply or a time slice. */
+  /**
+   * Runs the resolver and performs the RPCs it yields. Stays synchronous until it has to wait for a reply or a time
+   * slice.
+   */
   resolve(query: Query, zone: Zone, env: ResolverEnv, waits = false): Answer | Promise<Answer> {
     const lookup = { query, zone, env, waits, isStale: false }
     const resolution = resolve(query, zone, env)

@@ -32,7 +32,9 @@ export interface LastKnownAnswers {
   covers(via: 'dns' | 'http', method: Method, args: unknown): boolean
   /** The answer, if there is one and the servers are known to be down. */
   peek<M extends Method>(method: M, args: Args<M>, options: AnswerOptions): Answered<M> | undefined
-  /** Runs `fetch`, and remembers its reply. Gives the last known answer if it is late, or fails for lack of a server. */
+  /**
+   * Runs `fetch`, and remembers its reply. Gives the last known answer if it is late, or fails for lack of a server.
+   */
   read<M extends Method>(
     method: M,
     args: Args<M>,

@@ -6,7 +6,10 @@
 import type { Instant, Millis } from '../base/text/units.ts'
 import { TimerQueue } from '../base/time/timer-queue.ts'
 
-/** Node's HTTP/2 client continues in later ticks of the event loop. After this many it is idle, however many a real task adds. */
+/**
+ * Node's HTTP/2 client continues in later ticks of the event loop. After this many it is idle, however many a real task
+ * adds.
+ */
 const QUIET_TICKS = 8
 
 interface Event {

@@ -1,4 +1,6 @@
-/** Msgpack codec for Go's time.Time: a raw string with the bytes of `Time.MarshalBinary` (docs/internals/msgpack.md). */
+/**
+ * Msgpack codec for Go's time.Time: a raw string with the bytes of `Time.MarshalBinary` (docs/internals/msgpack.md).
+ */
 import { type GoTime, ZERO_TIME } from '../model/time.ts'
 import { marshalTime, unmarshalTime } from '../model/time-binary.ts'
 import { MsgpackError } from './msgpack/msgpack.ts'

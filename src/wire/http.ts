@@ -321,7 +321,10 @@ export class ChunkedReader {
     return at
   }
 
-  /** Reads the end of a chunk, or a size without extensions, and allocates nothing. @returns its end; -1 for any other line */
+  /**
+   * Reads the end of a chunk, or a size without extensions, and allocates nothing.
+   * @returns its end; -1 for any other line
+   */
   #readPlainLine(bytes: Buffer, start: number): number {
     let at = start
     let size = 0

@@ -1,4 +1,7 @@
-/** Checks that every link in the README, the changelog, docs/, examples/ and bench/ points to an existing file and heading. */
+/**
+ * Checks that every link in the README, the changelog, docs/, examples/ and bench/ points to an existing file and
+ * heading.
+ */
 import assert from 'node:assert/strict'
 import { existsSync, globSync, readFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'

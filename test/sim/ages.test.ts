@@ -98,7 +98,8 @@ test('a result admits its age while its query or its events wait in a queue', ()
     ]
     for (const [machines, lane] of congestions) {
       seen.length = 0
-      // Both writes are admitted before the congestion. The first ends the blocking queries, whose successors then queue.
+      // Both writes are admitted before the congestion. The first ends the blocking queries, whose successors then
+      // queue.
       for (const { disk } of servers) disk.writeMs = 300
       const changes = [change(), dc.sleep(50).then(change)]
       await dc.sleep(100)

@@ -1,4 +1,6 @@
-/** The model test of an agent's answers and of anti-entropy. `FUZZ_SEED` sets the first seed, `FUZZ_RUNS` their number. */
+/**
+ * The model test of an agent's answers and of anti-entropy. `FUZZ_SEED` sets the first seed, `FUZZ_RUNS` their number.
+ */
 import { test } from 'node:test'
 import { messageOf } from '../../src/base/message-of.ts'
 import { type Faults, World } from './anti-entropy/world.ts'

@@ -2,8 +2,8 @@
  * Every consumer of live results follows them through restores, revocation, failover and lagging servers. Whole agents
  * run in virtual time, and are used only through HTTP, DNS and gRPC.
  *
- * `PROCONSUL_SIM_SEEDS=500` makes a long run. `PROCONSUL_SIM_SEED=17` repeats one seed, and `PROCONSUL_SIM_LOG=1` prints
- * what happens in it, with the agents' logs.
+ * `PROCONSUL_SIM_SEEDS=500` makes a long run. `PROCONSUL_SIM_SEED=17` repeats one seed, and `PROCONSUL_SIM_LOG=1`
+ * prints what happens in it, with the agents' logs.
  */
 import assert from 'node:assert/strict'
 import { stat } from 'node:fs/promises'

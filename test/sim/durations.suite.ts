@@ -1,6 +1,6 @@
 /**
- * Runs a server and a client agent with extreme values for the durations of the configuration, which it finds in the table
- * of keys. A value is either refused at the start, or the agents work, throw nothing and stay calm when idle.
+ * Runs a server and a client agent with extreme values for the durations of the configuration, which it finds in the
+ * table of keys. A value is either refused at the start, or the agents work, throw nothing and stay calm when idle.
  */
 import assert from 'node:assert/strict'
 import { loadConfig } from '../../src/agent/config/build.ts'

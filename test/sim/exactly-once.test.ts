@@ -1,4 +1,6 @@
-/** A write is applied once, and gets that result, although its server fails. writes.test.ts searches for further cases. */
+/**
+ * A write is applied once, and gets that result, although its server fails. writes.test.ts searches for further cases.
+ */
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
- * No caller can stop the others. Hostile callers flood whole agents in virtual time, without a token, with invented ones,
- * or with one for a single key. A modest tenant must have no failure, keep its lock, and never be told too low an age.
+ * No caller can stop the others. Hostile callers flood whole agents in virtual time, without a token, with invented
+ * ones, or with one for a single key. A modest tenant must have no failure, keep its lock, and never be told too low an
+ * age.
  *
  * `PROCONSUL_SIM_SEEDS=200` makes a long search. `PROCONSUL_SIM_SEED=17` repeats one seed, and `PROCONSUL_SIM_LOG=1`
  * prints the agents' logs.

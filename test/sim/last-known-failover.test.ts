@@ -1,4 +1,6 @@
-/** A prepared query that fails over slowly gets its real result, never a last known one that local servers contradict. */
+/**
+ * A prepared query that fails over slowly gets its real result, never a last known one that local servers contradict.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runIn } from './agents/datacenter.ts'

@@ -1,4 +1,6 @@
-/** DNS and stale reads of whole client agents while their servers are down (docs/reference/dns.md#last-known-answers). */
+/**
+ * DNS and stale reads of whole client agents while their servers are down (docs/reference/dns.md#last-known-answers).
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FILE, WRITE_GAP_MS } from '../../src/agent/last-known/file.ts'

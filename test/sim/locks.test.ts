@@ -1,6 +1,6 @@
 /**
- * Whatever keeps the watch of a lock from returning, an unmodified client stops before the next holder starts. The session
- * is destroyed as the fault begins, which is the worst case. Partitions and elections are in liveness.test.ts.
+ * Whatever keeps the watch of a lock from returning, an unmodified client stops before the next holder starts. The
+ * session is destroyed as the fault begins, which is the worst case. Partitions and elections are in liveness.test.ts.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

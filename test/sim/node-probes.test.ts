@@ -1,4 +1,6 @@
-/** The pings of nodes with `external-probe` (support/agentless-model.ts). agentless.test.ts runs them under all faults. */
+/**
+ * The pings of nodes with `external-probe` (support/agentless-model.ts). agentless.test.ts runs them under all faults.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { distanceSeconds, originCoordinate } from '../../src/core/gossip/coordinate.ts'

@@ -9,7 +9,9 @@ const REQUESTS = 100
 /** Per request, for heartbeats, gossip and the like. */
 const BACKGROUND_MAX = 0.5
 
-/** Writes to TCP connections, callbacks at the end of an event loop tick, timers that are set, and writes to the WAL. */
+/**
+ * Writes to TCP connections, callbacks at the end of an event loop tick, timers that are set, and writes to the WAL.
+ */
 const COSTS = ['messages', 'deferrals', 'timers', 'appends'] as const
 type Cost = (typeof COSTS)[number]
 type Role = 'client' | 'leader' | 'followers'

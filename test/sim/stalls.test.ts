@@ -11,7 +11,10 @@ const set = (Key: string) => ({ KV: { Verb: 'set', Key } })
 const skip = (dc: Datacenter, entry: number, more = '') =>
   dc.send(`POST /v1/operator/raft/skip-entry?entry=${entry}${more}`)
 
-/** Writes `acknowledged`, and then a transaction that fails after its first key. @returns the index in the log's advice */
+/**
+ * Writes `acknowledged`, and then a transaction that fails after its first key.
+ * @returns the index in the log's advice
+ */
 async function poison(dc: Datacenter, response = /^500 .*this write has stalled the server/): Promise<number> {
   await dc.json('PUT /v1/kv/acknowledged')
   assert.match(await dc.send('PUT /v1/txn', [set('half'), set(POISON)]), response)

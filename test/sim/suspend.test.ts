@@ -1,6 +1,6 @@
 /**
- * A suspend stops a machine's monotonic clock. Leases and ages count it all the same, and TTLs do not. The freeze of a virtual
- * machine shows only as a step of the wall clock.
+ * A suspend stops a machine's monotonic clock. Leases and ages count it all the same, and TTLs do not. The freeze of a
+ * virtual machine shows only as a step of the wall clock.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

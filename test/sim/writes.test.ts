@@ -1,8 +1,8 @@
 /**
  * Every kind of write is linearizable, whichever server fails meanwhile: an acknowledged one is applied once, and a
- * refused one never. At a healthy agent none fails, and one whose caller has left is not applied after that agent's next.
- * Whole agents run in virtual time, and the results of their calls are compared with those of the same
- * methods on one store (writes/model.ts).
+ * refused one never. At a healthy agent none fails, and one whose caller has left is not applied after that agent's
+ * next. Whole agents run in virtual time, and the results of their calls are compared with those of the same methods on
+ * one store (writes/model.ts).
  *
  * PROCONSUL_SIM_SEEDS=N runs each fault with N seeds, from PROCONSUL_SIM_SEED on.
  */

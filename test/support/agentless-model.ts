@@ -1,7 +1,7 @@
 /**
  * A seeded model of a cluster with leases and external checks. The monitor, the checkers, the codecs, the store and its
- * snapshots are the real ones. Raft is a queue with random delays, whose tail an election may lose, and time is virtual.
- * Every write of the monitor is checked against what the instances really did.
+ * snapshots are the real ones. Raft is a queue with random delays, whose tail an election may lose, and time is
+ * virtual. Every write of the monitor is checked against what the instances really did.
  */
 
 import assert from 'node:assert/strict'

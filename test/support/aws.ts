@@ -102,8 +102,8 @@ export function instancesPage(addresses: string[], nextToken = ''): string {
 }
 
 /**
- * For tests of packages: an `aws` join address that finds `address`, with credentials from a container's endpoint, so that the
- * lookup needs the SDK's signer, XML parser and a credential provider.
+ * For tests of packages: an `aws` join address that finds `address`, with credentials from a container's endpoint, so
+ * that the lookup needs the SDK's signer, XML parser and a credential provider.
  */
 export async function startAutoJoinMock(address: string) {
   const keys = { AccessKeyId: 'ID', SecretAccessKey: 'secret', Token: 'token', Expiration: '2100-01-01T00:00:00Z' }

@@ -1,6 +1,7 @@
 /**
  * Helpers for fault injection tests on a cluster of processes. Clients record their history under load; afterwards each
- * key's history must be linearizable, no index may have gone back, and every acknowledged write must be on every server.
+ * key's history must be linearizable, no index may have gone back, and every acknowledged write must be on every
+ * server.
  */
 import assert from 'node:assert/strict'
 import { describe, History } from '../../src/sim/history.ts'
@@ -28,7 +29,8 @@ export interface Load {
 /**
  * Sends requests to all servers and client agents.
  * @param clients number of clients, each with one request in flight
- * @param onlyConsistent for clusters with Consul's servers, whose other reads can be stale. Also omits the burst readers
+ * @param onlyConsistent for clusters with Consul's servers, whose other reads can be stale. Also omits the burst
+ *   readers
  */
 export function startLoad(quorum: Quorum, clients: number, onlyConsistent = false): Load {
   const history = new History()

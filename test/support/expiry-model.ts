@@ -1,6 +1,6 @@
 /**
- * A seeded model of a cluster for expiring keys. The methods, codecs, stores, snapshots and the expiry core are the real
- * ones; Raft is a list that servers apply with random delays, and time is virtual. Each committed entry is checked
+ * A seeded model of a cluster for expiring keys. The methods, codecs, stores, snapshots and the expiry core are the
+ * real ones; Raft is a list that servers apply with random delays, and time is virtual. Each committed entry is checked
  * against a naive map, and applied to a server that does not know expiry, which must keep the same entries.
  */
 import assert from 'node:assert/strict'

@@ -1,4 +1,6 @@
-/** Lets a test with many seeds or scenarios run a sample of them in the gate, `.ci/run`. Every other run has them all. */
+/**
+ * Lets a test with many seeds or scenarios run a sample of them in the gate, `.ci/run`. Every other run has them all.
+ */
 
 /** Set by `npm test -- --gate`. */
 const IS_GATE = process.env.PROCONSUL_TEST_GATE !== undefined

@@ -1,4 +1,6 @@
-/** A client of the public gRPC API that shares no code with the agent: grpc-js, with messages declared for protobufjs. */
+/**
+ * A client of the public gRPC API that shares no code with the agent: grpc-js, with messages declared for protobufjs.
+ */
 import { on } from 'node:events'
 import { type ChannelCredentials, Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js'
 import protobuf from 'protobufjs'

@@ -10,7 +10,9 @@ export interface IndexedRead {
   completedAt: number
 }
 
-/** @returns the first read that began after another of its scope had completed with a higher index, and that other read */
+/**
+ * @returns the first read that began after another of its scope had completed with a higher index, and that other read
+ */
 export function findIndexRegression(reads: readonly IndexedRead[]): [IndexedRead, IndexedRead] | undefined {
   for (const ofScope of Map.groupBy(reads, ({ scope }) => scope).values()) {
     const completed = ofScope.toSorted((a, b) => a.completedAt - b.completedAt)

@@ -1,4 +1,6 @@
-/** Locates the third-party programs that `npm run test:setup` installs (scripts/test/setup.ts). Nothing here downloads. */
+/**
+ * Locates the third-party programs that `npm run test:setup` installs (scripts/test/setup.ts). Nothing here downloads.
+ */
 import { existsSync, readdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 

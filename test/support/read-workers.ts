@@ -1,4 +1,6 @@
-/** An in-process durable server with read workers, TLS and default deny. Its Unix socket always reaches the main thread. */
+/**
+ * An in-process durable server with read workers, TLS and default deny. Its Unix socket always reaches the main thread.
+ */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { Agent as ConnectionPool, type IncomingHttpHeaders, request } from 'node:http'
 import { tmpdir } from 'node:os'

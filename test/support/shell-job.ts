@@ -21,7 +21,9 @@ export interface ShellJobOptions {
   setup?: string
 }
 
-/** With `detached` the group would be orphaned, and the kernel would discard SIGTSTP. A shell needs a terminal for it. */
+/**
+ * With `detached` the group would be orphaned, and the kernel would discard SIGTSTP. A shell needs a terminal for it.
+ */
 const IN_NEW_GROUP = ['perl', '-e', 'setpgrp; exec @ARGV']
 
 export function startShellJob(argv: readonly string[], { env, setup = '' }: ShellJobOptions = {}): ShellJob {

@@ -1,4 +1,7 @@
-/** Small file systems for tests of full and hung disks. Mounting them requires root, and is not possible in every environment. */
+/**
+ * Small file systems for tests of full and hung disks. Mounting them requires root, and is not possible in every
+ * environment.
+ */
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { rmSync, truncateSync, writeFileSync } from 'node:fs'

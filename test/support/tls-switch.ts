@@ -1,6 +1,6 @@
 /**
- * Moves three servers from plaintext to TLS and back with rolling reloads, following docs/guides/tls.md, while clients write
- * to each. No write may fail.
+ * Moves three servers from plaintext to TLS and back with rolling reloads, following docs/guides/tls.md, while clients
+ * write to each. No write may fail.
  */
 import assert from 'node:assert/strict'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'

@@ -184,7 +184,10 @@ export function makeCaServer(primary?: PrimaryCa, datacenter = primary === undef
     signIntermediate: async (request?: string) =>
       authority!.signIntermediate(request ?? (await csrFor(`spiffe://${trustDomain()}`, true))),
 
-    /** Advances to the earliest timer, and waits until its task has scheduled the next run. @returns the time advanced */
+    /**
+     * Advances to the earliest timer, and waits until its task has scheduled the next run.
+     * @returns the time advanced
+     */
     async tick(): Promise<number> {
       const { size } = timers
       const [timer] = [...timers].sort((a, b) => a.at - b.at)

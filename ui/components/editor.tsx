@@ -12,7 +12,9 @@ interface EditorProps {
   text: string
   language: Language
   readOnly?: boolean
-  /** The text is data, of which a pasted byte order mark is a part. Otherwise it is dropped, because parsers reject it. */
+  /**
+   * The text is data, of which a pasted byte order mark is a part. Otherwise it is dropped, because parsers reject it.
+   */
   keepsBom?: boolean
   onText(text: string): void
   /** Lets the user choose the language. */

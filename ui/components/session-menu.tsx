@@ -1,4 +1,6 @@
-/** The account entry of the sidebar: log in, who is logged in, log out. It also asks for a login when the token ends. */
+/**
+ * The account entry of the sidebar: log in, who is logged in, log out. It also asks for a login when the token ends.
+ */
 import { CircleUser, LogIn, TriangleAlert } from 'lucide-preact'
 import { useContext, useLayoutEffect } from 'preact/hooks'
 import type { AclToken } from '../../src/api/index.ts'

@@ -1,4 +1,6 @@
-/** The page `oidc/callback`, to which a provider redirects. It passes the response to the page that started the login. */
+/**
+ * The page `oidc/callback`, to which a provider redirects. It passes the response to the page that started the login.
+ */
 import { LogIn } from 'lucide-preact'
 import { useEffect, useState } from 'preact/hooks'
 import { Button, Empty } from '../components/kit/index.ts'

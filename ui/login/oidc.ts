@@ -24,7 +24,9 @@ export interface OidcLogin {
   onUrl(url: string): void
 }
 
-/** Call it in a click handler, or the browser blocks the window. It does not settle while the user is at the provider. */
+/**
+ * Call it in a click handler, or the browser blocks the window. It does not settle while the user is at the provider.
+ */
 export async function logInWithOidc({ datacenter, method: AuthMethod, signal, onUrl }: OidcLogin): Promise<AclToken> {
   const popup = open('', '_blank', 'popup,width=600,height=700')
   const channel = new BroadcastChannel(CHANNEL)

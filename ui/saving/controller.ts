@@ -224,8 +224,8 @@ const INTERRUPTED =
   /leadership|raft|shutdown|timed out|i\/o |deadline|\bEOF\b|\bE[A-Z]{4,}\b|connection (reset|closed|lost)|broken pipe|canceled|stream|\btimeout\b|^\s*$/
 
 /**
- * Whether to tell the user that a write may have been applied. Validation errors have the status 500 too, and only their
- * text sets them apart. The editor's state does not rely on that, and assumes the worst of every server error.
+ * Whether to tell the user that a write may have been applied. Validation errors have the status 500 too, and only
+ * their text sets them apart. The editor's state does not rely on that, and assumes the worst of every server error.
  */
 export function isUnclear(error: unknown): boolean {
   if (!(error instanceof ApiError)) return error instanceof TypeError

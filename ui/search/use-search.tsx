@@ -1,6 +1,6 @@
 /**
- * The search over services, nodes, keys and pages, opened with Ctrl+K, Cmd+K or `/`. Only its field is part of the first
- * page, so that no keystroke is lost while the rest loads.
+ * The search over services, nodes, keys and pages, opened with Ctrl+K, Cmd+K or `/`. Only its field is part of the
+ * first page, so that no keystroke is lost while the rest loads.
  */
 import { Search, X } from 'lucide-preact'
 import type { ComponentType } from 'preact'

@@ -1,4 +1,7 @@
-/** Keeps an agent's instances in the catalog as Consul's client agent does: one RPC per service, and periodic full syncs. */
+/**
+ * Keeps an agent's instances in the catalog as Consul's client agent does: one RPC per service, and periodic full
+ * syncs.
+ */
 import type { RegisterRequest } from '../../../src/model/catalog/catalog.ts'
 import { NO_CHECK } from '../../../src/model/catalog/health.ts'
 import { NO_SERVICE } from '../../../src/model/catalog/service.ts'

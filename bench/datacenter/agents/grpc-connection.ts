@@ -1,4 +1,7 @@
-/** A minimal HTTP/2 client for server-streaming gRPC calls. A session of `node:http2` would cost more than the server's side. */
+/**
+ * A minimal HTTP/2 client for server-streaming gRPC calls. A session of `node:http2` would cost more than the server's
+ * side.
+ */
 import type { TLSSocket } from 'node:tls'
 import { frame, GRPC } from '../../../src/wire/grpc/frames.ts'
 import {

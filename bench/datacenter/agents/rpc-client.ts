@@ -1,4 +1,6 @@
-/** An agent's RPCs. As in Consul, any error moves it to the next server, and some are retried within the hold timeout. */
+/**
+ * An agent's RPCs. As in Consul, any error moves it to the next server, and some are retried within the hold timeout.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Args, Method, Reply } from '../../../src/model/rpc.ts'
 import { type MethodCodec, methodCodec } from '../../../src/wire/rpc/methods.ts'

@@ -6,8 +6,8 @@ import { jitter } from './timing.ts'
 const TLS_BYTE = 3
 const DIAL_TIMEOUT_MS = 10_000
 /**
- * Real agents have a CPU each. If a process began thousands of handshakes at once, it would itself make them time out. Any
- * number may still wait for a slow server.
+ * Real agents have a CPU each. If a process began thousands of handshakes at once, it would itself make them time out.
+ * Any number may still wait for a slow server.
  */
 const DIALS_PER_TICK = 8
 
@@ -50,7 +50,8 @@ export class ServerList {
   }
 
   /**
-   * Connects to the first server, without session resumption, as Consul does. Unlike Consul, it does not verify the server.
+   * Connects to the first server, without session resumption, as Consul does. Unlike Consul, it does not verify the
+   * server.
    * @param protocol the byte that selects the protocol inside TLS
    */
   async dial(protocol: number): Promise<TLSSocket> {

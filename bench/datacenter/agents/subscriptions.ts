@@ -1,4 +1,7 @@
-/** Keeps an agent's views subscribed over one gRPC connection, with the backoff and the failover of Consul's client agent. */
+/**
+ * Keeps an agent's views subscribed over one gRPC connection, with the backoff and the failover of Consul's client
+ * agent.
+ */
 import { SERVICE_HEALTH } from '../../../src/model/catalog/subscribe.ts'
 import { GRPC } from '../../../src/wire/grpc/frames.ts'
 import { SUBSCRIBE_PATH, subscribeRequest } from '../../../src/wire/grpc/subscribe.ts'

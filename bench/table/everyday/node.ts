@@ -1,4 +1,6 @@
-/** An ordinary node: a client agent with local checks in front of three servers, and the requests of its applications. */
+/**
+ * An ordinary node: a client agent with local checks in front of three servers, and the requests of its applications.
+ */
 import assert from 'node:assert/strict'
 import { randomBytes, randomInt, randomUUID } from 'node:crypto'
 import { createSocket, type Socket } from 'node:dgram'

@@ -1,7 +1,7 @@
 /**
  * The floor: a minimal Node.js program that makes the system calls of an agent for a get, a put, a DNS lookup, an HTTP
- * check and a gossip probe, and nothing else. It parses, stores and authorizes nothing, and serves one request at a time.
- * It is JavaScript, since stripping types would add to its memory. cluster.ts starts it.
+ * check and a gossip probe, and nothing else. It parses, stores and authorizes nothing, and serves one request at a
+ * time. It is JavaScript, since stripping types would add to its memory. cluster.ts starts it.
  */
 const [dgram, fs, net] = ['dgram', 'fs', 'net'].map((name) => process.getBuiltinModule(name))
 

@@ -16,7 +16,9 @@ export type ClientName = keyof typeof CLIENTS
 
 export type Request = 'dns' | 'health' | 'get' | 'put' | 'txn'
 
-/** What a row takes from its samples: the rate, the CPU time of all agents or of the leader, or a percentile of latency. */
+/**
+ * What a row takes from its samples: the rate, the CPU time of all agents or of the leader, or a percentile of latency.
+ */
 export type Figure = 'rate' | 'cpu' | 'leader' | 'p99' | 'p999'
 
 interface MixedRowBase {

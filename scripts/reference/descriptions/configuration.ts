@@ -1,4 +1,6 @@
-/** Descriptions of the configuration keys that have no declaration of their own: those inside objects, and of watches. */
+/**
+ * Descriptions of the configuration keys that have no declaration of their own: those inside objects, and of watches.
+ */
 import type { Descriptions } from '../field-tables.ts'
 
 const S3: Descriptions = {

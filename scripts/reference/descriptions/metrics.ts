@@ -43,7 +43,9 @@ export const FURTHER_METRICS: Descriptions = {
   },
 }
 
-/** By the first pattern that matches. Otherwise a description that starts with "Time" means ms, and any other a count. */
+/**
+ * By the first pattern that matches. Otherwise a description that starts with "Time" means ms, and any other a count.
+ */
 export const UNITS: readonly (readonly [RegExp, string])[] = [
   [/^agentless\.deregistration_paused$/, '0 or 1'],
   [/_ns$/, 'ns'],

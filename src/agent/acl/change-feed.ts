@@ -1,9 +1,10 @@
 /**
- * The server side of `ACL.WatchChanges`, a blocking RPC that Consul lacks: it reports which tokens, policies and roles were
- * updated or deleted, so that agents drop them from their caches (dispatch/servers/acl-watcher.ts) before the TTL runs out.
+ * The server side of `ACL.WatchChanges`, a blocking RPC that Consul lacks: it reports which tokens, policies and roles
+ * were updated or deleted, so that agents drop them from their caches (dispatch/servers/acl-watcher.ts) before the TTL
+ * runs out.
  *
- * The feed lives in memory and its index is local to this process. It needs no token, because it carries only digests of IDs:
- * a caller recognizes the rows it already knows and learns nothing about the others.
+ * The feed lives in memory and its index is local to this process. It needs no token, because it carries only digests
+ * of IDs: a caller recognizes the rows it already knows and learns nothing about the others.
  */
 
 import { createHash } from 'node:crypto'

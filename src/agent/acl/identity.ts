@@ -1,6 +1,6 @@
 /**
- * Tells admission control whose a request is (docs/internals/overload.md). A secret is only a claim until this agent has
- * resolved it, so all callers without a valid token are one tenant.
+ * Tells admission control whose a request is (docs/internals/overload.md). A secret is only a claim until this agent
+ * has resolved it, so all callers without a valid token are one tenant.
  */
 import type { Identity } from '../../base/limits/fair-queue.ts'
 import type { Activity } from '../../base/metrics/activity.ts'

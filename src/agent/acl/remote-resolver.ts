@@ -1,7 +1,7 @@
 /**
  * Resolves tokens through servers, for agents that do not store tokens. A result is cached until its TTL expires or a
- * server reports a change (dispatch/servers/acl-watcher.ts). While no server is reachable, the down policy applies. Source:
- * Consul's agent/consul/acl.go.
+ * server reports a change (dispatch/servers/acl-watcher.ts). While no server is reachable, the down policy applies.
+ * Source: Consul's agent/consul/acl.go.
  */
 
 import { BoundedCache } from '../../base/cache/bounded-cache.ts'
@@ -44,7 +44,9 @@ const REFRESH_WAIT_MS: Millis = 2_000
 /** For this long after a row has changed it is read from the leader: a follower may still have the old one. */
 const FOLLOWER_LAG_MS: Millis = 10_000
 
-/** Lookups in flight for requests that wait for admission. More would delay this agent's other calls on the connection. */
+/**
+ * Lookups in flight for requests that wait for admission. More would delay this agent's other calls on the connection.
+ */
 const ADMISSION_LOOKUPS_MAX = 128
 /** The errors of a lookup that a limit has refused, although servers can be reached. */
 const REFUSALS: readonly ConsulError['code'][] = ['retry-elsewhere', 'retry-later', 'rate-limited']
@@ -214,7 +216,8 @@ export class RemoteResolver {
     for (const [secret, entry] of this.#resolvedTokens.entries()) {
       if (!entry.sources.some((digest) => changed.has(digest))) continue
       entry.outdated = true
-      // A changed token is resolved now even if idle, so that `extend-cache` cannot revive a deleted one in a later outage.
+      // A changed token is resolved now even if idle, so that `extend-cache` cannot revive a deleted one in a later
+      // outage.
       if (changed.has(entry.sources[0]!)) this.#refreshShared(secret).catch(() => {})
       this.#expire(secret, entry)
     }

@@ -179,7 +179,10 @@ interface TokenRows {
   token: AclToken
   /** Its roles and policies. */
   directory: Directory
-  /** The `WatchSet` keys of the token, and of its roles and policies, including missing ones, which may be created later. */
+  /**
+   * The `WatchSet` keys of the token, and of its roles and policies, including missing ones, which may be created
+   * later.
+   */
   ownRow: string
   sharedRows: Set<string>
   changedAt: Index

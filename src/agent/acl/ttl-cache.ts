@@ -13,7 +13,9 @@ export class TtlCache<V> {
   readonly #entries: BoundedCache<CacheEntry<V>>
   readonly #host: Pick<Host, 'now'>
 
-  /** @param isEssential the entries cannot be fetched again, so the budget of all caches spares them until they expire */
+  /**
+   * @param isEssential the entries cannot be fetched again, so the budget of all caches spares them until they expire
+   */
   constructor(host: Pick<Host, 'now'>, entriesMax: number, isEssential = false) {
     this.#host = host
     this.#entries = new BoundedCache({ entriesMax }, { isInUse: ({ until }) => isEssential && host.now() < until })

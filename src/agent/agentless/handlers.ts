@@ -62,7 +62,8 @@ export function agentlessHandlers({ config, host }: AgentlessHandlersDeps, compo
     async 'Agentless.Renew'(args, context): Promise<RenewReply> {
       const authorizer = await authorizerOf(args)
       for (let tries = 0; tries < RENEWAL_TRIES; tries++) {
-        // The monitor batches renewals, so their entries have no identity. A second copy finds its status already stored.
+        // The monitor batches renewals, so their entries have no identity. A second copy finds its status already
+        // stored.
         if (context?.writeId !== undefined) raft.exactlyOnce.requireCurrent(context.writeId)
         const Outcome = await renewOnce(args, authorizer, monitor.renew)
         if (Outcome !== 'retry') return { Outcome }

@@ -1,7 +1,7 @@
 /**
- * Renews a lease for an application. Most renewals repeat the stored status, and must outlast the failure of a server, so
- * they may be sent several times. One that changes the check is a write with an identity, since a late copy would undo a
- * newer status. Only the leader knows which is the case, so every renewal begins as the repeatable kind.
+ * Renews a lease for an application. Most renewals repeat the stored status, and must outlast the failure of a server,
+ * so they may be sent several times. One that changes the check is a write with an identity, since a late copy would
+ * undo a newer status. Only the leader knows which is the case, so every renewal begins as the repeatable kind.
  */
 import type { RenewReply, RenewRequest } from '../../model/catalog/agentless.ts'
 import { kindOf } from '../../model/errors.ts'

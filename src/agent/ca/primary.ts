@@ -4,8 +4,8 @@
  * peers that know only the old one. Source: Consul's agent/consul/leader_connect_ca.go (primaryInitialize,
  * UpdateConfiguration).
  *
- * A promoted secondary has an intermediate, but not the root's key. It goes on signing with that until the operator forces
- * a rotation, since a root of its own would cut it off from every datacenter that does not follow it yet.
+ * A promoted secondary has an intermediate, but not the root's key. It goes on signing with that until the operator
+ * forces a rotation, since a root of its own would cut it off from every datacenter that does not follow it yet.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Log } from '../../base/logging/log.ts'
@@ -104,7 +104,10 @@ async function isIntermediateOf({ signer }: PrimaryDeps, root: CaRoot, { id }: C
   return intermediates.some((each) => each.id === id)
 }
 
-/** Whether the root signs leaf certificates itself, while its row still names an intermediate, whose expiry would stop that. */
+/**
+ * Whether the root signs leaf certificates itself, while its row still names an intermediate, whose expiry would stop
+ * that.
+ */
 function hasUnusedIntermediate(provider: Provider, active: CaRoot, root: CaRoot): boolean {
   const hasIntermediates = (active.IntermediateCerts ?? []).length > 0
   return !provider.generateIntermediate && hasIntermediates && active.SigningKeyID !== root.SigningKeyID

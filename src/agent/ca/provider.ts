@@ -13,8 +13,9 @@ export interface Provider {
    */
   externalRoot?(): Promise<CertificateInfo | undefined>
   /**
-   * Primary datacenter only, for providers without an external root: the certificate with which the provider signs under
-   * the active root. In a former secondary datacenter that is an intermediate. If it has no such key, this is `root`.
+   * Primary datacenter only, for providers without an external root: the certificate with which the provider signs
+   * under the active root. In a former secondary datacenter that is an intermediate. If it has no such key, this is
+   * `root`.
    */
   storedIssuer?(): Promise<CertificateInfo>
   /** The certificate (PEM) that signs leaf certificates; '' if there is none yet. */

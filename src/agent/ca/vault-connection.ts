@@ -1,4 +1,6 @@
-/** HTTP requests to Vault: TLS, retries, redirects from standby nodes, and the `VAULT_*` variables of its own client. */
+/**
+ * HTTP requests to Vault: TLS, retries, redirects from standby nodes, and the `VAULT_*` variables of its own client.
+ */
 
 import { posix } from 'node:path'
 import { parseGoDuration } from '../../base/go/duration.ts'

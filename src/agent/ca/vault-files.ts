@@ -1,6 +1,6 @@
 /**
- * Restricts which files a Vault CA configuration can make this server read. Anyone with `operator:write` chooses both the paths
- * and the address that the contents are sent to (CVE-2026-2808), so every such read goes through this module.
+ * Restricts which files a Vault CA configuration can make this server read. Anyone with `operator:write` chooses both
+ * the paths and the address that the contents are sent to (CVE-2026-2808), so every such read goes through this module.
  */
 
 import { constants, promises as fs } from 'node:fs'
@@ -102,8 +102,8 @@ function hasSameDestination(one: VaultSettings, other: VaultSettings): boolean {
 }
 
 /**
- * @returns the path without symlinks and `..`, or undefined if that is outside the directories. The result does not reveal
- * whether a file outside them exists.
+ * @returns the path without symlinks and `..`, or undefined if that is outside the directories. The result does not
+ *   reveal whether a file outside them exists.
  */
 async function resolveWithin(directories: readonly string[], path: string): Promise<string | undefined> {
   if (path.length > PATH_CHARS_MAX) return undefined
@@ -120,8 +120,8 @@ async function resolveWithin(directories: readonly string[], path: string): Prom
 }
 
 /**
- * @param locate returns the canonical form of `path`. `configured` is the path in the CA configuration: the file itself,
- *   or the directory that contains it
+ * @param locate returns the canonical form of `path`. `configured` is the path in the CA configuration: the file
+ *   itself, or the directory that contains it
  */
 function filesBy(locate: (path: string, configured: string) => Promise<string>): VaultFiles {
   const failed = (path: string) => (error: unknown) => {

@@ -13,7 +13,10 @@ export interface VaultSettings extends CaSettings {
   /** Exactly one of `token` and `login` is set. */
   token: string
   login: VaultLogin | undefined
-  /** The PKI mounts of the root and the intermediate. Paths end with a slash. Only the primary datacenter uses the root's. */
+  /**
+   * The PKI mounts of the root and the intermediate. Paths end with a slash. Only the primary datacenter uses the
+   * root's.
+   */
   root: VaultMount
   intermediate: VaultMount
   tls: { caFile: string; caPath: string; certFile: string; keyFile: string; serverName: string; skipVerify: boolean }

@@ -1,4 +1,6 @@
-/** Keeps a Vault token valid: renews it for as long as Vault allows, and logs in again only when it is about to be lost. */
+/**
+ * Keeps a Vault token valid: renews it for as long as Vault allows, and logs in again only when it is about to be lost.
+ */
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
@@ -17,8 +19,8 @@ export interface VaultToken {
 }
 
 /**
- * The token of a server's latest login. It outlives providers, so that a single-use credential is not needed again after a
- * configuration change, a failed start or a regained leadership.
+ * The token of a server's latest login. It outlives providers, so that a single-use credential is not needed again
+ * after a configuration change, a failed start or a regained leadership.
  */
 export interface LoginCache {
   latest?: { key: string; token: string }

@@ -1,7 +1,7 @@
 /**
- * Configuration reload: reads the configuration again and passes its reloadable part to each registered handler. Nothing
- * changes if the configuration is invalid. Handlers that can reject it must be registered first. Source: agent/agent.go
- * (ReloadConfig).
+ * Configuration reload: reads the configuration again and passes its reloadable part to each registered handler.
+ * Nothing changes if the configuration is invalid. Handlers that can reject it must be registered first. Source:
+ * agent/agent.go (ReloadConfig).
  */
 import type { Log } from '../../base/logging/log.ts'
 import { ConsulError } from '../../model/errors.ts'

@@ -1,4 +1,6 @@
-/** What all providers share: retries, limits and cancellation. Kubernetes without TLS is the simplest one to show it. */
+/**
+ * What all providers share: retries, limits and cancellation. Kubernetes without TLS is the simplest one to show it.
+ */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { k8sPod, kubeconfig } from '../../../test/support/cloud/k8s.ts'

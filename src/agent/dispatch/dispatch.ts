@@ -206,7 +206,9 @@ export class Dispatch implements Caller {
     return this.#leader.ready ? reply : this.#watchSelection(method, args, reply)
   }
 
-  /** On a server that has not caught up: forwards the read if a leader is found soon, and serves it locally otherwise. */
+  /**
+   * On a server that has not caught up: forwards the read if a leader is found soon, and serves it locally otherwise.
+   */
   async #forwardStaleRead<M extends Method>(
     method: M,
     args: Args<M>,

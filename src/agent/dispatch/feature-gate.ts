@@ -1,7 +1,8 @@
 /**
  * Refuses a write that uses a feature of later Consul versions (model/features.ts) while a server would drop or ignore
  * it. Every Proconsul agent on the request's path checks before it forwards, because an older forwarder or leader would
- * silently strip the fields and report success. Servers also count the client agents that would configure a proxy without it.
+ * silently strip the fields and report success. Servers also count the client agents that would configure a proxy
+ * without it.
  */
 
 import type { Authorizer } from '../../core/acl/authorizer.ts'

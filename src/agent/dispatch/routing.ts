@@ -1,4 +1,7 @@
-/** Applies a method's datacenter rule (model/method-traits.ts) to a request, and types the handlers that calls are routed to. */
+/**
+ * Applies a method's datacenter rule (model/method-traits.ts) to a request, and types the handlers that calls are
+ * routed to.
+ */
 
 import { uuidError } from '../../base/uuid.ts'
 import type { Env } from '../../core/methods/table.ts'

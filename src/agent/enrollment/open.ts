@@ -34,7 +34,9 @@ export interface Enrollment {
   audit?: Auditor | undefined
   /** The RPC addresses of the servers as last seen. */
   servers(): string[]
-  /** Whether this server may start a cluster if its data directory is empty. With a peer, that would be a second one. */
+  /**
+   * Whether this server may start a cluster if its data directory is empty. With a peer, that would be a second one.
+   */
   isOnlyServer(): boolean
   /** The secret of a new cluster's first ACL token. */
   managementToken(): Promise<string>

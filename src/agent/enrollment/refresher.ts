@@ -27,7 +27,9 @@ const BACKOFF = {
   server: { firstMs: 250, maxMs: 10_000, jitter: 0.2 },
   client: { firstMs: 500, maxMs: 30_000, jitter: 0.5 },
 } satisfies Record<string, BackoffPolicy>
-/** Client agents spread their calls over this time per member, so that the servers get about 200 handshakes a second. */
+/**
+ * Client agents spread their calls over this time per member, so that the servers get about 200 handshakes a second.
+ */
 const SPREAD_MS_PER_MEMBER: Millis = 5
 /** Failures are normal while a cluster starts or elects a leader, so only every so many are a warning. */
 const FAILURES_PER_WARNING = 6

@@ -1,6 +1,7 @@
 /**
- * Copies to a server's own folder the two facts that it needs when its replicated state cannot give them: who the servers
- * are, before it has applied its log, and which credentials were removed, after a restore has undone the removal.
+ * Copies to a server's own folder the two facts that it needs when its replicated state cannot give them: who the
+ * servers are, before it has applied its log, and which credentials were removed, after a restore has undone the
+ * removal.
  */
 import { messageOf } from '../../base/message-of.ts'
 import type { NodeRecord } from '../../core/enrollment/admission.ts'

@@ -63,7 +63,9 @@ export type NodeTokenKind = (typeof NODE_TOKEN_KINDS)[number]
 
 const uuidOf = (hex: string) => formatUuid(Buffer.from(hex, 'hex').subarray(0, 16))
 
-/** A node and the leader derive the same secret, so the node's configuration stays valid if the token is created anew. */
+/**
+ * A node and the leader derive the same secret, so the node's configuration stays valid if the token is created anew.
+ */
 export const nodeTokenSecret = (kind: NodeTokenKind, { Node, Credential }: Identity): string =>
   uuidOf(hmac(Credential, kind, Node))
 

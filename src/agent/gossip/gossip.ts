@@ -148,8 +148,8 @@ export class GossipPool {
       metrics,
       gossiped: (startedAt) => this.#meters.gossip.add(host.now() - startedAt),
     })
-    // Run timers after pending packets, so that a busy process does not mark other members as suspect because of its own
-    // delay.
+    // Run timers after pending packets, so that a busy process does not mark other members as suspect because of its
+    // own delay.
     const wake: Host['wake'] = (at, run) => host.wake(at, () => host.soon(run))
     this.#driven = drive(this.#serf, { ...host, wake }, (effect) => this.#perform(effect))
     this.#driven.flush()

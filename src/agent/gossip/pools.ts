@@ -236,7 +236,9 @@ function joinThroughGateways({ datacenter, primaryDatacenter, gossip, connect }:
   return { ...join, retry: [`*.${primaryDatacenter}/`], retryIntervalMs }
 }
 
-/** The name as the pool spells it. Node names are case-insensitive, but gossip is not, so an exact match comes first. */
+/**
+ * The name as the pool spells it. Node names are case-insensitive, but gossip is not, so an exact match comes first.
+ */
 function memberName({ serf }: GossipPool, name: string): string | undefined {
   const lower = name.toLowerCase()
   return (serf.member(name) ?? serf.members().find((each) => each.name.toLowerCase() === lower))?.name

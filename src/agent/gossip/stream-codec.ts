@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes the messages of gossip streams. The state of a large pool takes many ticks, with a time slice of its
- * own in each, so that gossip does not queue behind requests. One is handled at a time, which bounds the memory.
+ * Encodes and decodes the messages of gossip streams. The state of a large pool takes many ticks, with a time slice of
+ * its own in each, so that gossip does not queue behind requests. One is handled at a time, which bounds the memory.
  */
 import { drain, type Slices } from '../../base/slices.ts'
 import type { StreamMessage } from '../../core/gossip/messages.ts'

@@ -3,9 +3,9 @@
  * servers advertise them, and served once it has started. A port that cannot be bound is logged and stays disabled:
  * several agents on one machine share the defaults.
  *
- * On the TLS port of a server, a client that asks for the peering name (SNI) needs no certificate, and may call only the
- * peering stream's service. Such connections have a gRPC server of their own, so that peers cannot use up the limits of
- * proxies.
+ * On the TLS port of a server, a client that asks for the peering name (SNI) needs no certificate, and may call only
+ * the peering stream's service. Such connections have a gRPC server of their own, so that peers cannot use up the
+ * limits of proxies.
  */
 
 import type { Disposables } from '../../base/disposables.ts'
@@ -107,8 +107,8 @@ export async function bindGrpcPorts(deps: GrpcPortsDeps): Promise<GrpcPorts> {
   }
 
   /**
-   * The handshake waits for the client's first bytes, so that a TCP health check is not logged as a failure, and then for
-   * its turn. Meanwhile the connection is read, so that a client that gives up leaves the queue.
+   * The handshake waits for the client's first bytes, so that a TCP health check is not logged as a failure, and then
+   * for its turn. Meanwhile the connection is read, so that a client that gives up leaves the queue.
    */
   function serveTls(conn: Conn, release: () => void): void {
     let isSecured = false

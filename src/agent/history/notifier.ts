@@ -27,7 +27,9 @@ export class Notifier {
   readonly #deps: NotifierDeps
   #module: typeof Deliveries | undefined
   #destinations: readonly Destination[] = []
-  /** They stay when the leadership ends: a restored snapshot has older cursors, and must not cause old notifications. */
+  /**
+   * They stay when the leadership ends: a restored snapshot has older cursors, and must not cause old notifications.
+   */
   readonly #deliveries = new Map<string, Deliveries.Delivery>()
   #isLeading = false
 

@@ -1,7 +1,7 @@
 /**
  * Keeps the last known answers in the data directory. The file is encoded in time slices and written in the background,
- * after a change and at a bounded rate. No failure of it reaches a lookup, and none delays the start or the shutdown for
- * long.
+ * after a change and at a bounded rate. No failure of it reaches a lookup, and none delays the start or the shutdown
+ * for long.
  */
 import { ANSWER_FILE_BYTES_MAX } from '../../base/limits/table.ts'
 import type { Log } from '../../base/logging/log.ts'

@@ -1,6 +1,7 @@
 /**
- * Gives a client agent's discovery reads their last known answer while no server answers (docs/internals/live-queries.md).
- * It decides when to stop waiting and what to serve; recorder.ts decides what is remembered.
+ * Gives a client agent's discovery reads their last known answer while no server answers
+ * (docs/internals/live-queries.md). It decides when to stop waiting and what to serve; recorder.ts decides what is
+ * remembered.
  */
 import type { Instrument } from '../../base/metrics/metrics.ts'
 import { shuffle } from '../../base/random.ts'

@@ -13,13 +13,17 @@ import type { QueryMeta } from '../../model/query.ts'
 import type { Caller, CancelSignal } from '../../model/rpc.ts'
 import { type Watch, type Watcher, watchQuery } from '../live/watch.ts'
 
-/** How long a read waits for silent servers before the last known answer is given (RFC 8767's client response timer). */
+/**
+ * How long a read waits for silent servers before the last known answer is given (RFC 8767's client response timer).
+ */
 export const WAIT_MS: Millis = 500
 /** Servers that are far away or busy get this multiple of the time that their last read took, if that is longer. */
 const LATENCY_FACTOR = 3
 /** No read waits longer for servers that answer no probe. The more impatient resolvers give up after 2 s. */
 const WAIT_MS_MAX: Millis = 2_000
-/** A read is slow after this time, or once it takes clearly longer than the last. The rest of the wait is the probe's. */
+/**
+ * A read is slow after this time, or once it takes clearly longer than the last. The rest of the wait is the probe's.
+ */
 export const SLOW_MS: Millis = 100
 const SLOW_FACTOR = 1.25
 /** With the pause of `POLICIES.outage`, the end of an outage is noticed within 5 s. */
@@ -36,7 +40,9 @@ export interface OutageDeps {
   log: Log
 }
 
-/** Whether an error is a server's verdict on the read. Any other, such as "No cluster leader" or overload, is no answer. */
+/**
+ * Whether an error is a server's verdict on the read. Any other, such as "No cluster leader" or overload, is no answer.
+ */
 export function isVerdict(error: unknown): error is ConsulError {
   if (!(error instanceof ConsulError)) return false
   return isAclError(error.code) || error.code === 'query-not-found' || error.code === 'no-path-to-datacenter'
@@ -98,7 +104,10 @@ export class Outage implements Watcher<object> {
     return () => cancel()
   }
 
-  /** A busy server queues the probe like any read, but responds to a status call at once. That earns the probe more time. */
+  /**
+   * A busy server queues the probe like any read, but responds to a status call at once. That earns the probe more
+   * time.
+   */
   #suspectSlowness(token: string): void {
     const { host, direct } = this.#deps
     const overdueAt = host.now() + WAIT_MS_MAX - this.slowMs

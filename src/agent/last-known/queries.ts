@@ -179,7 +179,10 @@ export function withSurvivors(method: KnownMethod, result: Result, seen: Observa
   return kept === rows ? result : { ...result, [listing.field]: kept }
 }
 
-/** Whether the rules allow all of a result. Narrower ones than `readsAll` may differ in another datacenter, and do not cover peers. */
+/**
+ * Whether the rules allow all of a result. Narrower ones than `readsAll` may differ in another datacenter, and do not
+ * cover peers.
+ */
 export function mayRead(authorizer: Authorizer, query: Query, result: Result): boolean {
   if (readsAll(authorizer, 'node') && readsAll(authorizer, 'service')) return true
   if (!isLocal(query, result)) return false

@@ -1,6 +1,6 @@
 /**
- * Keeps the last known answers up to date with what the agent learns: replies, refusals, the results of views, which serve
- * their reads without it, and deletions through this agent.
+ * Keeps the last known answers up to date with what the agent learns: replies, refusals, the results of views, which
+ * serve their reads without it, and deletions through this agent.
  */
 import { type Limit, limitReporter } from '../../base/limits/limits.ts'
 import { ANSWER_BYTES_MAX } from '../../base/limits/table.ts'

@@ -1,6 +1,7 @@
 /**
  * Initializes ACLs on the primary datacenter's leader before it serves requests: the built-in policies, the anonymous
- * token and the configured initial management token. A secondary's leader records that it is one. Source: Consul's agent/consul/leader.go.
+ * token and the configured initial management token. A secondary's leader records that it is one. Source: Consul's
+ * agent/consul/leader.go.
  */
 
 import type { Log } from '../../base/logging/log.ts'
@@ -32,7 +33,9 @@ export interface AclInitDeps {
   host: Pick<Host, 'date' | 'random'>
   store: Store
   replica: Pick<Replica, 'propose'>
-  /** On an enrolled server, supplies the management token of a new cluster, so that no caller can bootstrap its ACLs. */
+  /**
+   * On an enrolled server, supplies the management token of a new cluster, so that no caller can bootstrap its ACLs.
+   */
   foundCluster?: (() => Promise<string>) | undefined
   olderServer(): string | undefined
   /** Whether there are Consul servers that need the leader to create a server management token. */
@@ -171,8 +174,8 @@ export class AclInitDuty implements Duty {
   }
 
   /**
-   * Closes the ACL bootstrap in case this datacenter becomes the primary, even if it never replicates anything. It waits
-   * for the primary, so that a new cluster can still correct a mistyped `primary_datacenter`.
+   * Closes the ACL bootstrap in case this datacenter becomes the primary, even if it never replicates anything. It
+   * waits for the primary, so that a new cluster can still correct a mistyped `primary_datacenter`.
    */
   async #markSecondary(): Promise<void> {
     const { config, store, replica, olderServer, knowsPrimary } = this.#deps

@@ -1,7 +1,7 @@
 /**
- * Transfers leadership for the faults that Raft does not see (core/raft/handover.ts has the others): the leader's disk is
- * full or failing, or its followers cannot reach it. Without a better voter it stays leader: it still serves
- * reads, and the deletes that free space.
+ * Transfers leadership for the faults that Raft does not see (core/raft/handover.ts has the others): the leader's disk
+ * is full or failing, or its followers cannot reach it. Without a better voter it stays leader: it still serves reads,
+ * and the deletes that free space.
  */
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -46,8 +46,8 @@ export async function handOverOnDiskError(
 }
 
 /**
- * The leader opens the Raft connections, so it stays in office behind a firewall that lets no request in. One that is cut
- * off from gossip would soon declare every node failed.
+ * The leader opens the Raft connections, so it stays in office behind a firewall that lets no request in. One that is
+ * cut off from gossip would soon declare every node failed.
  */
 export async function handOverIfUnreachable(
   deps: Omit<HandoverDeps, 'statsOf'>,

@@ -1,6 +1,6 @@
 /**
- * Reports the catalog's health as gauges, on the leader only: every service then counts once, and a server that is cut off
- * reports nothing outdated. A report is made when a sink asks for one and the catalog has changed since the last.
+ * Reports the catalog's health as gauges, on the leader only: every service then counts once, and a server that is cut
+ * off reports nothing outdated. A report is made when a sink asks for one and the catalog has changed since the last.
  */
 
 import type { CollectedGauges, Registry } from '../../base/metrics/metrics.ts'

@@ -42,7 +42,9 @@ export class MissingServers {
   readonly #log: Log
   /** Undefined unless this server leads. It is ahead of the store while a write is pending or impossible. */
   #record: MissingRecord | undefined
-  /** By ID. Gossip does not know a server that has been down since the others started, and the catalog soon forgets it. */
+  /**
+   * By ID. Gossip does not know a server that has been down since the others started, and the catalog soon forgets it.
+   */
   #catalogNames = new Map<string, string | undefined>()
   /** The number of present and missing servers, and when it last changed. */
   #total: { count: number; since: Instant } = { count: 0, since: 0 }

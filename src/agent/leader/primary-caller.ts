@@ -1,7 +1,7 @@
 /**
  * The caller with which a secondary datacenter's leader copies from the primary. A server that missed a change of
- * `primary_datacenter` can still be elected. If the former primary is back by then, copying from it would undo everything
- * that was written since.
+ * `primary_datacenter` can still be elected. If the former primary is back by then, copying from it would undo
+ * everything that was written since.
  */
 import type { TaggedMember } from '../../core/gossip/feature-support.ts'
 import { refused } from '../../model/errors.ts'

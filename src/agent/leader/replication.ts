@@ -71,7 +71,9 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
   let replicated = new Set<string>()
   let allInEntries = false
   let onAllInEntries = () => {}
-  /** Both watches write entries. One at a time, or one would restore an entry that the other has moved out of its way. */
+  /**
+   * Both watches write entries. One at a time, or one would restore an entry that the other has moved out of its way.
+   */
   let lastWrite = Promise.resolve()
   if (Datacenter !== datacenter) {
     host.metrics.gauge('leader.replication.config-entries.status', () => entries.status)
@@ -79,8 +81,8 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
   }
 
   /**
-   * Proposes the commands in order, and repeats the refused ones for as long as others succeed: an entry may depend on a
-   * later one, as a router does on the protocol of its service.
+   * Proposes the commands in order, and repeats the refused ones for as long as others succeed: an entry may depend on
+   * a later one, as a router does on the protocol of its service.
    * @param unblock returns other commands with the same outcome, for those that are refused in any order
    */
   async function proposeAll(commands: readonly Command[], unblock?: Unblock): Promise<void> {

@@ -1,6 +1,6 @@
 /**
- * The key under which an agent's views, sources and cache entries find the result of a read. Two reads have the same key
- * only if they have the same result. An absent argument equals an empty one, as on the wire.
+ * The key under which an agent's views, sources and cache entries find the result of a read. Two reads have the same
+ * key only if they have the same result. An absent argument equals an empty one, as on the wire.
  */
 import type { NodeSpecificRequest, ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
 import type { KeyRequest } from '../../model/kv/kv.ts'

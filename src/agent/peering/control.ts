@@ -1,7 +1,7 @@
 /**
- * A server's part in setting up peerings: the handlers of `GenerateToken` and `Establish`, `ExchangeSecret`, and the TLS
- * identity with which it accepts peers. This file only connects them; their code is loaded on first use. A server gets
- * its certificate when the cluster has a peering that it accepts, or when a client asks for the name.
+ * A server's part in setting up peerings: the handlers of `GenerateToken` and `Establish`, `ExchangeSecret`, and the
+ * TLS identity with which it accepts peers. This file only connects them; their code is loaded on first use. A server
+ * gets its certificate when the cluster has a peering that it accepts, or when a client asks for the name.
  */
 
 import type { Disposables } from '../../base/disposables.ts'

@@ -18,8 +18,8 @@ import { GRPC_METHODS } from '../../wire/rpc/grpc-methods.ts'
 /** A request holds two UUIDs. */
 const REQUEST_BYTES_MAX = 1 << 10
 /**
- * Maximum concurrent calls with a secret that this server does not know. Only the leader can tell whether it is wrong or
- * just new, and anybody who reaches the port can call.
+ * Maximum concurrent calls with a secret that this server does not know. Only the leader can tell whether it is wrong
+ * or just new, and anybody who reaches the port can call.
  */
 const UNKNOWN_CALLS_MAX = 4
 

@@ -1,6 +1,6 @@
 /**
- * A leader's link to one peer: its stream, its dialer if this cluster dials, and the status that operators see. It lives
- * from the start of the leader's duties, or of the peering, until either ends.
+ * A leader's link to one peer: its stream, its dialer if this cluster dials, and the status that operators see. It
+ * lives from the start of the leader's duties, or of the peering, until either ends.
  */
 import { containment } from '../../base/containment.ts'
 import type { Limit, ReportLimit } from '../../base/limits/limits.ts'

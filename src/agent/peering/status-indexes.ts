@@ -1,6 +1,6 @@
 /**
- * Lets blocking queries see changes of a peering's state, which is in the leader's memory. A change takes the index of a
- * Raft barrier that follows it. Barriers change no row, so they cannot race with a write to the peering, Consul's
+ * Lets blocking queries see changes of a peering's state, which is in the leader's memory. A change takes the index of
+ * a Raft barrier that follows it. Barriers change no row, so they cannot race with a write to the peering, Consul's
  * servers accept them, and the index is below that of any later write and of any later leader's first entry.
  */
 import type { Index, Millis } from '../../base/text/units.ts'

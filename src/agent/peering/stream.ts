@@ -1,6 +1,7 @@
 /**
- * Runs one authenticated peering stream: connects the session (core/peering/session.ts) to a gRPC call, the exporter and
- * the importer. Resources are encoded and decoded in time slices. Reading pauses for decoding and for the importer, never for writing.
+ * Runs one authenticated peering stream: connects the session (core/peering/session.ts) to a gRPC call, the exporter
+ * and the importer. Resources are encoded and decoded in time slices. Reading pauses for decoding and for the importer,
+ * never for writing.
  */
 
 import { unreachable } from '../../base/assert.ts'

@@ -65,7 +65,9 @@ export class Graph {
   readonly #onError: (error: unknown) => void
   readonly #nodes = new Map<string, Node>()
   readonly #queue = new Set<Node>()
-  /** Nodes that have lost their last dependent. They stay linked, so that one can be read again until it is released. */
+  /**
+   * Nodes that have lost their last dependent. They stay linked, so that one can be read again until it is released.
+   */
   readonly #unused = new Set<Node>()
   /** What sources have published while `#work` was suspended. */
   readonly #published = new Map<Node, unknown>()

@@ -1,6 +1,6 @@
 /**
- * Validates the patterns of a query's result in time slices, before it is published. The generator cannot pause, and then
- * finds their verdicts cached.
+ * Validates the patterns of a query's result in time slices, before it is published. The generator cannot pause, and
+ * then finds their verdicts cached.
  */
 
 import { storedPatternError } from '../../base/regexp/regexp.ts'

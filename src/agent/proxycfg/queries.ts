@@ -29,8 +29,8 @@ export interface Rpc<T> {
   args: object & { Datacenter?: string }
   result(reply: never): T
   /**
-   * The result if the servers refuse the query permanently, or another datacenter stays unreachable. Without it, the query
-   * stays pending, and so does every proxy that needs it.
+   * The result if the servers refuse the query permanently, or another datacenter stays unreachable. Without it, the
+   * query stays pending, and so does every proxy that needs it.
    */
   fallback?: T
   /** The result until the first reply, for a query that nobody should wait for. */

@@ -1,6 +1,6 @@
 /**
- * Refuses proposals that grow the state while memory is full. Deletions, the cluster's own bookkeeping and updates of existing
- * rows, such as health changes and revoked permissions, still commit.
+ * Refuses proposals that grow the state while memory is full. Deletions, the cluster's own bookkeeping and updates of
+ * existing rows, such as health changes and revoked permissions, still commit.
  */
 import type { Limit, ReportLimit } from '../../base/limits/limits.ts'
 import type { ReadTxn, TableName, Tables } from '../../core/store/engine/rows.ts'

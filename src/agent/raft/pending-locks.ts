@@ -1,7 +1,7 @@
 /**
  * Makes a lock wait for the pending commands that could turn it into a takeover within a lock delay; it is then checked
- * again (core/methods/kv/contested-locks.ts). Which commands end a session is never predicted: the store tries them out.
- * All other writes stay pipelined.
+ * again (core/methods/kv/contested-locks.ts). Which commands end a session is never predicted: the store tries them
+ * out. All other writes stay pipelined.
  */
 import type { Index } from '../../base/text/units.ts'
 import { contestedKeys, isRival, type Lock, locksOf } from '../../core/methods/kv/contested-locks.ts'

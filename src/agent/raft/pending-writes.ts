@@ -1,8 +1,8 @@
 /**
  * Tracks commands that are proposed but not yet applied. Writes are validated and authorized against the applied state.
  * If a pending command is about to create, delete or give a new owner to rows that a write touches, the write must wait
- * for that command and run again. All other writes stay pipelined. Only the leader's decision to propose is affected: every server
- * applies the log as Consul does.
+ * for that command and run again. All other writes stay pipelined. Only the leader's decision to propose is affected:
+ * every server applies the log as Consul does.
  */
 import { tokenDependencies, writeScope } from '../../core/methods/write-scope.ts'
 import type { Store } from '../../core/store/store.ts'
@@ -14,7 +14,9 @@ import type { Replica } from './replica.ts'
 export interface PendingWrites {
   /** Wraps the replica's `propose`. Every proposer must use it, including the leader's background tasks. */
   propose: Replica['propose']
-  /** @returns a promise that resolves when a conflicting command is applied or has failed; undefined without a conflict */
+  /**
+   * @returns a promise that resolves when a conflicting command is applied or has failed; undefined without a conflict
+   */
   conflict(command: Command): Promise<unknown> | undefined
 }
 

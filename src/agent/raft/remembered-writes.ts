@@ -1,4 +1,7 @@
-/** Extracts from an applied entry what any server needs to answer a later copy of its write (core/retry/applied-writes.ts). */
+/**
+ * Extracts from an applied entry what any server needs to answer a later copy of its write
+ * (core/retry/applied-writes.ts).
+ */
 import { sizeOf } from '../../base/cache/heap-size.ts'
 import { byteKey } from '../../base/text/text.ts'
 import type { Index, Instant } from '../../base/text/units.ts'

@@ -10,7 +10,9 @@ import { sleep } from '../../host/sleep.ts'
 import { encodeRequest, ReplyReader } from '../../wire/raft/raft.ts'
 import { RAFT_CONN_TYPE } from './channel.ts'
 
-/** After the last byte, a Consul server still has to load the snapshot. It gets a further timeout per this many bytes. */
+/**
+ * After the last byte, a Consul server still has to load the snapshot. It gets a further timeout per this many bytes.
+ */
 const LOADED_BYTES_PER_TIMEOUT = 32 << 20
 /** A follower may be slow and not silent, so the timeouts double after each that has passed, up to this factor. */
 const TIMEOUT_FACTOR_MAX = 16

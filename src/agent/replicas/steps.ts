@@ -1,6 +1,7 @@
 /**
- * A server's part in a comparison or a rebuild, both of which the leader runs (comparer.ts). A digest would let a caller
- * confirm a guess at a table's content, so a server performs a step only once its leader has confirmed the step's secret.
+ * A server's part in a comparison or a rebuild, both of which the leader runs (comparer.ts). A digest would let a
+ * caller confirm a guess at a table's content, so a server performs a step only once its leader has confirmed the
+ * step's secret.
  */
 import { secretsEqual } from '../../base/logging/secrets.ts'
 import { uuid } from '../../base/random.ts'

@@ -114,7 +114,10 @@ export interface ServerPortDeps {
   snapshot: SnapshotCaller
   /** Takes over an HTTP/2 connection. */
   grpc(conn: Conn, isFromServer: boolean): ConnHandler | undefined
-  /** Whether the peer is another server. Its calls are exempt from the budgets, which have counted them where they entered. */
+  /**
+   * Whether the peer is another server. Its calls are exempt from the budgets, which have counted them where they
+   * entered.
+   */
   isServer?(conn: Conn, secured: SecureConn | undefined): boolean
   /** Whether a server has this IP address. Raft must get through while client agents fill the port. */
   isServerAddress?(address: string): boolean

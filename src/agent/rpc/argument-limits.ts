@@ -1,4 +1,7 @@
-/** Size limits of RPC arguments, checked before they are decoded. The HTTP API has its own (serve/http/framework/body-limits.ts). */
+/**
+ * Size limits of RPC arguments, checked before they are decoded. The HTTP API has its own
+ * (serve/http/framework/body-limits.ts).
+ */
 
 import type { Limit } from '../../base/limits/limits.ts'
 import { type ArgumentSize, traitsOf } from '../../model/method-traits.ts'

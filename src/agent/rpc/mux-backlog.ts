@@ -1,4 +1,6 @@
-/** The responses of a multiplexed connection that its client has not read: their share of the budget, and their timeout. */
+/**
+ * The responses of a multiplexed connection that its client has not read: their share of the budget, and their timeout.
+ */
 import type { ResponseBudget } from '../../base/limits/response-budget.ts'
 import type { Transfer } from '../../base/limits/transfer-budget.ts'
 import type { Instant } from '../../base/text/units.ts'

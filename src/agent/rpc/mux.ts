@@ -212,7 +212,9 @@ export class Mux {
     return new Mux.#Stream(this, id)
   }
 
-  /** A class, since V8 gives each object literal with getters a shape of its own. Nested, to reach the private members. */
+  /**
+   * A class, since V8 gives each object literal with getters a shape of its own. Nested, to reach the private members.
+   */
   static readonly #Stream = class implements Duplex {
     readonly from: string
     readonly #mux: Mux

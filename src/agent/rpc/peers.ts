@@ -1,6 +1,6 @@
 /**
- * Pool of gRPC connections to servers: one per server, opened on first use, shared by all calls, and closed when it goes
- * silent (host/net/watchdog.ts).
+ * Pool of gRPC connections to servers: one per server, opened on first use, shared by all calls, and closed when it
+ * goes silent (host/net/watchdog.ts).
  */
 
 import type { ServerInfo } from '../../core/gossip/servers.ts'

@@ -55,7 +55,10 @@ export interface CallOptions {
 export interface ServerConnections {
   /** When the server last sent anything, if a blocking query or stream waits for it; otherwise undefined. */
   watchedAt(address: string): Instant | undefined
-  /** Makes the server send something, if a stream has been silent for so long. Absent where the monitor's own calls do that. */
+  /**
+   * Makes the server send something, if a stream has been silent for so long. Absent where the monitor's own calls do
+   * that.
+   */
   ping?(address: string, silentMs: Millis): void
   /** Fails the calls to the server that can be repeated. */
   evict(address: string): void
@@ -82,11 +85,17 @@ export interface Pool extends ServerConnections {
   watchStream(address: string, id: number, listener: MarkListener): Cancel
   /** Closes the connection to a failed server. Its calls in flight reject with `ConnectionLost`. */
   drop(address: string): void
-  /** Dials a suspect server again, once per silence. The new connection is used only if it opens while the old one is silent. */
+  /**
+   * Dials a suspect server again, once per silence. The new connection is used only if it opens while the old one is
+   * silent.
+   */
   redial(address: string): void
   /** The state of the connection to a server; undefined if there is none. */
   link(address: string): Link | undefined
-  /** Reports a server that has owed a response for so long that another should be tried: for urgent calls, and then for all. */
+  /**
+   * Reports a server that has owed a response for so long that another should be tried: for urgent calls, and then for
+   * all.
+   */
   onSuspect(listener: SuspectListener): void
   /** Reports a server on which a blocking query waits whose caller needs a more recent age. */
   onOldWatch(listener: (address: string) => void): void

@@ -1,6 +1,6 @@
 /**
- * Decodes the arguments of an RPC within limits on their nesting, their number of values and their text. Any caller gets a few
- * milliseconds of decoding. Only a write or a batch read may need more, and its token is checked first.
+ * Decodes the arguments of an RPC within limits on their nesting, their number of values and their text. Any caller
+ * gets a few milliseconds of decoding. Only a write or a batch read may need more, and its token is checked first.
  */
 
 import type { Limit } from '../../base/limits/limits.ts'

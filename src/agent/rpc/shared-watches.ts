@@ -1,6 +1,6 @@
 /**
- * Lets identical blocking queries wait on one RPC, so that a change is sent and decoded twice at most, however many applications
- * watch it. Like shared-reads.ts, it sits below retries, rate limits and metrics.
+ * Lets identical blocking queries wait on one RPC, so that a change is sent and decoded twice at most, however many
+ * applications watch it. Like shared-reads.ts, it sits below retries, rate limits and metrics.
  *
  * The reply to an RPC in flight may be older than a write or a revocation that preceded a later caller. The later
  * callers therefore get the result of one further read, which does not block.

@@ -1,4 +1,6 @@
-/** What the calls of one RPC stream hold in the port's budget: the arriving one, those queued, and the one being served. */
+/**
+ * What the calls of one RPC stream hold in the port's budget: the arriving one, those queued, and the one being served.
+ */
 import type { ArrivingRequest, RequestBudget } from '../../base/limits/request-budget.ts'
 import { UNCOUNTED_BYTES_MAX } from '../../base/limits/transfer-budget.ts'
 import { type CallHeader, type CallReader, discarded, type Received } from '../../wire/rpc/rpc.ts'

@@ -1,7 +1,8 @@
 /**
  * Carries the ages of watches (model/watch-age.ts) across an RPC connection, at no further round trip. Each
- * `Status.RaftStats` names the blocking queries and streams that the caller has on that server, and the reply has an age for
- * each that waits for a change there. One that is queued, or whose reply is on its way, gets none, and so grows older.
+ * `Status.RaftStats` names the blocking queries and streams that the caller has on that server, and the reply has an
+ * age for each that waits for a change there. One that is queued, or whose reply is on its way, gets none, and so grows
+ * older.
  */
 import { InFlightMap } from '../../base/data/in-flight.ts'
 import type { Instant } from '../../base/text/units.ts'

@@ -34,8 +34,8 @@ export interface LocalFiles {
   save(folder: PersistFolder, id: string, value: unknown, ticket?: number): void
   forget(folder: PersistFolder, id: string, ticket?: number): void
   /**
-   * Resolves when the queued changes of registrations have finished, and rejects if one of this request's failed. Call it
-   * once per request.
+   * Resolves when the queued changes of registrations have finished, and rejects if one of this request's failed. Call
+   * it once per request.
    */
   written(ticket?: number): Promise<void>
   /** Resolves when all queued changes have finished, also those of check states. */

@@ -1,6 +1,6 @@
 /**
- * The published changes of one subject, as a linked list that subscribers read at their own pace. A link lives as long as
- * a subscriber, a snapshot or a resume point refers to it or to an earlier one.
+ * The published changes of one subject, as a linked list that subscribers read at their own pace. A link lives as long
+ * as a subscriber, a snapshot or a resume point refers to it or to an earlier one.
  */
 import type { Index, Instant } from '../../base/text/units.ts'
 import type { EventList } from './event-list.ts'

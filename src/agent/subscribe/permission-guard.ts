@@ -1,6 +1,6 @@
 /**
- * Keeps a subscription within its token's permissions. When the token, a role or a policy changes, nothing is sent until
- * the token is resolved again. The subscription then continues if it can, and most changes do not concern it.
+ * Keeps a subscription within its token's permissions. When the token, a role or a policy changes, nothing is sent
+ * until the token is resolved again. The subscription then continues if it can, and most changes do not concern it.
  */
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import type { Cancel } from '../../host/host.ts'

@@ -1,6 +1,6 @@
 /**
- * One subscriber's position in the snapshot and the change log of a subject. It holds no events of its own: it takes the
- * next ones when the subscriber can receive them.
+ * One subscriber's position in the snapshot and the change log of a subject. It holds no events of its own: it takes
+ * the next ones when the subscriber can receive them.
  */
 import { currentActivity, startActivity } from '../../base/metrics/activity.ts'
 import type { Index } from '../../base/text/units.ts'
@@ -18,7 +18,9 @@ import type { Visibility } from './visibility.ts'
  * hours of them.
  */
 const LAG_BYTES_MAX = 8 << 20
-/** This much of a snapshot is sent without admission. Most are smaller, and the client sees that the server is alive. */
+/**
+ * This much of a snapshot is sent without admission. Most are smaller, and the client sees that the server is alive.
+ */
 const UNADMITTED_BYTES = 8 << 10
 
 export interface Snapshot {

@@ -18,7 +18,10 @@ const SKIPS_PER_STEP = 256
 
 export interface TopicPublisher {
   subjectOf: typeof topicSubject
-  /** Like `Publisher.subscribe`, but never resumes. @param resubscribed the subscriber has a view, and must discard it */
+  /**
+   * Like `Publisher.subscribe`, but never resumes.
+   * @param resubscribed the subscriber has a view, and must discard it
+   */
   subscribe(subject: Subject, access: Access, subscriber: Subscriber, resubscribed: boolean): Cancel
   endAll(reason: GrpcError): void
 }

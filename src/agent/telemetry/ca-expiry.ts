@@ -1,4 +1,6 @@
-/** Reports the expiry of the mesh's root and signing certificates on a server, with two gauges and an hourly log check. */
+/**
+ * Reports the expiry of the mesh's root and signing certificates on a server, with two gauges and an hourly log check.
+ */
 import { X509Certificate } from 'node:crypto'
 import type { Millis } from '../../base/text/units.ts'
 import type { Cancel, Host } from '../../host/host.ts'

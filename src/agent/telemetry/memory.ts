@@ -1,11 +1,11 @@
 /**
- * Tracks live memory against the agent's limit. Every server holds the same state, so a state that outgrew the limit would abort
- * all of them together: the leader stops accepting growth before that (raft/growth.ts).
- * It also sets the budgets of transfers, caches and the Raft log, so that these give way before the leader refuses anything.
- * What requests hold for a while is no reason to refuse the writes of others (lasting-memory.ts).
+ * Tracks live memory against the agent's limit. Every server holds the same state, so a state that outgrew the limit
+ * would abort all of them together: the leader stops accepting growth before that (raft/growth.ts). It also sets the
+ * budgets of transfers, caches and the Raft log, so that these give way before the leader refuses anything. What
+ * requests hold for a while is no reason to refuse the writes of others (lasting-memory.ts).
  *
- * Only a full collection tells live data from garbage, so the estimate rises only after one. V8 collects more often as the heap
- * nears its own limit; for a lower limit, and to notice deletions, a collection is requested.
+ * Only a full collection tells live data from garbage, so the estimate rises only after one. V8 collects more often as
+ * the heap nears its own limit; for a lower limit, and to notice deletions, a collection is requested.
  */
 import { CACHES, type CacheBudget } from '../../base/cache/cache-budget.ts'
 import { TRANSFER_LIMITS, transferLimitsOf } from '../../base/limits/transfer-budget.ts'

@@ -1,6 +1,6 @@
 /**
- * Turns the registry's series into OpenTelemetry data points. The SDK's own instruments are not used, because they never
- * forget a name or a set of labels, and put those beyond 2,000 into one overflow series. Source:
+ * Turns the registry's series into OpenTelemetry data points. The SDK's own instruments are not used, because they
+ * never forget a name or a set of labels, and put those beyond 2,000 into one overflow series. Source:
  * opentelemetry.io/docs/specs/otel/metrics/data-model.
  */
 import type { HrTime } from '@opentelemetry/api'

@@ -1,6 +1,6 @@
 /**
- * Returns the memory of deleted data to the operating system. That takes three steps, none of which a quiet process would
- * take by itself: the store gives up its pages, a garbage collection frees them, and the C library releases them.
+ * Returns the memory of deleted data to the operating system. That takes three steps, none of which a quiet process
+ * would take by itself: the store gives up its pages, a garbage collection frees them, and the C library releases them.
  * Each thread with a heap of its own runs this.
  */
 import type { Instant, Millis } from '../../base/text/units.ts'
@@ -9,7 +9,9 @@ import type { Cancel, Host } from '../../host/host.ts'
 import type { Memory, MemoryUsage } from '../../host/process/memory.ts'
 
 const POLL_MS: Millis = 1_000
-/** The least garbage in buffers that is worth a collection. A collection's cost grows with the heap, and so does this. */
+/**
+ * The least garbage in buffers that is worth a collection. A collection's cost grows with the heap, and so does this.
+ */
 const GARBAGE_BYTES_MIN = 16 << 20
 const GARBAGE_PER_HEAP_BYTE = 1 / 4
 /** Under load V8 collects more often than this, and none is requested. */

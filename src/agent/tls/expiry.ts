@@ -1,6 +1,6 @@
 /**
- * Reports the upcoming expiry of the agent's certificates, or of the CAs in their chains, with an hourly log record and a
- * metric. Source: Consul's agent/metrics.go and agent/consul/leader_metrics.go (expiresSoon).
+ * Reports the upcoming expiry of the agent's certificates, or of the CAs in their chains, with an hourly log record and
+ * a metric. Source: Consul's agent/metrics.go and agent/consul/leader_metrics.go (expiresSoon).
  */
 import { X509Certificate } from 'node:crypto'
 import { minOf } from '../../base/data/lists.ts'

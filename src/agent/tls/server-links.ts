@@ -1,6 +1,6 @@
 /**
- * The open connections between this server and others. Certificates are verified only in the handshake, so a peer whose CA
- * is no longer trusted would otherwise keep its connections for good.
+ * The open connections between this server and others. Certificates are verified only in the handshake, so a peer whose
+ * CA is no longer trusted would otherwise keep its connections for good.
  */
 import type { Conn } from '../../host/host.ts'
 import type { Peer } from '../../host/tls/secure-conn.ts'

@@ -1,4 +1,7 @@
-/** Turns the secrets of recent callers into accessors. It is done for a report, so that requests need not resolve theirs. */
+/**
+ * Turns the secrets of recent callers into accessors. It is done for a report, so that requests need not resolve
+ * theirs.
+ */
 import { SliceCounter, type Slices } from '../../base/slices.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'

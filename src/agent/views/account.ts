@@ -1,6 +1,7 @@
 /**
- * Weighs what a view's source costs the servers against the reads that it saves. The unit is one read. A source is closed
- * when changes outrun reads, and what it has lost is spread over so many further reads that it adds a tenth to their cost.
+ * Weighs what a view's source costs the servers against the reads that it saves. The unit is one read. A source is
+ * closed when changes outrun reads, and what it has lost is spread over so many further reads that it adds a tenth to
+ * their cost.
  */
 
 /** A subscription's snapshot. */

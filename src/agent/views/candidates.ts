@@ -1,10 +1,11 @@
 /**
  * Decides which queries get a view. A frequent query always does. An occasional one does if the agent has enough such
- * reads to pay for the probes, and within the agent's share of what the servers can hold. Queries that find nothing must
- * be frequent and have a small quota of their own, so unknown names cannot crowd out others.
+ * reads to pay for the probes, and within the agent's share of what the servers can hold. Queries that find nothing
+ * must be frequent and have a small quota of their own, so unknown names cannot crowd out others.
  *
- * Many services that get a view at once are a surge, as when a busy agent starts. Further services are then likely to be
- * read again too, so they count as occasional from their first read, which saves two of the three RPCs before a view.
+ * Many services that get a view at once are a surge, as when a busy agent starts. Further services are then likely to
+ * be read again too, so they count as occasional from their first read, which saves two of the three RPCs before a
+ * view.
  */
 import { detached } from '../../base/cache/heap-size.ts'
 import { TokenBucket } from '../../base/limits/token-bucket.ts'

@@ -1,6 +1,6 @@
 /**
- * A client agent's subscriptions to service health, as sources of live queries. A stream belongs to one server and never
- * retries. Source: Consul's agent/submatview (rpc_materializer.go, materializer.go).
+ * A client agent's subscriptions to service health, as sources of live queries. A stream belongs to one server and
+ * never retries. Source: Consul's agent/submatview (rpc_materializer.go, materializer.go).
  */
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -34,7 +34,9 @@ const FIRST_EVENT_MS: Millis = 15_000
 const UNSUPPORTED_MS: Millis = 60_000
 /** Just below the limit per connection of Proconsul 0.2.0, which leaves room for pings. */
 const STREAMS_MAX = 9_900
-/** Of a stream whose events lag behind the probes. Beyond this, newer ones are ignored, which only overstates the age. */
+/**
+ * Of a stream whose events lag behind the probes. Beyond this, newer ones are ignored, which only overstates the age.
+ */
 const MARKS_MAX = 8
 const NEVER = Number.NEGATIVE_INFINITY
 const HEADERS = { ...GRPC_HEADERS, te: 'trailers' }
@@ -149,7 +151,9 @@ export class HealthStream implements AgeSource {
   readonly server: ServerInfo
   /** Resolves once the server's status is recent, or a probe has failed. */
   readonly whenStatusKnown: Promise<void>
-  /** Whether the view follows the server's state. A Consul server sends nothing if the view that it resumes is current. */
+  /**
+   * Whether the view follows the server's state. A Consul server sends nothing if the view that it resumes is current.
+   */
   isCurrent: boolean
   /** When the server began to send the changes since the view that it resumes; undefined after a snapshot. */
   #resumedAt: Instant | undefined

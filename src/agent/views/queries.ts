@@ -40,8 +40,8 @@ export function isStaleRead(args: ViewArgs): boolean {
 }
 
 /**
- * @returns undefined if the read cannot have a view: the views' probes do not cover other datacenters, and the index of a
- *   result does not cover coordinates, central configuration, gateways or addresses
+ * @returns undefined if the read cannot have a view: the views' probes do not cover other datacenters, and the index of
+ *   a result does not cover coordinates, central configuration, gateways or addresses
  */
 export function keyOf(method: ViewMethod, args: ViewArgs, datacenter: string): string | undefined {
   if (args.Datacenter && args.Datacenter !== datacenter) return undefined

@@ -74,7 +74,10 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
   /** When an RPC last showed the result to be current. */
   #currentAt: Instant = 0
   #attached: Attachment | undefined
-  /** The source's result, if the view has not taken it yet. Filtering waits for a read, since changes may be more frequent. */
+  /**
+   * The source's result, if the view has not taken it yet. Filtering waits for a read, since changes may be more
+   * frequent.
+   */
   #pending: Result | StreamedInstances | undefined
   #awaitsSnapshot = false
   /** Cancels the comparison of a large snapshot. */
@@ -226,7 +229,9 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
     this.#closeSource()
   }
 
-  /** Compares a large snapshot with the RPC's reply in time slices, and then goes on from the source's latest result. */
+  /**
+   * Compares a large snapshot with the RPC's reply in time slices, and then goes on from the source's latest result.
+   */
   #matchSnapshot(snapshot: Result): void {
     if (this.#matching !== undefined) return
     const signal = new Cancellation()

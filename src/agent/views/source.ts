@@ -1,7 +1,7 @@
 /**
  * A source is the stream or blocking query that keeps one result current on a client agent. It holds that result, its
- * index, its age and its server, for any number of holders, and closes when the last one releases it. What may be served,
- * and for how long a source is held, is for the holders to decide (read-view.ts, watched-reads.ts).
+ * index, its age and its server, for any number of holders, and closes when the last one releases it. What may be
+ * served, and for how long a source is held, is for the holders to decide (read-view.ts, watched-reads.ts).
  */
 import { sizeOf } from '../../base/cache/heap-size.ts'
 import type { Index } from '../../base/text/units.ts'
@@ -22,8 +22,8 @@ export type SourceHost = Pick<Host, 'now' | 'wake' | 'scheduler' | 'random'>
 
 export interface Holder<R> {
   /**
-   * Whether it keeps the source through failures, as watches do. Other holders rely on one uninterrupted stream from one
-   * server, so the source lets go of them when that ends.
+   * Whether it keeps the source through failures, as watches do. Other holders rely on one uninterrupted stream from
+   * one server, so the source lets go of them when that ends.
    */
   readonly failsOver: boolean
   /** The result is shared, and must not be modified. */
@@ -42,7 +42,9 @@ export abstract class Source<R extends { Index: Index }> extends SharedResult<R>
     return this.#holders.size > 0
   }
 
-  /** Whether a holder keeps it through failures. It then costs the servers the same with or without its other holders. */
+  /**
+   * Whether a holder keeps it through failures. It then costs the servers the same with or without its other holders.
+   */
   get isWatched(): boolean {
     return this.#failingOver > 0
   }
@@ -128,8 +130,8 @@ export interface StreamSourceDeps {
 }
 
 /**
- * All instances of a service that a token may read. After a failure, it keeps its result until the next server has sent a
- * complete state. Source: Consul's agent/submatview (store.go).
+ * All instances of a service that a token may read. After a failure, it keeps its result until the next server has sent
+ * a complete state. Source: Consul's agent/submatview (store.go).
  */
 export class StreamSource extends Source<StreamedInstances> implements Watcher<StreamedInstances> {
   readonly watch: Watch

@@ -1,6 +1,6 @@
 /**
- * Finds or makes the source of a query. All queries about one service with one token share a subscription, whatever their
- * filters. A view that cannot use that gets blocking queries on the server that RPCs go to.
+ * Finds or makes the source of a query. All queries about one service with one token share a subscription, whatever
+ * their filters. A view that cannot use that gets blocking queries on the server that RPCs go to.
  */
 import { detached } from '../../base/cache/heap-size.ts'
 import { TokenBucket } from '../../base/limits/token-bucket.ts'
@@ -106,8 +106,8 @@ export class Sources {
   }
 
   /**
-   * Whether a blocking query is the cheaper way to follow this reply for a while. It goes on from the reply, where a new
-   * stream needs a snapshot and a comparison, but it transfers the whole result at each change.
+   * Whether a blocking query is the cheaper way to follow this reply for a while. It goes on from the reply, where a
+   * new stream needs a snapshot and a comparison, but it transfers the whole result at each change.
    */
   suitsQuery({ args }: Query, reply: Result): boolean {
     const { datacenter, router } = this.#deps
@@ -116,7 +116,9 @@ export class Sources {
     return !this.#held.has(this.#keyOf(args as ServiceSpecificRequest))
   }
 
-  /** Whether RPCs go to another server, so that the source should too. One that is watched moves only after a failure. */
+  /**
+   * Whether RPCs go to another server, so that the source should too. One that is watched moves only after a failure.
+   */
   isMisplaced({ source, server }: Attachment): boolean {
     return !source.isWatched && this.#deps.router.of(this.#deps.datacenter)[0]?.address !== server.address
   }

@@ -1,4 +1,6 @@
-/** When a view is served and when it is not, and what views may cost. test/e2e/agent/client-views.test.ts uses agents. */
+/**
+ * When a view is served and when it is not, and what views may cost. test/e2e/agent/client-views.test.ts uses agents.
+ */
 
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'

@@ -1,4 +1,6 @@
-/** Views on a manual clock, in front of scripted servers, for tests of the orderings that real agents rarely produce. */
+/**
+ * Views on a manual clock, in front of scripted servers, for tests of the orderings that real agents rarely produce.
+ */
 
 import { aService } from '../../../test/support/cluster.ts'
 import { sizeOf } from '../../base/cache/heap-size.ts'

@@ -37,7 +37,9 @@ import { Writes } from './writes.ts'
 
 /** Maximum estimated size of a view's query, which has arguments that are not part of its key. */
 const QUERY_BYTES_MAX = 8 << 10
-/** How long a stale read waits for the leader to settle a doubt. A server goes on naming a leader that has just failed. */
+/**
+ * How long a stale read waits for the leader to settle a doubt. A server goes on naming a leader that has just failed.
+ */
 const CONFIRM_MS: Millis = 1_000
 const BYTES: Limit = {
   name: 'max_view_bytes',

@@ -118,7 +118,10 @@ export class WatchedReads {
   }
 }
 
-/** Holds a source. Once that has given up, it stays in the store without a result, which sends its queries to the servers. */
+/**
+ * Holds a source. Once that has given up, it stays in the store without a result, which sends its queries to the
+ * servers.
+ */
 class Subscription implements Retained, Holder<unknown> {
   readonly failsOver = true
   readonly key: string

@@ -1,4 +1,7 @@
-/** Numbers the writes through this agent, so that one write holds back the views that it may change without visiting them. */
+/**
+ * Numbers the writes through this agent, so that one write holds back the views that it may change without visiting
+ * them.
+ */
 
 import { fold } from '../../base/text/text.ts'
 import type { RegisterRequest } from '../../model/catalog/catalog.ts'

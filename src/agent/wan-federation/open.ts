@@ -1,6 +1,6 @@
 /**
- * WAN federation through mesh gateways (docs/guides/gateways.md). Servers of other datacenters are identified by name, never by
- * address: the networks need not be routable, and may overlap. Source: Consul's agent/consul/wanfed.
+ * WAN federation through mesh gateways (docs/guides/gateways.md). Servers of other datacenters are identified by name,
+ * never by address: the networks need not be routable, and may overlap. Source: Consul's agent/consul/wanfed.
  */
 import { type Disposables, stop } from '../../base/disposables.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -37,7 +37,9 @@ export interface Federation {
   addressed(member: SerfMember): SerfMember
   /** True for the primary until it knows a healthy gateway of this datacenter, which takes an RPC to tell it. */
   isOneWay(datacenter: string): boolean
-  /** Follows the local gateways in the catalog. Their federation state cannot change while the primary is unreachable. */
+  /**
+   * Follows the local gateways in the catalog. Their federation state cannot change while the primary is unreachable.
+   */
   watchGateways(caller: Pick<Caller, 'call'>, token: string): Watch
 }
 

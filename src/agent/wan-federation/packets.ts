@@ -6,8 +6,8 @@ import type { Conn, Host } from '../../host/host.ts'
 import { framePacket } from '../../wire/gossip/packet-frames.ts'
 
 /**
- * A connection is replaced at this age. Nothing is read from it, so nothing else would reveal a path that silently drops
- * traffic. Receivers close connections that are idle for two minutes.
+ * A connection is replaced at this age. Nothing is read from it, so nothing else would reveal a path that silently
+ * drops traffic. Receivers close connections that are idle for two minutes.
  */
 const AGE_MS_MAX: Millis = 90_000
 /** Time for a replaced connection to deliver its last packets. */

@@ -1,6 +1,6 @@
 /**
- * Packs applied log entries into one buffer for the workers, and applies them there. Cloning each entry's view would copy
- * its whole backing buffer.
+ * Packs applied log entries into one buffer for the workers, and applies them there. Cloning each entry's view would
+ * copy its whole backing buffer.
  */
 
 import type { Slices } from '../../base/slices.ts'

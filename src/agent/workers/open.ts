@@ -1,6 +1,6 @@
 /**
- * Lets a server's reads use every core: measures the load, and runs read workers while it is high (docs/architecture.md).
- * Until then it costs a counter per request, and without requests not even a timer.
+ * Lets a server's reads use every core: measures the load, and runs read workers while it is high
+ * (docs/architecture.md). Until then it costs a counter per request, and without requests not even a timer.
  */
 
 import { messageOf } from '../../base/message-of.ts'

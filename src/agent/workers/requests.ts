@@ -1,4 +1,7 @@
-/** What every thread does around its HTTP handler: telling which requests a worker can serve, and measuring and moving them. */
+/**
+ * What every thread does around its HTTP handler: telling which requests a worker can serve, and measuring and moving
+ * them.
+ */
 
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { HttpHandler, HttpRequest, HttpResponse } from '../../host/host.ts'
@@ -43,8 +46,8 @@ const SAMPLE_STRIDE = 16
 const WAITING_PARAMS = /[?&](?:index=|consistent(?:[=&]|$))/
 
 /**
- * Estimates the time that a thread spends on work that workers can take. An expensive read does most of its work in later
- * ticks, so the time in which any read is unfinished counts too.
+ * Estimates the time that a thread spends on work that workers can take. An expensive read does most of its work in
+ * later ticks, so the time in which any read is unfinished counts too.
  */
 export class ReadMeter {
   readonly #now: () => Instant
@@ -119,8 +122,8 @@ export function isMovable(request: HttpRequest): boolean {
 }
 
 /**
- * Closes the connection after this response, with `Connection: close` or GOAWAY, if its client is still movable then. That
- * is the only way to move a client to another thread, since a connection's TLS state cannot be transferred.
+ * Closes the connection after this response, with `Connection: close` or GOAWAY, if its client is still movable then.
+ * That is the only way to move a client to another thread, since a connection's TLS state cannot be transferred.
  */
 export function closeAfter(request: HttpRequest, response: ReturnType<HttpHandler>): ReturnType<HttpHandler> {
   const closing = (settled: HttpResponse) => (isMovable(request) ? { ...settled, close: true } : settled)

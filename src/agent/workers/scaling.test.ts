@@ -12,7 +12,10 @@ import {
 
 const STEP_MS = 250
 
-/** Runs the policy with workers that start at once. @returns a function that applies a load, and gives the final count */
+/**
+ * Runs the policy with workers that start at once.
+ * @returns a function that applies a load, and gives the final count
+ */
 function simulate(bounds: Bounds) {
   const scaling = new Scaling()
   let now = 0

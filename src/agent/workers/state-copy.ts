@@ -2,8 +2,8 @@
  * Copies the state to a worker thread, row by row. A Raft snapshot does not serve for that: as in Consul, restoring one
  * recomputes indexes and derived tables, so that reads would differ between threads.
  *
- * The main thread calls `exportState` between two log entries, and sends one chunk per event loop tick. The worker passes
- * the chunks to `importState`, and then applies the entries after `applied`.
+ * The main thread calls `exportState` between two log entries, and sends one chunk per event loop tick. The worker
+ * passes the chunks to `importState`, and then applies the entries after `applied`.
  */
 import type { Index } from '../../base/text/units.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
@@ -43,7 +43,10 @@ type Item =
   | { marker: 'end'; applied: Index }
   | Tables[TableName]
 
-/** Takes the view at once, and encodes it lazily. Each chunk takes about a millisecond, and its buffer may be transferred. */
+/**
+ * Takes the view at once, and encodes it lazily. Each chunk takes about a millisecond, and its buffer may be
+ * transferred.
+ */
 export function exportState({ store, chunks }: ReplicatedState): StateExport {
   const { applied, rows } = store.snapshot()
   const batches = toBatches(itemsOf(rows, chunks.pending(), applied), CHUNK_MS)
@@ -75,8 +78,8 @@ function* itemsOf(rows: ReadTxn, pending: PendingChunk[], applied: Index): Gener
 }
 
 /**
- * KV entries are sent as msgpack. Each read creates new objects for them, which V8's serializer would keep alive, and so
- * make every scavenge long.
+ * KV entries are sent as msgpack. Each read creates new objects for them, which V8's serializer would keep alive, and
+ * so make every scavenge long.
  */
 function* entryRuns(rows: ReadTxn): Generator<Item> {
   const writer = new Writer(2 * RUN_BYTES)

@@ -1,6 +1,6 @@
 /**
- * Assembles a read worker: serves the connections that the main thread hands over, and its DNS sockets, with the agent's
- * usual handlers. Requests that need more than the replicated state are relayed to the main thread.
+ * Assembles a read worker: serves the connections that the main thread hands over, and its DNS sockets, with the
+ * agent's usual handlers. Requests that need more than the replicated state are relayed to the main thread.
  */
 
 import { CACHES } from '../../base/cache/cache-budget.ts'
@@ -32,14 +32,14 @@ import { workerBackend } from './worker-backend.ts'
 import { WorkerCallers } from './worker-callers.ts'
 
 /**
- * With this many log records on their way to the main thread, a worker relays its requests, and so slows down to the pace
- * of the log. DNS has no backpressure, so beyond twice as many records are dropped.
+ * With this many log records on their way to the main thread, a worker relays its requests, and so slows down to the
+ * pace of the log. DNS has no backpressure, so beyond twice as many records are dropped.
  */
 const LOG_BACKLOG_MAX = 2048
 /**
  * A retired worker looks for idle connections each time that it has had no request for this long. It closes one at the
- * second look, so that a client that has just got the response to a blocking query can send its next request. Most clients
- * close idle connections sooner, and some fail a request on one that the server has closed.
+ * second look, so that a client that has just got the response to a blocking query can send its next request. Most
+ * clients close idle connections sooner, and some fail a request on one that the server has closed.
  */
 const IDLE_CLOSE_MS: Millis = 300_000
 

@@ -1,6 +1,7 @@
 /**
- * One proxy's ADS stream. It identifies and authorizes the proxy, follows its configuration, and connects the protocol's
- * state machine to the gRPC call. Envoy keeps its configuration while the stream is silent and after it has ended.
+ * One proxy's ADS stream. It identifies and authorizes the proxy, follows its configuration, and connects the
+ * protocol's state machine to the gRPC call. Envoy keeps its configuration while the stream is silent and after it has
+ * ended.
  */
 
 import { guarded } from '../../base/containment.ts'

@@ -145,8 +145,8 @@ export interface AclAuthMethod extends Stored {
 
 export type AclAuthMethodListed = Omit<AclAuthMethod, 'Config'>
 
-// Compile-time check: a new field of a struct in model/acl/acl.ts must be added to the types above, or be listed here as
-// not exposed.
+// Compile-time check: a new field of a struct in model/acl/acl.ts must be added to the types above, or be listed here
+// as not exposed.
 true satisfies Covers<model.AclToken, keyof AclToken | 'Type'>
 true satisfies Covers<model.AclPolicy, keyof AclPolicy | 'Syntax'>
 true satisfies Covers<model.AclRole, keyof AclRole>

@@ -67,7 +67,9 @@ export interface Catalog {
     name: string,
     options?: ReadOptions,
   ): Promise<Reply<{ Node: Node; Services: Record<string, NodeService> } | null>>
-  /** Like `node`, with the services as a list. `mergeCentralConfig` applies the defaults of config entries to proxies. */
+  /**
+   * Like `node`, with the services as a list. `mergeCentralConfig` applies the defaults of config entries to proxies.
+   */
   nodeServices(
     name: string,
     options?: ReadOptions & { mergeCentralConfig?: boolean },

@@ -100,8 +100,8 @@ export interface KVHistory {
   /** The versions of a key, newest first. A Proconsul extension, like `restore`, `purge` and `retention`. */
   history(key: string, options?: HistoryOptions): Promise<Reply<KVVersion[]>>
   /**
-   * The deletions of keys with the prefix whose last value is retained, newest first. `limit` is at most 1,000, which is
-   * the default.
+   * The deletions of keys with the prefix whose last value is retained, newest first. `limit` is at most 1,000, which
+   * is the default.
    */
   deleted(prefix: string, options?: Omit<HistoryOptions, 'before'>): Promise<Reply<KVVersion[]>>
   /** Atomically puts a key or a tree back as it was. @throws HistoryGoneError */

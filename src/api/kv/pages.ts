@@ -44,7 +44,9 @@ export interface KVPages {
   keysPage(prefix: string, options: PageOptions & { separator?: string }): Promise<Page<string>>
   /** The number of results that `keys` would list. A Proconsul extension. */
   count(prefix: string, options?: ReadOptions & { separator?: string }): Promise<Reply<number>>
-  /** The entries that `list` returns, from one point in time, decoded as they arrive instead of being held in memory. */
+  /**
+   * The entries that `list` returns, from one point in time, decoded as they arrive instead of being held in memory.
+   */
   scan(prefix: string, options?: ScanOptions): AsyncIterable<KVPair>
 }
 

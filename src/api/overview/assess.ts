@@ -21,7 +21,9 @@ export interface Read<T> {
   failure: string | undefined
 }
 
-/** A read keeps its last value when it fails. That may still show a problem, but no longer proves that there is none. */
+/**
+ * A read keeps its last value when it fails. That may still show a problem, but no longer proves that there is none.
+ */
 export function stateOf({ value, missing, failure }: Read<unknown>): Verdict {
   if (failure !== undefined || missing) return 'unchecked'
   return value === undefined ? 'loading' : 'passing'

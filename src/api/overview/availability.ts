@@ -51,7 +51,9 @@ const RANKS = { down: -10, degraded: -8, critical: -8, warning: -6, maintenance:
 /** For a service whose health is out of date: between warnings and maintenance. */
 export const UNKNOWN_RANK = -4
 
-/** A sort key: outages first. Within a state, the smallest share of healthy instances, or else the most failing checks. */
+/**
+ * A sort key: outages first. Within a state, the smallest share of healthy instances, or else the most failing checks.
+ */
 export function rankOfService(service: UiService): number {
   const rank = RANKS[availabilityOfService(service)]
   const counts = service.InstanceHealth

@@ -36,7 +36,9 @@ export function isMaintenance({ CheckID }: Pick<Check, 'CheckID'>): boolean {
   return CheckID === NODE_MAINTENANCE || CheckID.startsWith(SERVICE_MAINTENANCE)
 }
 
-/** Leaves out maintenance, and the checks of what is in maintenance, since it may be stopped. A dead agent still counts. */
+/**
+ * Leaves out maintenance, and the checks of what is in maintenance, since it may be stopped. A dead agent still counts.
+ */
 export function withoutMaintenance<T extends Check & { Node: string; PeerName?: string }>(checks: readonly T[]): T[] {
   const keyOf = ({ PeerName = '', Node }: T, serviceId: string) => `${PeerName}\0${Node}\0${serviceId}`
   const paused = new Set(checks.filter(isMaintenance).map((check) => keyOf(check, check.ServiceID)))
@@ -153,7 +155,10 @@ function nodeHealth(
   }
 }
 
-/** The checks that decide `conditionOf`: those of an unreachable node are out of date, and its gossip status is all that counts. */
+/**
+ * The checks that decide `conditionOf`: those of an unreachable node are out of date, and its gossip status is all that
+ * counts.
+ */
 export function causesOf<T extends Check>(checks: readonly T[]): readonly T[] {
   const gossip = checks.filter(({ CheckID, Status }) => CheckID === SERF_HEALTH && Status === 'critical')
   return gossip.length > 0 ? gossip : checks

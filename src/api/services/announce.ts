@@ -31,7 +31,10 @@ export interface AnnounceOptions extends RequestOptions {
   node?: string
   /** The service becomes critical after this long without a heartbeat. Default: "15s". */
   ttl?: string
-  /** The service is deregistered after being critical for this long (with an agent, at least "1m"). Default: never, or "10m" with `node` or a derived ID. */
+  /**
+   * The service is deregistered after being critical for this long (with an agent, at least "1m"). Default: never, or
+   * "10m" with `node` or a derived ID.
+   */
   deregisterAfter?: string
   /** Called before each heartbeat to get the status. Default: passing. */
   check?(): Health | Promise<Health>
@@ -42,7 +45,10 @@ export interface AnnounceOptions extends RequestOptions {
 export type Health = CheckStatus | { status: CheckStatus; output: string }
 
 export interface Announced extends AsyncDisposable {
-  /** The given ID, or else the name. With `node`, or if another instance on the agent has that, one derived from address and port. */
+  /**
+   * The given ID, or else the name. With `node`, or if another instance on the agent has that, one derived from address
+   * and port.
+   */
   readonly id: string
   /** Reports a status immediately, in addition to the regular heartbeats. */
   report(health: Health): Promise<void>

@@ -1,4 +1,7 @@
-/** Services on a catalog node without an agent, from definitions as an agent takes them. For `announce` and the commands. */
+/**
+ * Services on a catalog node without an agent, from definitions as an agent takes them. For `announce` and the
+ * commands.
+ */
 import { EXTERNAL_NODE_META } from '../../model/catalog/agentless.ts'
 import type { CheckDefinition, ServiceDefinition } from '../endpoints/agent.ts'
 import type { Catalog, CatalogCheck, CatalogRegistrationInput, Node, NodeService } from '../endpoints/catalog.ts'

@@ -1,6 +1,6 @@
 /**
- * The input of watch handlers: HTTP responses re-encoded with the field order and omissions of Consul's Go client, which
- * existing scripts parse. Source: Consul's api package.
+ * The input of watch handlers: HTTP responses re-encoded with the field order and omissions of Consul's Go client,
+ * which existing scripts parse. Source: Consul's api package.
  */
 
 import { apiHealthCheck } from '../../model/catalog/health.ts'

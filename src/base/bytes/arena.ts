@@ -15,7 +15,9 @@ import { Page, SLOT_BITS, Slab, SlabList } from './arena-slab.ts'
 const UNIT_BYTES = 16
 /** Larger records get a dedicated page. */
 const SHARED_BYTES_MAX = 1 << 16
-/** Handles stay below 2^31, which V8 stores unboxed. The last 2^24 of them number the dedicated pages: 1 TiB or more. */
+/**
+ * Handles stay below 2^31, which V8 stores unboxed. The last 2^24 of them number the dedicated pages: 1 TiB or more.
+ */
 const DEDICATED_PAGES_MAX = 2 ** 24
 const FIRST_DEDICATED = 2 ** 31 - 1 - DEDICATED_PAGES_MAX
 /** Any other handle is a slab's number and a slot. That limits the small records to about 120 GiB. */

@@ -1,6 +1,7 @@
 /**
  * V8 turns an object that gets more than about 16 properties by computed names into a hash table, which takes several
- * times the memory and makes every access and copy slow. It does not if another object already has that sequence of names.
+ * times the memory and makes every access and copy slow. It does not if another object already has that sequence of
+ * names.
  */
 const examples = new WeakMap<readonly string[], object>()
 

@@ -1,9 +1,10 @@
 /**
  * A map and a set that last long, and whose entries last only as long as a request.
  *
- * V8 rehashes a `Map` after a few deletions, and the discarded table keeps its entries and a link to the new one. Once one
- * table is in the old generation, all later ones count as live in young collections. So every request would be promoted,
- * with all that it refers to, and wait for a full collection. Copying the entries to a new `Map` now and then ends that chain.
+ * V8 rehashes a `Map` after a few deletions, and the discarded table keeps its entries and a link to the new one. Once
+ * one table is in the old generation, all later ones count as live in young collections. So every request would be
+ * promoted, with all that it refers to, and wait for a full collection. Copying the entries to a new `Map` now and then
+ * ends that chain.
  */
 
 /** Additions between two copies, besides one per entry. A young collection comes every few hundred requests. */

@@ -57,12 +57,16 @@ export function goDurationError(text: string): string {
   return `time: invalid duration ${quoted}`
 }
 
-/** Prints like Go's `Duration.String`: "0s", "1.5ms", "15s", "1m0s", "24h0m0s". Values beyond Go's range become its ends. */
+/**
+ * Prints like Go's `Duration.String`: "0s", "1.5ms", "15s", "1m0s", "24h0m0s". Values beyond Go's range become its
+ * ends.
+ */
 export function formatGoDuration(nanos: Nanos): string {
   if (nanos === 0) return '0s'
   if (Math.abs(nanos) >= DURATION_MAX) return nanos > 0 ? MAX_TEXT : MIN_TEXT
   const sign = nanos < 0 ? '-' : ''
-  // A duration that is computed from milliseconds may have a fraction, and must not become 0, which often means unlimited.
+  // A duration that is computed from milliseconds may have a fraction, and must not become 0, which often means
+  // unlimited.
   const n = Math.max(1, Math.round(Math.abs(nanos)))
   if (n < 1e3) return `${sign}${n}ns`
   if (n < 1e6) return `${sign}${trimZeros(n / 1e3, 3)}µs`

@@ -15,8 +15,8 @@ const ESCAPES: Record<string, string> = {
 /** Fast path: printable ASCII without quotes or backslashes needs no escaping. */
 const PLAIN = /^[ !#-[\]-~]*$/
 /**
- * Approximates Go's strconv.IsPrint: letters, marks, numbers, punctuation, symbols and the ASCII space. The expression is
- * built on first use, because that takes a millisecond, and every command loads this module.
+ * Approximates Go's strconv.IsPrint: letters, marks, numbers, punctuation, symbols and the ASCII space. The expression
+ * is built on first use, because that takes a millisecond, and every command loads this module.
  */
 const isPrintable = (char: string) => /^[\p{L}\p{M}\p{N}\p{P}\p{S} ]$/u.test(char)
 

@@ -1,6 +1,7 @@
 /**
  * The part of Go's text/template that configuration templates use: fields, variables, literals, pipelines, comments,
- * trim markers, `if`, `with` and `range`, and the functions in `FUNCTIONS`. Anything else is an error that names its line.
+ * trim markers, `if`, `with` and `range`, and the functions in `FUNCTIONS`. Anything else is an error that names its
+ * line.
  */
 import { parseTemplate, TemplateError, type TemplateExpression, type TemplateNode } from './template-syntax.ts'
 
@@ -11,7 +12,9 @@ export interface TemplateData {
   readonly [field: string]: TemplateValue
 }
 
-/** Nested loops and variables let a short template grow exponentially. Each step and each character produced costs 1. */
+/**
+ * Nested loops and variables let a short template grow exponentially. Each step and each character produced costs 1.
+ */
 const COST_MAX = 16 * 1024 * 1024
 const STEP_COST = 16
 

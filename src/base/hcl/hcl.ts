@@ -34,7 +34,10 @@ export interface HclOptions {
   onRepeatedKey?(key: string, at: Position): void
   /** Records where each block starts, for `positionOf`. That takes about as long as the rest. */
   positions?: boolean
-  /** Each spelling of a labelled block's name, in upper and lower case, gets the blocks of all. This limits their number. */
+  /**
+   * Each spelling of a labelled block's name, in upper and lower case, gets the blocks of all. This limits their
+   * number.
+   */
   spellingsMax?: number
 }
 

@@ -3,9 +3,9 @@
  * Kubernetes' priority and fairness. A turn is one item, or light items up to the weight of a heavy one (deficit round
  * robin). Each operation takes constant time.
  *
- * A source is served in order of arrival, so a burst only waits. But once a backlog outlasts its callers' patience, that
- * order serves only requests that are about to be abandoned. The newest then go first (adaptive LIFO: Maurer, "Fail at
- * Scale", ACM Queue 13(8)).
+ * A source is served in order of arrival, so a burst only waits. But once a backlog outlasts its callers' patience,
+ * that order serves only requests that are about to be abandoned. The newest then go first (adaptive LIFO: Maurer,
+ * "Fail at Scale", ACM Queue 13(8)).
  */
 import type { Instant, Millis } from '../text/units.ts'
 
@@ -13,7 +13,10 @@ import type { Instant, Millis } from '../text/units.ts'
 const URGENT_TURNS = 4
 /** A heavier item counts as this, so that one huge item does not lengthen all turns. */
 const WEIGHT_MAX = 128
-/** A tenant is congested once this many of its items were given up, each within that time of the last, and for that time. */
+/**
+ * A tenant is congested once this many of its items were given up, each within that time of the last, and for that
+ * time.
+ */
 const GIVEN_UP_MIN = 4
 const CONGESTED_MS: Millis = 1_000
 
@@ -23,7 +26,10 @@ export interface Identity {
   readonly tenant?: string | undefined
   /** The work goes before that of other tenants. */
   readonly hasPriority?: boolean | undefined
-  /** Set if the token is not yet resolved. Reports the result later. @returns a function that withdraws the request for it */
+  /**
+   * Set if the token is not yet resolved. Reports the result later.
+   * @returns a function that withdraws the request for it
+   */
   readonly verify?: ((onResult: (identity: Identity) => void) => () => void) | undefined
 }
 
@@ -42,8 +48,8 @@ const ORDINARY = 'ordinary'
 const classOf = (isUrgent: boolean | undefined) => (isUrgent ? URGENT : ORDINARY)
 
 /**
- * The levels of the tree are the root, a class, a tenant, a class within the tenant, a source and an item. Siblings form
- * a ring, and none but the root is ever empty.
+ * The levels of the tree are the root, a class, a tenant, a class within the tenant, a source and an item. Siblings
+ * form a ring, and none but the root is ever empty.
  */
 class Node<T> {
   readonly parent: Node<T> | undefined

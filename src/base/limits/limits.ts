@@ -1,4 +1,6 @@
-/** Reports that a limit was reached. Every occurrence is counted; the log gets at most one line per limit and interval. */
+/**
+ * Reports that a limit was reached. Every occurrence is counted; the log gets at most one line per limit and interval.
+ */
 import type { Fields, Log } from '../logging/log.ts'
 import type { Instrument, Metrics } from '../metrics/metrics.ts'
 import type { Instant, Millis } from '../text/units.ts'

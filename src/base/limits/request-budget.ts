@@ -23,7 +23,9 @@ const SINGLE_TURN_SHARE = 3 / 4
 const STALL_TICKS = 3_000 / TICK_MS
 /** What stalled requests, which include blocking queries, may keep while others wait. */
 const STALLED_SHARE = 1 / 8
-/** What waiting requests may keep after one has stalled in its turn. Otherwise each could stall in a turn of its own. */
+/**
+ * What waiting requests may keep after one has stalled in its turn. Otherwise each could stall in a turn of its own.
+ */
 const WAITING_SHARE = 1 / 4
 /** One request above this share is left out of the total that is enforced, so that it may be larger than the budget. */
 const LARGE_SHARE = 1 / 4

@@ -63,7 +63,9 @@ export class ResponseBudget extends TransferBudget {
     this.#scheduleStart()
   }
 
-  /** Whether a new read of this client must wait: the budget is far exceeded, and the client holds at least the mean. */
+  /**
+   * Whether a new read of this client must wait: the budget is far exceeded, and the client holds at least the mean.
+   */
   mustWait(client: string): boolean {
     if (this.bytes <= this.#options.limits.responseBytes * SHORTEST_GRACE_LOAD) return false
     return (this.#clientBytes.get(client) ?? 0) * this.#clientBytes.size >= this.bytes

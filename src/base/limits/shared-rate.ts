@@ -1,6 +1,6 @@
 /**
- * A rate limit that tenants share. A plain token bucket is drained by the busiest caller. Here a tenant that stays within
- * an equal share may borrow from an empty bucket, and the others wait until that is repaid.
+ * A rate limit that tenants share. A plain token bucket is drained by the busiest caller. Here a tenant that stays
+ * within an equal share may borrow from an empty bucket, and the others wait until that is repaid.
  */
 import type { Instant, Millis } from '../text/units.ts'
 import { TokenBucket } from './token-bucket.ts'

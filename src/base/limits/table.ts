@@ -1,7 +1,7 @@
 /**
- * The fixed limits that a user can meet, each with its reason. Errors quote these values, and `npm run docs` lists them in
- * docs/reference/limits.md. Those of a request lie about ten times above any plausible use, and apply where it enters,
- * never when it is applied. Bounds that nobody notices stay beside their code.
+ * The fixed limits that a user can meet, each with its reason. Errors quote these values, and `npm run docs` lists them
+ * in docs/reference/limits.md. Those of a request lie about ten times above any plausible use, and apply where it
+ * enters, never when it is applied. Bounds that nobody notices stay beside their code.
  */
 
 export interface LimitRow {
@@ -187,7 +187,9 @@ export const WATCHES_MAX = limit(
 )
 /** That leaves a quarter of them to other calls. */
 export const RPC_STREAMS_MAX = limit(131_072, 'streams of such a connection', 'reset (`rpc_max_streams`)')
-/** Longer than a burst that is no overload, and than `rpc_hold_timeout`, so that Consul's agents do not repeat the call. */
+/**
+ * Longer than a burst that is no overload, and than `rpc_hold_timeout`, so that Consul's agents do not repeat the call.
+ */
 export const WAIT_SECONDS_MAX = limit(10, 'seconds of waiting for [admission](#overload)', '429 or 503 (`overload`)')
 /** Above what the limits on connections let one client send. */
 export const WAITING_MAX = limit(65_536, 'requests in one of its queues', 'the same, for the oldest')

@@ -1,7 +1,7 @@
 /**
- * What the budgets for requests (request-budget.ts) and responses (response-budget.ts) share: the bytes and the progress
- * of each transfer, and the order of shedding. It begins with the client that holds the most, and spares clients within
- * an equal share, so that one client cannot lock others out.
+ * What the budgets for requests (request-budget.ts) and responses (response-budget.ts) share: the bytes and the
+ * progress of each transfer, and the order of shedding. It begins with the client that holds the most, and spares
+ * clients within an equal share, so that one client cannot lock others out.
  */
 import type { Millis } from '../text/units.ts'
 

@@ -1,4 +1,6 @@
-/** The two budgets of an HTTP, RPC, gRPC or DNS listener, and how reaching them is reported (docs/reference/limits.md). */
+/**
+ * The two budgets of an HTTP, RPC, gRPC or DNS listener, and how reaching them is reported (docs/reference/limits.md).
+ */
 
 import type { Instant, Millis } from '../text/units.ts'
 import type { ReportLimit } from './limits.ts'

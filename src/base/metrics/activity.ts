@@ -1,7 +1,7 @@
 /**
  * Tells what this thread is working on, so that its time can be attributed: a pause of the event loop to an operation
- * (host/process/stalls.ts), and every request to its caller (callers.ts). The state belongs to the thread, like the event
- * loop, and not to an agent.
+ * (host/process/stalls.ts), and every request to its caller (callers.ts). The state belongs to the thread, like the
+ * event loop, and not to an agent.
  */
 import type { Identity } from '../limits/fair-queue.ts'
 import type { Millis } from '../text/units.ts'

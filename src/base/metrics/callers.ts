@@ -1,4 +1,6 @@
-/** Charges requests to their callers, for `operator top`: the activity of a request, and the record of recent callers. */
+/**
+ * Charges requests to their callers, for `operator top`: the activity of a request, and the record of recent callers.
+ */
 
 import type { Identity } from '../limits/fair-queue.ts'
 import { joinHostPort } from '../net/host-port.ts'

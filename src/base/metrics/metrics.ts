@@ -13,7 +13,10 @@ import { SERIES_CHARS_MAX, SeriesTable, type TableEntry } from './series-table.t
 
 export type Labels = Readonly<Record<string, string>>
 
-/** Records a counter increment or a sample value. It stays valid when its series expires: the next value starts it again. */
+/**
+ * Records a counter increment or a sample value. It stays valid when its series expires: the next value starts it
+ * again.
+ */
 export interface Instrument {
   add(value: number): void
 }
@@ -30,8 +33,8 @@ export interface Metrics {
    */
   gauge(name: string, read: () => number, labels?: Labels, scope?: GaugeScope): void
   /**
-   * Returns a map for instruments by a name that comes and goes, such as that of a service. It is cleared when series are
-   * removed, so it needs no bound or expiry of its own. Call this once per component.
+   * Returns a map for instruments by a name that comes and goes, such as that of a service. It is cleared when series
+   * are removed, so it needs no bound or expiry of its own. Call this once per component.
    */
   instrumentCache<T>(): Map<string, T>
   /** Removes a gauge whose subject is gone. Only the main thread's registry has it. */
@@ -139,11 +142,15 @@ export interface GaugeValue {
   /** What a token must be allowed to read to see the series. */
   service?: string
   node?: string
-  /** Set if the value is a sum. A token then sees the sum of the parts that it may read, with the labels of the first. */
+  /**
+   * Set if the value is a sum. A token then sees the sum of the parts that it may read, with the labels of the first.
+   */
   parts?: readonly GaugeValue[]
 }
 
-/** A gauge of the whole datacenter, with too many series to register or to read in one tick. Its name has no hostname. */
+/**
+ * A gauge of the whole datacenter, with too many series to register or to read in one tick. Its name has no hostname.
+ */
 export interface CollectedGauges {
   name: string
   help: string
@@ -328,8 +335,8 @@ export class Registry implements Metrics {
   }
 
   /**
-   * Expires the counters and samples that have had no value for `retentionMs`. A value counts as recorded at the first call
-   * after it.
+   * Expires the counters and samples that have had no value for `retentionMs`. A value counts as recorded at the first
+   * call after it.
    */
   expire(now: Instant, retentionMs: Millis): Slices<void> {
     return this.#table.sweep(now, retentionMs, Math.max(retentionMs, REMOVAL_MS_MIN))

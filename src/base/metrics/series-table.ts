@@ -1,6 +1,7 @@
 /**
- * The series of a registry: which exist, when they expire, and which make room for new ones. Many are named after services,
- * tags, events or servers, which come and go. Recording a value reads no clock: a sweep sees that a count has changed.
+ * The series of a registry: which exist, when they expire, and which make room for new ones. Many are named after
+ * services, tags, events or servers, which come and go. Recording a value reads no clock: a sweep sees that a count has
+ * changed.
  */
 import { SERIES_MAX } from '../limits/table.ts'
 import { SliceCounter, type Slices } from '../slices.ts'
@@ -24,7 +25,9 @@ export interface TableEntry {
   readonly isPermanent: boolean
   /** Totals since it was added, or since it expired. */
   readonly total: { count: number; sum: number }
-  /** The table sets these. `usedAt` is the first sweep that saw `total.count` at `seenCount`, or undefined before it. */
+  /**
+   * The table sets these. `usedAt` is the first sweep that saw `total.count` at `seenCount`, or undefined before it.
+   */
   isListed: boolean
   seenCount: number
   usedAt: Instant | undefined

@@ -1,6 +1,6 @@
 /**
- * Metrics of worker threads. A worker records locally and sends what is new to the main thread, which merges it into the
- * registry. Naming, filtering, intervals and sinks all stay with the registry.
+ * Metrics of worker threads. A worker records locally and sends what is new to the main thread, which merges it into
+ * the registry. Naming, filtering, intervals and sinks all stay with the registry.
  */
 import { type Aggregate, accumulate, emptyAggregate } from './aggregate.ts'
 import {
@@ -40,8 +40,8 @@ export interface MetricsMerger {
 }
 
 /**
- * Maximum number of a sample's values in one delta. Newer values overwrite the oldest, which only the sinks that forward
- * single values miss: the aggregate covers all.
+ * Maximum number of a sample's values in one delta. Newer values overwrite the oldest, which only the sinks that
+ * forward single values miss: the aggregate covers all.
  */
 export const DELTA_VALUES_MAX = 16_384
 

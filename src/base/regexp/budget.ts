@@ -43,7 +43,9 @@ export class MatchBudgetError extends Error {
   }
 }
 
-/** What is left for the matching of one request. Searches pause when the steps run out, until their caller adds more. */
+/**
+ * What is left for the matching of one request. Searches pause when the steps run out, until their caller adds more.
+ */
 export class MatchMeter {
   steps: number
   cacheBytes = CACHE_BYTES_MAX

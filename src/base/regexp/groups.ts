@@ -17,7 +17,9 @@ import {
 /** An instruction allocates here, so it counts as several steps of a search. */
 const INSTRUCTION_STEPS = 6
 
-/** A thread's captures, the latest first. Threads share them, so that a step does not depend on the number of groups. */
+/**
+ * A thread's captures, the latest first. Threads share them, so that a step does not depend on the number of groups.
+ */
 interface Capture {
   slot: number
   at: number

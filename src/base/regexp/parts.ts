@@ -1,6 +1,6 @@
 /**
- * Splits a long list of alternatives, such as `^(a|b|c|d)$`, into patterns that are compiled one at a time: `^(a|b)$` and
- * `^(c|d)$`. A text matches the whole if it matches any part. Capture groups are not preserved.
+ * Splits a long list of alternatives, such as `^(a|b|c|d)$`, into patterns that are compiled one at a time: `^(a|b)$`
+ * and `^(c|d)$`. A text matches the whole if it matches any part. Capture groups are not preserved.
  */
 
 /** A list of this length compiles in about 5 ms. */

@@ -1,6 +1,8 @@
 /** Escapes control characters, with which a text from a client could forge log lines or send commands to a terminal. */
 
-/** Controls except tab, the Unicode line separators, and the raw bytes that 8-bit terminals take for controls (text.ts). */
+/**
+ * Controls except tab, the Unicode line separators, and the raw bytes that 8-bit terminals take for controls (text.ts).
+ */
 const CONTROL = /[^\P{Cc}\t]|[\u2028\u2029\udc80-\udc9f]/gu
 const NAMED: Record<string, string> = { '\n': '\\n', '\r': '\\r' }
 

@@ -1,6 +1,9 @@
 /** Reads the INI files in which cloud SDKs keep credentials. */
 
-/** The keys of a section; empty if it does not exist. A comment starts with `#` or `;`, at a line's start or after a space. */
+/**
+ * The keys of a section; empty if it does not exist. A comment starts with `#` or `;`, at a line's start or after a
+ * space.
+ */
 export function iniSection(text: string, name: string): Map<string, string> {
   const values = new Map<string, string>()
   let section: string | undefined

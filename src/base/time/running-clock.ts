@@ -1,6 +1,6 @@
 /**
- * A clock for timers that expire what others keep alive. It stands still while this process does not run, since no renewal
- * can be read then. Its owner must read it more often than `GAP_MS_MAX` for as long as it has timers.
+ * A clock for timers that expire what others keep alive. It stands still while this process does not run, since no
+ * renewal can be read then. Its owner must read it more often than `GAP_MS_MAX` for as long as it has timers.
  */
 import type { Instant, Millis } from '../text/units.ts'
 

@@ -1,6 +1,6 @@
 /**
- * The platform's timers, for any delay. Its own fire at once after more than 24.8 days, and warn or throw for delays that
- * are negative, fractional or not a number. Every delay that is not a constant goes through this file
+ * The platform's timers, for any delay. Its own fire at once after more than 24.8 days, and warn or throw for delays
+ * that are negative, fractional or not a number. Every delay that is not a constant goes through this file
  * (test/repo/timers.test.ts). Code that has a `Host` uses `Host.wake`, which does.
  */
 import type { Millis } from '../text/units.ts'

@@ -13,7 +13,8 @@ export interface OutputFlags {
 }
 
 /**
- * @param pretty gets `found` escaped for a terminal, and returns newline-terminated lines; an empty string prints nothing
+ * @param pretty gets `found` escaped for a terminal, and returns newline-terminated lines; an empty string prints
+ *   nothing
  * @returns the exit code
  */
 export function show<T>(

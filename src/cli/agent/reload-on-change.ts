@@ -13,7 +13,8 @@ export interface ReloadOnChangeOptions {
   /** Files and directories: those on the command line, and the certificates that the configuration names now. */
   paths(): readonly string[]
   /**
-   * Whether an entry of one of the directories is watched. A busy file would cause endless reloads, or prevent them all.
+   * Whether an entry of one of the directories is watched. A busy file would cause endless reloads, or prevent them
+   * all.
    * @param target the entry's path, with links resolved
    */
   isWatched(folder: string, name: string, target: string): boolean

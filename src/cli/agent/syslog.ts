@@ -1,6 +1,7 @@
 /**
- * Sends the agent's log to syslog, with Consul's format and priorities. Lines are queued while syslog is behind, and while
- * it is unavailable, since it may start after the agent or restart. Source: Consul's logging/logger.go, logging/syslog.go; go-syslog.
+ * Sends the agent's log to syslog, with Consul's format and priorities. Lines are queued while syslog is behind, and
+ * while it is unavailable, since it may start after the agent or restart. Source: Consul's logging/logger.go,
+ * logging/syslog.go; go-syslog.
  */
 
 import { setTimeout as delay } from 'node:timers/promises'
@@ -23,7 +24,9 @@ const SOCKETS = ['/dev/log', '/var/run/syslog', '/var/run/log']
 const LINE_BYTES_MAX = 64 * 1024
 /** Maximum size of the queue; the oldest lines are dropped beyond it. */
 const QUEUE_BYTES_MAX = LINE_QUEUE_BYTES_MAX / 4
-/** By default the kernel holds only ten datagrams for syslog (`max_dgram_qlen`), so a burst needs many quick retries. */
+/**
+ * By default the kernel holds only ten datagrams for syslog (`max_dgram_qlen`), so a burst needs many quick retries.
+ */
 const RETRY: BackoffPolicy = { firstMs: 1, maxMs: 1000 }
 /** Takes a few milliseconds. */
 const LINES_PER_TICK = 500

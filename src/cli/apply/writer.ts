@@ -1,6 +1,7 @@
 /**
- * Makes the writes of one run. The run begins by replacing the head of the set's inventory, and every later write checks
- * that the head is still its own. So of two runs at once, only the later one goes on, and a killed run blocks nobody.
+ * Makes the writes of one run. The run begins by replacing the head of the set's inventory, and every later write
+ * checks that the head is still its own. So of two runs at once, only the later one goes on, and a killed run blocks
+ * nobody.
  */
 import { randomUUID } from 'node:crypto'
 import type { AclResource } from '../../api/endpoints/acl.ts'

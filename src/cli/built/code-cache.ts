@@ -1,6 +1,6 @@
 /**
- * V8's code caches of the chunks. Reading a cache takes a sixth of the time of compiling. A cache only affects speed, so
- * every failure here is ignored.
+ * V8's code caches of the chunks. Reading a cache takes a sixth of the time of compiling. A cache only affects speed,
+ * so every failure here is ignored.
  */
 import type { Script } from 'node:vm'
 import { attempt } from '../../base/attempt.ts'

@@ -83,8 +83,8 @@ export function makeLoader({ filename, chunks, cache, require, substitute, onLoa
 const lazyBuiltins = new Map<string, object>()
 
 /**
- * Most processes import modules that they never use, and `node:tls` alone parses all root certificates when it is loaded.
- * The first read of an export reaches the proxy, and later ones find an ordinary property.
+ * Most processes import modules that they never use, and `node:tls` alone parses all root certificates when it is
+ * loaded. The first read of an export reaches the proxy, and later ones find an ordinary property.
  */
 function lazyBuiltin(name: string): object {
   const known = lazyBuiltins.get(name)

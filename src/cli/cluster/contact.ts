@@ -1,6 +1,6 @@
 /**
- * How a joining machine contacts a cluster. It first reads the CAs from a server that it cannot verify, and sends nothing.
- * It sends the token's secret only to a server whose certificate the CA in the token has signed.
+ * How a joining machine contacts a cluster. It first reads the CAs from a server that it cannot verify, and sends
+ * nothing. It sends the token's secret only to a server whose certificate the CA in the token has signed.
  */
 
 import { fingerprintOf, type JoinTokenParts } from '../../agent/enrollment/secrets.ts'

@@ -1,6 +1,7 @@
 /**
- * The machine that `consul cluster init` or `join` sets up: its existing configuration, and the files that they add. The
- * file with Consul's settings is written last. Until then no agent starts with the others, and the command can be repeated.
+ * The machine that `consul cluster init` or `join` sets up: its existing configuration, and the files that they add.
+ * The file with Consul's settings is written last. Until then no agent starts with the others, and the command can be
+ * repeated.
  */
 import { existsSync, statSync } from 'node:fs'
 import { chown, mkdir, readdir, rm } from 'node:fs/promises'
@@ -280,7 +281,9 @@ function addressText(bytes: Uint8Array): string {
         .replace(/.{4}(?!$)/g, '$&:')
 }
 
-/** The agent must be able to read and replace what root writes, so it goes to the user who owns one of its directories. */
+/**
+ * The agent must be able to read and replace what root writes, so it goes to the user who owns one of its directories.
+ */
 function ownerForRoot(directories: readonly string[]): FileOwner | undefined {
   if (process.getuid?.() !== 0) return undefined
   const owner = directories.map((path) => statSync(path, { throwIfNoEntry: false })).find((stat) => stat?.uid)

@@ -238,7 +238,9 @@ interface LogWriters {
   flush(): Promise<unknown>
 }
 
-/** Creates the folders of the agent's output files, and opens the additional log destinations: the log file and syslog. */
+/**
+ * Creates the folders of the agent's output files, and opens the additional log destinations: the log file and syslog.
+ */
 async function openLogWriters(
   config: RuntimeConfig,
   io: Io,

@@ -1,4 +1,6 @@
-/** `consul catalog renew`, `catalog monitors` and `operator agentless`: services without an agent. Consul lacks them. */
+/**
+ * `consul catalog renew`, `catalog monitors` and `operator agentless`: services without an agent. Consul lacks them.
+ */
 import type { AgentlessStatus, CheckerStatus, Monitor, MonitorTotals } from '../../model/catalog/agentless.ts'
 import { withAgent } from '../client.ts'
 import { command, fail, type Io } from '../command.ts'

@@ -154,7 +154,8 @@ interface Run {
 }
 
 /**
- * Runs the command under a watchdog. After an exception the watchdog stays, and ends the command when this process exits.
+ * Runs the command under a watchdog. After an exception the watchdog stays, and ends the command when this process
+ * exits.
  * @returns the exit code
  */
 async function runGuarded(io: Io, options: LockCommandOptions, run: Run): Promise<number> {

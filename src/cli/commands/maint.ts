@@ -78,8 +78,8 @@ async function list(io: Io, consul: Consul): Promise<number> {
 }
 
 /**
- * A drain is not the agent's, so ending maintenance leaves it. This is only a hint, and needs permissions and servers that
- * the command does not.
+ * A drain is not the agent's, so ending maintenance leaves it. This is only a hint, and needs permissions and servers
+ * that the command does not.
  * @param service the instance's ID, or "" for the node; undefined for all that the agent has
  */
 async function warnOfDrains(io: Io, consul: Consul, service?: string): Promise<void> {

@@ -1,4 +1,7 @@
-/** `consul services`: registers and deregisters services with the agent or on a node without one, from flags or definition files. */
+/**
+ * `consul services`: registers and deregisters services with the agent or on a node without one, from flags or
+ * definition files.
+ */
 import type { ServiceDefinition } from '../../api/endpoints/agent.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { isHostname, isIp } from '../../core/xds/common/values.ts'

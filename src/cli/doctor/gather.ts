@@ -1,4 +1,6 @@
-/** Reads everything that the checks need from an agent's HTTP API. Each read has a deadline, and none needs a leader. */
+/**
+ * Reads everything that the checks need from an agent's HTTP API. Each read has a deadline, and none needs a leader.
+ */
 
 import { ApiError, type Consul, type RequestOptions } from '../../api/index.ts'
 import { messageOf } from '../../base/message-of.ts'

@@ -19,7 +19,10 @@ import { isEnvoyTooOld, OLDEST_ENVOY } from '../../model/envoy/version.ts'
 import type { Io } from '../command.ts'
 
 const VERSION_TIMEOUT_MS = 60_000
-/** Flags that show that the user relies on hot restart. Otherwise it is disabled, so that several Envoys can share a host. */
+/**
+ * Flags that show that the user relies on hot restart. Otherwise it is disabled, so that several Envoys can share a
+ * host.
+ */
 const HOT_RESTART = /^--(restart-epoch|hot-restart-version|drain-time-s|parent-shutdown-time-s)(=|$)/
 const FORWARDED = ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR1'] as const
 
@@ -52,7 +55,8 @@ export async function checkVersion(binary: string, io: Io): Promise<void> {
 }
 
 /**
- * Replaces this process with Envoy. Where Node.js cannot do that, Envoy runs as a child that gets this process's signals.
+ * Replaces this process with Envoy. Where Node.js cannot do that, Envoy runs as a child that gets this process's
+ * signals.
  * @returns the child's exit code
  */
 export async function runEnvoy(
@@ -63,7 +67,8 @@ export async function runEnvoy(
 ): Promise<number> {
   const keepHotRestart = args.some((arg) => HOT_RESTART.test(arg) || arg === '--disable-hot-restart')
   const argv = ['--config-path', '/dev/fd/0', ...(keepHotRestart ? [] : ['--disable-hot-restart']), ...args]
-  // Of the files that Node.js opens, only the standard streams survive execve. A new file gets the lowest free descriptor.
+  // Of the files that Node.js opens, only the standard streams survive execve. A new file gets the lowest free
+  // descriptor.
   if (process.execve !== undefined) closeSync(0)
   const fd = unnamedFile(bootstrap)
   if (fd === 0 && process.execve !== undefined) {

@@ -1,4 +1,6 @@
-/** The NAT rules that send a network namespace's TCP traffic through its transparent proxy. Chains have Consul's names. */
+/**
+ * The NAT rules that send a network namespace's TCP traffic through its transparent proxy. Chains have Consul's names.
+ */
 import { isIP } from 'node:net'
 import { messageOf } from '../../base/message-of.ts'
 import { joinHostPort, splitHostPort } from '../../base/net/host-port.ts'
@@ -66,7 +68,8 @@ export function proxyPorts({ Port, Proxy: proxy }: Registration, checks: readonl
 }
 
 /**
- * The input of `iptables-restore --noflush`, or of `ip6tables-restore`, which applies all of it or nothing. It replaces the rules of an earlier run.
+ * The input of `iptables-restore --noflush`, or of `ip6tables-restore`, which applies all of it or nothing. It replaces
+ * the rules of an earlier run.
  * @param current the output of `iptables -t nat -S`
  * @throws Error if a value is invalid
  */
@@ -95,7 +98,9 @@ export function restoreInput(redirection: Redirection, current: string, family: 
   return `${lines.join('\n')}\n`
 }
 
-/** With a port, only queries to port 53 of that address are redirected, so that the DNS server can reach its recursors. */
+/**
+ * With a port, only queries to port 53 of that address are redirected, so that the DNS server can reach its recursors.
+ */
 function dnsRules(dns: Redirection['dns'], family: Family): string[] {
   const ip = dnsTarget(dns, family)
   if (ip === undefined) return []

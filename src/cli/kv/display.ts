@@ -1,6 +1,6 @@
 /**
- * Shows keys and values to an operator. Anyone with write access to a key controls that text, so nothing that a terminal
- * would interpret is printed as it is.
+ * Shows keys and values to an operator. Anyone with write access to a key controls that text, so nothing that a
+ * terminal would interpret is printed as it is.
  */
 import { quoteGo } from '../../base/go/quote.ts'
 import { bytesFromText, textFromBytes } from '../../base/text/text.ts'

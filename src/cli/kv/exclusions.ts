@@ -1,4 +1,6 @@
-/** Warnings about retention rules that keep a tree from being read or restored: one version, or too few for a busy key. */
+/**
+ * Warnings about retention rules that keep a tree from being read or restored: one version, or too few for a busy key.
+ */
 import type { KV, KVRetentionRule } from '../../api/index.ts'
 import { showKey } from './display.ts'
 

@@ -89,7 +89,9 @@ function withPrefix(prefix: string, key: string): string {
   return prefix === '' ? key : `${trimTrailing(prefix, '/')}/${key.replace(/^\/+/, '')}`.replace(/^\/+/, '')
 }
 
-/** Keeps all 64 bits. Tools that rewrite JSON may spell an integer as `1234.0` or `1e3`; other numbers stay as they are. */
+/**
+ * Keeps all 64 bits. Tools that rewrite JSON may spell an integer as `1234.0` or `1e3`; other numbers stay as they are.
+ */
 const reviveFlags: Reviver = (key, value, context) => {
   if (!/^flags$/i.test(key) || typeof value !== 'number') return value
   const digits = /^(\d+)(?:\.0+)?$/.exec(context?.source ?? '')?.[1]

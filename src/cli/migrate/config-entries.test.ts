@@ -1,4 +1,6 @@
-/** The config entry fields of later versions: from the request body to the feature gate, the codec and `migrate check`. */
+/**
+ * The config entry fields of later versions: from the request body to the feature gate, the codec and `migrate check`.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { requestUse } from '../../core/methods/feature-uses.ts'

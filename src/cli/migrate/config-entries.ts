@@ -1,4 +1,6 @@
-/** Finds what the config entries of a running datacenter use of Consul 1.17 and later, and what Proconsul does not know. */
+/**
+ * Finds what the config entries of a running datacenter use of Consul 1.17 and later, and what Proconsul does not know.
+ */
 import { ApiError, type Consul } from '../../api/index.ts'
 import { CONFIG_KINDS, type ConfigEntry } from '../../model/config-entries/config-entry.ts'
 import { hasZeroWeight, routeServices } from '../../model/config-entries/gateway-routes.ts'

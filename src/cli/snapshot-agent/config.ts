@@ -1,4 +1,6 @@
-/** Builds the configuration of `consul snapshot agent` from the `snapshot_agent` blocks of its files, then its flags. */
+/**
+ * Builds the configuration of `consul snapshot agent` from the `snapshot_agent` blocks of its files, then its flags.
+ */
 import { type BackupSettings, buildBackup } from '../../agent/config/blocks/backup.ts'
 import { ConfigError } from '../../agent/config/error.ts'
 import { decodeSettings, mergeSettings } from '../../agent/config/input/decode.ts'

@@ -1,4 +1,6 @@
-/** The flags of `consul snapshot agent`, as Consul Enterprise documents them, and the configuration key that each sets. */
+/**
+ * The flags of `consul snapshot agent`, as Consul Enterprise documents them, and the configuration key that each sets.
+ */
 import type { Flag } from '../command.ts'
 import { boolFlag, intFlag, namedFlag, pairsFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { HTTP_FLAGS } from '../http-flags.ts'

@@ -18,8 +18,8 @@ const STATUSES = ['passing', 'warning', 'critical'] as const
 const EXPIRED = 'TTL expired'
 const RETRY_MS: Millis = 500
 /**
- * The renewal of an expired lease takes a write. While over about 45 a second arrive, other renewals are probably queued
- * behind them at the client. Expiring those leases would add to the writes, and the client might never catch up.
+ * The renewal of an expired lease takes a write. While over about 45 a second arrive, other renewals are probably
+ * queued behind them at the client. Expiring those leases would add to the writes, and the client might never catch up.
  */
 const REVIVALS_HALF_LIFE_MS: Millis = 1_000
 const REVIVALS_MAX = 64
@@ -108,7 +108,10 @@ export class Leases {
     this.#renames += 1
   }
 
-  /** Serves the usual renewal: one that is permitted and needs no write. @returns false, without effect, for any other */
+  /**
+   * Serves the usual renewal: one that is permitted and needs no write.
+   * @returns false, without effect, for any other
+   */
   renewSteady(now: MonitorTime, key: string, status: string, authorizer: Authorizer): boolean {
     const lease = this.#leases.get(key)
     if (lease === undefined || this.#mustWait(lease, status) || now >= lease.outputAt) return false

@@ -1,6 +1,6 @@
 /**
- * What is particular to the ping of a node with `external-probe`, with consul-esm's conventions: its check, the key that
- * holds the start of its failure, its removal and its coordinate. probes.ts schedules it like any external check.
+ * What is particular to the ping of a node with `external-probe`, with consul-esm's conventions: its check, the key
+ * that holds the start of its failure, its removal and its coordinate. probes.ts schedules it like any external check.
  */
 import { seededRandom } from '../../base/random.ts'
 import { type Index, type Millis, NANOS_PER_MS, type WallMs } from '../../base/text/units.ts'

@@ -1,4 +1,7 @@
-/** What one leader knows between its election, or a restore, and its end: it keeps leases and probes in step with the catalog. */
+/**
+ * What one leader knows between its election, or a restore, and its end: it keeps leases and probes in step with the
+ * catalog.
+ */
 import { deepEqual } from '../../base/data/deep-equal.ts'
 import { SliceCounter, type Slices } from '../../base/slices.ts'
 import type { WallMs } from '../../base/text/units.ts'

@@ -1,6 +1,6 @@
 /**
- * The instances that a service lookup picks from, with their parsed addresses. They are derived once per result, not per
- * query: the state store and the views return the same instance objects until these change. A large result takes
+ * The instances that a service lookup picks from, with their parsed addresses. They are derived once per result, not
+ * per query: the state store and the views return the same instance objects until these change. A large result takes
  * several time slices.
  */
 
@@ -82,7 +82,10 @@ const cache = new WeakCache<CheckServiceNode, Entry[]>()
 const CANDIDATE_BYTES = 256
 const NONE: Candidates = { list: [], hasAliases: false }
 
-/** The candidates among the healthy instances, or among those that the policy selects. The caller must leave them as they are. */
+/**
+ * The candidates among the healthy instances, or among those that the policy selects. The caller must leave them as
+ * they are.
+ */
 export function* healthyCandidates(instances: CheckServiceNode[], lookup: Lookup): Slices<Candidates> {
   const first = instances[0]
   if (first === undefined) return NONE

@@ -57,8 +57,8 @@ export function scopeOf(name: string, domain: string, altDomain: string): NameSc
 }
 
 /**
- * Whether a message can hold the name. The catalog accepts any text as a name or address, and a single record that cannot
- * be encoded would fail the whole response.
+ * Whether a message can hold the name. The catalog accepts any text as a name or address, and a single record that
+ * cannot be encoded would fail the whole response.
  * @param name with trailing dot
  */
 export function isEncodable(name: string): boolean {
@@ -69,8 +69,8 @@ export function isEncodable(name: string): boolean {
 }
 
 /**
- * Whether resolvers accept the name as that of a host. Go's fails an SRV lookup that has any other as a target. Digits and
- * dots alone are a mistyped IP address.
+ * Whether resolvers accept the name as that of a host. Go's fails an SRV lookup that has any other as a target. Digits
+ * and dots alone are a mistyped IP address.
  * @param name with trailing dot
  */
 export function isHostName(name: string): boolean {
@@ -237,7 +237,10 @@ export function withLocality<A extends { Datacenter?: string; PeerName?: string 
   return args
 }
 
-/** Virtual IPs are local to a datacenter: a bare label after `virtual` is a peer, and `NAME.dc` is ignored, as in Consul. */
+/**
+ * Virtual IPs are local to a datacenter: a bare label after `virtual` is a peer, and `NAME.dc` is ignored, as in
+ * Consul.
+ */
 function virtualForm(labels: string[], at: number): Form {
   const where = localityOf(labels.slice(at + 1))
   if (where === undefined) return INVALID

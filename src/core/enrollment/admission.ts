@@ -4,7 +4,9 @@ import type { JoinToken, Membership, NodeRole } from '../../model/cluster/enroll
 
 export interface StoredJoinToken extends JoinToken {
   SecretHash: string
-  /** Joins that were counted, and had no record yet at the latest use. A repeat after a failure is not counted again. */
+  /**
+   * Joins that were counted, and had no record yet at the latest use. A repeat after a failure is not counted again.
+   */
   Unfinished: Pick<NodeRecord, 'Node' | 'CredentialHash'>[]
 }
 

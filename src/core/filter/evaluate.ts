@@ -1,7 +1,7 @@
 /**
- * Compiles a filter expression into terms (evaluation.ts), given the filterable fields of the row type. It checks the operators
- * against the field types, coerces literal values, and defines the result for missing values. Rules and error messages
- * are those of hashicorp/go-bexpr 0.1.2 (validate.go, coerce.go, evaluate.go).
+ * Compiles a filter expression into terms (evaluation.ts), given the filterable fields of the row type. It checks the
+ * operators against the field types, coerces literal values, and defines the result for missing values. Rules and error
+ * messages are those of hashicorp/go-bexpr 0.1.2 (validate.go, coerce.go, evaluate.go).
  */
 
 import { parseGoBool } from '../../base/go/flags.ts'
@@ -208,7 +208,8 @@ const isEmpty: Predicate = (value, run) => {
 
 function equals(match: Match, field: Field): Predicate {
   const literal = coerced(match, field)
-  // Filterable numbers are small, such as ports, so none equals a rounded literal. The 64-bit KV flags are not filterable.
+  // Filterable numbers are small, such as ports, so none equals a rounded literal. The 64-bit KV flags are not
+  // filterable.
   if (typeof literal === 'bigint') {
     const wanted = Number(literal)
     return (value) => Number(value) === wanted

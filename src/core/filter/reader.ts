@@ -165,7 +165,10 @@ export class Reader {
     if (this.#ascii === undefined) this.#checkEncoding()
   }
 
-  /** Reports a byte that is not valid UTF-8, wherever it occurs. base/text/text.ts decodes such bytes as lone surrogates. */
+  /**
+   * Reports a byte that is not valid UTF-8, wherever it occurs. base/text/text.ts decodes such bytes as lone
+   * surrogates.
+   */
   #checkEncoding(): void {
     const code = this.#runes[this.at]?.charCodeAt(0)
     if (code !== undefined && code >= 0xdc80 && code <= 0xdcff && this.#runes[this.at]!.length === 1) {

@@ -11,7 +11,9 @@ import { type GossipTarget, OUR_VSN, targetOf, wireState } from './nodes.ts'
 
 /** Pool size above which the interval grows with the logarithm of the size. */
 const SCALE_FROM = 32
-/** In a pool of at least this size, the nodes that join within `SHARED_REPLY_MS` get one reply, which is encoded once. */
+/**
+ * In a pool of at least this size, the nodes that join within `SHARED_REPLY_MS` get one reply, which is encoded once.
+ */
 const SHARED_REPLY_NODES_MIN = 256
 const SHARED_REPLY_MS: Millis = 500
 /** The time between two steps of a merge, in which packets and other timers are handled. */
@@ -56,8 +58,8 @@ export class PushPullExchanger {
       else if (reply.type !== 'pushPull') done(`received invalid message: ${reply.type}`)
       else {
         this.merge({ ...reply, Join: join }, (mergeError) => {
-          // If the merge made this node refute its own death, the peer considers it dead and has ignored the alive state
-          // just sent. The refutation goes by gossip, which the peer may miss, so exchange once more. HashiCorp's
+          // If the merge made this node refute its own death, the peer considers it dead and has ignored the alive
+          // state just sent. The refutation goes by gossip, which the peer may miss, so exchange once more. HashiCorp's
           // memberlist has no second exchange: only the next node that it joins gets the refutation directly.
           if (join && mergeError === '' && this.#claims.incarnation > incarnation && !this.#list.leaving) {
             this.exchange(to, false, () => {})

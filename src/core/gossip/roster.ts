@@ -68,7 +68,9 @@ const LATEST_FAILURES_MIN = 4
 export class Roster {
   readonly #options: RosterOptions
   readonly #members = new Map<string, Entry>()
-  /** The members' names by their folded form, and those of Consul servers. They spare each event a scan of all members. */
+  /**
+   * The members' names by their folded form, and those of Consul servers. They spare each event a scan of all members.
+   */
   readonly #spellings = new Map<string, string[]>()
   readonly #servers = new Set<string>()
   readonly #intents = new Map<string, Intent>()
@@ -230,8 +232,9 @@ export class Roster {
   }
 
   /**
-   * With probability (failed members / alive members), returns a random failed member; otherwise undefined. Every second
-   * pick is among the latest failures, so that members that are gone for good do not delay the healing of a partition.
+   * With probability (failed members / alive members), returns a random failed member; otherwise undefined. Every
+   * second pick is among the latest failures, so that members that are gone for good do not delay the healing of a
+   * partition.
    */
   pickFailed(float: number, index: (bound: number) => number): SerfMember | undefined {
     const failed = [...this.#members.values()].filter(({ status }) => status === 'failed')

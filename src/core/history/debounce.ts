@@ -1,6 +1,6 @@
 /**
- * Decides which events are sent to one destination. A change counts once it has lasted for `stableMs`, and only if
- * the result differs from what was there before. That is judged by the events' own times, so a new leader that reads the
+ * Decides which events are sent to one destination. A change counts once it has lasted for `stableMs`, and only if the
+ * result differs from what was there before. That is judged by the events' own times, so a new leader that reads the
  * same events decides as the old one did, and never omits the recovery from a failure that was reported.
  */
 import type { Index, Millis, WallMs } from '../../base/text/units.ts'

@@ -1,6 +1,6 @@
 /**
- * The commands that write ACL rows from the primary datacenter into a secondary. Replication skips the states in between,
- * so a row may conflict with an outdated copy of another one, as when two policies have swapped names.
+ * The commands that write ACL rows from the primary datacenter into a secondary. Replication skips the states in
+ * between, so a row may conflict with an outdated copy of another one, as when two policies have swapped names.
  */
 import type { AclPolicy, AclRole, AclToken } from '../../model/acl/acl.ts'
 import { policyHash, roleHash } from '../../model/acl/hash.ts'
@@ -39,8 +39,8 @@ export function tokenUpserts(txn: ReadTxn, tokens: readonly AclToken[]): Command
 }
 
 /**
- * Gives a temporary name to each copy that holds the name of another of the rows. Links go by ID, so its tokens keep their
- * permissions, and its new hash makes replication update it, if the same command does not.
+ * Gives a temporary name to each copy that holds the name of another of the rows. Links go by ID, so its tokens keep
+ * their permissions, and its new hash makes replication update it, if the same command does not.
  */
 function vacateNames<Row extends AclPolicy | AclRole>(
   rows: readonly Row[],

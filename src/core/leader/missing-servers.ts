@@ -1,7 +1,7 @@
 /**
- * Decides which of the servers that autopilot has removed count as missing. A failure leaves a gap unless another server
- * has taken the place, after the failure or, in a rolling replacement, before it. The cluster's size tells the latter: a
- * server beyond the size that the cluster has had for a while is a spare.
+ * Decides which of the servers that autopilot has removed count as missing. A failure leaves a gap unless another
+ * server has taken the place, after the failure or, in a rolling replacement, before it. The cluster's size tells the
+ * latter: a server beyond the size that the cluster has had for a while is a spare.
  */
 import { attempt } from '../../base/attempt.ts'
 import type { MissingServer } from '../../model/cluster/operator.ts'

@@ -1,7 +1,8 @@
 /**
  * The leader's session TTL timers, as a pure core. It proposes to destroy a session that was not renewed for twice its
  * TTL. A new leader restarts every timer, since it cannot know the renewals that its predecessor saw, so a session may
- * outlive its TTL but never expires early. Neither does the time count in which this process did not run. Source: Consul's agent/consul/session_ttl.go.
+ * outlive its TTL but never expires early. Neither does the time count in which this process did not run. Source:
+ * Consul's agent/consul/session_ttl.go.
  */
 
 import type { Core, Tick } from '../../base/core.ts'

@@ -61,9 +61,9 @@ export const LAG_PAUSE_MS: Millis = 250
 const AT_ONCE_MS: Millis = 100
 
 /**
- * Whether the leader must confirm a stale read's reply. A lower index comes from a lagging server or from a restore, and
- * only the leader can tell which. Without a leader even a higher index is in doubt, because in Consul a deletion can
- * lower a query's index.
+ * Whether the leader must confirm a stale read's reply. A lower index comes from a lagging server or from a restore,
+ * and only the leader can tell which. Without a leader even a higher index is in doubt, because in Consul a deletion
+ * can lower a query's index.
  * @param held the index of the result that the reply would replace; 0 if there is none
  */
 export function mayBeOlder(reply: Partial<QueryMeta>, held: Index): boolean {

@@ -1,4 +1,6 @@
-/** When requests are answered while the servers are slow, down or refusing. test/sim/anti-entropy.test.ts has the model. */
+/**
+ * When requests are answered while the servers are slow, down or refusing. test/sim/anti-entropy.test.ts has the model.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ErrorCode } from '../../model/errors.ts'

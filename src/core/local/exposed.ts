@@ -1,6 +1,6 @@
 /**
- * Exposed checks: if a service's proxy has `Expose.Checks`, each HTTP and gRPC check of the service gets a port on which
- * the proxy forwards it, and the agent probes that port. Source: Consul's agent/agent.go (rerouteExposedChecks).
+ * Exposed checks: if a service's proxy has `Expose.Checks`, each HTTP and gRPC check of the service gets a port on
+ * which the proxy forwards it, and the agent probes that port. Source: Consul's agent/agent.go (rerouteExposedChecks).
  */
 import { joinHostPort } from '../../base/net/host-port.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
@@ -81,7 +81,9 @@ function listenerHost({ Address, Proxy: { Config } }: NodeService): string {
   return typeof bound === 'string' && !WILDCARD_ADDRESSES.includes(bound) ? bound : Address || LOOPBACK
 }
 
-/** Exposed listeners speak plain TCP on both sides, so a check with TLS or a Unix socket could never pass through one. */
+/**
+ * Exposed listeners speak plain TCP on both sides, so a check with TLS or a Unix socket could never pass through one.
+ */
 function isExposable(run: CheckSettings): boolean {
   const type = checkType(run)
   if (type === 'grpc') return !run.GRPCUseTLS && parseGrpcTarget(run.GRPC).socket === undefined

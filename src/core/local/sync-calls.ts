@@ -1,4 +1,6 @@
-/** The RPCs of one run of anti-entropy. Its tasks are generators, which yield a call and are resumed with its result. */
+/**
+ * The RPCs of one run of anti-entropy. Its tasks are generators, which yield a call and are resumed with its result.
+ */
 
 import type { RegisterRequest } from '../../model/catalog/catalog.ts'
 import type { Origin } from '../../model/catalog/origin.ts'

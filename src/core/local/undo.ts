@@ -15,7 +15,10 @@ export class UndoLog {
   readonly services = new Changes<ServiceEntry>()
   readonly checks = new Changes<CheckEntry>()
 
-  /** Runs a request whose changes can be undone until `settle` is called with its ticket. `untracked` ones leave the log as it is. */
+  /**
+   * Runs a request whose changes can be undone until `settle` is called with its ticket. `untracked` ones leave the log
+   * as it is.
+   */
   record<T>(ticket: number | 'untracked', run: () => T): T {
     const outer = this.services.ticket
     this.services.ticket = this.checks.ticket = ticket

@@ -1,6 +1,6 @@
 /**
- * Tests that every method checks exactly the permissions listed in core/acl/required-permissions.ts, and denies or filters without
- * them. Handlers are tested against a running agent, in test/e2e/acl/endpoint-permissions.test.ts.
+ * Tests that every method checks exactly the permissions listed in core/acl/required-permissions.ts, and denies or
+ * filters without them. Handlers are tested against a running agent, in test/e2e/acl/endpoint-permissions.test.ts.
  */
 
 import assert from 'node:assert/strict'

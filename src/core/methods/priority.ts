@@ -1,4 +1,6 @@
-/** What admission control needs to know of a call: whether it goes first under overload, and how much a write weighs. */
+/**
+ * What admission control needs to know of a call: whether it goes first under overload, and how much a write weighs.
+ */
 import { traitsOf } from '../../model/method-traits.ts'
 import type { Args, Method } from '../../model/rpc.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
@@ -35,7 +37,9 @@ export function isUrgent<M extends Method>(method: M, args: Args<M>): boolean {
   return traits.isUrgent(args) || traits.revokes(args)
 }
 
-/** Whether the call also goes before those of other tenants: it is urgent, and its token was granted that kind of work. */
+/**
+ * Whether the call also goes before those of other tenants: it is urgent, and its token was granted that kind of work.
+ */
 export function earnsPriority<M extends Method>(method: M, args: Args<M>, authorizer: Authorizer): boolean {
   if (!isUrgent(method, args)) return false
   if (method.startsWith('Operator.')) return authorizer.allowed('operator', 'read', '')

@@ -126,8 +126,8 @@ export type ProposeInSteps<M extends Method> = (
 ) => Slices<Proposed<M>>
 
 /**
- * A part of the state whose serialized writes read nothing that those of another part change. `mesh` has config entries,
- * intentions and virtual IPs.
+ * A part of the state whose serialized writes read nothing that those of another part change. `mesh` has config
+ * entries, intentions and virtual IPs.
  */
 export type WriteDomain = 'mesh' | 'peering' | 'featureGates' | 'kvRetention'
 
@@ -147,12 +147,15 @@ export function inSteps<M extends Method>(
 export type Write<M extends Method> = {
   kind: 'write'
   /**
-   * Set if the command depends on more of the state than its write scope names (write-scope.ts), as a config entry does on
-   * the others of its discovery chains. The writes of a domain run one at a time, so that none reads what another is
+   * Set if the command depends on more of the state than its write scope names (write-scope.ts), as a config entry does
+   * on the others of its discovery chains. The writes of a domain run one at a time, so that none reads what another is
    * about to change.
    */
   serialized?: WriteDomain
-  /** Names the only part of the state that a serialized write concerns, if there is one. Other parts need not wait for it. */
+  /**
+   * Names the only part of the state that a serialized write concerns, if there is one. Other parts need not wait for
+   * it.
+   */
   subjectOf?(txn: ReadTxn, args: Args<M>): string | undefined
   /**
    * Asynchronous validation that runs first, such as contacting an external server. It does not block other writes.
@@ -216,7 +219,10 @@ export type NonBlockingRead<M extends Method> = {
   usesServerMemory?: true
   /** Skips token resolution. The method itself picks the token and resolves it through `context.authorize`. */
   skipToken?: true
-  /** Throws `ConsulError` to reject the request. A returned failover or pending work runs after the transaction has ended. */
+  /**
+   * Throws `ConsulError` to reject the request. A returned failover or pending work runs after the transaction has
+   * ended.
+   */
   run(
     txn: ReadTxn,
     args: Args<M>,

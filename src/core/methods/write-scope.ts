@@ -5,9 +5,10 @@
  * check's status, do not count as changes.
  *
  * Writes of one ACL object wait for each other too. An update would otherwise recreate an object whose deletion is
- * pending, and the condition of a check-and-set (acl/cas.ts) could be outdated when its command is applied. So do
- * those that take the same name or secret, and a token or role waits for the objects that it links. So do writes of one instance on the shared node (catalog/shared-node.ts), whose
- * commands copy parts of its stored rows, such as the status of a check.
+ * pending, and the condition of a check-and-set (acl/cas.ts) could be outdated when its command is applied. So do those
+ * that take the same name or secret, and a token or role waits for the objects that it links. So do writes of one
+ * instance on the shared node (catalog/shared-node.ts), whose commands copy parts of its stored rows, such as the
+ * status of a check.
  */
 import type { AclToken } from '../../model/acl/acl.ts'
 import type { Node, NodeService } from '../../model/catalog/catalog.ts'

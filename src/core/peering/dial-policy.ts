@@ -12,9 +12,13 @@ import { backoffMs } from '../../base/time/backoff.ts'
 
 /** Head start of an attempt over the next address. */
 const STAGGER_MS: Millis = 200
-/** The least time for which an unanswered `Open` holds back others. On a slow link it is twice the connection's setup. */
+/**
+ * The least time for which an unanswered `Open` holds back others. On a slow link it is twice the connection's setup.
+ */
 const OPEN_MS: Millis = 400
-/** An address is dialed again beside an attempt this old, since a load balancer may have sent that to a frozen server. */
+/**
+ * An address is dialed again beside an attempt this old, since a load balancer may have sent that to a frozen server.
+ */
 const OVERLAP_MS: Millis = 1_000
 const ATTEMPT_MS: Millis = 10_000
 /** The pause between rounds doubles from the first value up to one of the others. */
@@ -68,7 +72,9 @@ export class DialPolicy implements Core<DialInput, DialEffect> {
   readonly #attempts = new Map<number, Attempt>()
   /** The latest failure of each address since there was a stream. */
   readonly #failures = new Map<string, DialFailure>()
-  /** The leader's rejection, until the peer is unreachable: a gateway or load balancer leads to followers in between. */
+  /**
+   * The leader's rejection, until the peer is unreachable: a gateway or load balancer leads to followers in between.
+   */
   #lastRejection: string | undefined
   #effects: DialEffect[] = []
   #addresses: readonly string[] = []

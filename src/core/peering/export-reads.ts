@@ -70,8 +70,8 @@ export function localInstance(txn: ReadTxn, row: ServiceRow): LocalInstance {
 }
 
 /**
- * Compares rows by identity, not by value. A node that changed and changed back must be sent again, because the peer may
- * have received the version in between with another service.
+ * Compares rows by identity, not by value. A node that changed and changed back must be sent again, because the peer
+ * may have received the version in between with another service.
  */
 export function sameInstances(a: readonly LocalInstance[], b: readonly LocalInstance[]): boolean {
   return (

@@ -1,7 +1,7 @@
 /**
- * Tracks the services that one stream has sent to a peer, and computes the next to send. A commit only marks what it may
- * have changed. The resource is read when the stream can take it, so a peer that stops reading costs one mark per resource,
- * and then gets only the newest version.
+ * Tracks the services that one stream has sent to a peer, and computes the next to send. A commit only marks what it
+ * may have changed. The resource is read when the stream can take it, so a peer that stops reading costs one mark per
+ * resource, and then gets only the newest version.
  */
 
 import { unreachable } from '../../base/assert.ts'
@@ -40,11 +40,13 @@ import { sidecarNameOf } from './shared-rows.ts'
 import { readInSlices, WorkQueue } from './work.ts'
 
 /**
- * Marks beyond those of the exported services and of the last scan. Names and nodes that come and go while the peer does
- * not read would add marks forever, so above this limit a scan replaces them all.
+ * Marks beyond those of the exported services and of the last scan. Names and nodes that come and go while the peer
+ * does not read would add marks forever, so above this limit a scan replaces them all.
  */
 export const SPARE_MARKS_MAX = 16_384
-/** Each list is followed by a pause in proportion to its length, so that a growing list does not cost quadratic time. */
+/**
+ * Each list is followed by a pause in proportion to its length, so that a growing list does not cost quadratic time.
+ */
 const LIST_PAUSE_MS_PER_NAME = 0.1
 const CHAIN_INPUTS: ReadonlySet<string> = new Set([...CHAIN_KINDS, 'service-defaults'])
 
@@ -64,8 +66,8 @@ interface Mark {
 /** What the peer was last sent of a listed service. It is forgotten when the name leaves the list. */
 interface Sent {
   /**
-   * Every spelling in use, since Consul's importer compares the list with its catalog case-sensitively. That of a config
-   * entry comes first, and names the sidecars.
+   * Every spelling in use, since Consul's importer compares the list with its catalog case-sensitively. That of a
+   * config entry comes first, and names the sidecars.
    */
   names: string[]
   instances: readonly LocalInstance[]

@@ -1,4 +1,6 @@
-/** Everything that one stream exports, as a pull-based core: the trust bundle, the server addresses and the services. */
+/**
+ * Everything that one stream exports, as a pull-based core: the trust bundle, the server addresses and the services.
+ */
 import { deepEqual } from '../../base/data/deep-equal.ts'
 import type { Instant } from '../../base/text/units.ts'
 import type { PeerResource, PeerResourceType } from '../../model/peering/peer-stream.ts'

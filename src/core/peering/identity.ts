@@ -1,4 +1,6 @@
-/** How this cluster identifies itself to the peers that dial it: the name and the roots of its servers' certificates. */
+/**
+ * How this cluster identifies itself to the peers that dial it: the name and the roots of its servers' certificates.
+ */
 import { trustDomainOf } from '../mesh/ids.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { rootsAndConfig } from '../store/mesh/connect-ca.ts'

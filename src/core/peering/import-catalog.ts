@@ -1,7 +1,7 @@
 /**
  * Plans the commands that bring a peer's imported catalog in line with a resource. They are Consul's own `Register`,
- * `Deregister` and `Txn`, so that Consul's servers can follow. Plans run one at a time, while the proposals of earlier ones are
- * still in flight. A service's resource changes only that service's instances, and the nodes that they are on.
+ * `Deregister` and `Txn`, so that Consul's servers can follow. Plans run one at a time, while the proposals of earlier
+ * ones are still in flight. A service's resource changes only that service's instances, and the nodes that they are on.
  */
 
 import { pushAll } from '../../base/data/lists.ts'

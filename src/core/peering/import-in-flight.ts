@@ -22,7 +22,9 @@ export interface Proposal {
   nodeRow?: Node | null
 }
 
-/** A plan yields its proposals. It yields nothing to end a time slice, and `WAIT` to resume after a proposal is applied. */
+/**
+ * A plan yields its proposals. It yields nothing to end a time slice, and `WAIT` to resume after a proposal is applied.
+ */
 // biome-ignore lint/suspicious/noConfusingVoidType: plans delegate to `Slices`, which yield void
 export type Plan<T = void> = Generator<Proposal | typeof WAIT | void, T>
 export const WAIT = 'wait'

@@ -23,7 +23,10 @@ import { overallCheck, overallStatus, serviceOfSidecar, sharedNode, sharedServic
 
 export const SERVICES_MAX = 100_000
 export const INSTANCES_PER_SERVICE_MAX = 50_000
-/** Of an instance with its node, as `serviceBytes` and `nodeBytes` count. It keeps a registration well within a log entry. */
+/**
+ * Of an instance with its node, as `serviceBytes` and `nodeBytes` count. It keeps a registration well within a log
+ * entry.
+ */
 export const INSTANCE_BYTES_MAX = 128 << 10
 /** Of all imports from one peer, counted likewise: about 150,000 small instances, each on its own node. */
 export const PEER_BYTES_MAX = 256 << 20

@@ -1,6 +1,6 @@
 /**
- * Everything that one stream imports, as a core: it queues the received resources, plans them in order, keeps a window of
- * proposals in flight, and replies to each resource when its proposals are applied.
+ * Everything that one stream imports, as a core: it queues the received resources, plans them in order, keeps a window
+ * of proposals in flight, and replies to each resource when its proposals are applied.
  */
 import { unreachable } from '../../base/assert.ts'
 import type { Result } from '../../model/command.ts'

@@ -1,6 +1,6 @@
 /**
- * Detects a token that names an address at which nothing listens. Tokens have the servers' advertised addresses, but the
- * gRPC TLS port is bound to `client_addr`, which is the loopback address by default.
+ * Detects a token that names an address at which nothing listens. Tokens have the servers' advertised addresses, but
+ * the gRPC TLS port is bound to `client_addr`, which is the loopback address by default.
  */
 import { socketPath } from '../../base/net/host-port.ts'
 

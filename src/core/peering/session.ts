@@ -35,7 +35,9 @@ const DRAIN_MS: Millis = 5_000
 /** The window of unacknowledged responses. It keeps heartbeats from queueing behind minutes of a slow peer's work. */
 export const UNACKED_MAX = 1_024
 export const UNACKED_BYTES_MAX = 1 << 20
-/** Further acknowledgements are dropped while writing is blocked. Only Consul sends that far ahead, and waits for none. */
+/**
+ * Further acknowledgements are dropped while writing is blocked. Only Consul sends that far ahead, and waits for none.
+ */
 export const HELD_ACKS_MAX = 4 * UNACKED_MAX
 const NONCE_CHARS_MAX = 128
 /** Messages that neither carry nor acknowledge a resource. */
@@ -130,7 +132,8 @@ export class PeerSession implements Core<SessionInput, SessionEffect> {
 
   /**
    * Whether the peer has just been heard. A new stream replaces this one only otherwise: a deposed leader falls silent,
-   * but two clusters with the same secret, one restored from the other's snapshot, would overwrite each other's exports.
+   * but two clusters with the same secret, one restored from the other's snapshot, would overwrite each other's
+   * exports.
    */
   isLive(now: Instant): boolean {
     return this.#phase === 'open' && now - this.#heardAt < LIVE_MS

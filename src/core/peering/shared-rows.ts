@@ -27,8 +27,8 @@ export function serviceOfSidecar(name: string): string | undefined {
 }
 
 /**
- * Returns the worst status, or undefined without checks. Maintenance and unknown statuses count as critical: Consul sends
- * the status "maintenance", which DNS does not filter out.
+ * Returns the worst status, or undefined without checks. Maintenance and unknown statuses count as critical: Consul
+ * sends the status "maintenance", which DNS does not filter out.
  */
 export function overallStatus(checks: Iterable<HealthCheck>): CheckStatus | undefined {
   let overall: CheckStatus | undefined

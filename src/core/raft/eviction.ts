@@ -1,7 +1,7 @@
 /**
- * Keeps old log entries on disk only. An entry that is durable and applied is needed again only by a follower that lags,
- * so it is evicted from memory, and a leader reads it back for such a follower. Evicted entries are committed, so they
- * cannot change during a read.
+ * Keeps old log entries on disk only. An entry that is durable and applied is needed again only by a follower that
+ * lags, so it is evicted from memory, and a leader reads it back for such a follower. Evicted entries are committed, so
+ * they cannot change during a read.
  */
 import type { Entry } from './messages.ts'
 import type { Progress } from './progress.ts'

@@ -65,8 +65,8 @@ function writableLeader(raft: RaftState, ticket: number): LeaderState | null {
  * flight at a time, and requests that arrive meanwhile share the next. They cannot join the current one, because its
  * responses may predate both them and the election of a successor.
  *
- * Rounds in quick succession ask only the quorum that confirmed the previous one, which halves their messages. The other
- * voters are asked at intervals and when a round is late, and so take the place of one that is slow or silent.
+ * Rounds in quick succession ask only the quorum that confirmed the previous one, which halves their messages. The
+ * other voters are asked at intervals and when a round is late, and so take the place of one that is slow or silent.
  */
 export function beginVerifyRound(raft: RaftState, leaderState: LeaderState): void {
   leaderState.round++

@@ -1,7 +1,7 @@
 /**
- * The Raft log: the contiguous entries after the snapshot, plus some trailing ones before it. writes.ts tracks which are
- * durable. Of the older ones only the terms and sizes are in memory (eviction.ts).
- * See the Raft paper, sections 5.3 (log matching) and 7 (compaction).
+ * The Raft log: the contiguous entries after the snapshot, plus some trailing ones before it. writes.ts tracks which
+ * are durable. Of the older ones only the terms and sizes are in memory (eviction.ts). See the Raft paper, sections 5.3
+ * (log matching) and 7 (compaction).
  */
 import { assert } from '../../base/assert.ts'
 import type { Index, Term } from '../../base/text/units.ts'

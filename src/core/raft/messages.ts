@@ -124,7 +124,9 @@ export interface TimeoutNowRequest {
    * or null if there was none.
    */
   term: Term | null
-  /** The sender may accept writes again as soon as it gets the response, as Consul up to 1.16.4 does. Not on the wire. */
+  /**
+   * The sender may accept writes again as soon as it gets the response, as Consul up to 1.16.4 does. Not on the wire.
+   */
   resumesOnReply?: boolean
 }
 export interface TimeoutNowReply {

@@ -6,7 +6,8 @@ export function majority(voters: number): number {
 
 /**
  * Returns the largest value that a majority of `values` reach or exceed, such as the commit index for match indexes.
- * Returns `none` if there is none. Each read on a leader calls this, and for so few values counting is cheaper than sorting.
+ * Returns `none` if there is none. Each read on a leader calls this, and for so few values counting is cheaper than
+ * sorting.
  */
 export function reachedByMajority(values: readonly number[], none: number): number {
   if (values.length === 0) return none

@@ -3,8 +3,9 @@
  * for, and the copies that it has given up. Every server derives it from the log. It is no part of the state or of
  * snapshots, and only a leader's decision to propose depends on it, so applying an entry stays as in Consul.
  *
- * Invariant: what it holds of a sender is complete after a known log index. A copy is judged only if no entry of its write
- * can precede that index. Forgetting therefore causes an unknown outcome at worst, and never a second application.
+ * Invariant: what it holds of a sender is complete after a known log index. A copy is judged only if no entry of its
+ * write can precede that index. Forgetting therefore causes an unknown outcome at worst, and never a second
+ * application.
  */
 import { InFlightMap } from '../../base/data/in-flight.ts'
 import type { Index, Instant, Millis } from '../../base/text/units.ts'

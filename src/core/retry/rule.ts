@@ -2,8 +2,9 @@
  * The one rule that decides whether a call is sent again after an attempt has failed. Source: Consul's
  * agent/consul/rpc.go (canRetry, forwardDC) and client.go.
  *
- * A call is sent again only if that is safe: the attempt had no effect, a second copy can do no harm, or the leader recognizes one.
- * Every hop of a call applies this rule, so a hop must never report "no effect" for a call that may have run.
+ * A call is sent again only if that is safe: the attempt had no effect, a second copy can do no harm, or the leader
+ * recognizes one. Every hop of a call applies this rule, so a hop must never report "no effect" for a call that may
+ * have run.
  */
 
 /** Why an attempt has failed. */
@@ -14,7 +15,9 @@ export type Failure =
   /** The call had no effect: it exceeded the rate limit of this server, or of the leader. */
   | 'server-limit'
   | 'leader-limit'
-  /** The call had no effect: a queue was full, or another datacenter cannot be reached. A retry would add to the cause. */
+  /**
+   * The call had no effect: a queue was full, or another datacenter cannot be reached. A retry would add to the cause.
+   */
   | 'unavailable'
   /** The call had no effect: the server's version lacks the method. */
   | 'unknown-method'

@@ -1,4 +1,6 @@
-/** Transcripts of the machine in front of scripted servers, which respond at once. A line is the time and the effect. */
+/**
+ * Transcripts of the machine in front of scripted servers, which respond at once. A line is the time and the effect.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Cancellation } from '../../model/cancellation.ts'

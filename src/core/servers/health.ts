@@ -1,9 +1,9 @@
 /**
  * What an agent knows of each server's health and age, and when it asks again.
  *
- * A blocking query or stream is silent both when nothing changes and when its server is frozen, cut off or lagging. Only a
- * round trip tells these apart, so all knowledge comes from one probe, `Status.RaftStats`. A server has at most one in
- * flight, and all consumers share its result. Each consumer declares how old a probe it tolerates:
+ * A blocking query or stream is silent both when nothing changes and when its server is frozen, cut off or lagging.
+ * Only a round trip tells these apart, so all knowledge comes from one probe, `Status.RaftStats`. A server has at most
+ * one in flight, and all consumers share its result. Each consumer declares how old a probe it tolerates:
  *
  *     a blocking query or stream          `pollMs`
  *     a read that relies on the leader    see quorum-wait.ts
@@ -11,7 +11,8 @@
  *     any other                           what it passes with the input `probe`
  *
  * Any probe updates a server's verdict, but only a review acts on it, so that a short loss of contact moves no more
- * agents than the polls see. A review leaves a server only once another has proved to be better, so an election moves no agent.
+ * agents than the polls see. A review leaves a server only once another has proved to be better, so an election moves
+ * no agent.
  *
  *     resting --(poll, old reply, lag, new stream)--> judging --(bad verdict)--> leaving --(search ended)--> resting
  */
@@ -274,7 +275,9 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
     this.#probe(now, server.address, 0)
   }
 
-  /** A server that does not respond is left even if its streams are alive, since nothing tells whether they are current. */
+  /**
+   * A server that does not respond is left even if its streams are alive, since nothing tells whether they are current.
+   */
   #judge(now: Instant, tracked: Tracked, server: ServerInfo): void {
     const reason = tracked.verdict
     if (reason === 'healthy') {

@@ -1,8 +1,8 @@
 /**
  * The part of health.ts for blocking reads that rely on a leader. They fail `quorumLossMs` after the last evidence of a
- * leader with a quorum. A server does the same (agent/dispatch/servers/hold.ts), but the agent may not hear from it. Both count
- * from the same evidence, so the times of several hops do not add up. The polls usually renew the evidence, so further
- * probes are sent only when it is overdue.
+ * leader with a quorum. A server does the same (agent/dispatch/servers/hold.ts), but the agent may not hear from it.
+ * Both count from the same evidence, so the times of several hops do not add up. The polls usually renew the evidence,
+ * so further probes are sent only when it is overdue.
  */
 import { InFlightSet } from '../../base/data/in-flight.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
@@ -100,7 +100,8 @@ export class QuorumWait {
   /** @param dueAt when the oldest read fails */
   #probeAt(now: Instant, evidenceAt: Instant, respondedAt: Instant, dueAt: Instant): Instant {
     const overdueMs = this.#times.pollMs + POLL_SLACK_MS
-    // A server that has reported an election is not asked again until the end, or thousands of agents would slow it down.
+    // A server that has reported an election is not asked again until the end, or thousands of agents would slow it
+    // down.
     const isExplained = respondedAt >= Math.max(this.#probedAt, evidenceAt + overdueMs, now - overdueMs)
     const isOutage = isExplained && now >= evidenceAt + this.#times.quorumLossMs
     const allowedAt = this.#probedAt + (isOutage ? OUTAGE_PROBE_INTERVAL_MS : PROBE_INTERVAL_MS)

@@ -66,7 +66,9 @@ export function readIndex(txn: ReadTxn, subject: ReadSubject, name: string): Ind
   return txn.get('read-indexes', keyOf(subject, name))?.Value ?? 0
 }
 
-/** Like `readIndex`, but not watched, as no range of this table is. For reads that would watch thousands of subjects. */
+/**
+ * Like `readIndex`, but not watched, as no range of this table is. For reads that would watch thousands of subjects.
+ */
 export function peekReadIndex(txn: ReadTxn, subject: ReadSubject, name: string): Index {
   const key = keyOf(subject, name)
   const [row] = txn.prefix('read-indexes', key)

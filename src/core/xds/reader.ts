@@ -101,7 +101,9 @@ export interface CatalogQueries {
 
 /** Queries whose results depend on the proxy or its token. */
 export interface ProxyQueries extends CatalogQueries {
-  /** Whether the token gets the service's certificate and intentions. Otherwise `leaf` or `intentions` has no result. */
+  /**
+   * Whether the token gets the service's certificate and intentions. Otherwise `leaf` or `intentions` has no result.
+   */
   canRepresent: Query<LeafSubject, boolean>
   /** The service's certificate and key. It changes with every renewal: read it only in a secret's derivation. */
   leaf: Query<LeafSubject & { dnsNames?: readonly string[] }, IssuedCert>
@@ -148,7 +150,9 @@ export function derivation<R, A, T>(compute: (reader: R, args: A) => T, args: A)
 
 interface Reader<Queries extends Record<keyof Queries, Query<unknown, unknown>>> {
   read<K extends keyof Queries>(query: K, args: Queries[K]['args']): Queries[K]['result']
-  /** Like `items.map(fn)`, but starts the reads of all items at once. Every loop that reads uses it, or one of steps.ts. */
+  /**
+   * Like `items.map(fn)`, but starts the reads of all items at once. Every loop that reads uses it, or one of steps.ts.
+   */
   each<T, U>(items: Iterable<T>, fn: (item: T) => U): U[]
   /**
    * Calls a top-level function once for all proxies with equal arguments, which must be plain JSON. The caller runs

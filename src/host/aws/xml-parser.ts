@@ -1,6 +1,6 @@
 /**
- * Parses XML with the AWS SDK's parser. That one is synchronous, and a listing of EC2 instances can have megabytes, so a
- * large document is parsed one list item at a time.
+ * Parses XML with the AWS SDK's parser. That one is synchronous, and a listing of EC2 instances can have megabytes, so
+ * a large document is parsed one list item at a time.
  */
 import { setImmediate as nextTick } from 'node:timers/promises'
 import { parseXML } from '@aws-sdk/xml-builder'

@@ -1,6 +1,6 @@
 /**
- * Stores backups in a folder. A file gets its name only after it was fsynced, read back and verified. Until then it is a
- * hidden partial file, which the next backup removes if its writer has crashed.
+ * Stores backups in a folder. A file gets its name only after it was fsynced, read back and verified. Until then it is
+ * a hidden partial file, which the next backup removes if its writer has crashed.
  */
 import { createHash } from 'node:crypto'
 import { open, readdir, stat } from 'node:fs/promises'

@@ -1,6 +1,6 @@
 /**
- * What a power cut would leave of the data directory. Killing a process cannot show a missing fsync, so these tests record
- * each one on the real file system: a file's content, or a directory's entries, at that moment.
+ * What a power cut would leave of the data directory. Killing a process cannot show a missing fsync, so these tests
+ * record each one on the real file system: a file's content, or a directory's entries, at that moment.
  */
 import assert from 'node:assert/strict'
 import { fstatSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'

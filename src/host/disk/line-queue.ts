@@ -70,8 +70,8 @@ export class LineQueue<Line extends string | Uint8Array> {
   }
 
   /**
-   * Hands the waiting lines to the thread pool if the process exits without a flush, as after an uncaught exception. The
-   * exit waits for the pool.
+   * Hands the waiting lines to the thread pool if the process exits without a flush, as after an uncaught exception.
+   * The exit waits for the pool.
    * @returns a function that cancels this
    */
   writeAtExit(this: LineQueue<Uint8Array>, fd: () => number): () => void {

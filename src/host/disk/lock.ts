@@ -62,7 +62,9 @@ export async function lockDirectory(folder: string, lock?: Locker): Promise<Dire
   return { release: () => held.close() }
 }
 
-/** On Linux the two kinds of lock do not exclude each other. Each holder looks for the other kind after taking its own. */
+/**
+ * On Linux the two kinds of lock do not exclude each other. Each holder looks for the other kind after taking its own.
+ */
 async function hasOtherKindOfLock(folder: string, own: string): Promise<boolean> {
   if (own === LOCK_FILE) return isLocked(join(folder, FLOCK_FILE))
   return findProcessWithOpenFile(join(await realpath(folder), LOCK_FILE)) !== undefined
@@ -94,7 +96,9 @@ function lockWithSqlite(path: string): Held | undefined {
   }
 }
 
-/** The lock of flock(2) belongs to the open file, so it outlasts the command that takes it. macOS takes it in open(2). */
+/**
+ * The lock of flock(2) belongs to the open file, so it outlasts the command that takes it. macOS takes it in open(2).
+ */
 function lockWithFlock(path: string): Held | undefined {
   const { O_RDWR, O_CREAT, O_NONBLOCK } = constants
   let fd: number

@@ -4,7 +4,9 @@ import { basename, dirname, extname, join, resolve } from 'node:path'
 
 /** The limit of Linux. */
 const LINKS_MAX = 40
-/** Its entries stand for open descriptors. /dev/stdout leads there, even if the output is redirected to a regular file. */
+/**
+ * Its entries stand for open descriptors. /dev/stdout leads there, even if the output is redirected to a regular file.
+ */
 const DESCRIPTOR_FOLDER = /^\/(dev|proc\/\d+|proc\/\d+\/task\/\d+)\/fd$/
 
 /**

@@ -1,4 +1,6 @@
-/** Buffered requests, as logins, Vault and cloud APIs send them. `test/e2e/http-client` compares the client with Go's. */
+/**
+ * Buffered requests, as logins, Vault and cloud APIs send them. `test/e2e/http-client` compares the client with Go's.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'

@@ -1,4 +1,7 @@
-/** Closes an HTTP/1 connection so that the client gets the final response, and bounds the time and input that this takes. */
+/**
+ * Closes an HTTP/1 connection so that the client gets the final response, and bounds the time and input that this
+ * takes.
+ */
 import type { Socket } from 'node:net'
 import type { Millis } from '../../base/text/units.ts'
 import { clearTimeout, setTimeout, type Timer } from '../../base/time/timers.ts'

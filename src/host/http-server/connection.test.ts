@@ -1,4 +1,6 @@
-/** HTTP/1 connections on a fake socket. A size-limited body has a total timeout, a streamed body only an idle timeout. */
+/**
+ * HTTP/1 connections on a fake socket. A size-limited body has a total timeout, a streamed body only an idle timeout.
+ */
 
 import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'

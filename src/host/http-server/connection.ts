@@ -58,8 +58,8 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
   /** The handler has the request, and the response is not fully sent. */
   #responding = false
   /**
-   * A chunked or large response is being sent. Its progress shows that the client is alive, so the half-close timeout does not
-   * apply.
+   * A chunked or large response is being sent. Its progress shows that the client is alive, so the half-close timeout
+   * does not apply.
    */
   #sending = false
   #advancing = false

@@ -80,7 +80,8 @@ export async function openConnections(
     },
     async close() {
       listener.closing = true
-      // The responses of blocking queries that the shutdown has just ended go first: some clients read nothing after a GOAWAY.
+      // The responses of blocking queries that the shutdown has just ended go first: some clients read nothing after a
+      // GOAWAY.
       await new Promise((resolve) => setImmediate(resolve))
       const graceTimer = setTimeout(() => {
         for (const connection of listener.connections) connection.destroy()

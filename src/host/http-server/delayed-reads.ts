@@ -1,4 +1,6 @@
-/** Holds back the reads of a client whose unread responses far exceed the listener's budget. Writes never wait for it. */
+/**
+ * Holds back the reads of a client whose unread responses far exceed the listener's budget. Writes never wait for it.
+ */
 import type { ResponseBudget } from '../../base/limits/response-budget.ts'
 import type { HttpHandler } from '../host.ts'
 

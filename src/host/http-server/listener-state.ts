@@ -15,7 +15,8 @@ export interface ServerConnection {
   closeWhenIdle(): void
   destroy(): void
   /**
-   * Ends the current request or response if it has timed out. Time is counted in sweeps, the listener's periodic timeout checks.
+   * Ends the current request or response if it has timed out. Time is counted in sweeps, the listener's periodic
+   * timeout checks.
    * @param headerSweeps timeout for the headers, in sweeps
    * @param requestSweeps timeout for the entire request, in sweeps
    * @param responseSweeps timeout for a response without progress, in sweeps

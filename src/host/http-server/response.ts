@@ -11,7 +11,9 @@ import { threadScheduler } from '../scheduler.ts'
 
 /** Bodies up to this size are copied into one buffer with the headers; larger ones are written separately. */
 const JOINED_BYTES_MAX = 16 << 10
-/** Larger bodies and chunks are written in pieces, so that a slow reader's progress shows, and TLS copies only a piece. */
+/**
+ * Larger bodies and chunks are written in pieces, so that a slow reader's progress shows, and TLS copies only a piece.
+ */
 const WHOLE_BYTES_MAX = 1 << 20
 const PIECE_BYTES = 256 << 10
 

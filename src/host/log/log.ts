@@ -215,7 +215,9 @@ class SegmentedLog implements LogDisk {
     this.log.trace('closed the raft log', { path: this.files.path })
   }
 
-  /** An ordinary batch reaches the disk before the first `await`, so that the caller's further work overlaps with it. */
+  /**
+   * An ordinary batch reaches the disk before the first `await`, so that the caller's further work overlaps with it.
+   */
   private async writeQueued(): Promise<void> {
     while (this.queue.length > 0) {
       const { group, refusal } = this.takeGroup()

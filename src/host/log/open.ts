@@ -1,7 +1,7 @@
 /**
  * Opens the Raft log of a data directory: the segments in `raft/log` (log.ts), and a marker file next to it. The marker
- * is written before anything is acknowledged, so that a missing log is not mistaken for a new one. Its text says that the
- * log has a tail marker.
+ * is written before anything is acknowledged, so that a missing log is not mistaken for a new one. Its text says that
+ * the log has a tail marker.
  */
 
 import { execFile } from 'node:child_process'

@@ -1,7 +1,7 @@
 /**
- * Disk space set aside for a snapshot. A log that has filled its disk can only be compacted after a snapshot, which needs
- * space of its own. The log allocates the reserve before any spare segment, so it cannot grow into that space.
- * A longer log also leaves headroom: free space in proportion to its size.
+ * Disk space set aside for a snapshot. A log that has filled its disk can only be compacted after a snapshot, which
+ * needs space of its own. The log allocates the reserve before any spare segment, so it cannot grow into that space. A
+ * longer log also leaves headroom: free space in proportion to its size.
  */
 import { DiskError } from '../disk/error.ts'
 import type { LogFiles } from './port.ts'

@@ -2,9 +2,10 @@
  * The tail marker: a small file beside the segments that records how far the log has reached. Without it, a log whose
  * newest segments were deleted looks like a complete, shorter log.
  *
- * The marker is written after the batch that it names is durable, so it may lag behind the log but is never ahead of it:
- * neither a crash nor a release that ignores the file causes a false alarm. It is overwritten in place, within one sector,
- * through a descriptor that stays open, so an update is atomic and needs neither free space nor a free descriptor.
+ * The marker is written after the batch that it names is durable, so it may lag behind the log but is never ahead of
+ * it: neither a crash nor a release that ignores the file causes a false alarm. It is overwritten in place, within one
+ * sector, through a descriptor that stays open, so an update is atomic and needs neither free space nor a free
+ * descriptor.
  */
 import { Buffer } from 'node:buffer'
 import type { Log } from '../../base/logging/log.ts'
@@ -28,8 +29,8 @@ export interface Tail {
 }
 
 /**
- * Remembers outside the log's folder that the log has a tail marker, so that the marker's absence is damage. It names the
- * log's encryption, because a release that ignores the marker replaces the folder when that changes.
+ * Remembers outside the log's folder that the log has a tail marker, so that the marker's absence is damage. It names
+ * the log's encryption, because a release that ignores the marker replaces the folder when that changes.
  */
 export interface MarkerWitness {
   /** Whether the log with the marker is encrypted; undefined if no marker is known. */
@@ -77,8 +78,9 @@ export class TailMarker {
   }
 
   /**
-   * Records a durable batch. The first batch of a segment or of a term must not be acknowledged before the returned promise
-   * resolves. It never rejects: a marker that cannot be written is no reason to refuse a durable batch, and is retried.
+   * Records a durable batch. The first batch of a segment or of a term must not be acknowledged before the returned
+   * promise resolves. It never rejects: a marker that cannot be written is no reason to refuse a durable batch, and is
+   * retried.
    */
   advance(tail: Tail): Promise<void> | undefined {
     const before = this.latest

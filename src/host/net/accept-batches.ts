@@ -1,6 +1,6 @@
 /**
- * Lets a listener accept many connections per event loop tick. libuv accepts only one, so on a busy server a crowd waits
- * in the kernel's queue for seconds, and with it any connection that should come first.
+ * Lets a listener accept many connections per event loop tick. libuv accepts only one, so on a busy server a crowd
+ * waits in the kernel's queue for seconds, and with it any connection that should come first.
  *
  * Further listeners on duplicates of the descriptor each accept one more, and pass it to the first. Without `node:ffi`
  * there are none. They cost descriptors and system calls, so they exist only while connections meet a busy thread.

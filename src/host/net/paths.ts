@@ -1,6 +1,7 @@
 /**
- * What an agent knows of its paths to other agents, from which watchdog.ts takes its deadlines. Loss that one connection has
- * met will also stall the others to that peer, and a quiet connection would learn of it only by timing out.
+ * What an agent knows of its paths to other agents, from which watchdog.ts takes its deadlines. Loss that one
+ * connection has met will also stall the others to that peer, and a quiet connection would learn of it only by timing
+ * out.
  */
 import type { Instant, Millis } from '../../base/text/units.ts'
 import { Decaying } from '../../base/time/decaying.ts'

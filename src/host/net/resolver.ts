@@ -2,9 +2,9 @@
  * Resolves host names so that no lookup waits for an unrelated one.
  *
  * The system resolver decides where it can, since only it knows all sources of names. But it blocks one of libuv's
- * threads per lookup, and a silent name server holds that thread for ten seconds or more. A lookup that gets no thread is
- * therefore answered from the hosts file, or else by asking the name servers directly. More threads would only raise the
- * number of silent names that it takes, and the pool also serves the disk, crypto and zlib.
+ * threads per lookup, and a silent name server holds that thread for ten seconds or more. A lookup that gets no thread
+ * is therefore answered from the hosts file, or else by asking the name servers directly. More threads would only raise
+ * the number of silent names that it takes, and the pool also serves the disk, crypto and zlib.
  */
 import { lookup } from 'node:dns/promises'
 import { codeOf } from '../../base/errno.ts'
@@ -32,8 +32,8 @@ interface Lookup {
 }
 
 /**
- * @returns a function that gives a name's addresses, and rejects with ENOTFOUND or EAI_AGAIN. A lookup is withdrawn when
- *   the signals of all its callers are aborted, so that abandoned lookups do not pile up behind stalled ones.
+ * @returns a function that gives a name's addresses, and rejects with ENOTFOUND or EAI_AGAIN. A lookup is withdrawn
+ *   when the signals of all its callers are aborted, so that abandoned lookups do not pile up behind stalled ones.
  */
 export function makeResolver(sources: ResolverSources): (name: string, signal?: AbortSignal) => Promise<string[]> {
   /** Concurrent lookups of one name share their result. */

@@ -10,7 +10,9 @@ import type { Socket } from 'node:net'
 /** The size of libuv's own reads. */
 const BUFFER_BYTES = 64 << 10
 
-/** @param buffer its first `length` bytes are the data. Copy them first: the next read of any socket overwrites them. */
+/**
+ * @param buffer its first `length` bytes are the data. Copy them first: the next read of any socket overwrites them.
+ */
 export type OnRead = (buffer: Buffer, length: number) => void
 
 interface Internals {

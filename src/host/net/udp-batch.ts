@@ -1,9 +1,9 @@
 /**
- * Receives many UDP packets with one `recvmmsg`, and sends their replies with one `sendmmsg`. Per packet that takes less
- * than half the CPU time of `node:dgram`, which allocates a buffer and enters JavaScript for each.
+ * Receives many UDP packets with one `recvmmsg`, and sends their replies with one `sendmmsg`. Per packet that takes
+ * less than half the CPU time of `node:dgram`, which allocates a buffer and enters JavaScript for each.
  *
- * On a wildcard address, a packet can carry its destination in a control message. The reply returns that message, and so
- * leaves from the address that the client expects.
+ * On a wildcard address, a packet can carry its destination in a control message. The reply returns that message, and
+ * so leaves from the address that the client expects.
  */
 
 import { slabCopy } from '../../base/bytes/slab.ts'

@@ -1,8 +1,8 @@
 /**
  * Reports that a UDP socket has packets, without reading one: libuv would discard the packet's destination address.
  *
- * Node cannot watch a bare descriptor. So the socket is added to an epoll instance, which is readable whenever the socket
- * is, and that instance replaces the descriptor of a second `node:dgram` socket. libuv's read from it fails with
+ * Node cannot watch a bare descriptor. So the socket is added to an epoll instance, which is readable whenever the
+ * socket is, and that instance replaces the descriptor of a second `node:dgram` socket. libuv's read from it fails with
  * ENOTSOCK, which arrives as an `error` event on every tick while packets are queued.
  */
 import type { Socket } from 'node:dgram'

@@ -51,7 +51,9 @@ export async function adoptUdp({ fd, host }: UdpDescriptor, receive: UdpReceiver
   return portOf(socket, host, receive, isWildcard(host) ? await takeOverReading(socket) : undefined)
 }
 
-/** Undefined if the port is closed, simulated or has several sockets, or if this version of Node hides the descriptor. */
+/**
+ * Undefined if the port is closed, simulated or has several sockets, or if this version of Node hides the descriptor.
+ */
 export function descriptorOf(port: UdpPort): UdpDescriptor | undefined {
   return descriptors.get(port)
 }

@@ -11,7 +11,9 @@ const SOCK_NONBLOCK = 0o4000
 const SOCK_CLOEXEC = 0o2000000
 const MSG_NOSIGNAL = 0x4000
 
-/** `busy`: the receiver is behind. Send the same message again before any other, since a stream may have a part of it. */
+/**
+ * `busy`: the receiver is behind. Send the same message again before any other, since a stream may have a part of it.
+ */
 export type SendResult = 'sent' | 'busy' | 'unreachable'
 
 export interface UnixSender {

@@ -38,7 +38,10 @@ export function plainIp(address: string): string {
   return address.startsWith(MAPPED_PREFIX) && address.includes('.') ? address.slice(MAPPED_PREFIX.length) : address
 }
 
-/** Makes a socket report an IPv4 peer as IPv4. Needed for each new `Socket` object of a connection, such as its TLS socket. */
+/**
+ * Makes a socket report an IPv4 peer as IPv4. Needed for each new `Socket` object of a connection, such as its TLS
+ * socket.
+ */
 export function unmapPeer<S extends { remoteAddress?: string | undefined }>(socket: S): S {
   const { remoteAddress = '' } = socket
   const value = plainIp(remoteAddress)

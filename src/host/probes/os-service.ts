@@ -1,6 +1,6 @@
 /**
- * OS service checks through systemd or the Windows service manager: a running service is passing, a stopped one is critical, and an unknown or
- * transitional state is a warning. Source: Consul's documentation of OSService checks.
+ * OS service checks through systemd or the Windows service manager: a running service is passing, a stopped one is
+ * critical, and an unknown or transitional state is a warning. Source: Consul's documentation of OSService checks.
  */
 
 import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'

@@ -26,7 +26,9 @@ const SYSTEM: SystemInfo = {
   },
 }
 
-/** The number of threads that can run at once without being throttled: at least 1. A fractional quota is rounded down. */
+/**
+ * The number of threads that can run at once without being throttled: at least 1. A fractional quota is rounded down.
+ */
 export function usableCores(system = SYSTEM): number {
   const quotas = cgroupsOf('cpu', system).map(({ isV2, read }) => {
     const [quota, period] = isV2 ? read('cpu.max').split(' ') : [read('cpu.cfs_quota_us'), read('cpu.cfs_period_us')]

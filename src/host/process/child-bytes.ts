@@ -1,6 +1,6 @@
 /**
- * Gives child processes what Node cannot: arguments and environment variables that are not UTF-8, and ignored signals. In
- * those cases a shell sets them up and then execs the program. Valid text passes through the shell uninterpreted.
+ * Gives child processes what Node cannot: arguments and environment variables that are not UTF-8, and ignored signals.
+ * In those cases a shell sets them up and then execs the program. Valid text passes through the shell uninterpreted.
  */
 import { readFileSync } from 'node:fs'
 import { bytesFromText, isAscii } from '../../base/text/text.ts'

@@ -1,6 +1,6 @@
 /**
- * The process's limit on file descriptors. Inbound connections may not take the last ones: the Raft log, snapshots, health
- * checks and outbound connections need them, and libuv drops connections without any event once none is left.
+ * The process's limit on file descriptors. Inbound connections may not take the last ones: the Raft log, snapshots,
+ * health checks and outbound connections need them, and libuv drops connections without any event once none is left.
  */
 import { closeSync, openSync, readFileSync } from 'node:fs'
 import type { Socket } from 'node:net'

@@ -5,7 +5,8 @@ const POOL_CALLS = new Set(['GetAddrInfoReqWrap', 'FSReqCallback', 'FSReqPromise
 
 /**
  * A normal exit waits for libuv's threads. A silent name server holds one for ten seconds per search domain, and a hung
- * disk for ever. Call this last: the exit handlers that are added later do not run. Without `node:ffi`, the process waits.
+ * disk for ever. Call this last: the exit handlers that are added later do not run. Without `node:ffi`, the process
+ * waits.
  */
 export function skipThreadPoolAtExit(): void {
   process.on('exit', (code) => {

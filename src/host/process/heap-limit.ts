@@ -38,7 +38,9 @@ export function correctHeapLimit(): void {
   process.execve(execPath, [process.argv0, ...start, ...argv.slice(2)], { ...env, ...inheritanceVariables() })
 }
 
-/** execve resets a handled signal, which would end the process until Node.js has started again. An ignored one stays. */
+/**
+ * execve resets a handled signal, which would end the process until Node.js has started again. An ignored one stays.
+ */
 function ignoreMetricsSignal(): void {
   const signatures = { signal: { arguments: ['int32', 'uint64'], return: 'void' } }
   const libc = loadFfi()?.dlopen<{ signal(signal: number, handler: bigint): void }>(null, signatures)

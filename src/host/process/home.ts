@@ -2,7 +2,10 @@
 import { homedir } from 'node:os'
 import { attempt } from '../../base/attempt.ts'
 
-/** A container may run as a user that /etc/passwd lacks, for whom `homedir` throws. The result is then Debian's placeholder. */
+/**
+ * A container may run as a user that /etc/passwd lacks, for whom `homedir` throws. The result is then Debian's
+ * placeholder.
+ */
 export function homeDirectory(env: Readonly<Record<string, string | undefined>>): string {
   return env.HOME || env.USERPROFILE || attempt(homedir) || '/nonexistent'
 }

@@ -1,7 +1,7 @@
 /**
  * What this process has inherited from its parent, and owes to the programs that it starts: ignored signals, as under
- * `nohup`, and open descriptors beyond the standard streams. Before any script runs, Node.js resets the signals to their
- * defaults and marks the descriptors close-on-exec, so both have to be reconstructed.
+ * `nohup`, and open descriptors beyond the standard streams. Before any script runs, Node.js resets the signals to
+ * their defaults and marks the descriptors close-on-exec, so both have to be reconstructed.
  *
  * Only the `consul` command records them. A program that embeds an agent passes nothing on.
  */
@@ -28,7 +28,9 @@ export interface Inheritance {
 const MASK_VARIABLE = 'PROCONSUL_IGNORED_SIGNALS'
 const bitOf = (signal: IgnorableSignal) => 1 << (SIGNAL_NUMBERS[signal] - 1)
 
-/** The record is global, because a command that runs from a checkout's changed sources has its own copy of this module. */
+/**
+ * The record is global, because a command that runs from a checkout's changed sources has its own copy of this module.
+ */
 const RECORD = Symbol.for('proconsul.inheritance')
 const NOTHING: Inheritance = { ignoredSignals: [], descriptors: [] }
 
@@ -85,7 +87,8 @@ const SA_RESTORER = 0x0400_0000
 
 /**
  * Node.js resets only the signals that it finds ignored, and that leaves a trace on x64: the C library adds SA_RESTORER
- * to every action that it sets, whereas `execve` clears all flags. SIGINT has a handler of Node's, which hides the trace.
+ * to every action that it sets, whereas `execve` clears all flags. SIGINT has a handler of Node's, which hides the
+ * trace.
  * @returns undefined on other systems
  */
 function signalsResetByNode(): IgnorableSignal[] | undefined {

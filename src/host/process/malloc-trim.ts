@@ -1,6 +1,6 @@
 /**
- * Returns freed native memory to the operating system. glibc does so by itself only at the top of an arena, so what V8's
- * optimizing compilers and a burst of buffers have freed would stay resident permanently. See malloc_trim(3).
+ * Returns freed native memory to the operating system. glibc does so by itself only at the top of an arena, so what
+ * V8's optimizing compilers and a burst of buffers have freed would stay resident permanently. See malloc_trim(3).
  */
 import { loadFfi } from './ffi.ts'
 import { residentBytes } from './process-stats.ts'

@@ -62,7 +62,8 @@ export const processMemory: Memory = {
     return () => observer.disconnect()
   },
 
-  // `measureMemory` is the only API that starts incremental marking; `gc()` and the inspector stop the thread for the whole heap.
+  // `measureMemory` is the only API that starts incremental marking; `gc()` and the inspector stop the thread for the
+  // whole heap.
   collect() {
     if (collecting) return
     collecting = true

@@ -10,7 +10,10 @@ import type { Millis } from '../../base/text/units.ts'
 export const STALL_MS: Millis = 500
 /** A pause is overestimated by up to this much on a thread that is never idle. */
 const TICK_MS: Millis = 100
-/** After a period that was idle for this share. At the shorter interval, half of an idle agent's wake-ups were this timer's. */
+/**
+ * After a period that was idle for this share. At the shorter interval, half of an idle agent's wake-ups were this
+ * timer's.
+ */
 const IDLE_TICK_MS: Millis = 250
 const IDLE_SHARE_MIN = 0.9
 

@@ -3,7 +3,9 @@ import type { ProcessTree } from './platform/process-tree.ts'
 
 /** Time between SIGTERM and SIGKILL, as in Consul. */
 export const KILL_GRACE_MS = 5_000
-/** SIGKILL is repeated, because a process may fork just before it arrives. One that waits for a hung disk survives all. */
+/**
+ * SIGKILL is repeated, because a process may fork just before it arrives. One that waits for a hung disk survives all.
+ */
 const KILL_ATTEMPTS = 5
 const KILL_WAIT_MS = 200
 

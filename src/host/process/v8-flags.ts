@@ -7,7 +7,9 @@
 /** A process has started once it has loaded no code for this long. */
 const QUIET_MS = 1_000
 
-/** The heap may double between full collections. V8's own factor, from 1.1 to 4, ignores how fast buffers are allocated. */
+/**
+ * The heap may double between full collections. V8's own factor, from 1.1 to 4, ignores how fast buffers are allocated.
+ */
 const FLAGS = ['--heap-growing-percent=100']
 
 /**

@@ -1,4 +1,7 @@
-/** The client side of a TLS handshake, and verification of the peer on either side. Nothing is sent to an unverified peer. */
+/**
+ * The client side of a TLS handshake, and verification of the peer on either side. Nothing is sent to an unverified
+ * peer.
+ */
 import { isIP } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { connect, type SecureContext, type TLSSocket } from 'node:tls'
@@ -79,8 +82,8 @@ export function connectTls(plain: Duplex, options: ConnectOptions): Promise<Conn
 export function ignore(): void {}
 
 /**
- * The certificates that the peer sent, in its order, as DER; only the leaf in a resumed session. Call it once per socket: on
- * Node 20, reading the chain consumes it.
+ * The certificates that the peer sent, in its order, as DER; only the leaf in a resumed session. Call it once per
+ * socket: on Node 20, reading the chain consumes it.
  */
 export function peerChain(socket: TLSSocket): Buffer[] {
   const chain: Buffer[] = []

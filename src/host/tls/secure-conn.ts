@@ -90,7 +90,9 @@ function endWithoutAlert(socket: TLSSocket, plain: Socket): void {
   socket._final = (done) => void setImmediate(() => plain.end(done))
 }
 
-/** A client's handshake completes before the server has verified it: a rejection arrives in place of the first response. */
+/**
+ * A client's handshake completes before the server has verified it: a rejection arrives in place of the first response.
+ */
 function watchForRejection(socket: TLSSocket, report: (error: Error) => void): void {
   const closed = (error?: NodeJS.ErrnoException) => {
     socket.off('end', closed).off('error', closed)

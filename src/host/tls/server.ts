@@ -31,8 +31,8 @@ export function clientChainOf(socket: TLSSocket): readonly Buffer[] {
 export function makeTlsServer(tlsOptions: TlsOptions, options: ServerOptions): TlsServer {
   const { verify, protocols, resumable, failed } = options
   /**
-   * A session ticket holds only the client's leaf. To verify resumed sessions like new ones, the intermediates of verified
-   * clients are kept for as long as the context, which owns the ticket keys.
+   * A session ticket holds only the client's leaf. To verify resumed sessions like new ones, the intermediates of
+   * verified clients are kept for as long as the context, which owns the ticket keys.
    */
   const newSessions = () => ({ context: agentContext(tlsOptions, resumable), intermediates: [] as Buffer[] })
   let sessions = newSessions()
@@ -101,8 +101,9 @@ function reasonOf(error: Error & { reason?: string; code?: string }): Error {
 }
 
 /**
- * Node.js destroys a socket as soon as its handshake fails. The alert may still be queued behind the previous write, whose
- * completion Node.js handles just before the next immediates. Without the alert, the client cannot tell why it was refused.
+ * Node.js destroys a socket as soon as its handshake fails. The alert may still be queued behind the previous write,
+ * whose completion Node.js handles just before the next immediates. Without the alert, the client cannot tell why it
+ * was refused.
  */
 function defineServerSocket(): typeof TLSSocket {
   return class ServerSocket extends TLSSocket {

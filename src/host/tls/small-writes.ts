@@ -1,6 +1,6 @@
 /**
- * Keeps the output buffer of a TLS socket small. Node.js grows it to the largest write and never shrinks it, so thousands
- * of idle connections would each hold the size of their first response.
+ * Keeps the output buffer of a TLS socket small. Node.js grows it to the largest write and never shrinks it, so
+ * thousands of idle connections would each hold the size of their first response.
  */
 import { TLSSocket } from 'node:tls'
 

@@ -1,6 +1,6 @@
 /**
- * Outbound TLS to anything but Consul servers: checks, identity providers, Vault and the API client. Chooses the trust anchors
- * and the context for a connection. The system's certificates are read once, when first needed.
+ * Outbound TLS to anything but Consul servers: checks, identity providers, Vault and the API client. Chooses the trust
+ * anchors and the context for a connection. The system's certificates are read once, when first needed.
  */
 import type { Duplex } from 'node:stream'
 import type { SecureContext, TLSSocket } from 'node:tls'

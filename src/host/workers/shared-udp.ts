@@ -30,8 +30,8 @@ export function shareUdp(port: UdpPort): SharedUdp | undefined {
 }
 
 /**
- * For a worker thread. Node closes the port if the worker exits first. Rejects if the main thread has closed its own, or
- * the process is out of descriptors.
+ * For a worker thread. Node closes the port if the worker exits first. Rejects if the main thread has closed its own,
+ * or the process is out of descriptors.
  */
 export async function openSharedUdp(shared: SharedUdp, receive: UdpReceiver): Promise<UdpPort> {
   const libc = loadLibc()

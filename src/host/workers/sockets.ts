@@ -1,6 +1,7 @@
 /**
- * Moves accepted TCP connections to a worker thread, as duplicates of their descriptors. Node's own transfer of a socket
- * makes a duplicate that child processes inherit, so a script check could read it, and would keep it from closing.
+ * Moves accepted TCP connections to a worker thread, as duplicates of their descriptors. Node's own transfer of a
+ * socket makes a duplicate that child processes inherit, so a script check could read it, and would keep it from
+ * closing.
  */
 import { closeSync } from 'node:fs'
 import { Socket } from 'node:net'

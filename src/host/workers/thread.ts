@@ -59,7 +59,10 @@ function inheritedFlags(): string[] {
   return process.execArgv.filter((flag) => /^--(?:disable-warning=|no-warnings$|cpu-prof)/.test(flag))
 }
 
-/** Adopts the parent's clock. @returns the data that `startThread` was given; undefined unless it started this thread */
+/**
+ * Adopts the parent's clock.
+ * @returns the data that `startThread` was given; undefined unless it started this thread
+ */
 export function joinParent(): unknown {
   const start = process.argv[2] === WORKER_MARKER ? threads().workerData : null
   if (start === null) return undefined

@@ -1,6 +1,6 @@
 /**
- * Fuzzes the hand-written CSR reader (fast-path.ts) against the library's (mesh.ts), with requests that are malformed but correctly
- * signed. FUZZ_SEED and FUZZ_ROUNDS choose other runs.
+ * Fuzzes the hand-written CSR reader (fast-path.ts) against the library's (mesh.ts), with requests that are malformed
+ * but correctly signed. FUZZ_SEED and FUZZ_ROUNDS choose other runs.
  */
 import assert from 'node:assert/strict'
 import { createPrivateKey, sign, X509Certificate } from 'node:crypto'

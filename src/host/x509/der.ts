@@ -26,7 +26,10 @@ export function der(tag: number, ...parts: readonly Uint8Array[]): Buffer {
   return Buffer.concat([Buffer.from(head), ...parts])
 }
 
-/** Splits consecutive values. @returns undefined for anything but DER with one-byte tags and minimal lengths below 16 MB */
+/**
+ * Splits consecutive values.
+ * @returns undefined for anything but DER with one-byte tags and minimal lengths below 16 MB
+ */
 export function valuesOf(bytes: Buffer): Value[] | undefined {
   const found: Value[] = []
   for (let at = 0; at < bytes.length; ) {

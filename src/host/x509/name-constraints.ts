@@ -1,4 +1,6 @@
-/** Name constraints (RFC 5280, 4.2.1.10) on DNS names, IP addresses, URIs and email addresses, interpreted as Go does. */
+/**
+ * Name constraints (RFC 5280, 4.2.1.10) on DNS names, IP addresses, URIs and email addresses, interpreted as Go does.
+ */
 import { isIP } from 'node:net'
 import { quoteGo } from '../../base/go/quote.ts'
 import { DerError, membersOf, type Value } from './der.ts'

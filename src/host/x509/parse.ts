@@ -1,6 +1,6 @@
 /**
- * Parses the fields of an X.509 certificate that path validation needs (RFC 5280). Input is untrusted, and anything that is not
- * strict DER is refused. Node's `X509Certificate` exposes neither constraints nor critical extensions.
+ * Parses the fields of an X.509 certificate that path validation needs (RFC 5280). Input is untrusted, and anything
+ * that is not strict DER is refused. Node's `X509Certificate` exposes neither constraints nor critical extensions.
  */
 import type { WallMs } from '../../base/text/units.ts'
 import {

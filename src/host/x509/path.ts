@@ -1,7 +1,7 @@
 /**
- * Builds and validates a certification path from a leaf to a trust anchor, with the rules and error texts of Go's crypto/x509.
- * Every candidate issuer is tried, in any order of the peer's chain. Signatures are checked from the anchor downwards, so a key
- * is used only once a trusted CA has certified it.
+ * Builds and validates a certification path from a leaf to a trust anchor, with the rules and error texts of Go's
+ * crypto/x509. Every candidate issuer is tried, in any order of the peer's chain. Signatures are checked from the
+ * anchor downwards, so a key is used only once a trusted CA has certified it.
  */
 import { quoteGo } from '../../base/go/quote.ts'
 import type { WallMs } from '../../base/text/units.ts'

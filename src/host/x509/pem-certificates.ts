@@ -1,4 +1,6 @@
-/** Validates untrusted PEM before it is handed to other programs, such as Envoy, which reject a whole update over it. */
+/**
+ * Validates untrusted PEM before it is handed to other programs, such as Envoy, which reject a whole update over it.
+ */
 
 import { X509Certificate } from 'node:crypto'
 import { certificateBlocks } from '../../base/text/pem.ts'

@@ -1,6 +1,6 @@
 /**
- * Certificate policy processing (RFC 5280, 6.1) for a verifier that accepts any policy. It can only fail where a CA requires an
- * explicit policy. Only the deepest level of the policy tree is kept, since only its emptiness matters.
+ * Certificate policy processing (RFC 5280, 6.1) for a verifier that accepts any policy. It can only fail where a CA
+ * requires an explicit policy. Only the deepest level of the policy tree is kept, since only its emptiness matters.
  */
 import type { Certificate } from './parse.ts'
 

@@ -1,7 +1,7 @@
 /**
- * Creates keys, CSRs and certificates. Service certificates and the usual root are made in this process (fast-path.ts). Everything
- * else runs in a child process, because the library (certificate.ts) is large and would block the thread that sends
- * heartbeats. The child starts with the first request and exits when it is idle.
+ * Creates keys, CSRs and certificates. Service certificates and the usual root are made in this process (fast-path.ts).
+ * Everything else runs in a child process, because the library (certificate.ts) is large and would block the thread
+ * that sends heartbeats. The child starts with the first request and exits when it is idle.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'

@@ -17,7 +17,8 @@ function identityParts({ ServiceIdentities, NodeIdentities, TemplatedPolicies }:
   return [
     ...(ServiceIdentities ?? []).flatMap((each) => [each.ServiceName, ...(each.Datacenters ?? [])]),
     ...(NodeIdentities ?? []).flatMap((each) => [each.NodeName, each.Datacenter]),
-    // Consul's input for these is not documented. It need not match: secondaries store the hash that the primary computed.
+    // Consul's input for these is not documented. It need not match: secondaries store the hash that the primary
+    // computed.
     ...(TemplatedPolicies ?? []).map((each) => JSON.stringify([each.TemplateName, variableOf(each), each.Datacenters])),
   ]
 }

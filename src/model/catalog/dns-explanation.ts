@@ -109,6 +109,9 @@ export interface DnsInstance {
   ID: string
   Address: string
   Port: number
-  /** The first few that do not pass. A long output is cut. For maintenance mode, it is the reason; a drain's has its author and end too. */
+  /**
+   * The first few that do not pass. A long output is cut. For maintenance mode, it is the reason; a drain's has its
+   * author and end too.
+   */
   Checks: { CheckID: string; Status: string; Output: string }[]
 }

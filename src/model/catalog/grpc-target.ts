@@ -13,8 +13,8 @@ export interface GrpcTarget {
 const UNIX = 'unix:'
 
 /**
- * The first slash ends the address, which is percent-decoded: `unix:%2Frun%2Fg.sock/shop`. Consul cannot dial gRPC's usual
- * `unix:/run/g.sock` and `unix:///run/g.sock`; here they name a socket, and no service.
+ * The first slash ends the address, which is percent-decoded: `unix:%2Frun%2Fg.sock/shop`. Consul cannot dial gRPC's
+ * usual `unix:/run/g.sock` and `unix:///run/g.sock`; here they name a socket, and no service.
  */
 export function parseGrpcTarget(target: string): GrpcTarget {
   const slash = target.startsWith(`${UNIX}/`) ? -1 : target.indexOf('/')

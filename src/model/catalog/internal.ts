@@ -37,7 +37,9 @@ export interface NodeSummary {
   ServiceCount: number
   /** The RPC port of a server, otherwise 0. */
   ServerPort: number
-  /** The node's own checks, and the failing ones of its services. `InstanceID` is, for a sidecar, that of its instance. */
+  /**
+   * The node's own checks, and the failing ones of its services. `InstanceID` is, for a sidecar, that of its instance.
+   */
   Checks: { CheckID: string; ServiceID: string; InstanceID: string; Status: string }[]
   /** Also true for a check of a service. */
   HasPassingCheck: boolean
@@ -60,7 +62,9 @@ export interface ServiceDumpRequest extends QueryOptions, ToDatacenter, Imported
   /** Filters by `ServiceKind`. */
   UseServiceKind?: boolean
   Source?: QuerySource
-  /** Asks for `Summaries` instead of the instances; `brief` ones have no `Nodes`. Consul and earlier releases ignore it. */
+  /**
+   * Asks for `Summaries` instead of the instances; `brief` ones have no `Nodes`. Consul and earlier releases ignore it.
+   */
   Summarize?: 'full' | 'brief'
 }
 

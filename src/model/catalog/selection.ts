@@ -1,6 +1,6 @@
 /**
- * Instance selection (`proconsul.instance_selection`): which instances of a service a lookup returns, given the locality
- * of the agent that was asked. The agent applies it to DNS lookups, and the servers to prepared queries.
+ * Instance selection (`proconsul.instance_selection`): which instances of a service a lookup returns, given the
+ * locality of the agent that was asked. The agent applies it to DNS lookups, and the servers to prepared queries.
  */
 import { SliceCounter, type Slices } from '../../base/slices.ts'
 import { fold } from '../../base/text/text.ts'

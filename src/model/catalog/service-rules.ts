@@ -190,7 +190,10 @@ function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null
 }
 
-/** A service as the filter of `/v1/agent/services` sees it: with the effective weights, and with `Proxy` only for proxies and gateways. */
+/**
+ * A service as the filter of `/v1/agent/services` sees it: with the effective weights, and with `Proxy` only for
+ * proxies and gateways.
+ */
 export function agentView(service: NodeService): object {
   const { Weights: weights } = service
   return {

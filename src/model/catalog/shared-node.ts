@@ -48,7 +48,8 @@ export interface SharedWriteReply {
 
 /**
  * Selects one instance by its ID, or else those with a name, or else all. For a list, `Filter` is that of
- * `/v1/agent/services`, or with `WithChecks` of `/v1/agent/checks`. It only shortens the reply: an invalid one is ignored.
+ * `/v1/agent/services`, or with `WithChecks` of `/v1/agent/checks`. It only shortens the reply: an invalid one is
+ * ignored.
  */
 export interface SharedInstancesRequest extends SharedRequest, QueryOptions {
   ServiceID: string

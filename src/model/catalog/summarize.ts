@@ -1,6 +1,6 @@
 /**
- * Summarizes service instances and nodes for the web UI's lists. Servers do so if they can, and otherwise the agent that
- * was asked. Source: `summarizeServices` in Consul's agent/ui_endpoint.go.
+ * Summarizes service instances and nodes for the web UI's lists. Servers do so if they can, and otherwise the agent
+ * that was asked. Source: `summarizeServices` in Consul's agent/ui_endpoint.go.
  */
 
 import { SliceCounter, type Slices } from '../../base/slices.ts'

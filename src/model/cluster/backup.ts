@@ -1,4 +1,6 @@
-/** The state of scheduled backups: the record that their writer replicates, and the status that the HTTP API derives. */
+/**
+ * The state of scheduled backups: the record that their writer replicates, and the status that the HTTP API derives.
+ */
 import type { Index, Millis, WallMs } from '../../base/text/units.ts'
 import type { QueryMeta } from '../query.ts'
 

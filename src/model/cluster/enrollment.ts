@@ -20,7 +20,9 @@ export interface Trust {
   /** Random. It decides between two leaders that made the same version, one just before it failed. */
   Nonce: string
   Step: RotationStep | 'idle'
-  /** The trusted CAs, as PEM. The first signs the servers' certificates. In the step `ca-add`, the last is the new one. */
+  /**
+   * The trusted CAs, as PEM. The first signs the servers' certificates. In the step `ca-add`, the last is the new one.
+   */
   Roots: string[]
   /** What servers send after their own certificate: each CA signed by its predecessor, newest first. */
   Chain: string[]
@@ -47,7 +49,10 @@ export interface ServerAddresses {
   Gossip: string
 }
 
-/** A server's statement that a node has joined. It lets the node register where its record is missing, as after a restore. */
+/**
+ * A server's statement that a node has joined. It lets the node register where its record is missing, as after a
+ * restore.
+ */
 export interface Voucher {
   JoinedAt: WallMs
   Signature: string
@@ -129,7 +134,9 @@ export interface EnrolledNode {
   From: string
   /** The join token that it used; "" if it registered with a voucher, as the first server does. */
   TokenID: string
-  /** Its status in gossip, such as "alive"; "" if gossip does not know it, and "removed" if it runs despite its removal. */
+  /**
+   * Its status in gossip, such as "alive"; "" if gossip does not know it, and "removed" if it runs despite its removal.
+   */
   Status: string
   /** Whether it last reported the leader's CAs and gossip keys. */
   IsCurrent: boolean

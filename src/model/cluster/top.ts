@@ -23,7 +23,9 @@ export interface TopUsage {
   Watches: number
 }
 
-/** A dimension by which callers are not grouped is "". `(other)` is the sum of the callers that are too light to list. */
+/**
+ * A dimension by which callers are not grouped is "". `(other)` is the sum of the callers that are too light to list.
+ */
 export interface TopCaller extends TopUsage {
   Node: string
   /** `(unknown)` for a token that does not exist, or no longer; "" without ACLs. */

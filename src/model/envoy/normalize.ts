@@ -1,7 +1,7 @@
 /**
- * Validates Envoy configuration that users write, and converts it to the form of types.ts: snake_case fields, numbers as
- * numbers, enums by name, no `null` fields. The content of an `Any` whose type is not in the table stays as it is; the
- * encoder wraps it in a `TypedStruct`, and Envoy validates it.
+ * Validates Envoy configuration that users write, and converts it to the form of types.ts: snake_case fields, numbers
+ * as numbers, enums by name, no `null` fields. The content of an `Any` whose type is not in the table stays as it is;
+ * the encoder wraps it in a `TypedStruct`, and Envoy validates it.
  */
 import { typeNameOf } from './any.ts'
 import { type Field, findField, findMessage, findPackedType, type MessageType, type ValueType } from './schema.ts'

@@ -1,6 +1,6 @@
 /**
- * Settings with which a service's owner could run code in a proxy or replace its configuration, and so reach the proxy's host,
- * its private key and its intentions.
+ * Settings with which a service's owner could run code in a proxy or replace its configuration, and so reach the
+ * proxy's host, its private key and its intentions.
  */
 
 import { deepEqual } from '../../base/data/deep-equal.ts'

@@ -1,4 +1,7 @@
-/** Field tables of a service's proxy configuration. Source: Consul's agent/structs/connect_proxy_config.go, api/agent.go. */
+/**
+ * Field tables of a service's proxy configuration. Source: Consul's agent/structs/connect_proxy_config.go,
+ * api/agent.go.
+ */
 import { drop, keep, view } from '../field-tables.ts'
 import {
   always,

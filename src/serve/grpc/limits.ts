@@ -6,7 +6,10 @@ import type { Millis } from '../../base/text/units.ts'
 export interface GrpcLimits {
   /** Maximum concurrent calls per connection. */
   streamsMax: number
-  /** Calls beyond this lower limit fail. At the other, a client waits in silence, which Consul takes for an empty result. */
+  /**
+   * Calls beyond this lower limit fail. At the other, a client waits in silence, which Consul takes for an empty
+   * result.
+   */
   callsMax?: number
   /** Timeout for the client's first SETTINGS frame. */
   handshakeMs: Millis

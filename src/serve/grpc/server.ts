@@ -1,7 +1,7 @@
 /**
- * The gRPC server (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md), on our own HTTP/2 session. It serves
- * connections that a listener has accepted and secured. One timer sweeps all connections, so an idle call costs only
- * memory. Compression is not supported.
+ * The gRPC server (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md), on our own HTTP/2 session. It
+ * serves connections that a listener has accepted and secured. One timer sweeps all connections, so an idle call costs
+ * only memory. Compression is not supported.
  */
 
 import { containment } from '../../base/containment.ts'

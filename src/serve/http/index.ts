@@ -353,7 +353,9 @@ class HttpApi<B extends RpcBackend> {
     return result.then(settle, (error: unknown) => settle(this.#fail(exchange, error)))
   }
 
-  /** A list that is encoded as it is sent waits while others are. A watch is not refused: only a change has caused it. */
+  /**
+   * A list that is encoded as it is sent waits while others are. A watch is not refused: only a change has caused it.
+   */
   #inTurn(exchange: Exchange<B>, response: HttpResponse): Responding {
     const { longWork } = this.#backend.scheduler
     if (!isEncodedList(response) || exchange.method !== 'GET' || longWork.tryStart()) return response

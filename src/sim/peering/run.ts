@@ -1,7 +1,8 @@
 /**
- * Two clusters that export to each other through the real stream, exporter, importer and cleanup, under random writes and
- * faults. After each round, the imports must equal the model's (model.ts) without the help of a new stream. Throughout,
- * nothing unexported may be sent, nothing may be rejected, and a service that stays exported may not disappear.
+ * Two clusters that export to each other through the real stream, exporter, importer and cleanup, under random writes
+ * and faults. After each round, the imports must equal the model's (model.ts) without the help of a new stream.
+ * Throughout, nothing unexported may be sent, nothing may be rejected, and a service that stays exported may not
+ * disappear.
  */
 import { endedPeeringsDuty } from '../../agent/leader/peerings.ts'
 import { type Exporter, openExporter } from '../../agent/peering/exporter.ts'

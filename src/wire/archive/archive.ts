@@ -171,7 +171,10 @@ class Contents {
   }
 }
 
-/** Drops the folder, such as `./`, from which an archive was packed again. A path that leaves the archive stays as it is. */
+/**
+ * Drops the folder, such as `./`, from which an archive was packed again. A path that leaves the archive stays as it
+ * is.
+ */
 function memberName(path: string): string {
   const parts = path.split('/')
   return parts[0] === '' || parts.includes('..') ? path : parts.at(-1)!

@@ -169,7 +169,8 @@ suite('an encoded state', () => {
     const edges = boundaries(state)
     for (const [n, end] of edges.entries()) {
       load([state.subarray(0, end)])
-      // The records between the header and this one are left out, since loading them for each byte takes quadratic time.
+      // The records between the header and this one are left out, since loading them for each byte takes quadratic
+      // time.
       const [header, start] = n === 0 ? [[], 0] : [[state.subarray(0, edges[0])], edges[n - 1]!]
       for (let cut = n === 0 ? 0 : start + 1; cut < end; cut++) {
         assert.throws(() => load([...header, state.subarray(start, cut)]), SnapshotError, `at ${cut}`)

@@ -60,7 +60,10 @@ export class Encoder {
     this.#onMessage(type, json)
   }
 
-  /** Writes the same as `message`, but yields between the parts of a large one. Nothing else may use the writer meanwhile. */
+  /**
+   * Writes the same as `message`, but yields between the parts of a large one. Nothing else may use the writer
+   * meanwhile.
+   */
   *messageInSteps(type: MessageType, json: Struct, depth = 0): Slices<void> {
     for (const field of fieldsOf(type, json, depth)) {
       const value = json[field.name]

@@ -31,8 +31,8 @@ export function batchFrame(index: Index, events: readonly Uint8Array[]): Uint8Ar
 
 /**
  * Confirms a subscriber's view. Our client agents wait for a first event, and take `EndOfSnapshot` for one that changes
- * nothing; Consul's reject that outside a snapshot, but accept an empty batch. For them the two fields are a `oneof`, of
- * which the later counts.
+ * nothing; Consul's reject that outside a snapshot, but accept an empty batch. For them the two fields are a `oneof`,
+ * of which the later counts.
  */
 export const resumedFrame = (index: Index): Uint8Array =>
   eventFrame({ Index: index, EndOfSnapshot: true, EventBatch: { Events: [] } })

@@ -1,6 +1,6 @@
 /**
- * The protobuf messages of `PeerStreamService`. They come from another organization, and two bytes of protobuf can decode
- * to an object of hundreds, so each decoder limits the number of fields as well.
+ * The protobuf messages of `PeerStreamService`. They come from another organization, and two bytes of protobuf can
+ * decode to an object of hundreds, so each decoder limits the number of fields as well.
  */
 import { unreachable } from '../../base/assert.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
@@ -39,7 +39,9 @@ const ENVELOPE_FIELDS_MAX = 64
 /** Of one instance, a trust bundle or a list of addresses. */
 const ITEM_FIELDS_MAX = 4_096
 export const EXPORTED_SERVICES_MAX = 100_000
-/** Instances, checks, upstreams, paths and extensions of one service. A full message of real instances has about 60,000. */
+/**
+ * Instances, checks, upstreams, paths and extensions of one service. A full message of real instances has about 60,000.
+ */
 const SERVICE_OBJECTS_MAX = 100_000
 
 /** Each takes about a millisecond to encode. */

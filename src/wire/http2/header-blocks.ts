@@ -1,6 +1,6 @@
 /**
- * Assembles header blocks from HEADERS and CONTINUATION frames, and decodes them (RFC 9113 section 4.3). Bounds the size
- * of a block and the number of its frames (CVE-2023-45288).
+ * Assembles header blocks from HEADERS and CONTINUATION frames, and decodes them (RFC 9113 section 4.3). Bounds the
+ * size of a block and the number of its frames (CVE-2023-45288).
  */
 import { ConnectionError, ERROR } from './errors.ts'
 import type { FrameReader } from './frame-reader.ts'

@@ -1,4 +1,6 @@
-/** The HTTP/2 session: requests, flow control, shutdown and limits. h2spec covers framing errors in the interop tier. */
+/**
+ * The HTTP/2 session: requests, flow control, shutdown and limits. h2spec covers framing errors in the interop tier.
+ */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import {

@@ -226,8 +226,8 @@ export class ServerSession<Handler extends StreamHandler = StreamHandler> {
   }
 
   /**
-   * Starts a graceful shutdown that loses no request (RFC 9113 section 6.8). When the peer acknowledges the ping, it has
-   * seen the GOAWAY, and all its requests have arrived.
+   * Starts a graceful shutdown that loses no request (RFC 9113 section 6.8). When the peer acknowledges the ping, it
+   * has seen the GOAWAY, and all its requests have arrived.
    */
   shutdown(): void {
     if (this.#phase !== 'open') return

@@ -45,7 +45,9 @@ export interface DecoderOptions<F> extends FieldDecoding<F>, Partial<StructOptio
   ignored?: Readonly<Record<string, Decode<unknown>>>
 }
 
-/** Decodes a complete struct: fields that the JSON lacks have their zero value. The Go type defaults to `structs.NAME`. */
+/**
+ * Decodes a complete struct: fields that the JSON lacks have their zero value. The Go type defaults to `structs.NAME`.
+ */
 export function decoderOf<F extends FieldTable, T>(shape: Struct<F, T>, options: DecoderOptions<F> = {}): Decode<T> {
   const decoder = lazy(() => makeDecoder(shape, options))
   return (value, at) => decoder()(value, at)

@@ -113,8 +113,8 @@ function slotOf(name: string, field: Field, write: Write<unknown>): Slot {
 }
 
 /**
- * Generates a function with one statement per field. A loop over the slots is up to twice as slow, since `row[name]` is a
- * megamorphic access. The source contains only names and zero values of field tables, never data.
+ * Generates a function with one statement per field. A loop over the slots is up to twice as slow, since `row[name]` is
+ * a megamorphic access. The source contains only names and zero values of field tables, never data.
  */
 function compile(slots: readonly Slot[], others: boolean): Write<Row> {
   const statements = slots.map(({ name, key, zeroJson, isEmpty }, i) => {

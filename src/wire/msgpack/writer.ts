@@ -163,7 +163,10 @@ export class Writer {
     else this.#header32(0xc6, length)
   }
 
-  /** Writes a value inside a raw string. One that does not fit the slice becomes a gap as a whole, since its length comes first. */
+  /**
+   * Writes a value inside a raw string. One that does not fit the slice becomes a gap as a whole, since its length
+   * comes first.
+   */
   embed(write: (w: Writer) => void): void {
     const inner = new Writer(512)
     inner.deferFrom = this.deferFrom - this.at

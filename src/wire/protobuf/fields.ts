@@ -1,6 +1,6 @@
 /**
- * Derives a protobuf encoder from a field table (model/fields.ts) and its field numbers. The numbers are checked against
- * the table's type, so a field that is added to the table does not compile until it has one.
+ * Derives a protobuf encoder from a field table (model/fields.ts) and its field numbers. The numbers are checked
+ * against the table's type, so a field that is added to the table does not compile until it has one.
  */
 import type { FieldTable, Field as TableField } from '../../model/fields.ts'
 import type { GoTime } from '../../model/time.ts'
@@ -10,7 +10,9 @@ import type { Write } from './writer.ts'
 /** The strings of an enum, indexed by their protobuf values. Any other string is encoded as 0. */
 export type EnumValues = readonly (string | undefined)[]
 
-/** A field's number, with the values of an enum or the numbers of a message. Lists and maps take those of their items. */
+/**
+ * A field's number, with the values of an enum or the numbers of a message. Lists and maps take those of their items.
+ */
 type NumberOf<T> = T extends string
   ? number | readonly [number, EnumValues]
   : T extends number | bigint | boolean | Uint8Array | GoTime
@@ -23,7 +25,10 @@ type NumberOf<T> = T extends string
           : NumberOf<NonNullable<T[keyof T]>>
         : readonly [number, Numbers<T>]
 
-/** Optional fields have none: they are from later versions, whose numbers are not public, and Consul 1.16 would drop them. */
+/**
+ * Optional fields have none: they are from later versions, whose numbers are not public, and Consul 1.16 would drop
+ * them.
+ */
 type NumberedKey<T> = { [K in keyof T]-?: undefined extends T[K] ? never : K }[keyof T]
 
 export type Numbers<T> = { readonly [K in NumberedKey<T>]: NumberOf<NonNullable<T[K]>> } & {

@@ -1,6 +1,6 @@
 /**
- * `google.protobuf.Struct` and `Value`: any JSON. A level of it is up to three nested messages, so it is written by hand,
- * with two stack frames per level, and has its own depth limit.
+ * `google.protobuf.Struct` and `Value`: any JSON. A level of it is up to three nested messages, so it is written by
+ * hand, with two stack frames per level, and has its own depth limit.
  */
 import { setEntry } from '../msgpack/msgpack.ts'
 import { BYTES, FIXED64, ProtobufError, type Reader, VARINT } from './reader.ts'

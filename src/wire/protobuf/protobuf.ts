@@ -348,7 +348,9 @@ export function encode<T>(type: Message<T>, value: T): Uint8Array {
   return writer.take()
 }
 
-/** @throws ProtobufError if the bytes are not a valid message of this type, or have more than `fieldsMax` fields in all */
+/**
+ * @throws ProtobufError if the bytes are not a valid message of this type, or have more than `fieldsMax` fields in all
+ */
 export function decode<T>(type: Message<T>, bytes: Uint8Array, fieldsMax?: number): T {
   return type.read(new Reader(bytes, 0, fieldsMax === undefined ? undefined : { fields: fieldsMax }))
 }

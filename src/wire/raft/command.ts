@@ -145,7 +145,8 @@ export function encodeCommand(command: Command | OpaqueCommand): Uint8Array {
 
 /**
  * Large byte values in the result (KV values) are views of `data`. Do not modify `data` afterwards, and note that
- * retaining a view retains the whole buffer; the store copies them. Trailing bytes other than a stamp and an identity are ignored.
+ * retaining a view retains the whole buffer; the store copies them. Trailing bytes other than a stamp and an identity
+ * are ignored.
  * @throws MsgpackError if the command is empty, truncated or malformed
  */
 export function decodeCommand(data: Uint8Array): Command | OpaqueCommand {

@@ -1,12 +1,15 @@
 /**
- * Encoding of a write's identity in its log entry: a msgpack array after the command's body and stamp. Consul and earlier
- * releases ignore those bytes, and no RPC argument can reach them.
+ * Encoding of a write's identity in its log entry: a msgpack array after the command's body and stamp. Consul and
+ * earlier releases ignore those bytes, and no RPC argument can reach them.
  */
 import type { LoggedWrite } from '../../model/write-id.ts'
 import { MsgpackError, type Reader, type Writer } from '../msgpack/msgpack.ts'
 import { int, list } from '../schema.ts'
 
-/** The sender, the sequence number and the floor; then the reply, which may be empty; then, in a fence, what is given up. */
+/**
+ * The sender, the sequence number and the floor; then the reply, which may be empty; then, in a fence, what is given
+ * up.
+ */
 const [PLAIN_FIELDS, REPLY_FIELDS, FENCE_FIELDS] = [3, 4, 7]
 const numbers = list(int)
 

@@ -1,7 +1,8 @@
 /**
- * Encoding of a KV restore. It is a transaction of `cas` and `delete-cas` operations, so that Consul and earlier releases
- * reach the same values without any history. They ignore its first field, `Restore`, which tells this version to decode
- * and apply the operations in time slices. A large one is chunked between operations, and is never joined in memory.
+ * Encoding of a KV restore. It is a transaction of `cas` and `delete-cas` operations, so that Consul and earlier
+ * releases reach the same values without any history. They ignore its first field, `Restore`, which tells this version
+ * to decode and apply the operations in time slices. A large one is chunked between operations, and is never joined in
+ * memory.
  */
 import { COMMAND_NUMBERS, type Command, type Stamp } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'

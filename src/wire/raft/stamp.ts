@@ -1,6 +1,6 @@
 /**
- * Encoding of a command's stamp: a marker byte and a msgpack array after the command's body. Consul and earlier releases
- * ignore bytes after the body, and no RPC argument can reach them, so a caller cannot forge a stamp.
+ * Encoding of a command's stamp: a marker byte and a msgpack array after the command's body. Consul and earlier
+ * releases ignore bytes after the body, and no RPC argument can reach them, so a caller cannot forge a stamp.
  */
 import type { Cause } from '../../model/catalog/origin.ts'
 import type { Stamp } from '../../model/command.ts'

@@ -169,7 +169,10 @@ const configEntryList = extendedStruct<ConfigEntryListAllRequest>(
   { ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER, Kinds: list(text) },
   ['Kinds'],
 )
-/** A request without `Legacy` comes from a datacenter that replicates legacy intentions (core/methods/mesh/intention.ts). */
+/**
+ * A request without `Legacy` comes from a datacenter that replicates legacy intentions
+ * (core/methods/mesh/intention.ts).
+ */
 const intentionList = struct<IntentionListRequest>({
   ...QUERY_OPTIONS,
   ...TO_DATACENTER,
@@ -407,8 +410,8 @@ const SERVICES = new Set(Object.keys(METHOD_CODECS).map((name) => name.slice(0, 
 export const isService = (name: string): boolean => SERVICES.has(name)
 
 /**
- * Whether the method is one that agents call while they may have no valid certificate. These are served only on bootstrap
- * connections.
+ * Whether the method is one that agents call while they may have no valid certificate. These are served only on
+ * bootstrap connections.
  */
 export const isBootstrapMethod = (name: string): boolean => /^(AutoEncrypt|AutoConfig|Enrollment)\./.test(name)
 

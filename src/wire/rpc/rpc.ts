@@ -15,7 +15,10 @@ import { ValueScanner } from '../msgpack/stream.ts'
 import { type Codec, int, list, map, sparse, struct, text, textOf } from '../schema.ts'
 import { queryMeta } from './revalidation.ts'
 
-/** Maximum size of a request's header, which holds a sequence number, a method name, and a validator or a write's identity. */
+/**
+ * Maximum size of a request's header, which holds a sequence number, a method name, and a validator or a write's
+ * identity.
+ */
 const CALL_HEADER_BYTES_MAX = 4096
 /**
  * Maximum request size, equal to that of a Raft command (wire/raft/command.ts). The largest requests are registrations
@@ -59,8 +62,8 @@ const writeId = struct<WriteId>({
   Since: map(int),
 })
 /**
- * An identified write has this as its `ServiceMethod`, and its own in `Method`. A server that would ignore the identity, and
- * apply every copy, therefore refuses the call, whatever gossip has said of its version.
+ * An identified write has this as its `ServiceMethod`, and its own in `Method`. A server that would ignore the
+ * identity, and apply every copy, therefore refuses the call, whatever gossip has said of its version.
  */
 const IDENTIFIED_WRITE = 'Proconsul.Write'
 const callHeader = struct<CallHeader & { Method?: string | undefined }>({

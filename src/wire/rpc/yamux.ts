@@ -247,7 +247,9 @@ export class Yamux {
     this.#out.frame({ type: 'go-away', flags: {}, stream: 0, length: GO_AWAY_CODES.indexOf(code) })
   }
 
-  /** Call it when bytes arrive. A server does not ping a client that it hears from, which halves the pings it handles. */
+  /**
+   * Call it when bytes arrive. A server does not ping a client that it hears from, which halves the pings it handles.
+   */
   onHeard(now: Instant): void {
     this.#now = now
     if (this.#role === 'server') this.#pingAt = now + SILENCE_MS

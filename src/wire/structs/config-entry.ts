@@ -131,7 +131,9 @@ function writeRequest(w: Writer, request: ConfigEntryRequest): void {
   requestOf(request.Entry.Kind).write(w, request)
 }
 
-/** Does the work of writing this request in steps, so that its codec only copies bytes. It must not change afterwards. */
+/**
+ * Does the work of writing this request in steps, so that its codec only copies bytes. It must not change afterwards.
+ */
 export function* encodeRequestAhead(request: ConfigEntryRequest): Slices<void> {
   encodedAhead.set(request, yield* encodeInSlices((w) => writeRequest(w, request)))
 }

@@ -1,4 +1,6 @@
-/** Open responses end, and new requests fail, when their token is revoked: on every kind of agent, long before any TTL. */
+/**
+ * Open responses end, and new requests fail, when their token is revoked: on every kind of agent, long before any TTL.
+ */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { MANAGEMENT, type SecuredAgent, secured } from '../../support/secured.ts'

@@ -1,6 +1,7 @@
 /**
- * Whatever row or request is accepted, every output that combines rows stays valid and still has all the others. Each run
- * adds one odd instance to two ordinary ones, and reads DNS, metrics, Envoy's endpoints, the listings and a peer's copy.
+ * Whatever row or request is accepted, every output that combines rows stays valid and still has all the others. Each
+ * run adds one odd instance to two ordinary ones, and reads DNS, metrics, Envoy's endpoints, the listings and a peer's
+ * copy.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'

@@ -1,5 +1,6 @@
 /**
- * Records what Go's client does in each case. GO names the `go` command, which should be Go 1.20, as in Consul 1.16.4's go.mod:
+ * Records what Go's client does in each case. GO names the `go` command, which should be Go 1.20, as in Consul 1.16.4's
+ * go.mod:
  *
  *   GO=go1.20.12 npx node --conditions=proconsul-source test/e2e/http-client/record.ts
  */

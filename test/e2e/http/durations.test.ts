@@ -1,6 +1,6 @@
 /**
- * Sets every duration that the OpenAPI document has in a request body to extreme values, at an agent with real timers. The
- * helpers fail the test if the agent logs an exception.
+ * Sets every duration that the OpenAPI document has in a request body to extreme values, at an agent with real timers.
+ * The helpers fail the test if the agent logs an exception.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'

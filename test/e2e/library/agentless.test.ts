@@ -1,4 +1,7 @@
-/** Services without an agent, through the HTTP API, the client and the commands: a server and a client agent with default deny. */
+/**
+ * Services without an agent, through the HTTP API, the client and the commands: a server and a client agent with
+ * default deny.
+ */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

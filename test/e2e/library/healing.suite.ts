@@ -1,4 +1,7 @@
-/** The client's timeouts, failover and reconnecting helpers: a server and a client agent with default deny, behind proxies. */
+/**
+ * The client's timeouts, failover and reconnecting helpers: a server and a client agent with default deny, behind
+ * proxies.
+ */
 import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { after, before, suite, type TestContext, test } from 'node:test'

@@ -1,6 +1,6 @@
 /**
- * In-process clusters for the tests of peering's set-up: durable, with mutual TLS and default deny. Further servers join
- * as non-voters, so that a stall of the shared event loop cannot cause an election.
+ * In-process clusters for the tests of peering's set-up: durable, with mutual TLS and default deny. Further servers
+ * join as non-voters, so that a stall of the shared event loop cannot cause an election.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

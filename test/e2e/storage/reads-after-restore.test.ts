@@ -1,6 +1,6 @@
 /**
- * After a snapshot restore every blocking query, cache, view and event stream shows the restored state, although its indexes
- * are lower: on the leader, on a follower and on a client agent, with ACLs on.
+ * After a snapshot restore every blocking query, cache, view and event stream shows the restored state, although its
+ * indexes are lower: on the leader, on a follower and on a client agent, with ACLs on.
  */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'

@@ -1,4 +1,6 @@
-/** `?cas` on ACL writes: through a client agent, under concurrency, across datacenters, and in front of older servers. */
+/**
+ * `?cas` on ACL writes: through a client agent, under concurrency, across datacenters, and in front of older servers.
+ */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import {

@@ -48,7 +48,9 @@ export const ACL_EXPLAINED: readonly KnownDifference[] = [
   },
 ]
 
-/** The higher index of tokens and roles. It is accepted only from a write to what they link until the next of their own. */
+/**
+ * The higher index of tokens and roles. It is accepted only from a write to what they link until the next of their own.
+ */
 export class LinkChanges implements KnownDifference {
   readonly request = /^GET \/v1\/acl\/(token|role)/
   readonly reason = 'the index of tokens and roles also covers the policies and roles that they link'

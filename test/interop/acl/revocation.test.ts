@@ -1,4 +1,7 @@
-/** Consul's servers do not push ACL changes, so a Proconsul client agent ends open responses when the token's TTL expires. */
+/**
+ * Consul's servers do not push ACL changes, so a Proconsul client agent ends open responses when the token's TTL
+ * expires.
+ */
 import assert from 'node:assert/strict'
 import { after, suite, test } from 'node:test'
 import { missing, secured } from '../../support/secured.ts'

@@ -1,4 +1,6 @@
-/** Named service ports next to older agents: refused while an older server is a member, and readable by older clients. */
+/**
+ * Named service ports next to older agents: refused while an older server is a member, and readable by older clients.
+ */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

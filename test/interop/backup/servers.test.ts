@@ -1,4 +1,7 @@
-/** The servers' own backups, in a secured datacenter of three durable servers and a client agent. The tests run in order. */
+/**
+ * The servers' own backups, in a secured datacenter of three durable servers and a client agent. The tests run in
+ * order.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,6 @@
 /**
- * `consul snapshot agent` with the documented ACL policy, through the HTTPS port of a client agent, against durable servers
- * of both products.
+ * `consul snapshot agent` with the documented ACL policy, through the HTTPS port of a client agent, against durable
+ * servers of both products.
  */
 import assert from 'node:assert/strict'
 import { readFileSync, statSync, writeFileSync } from 'node:fs'

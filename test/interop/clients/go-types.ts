@@ -1,6 +1,6 @@
 /**
- * Reads the names of the exported structs and their JSON fields from the Go client's source. Run as a program, it renews
- * their recording, which is for machines without the module.
+ * Reads the names of the exported structs and their JSON fields from the Go client's source. Run as a program, it
+ * renews their recording, which is for machines without the module.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

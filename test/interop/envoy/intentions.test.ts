@@ -72,7 +72,8 @@ describe('intentions', { skip: NO_ENVOY }, () => {
         'the permissions',
         async () => (await status({ path })) === 200 && (await status({ path: `${path}/denied` })) === 403,
       )
-      // Envoy's main thread hands the filters to the worker one by one. Once both have responded again, all are in place.
+      // Envoy's main thread hands the filters to the worker one by one. Once both have responded again, all are in
+      // place.
       await stat(LISTENER_CHANGES)
       await status()
     }

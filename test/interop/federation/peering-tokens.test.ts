@@ -1,6 +1,6 @@
 /**
- * Tokens and their exchange between Proconsul and Consul 1.16.4, with default deny. One datacenter has servers and client
- * agents of both products, and is led by each in turn; the other runs Consul.
+ * Tokens and their exchange between Proconsul and Consul 1.16.4, with default deny. One datacenter has servers and
+ * client agents of both products, and is led by each in turn; the other runs Consul.
  */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'

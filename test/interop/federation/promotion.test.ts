@@ -1,6 +1,6 @@
 /**
- * The steps of docs/guides/promotion.md, in three secured datacenters with real Envoys. The third datacenter is also run
- * by Consul. The new primary's Raft index is below the lost one's, and above it when the lost one follows.
+ * The steps of docs/guides/promotion.md, in three secured datacenters with real Envoys. The third datacenter is also
+ * run by Consul. The new primary's Raft index is below the lost one's, and above it when the lost one follows.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'

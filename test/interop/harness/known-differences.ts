@@ -14,8 +14,8 @@ export interface KnownDifference {
   /** Headers that may differ or be missing; everything else must be equal. If absent, `applies` alone decides. */
   exceptHeaders?: RegExp
   /**
-   * For a write that only Proconsul accepts: the request that has the same effect in Consul. A live Consul gets it next,
-   * so that both keep the same state, and its response is compared instead.
+   * For a write that only Proconsul accepts: the request that has the same effect in Consul. A live Consul gets it
+   * next, so that both keep the same state, and its response is compared instead.
    */
   equivalent?(request: Request, theirs: RawResponse): Request
 }

@@ -1,4 +1,6 @@
-/** Spring Cloud Consul uses three secured servers through HAProxy, configured as in the guide, while they fail in turn. */
+/**
+ * Spring Cloud Consul uses three secured servers through HAProxy, configured as in the guide, while they fail in turn.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { copyFileSync, mkdtempSync, writeFileSync } from 'node:fs'

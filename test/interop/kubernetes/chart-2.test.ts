@@ -21,7 +21,10 @@ const GATEWAY_NAME = 'shop.example.com'
 const IN_RELEASE = `--namespace=${NAMESPACE}`
 
 const HTTP = entry('ProxyDefaults', 'proxy-defaults/global', { config: { protocol: 'http' } }).resource
-/** Lets `web` and the gateway request one path of `api`. Without any intention, a proxy would not even know that service. */
+/**
+ * Lets `web` and the gateway request one path of `api`. Without any intention, a proxy would not even know that
+ * service.
+ */
 const allow = (pathExact: string) =>
   entry('ServiceIntentions', 'service-intentions/api', {
     destination: { name: 'api' },

@@ -1,7 +1,7 @@
 /**
  * Three servers within the chart's limits (100m CPU, 200 MiB; real cgroups) keep their leader when idle, with a mesh,
- * and when writes saturate them. Prints each phase's CPU use and memory. `KUBERNETES_SIDECARS` sets the mesh's size, and
- * `KUBERNETES_VALUES` adds values, as a JSON object of dotted names.
+ * and when writes saturate them. Prints each phase's CPU use and memory. `KUBERNETES_SIDECARS` sets the mesh's size,
+ * and `KUBERNETES_VALUES` adds values, as a JSON object of dotted names.
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -1,4 +1,7 @@
-/** A release that runs Consul 1.16.4 moves to Proconsul by `helm upgrade`, and back, as docs/guides/kubernetes.md describes. */
+/**
+ * A release that runs Consul 1.16.4 moves to Proconsul by `helm upgrade`, and back, as docs/guides/kubernetes.md
+ * describes.
+ */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'

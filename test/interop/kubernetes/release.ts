@@ -66,7 +66,10 @@ export const SECURED = {
 export interface Release extends Cluster {
   /** Runs `helm upgrade --install`, and waits until every pod is up to date and ready. */
   install(values: Record<string, string | number | boolean>): Promise<void>
-  /** Sends a request with the bootstrap token to a ready server, or to the given one. @throws unless the status is 200 */
+  /**
+   * Sends a request with the bootstrap token to a ready server, or to the given one.
+   * @throws unless the status is 200
+   */
   consul<T>(method: string, path: string, body?: unknown, server?: Pod): Promise<T>
   /** The pods of a component, such as `server`, that are ready and are not being deleted, by name. */
   ready(component: string): Pod[]

@@ -58,7 +58,9 @@ job "shop" {
   }
 }`
 
-/** A gateway is started like a sidecar, but needs no bridge network. Envoy has the arguments of Nomad's default task. */
+/**
+ * A gateway is started like a sidecar, but needs no bridge network. Envoy has the arguments of Nomad's default task.
+ */
 const gatewayJob = (port: number, adminPort: number, grpcAddress: string) => `
 job "edge" {
   group "edge" {

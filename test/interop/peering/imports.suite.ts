@@ -1,6 +1,6 @@
 /**
- * Every way to read imported services, with TLS and default deny, at the importing server and through its client agents.
- * The same tests run with Consul on either side, which confirms their expectations.
+ * Every way to read imported services, with TLS and default deny, at the importing server and through its client
+ * agents. The same tests run with Consul on either side, which confirms their expectations.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'

@@ -1,4 +1,6 @@
-/** Reads of imported services (imports.suite.ts), between two Proconsul clusters and with Consul 1.16.4 on either side. */
+/**
+ * Reads of imported services (imports.suite.ts), between two Proconsul clusters and with Consul 1.16.4 on either side.
+ */
 import { suite } from 'node:test'
 import { missing } from '../../support/secured.ts'
 import { importTests } from './imports.suite.ts'

@@ -1,6 +1,7 @@
 /**
  * The peering stream between real processes, through what happens to clusters in production. `east` has three servers
- * of Proconsul and accepts; `west` has one and dials. How fast they recover is tested in virtual time (src/core/peering).
+ * of Proconsul and accepts; `west` has one and dials. How fast they recover is tested in virtual time
+ * (src/core/peering).
  */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'

@@ -1,6 +1,6 @@
 /**
- * A simulated machine that runs a whole agent, with gossip, RPC and gRPC on the wire. Only HTTP is not encoded: requests
- * go straight to the listener's handler.
+ * A simulated machine that runs a whole agent, with gossip, RPC and gRPC on the wire. Only HTTP is not encoded:
+ * requests go straight to the listener's handler.
  */
 
 import { type Agent, startAgentOn } from '../../../src/agent/agent.ts'
@@ -131,8 +131,8 @@ export class Machine {
   }
 
   /**
-   * Suspends the machine until `wake`. The process stops, its monotonic clock and its timers stand still, and no packet is
-   * answered. The wall and boot clocks move on.
+   * Suspends the machine until `wake`. The process stops, its monotonic clock and its timers stand still, and no packet
+   * is answered. The wall and boot clocks move on.
    */
   suspend(): void {
     this.#network.poweredOff.add(this.ip)

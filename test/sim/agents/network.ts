@@ -1,4 +1,6 @@
-/** TCP and UDP between simulated machines. A cut link drops packets, and holds the bytes of connections until it heals. */
+/**
+ * TCP and UDP between simulated machines. A cut link drops packets, and holds the bytes of connections until it heals.
+ */
 import { type Random, seededRandom } from '../../../src/base/random.ts'
 import type { Millis } from '../../../src/base/text/units.ts'
 import type { Address } from '../../../src/host/host.ts'
@@ -43,7 +45,9 @@ export class IpNetwork {
     this.#delays.clear()
   }
 
-  /** Depends on the time and not on the number of packets, so that one more packet does not change the rest of a run. */
+  /**
+   * Depends on the time and not on the number of packets, so that one more packet does not change the rest of a run.
+   */
   latency(from: string, to: string): Millis {
     const jitter = seededRandom(this.#seed + this.world.now + 7919 * Number(from.at(-1))).int(2)
     return 1 + jitter + (this.#delays.get(`${from}>${to}`) ?? 0)

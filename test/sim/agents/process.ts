@@ -1,4 +1,7 @@
-/** The event loop of a simulated process, which can be paused, suspended or starved of CPU. Every event of an agent passes it. */
+/**
+ * The event loop of a simulated process, which can be paused, suspended or starved of CPU. Every event of an agent
+ * passes it.
+ */
 import type { Millis } from '../../../src/base/text/units.ts'
 import type { World } from '../../../src/sim/world.ts'
 

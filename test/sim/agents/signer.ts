@@ -1,4 +1,7 @@
-/** A simulated machine's certificate signer. Its certificates are real, but their keys and signatures follow from the seed. */
+/**
+ * A simulated machine's certificate signer. Its certificates are real, but their keys and signatures follow from the
+ * seed.
+ */
 import { createECDH, createHash, createPrivateKey, createPublicKey, KeyObject, webcrypto } from 'node:crypto'
 import { messageOf } from '../../../src/base/message-of.ts'
 import { type Random, uuid } from '../../../src/base/random.ts'

@@ -1,4 +1,6 @@
-/** The agents of a run, all with default deny: three servers and a client agent, and a secondary datacenter's server. */
+/**
+ * The agents of a run, all with default deny: three servers and a client agent, and a secondary datacenter's server.
+ */
 import { crc32 } from 'node:zlib'
 import { textLine } from '../../../src/base/logging/log-lines.ts'
 import { type Random, seededRandom } from '../../../src/base/random.ts'

@@ -1,6 +1,6 @@
 /**
- * What was written, and what each token was allowed to read when. The data has three subjects with three items each, and
- * every value is written only once, so a result shows which writes it reflects.
+ * What was written, and what each token was allowed to read when. The data has three subjects with three items each,
+ * and every value is written only once, so a result shows which writes it reflects.
  */
 import type { Instant } from '../../../src/base/text/units.ts'
 

@@ -11,8 +11,8 @@ export const RETRY_MS: Millis = 500
 export const POLL_MS: Millis = 400
 
 /**
- * A loop of blocking queries. With an unchanged token none times out during a run, so a change that does not wake it stays
- * missed. A change of permissions raises no index: one that falls between two queries shows only at the timeout.
+ * A loop of blocking queries. With an unchanged token none times out during a run, so a change that does not wake it
+ * stays missed. A change of permissions raises no index: one that falls between two queries shows only at the timeout.
  */
 export const blocking = (parameters: string) => async (consumer: Consumer) => {
   const { cluster } = consumer

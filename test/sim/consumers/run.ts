@@ -13,7 +13,10 @@ const ROUNDS = 3
 const CALM_STEPS = 6
 /** For the servers to elect a leader and catch up, and for gossip to find them again. */
 const HEALTHY_MS: Millis = 120_000
-/** From then on, for consumers to recover. It outlasts their backoff, but not the 30 s after which an event stream polls. */
+/**
+ * From then on, for consumers to recover. It outlasts their backoff, but not the 30 s after which an event stream
+ * polls.
+ */
 const RECOVERY_MS: Millis = 20_000
 /** For a change to arrive while nothing fails. A view may be 1.5 s old, and some consumers poll. */
 const CALM_MS: Millis = 3_000

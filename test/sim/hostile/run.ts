@@ -37,7 +37,8 @@ export function drawMix(seed: number): Mix {
     ...drawAttacker(random),
     at: pick(random, places),
   }))
-  // The limits on connections and streams let one address queue about five seconds of work, which here are 1,200 requests.
+  // The limits on connections and streams let one address queue about five seconds of work, which here are 1,200
+  // requests.
   for (const attacker of attackers)
     attacker.streams = Math.ceil(attacker.streams / attackers.filter(({ at }) => at === attacker.at).length)
   const usesDefaultToken = places.includes('client') && random.int(6) === 0

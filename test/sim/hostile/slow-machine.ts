@@ -1,7 +1,8 @@
 /**
- * Gives a simulated machine a CPU that can run out, and an HTTP listener that reads as the real ones do: connections take
- * turns, in a lane of the scheduler. Work is charged where it passes the host: each request and response, each reading
- * of the clock, and each step of a large request. The machine is tens of times as slow as a real one, so that a flood needs few requests.
+ * Gives a simulated machine a CPU that can run out, and an HTTP listener that reads as the real ones do: connections
+ * take turns, in a lane of the scheduler. Work is charged where it passes the host: each request and response, each
+ * reading of the clock, and each step of a large request. The machine is tens of times as slow as a real one, so that a
+ * flood needs few requests.
  */
 import { currentActivity } from '../../../src/base/metrics/activity.ts'
 import type { Millis } from '../../../src/base/text/units.ts'

@@ -1,4 +1,6 @@
-/** What the checkers of a run share. Each starts its applications, and returns a function that judges them at the end. */
+/**
+ * What the checkers of a run share. Each starts its applications, and returns a function that judges them at the end.
+ */
 import type { Millis } from '../../../src/base/text/units.ts'
 import type { Allowance } from './allowance.ts'
 import type { Cluster } from './cluster.ts'

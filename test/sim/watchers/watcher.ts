@@ -13,7 +13,9 @@ import type { Args, Method } from '../../../src/model/rpc.ts'
 
 const CATALOG_TABLES = TABLE_NAMES.filter((table) => /^(imported-)?(nodes|services|checks)$/.test(table))
 
-/** Checks that a result has a higher index than all different results before it, since a client may hold any of them. */
+/**
+ * Checks that a result has a higher index than all different results before it, since a client may hold any of them.
+ */
 export class IndexOrder {
   /** The highest index so far, and the highest of those with an earlier result. */
   #highest = 0

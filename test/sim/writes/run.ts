@@ -27,7 +27,10 @@ interface Scene {
   dc: Datacenter
   random: Random
   leader: Machine
-  /** Stops the machine for that long. If it is deposed meanwhile, each subject repeats there its last write from before, and reads. */
+  /**
+   * Stops the machine for that long. If it is deposed meanwhile, each subject repeats there its last write from before,
+   * and reads.
+   */
   during(machine: Machine, ms: Millis, begin: () => unknown, end: () => unknown): Promise<void>
 }
 
@@ -103,7 +106,10 @@ export const FAULTS = {
 export type Fault = keyof typeof FAULTS
 
 export interface Outcome {
-  /** A report for each subject whose history the model cannot explain, and for each write that failed at a healthy agent. */
+  /**
+   * A report for each subject whose history the model cannot explain, and for each write that failed at a healthy
+   * agent.
+   */
   violations: string[]
   succeeded: Set<Method>
 }

@@ -1,8 +1,8 @@
 /**
  * The property of `export`, `diff` and `apply`. Each seed gives a random state. Its export is applied to a cluster that
- * has the state of the previous seed, by a process that is killed at random requests. Then that cluster must have exactly
- * the new state, and its objects outside the set must be untouched. Some states are abandoned halfway, so that the next
- * must clean up after them. APPLY_SEED sets the first seed, and APPLY_SEEDS their number.
+ * has the state of the previous seed, by a process that is killed at random requests. Then that cluster must have
+ * exactly the new state, and its objects outside the set must be untouched. Some states are abandoned halfway, so that
+ * the next must clean up after them. APPLY_SEED sets the first seed, and APPLY_SEEDS their number.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'

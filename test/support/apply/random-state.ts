@@ -155,7 +155,8 @@ export async function writeRandomState(cluster: TestCluster, random: Random, cer
       { Kind: 'exported-services', Name: 'default', Services: [{ Name: 'far', Consumers: [{ Peer: 'other' }] }] },
     ]),
   ]
-  // The servers refuse some of them, and the rest is a valid state. A second version of an entry might leave it invalid.
+  // The servers refuse some of them, and the rest is a valid state. A second version of an entry might leave it
+  // invalid.
   const written = new Set<string>()
   for (const entry of entries) {
     const id = `${entry.Kind}/${entry.Name}`

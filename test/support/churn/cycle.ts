@@ -66,7 +66,9 @@ export class Cycle {
     return until(this.cluster, `${path} is gone`, isGone)
   }
 
-  /** Reads in each way that leaves something in an agent: repeated, cached and blocking. A stale result may be a 404. */
+  /**
+   * Reads in each way that leaves something in an agent: repeated, cached and blocking. A stale result may be a 404.
+   */
   async read(path: string, token = MANAGEMENT_TOKEN): Promise<void> {
     const agent = this.anyAgent()
     const withQuery = (query: string) => `${path}${path.includes('?') ? '&' : '?'}${query}`

@@ -52,7 +52,9 @@ export interface Site {
 
 const tool = (name: string) => readFileSync(join(import.meta.dirname, 'tools', name), 'utf8')
 
-/** What each machine has in /usr/local/bin. A machine's clock is off while /etc/clock-offset holds a number of seconds. */
+/**
+ * What each machine has in /usr/local/bin. A machine's clock is off while /etc/clock-offset holds a number of seconds.
+ */
 function toolsOf(managementToken: string): Record<string, string> {
   return {
     systemctl: tool('systemctl.sh'),

@@ -170,7 +170,9 @@ export async function runTrouble<P extends Patient>(t: TestContext, patient: P, 
 
 export const titleOf = ({ check, title }: { check: string; title: string }) => `${check}: ${title}`
 
-/** Defines a test for each trouble. They share a patient, which the first of them starts, and a failed restore replaces. */
+/**
+ * Defines a test for each trouble. They share a patient, which the first of them starts, and a failed restore replaces.
+ */
 export function testTroubles<P extends Patient>(
   start: () => Promise<P>,
   troubles: readonly Trouble<NoInfer<P>>[],

@@ -1,4 +1,6 @@
-/** Starts one datacenter of a secured mesh: durable servers and a client agent, with TLS, gossip encryption and ACLs. */
+/**
+ * Starts one datacenter of a secured mesh: durable servers and a client agent, with TLS, gossip encryption and ACLs.
+ */
 import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { join } from 'node:path'

@@ -1,4 +1,6 @@
-/** A generator for each operation of the route table, keyed as test/system/authorization/properties.test.ts lists them. */
+/**
+ * A generator for each operation of the route table, keyed as test/system/authorization/properties.test.ts lists them.
+ */
 import type { TxnOp } from '../../../src/model/txn.ts'
 import { COORDINATE, EVENTS, fixedUuid, type Inputs, LOCAL, OTHER_ACCESSOR } from '../../e2e/authorization/inputs.ts'
 

@@ -1,6 +1,6 @@
 /**
- * Two invariants of access control, checked with seeded random tokens and requests over every HTTP operation and RPC method.
- * docs/reference/acl.md states both, with their exceptions.
+ * Two invariants of access control, checked with seeded random tokens and requests over every HTTP operation and RPC
+ * method. docs/reference/acl.md states both, with their exceptions.
  *
  * PROCONSUL_AUTHZ_SEED is the first seed and PROCONSUL_AUTHZ_SEEDS their number; each seed is one world and one token.
  */

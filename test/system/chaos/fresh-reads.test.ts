@@ -1,6 +1,6 @@
 /**
- * Directed tests of read freshness on three servers with read workers and a client agent. Each arranges the moment at which one check
- * alone keeps a read from returning a value that an acknowledged write has replaced.
+ * Directed tests of read freshness on three servers with read workers and a client agent. Each arranges the moment at
+ * which one check alone keeps a read from returning a value that an acknowledged write has replaced.
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, before, suite, test } from 'node:test'

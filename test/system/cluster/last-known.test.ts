@@ -1,6 +1,6 @@
 /**
- * Kills the servers of a cluster with TLS and default deny, then a node, and restarts the client agent, while `dig` keeps
- * getting the live instances. test/sim/last-known.test.ts has the details.
+ * Kills the servers of a cluster with TLS and default deny, then a node, and restarts the client agent, while `dig`
+ * keeps getting the live instances. test/sim/last-known.test.ts has the details.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'

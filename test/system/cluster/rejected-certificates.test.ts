@@ -1,4 +1,6 @@
-/** A server whose certificate is rejected, or that rejects the leader's, has that as its problem, and SIGHUP cures it. */
+/**
+ * A server whose certificate is rejected, or that rejects the leader's, has that as its problem, and SIGHUP cures it.
+ */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'

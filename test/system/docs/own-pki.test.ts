@@ -1,4 +1,6 @@
-/** Follows the guide to a cluster with its own PKI on four machines (machines.ts), and then lets it adopt enrollment. */
+/**
+ * Follows the guide to a cluster with its own PKI on four machines (machines.ts), and then lets it adopt enrollment.
+ */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

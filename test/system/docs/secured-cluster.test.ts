@@ -59,7 +59,8 @@ suite('on four machines', { skip: machinesUnavailable() }, () => {
     // A node's tagged addresses reach the catalog only with the agent's own token.
     const synced = `consul catalog nodes -filter='"lan" in TaggedAddresses' | awk 'NR > 1 { print $1 }'`
     await reader.shows(synced, NODES.join('\n'))
-    // Other users can read only the CA's certificate. Only servers have its key, and only the first the management token.
+    // Other users can read only the CA's certificate. Only servers have its key, and only the first the management
+    // token.
     await reader.must('tar -xzf server-1-config.tar.gz')
     const holders = (secret: string) =>
       `for node in ${NODES.join(' ')}; do if ssh $node grep -rqF -e ${secret} /etc/consul.d; then echo $node; fi; done`

@@ -33,7 +33,9 @@ async function failToJoin(cluster: Cluster, script: string, logged: RegExp): Pro
 const fix = (cluster: Cluster, machine: string, script: string) =>
   cluster.sh(machine, `${CRASH}\ncd /etc/consul.d\n${script}\n${START}`)
 
-/** An agent with the ID of `web-1` takes over its node in the catalog, which `web-1` notices only at its next full sync. */
+/**
+ * An agent with the ID of `web-1` takes over its node in the catalog, which `web-1` notices only at its next full sync.
+ */
 const registerAgain = (cluster: Cluster) => fix(cluster, 'web-1', '')
 
 const rightKey = ({ gossipKey }: Cluster) => `echo 'encrypt = "${gossipKey}"' >gossip.hcl`

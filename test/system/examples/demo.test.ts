@@ -1,4 +1,6 @@
-/** `consul cluster demo` with real processes: what it prints works, it shows an election, and it leaves nothing behind. */
+/**
+ * `consul cluster demo` with real processes: what it prints works, it shows an election, and it leaves nothing behind.
+ */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

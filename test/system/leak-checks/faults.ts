@@ -1,4 +1,6 @@
-/** Preloaded into an agent process: it never closes a socket that it has accepted, and `/debug/pprof/cmdline` throws. */
+/**
+ * Preloaded into an agent process: it never closes a socket that it has accepted, and `/debug/pprof/cmdline` throws.
+ */
 import { subscribe } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
 

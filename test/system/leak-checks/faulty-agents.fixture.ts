@@ -1,4 +1,7 @@
-/** Tests that assert nothing, on agents with one fault each. leak-checks.test.ts runs them and expects the harness to fail them. */
+/**
+ * Tests that assert nothing, on agents with one fault each. leak-checks.test.ts runs them and expects the harness to
+ * fail them.
+ */
 import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { get } from 'node:http'

@@ -1,4 +1,6 @@
-/** The harness's own checks (support/leaks.ts): each kind of fault fails a test, and a healthy agent's clients do not. */
+/**
+ * The harness's own checks (support/leaks.ts): each kind of fault fails a test, and a healthy agent's clients do not.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'

@@ -1,6 +1,7 @@
 /**
- * Every listener and dialer meets FIN, RST and silence at each stage of a connection. FIN and RST must free the descriptor.
- * Silence must free it by a timeout, unless the protocol allows idling there: then TCP keepalive must be on.
+ * Every listener and dialer meets FIN, RST and silence at each stage of a connection. FIN and RST must free the
+ * descriptor. Silence must free it by a timeout, unless the protocol allows idling there: then TCP keepalive must be
+ * on.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -1,4 +1,6 @@
-/** The cases of node-probes.test.ts. Each runs in a namespace with loopback only, where no other address has a route. */
+/**
+ * The cases of node-probes.test.ts. Each runs in a namespace with loopback only, where no other address has a route.
+ */
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { connect } from '../../../src/api/index.ts'

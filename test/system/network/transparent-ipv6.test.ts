@@ -1,6 +1,6 @@
 /**
- * A dual-stack mesh with real Envoy, each service in a network namespace of its own: one redirected by iptables, and one
- * by nftables. Envoy runs as root, and the clients as `nobody`.
+ * A dual-stack mesh with real Envoy, each service in a network namespace of its own: one redirected by iptables, and
+ * one by nftables. Envoy runs as root, and the clients as `nobody`.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'

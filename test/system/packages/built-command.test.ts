@@ -1,6 +1,6 @@
 /**
- * The built command: the sources of a checkout are authoritative, code caches only affect speed, and a process loads only
- * the code that it uses.
+ * The built command: the sources of a checkout are authoritative, code caches only affect speed, and a process loads
+ * only the code that it uses.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'

@@ -1,7 +1,8 @@
 /**
- * Every regular expression of the product matches in linear time. recheck proves this with an automaton. For lookarounds,
- * backreferences and large patterns it searches for a slow input instead, with a fixed seed and counting steps, so the
- * result does not depend on the machine. Users' patterns are another matter: see src/base/regexp/regexp.ts.
+ * Every regular expression of the product matches in linear time. recheck proves this with an automaton. For
+ * lookarounds, backreferences and large patterns it searches for a slow input instead, with a fixed seed and counting
+ * steps, so the result does not depend on the machine. Users' patterns are another matter: see
+ * src/base/regexp/regexp.ts.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,6 @@
 /**
- * Grows pairs of dimensions until one command makes over 200,000 changes, and then changes, moves, lists and deletes the
- * rows. A replica that applies at once must agree with one that slices and is restored from snapshots.
+ * Grows pairs of dimensions until one command makes over 200,000 changes, and then changes, moves, lists and deletes
+ * the rows. A replica that applies at once must agree with one that slices and is restored from snapshots.
  */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'

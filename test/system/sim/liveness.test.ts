@@ -7,7 +7,10 @@ import { assertHolds } from '../../sim/liveness/report.ts'
 import { type Outcome, simulate } from '../../sim/liveness/run.ts'
 import { FALSE_ALARMS } from '../../sim/liveness/scenarios.ts'
 
-/** All but two once failed: by the ages of a cached result and of a moved stream, a missing handover, a starved follower, and a lock's read that was repeated. */
+/**
+ * All but two once failed: by the ages of a cached result and of a moved stream, a missing handover, a starved
+ * follower, and a lock's read that was repeated.
+ */
 const RANDOM_SEEDS = [1, 2, 119, 2020, 340, 6213, 46]
 
 for (const [name, scenario] of Object.entries(FALSE_ALARMS)) {

@@ -1,4 +1,6 @@
-/** The Raft log keeps large entries in memory while they are recent, and then no more of them than the state is worth. */
+/**
+ * The Raft log keeps large entries in memory while they are recent, and then no more of them than the state is worth.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Memory } from '../../../src/host/process/memory.ts'

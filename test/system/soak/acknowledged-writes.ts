@@ -1,6 +1,7 @@
 /**
  * Tracks acknowledged writes. Each write puts the next sequence number into a ring of keys, so the state stays bounded.
- * A key may hold a later number than the acknowledged one, from a write whose outcome is unknown, but never an earlier one.
+ * A key may hold a later number than the acknowledged one, from a write whose outcome is unknown, but never an earlier
+ * one.
  */
 
 export const LEDGER_PREFIX = 'soak/ledger/'

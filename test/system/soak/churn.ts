@@ -1,6 +1,6 @@
 /**
- * The churn soak (test/support/churn) on three durable servers and a client agent, each a process of its own. Each agent
- * has its own loopback address, and all use the same ports.
+ * The churn soak (test/support/churn) on three durable servers and a client agent, each a process of its own. Each
+ * agent has its own loopback address, and all use the same ports.
  */
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

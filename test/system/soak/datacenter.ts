@@ -1,7 +1,7 @@
 /**
- * The datacenter under test, configured as the documentation recommends: three durable servers and two client agents with
- * verified TLS, auto_encrypt, default deny and gossip encryption. Each agent has its own loopback address and all use the
- * same ports, as they would on separate machines.
+ * The datacenter under test, configured as the documentation recommends: three durable servers and two client agents
+ * with verified TLS, auto_encrypt, default deny and gossip encryption. Each agent has its own loopback address and all
+ * use the same ports, as they would on separate machines.
  */
 import { randomBytes, randomUUID } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'

@@ -23,7 +23,8 @@ export const OUTAGE_ERRORS = [
   /TLS handshake failed.*(timed out|socket disconnected)/,
   // Autopilot removes a server that is slow to return, and with it the server's node.
   /^wrong DNS statuses: server-\d\.node\.consul NXDOMAIN$/,
-  // Exit codes of curl: connect, HTTP/2 framing, partial response, TLS handshake, empty reply, send, receive, HTTP/2 stream.
+  // Exit codes of curl: connect, HTTP/2 framing, partial response, TLS handshake, empty reply, send, receive, HTTP/2
+  // stream.
   /curl: \((7|16|18|35|52|55|56|92)\)/,
 ]
 

@@ -1,6 +1,6 @@
 /**
- * Measures each process while no client is active, and decides whether it leaks. Neither verdict depends on the machine's
- * speed: descriptors get time to close, and the heap is read after a full garbage collection.
+ * Measures each process while no client is active, and decides whether it leaks. Neither verdict depends on the
+ * machine's speed: descriptors get time to close, and the heap is read after a full garbage collection.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Daemon } from './daemon.ts'

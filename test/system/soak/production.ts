@@ -1,6 +1,6 @@
 /**
- * The production soak test; run.ts starts it. It runs in rounds. In each, all workloads run while one disruption happens;
- * then the load pauses for a checkpoint, which verifies the acknowledged writes and measures every process.
+ * The production soak test; run.ts starts it. It runs in rounds. In each, all workloads run while one disruption
+ * happens; then the load pauses for a checkpoint, which verifies the acknowledged writes and measures every process.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'

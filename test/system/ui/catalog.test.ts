@@ -1,4 +1,6 @@
-/** The overview and the pages of services and nodes, through a client agent of a secured cluster with the sample data. */
+/**
+ * The overview and the pages of services and nodes, through a client agent of a secured cluster with the sample data.
+ */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import type { Page } from 'playwright-core'

@@ -1,6 +1,6 @@
 /**
- * A secured datacenter on Windows, under Wine: a durable server and a client agent, with TLS and default deny. All paths
- * contain a space, and files are encoded as Notepad and PowerShell save them. The tests share the agents.
+ * A secured datacenter on Windows, under Wine: a durable server and a client agent, with TLS and default deny. All
+ * paths contain a space, and files are encoded as Notepad and PowerShell save them. The tests share the agents.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

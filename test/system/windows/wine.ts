@@ -1,6 +1,7 @@
 /**
- * Runs the bundled command on Node.js for Windows, under Wine, in a prefix of its own. Node.js 26 needs memory APIs that
- * Wine 8 lacks, so this is Node.js 22, unless PROCONSUL_WINDOWS_EXE names the packaged executable for a newer Wine.
+ * Runs the bundled command on Node.js for Windows, under Wine, in a prefix of its own. Node.js 26 needs memory APIs
+ * that Wine 8 lacks, so this is Node.js 22, unless PROCONSUL_WINDOWS_EXE names the packaged executable for a newer
+ * Wine.
  */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'

@@ -50,7 +50,8 @@ interface TextFieldProps
 
 export function TextField({ label, help, error, onChange, type = 'text', mono, rows, trims, ...rest }: TextFieldProps) {
   const trimmed = useTrimmed(rest.value, onChange)
-  // An `input` would delete the line breaks of a stored value at the first keystroke. The text area then stays, to keep the focus.
+  // An `input` would delete the line breaks of a stored value at the first keystroke. The text area then stays, to keep
+  // the focus.
   const hadBreaks = useRef(false)
   hadBreaks.current ||= type === 'text' && /[\r\n]/.test(rest.value)
   const shared = {

@@ -26,7 +26,10 @@ export interface Column<T> {
   width?: string
   /** The width on a phone. */
   narrowWidth?: string
-  /** The table width from which the column is shown: `medium` 560 px, `wide` 860 px. Default: `medium`; first column: `always`. */
+  /**
+   * The table width from which the column is shown: `medium` 560 px, `wide` 860 px. Default: `medium`; first column:
+   * `always`.
+   */
   show?: 'always' | 'medium' | 'wide'
   align?: 'end'
 }

@@ -1,4 +1,6 @@
-/** The editor of the objects whose draft is a JSON document (documents.ts): a form, with a JSON view of the same draft. */
+/**
+ * The editor of the objects whose draft is a JSON document (documents.ts): a form, with a JSON view of the same draft.
+ */
 import { Braces, TextCursorInput } from 'lucide-preact'
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'

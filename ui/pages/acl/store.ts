@@ -1,6 +1,6 @@
 /**
- * Reads and conditionally writes ACL objects for the editors. Servers that lack `?cas` get a read and a comparison right
- * before the write, which leaves only the time of one request for a lost update.
+ * Reads and conditionally writes ACL objects for the editors. Servers that lack `?cas` get a read and a comparison
+ * right before the write, which leaves only the time of one request for a lost update.
  */
 import {
   type AclLink,

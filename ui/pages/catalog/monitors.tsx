@@ -4,7 +4,10 @@ import { Facts, Notice, RelativeTime } from '../../components/kit/index.ts'
 import { useMonitorTexts } from './monitor-texts.ts'
 import { useOptionalRead } from './reads.ts'
 
-/** Agents register their checks without a definition, so these and the pings of nodes are the only ones that the cluster may watch. */
+/**
+ * Agents register their checks without a definition, so these and the pings of nodes are the only ones that the cluster
+ * may watch.
+ */
 function mayBeMonitored({ CheckID, Definition, PeerName }: HealthCheck): boolean {
   const { TTL, HTTP, TCP, UDP, GRPC, H2PING } = Definition ?? {}
   return !PeerName && Boolean(TTL || HTTP || TCP || UDP || GRPC || H2PING || CheckID === 'externalNodeHealth')

@@ -65,7 +65,8 @@ export function useServiceNames(datacenter: string): string[] {
 }
 
 /**
- * Whether to offer creating something. The API cannot say whether a token may write any name, so the known ones are tried.
+ * Whether to offer creating something. The API cannot say whether a token may write any name, so the known ones are
+ * tried.
  * @param names those that are in use besides the services'
  */
 export function useMayCreate(datacenter: string, resources: readonly string[], names: readonly string[]): boolean {

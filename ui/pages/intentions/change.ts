@@ -1,6 +1,6 @@
 /**
- * Changes one intention, by check-and-set on the `service-intentions` entry of its destination. The endpoints that write
- * an intention by name are not used: they take no index, and cannot tell a peer's source from the local one.
+ * Changes one intention, by check-and-set on the `service-intentions` entry of its destination. The endpoints that
+ * write an intention by name are not used: they take no index, and cannot tell a peer's source from the local one.
  */
 import { ApiError, type ConfigEntries, type ConfigEntry } from '../../../src/api/index.ts'
 import { readEntry } from '../config/read.ts'
@@ -43,7 +43,8 @@ export type Plan = Refusal | { kind: 'done' } | { kind: 'put'; entry: Intentions
 const STRUCTURAL = ['Kind', 'Name', 'Sources', 'Namespace', 'Partition', 'Hash', 'CreateIndex', 'ModifyIndex']
 
 /**
- * Applies a change to the entry as it is now. Other sources, and all fields that the form does not know, stay as they are.
+ * Applies a change to the entry as it is now. Other sources, and all fields that the form does not know, stay as they
+ * are.
  * @param droppable fields of the entry that may be deleted with its last source
  */
 export function plan(entry: IntentionsEntry | undefined, change: Change, droppable: readonly string[] = []): Plan {

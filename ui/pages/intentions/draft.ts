@@ -110,7 +110,9 @@ export type Problem =
   | 'noSlash'
   | 'tooLong'
 
-/** By field: `source`, `peer`, `destination`, `access`, `description`, `KEY`, `KEY.path`, `KEY.INDEX.name` or `.value`. */
+/**
+ * By field: `source`, `peer`, `destination`, `access`, `description`, `KEY`, `KEY.path`, `KEY.INDEX.name` or `.value`.
+ */
 export type Problems = Partial<Record<string, Problem>>
 
 /** An empty path or header value must never be saved: the servers would read it as "any". */

@@ -1,6 +1,6 @@
 /**
- * The API client of the KV pages. Like Consul, the agent redirects a read of the missing key `a//b` to `a/b`. This client
- * reports such a key as missing, so that no page shows or moves another one in its place.
+ * The API client of the KV pages. Like Consul, the agent redirects a read of the missing key `a//b` to `a/b`. This
+ * client reports such a key as missing, so that no page shows or moves another one in its place.
  */
 import { type Consul, connect, fetchTransport, type Transport } from '../../../src/api/index.ts'
 import { FEATURE_HEADER } from '../../../src/model/features.ts'

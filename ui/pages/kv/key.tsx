@@ -155,8 +155,8 @@ function Details({ pair }: { pair: KVPair }) {
 }
 
 /**
- * If the key is missing when the page opens, its URL may mean something else: a key named `edit` in earlier releases, or
- * in Consul's UI a folder without its trailing slash.
+ * If the key is missing when the page opens, its URL may mean something else: a key named `edit` in earlier releases,
+ * or in Consul's UI a folder without its trailing slash.
  * @param earlier that key, if it exists
  */
 function useOtherMeaning(

@@ -1,6 +1,6 @@
 /**
- * The Routing tab of a service: its discovery chain as a graph. The graph is made of nested lists, so screen readers get
- * its structure, and a narrow screen shows it as an indented tree.
+ * The Routing tab of a service: its discovery chain as a graph. The graph is made of nested lists, so screen readers
+ * get its structure, and a narrow screen shows it as an indented tree.
  */
 import { CornerDownRight, Crosshair, Network, Plus, Route as RouteIcon, Split } from 'lucide-preact'
 import type { ComponentChildren } from 'preact'

@@ -69,7 +69,9 @@ export function useChecks(datacenter: string) {
   }
 }
 
-/** If all summaries are too large for live updates, those of the failing instances do, without a count of healthy ones. */
+/**
+ * If all summaries are too large for live updates, those of the failing instances do, without a count of healthy ones.
+ */
 function useSummaries(datacenter: string, isWanted: boolean): Live<UiService[]> {
   const path = 'internal/ui/services'
   const all = useRead<UiService[]>(datacenter, isWanted ? path : undefined, WITH_INSTANCE_HEALTH)

@@ -1,4 +1,6 @@
-/** Derives the configuration keys of a field table (model/fields.ts), and reads the decoded settings back into its type. */
+/**
+ * Derives the configuration keys of a field table (model/fields.ts), and reads the decoded settings back into its type.
+ */
 import { type Field, type FieldTable, hclName, type Values, zeroOf } from '../../../model/fields.ts'
 import { readDuration } from '../input/duration.ts'
 import type { Setting, Settings } from '../input/settings.ts'

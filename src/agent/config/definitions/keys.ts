@@ -1,4 +1,7 @@
-/** The keys of services and checks in configuration files. Source: agent/config/config.go (ServiceDefinition, CheckDefinition). */
+/**
+ * The keys of services and checks in configuration files. Source: agent/config/config.go (ServiceDefinition,
+ * CheckDefinition).
+ */
 import { checkSettings } from '../../../model/catalog/check-settings.ts'
 import { CONNECT_SETTINGS, SERVICE_SETTINGS } from '../../../model/catalog/service.ts'
 import { omit } from '../../../model/field-tables.ts'

@@ -195,8 +195,8 @@ function gatherSingle(settings: Settings, single: string, list: string): void {
 }
 
 /**
- * Converts a free-form object. As in Consul, a list of one element directly in it counts as a block, and is unwrapped with
- * all such lists inside. In JSON, a nested object is no block, so its lists stay.
+ * Converts a free-form object. As in Consul, a list of one element directly in it counts as a block, and is unwrapped
+ * with all such lists inside. In JSON, a nested object is no block, so its lists stay.
  */
 function plainObject(raw: Record<string, unknown>, unwraps = true, isInBlock = false): Settings {
   return Object.fromEntries(

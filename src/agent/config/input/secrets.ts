@@ -18,8 +18,8 @@ export function isSecret(name: string): boolean {
 }
 
 /**
- * Matches a secret setting such as `secret_access_key=...`. It is more lenient than `parseArguments`, because an address
- * is logged above all when it is malformed.
+ * Matches a secret setting such as `secret_access_key=...`. It is more lenient than `parseArguments`, because an
+ * address is logged above all when it is malformed.
  */
 const SETTING = new RegExp(
   String.raw`(?<![\w.-])(?=[\w.-]*?(?:${SECRET.source}))([\w.-]+"?)\s*=\s*("(?:[^"\\]|\\.)*"?|'(?:[^'\\]|\\.)*'?|(?:\\.|[^\s\\])*)`,

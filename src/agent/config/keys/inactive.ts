@@ -1,4 +1,7 @@
-/** Configuration keys: those that are accepted for compatibility and have no effect. The descriptions give their purpose in Consul. */
+/**
+ * Configuration keys: those that are accepted for compatibility and have no effect. The descriptions give their purpose
+ * in Consul.
+ */
 import { struct } from '../input/shapes.ts'
 import { boolean, duration, float, integer, MISSING, object, ofType, string, stringList } from './key.ts'
 

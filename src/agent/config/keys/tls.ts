@@ -4,8 +4,8 @@ import { boolean, type ConfigKey, duration, type KeyOptions, string, stringList,
 const CONNECTIONS = { defaults: 'all connections', internal_rpc: 'RPC and Raft', https: 'HTTPS', grpc: 'gRPC' }
 
 /**
- * The keys of one block under `tls`. Every block accepts the same fields when decoded, although validation (../blocks/tls.ts)
- * allows some only in certain blocks.
+ * The keys of one block under `tls`. Every block accepts the same fields when decoded, although validation
+ * (../blocks/tls.ts) allows some only in certain blocks.
  */
 function blockKeys(block: keyof typeof CONNECTIONS): ConfigKey<'tls'>[] {
   const scope = CONNECTIONS[block]

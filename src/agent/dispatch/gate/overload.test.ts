@@ -1,4 +1,6 @@
-/** Overload of the CPU, on a clock that only work advances: RPC streams, the scheduler and admission control are real. */
+/**
+ * Overload of the CPU, on a clock that only work advances: RPC streams, the scheduler and admission control are real.
+ */
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,7 @@
-/** What the queues of admission control share: a call's claim to its turn, and their metric (docs/internals/overload.md). */
+/**
+ * What the queues of admission control share: a call's claim to its turn, and their metric
+ * (docs/internals/overload.md).
+ */
 import { limitReporter } from '../../../base/limits/limits.ts'
 import { earnsPriority, isUrgent } from '../../../core/methods/priority.ts'
 import type { Claim } from '../../../host/admission.ts'

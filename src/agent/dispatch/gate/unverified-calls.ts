@@ -1,6 +1,7 @@
 /**
- * Bounds the calls that a client agent has in flight for callers without a verified token. A server reads the calls of one
- * connection in order of arrival, so its own queues cannot keep thousands of those from delaying this agent's other calls.
+ * Bounds the calls that a client agent has in flight for callers without a verified token. A server reads the calls of
+ * one connection in order of arrival, so its own queues cannot keep thousands of those from delaying this agent's other
+ * calls.
  */
 import type { Identity } from '../../../base/limits/fair-queue.ts'
 import { Admission, type AdmissionLimits, type Claim, type Leave } from '../../../host/admission.ts'

@@ -81,7 +81,9 @@ export class Snapshots {
     return this.#restore(archive, request.Token)
   }
 
-  /** Resumes this stalled or paused server with the state of another, which may be a Consul server. It needs no leader. */
+  /**
+   * Resumes this stalled or paused server with the state of another, which may be a Consul server. It needs no leader.
+   */
   async copyFrom(address: string, Token: string): Promise<void> {
     const { raft, forwarding } = this.#server
     const request = { Datacenter: this.#datacenter, Token, AllowStale: true, Op: 'save' } as const

@@ -13,7 +13,10 @@ const WATCH = { ...FIRST, MinQueryIndex: 7 }
 const ACQUIRE = { Op: 'lock', DirEnt: { Key: 'a' } }
 const TAKE_SLOT = { Op: 'cas', DirEnt: { Key: 'a/.lock', Flags: SEMAPHORE_FLAGS } }
 
-/** A request, or a pause. The servers take so long for it, ignoring cancellation, and then succeed or fail. The last outcome repeats. */
+/**
+ * A request, or a pause. The servers take so long for it, ignoring cancellation, and then succeed or fail. The last
+ * outcome repeats.
+ */
 type Step = number | [method: Method, args: object, takesMs: number, ...failures: (ErrorCode | undefined)[]]
 
 /** @returns the status and the time of each response */

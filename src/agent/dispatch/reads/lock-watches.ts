@@ -1,7 +1,8 @@
 /**
- * Makes the holder of a lock or semaphore stop before the next one can start. Clients monitor theirs with consistent KV reads,
- * and hold on for as long as a read does not return. The session can end at any time after the result was last known to be
- * current, and the lock delay then begins. So such a read fails at a fixed age of that result, whatever it waits for.
+ * Makes the holder of a lock or semaphore stop before the next one can start. Clients monitor theirs with consistent KV
+ * reads, and hold on for as long as a read does not return. The session can end at any time after the result was last
+ * known to be current, and the lock delay then begins. So such a read fails at a fixed age of that result, whatever it
+ * waits for.
  *
  * The Go client retries after the status 500, with a read that does not block. A read therefore inherits the age of the
  * request before it. After a late error the agent repeats the read itself, and at last fails it with a status that the
@@ -34,7 +35,9 @@ const NEXT_REQUEST_MS: Millis = 3_000
 const RESTART_AGE_MS: Millis = 7_500
 /** For clients that retry every error, reads go on failing at once for this long after the limit. */
 const OVERDUE_MS: Millis = 10_000
-/** A contender repeats its write without a pause, also while a lock delay makes it fail (core/methods/kv/semaphore.ts). */
+/**
+ * A contender repeats its write without a pause, also while a lock delay makes it fail (core/methods/kv/semaphore.ts).
+ */
 const CONTENDER_PAUSE_MS: Millis = 100
 /** The ages that wait for a next request. Beyond these limits, a read counts from its own arrival. */
 const INHERITED_MAX = 16_384
@@ -142,7 +145,8 @@ export class LockWatches {
         const isVerdict = error instanceof ConsulError && (isAclError(error.code) || error.kind === 'quorum-lost')
         if (isVerdict || context.signal?.aborted || ageMs < FINAL_AGE_MS || ageMs >= QUORUM_LOSS_MS) throw error
         await sleep(this.#host, TICK_MS)
-        // As the client's retry would, it returns at once. So it proves without a further probe that the result is current.
+        // As the client's retry would, it returns at once. So it proves without a further probe that the result is
+        // current.
         request = { ...args, MinQueryIndex: 0 }
       }
     }
@@ -199,7 +203,10 @@ function isAcquisition({ Op, DirEnt }: KVSRequest): boolean {
   return Op === 'lock' || (Op === 'cas' && isHolderList(DirEnt))
 }
 
-/** A semaphore is acquired by a key and watched by its prefix. The token keeps callers from shortening each other's reads. */
+/**
+ * A semaphore is acquired by a key and watched by its prefix. The token keeps callers from shortening each other's
+ * reads.
+ */
 function nameOf({ Datacenter = '', Token = '' }: QueryOptions & ToDatacenter, key: string): string {
   const path = key.endsWith(LOCK_KEY) ? key.slice(0, -LOCK_KEY.length) : key
   return [Datacenter, Token, path.endsWith('/') ? path.slice(0, -1) : path].join('\0')

@@ -1,4 +1,6 @@
-/** Runs a read method (core/methods) on the state: at once, or in time slices on a snapshot, which writes do not affect. */
+/**
+ * Runs a read method (core/methods) on the state: at once, or in time slices on a snapshot, which writes do not affect.
+ */
 import { currentActivity } from '../../../base/metrics/activity.ts'
 import { firstSlice } from '../../../base/slices.ts'
 import type { Authorizer } from '../../../core/acl/authorizer.ts'

@@ -1,6 +1,7 @@
 /**
- * The caller of `ACL.WatchChanges` (acl/change-feed.ts): one blocking call per agent, whatever the number of tokens and requests.
- * It logs nothing above debug level, since without a server that has the method the cache TTLs apply, as in Consul.
+ * The caller of `ACL.WatchChanges` (acl/change-feed.ts): one blocking call per agent, whatever the number of tokens and
+ * requests. It logs nothing above debug level, since without a server that has the method the cache TTLs apply, as in
+ * Consul.
  */
 
 import type { Log } from '../../../base/logging/log.ts'

@@ -195,7 +195,8 @@ export class Condition {
     const { status, error } = await monitor.probe(address)
     const at = host.now()
     if (status !== undefined) {
-      // A stalled server responds with an error, and still votes. The others' ages count from the arrival of their replies.
+      // A stalled server responds with an error, and still votes. The others' ages count from the arrival of their
+      // replies.
       const quorumAt = error === undefined ? at - (status.sentAt - status.quorumAt) : NEVER
       this.#replies.set(address, { at, leads: status.leads, quorumAt })
     }

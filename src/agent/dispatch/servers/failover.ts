@@ -1,7 +1,7 @@
 /**
  * Calls the failover targets of a prepared query, in order of preference. A datacenter that is frozen, cut off or
- * without a leader fails only after many seconds, long after a DNS client has given up. So a silent target does not hold
- * up the next one, and loses its precedence after a while.
+ * without a leader fails only after many seconds, long after a DNS client has given up. So a silent target does not
+ * hold up the next one, and loses its precedence after a while.
  */
 
 import type { Millis } from '../../../base/text/units.ts'

@@ -11,18 +11,18 @@ import { ConnectionLost, Evicted } from '../../rpc/pool.ts'
 import { LeaderChanged } from './movable-calls.ts'
 
 /**
- * How long the calls that keep a lock wait after the last evidence of a leader with a quorum. Clients give up their lock
- * at the first error, so this outlasts an election. It ends before the default lock delay of 15 s does, after which
- * another client may get the lock.
+ * How long the calls that keep a lock wait after the last evidence of a leader with a quorum. Clients give up their
+ * lock at the first error, so this outlasts an election. It ends before the default lock delay of 15 s does, after
+ * which another client may get the lock.
  */
 export const QUORUM_LOSS_MS: Millis = 13_000
 /** How long a server that is cut off holds the call of an agent, which can try another server. */
 export const CUT_OFF_HOLD_MS: Millis = 500
 
 /**
- * How long a write that may be sent again waits for a failover, in RPC hold timeouts. By default that is just over the 15 s within
- * which a new leader serves writes. It counts from the last evidence of a leader, so it does not delay the errors of a
- * lasting outage.
+ * How long a write that may be sent again waits for a failover, in RPC hold timeouts. By default that is just over the
+ * 15 s within which a new leader serves writes. It counts from the last evidence of a leader, so it does not delay the
+ * errors of a lasting outage.
  */
 const FAILOVER_HOLDS = 2.25
 
@@ -51,8 +51,8 @@ export function withRemainingWait<A>(args: A, elapsedMs: Millis, times: QueryTim
 }
 
 /**
- * The error of a waiting read that has run out of time. Agents retry after `no-leader`, which would keep a lock's holder
- * from learning of the loss, so only a read that arrived when the leader was long gone gets that.
+ * The error of a waiting read that has run out of time. Agents retry after `no-leader`, which would keep a lock's
+ * holder from learning of the loss, so only a read that arrived when the leader was long gone gets that.
  */
 export function quorumLost(arrivedAt: Instant, quorumAt: Instant, cause?: unknown): ConsulError {
   if (arrivedAt >= quorumAt + QUORUM_LOSS_MS) return new ConsulError('no-leader', undefined, { cause })
@@ -111,8 +111,9 @@ export class Hold {
 
   /**
    * Restarts the timeout after a long attempt: a blocking query was not waiting for a server all that time, and a dial
-   * that stalled left no time for other servers. A dial does so once per server, or a firewall would hold the call forever.
-   * A read that does not block does so once: its server may have been frozen, but the read may also be what overloaded it.
+   * that stalled left no time for other servers. A dial does so once per server, or a firewall would hold the call
+   * forever. A read that does not block does so once: its server may have been frozen, but the read may also be what
+   * overloaded it.
    */
   failed(failure: Failure, error: unknown, address: string, start: Instant, now: Instant): void {
     if (this.#outlastsFailover) this.#onWriteFailed(failure)

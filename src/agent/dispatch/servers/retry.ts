@@ -1,6 +1,7 @@
 /**
  * The one loop in which a call is retried. core/retry/rule.ts decides whether it is, hold.ts until when, and a `Route`
- * where each attempt goes: to a server (client.ts), to the leader (leader-calls.ts) or to another datacenter (remote.ts).
+ * where each attempt goes: to a server (client.ts), to the leader (leader-calls.ts) or to another datacenter
+ * (remote.ts).
  */
 
 import { messageOf } from '../../../base/message-of.ts'
@@ -187,7 +188,8 @@ export function failureOf(error: unknown, isIdentified = false): Failure {
   const failure = FAILURES[error.code] ?? (error.kind === 'unknown-method' ? 'unknown-method' : 'result')
   if (!isIdentified) return failure
   if (idRefusalOf(error.message) !== undefined) return 'outdated-id'
-  // An error's code comes from any part of its text, which may quote the caller. No caller may raise the sender's epoch.
+  // An error's code comes from any part of its text, which may quote the caller. No caller may raise the sender's
+  // epoch.
   const isQuoted =
     failure === 'unknown-outcome' && !error.message.replaceAll(FORWARDED, '').startsWith(ERRORS[error.code].text)
   return isQuoted ? 'result' : failure

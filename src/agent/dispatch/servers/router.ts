@@ -1,10 +1,10 @@
 /**
  * The one place that chooses a server, for calls, views and subscriptions. It keeps the server list
- * (core/gossip/servers.ts) in sync with a gossip pool, and passes over a server while it is silent (hedging.ts). One that
- * fails, falls silent repeatedly, is cut off or lags goes to the back of the list (core/servers/health.ts).
+ * (core/gossip/servers.ts) in sync with a gossip pool, and passes over a server while it is silent (hedging.ts). One
+ * that fails, falls silent repeatedly, is cut off or lags goes to the back of the list (core/servers/health.ts).
  *
- * It drops the connections to a server that gossip marks as failed. That leaves the outcome of writes in flight unknown,
- * so a server that can still respond keeps its connection.
+ * It drops the connections to a server that gossip marks as failed. That leaves the outcome of writes in flight
+ * unknown, so a server that can still respond keeps its connection.
  */
 
 import type { Log } from '../../../base/logging/log.ts'
@@ -46,8 +46,8 @@ export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
    */
   send<R>(server: ServerInfo, method: Method, args: unknown, attempt: (to: ServerInfo) => Promise<R>): Promise<R>
   /**
-   * Runs a call with all its attempts. A blocking read that is not stale fails once there has long been no evidence of a
-   * leader (core/servers/quorum-wait.ts).
+   * Runs a call with all its attempts. A blocking read that is not stale fails once there has long been no evidence of
+   * a leader (core/servers/quorum-wait.ts).
    * @param datacenter that of the servers which are called
    */
   whileQuorum<R>(
@@ -143,7 +143,8 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     if (server === undefined) return
     monitor.send({ kind: 'suspect', server })
     hedging.onSuspect(address)
-    // Two servers rarely fail at once, but a firewall forgets all connections. Loss also stalls several, and dials above all.
+    // Two servers rarely fail at once, but a firewall forgets all connections. Loss also stalls several, and dials
+    // above all.
     const silent = of(server.datacenter).filter((each) => isSuspect(each) && pool.link(each.address)!.isOpen)
     if (silent.length > 1 && silent.every((each) => pool.link(each.address)?.slowness === 1))
       for (const each of silent) pool.redial(each.address)

@@ -1,4 +1,6 @@
-/** Drives core/servers/health.ts: sends its probes, and moves calls and streams away from the servers that it rejects. */
+/**
+ * Drives core/servers/health.ts: sends its probes, and moves calls and streams away from the servers that it rejects.
+ */
 import type { TokenBucket } from '../../../base/limits/token-bucket.ts'
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
@@ -153,8 +155,9 @@ export class ServerMonitor {
     const { host, pool, log } = this.#deps
     const options = { timeoutMs: SILENCE_MS_MAX }
     const sentAt = host.now()
-    // An older server speaks only for its state, which holds for a stream only if its connection still delivers. Any other
-    // idle connection is soon due for its watchdog's ping, and the server wakes up once for both if they arrive together.
+    // An older server speaks only for its state, which holds for a stream only if its connection still delivers. Any
+    // other idle connection is soon due for its watchdog's ping, and the server wakes up once for both if they arrive
+    // together.
     const silentMs = this.#core.statusOf(address)?.reportsWatches ? IDLE_PROBE_MS / 2 : 0
     for (const connections of this.#connections) connections.ping?.(address, silentMs)
     try {

@@ -1,7 +1,7 @@
 /**
  * Gives each write that this agent accepts an identity, with which retry.ts may send it again after an unknown outcome
- * (docs/internals/exactly-once.md). Only this agent does that. The servers on the way pass the identity on, and report an
- * unknown outcome instead of retrying it, so the sender knows of every copy that may exist.
+ * (docs/internals/exactly-once.md). Only this agent does that. The servers on the way pass the identity on, and report
+ * an unknown outcome instead of retrying it, so the sender knows of every copy that may exist.
  */
 
 import { messageOf } from '../../../base/message-of.ts'

@@ -1,6 +1,6 @@
 /**
- * Runs write methods on the leader, once the dispatch has confirmed its leadership. A write takes these steps, and returns to the second after any wait in the fifth,
- * since the state, its token or the leader may have changed:
+ * Runs write methods on the leader, once the dispatch has confirmed its leadership. A write takes these steps, and
+ * returns to the second after any wait in the fifth, since the state, its token or the leader may have changed:
  *
  * 1. the method's `before`, and the turn of a serialized write;
  * 2. resolve the token;
@@ -157,8 +157,8 @@ export class LocalWrites {
   }
 
   /**
-   * A write that changes nothing has no entry that could be a fence, and a write that its agent has given up may yet change
-   * what it has read. A caller without permission needs none, since its reply acknowledges nothing.
+   * A write that changes nothing has no entry that could be a fence, and a write that its agent has given up may yet
+   * change what it has read. A caller without permission needs none, since its reply acknowledges nothing.
    */
   #fence<M extends Method>(
     { method, context: { writeId } }: WriteCall<M>,

@@ -1,4 +1,7 @@
-/** Runs the steps of a write method that has them (`inSteps` in core/methods/table.ts), and those of encoding its command. */
+/**
+ * Runs the steps of a write method that has them (`inSteps` in core/methods/table.ts), and those of encoding its
+ * command.
+ */
 
 import type { Slices } from '../../../base/slices.ts'
 import type { Proposed } from '../../../core/methods/table.ts'

@@ -1,12 +1,15 @@
 /**
- * Bounds the writes that are in the Raft pipeline, where they can be neither reordered nor withdrawn. Like a delay-based
- * congestion window, it grows while writes commit quickly, and shrinks while they queue in the log.
+ * Bounds the writes that are in the Raft pipeline, where they can be neither reordered nor withdrawn. Like a
+ * delay-based congestion window, it grows while writes commit quickly, and shrinks while they queue in the log.
  */
 import type { Instant, Millis } from '../../../base/text/units.ts'
 import { Decaying } from '../../../base/time/decaying.ts'
 import { Admission, type AdmissionHost } from '../../../host/admission.ts'
 
-/** In small writes (core/methods/priority.ts). The smallest window causes almost no queueing, and so shows the base latency. */
+/**
+ * In small writes (core/methods/priority.ts). The smallest window causes almost no queueing, and so shows the base
+ * latency.
+ */
 const WINDOW_MIN = 32
 const WINDOW_FIRST = 128
 const WINDOW_MAX = 16_384

@@ -1,6 +1,7 @@
 /**
- * The record of what each set has applied, kept in ordinary keys. A set has one head key, which names the parts that hold
- * its list. Parts are named by their content and written first, so one check-and-set of the head replaces the whole list.
+ * The record of what each set has applied, kept in ordinary keys. A set has one head key, which names the parts that
+ * hold its list. Parts are named by their content and written first, so one check-and-set of the head replaces the
+ * whole list.
  *
  * Most objects cannot be written in one transaction with that record. So a run first records a claim on each object
  * that it will create, adopt or delete, and settles its claims at the end. A claim has a fingerprint, so that after a

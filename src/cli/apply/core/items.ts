@@ -68,7 +68,9 @@ export type Change =
 
 export const subjectOf = (change: Change): Item => (change.action === 'delete' ? change.before : change.after)
 
-/** The servers ignore case in all names but those of keys. A binding rule's name holds its selector, where case counts. */
+/**
+ * The servers ignore case in all names but those of keys. A binding rule's name holds its selector, where case counts.
+ */
 export function idOf(kind: Kind, name: string): string {
   return `${kind}:${kind === 'key' || kind === 'binding-rule' ? name : fold(name)}`
 }

@@ -49,7 +49,9 @@ export function inOrder(changes: readonly Change[], stored: Iterable<Item>): Cha
   return [...others.filter(precedes), ...orderEntries(entries, before), ...others.filter((each) => !precedes(each))]
 }
 
-/** Writes come first, then deletions in the reverse order. Keys are in between, so that they can share a transaction. */
+/**
+ * Writes come first, then deletions in the reverse order. Keys are in between, so that they can share a transaction.
+ */
 function rankOf(change: Change): number {
   const item = subjectOf(change)
   const entryRank = item.kind === 'config' ? ENTRY_ORDER.indexOf(item.fields.Kind as ConfigKind) : 0

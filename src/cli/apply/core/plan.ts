@@ -201,7 +201,9 @@ export function recordsOf({ manifest }: Desired, live: Live, plan: Plan, options
   }
 }
 
-/** Whether an object is as it was. The leader raises the index of a gateway's entries with each change of their status. */
+/**
+ * Whether an object is as it was. The leader raises the index of a gateway's entries with each change of their status.
+ */
 export function isUnchanged(planned: Item | undefined, current: Item | undefined): boolean {
   if (planned === undefined || current === undefined) return planned === current
   if (planned.kind === 'key') return planned.stored?.index === current.stored?.index

@@ -1,4 +1,6 @@
-/** Shows a plan to people and to programs. Neither form has a secret, or a character that a terminal would interpret. */
+/**
+ * Shows a plan to people and to programs. Neither form has a secret, or a character that a terminal would interpret.
+ */
 import { bytesFromText } from '../../../base/text/text.ts'
 import { counted, escapeText } from '../../kv/display.ts'
 import { valueLines } from '../../kv/value-diff.ts'

@@ -1,4 +1,7 @@
-/** Secret keys, and the secret fields of definitions. In a file, the placeholder stands for the value that the cluster has. */
+/**
+ * Secret keys, and the secret fields of definitions. In a file, the placeholder stands for the value that the cluster
+ * has.
+ */
 import { textOfFile } from '../../../base/text/file-text.ts'
 import { type Definition, type DefinitionKind, type Fields, hasPrefix, type Item, mapStrings } from './items.ts'
 

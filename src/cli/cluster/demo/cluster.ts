@@ -1,4 +1,6 @@
-/** Sets the demo's cluster up as an operator would: `init` on one server, and a token and `join` for every other agent. */
+/**
+ * Sets the demo's cluster up as an operator would: `init` on one server, and a token and `join` for every other agent.
+ */
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'

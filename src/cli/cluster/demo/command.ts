@@ -1,4 +1,6 @@
-/** `consul cluster demo`: a secured cluster on this machine, for as long as the command runs. Consul does not have it. */
+/**
+ * `consul cluster demo`: a secured cluster on this machine, for as long as the command runs. Consul does not have it.
+ */
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'

@@ -13,7 +13,10 @@ const CANNOT_JOIN = {
   Manual: 'guides/troubleshooting.md#joining-and-gossip',
 } as const
 
-/** By the error of a join: the check, the cause with `%` for the match's group, and the remedy. The first that matches any address counts. */
+/**
+ * By the error of a join: the check, the cause with `%` for the match's group, and the remedy. The first that matches
+ * any address counts.
+ */
 const CAUSES: readonly [error: RegExp, check: string, cause: string, remedy: string][] = [
   [/No installed keys could decrypt/, 'gossip-key', "its gossip key is not the cluster's", ''],
   [/Remote state is encrypted/, 'gossip-key', 'it has no gossip key, while the cluster has one', ''],

@@ -109,7 +109,10 @@ function zoneOf(settings: Settings, token: string): Zone {
   }
 }
 
-/** What the API tells of a token: whether it may read the name that is looked up, and the empty name, as prefix rules do. */
+/**
+ * What the API tells of a token: whether it may read the name that is looked up, and the empty name, as prefix rules
+ * do.
+ */
 class KnownPermissions implements Reader {
   readonly #hasAcls: boolean
   #allowed: { Resource: string; Segment?: string }[] | undefined

@@ -1,4 +1,6 @@
-/** Prints a datacenter's status on one screen of 24 lines. Long lists and long lines are cut, and JSON has them whole. */
+/**
+ * Prints a datacenter's status on one screen of 24 lines. Long lists and long lines are cut, and JSON has them whole.
+ */
 
 import { totalOf } from '../../../api/overview/availability.ts'
 import { silentLog } from '../../../base/logging/log.ts'

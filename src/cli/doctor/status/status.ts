@@ -1,4 +1,6 @@
-/** Judges a datacenter by the rules of the web UI's overview (api/overview). `-format=json` prints the result as it is. */
+/**
+ * Judges a datacenter by the rules of the web UI's overview (api/overview). `-format=json` prints the result as it is.
+ */
 
 import type { AutopilotState } from '../../../api/endpoints/operator.ts'
 import { type AgentMember, ApiError, type Consul, type MissingServer } from '../../../api/index.ts'

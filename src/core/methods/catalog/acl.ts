@@ -1,7 +1,7 @@
 /**
- * Authorization of catalog writes. A write needs permission for its new content and for every stored row that it replaces
- * or deletes. Rows are looked up as the state store does (case-insensitive keys, nodes also by ID), while rules match the
- * exact names in those rows. docs/reference/acl.md lists the rules and the cascades.
+ * Authorization of catalog writes. A write needs permission for its new content and for every stored row that it
+ * replaces or deletes. Rows are looked up as the state store does (case-insensitive keys, nodes also by ID), while
+ * rules match the exact names in those rows. docs/reference/acl.md lists the rules and the cascades.
  */
 import { quoteGo } from '../../../base/go/quote.ts'
 import type { DeregisterRequest, Node, NodeService, RegisterRequest } from '../../../model/catalog/catalog.ts'

@@ -1,6 +1,6 @@
 /**
- * The RPC methods of drains. The leader selects and authorizes the targets. Whether a service would lose its last healthy
- * instance is decided when the command is applied, so that concurrent drains see each other.
+ * The RPC methods of drains. The leader selects and authorizes the targets. Whether a service would lose its last
+ * healthy instance is decided when the command is applied, so that concurrent drains see each other.
  */
 import { DRAINS_MAX } from '../../../base/limits/table.ts'
 import { drain as runToEnd, SliceCounter } from '../../../base/slices.ts'

@@ -231,8 +231,8 @@ interface Search {
 }
 
 /**
- * Finds the healthy instances that match the query and that the agent's policy prefers, in random order. The query's own
- * token, if set, takes precedence over the caller's.
+ * Finds the healthy instances that match the query and that the agent's policy prefers, in random order. The query's
+ * own token, if set, takes precedence over the caller's.
  */
 function* search(
   state: ReadTxn,

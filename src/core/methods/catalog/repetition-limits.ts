@@ -1,4 +1,7 @@
-/** Refuses small writes whose values the state would repeat many times: names, tags, node checks, and parts of discovery chains. */
+/**
+ * Refuses small writes whose values the state would repeat many times: names, tags, node checks, and parts of discovery
+ * chains.
+ */
 
 import { quoteGo } from '../../../base/go/quote.ts'
 import { COPIED_TAG_BYTES_MAX, DUMPED_CHECKS_MAX, NAME_LENGTH_MAX } from '../../../base/limits/table.ts'
@@ -100,7 +103,10 @@ export class TagCopies {
   }
 }
 
-/** Reads of one service repeat a node's checks for each instance. Those of all services are rare, so they may repeat more. */
+/**
+ * Reads of one service repeat a node's checks for each instance. Those of all services are rare, so they may repeat
+ * more.
+ */
 const ALL_SERVICES_FACTOR = 16
 /** So many checks of a node may be repeated for any number of instances. */
 const FEW = 64

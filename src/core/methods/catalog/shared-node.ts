@@ -1,7 +1,7 @@
 /**
  * The RPC methods of the shared node (model/catalog/shared-node.ts): an agent's registry, kept in the catalog. A write
- * needs `service:write` only, and becomes one ordinary command. That command names every row that was authorized, so the
- * leader authorizes it again if a pending write changes their owner (write-scope.ts).
+ * needs `service:write` only, and becomes one ordinary command. That command names every row that was authorized, so
+ * the leader authorizes it again if a pending write changes their owner (write-scope.ts).
  */
 
 import { quoteGo } from '../../../base/go/quote.ts'
@@ -193,7 +193,9 @@ function checkOf(txn: ReadTxn, node: string, given: HealthCheck, authorizer: Aut
   return { ...given, Node: node, Status, Output, Type: checkType(Definition), Definition }
 }
 
-/** A test for the checks whose copies differ from the service. Most share their list of tags, which is compared once. */
+/**
+ * A test for the checks whose copies differ from the service. Most share their list of tags, which is compared once.
+ */
 function outdatedBy({ ID, Service, Tags }: NodeService): (check: HealthCheck) => boolean {
   let equalTags = Tags
   return ({ ServiceID, ServiceName, ServiceTags }) => {

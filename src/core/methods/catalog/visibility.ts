@@ -1,9 +1,9 @@
 /**
  * What a token may read of the catalog.
  *
- * `ResultsFilteredByACLs` must not depend on the content of hidden rows. Otherwise a caller could test that content with a
- * tag, a node meta pair or a status, and read the answer from the header. So the flag is set when ACLs hide any row that
- * the request names, whether or not the rest of the request would have selected it.
+ * `ResultsFilteredByACLs` must not depend on the content of hidden rows. Otherwise a caller could test that content
+ * with a tag, a node meta pair or a status, and read the answer from the header. So the flag is set when ACLs hide any
+ * row that the request names, whether or not the rest of the request would have selected it.
  */
 
 import { SliceCounter, type Slices } from '../../../base/slices.ts'

@@ -3,9 +3,9 @@
  * but is checked when a lock is proposed, and every server must apply a proposed lock as Consul does.
  *
  * Only a contested lock is at risk: one whose key is held by another session that has a lock delay. Such a lock is not
- * proposed if it fails on the applied state. That failure is its result, whatever the pending commands do, since none of
- * them is acknowledged yet. What remains is a transaction that frees the key itself: agent/raft/pending-locks.ts tries
- * it out behind the pending commands.
+ * proposed if it fails on the applied state. That failure is its result, whatever the pending commands do, since none
+ * of them is acknowledged yet. What remains is a transaction that frees the key itself: agent/raft/pending-locks.ts
+ * tries it out behind the pending commands.
  */
 import { quoteGo } from '../../../base/go/flags.ts'
 import type { Command } from '../../../model/command.ts'

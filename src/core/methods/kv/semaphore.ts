@@ -1,7 +1,8 @@
 /**
  * Extends the lock delay to the slots of semaphores. A contender takes a slot by adding itself to the holder list, from
- * which it drops the holders whose sessions have ended. It locks no key for that, so nothing else would leave those holders
- * time to stop. Each therefore keeps its slot during its delay, even if the list is rewritten or deleted meanwhile.
+ * which it drops the holders whose sessions have ended. It locks no key for that, so nothing else would leave those
+ * holders time to stop. Each therefore keeps its slot during its delay, even if the list is rewritten or deleted
+ * meanwhile.
  */
 import type { DirEntry } from '../../../model/kv/kv.ts'
 import { isHolderList, LOCK_KEY } from '../../../model/kv/semaphore.ts'

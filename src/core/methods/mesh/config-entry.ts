@@ -210,8 +210,8 @@ function* proposeEntry(
 }
 
 /**
- * Sets the `Protocol` of `proxy-defaults`, unless that would refuse what Consul 1.16 accepts: a new protocol that breaks
- * a discovery chain until its other entries are changed too. Consul 1.8 refuses that, so then all servers must.
+ * Sets the `Protocol` of `proxy-defaults`, unless that would refuse what Consul 1.16 accepts: a new protocol that
+ * breaks a discovery chain until its other entries are changed too. Consul 1.8 refuses that, so then all servers must.
  */
 function forValidation(txn: ReadTxn, entry: ConfigEntry, env: Env): ConfigEntry {
   if (entry.Kind !== 'proxy-defaults') return entry

@@ -62,7 +62,9 @@ export const discoveryChainMethods = {
   }),
 } satisfies Partial<MethodTable>
 
-/** A chain repeats the name about ten times. An earlier version may have stored a service or entry with a longer one. */
+/**
+ * A chain repeats the name about ten times. An earlier version may have stored a service or entry with a longer one.
+ */
 function limitChainName(txn: ReadTxn, authorizer: Authorizer, name: string): void {
   if (name.length <= CHAIN_NAME_LENGTH_MAX) return
   requirePermission(authorizer, 'service', 'read', name)

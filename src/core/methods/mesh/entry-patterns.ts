@@ -1,4 +1,6 @@
-/** Bounds the regular expressions of a config entry when it is written. Agents parse them for every proxy that uses it. */
+/**
+ * Bounds the regular expressions of a config entry when it is written. Agents parse them for every proxy that uses it.
+ */
 import { ENTRY_COST_MAX } from '../../../base/limits/table.ts'
 import { costsOf, slicedBudgetError } from '../../../base/regexp/budget.ts'
 import type { ConfigEntry } from '../../../model/config-entries/config-entry.ts'

@@ -10,7 +10,10 @@ const READS: ReadonlySet<Method> = new Set([
   'Internal.ServiceTopology',
 ])
 
-/** Adds the server's `default_intention_policy` to the arguments of such a read. No codec has the field, so no caller can. */
+/**
+ * Adds the server's `default_intention_policy` to the arguments of such a read. No codec has the field, so no caller
+ * can.
+ */
 export function withIntentionPolicy<A>(method: Method, args: A, IntentionPolicy: DefaultPolicy | undefined): A {
   return IntentionPolicy !== undefined && READS.has(method) ? { ...args, IntentionPolicy } : args
 }

@@ -1,6 +1,6 @@
 /**
- * Config entries and intentions are found by name without regard to case, while ACL rules match exact names. A request that
- * spells a name differently must also be authorized for the stored spelling.
+ * Config entries and intentions are found by name without regard to case, while ACL rules match exact names. A request
+ * that spells a name differently must also be authorized for the stored spelling.
  */
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { requirePermission, requireStoredPermission } from '../../acl/denied.ts'

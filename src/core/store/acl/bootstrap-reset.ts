@@ -1,7 +1,7 @@
 /**
- * Decides whether an ACL bootstrap, which needs no token, is still open. The record of a bootstrap is not replicated, so
- * the state of a secondary datacenter has none when it is restarted as the primary, or restored into one. Its data was
- * protected by the former primary's tokens, and must stay so.
+ * Decides whether an ACL bootstrap, which needs no token, is still open. The record of a bootstrap is not replicated,
+ * so the state of a secondary datacenter has none when it is restarted as the primary, or restored into one. Its data
+ * was protected by the former primary's tokens, and must stay so.
  */
 import type { Index } from '../../../base/text/units.ts'
 import {
@@ -38,7 +38,9 @@ function hasManagedAcls(txn: ReadTxn): boolean {
   return false
 }
 
-/** A new cluster has these before its bootstrap: the anonymous token, and those of agents that join by `auto_config`. */
+/**
+ * A new cluster has these before its bootstrap: the anonymous token, and those of agents that join by `auto_config`.
+ */
 function isAutomatic({ AccessorID, Local, Description }: AclToken): boolean {
   return AccessorID === ANONYMOUS_TOKEN_ID || (Local && Description.startsWith(AUTO_CONFIG_TOKEN_PREFIX))
 }

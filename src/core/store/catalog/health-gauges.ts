@@ -1,6 +1,7 @@
 /**
- * The catalog's health as gauges: instances per service and status and, optionally, the series of prometheus/consul_exporter
- * for each instance and node. A report builds on the previous one, so it reads only the instances of changed services.
+ * The catalog's health as gauges: instances per service and status and, optionally, the series of
+ * prometheus/consul_exporter for each instance and node. A report builds on the previous one, so it reads only the
+ * instances of changed services.
  */
 
 import type { CollectedGauges, GaugeValue } from '../../../base/metrics/metrics.ts'

@@ -1,7 +1,7 @@
 /**
  * Interns values that many catalog rows have in common. The decoder allocates default sub-objects (empty proxy, empty
- * check definition), repeated names, tags and metadata for each row. At 100,000 instances these are two thirds of the memory and of the
- * garbage collector's work, so the engine stores equal rows built from shared values.
+ * check definition), repeated names, tags and metadata for each row. At 100,000 instances these are two thirds of the
+ * memory and of the garbage collector's work, so the engine stores equal rows built from shared values.
  */
 import {
   type ConnectProxyConfig,
@@ -19,8 +19,8 @@ const NAMES_MAX = 20_000
 const NAME_CHARS_MAX = 256
 
 /**
- * Maximum number of interned tag lists and metadata maps, and the maximum length of one as JSON. They bound the table to
- * a few megabytes even if no two rows are alike. It is cleared when it is full.
+ * Maximum number of interned tag lists and metadata maps, and the maximum length of one as JSON. They bound the table
+ * to a few megabytes even if no two rows are alike. It is cleared when it is full.
  */
 const COLLECTIONS_MAX = 2_048
 const COLLECTION_CHARS_MAX = 1_024

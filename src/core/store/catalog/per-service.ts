@@ -1,8 +1,9 @@
 /**
  * Values derived from the instances of one service, so that a list of all services reads only those that have changed.
  *
- * Writes do nothing for this. A value is valid while the indexes that wake its service's blocking queries are unchanged.
- * It is held by the service's row of the index table, so it is freed by the next change, and no restored state finds it.
+ * Writes do nothing for this. A value is valid while the indexes that wake its service's blocking queries are
+ * unchanged. It is held by the service's row of the index table, so it is freed by the next change, and no restored
+ * state finds it.
  */
 import { SliceCounter, type Slices } from '../../../base/slices.ts'
 import type { Index } from '../../../base/text/units.ts'
@@ -56,7 +57,9 @@ export class PerService<T> {
     return values
   }
 
-  /** @param holder the service that holds the value: the service itself or, if it has no instances, one of its proxies */
+  /**
+   * @param holder the service that holds the value: the service itself or, if it has no instances, one of its proxies
+   */
   *of(txn: ReadTxn, name: string, holder: string, slice: SliceCounter): Slices<T> {
     const row = indexRow(txn, holder)
     const endpoints = this.#proxiesOf === undefined ? 0 : peekReadIndex(txn, 'endpoints', name)

@@ -1,6 +1,6 @@
 /**
- * Finds how deep and how large the free-form values of a proxy's registration may be because of what is stored. An agent
- * sends its whole service with every change of a check, and merges the central defaults into it.
+ * Finds how deep and how large the free-form values of a proxy's registration may be because of what is stored. An
+ * agent sends its whole service with every change of a check, and merges the central defaults into it.
  */
 
 import { FREE_FORM_VALUES_MAX } from '../../../base/limits/table.ts'

@@ -1,9 +1,9 @@
 /**
  * The state's tables and the transactions that read and write them. memory.ts implements them.
  *
- * Keys are `byteKey` strings (base/text/text.ts): one character per byte, ordered by `<`. Rows are immutable after `put`, so
- * readers may keep them. KV entries are stored as bytes and each read creates a new object, so compare them by value,
- * not by identity. `put` copies a KV value, which may therefore be a slice of a long-lived buffer.
+ * Keys are `byteKey` strings (base/text/text.ts): one character per byte, ordered by `<`. Rows are immutable after
+ * `put`, so readers may keep them. KV entries are stored as bytes and each read creates a new object, so compare them
+ * by value, not by identity. `put` copies a KV value, which may therefore be a slice of a long-lived buffer.
  */
 import type { SliceCounter, Slices } from '../../../base/slices.ts'
 import type { AclAuthMethod, AclBindingRule, AclPolicy, AclRole, AclToken } from '../../../model/acl/acl.ts'

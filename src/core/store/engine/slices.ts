@@ -2,8 +2,8 @@
  * Reads that may be too large for one event loop tick, written as generators that yield after each time slice and
  * return the result. A caller that runs one over a snapshot can yield to the event loop between slices.
  *
- * Such a read must access its KV entries, or their prefix, before its first yield: a blocking query can check other rows
- * for changes after the last slice (`hasChangedRow` in watch.ts), but not these.
+ * Such a read must access its KV entries, or their prefix, before its first yield: a blocking query can check other
+ * rows for changes after the last slice (`hasChangedRow` in watch.ts), but not these.
  */
 import { SliceCounter, type Slices } from '../../../base/slices.ts'
 

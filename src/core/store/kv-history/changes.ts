@@ -26,8 +26,8 @@ const BATCH_BYTES = 1 << 20
 
 /**
  * Returns `Gone` unless all later changes are recorded, not only those of the batch: nothing but the next record of its
- * key shows that a record was dropped. So a reader's first batch scans the whole backlog, and each later one the records
- * that were added since.
+ * key shows that a record was dropped. So a reader's first batch scans the whole backlog, and each later one the
+ * records that were added since.
  */
 export function* changesAfter(
   txn: ReadTxn,

@@ -2,9 +2,9 @@
  * Links the records of the KV history twice: by key, and in one list per retention rule, both ordered by index
  * and key. A record is only ever appended, or dropped as the oldest of its key. Records are named by their address.
  *
- * A view needs no copy. It ignores the records above its index, and a dropped record stays linked while an open view can
- * see it, marked with the number of views taken so far. A record that a view does not see may be freed at any write, so
- * between time slices a reader keeps its position in a `ListCursor`.
+ * A view needs no copy. It ignores the records above its index, and a dropped record stays linked while an open view
+ * can see it, marked with the number of views taken so far. A record that a view does not see may be freed at any
+ * write, so between time slices a reader keeps its position in a `ListCursor`.
  */
 
 import { OrderedMap } from '../../../base/data/ordered-map.ts'

@@ -1,7 +1,7 @@
 /**
  * The cursor of a page is its last key. A key may be longer than clients and proxies accept in a header, so a long one
- * is replaced by its head and a checksum, by which the next read finds it among the keys with that head. All strings are
- * `byteKey` strings.
+ * is replaced by its head and a checksum, by which the next read finds it among the keys with that head. All strings
+ * are `byteKey` strings.
  */
 
 /** Percent-encoded, this fits the 4 kB in which nginx by default expects all response headers. */

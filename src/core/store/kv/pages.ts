@@ -78,7 +78,9 @@ function* startOf(txn: ReadTxn, range: KeyRange, filter: KeyFilter | undefined):
   return branch === undefined ? after(last) : afterAll(branch)
 }
 
-/** @param highest of the entries visited, or 0. Deleting the whole store leaves no tombstone, so 0 needs the table's. */
+/**
+ * @param highest of the entries visited, or 0. Deleting the whole store leaves no tombstone, so 0 needs the table's.
+ */
 function indexOf(txn: ReadTxn, highest: Index): Index {
   return Math.max(highest || txn.tableIndex('kvs'), txn.tableIndex('tombstones'))
 }

@@ -1,6 +1,6 @@
 /**
- * The services behind API gateways. They are read from the leader's bindings, not stored as mappings: Consul 1.16 has no
- * such rows, and all servers must derive the same tables.
+ * The services behind API gateways. They are read from the leader's bindings, not stored as mappings: Consul 1.16 has
+ * no such rows, and all servers must derive the same tables.
  */
 import type { ApiGateway, BoundApiGateway } from '../../../model/config-entries/config-entry.ts'
 import { type GatewayRoute, routeHostnames, routeServices } from '../../../model/config-entries/gateway-routes.ts'

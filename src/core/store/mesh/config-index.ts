@@ -1,10 +1,10 @@
 /**
  * Derived tables that spare a config entry write from validating the whole mesh.
  *
- * Consul validates the discovery chain of every service with intentions on each write, so one broken chain makes unrelated
- * writes fail, and all servers must agree on that. The same result follows from validating only the chains that the write
- * can change (`config-references`) and those that are broken already (`chain-problems`). Both tables depend on the config
- * entries alone, and are rebuilt when a snapshot is read.
+ * Consul validates the discovery chain of every service with intentions on each write, so one broken chain makes
+ * unrelated writes fail, and all servers must agree on that. The same result follows from validating only the chains
+ * that the write can change (`config-references`) and those that are broken already (`chain-problems`). Both tables
+ * depend on the config entries alone, and are rebuilt when a snapshot is read.
  */
 import type { Slices } from '../../../base/slices.ts'
 import {

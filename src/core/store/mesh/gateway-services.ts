@@ -197,7 +197,9 @@ function isOutOfMesh(txn: ReadTxn, name: string): boolean {
   return false
 }
 
-/** Whether a terminating gateway has "*", and none has this name although it has instances, such as those of a gateway. */
+/**
+ * Whether a terminating gateway has "*", and none has this name although it has instances, such as those of a gateway.
+ */
 export function isLeftOutOfTerminatingWildcard(txn: ReadTxn, name: string): boolean {
   const isTerminated = (service: string) =>
     mappingsInConsul(txn, service).some(({ GatewayKind }) => GatewayKind === 'terminating-gateway')

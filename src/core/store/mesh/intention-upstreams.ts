@@ -22,8 +22,8 @@ import { VIRTUAL_IP_INDEX_KEY, virtualServices } from './virtual-ip.ts'
 const CONSUL_SERVICE = 'consul'
 
 /**
- * Lists the reachable names, sorted. An intention with L7 permissions counts as allowing. A name that has both instances
- * and a `Destination` is a service.
+ * Lists the reachable names, sorted. An intention with L7 permissions counts as allowing. A name that has both
+ * instances and a `Destination` is a service.
  * @param defaultAllow the decision when no intention matches
  */
 export function* intentionUpstreams(

@@ -1,7 +1,8 @@
 /**
  * Frees virtual IPs that Consul's rules leave allocated. For example, a sidecar allocates the address of its
  * destination, but Consul frees it only with the last instance of that destination, which may never have had one. All
- * servers must apply the log alike, so the leader frees it with a transaction that adds such an instance and removes it.
+ * servers must apply the log alike, so the leader frees it with a transaction that adds such an instance and removes
+ * it.
  */
 
 import type { NodeService } from '../../../model/catalog/catalog.ts'

@@ -163,7 +163,10 @@ export function* withVirtualIps(txn: WriteTxn, index: Index, service: NodeServic
   return { ...service, TaggedAddresses }
 }
 
-/** Whether an instance was registered before virtual IPs were enabled, or their network changed. Registering it again assigns them. */
+/**
+ * Whether an instance was registered before virtual IPs were enabled, or their network changed. Registering it again
+ * assigns them.
+ */
 export function lacksVirtualIps(txn: ReadTxn, service: NodeService): boolean {
   const { Kind, Connect, TaggedAddresses, PeerName = '' } = service
   const has = (tag: string, name: string) => {

@@ -35,7 +35,9 @@ export function* exportedServices(txn: ReadTxn): Slices<{ Index: Index; byPeer: 
   return { Index, byPeer }
 }
 
-/** Lists the trust bundles of the active peers that reach a service, directly or through an exported discovery chain. */
+/**
+ * Lists the trust bundles of the active peers that reach a service, directly or through an exported discovery chain.
+ */
 export function trustBundlesFor(txn: ReadTxn, service: string): { Index: Index; Bundles: PeeringTrustBundle[] } {
   const peerings = Math.max(txn.tableIndex(PEERING_INDEX_KEY), txn.tableIndex(TRUST_BUNDLE_INDEX_KEY))
   // Without bundles, which is the usual case, config entries do not wake the query that every sidecar makes.

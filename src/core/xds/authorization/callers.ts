@@ -56,13 +56,15 @@ export function meshGateway(trustDomain: string): Principal {
 
 const forwarded = (pattern: string): Principal => ({ header: { name: XFCC, string_match: regex(pattern) } })
 
-/** A peer's CA can put several URIs into a certificate, or `;URI=` into one. The gateway has verified only the first. */
+/**
+ * A peer's CA can put several URIs into a certificate, or `;URI=` into one. The gateway has verified only the first.
+ */
 const ONE_URI: Principal = { not_id: forwarded('^[^,]*;URI=[^,]*;URI=.*$') }
 
 /**
  * A peer's HTTP callers. The gateway's element comes first in the header, and the proxy may have appended its own. A
- * backslash marks a `;` inside the certificate's subject, which Consul's gateways forward, as they do its DNS names. These
- * patterns need the raised limit on program size that the bootstrap of every version with peering sets.
+ * backslash marks a `;` inside the certificate's subject, which Consul's gateways forward, as they do its DNS names.
+ * These patterns need the raised limit on program size that the bootstrap of every version with peering sets.
  */
 export function byGateway(issuer: Issuer, localTrustDomain: string): Required<Callers> {
   const identity = (namespace: string, name: string): Principal => {
@@ -77,7 +79,10 @@ export function byGateway(issuer: Issuer, localTrustDomain: string): Required<Ca
   }
 }
 
-/** For a header that describes only the caller's own certificate. Applications could take any of its URIs for the caller. */
+/**
+ * For a header that describes only the caller's own certificate. Applications could take any of its URIs for the
+ * caller.
+ */
 export const SEVERAL_URIS = forwarded('^.*;URI=.*;URI=.*$')
 
 /** A peer's HTTP callers whose connections the gateway passes through encrypted. */

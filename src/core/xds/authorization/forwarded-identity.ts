@@ -1,6 +1,6 @@
 /**
- * What an inbound HTTP listener does with `x-forwarded-client-cert`. By default the application gets only what a proxy has
- * verified: one element for the caller, preceded for a peer's service by the one that a local mesh gateway wrote.
+ * What an inbound HTTP listener does with `x-forwarded-client-cert`. By default the application gets only what a proxy
+ * has verified: one element for the caller, preceded for a peer's service by the one that a local mesh gateway wrote.
  */
 import { pack } from '../../../model/envoy/any.ts'
 import type { HttpFilter, Route, RouteAction } from '../../../model/envoy/types.ts'
@@ -39,8 +39,8 @@ const CALLER_ELEMENT =
   'By=%DOWNSTREAM_LOCAL_URI_SAN%;Hash=%DOWNSTREAM_PEER_FINGERPRINT_256%;Cert="%DOWNSTREAM_PEER_CERT%";URI=%DOWNSTREAM_PEER_URI_SAN%'
 
 /**
- * @param peers those whose requests a local mesh gateway may forward. Their intentions need the header that it sends, and a
- *   connection manager can keep that only for all callers or for none.
+ * @param peers those whose requests a local mesh gateway may forward. Their intentions need the header that it sends,
+ *   and a connection manager can keep that only for all callers or for none.
  * @param route the way to the application
  */
 export function forwardedIdentity(
@@ -70,8 +70,8 @@ export function forwardedIdentity(
 }
 
 /**
- * The last element is this proxy's, and ends with the caller's URI. The header passes if that is its only element, or if
- * the caller is a mesh gateway, which has replaced the header with one element. Any other is replaced.
+ * The last element is this proxy's, and ends with the caller's URI. The header passes if that is its only element, or
+ * if the caller is a mesh gateway, which has replaced the header with one element. Any other is replaced.
  */
 function verifyingRoutes(route: RouteAction, trustDomain: string): Route[] {
   const verified = regex(`^[^,]*(?:,[^,]*;URI=${escapeRegex(meshGatewayPrefix(trustDomain))}[^,;]*)?$`)

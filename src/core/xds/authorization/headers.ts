@@ -57,7 +57,8 @@ function valueMatch(name: string, permission: HeaderPermission): Match {
   } else {
     const kind = Exact !== '' ? 'exact' : Prefix !== '' ? 'prefix' : Suffix !== '' ? 'suffix' : 'contains'
     const matcher: StringMatcher = { [kind]: literal, ...(IgnoreCase && { ignore_case: true }) }
-    // `Contains`, and a literal with commas, are meant for a list; the first element marks the lists that may contain it.
+    // `Contains`, and a literal with commas, are meant for a list; the first element marks the lists that may contain
+    // it.
     const element = literal.split(',').find((part) => part.trim() !== '') ?? literal
     match = {
       certain: and(joined(matcher), literal.includes(',') || kind === 'contains' ? ALWAYS : single),

@@ -163,7 +163,9 @@ function readIntentions(reader: ProxyReader, destination: string): [readonly Int
   return [reader.read('intentions', { destination }), reader.read('trustDomain', {})]
 }
 
-/** Without a default configuration, the listener waits for the resource, and Envoy fails requests while it is missing. */
+/**
+ * Without a default configuration, the listener waits for the resource, and Envoy fails requests while it is missing.
+ */
 function discovered(config: ProxyConfig, name: string, typed_config: Any): HttpFilter {
   if (!config.filters.some((filter) => filter.name === name)) config.filters.push({ name, typed_config })
   return {

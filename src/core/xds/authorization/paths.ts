@@ -1,7 +1,7 @@
 /**
- * Conditions on a request's path that hold up against other spellings of it. By default a sidecar does not
- * normalize it: that is a setting of the listener, so it would either alter the requests of all services or replace the listener when the first
- * L7 intention is written.
+ * Conditions on a request's path that hold up against other spellings of it. By default a sidecar does not normalize
+ * it: that is a setting of the listener, so it would either alter the requests of all services or replace the listener
+ * when the first L7 intention is written.
  */
 import { isAscii } from '../../../base/text/text.ts'
 import type { Permission, StringMatcher } from '../../../model/envoy/types.ts'
@@ -11,8 +11,9 @@ const path = (matcher: StringMatcher): Permission => ({ url_path: { path: matche
 const containing = (pattern: string) => path(regex(`(?is).*(?:${pattern}).*`))
 
 /**
- * Paths that may lead anywhere, whatever they start with: those with dot segments, however escaped, with NUL or overlong
- * UTF-8, and with invalid UTF-8, on which regular expressions fail. The other conditions assume that these are denied.
+ * Paths that may lead anywhere, whatever they start with: those with dot segments, however escaped, with NUL or
+ * overlong UTF-8, and with invalid UTF-8, on which regular expressions fail. The other conditions assume that these are
+ * denied.
  */
 export const UNSAFE_PATH: Permission = or(
   not(path(regex('(?s)[/*].*'))),
@@ -25,7 +26,9 @@ const NOT_NORMALIZED = containing(String.raw`//|[;\\]|%(?:2[35d-f]|3[0-9bf]|[46]
 
 /** Bytes of a path per regular expression, to stay below Envoy's limit on program size. */
 const CHUNK_BYTES = 24
-/** The characters of a literal that are followed one by one. Each condition repeats those before it, which is quadratic. */
+/**
+ * The characters of a literal that are followed one by one. Each condition repeats those before it, which is quadratic.
+ */
 const STEM_LENGTH_MAX = 256
 
 export function exactPath(exact: string): Match {
@@ -54,8 +57,8 @@ export function normalizedOnly({ certain, possible }: Match, pattern: string): M
 }
 
 /**
- * Paths that follow the literal up to an escape, a path parameter, a backslash or a repeated slash, and so may spell it.
- * Paths that differ from it before that point, and within `STEM_LENGTH_MAX`, are unaffected.
+ * Paths that follow the literal up to an escape, a path parameter, a backslash or a repeated slash, and so may spell
+ * it. Paths that differ from it before that point, and within `STEM_LENGTH_MAX`, are unaffected.
  */
 function otherSpellings(literal: string, kind: 'exact' | 'prefix'): Permission {
   const decoded = decodePath(literal)

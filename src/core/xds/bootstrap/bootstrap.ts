@@ -13,7 +13,10 @@ import { fromTemplate } from './template.ts'
 const REGEX_PROGRAM_SIZE_MAX = 1_048_576
 /** Without a timeout, Envoy is not ready before it has its configuration. */
 const FROM_AGENT: ConfigSource = { ads: {}, initial_fetch_timeout: '0s', resource_api_version: 'V3' }
-/** Envoy only waits on an idle stream. Without probes it would never notice a lost connection, and keep stale configuration. */
+/**
+ * Envoy only waits on an idle stream. Without probes it would never notice a lost connection, and keep stale
+ * configuration.
+ */
 const KEEPALIVE: Cluster = {
   upstream_connection_options: { tcp_keepalive: { keepalive_time: 15, keepalive_interval: 5, keepalive_probes: 3 } },
 }

@@ -43,7 +43,10 @@ const DEPRECATED_TAGS = CLUSTER_TAGS.filter((tag) => tag !== 'partition' && tag 
   regex: `^cluster\\.${clusterPattern(tag)}`,
 }))
 
-/** Listeners' stat prefixes: `upstream.SERVICE.NAMESPACE.PARTITION.DATACENTER`, `upstream_peered.SERVICE.NAMESPACE.PEER`. */
+/**
+ * Listeners' stat prefixes: `upstream.SERVICE.NAMESPACE.PARTITION.DATACENTER`,
+ * `upstream_peered.SERVICE.NAMESPACE.PEER`.
+ */
 const UPSTREAM_TAGS = Object.entries({
   service: '(?:_peered)?',
   datacenter: '',

@@ -1,4 +1,6 @@
-/** Converts the `AccessLogs` of `proxy-defaults` to Envoy's loggers. The bootstrap uses it too: keep its imports light. */
+/**
+ * Converts the `AccessLogs` of `proxy-defaults` to Envoy's loggers. The bootstrap uses it too: keep its imports light.
+ */
 
 import { attempt } from '../../../base/attempt.ts'
 import type { AccessLogsConfig } from '../../../model/catalog/catalog.ts'

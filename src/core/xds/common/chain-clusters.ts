@@ -57,7 +57,9 @@ export function resolverClusterName(chain: CompiledDiscoveryChain, node = chainN
   return targetClusterName(chain, chainTarget(chain, node.Resolver?.Target))
 }
 
-/** One cluster per resolver. A resolver with failover has one per target instead, and an aggregate cluster over them. */
+/**
+ * One cluster per resolver. A resolver with failover has one per target instead, and an aggregate cluster over them.
+ */
 export function chainClusters(
   reader: CatalogReader,
   chain: CompiledDiscoveryChain,

@@ -68,8 +68,8 @@ export function chainRoutes(chain: CompiledDiscoveryChain, warn: Warn): Route[] 
 }
 
 /**
- * Envoy replaces exactly the matched prefix, so rewriting `/v1` to `/` would turn `/v1/users` into `//users`. A route for
- * `/v1/` therefore precedes the one for `/v1`.
+ * Envoy replaces exactly the matched prefix, so rewriting `/v1` to `/` would turn `/v1/users` into `//users`. A route
+ * for `/v1/` therefore precedes the one for `/v1`.
  */
 export function withoutDoubleSlash(route: Route): Route[] {
   const prefix = route.match?.prefix

@@ -69,8 +69,8 @@ export function staticAssignment(name: string, addresses: readonly Address[]): C
 }
 
 /**
- * If instances have hostnames, the endpoints for a DNS cluster: the healthy ones of them, otherwise the last. Empty if none
- * has a valid one: a malformed address must not displace the instances with IP addresses.
+ * If instances have hostnames, the endpoints for a DNS cluster: the healthy ones of them, otherwise the last. Empty if
+ * none has a valid one: a malformed address must not displace the instances with IP addresses.
  */
 export function hostnameEndpoints(instances: Instances, options: EndpointOptions): LbEndpoint[] {
   const named = instances.filter((instance) => {

@@ -1,4 +1,6 @@
-/** Listeners, listener filters, and the network filters that end a filter chain: TCP proxy and HTTP connection manager. */
+/**
+ * Listeners, listener filters, and the network filters that end a filter chain: TCP proxy and HTTP connection manager.
+ */
 import type { Millis } from '../../../base/text/units.ts'
 import type { AccessLogsConfig } from '../../../model/catalog/catalog.ts'
 import type {
@@ -67,7 +69,9 @@ export function tcpProxy(options: { statPrefix: string; cluster: string; accessL
 export interface HttpOptions {
   statPrefix: string
   protocol: string
-  /** The name of a configuration that is sent by RDS, so that it can change without draining the listener; or inline. */
+  /**
+   * The name of a configuration that is sent by RDS, so that it can change without draining the listener; or inline.
+   */
   routes: string | RouteConfiguration
   accessLogs: Logs
   fetchTimeoutMs?: Millis | undefined

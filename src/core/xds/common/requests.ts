@@ -10,8 +10,8 @@ const SLASH = '(?:/|%(?:25)*(?:2f|5c))'
 const DOT_SEGMENT = String.raw`(?:\.|%(?:25)*2e){2}(?:[/;].*|%(?:25)*(?:2f|5c|3b).*)?`
 
 /**
- * The routes that must precede these, so that no request leaves a route's path. A rewrite to a path that ends in a slash
- * starts a segment where the prefix ends, which would turn `/v1../admin` into `/public/../admin`.
+ * The routes that must precede these, so that no request leaves a route's path. A rewrite to a path that ends in a
+ * slash starts a segment where the prefix ends, which would turn `/v1../admin` into `/public/../admin`.
  */
 export function dotSegmentGuards(routes: readonly Route[]): Route[] {
   const rewriteOf = ({ route }: Route) => route?.prefix_rewrite ?? route?.regex_rewrite?.substitution

@@ -1,7 +1,7 @@
 /**
- * Reads the untyped `Config` maps of proxies and upstreams. As in Consul, they are weakly typed: keys match in any case,
- * numbers may be strings, and a block may be a list of one map, as HCL produces it. An invalid value is reported and
- * ignored; the other keys still apply.
+ * Reads the untyped `Config` maps of proxies and upstreams. As in Consul, they are weakly typed: keys match in any
+ * case, numbers may be strings, and a block may be a list of one map, as HCL produces it. An invalid value is reported
+ * and ignored; the other keys still apply.
  */
 
 import { mergeAll } from '../../../base/data/lists.ts'

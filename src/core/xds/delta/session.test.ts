@@ -7,7 +7,10 @@ import { EnvoyModel, type ModelResource, request } from './envoy-model.testing.t
 import { DeltaSession } from './session.ts'
 import { type Rejection, SUBSCRIBED_BYTES_MAX, SubscriptionLimitError } from './subscription.ts'
 
-/** @param spec `NAME@VERSION`, then its children as `TYPE/NAME` and its clusters as `>NAME`. The version `bad` is invalid. */
+/**
+ * @param spec `NAME@VERSION`, then its children as `TYPE/NAME` and its clusters as `>NAME`. The version `bad` is
+ *   invalid.
+ */
 function resource(spec: string): ModelResource {
   const [id, ...words] = spec.split(' ') as [string, ...string[]]
   const [name, version = '1'] = id.split('@') as [string, string?]

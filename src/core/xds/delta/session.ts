@@ -1,6 +1,6 @@
 /**
- * The server's side of an aggregated delta xDS stream, as a state machine: it takes the proxy's requests and its desired
- * resources, and yields responses in an order that neither deadlocks nor drops traffic (docs/internals/xds.md).
+ * The server's side of an aggregated delta xDS stream, as a state machine: it takes the proxy's requests and its
+ * desired resources, and yields responses in an order that neither deadlocks nor drops traffic (docs/internals/xds.md).
  */
 import { type DeltaRequest, type DeltaResponse, TYPE_URLS } from '../../../model/envoy/discovery.ts'
 import { RESOURCE_TYPES, type ResourceSet, type ResourceType } from '../../../model/envoy/resources.ts'

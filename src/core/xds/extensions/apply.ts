@@ -1,6 +1,7 @@
 /**
- * Applies extensions to a proxy's configuration. A sidecar or API gateway gets those of its own service. From an upstream,
- * or a service behind a terminating gateway, only the Lambda extension applies: others would let its owner change foreign proxies.
+ * Applies extensions to a proxy's configuration. A sidecar or API gateway gets those of its own service. From an
+ * upstream, or a service behind a terminating gateway, only the Lambda extension applies: others would let its owner
+ * change foreign proxies.
  */
 import { maxOf } from '../../../base/data/lists.ts'
 import type { EnvoyExtension } from '../../../model/config-entries/common.ts'

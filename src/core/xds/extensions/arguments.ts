@@ -1,4 +1,6 @@
-/** Reads the untyped `Arguments` of an extension. As in Consul, keys match in any case, and unknown ones are ignored. */
+/**
+ * Reads the untyped `Arguments` of an extension. As in Consul, keys match in any case, and unknown ones are ignored.
+ */
 import { parseGoDuration } from '../../../base/go/duration.ts'
 import { textFromBytes } from '../../../base/text/text.ts'
 import type { Nanos } from '../../../base/text/units.ts'
@@ -15,7 +17,10 @@ export function unwrapped(value: unknown): unknown {
   return Array.isArray(value) && value.length === 1 && isObject(value[0]) ? value[0] : value
 }
 
-/** An object of arguments. Its methods return the zero value for a missing key, and throw ExtensionError for a wrong type. */
+/**
+ * An object of arguments. Its methods return the zero value for a missing key, and throw ExtensionError for a wrong
+ * type.
+ */
 export class Arguments {
   readonly #fields: Record<string, unknown>
   readonly #prefix: string

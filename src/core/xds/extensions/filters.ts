@@ -27,7 +27,10 @@ const MANAGER = 'envoy.extensions.filters.network.http_connection_manager.v3.Htt
 const BEFORE_ROUTER: Position = { location: 'BeforeFirstMatch', filterName: 'envoy.filters.http.router' }
 const BEFORE_TCP_PROXY: Position = { location: 'BeforeFirstMatch', filterName: TCP_PROXY }
 
-/** As in Consul, all listeners but the public one are outbound. A custom public listener is recognized by its mutual TLS. */
+/**
+ * As in Consul, all listeners but the public one are outbound. A custom public listener is recognized by its mutual
+ * TLS.
+ */
 export function directionOf({ name = '', filter_chains = [] }: Listener): Direction {
   const isPublic =
     name.startsWith(`${PUBLIC_LISTENER}:`) ||

@@ -34,9 +34,9 @@ export function gatewayHostnames(reader: CatalogReader, args: Remote): LbEndpoin
 }
 
 /**
- * The newer of a datacenter's catalog and its federation state. Either can be outdated: the first while the datacenter is
- * unreachable, the second while the primary is. The catalog is not awaited if the federation state can stand in for it,
- * nor if the request for it would have to pass this very gateway.
+ * The newer of a datacenter's catalog and its federation state. Either can be outdated: the first while the datacenter
+ * is unreachable, the second while the primary is. The catalog is not awaited if the federation state can stand in for
+ * it, nor if the request for it would have to pass this very gateway.
  */
 function remoteGateways(reader: CatalogReader, { datacenter, federates }: Remote): Instances {
   const states = reader.read('federatedGateways', {})

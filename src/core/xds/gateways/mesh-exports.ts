@@ -1,7 +1,7 @@
 /**
- * A mesh gateway's routes for the services that this cluster exports. Each service has a filter chain per peer, selected
- * by SNI. TCP passes through encrypted. For HTTP the gateway terminates TLS, applies the service's routing entries, and
- * tells the service's proxy who called in `x-forwarded-client-cert`.
+ * A mesh gateway's routes for the services that this cluster exports. Each service has a filter chain per peer,
+ * selected by SNI. TCP passes through encrypted. For HTTP the gateway terminates TLS, applies the service's routing
+ * entries, and tells the service's proxy who called in `x-forwarded-client-cert`.
  */
 
 import type { Slices } from '../../../base/slices.ts'

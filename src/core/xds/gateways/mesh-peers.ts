@@ -47,7 +47,10 @@ export function* addImportClusters(context: MeshContext, peers: readonly PeerBun
   }
 }
 
-/** The local servers' gRPC TLS ports, for the peers that dial this cluster. @returns the cluster's name, which is its SNI */
+/**
+ * The local servers' gRPC TLS ports, for the peers that dial this cluster.
+ * @returns the cluster's name, which is its SNI
+ */
 export function addPeeringServerCluster(context: MeshContext): string | undefined {
   const name = claimName(context, peeringServerSni(context.scope))
   if (name === undefined) return undefined

@@ -1,6 +1,6 @@
 /**
- * Generates a terminating gateway. For each linked service, subset and destination address it has a filter chain that is
- * selected by SNI, presents that service's certificate and enforces its intentions, and a cluster outside the mesh.
+ * Generates a terminating gateway. For each linked service, subset and destination address it has a filter chain that
+ * is selected by SNI, presents that service's certificate and enforces its intentions, and a cluster outside the mesh.
  */
 
 import type { Slices } from '../../../base/slices.ts'

@@ -26,7 +26,9 @@ export interface ImportedService {
   hostnames: LbEndpoint[]
 }
 
-/** Null while the peer does not export the service, or has no mesh gateway. A health change rarely alters the result. */
+/**
+ * Null while the peer does not export the service, or has no mesh gateway. A health change rarely alters the result.
+ */
 export function importedService(
   reader: CatalogReader,
   { peer, service, trustDomain }: PeeredService & { trustDomain: string },

@@ -1,6 +1,6 @@
 /**
- * Which peers a proxy trusts, and with which roots. A peer chooses the trust domain and roots in its bundle, so each peer
- * gets TLS contexts of its own, and its roots never verify a local service or another peer.
+ * Which peers a proxy trusts, and with which roots. A peer chooses the trust domain and roots in its bundle, so each
+ * peer gets TLS contexts of its own, and its roots never verify a local service or another peer.
  */
 import { pack } from '../../../model/envoy/any.ts'
 import type { Secret } from '../../../model/envoy/types.ts'

@@ -49,7 +49,8 @@ const CALLER_METADATA: HttpFilter = {
 
 /**
  * @returns the name of the application's cluster
- * @throws Error if an override is invalid. The generated resource is no substitute: it may lack the user's filters or TLS.
+ * @throws Error if an override is invalid. The generated resource is no substitute: it may lack the user's filters or
+ *   TLS.
  */
 export function* addInbound(sidecar: Sidecar): Slices<string> {
   const { config, settings, proxy } = sidecar
@@ -141,8 +142,8 @@ function* publicListener(sidecar: Sidecar, cluster: string, peers: readonly Peer
 }
 
 /**
- * The peers that reach a filter chain with their own certificates. Mesh gateways go by the protocol in config entries, so
- * they also pass on the connections to a sidecar that speaks HTTP only by its registration.
+ * The peers that reach a filter chain with their own certificates. Mesh gateways go by the protocol in config entries,
+ * so they also pass on the connections to a sidecar that speaks HTTP only by its registration.
  */
 function directPeers({ reader, proxy }: Sidecar, isHttp: boolean, peers: readonly PeerBundle[]): readonly PeerBundle[] {
   if (!isHttp || peers.length === 0) return peers

@@ -122,7 +122,9 @@ function* meshChains(owners: Map<string, Filter>, destinations: FilterChain[]): 
   return chains
 }
 
-/** The inspector waits for the client's first bytes, which stalls protocols such as MySQL: it runs only where needed. */
+/**
+ * The inspector waits for the client's first bytes, which stalls protocols such as MySQL: it runs only where needed.
+ */
 function tlsInspector(destinations: FilterChain[]): ListenerFilter[] {
   const ports = portsOf(destinations.filter(({ filter_chain_match }) => filter_chain_match?.server_names))
   const rules = ports.map((port) => ({ destination_port_range: { start: port, end: port + 1 } }))

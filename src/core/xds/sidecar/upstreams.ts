@@ -1,6 +1,7 @@
 /**
- * A sidecar's upstreams: services, prepared queries and the services of peers. Their resources are derived from arguments that do not name the
- * proxy, so all proxies with the same upstream share the same objects, and their encoding.
+ * A sidecar's upstreams: services, prepared queries and the services of peers. Their resources are derived from
+ * arguments that do not name the proxy, so all proxies with the same upstream share the same objects, and their
+ * encoding.
  */
 
 import { messageOf } from '../../../base/message-of.ts'
@@ -78,8 +79,8 @@ const TELEMETRY_COLLECTOR = 'consul-telemetry-collector'
 const NO_TRAFFIC: Traffic = { clusters: [], routes: null, filter: null, query: null, overridable: false }
 
 /**
- * The upstreams that are registered with a port or socket. In transparent mode also those that intentions allow, and all
- * imported services, whose intentions only their own cluster knows.
+ * The upstreams that are registered with a port or socket. In transparent mode also those that intentions allow, and
+ * all imported services, whose intentions only their own cluster knows.
  */
 export function* listUpstreams(sidecar: Sidecar): Slices<UpstreamSpec[]> {
   const { reader, proxy } = sidecar

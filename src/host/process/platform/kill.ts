@@ -24,7 +24,9 @@ export async function killTree(child: ChildProcess): Promise<void> {
 /** Children whose `taskkill` is running. */
 const dying = new Map<ChildProcess, Promise<void>>()
 
-/** Windows has no process groups to signal. `taskkill` follows parent IDs, so it misses a process whose parent is gone. */
+/**
+ * Windows has no process groups to signal. `taskkill` follows parent IDs, so it misses a process whose parent is gone.
+ */
 async function taskkill(child: ChildProcess): Promise<void> {
   // The ID of a process that has exited may be another's by now.
   if (dying.has(child) || hasExited(child)) return dying.get(child)

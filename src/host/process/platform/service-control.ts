@@ -1,6 +1,6 @@
 /**
- * Runs this process as a Windows service, if the service manager started it: reports its state, and turns a stop request
- * into SIGINT. Source: Consul's service_os/service_windows.go.
+ * Runs this process as a Windows service, if the service manager started it: reports its state, and turns a stop
+ * request into SIGINT. Source: Consul's service_os/service_windows.go.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { openServiceManager, type ServiceManager } from './service-manager.ts'

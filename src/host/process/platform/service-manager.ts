@@ -1,7 +1,7 @@
 /**
  * The connection to the Windows service control manager, through `node:ffi`. Windows calls a service's entry point and
- * its control handler on threads of its own, where JavaScript cannot run. So both are a few instructions that set a flag,
- * which the main thread polls. Source: the Win32 documentation of StartServiceCtrlDispatcherW.
+ * its control handler on threads of its own, where JavaScript cannot run. So both are a few instructions that set a
+ * flag, which the main thread polls. Source: the Win32 documentation of StartServiceCtrlDispatcherW.
  */
 import { type Ffi, importFfi } from '../ffi.ts'
 import { isWindows } from './os.ts'

@@ -1,6 +1,6 @@
 /**
- * The state of a Windows service, from `sc query`. Its labels and messages are translated, so only positions, numbers and
- * the exit code are read. Source of the results and their texts: Consul's agent/checks/os_service_windows.go.
+ * The state of a Windows service, from `sc query`. Its labels and messages are translated, so only positions, numbers
+ * and the exit code are read. Source of the results and their texts: Consul's agent/checks/os_service_windows.go.
  */
 import type { ProbeResult } from '../../../model/catalog/check-settings.ts'
 import { systemProgram } from './windows-commands.ts'

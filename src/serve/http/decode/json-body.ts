@@ -51,7 +51,8 @@ export function readNamespaced<T>(exchange: RpcExchange, decode: Decode<T>, pref
 }
 
 /**
- * Runs a computation on the decoded body, in time slices. Filling in the structs of the largest config entry takes 300 ms.
+ * Runs a computation on the decoded body, in time slices. Filling in the structs of the largest config entry takes 300
+ * ms.
  * @param compute must meet the requirements of `Resumable`
  */
 export async function computeFromBody<T>(exchange: RpcExchange, compute: () => T): Promise<T> {

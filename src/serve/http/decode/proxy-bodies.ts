@@ -1,6 +1,6 @@
 /**
- * Decodes the proxy configuration of catalog and agent registrations. The fields come from model/mesh/proxy.ts; this file adds
- * the snake case aliases that Consul accepts (agent/structs/connect_proxy_config.go).
+ * Decodes the proxy configuration of catalog and agent registrations. The fields come from model/mesh/proxy.ts; this
+ * file adds the snake case aliases that Consul accepts (agent/structs/connect_proxy_config.go).
  */
 import * as tables from '../../../model/mesh/proxy.ts'
 import { type Decode, list } from '../../../wire/json/decode.ts'

@@ -29,7 +29,9 @@ import { proxy } from './proxy-bodies.ts'
 
 export const txnNode: Decode<Node> = decoderOf(node, { type: 'api.Node' })
 
-/** For a field that Consul's transactions ignore: programs may send anything there, so an invalid value counts as unset. */
+/**
+ * For a field that Consul's transactions ignore: programs may send anything there, so an invalid value counts as unset.
+ */
 function ifValid<T>(decode: Decode<T>): Decode<T> {
   return (value, at) => {
     try {

@@ -47,7 +47,10 @@ export function weakOf<F extends Field>(
   return anyWeakOf(field, overrides) as Weak<Infer<F>>
 }
 
-/** A field of a later version is left out unless it is set. Like an unknown field, it accepts an empty value of any type. */
+/**
+ * A field of a later version is left out unless it is set. Like an unknown field, it accepts an empty value of any
+ * type.
+ */
 function memberOf(field: Field): Weak<unknown> {
   const read = anyWeakOf(field)
   if (field.since === undefined) return read

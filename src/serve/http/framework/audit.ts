@@ -1,7 +1,7 @@
 /**
- * The audit log of the HTTP and gRPC APIs: one event when a request arrives and one when its response is ready. Events have the
- * format that Consul Enterprise documents, plus the query string and a request ID shared by both events. Bodies and
- * headers are never logged, and secrets are redacted from everything else.
+ * The audit log of the HTTP and gRPC APIs: one event when a request arrives and one when its response is ready. Events
+ * have the format that Consul Enterprise documents, plus the query string and a request ID shared by both events.
+ * Bodies and headers are never logged, and secrets are redacted from everything else.
  */
 
 import { microTime } from '../../../base/logging/log-lines.ts'

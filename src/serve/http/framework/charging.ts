@@ -1,4 +1,7 @@
-/** Charges a response to its caller (base/metrics/callers.ts): its bytes, and the time for a body that is encoded as it is sent. */
+/**
+ * Charges a response to its caller (base/metrics/callers.ts): its bytes, and the time for a body that is encoded as it
+ * is sent.
+ */
 import { startActivity } from '../../../base/metrics/activity.ts'
 import type { CallerActivity } from '../../../base/metrics/callers.ts'
 import type { HttpRequest, HttpResponse } from '../../../host/host.ts'

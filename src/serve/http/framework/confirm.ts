@@ -1,6 +1,7 @@
 /**
  * Confirms in a response that a request's feature (model/features.ts) took effect. Agents ignore query parameters that
- * they do not know, so a client can detect an older agent only by the absence of this header (api/transport/features.ts).
+ * they do not know, so a client can detect an older agent only by the absence of this header
+ * (api/transport/features.ts).
  */
 import type { HttpResponse } from '../../../host/host.ts'
 import { FEATURE_HEADER, type Feature } from '../../../model/features.ts'

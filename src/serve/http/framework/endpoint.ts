@@ -1,9 +1,9 @@
 /**
- * The declaration of an HTTP endpoint. The router, the body limits, event streams, the OpenAPI document and the endpoint
- * reference (`npm run docs`) all derive from the declarations in `endpoints/`.
+ * The declaration of an HTTP endpoint. The router, the body limits, event streams, the OpenAPI document and the
+ * endpoint reference (`npm run docs`) all derive from the declarations in `endpoints/`.
  *
- * Declarations refer to schemas, parameters, headers and RPC methods by name only, so an agent loads none of those tables
- * until the OpenAPI document is requested.
+ * Declarations refer to schemas, parameters, headers and RPC methods by name only, so an agent loads none of those
+ * tables until the OpenAPI document is requested.
  */
 import type { Permission as AclPermission, RequiredPermissions } from '../../../core/acl/required-permissions.ts'
 import type { Method } from '../../../model/rpc.ts'
@@ -54,7 +54,9 @@ export type HttpMethod = 'GET' | 'PUT' | 'POST' | 'DELETE'
 /** At least one method. The `Allow` header lists them in declaration order. */
 type Methods<M extends HttpMethod> = { [One in M]: Record<One, Operation> & Partial<Record<M, Operation>> }[M]
 
-/** Bytes, or the name of a configured limit. A handler enforces a configured limit itself, with Consul's error message. */
+/**
+ * Bytes, or the name of a configured limit. A handler enforces a configured limit itself, with Consul's error message.
+ */
 export type BodyLimit = number | 'kvValueBytesMax' | 'txnBytesMax'
 
 export interface Operation {

@@ -1,6 +1,6 @@
 /**
- * JSON responses that may be large. Most are encoded at once. A long one is encoded in chunks as the client reads them, so a
- * response of any size neither blocks the event loop nor is held in memory in full.
+ * JSON responses that may be large. Most are encoded at once. A long one is encoded in chunks as the client reads them,
+ * so a response of any size neither blocks the event loop nor is held in memory in full.
  */
 
 import { sizeOf } from '../../../base/cache/heap-size.ts'

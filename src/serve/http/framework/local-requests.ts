@@ -1,6 +1,7 @@
 /**
  * Admission control of the requests that the agent answers itself, and that therefore pass no queue of RPCs
- * (docs/internals/overload.md). Some cost tens of milliseconds before their token is looked at, as one with a filter can.
+ * (docs/internals/overload.md). Some cost tens of milliseconds before their token is looked at, as one with a filter
+ * can.
  */
 import type { ReportLimit } from '../../../base/limits/limits.ts'
 import { startActivity } from '../../../base/metrics/activity.ts'

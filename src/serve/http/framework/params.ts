@@ -1,6 +1,7 @@
 /**
  * Parses the path and query of the request line as Go's net/url does, without losing bytes. KV keys are arbitrary
- * bytes; invalid UTF-8 is preserved as described in base/text/text.ts. Query parameters keep their order and duplicates.
+ * bytes; invalid UTF-8 is preserved as described in base/text/text.ts. Query parameters keep their order and
+ * duplicates.
  */
 
 import { detached } from '../../../base/cache/heap-size.ts'

@@ -22,7 +22,8 @@ export const READ_METHODS = new Set(['GET', 'HEAD', 'OPTIONS'])
 
 /**
  * Routes a write by its literal path, or else by the normalized one (empty, `.` and `..` segments resolved). The body
- * limit lookup, the audit log and the handler must all route this way, or a body is read under the limit of another endpoint.
+ * limit lookup, the audit log and the handler must all route this way, or a body is read under the limit of another
+ * endpoint.
  */
 export function routeOfWrite(router: Router, method: string, path: string): { route: Route; path: string } | undefined {
   const match = (candidate: string) => {

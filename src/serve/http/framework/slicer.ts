@@ -1,4 +1,6 @@
-/** Runs the long work of a request, such as decoding a large body, in time slices. It ends when the client disconnects. */
+/**
+ * Runs the long work of a request, such as decoding a large body, in time slices. It ends when the client disconnects.
+ */
 import type { ReportLimit } from '../../../base/limits/limits.ts'
 import { type Activity, startActivity } from '../../../base/metrics/activity.ts'
 import type { Slices } from '../../../base/slices.ts'

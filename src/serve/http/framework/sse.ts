@@ -121,7 +121,10 @@ async function follow(
   sentChars: number,
 ): Promise<void> {
   let last = start
-  /** The result changed without its cursor, as permissions do. They may have changed back since, which wakes no later read. */
+  /**
+   * The result changed without its cursor, as permissions do. They may have changed back since, which wakes no later
+   * read.
+   */
   let isInDoubt = false
   try {
     if (sentChars > 0) await throttle(source, stream, backend, sentChars)

@@ -1,6 +1,6 @@
 /**
- * Builds the OpenAPI 3.1 document (https://spec.openapis.org/oas/v3.1.0) from the endpoint declarations and the schemas.
- * Loaded on the first request for it.
+ * Builds the OpenAPI 3.1 document (https://spec.openapis.org/oas/v3.1.0) from the endpoint declarations and the
+ * schemas. Loaded on the first request for it.
  */
 import { trimTrailing } from '../../../base/text/trim.ts'
 import { type Content, type Operation, operationsOf, type Route, type RouteOperation } from '../framework/endpoint.ts'

@@ -223,8 +223,8 @@ const CHECKS: Request[] = [
 ]
 
 /**
- * The catalog entry is changed directly, and the agent's next registration repairs it. That registration has a new port,
- * since Consul does not sync an identical one.
+ * The catalog entry is changed directly, and the agent's next registration repairs it. That registration has a new
+ * port, since Consul does not sync an identical one.
  */
 const REPAIRED: Request[] = [
   put('/v1/agent/service/register', { Name: 'mine', Tags: ['agent'] }),

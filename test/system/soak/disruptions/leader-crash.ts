@@ -1,4 +1,7 @@
-/** SIGKILL for the leader, then a restart. It is always the last server, so that the others show growth over the whole run. */
+/**
+ * SIGKILL for the leader, then a restart. It is always the last server, so that the others show growth over the whole
+ * run.
+ */
 import { OUTAGE_ERRORS } from '../errors.ts'
 import { awaitSuccessor, moveLeadership } from '../leadership.ts'
 import type { Disruption } from '../soak.ts'

@@ -1,6 +1,7 @@
 /**
  * Services without an agent. Each step registers one with a lease at one agent, renews it at a second and reads its
- * monitor at a third. Half of them are then deregistered, and the others expire. The servers also probe an external node.
+ * monitor at a third. Half of them are then deregistered, and the others expire. The servers also probe an external
+ * node.
  */
 import assert from 'node:assert/strict'
 import type { AgentlessStatus, MonitorsReply } from '../../../../src/model/catalog/agentless.ts'

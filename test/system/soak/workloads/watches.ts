@@ -1,4 +1,6 @@
-/** Blocking queries on long-lived HTTP/2 connections of the Go client: one is woken by a write, the next is cancelled. */
+/**
+ * Blocking queries on long-lived HTTP/2 connections of the Go client: one is woken by a write, the next is cancelled.
+ */
 import { pick, type Workload } from '../soak.ts'
 
 /** Enough keys that no step's key is overwritten by a later step. */

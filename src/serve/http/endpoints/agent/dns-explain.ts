@@ -1,6 +1,6 @@
 /**
- * `/v1/agent/dns/explain`, a Proconsul extension: why a DNS name has its answer on this agent. It performs the reads that
- * core/dns/explain asks for, and is loaded with the first request.
+ * `/v1/agent/dns/explain`, a Proconsul extension: why a DNS name has its answer on this agent. It performs the reads
+ * that core/dns/explain asks for, and is loaded with the first request.
  */
 import { serveRequests } from '../../../../base/requests.ts'
 import { type Authorizer, denyAll } from '../../../../core/acl/authorizer.ts'

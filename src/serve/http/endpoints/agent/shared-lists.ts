@@ -1,4 +1,6 @@
-/** `/v1/agent/services` and `/v1/agent/checks` on a server with `agent_api`: its own entries, then the shared node's. */
+/**
+ * `/v1/agent/services` and `/v1/agent/checks` on a server with `agent_api`: its own entries, then the shared node's.
+ */
 import { SliceCounter, type Slices } from '../../../../base/slices.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { SharedInstance } from '../../../../model/catalog/shared-node.ts'

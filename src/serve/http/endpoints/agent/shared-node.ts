@@ -1,6 +1,6 @@
 /**
- * Decides whether a request of the agent API is about the shared node (model/catalog/shared-node.ts), and reads from it.
- * What a server's configuration files define stays its own.
+ * Decides whether a request of the agent API is about the shared node (model/catalog/shared-node.ts), and reads from
+ * it. What a server's configuration files define stays its own.
  */
 import type { IndexedSharedInstances, SharedInstancesRequest } from '../../../../model/catalog/shared-node.ts'
 import type { Self } from '../../../backend.ts'

@@ -1,6 +1,6 @@
 /**
- * The writes of the agent API on a server with `agent_api`: they go to the shared node (model/catalog/shared-node.ts). An
- * ID that is not there is passed to the local handler, which responds to an unknown one as any agent does.
+ * The writes of the agent API on a server with `agent_api`: they go to the shared node (model/catalog/shared-node.ts).
+ * An ID that is not there is passed to the local handler, which responds to an unknown one as any agent does.
  */
 
 import { formatGoDuration } from '../../../../base/go/duration.ts'

@@ -1,4 +1,6 @@
-/** `/v1/catalog/renew/…` and `/v1/catalog/monitors`: the checks of services without an agent. Consul does not have them. */
+/**
+ * `/v1/catalog/renew/…` and `/v1/catalog/monitors`: the checks of services without an agent. Consul does not have them.
+ */
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { RenewReply, RenewRequest } from '../../../../model/catalog/agentless.ts'
 import { HttpError } from '../../framework/errors.ts'

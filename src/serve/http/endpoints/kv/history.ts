@@ -1,6 +1,6 @@
 /**
- * The KV history: `?history`, `?deleted` and `?at` of `/v1/kv/…`, restores, purges and retention. The writes have paths of their
- * own, because an older agent would ignore a parameter, and overwrite or delete the key.
+ * The KV history: `?history`, `?deleted` and `?at` of `/v1/kv/…`, restores, purges and retention. The writes have paths
+ * of their own, because an older agent would ignore a parameter, and overwrite or delete the key.
  */
 import { formatGoDuration, parseGoDuration } from '../../../../base/go/duration.ts'
 import { NANOS_PER_MS, type WallMs } from '../../../../base/text/units.ts'

@@ -45,8 +45,8 @@ export async function exportedServices(exchange: Exchange): Promise<HttpResponse
 }
 
 /**
- * For servers of Consul 1.16 or an earlier Proconsul. Only a change of the entry ends a blocking query, and the wildcard
- * stands for the services that the token may read.
+ * For servers of Consul 1.16 or an earlier Proconsul. Only a change of the entry ends a blocking query, and the
+ * wildcard stands for the services that the token may read.
  */
 async function resolveHere(exchange: Exchange, options: QueryOptions): Promise<IndexedResolvedExports> {
   const { backend } = exchange

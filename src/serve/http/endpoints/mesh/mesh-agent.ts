@@ -109,8 +109,8 @@ function serviceOf(uri: string) {
 type Source = ReturnType<typeof serviceOf>
 
 /**
- * Of the peers with the client's trust domain, those that the target is exported to. Undefined if no peer has that trust
- * domain: as in Consul, the client then counts as a local service, whatever its trust domain.
+ * Of the peers with the client's trust domain, those that the target is exported to. Undefined if no peer has that
+ * trust domain: as in Consul, the client then counts as a local service, whatever its trust domain.
  */
 async function peersOf(exchange: Exchange, source: Source, target: string): Promise<string[] | undefined> {
   const { backend } = exchange

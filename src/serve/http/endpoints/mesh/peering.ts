@@ -80,8 +80,8 @@ export function peering(exchange: Exchange): HttpResponse | Promise<HttpResponse
 }
 
 /**
- * The leader removes a deleted peering in the background, after its imports. Clients such as Terraform's provider expect
- * it to be gone at once, so the response waits a moment for that.
+ * The leader removes a deleted peering in the background, after its imports. Clients such as Terraform's provider
+ * expect it to be gone at once, so the response waits a moment for that.
  */
 async function deletePeering(exchange: Exchange, Name: string): Promise<HttpResponse> {
   const { backend } = exchange

@@ -58,7 +58,8 @@ export function uiServiceTopology(exchange: Exchange): HttpResponse | Promise<Ht
 }
 
 /**
- * Returns an encoder of upstreams or downstreams sorted by name, followed by those that exist only in routing config entries.
+ * Returns an encoder of upstreams or downstreams sorted by name, followed by those that exist only in routing config
+ * entries.
  * @param datacenter reported for services that exist only in routing config entries
  */
 function* neighborsJson(
