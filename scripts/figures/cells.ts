@@ -15,7 +15,11 @@ const UNRESOLVED = '†'
 /** The cells that follow a row's label, by the first word of its tag. */
 export const CELLS: Record<string, (recording: Recording, name: string) => string[]> = {
   setup: ({ setup, earlier = {} }, name) => [
-    { version: `${describeBuild(setup)}, on Node.js ${setup.node}`, machine: setup.machine, earlier: listEarlier(earlier) }[name]!,
+    {
+      version: `${describeBuild(setup)}, on Node.js ${setup.node}`,
+      machine: setup.machine,
+      earlier: listEarlier(earlier),
+    }[name]!,
   ],
   everyday: (recording, name) => comparison(runsOf(recording, 'everyday'), `everyday-${name}`),
   leader: (recording, name) => comparison(runsOf(recording, 'leader'), `leader-${name}`),
@@ -37,7 +41,10 @@ export const CELLS: Record<string, (recording: Recording, name: string) => strin
 const describeBuild = ({ version, build }: Setup) => `${version}, build ${build.slice(0, 8)}`
 
 function listEarlier(earlier: Record<string, Setup>): string {
-  const bySetup = Map.groupBy(Object.keys(earlier), (name) => `${describeBuild(earlier[name]!)}, on ${earlier[name]!.machine}`)
+  const bySetup = Map.groupBy(
+    Object.keys(earlier),
+    (name) => `${describeBuild(earlier[name]!)}, on ${earlier[name]!.machine}`,
+  )
   return [...bySetup].map(([setup, names]) => `${names.join(', ')} (${setup})`).join('; ') || 'none'
 }
 

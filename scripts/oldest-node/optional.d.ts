@@ -4,7 +4,9 @@
 declare namespace NodeJS {
   interface Process {
     execve?(file: string, args: string[], env: ProcessEnv): never
-    getBuiltinModule(id: 'node:module'): typeof import('node:module') & { flushCompileCache?(): void }
+    getBuiltinModule(
+      id: 'node:module',
+    ): typeof import('node:module') & { flushCompileCache?(): void; getCompileCacheDir?(): string | undefined }
     threadCpuUsage?(): CpuUsage
   }
 }

@@ -52,7 +52,10 @@ test('background work yields after each step, unless it has to wait for other wo
   await scheduler.run(steps('b', 3), undefined, 'background')
   assert.deepEqual(ticks(), ['b', 'b', 'b'])
   const busy = setUp()
-  await Promise.all([busy.scheduler.run(busy.steps('a', 8)), busy.scheduler.run(busy.steps('b', 8), undefined, 'background')])
+  await Promise.all([
+    busy.scheduler.run(busy.steps('a', 8)),
+    busy.scheduler.run(busy.steps('b', 8), undefined, 'background'),
+  ])
   assert.deepEqual(busy.ticks(), ['aaaa', 'bbbb', 'aaaa', 'bbbb'])
 })
 

@@ -19,7 +19,10 @@ test('the manual states the command of each benchmark', () => {
   const pages = PAGES.map(readPage).join()
   for (const { command } of Object.values(BENCHMARKS)) {
     // Faults and kinds of load are independent, and the tables list them.
-    assert.ok(pages.includes(`\`${command.replace(/(?<=bench -- (?:failover|overload).*) --only \S+$/, '')}\``), command)
+    assert.ok(
+      pages.includes(`\`${command.replace(/(?<=bench -- (?:failover|overload).*) --only \S+$/, '')}\``),
+      command,
+    )
   }
 })
 
