@@ -15,6 +15,7 @@ import { chunksFile, ENTRIES, START, sourcesMember } from '../src/cli/built/name
 import { encodePack } from '../src/cli/built/pack.ts'
 import type { Sources } from '../src/cli/built/stale.ts'
 import { NO_INSPECTOR_FLAG } from '../src/host/process/inspector.ts'
+import { DEPENDENCIES } from '../src/host/process/libraries.ts'
 import { chunkName, RUNTIME, toChunks } from './chunks.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
@@ -78,8 +79,10 @@ const libraries: Plugin = {
   name: 'libraries',
   setup(context) {
     context.onLoad({ filter: /host.process.libraries\.ts$/ }, () => ({
-      contents: "import * as resources from '@opentelemetry/resources'; export const dependencyOf = () => resources",
-      resolveDir: join(ROOT, 'node_modules/@opentelemetry/sdk-metrics'),
+      contents: `${DEPENDENCIES.map((name, i) => `import * as dependency${i} from '${name}'`).join('\n')}
+        const all = { ${DEPENDENCIES.map((name, i) => `'${name}': dependency${i}`).join(', ')} }
+        export const dependencyOf = (library, name) => all[name]`,
+      resolveDir: join(ROOT, 'node_modules/@opentelemetry/exporter-metrics-otlp-http'),
     }))
   },
 }

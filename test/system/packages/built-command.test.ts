@@ -4,9 +4,13 @@
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { after, before, suite, type TestContext, test } from 'node:test'
 import { buildCommand, NODE_FLAGS, writeCommand } from '../../../scripts/command.ts'
 import { chunksFile, codeCacheFile, sourcesMember } from '../../../src/cli/built/names.ts'
@@ -165,6 +169,17 @@ suite('the real command', () => {
     const { agent } = await startAgent(t, [`-data-dir=${work}/client`])
     await agent.kill('SIGTERM')
     assertLoaded(2600, ['tls', 'http', 'http2'])
+  })
+
+  test('exports metrics with the OpenTelemetry libraries that the executable includes', async (t) => {
+    const collector = createServer().listen(0, '127.0.0.1')
+    t.after(() => collector.close().closeAllConnections())
+    await once(collector, 'listening')
+    const exported = once(collector, 'request')
+    const { port } = collector.address() as AddressInfo
+    await startAgent(t, ['-dev', `-hcl=proconsul { otlp_endpoint = "http://127.0.0.1:${port}" }`])
+    const [request] = await exported
+    assert.match(await text(request), /"resourceMetrics".*"consul\.raft\./)
   })
 
   test('every chunk can be evaluated, and has no undefined export', () => {
