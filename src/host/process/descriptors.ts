@@ -71,18 +71,24 @@ export function isOutOfDescriptors(error: unknown): boolean {
   return code === 'EMFILE' || code === 'ENFILE'
 }
 
+/** Other threads open files during an import, such as the one that loads the root certificates for `node:tls`. */
+const IMPORT_DESCRIPTORS = 4
+
 /**
- * Wraps a dynamic import. Node caches a failed import for the life of the process, so it is attempted only while a file
- * can be opened; until then the wrapper rejects with EMFILE.
+ * Wraps a dynamic import. Node caches a failed import for the life of the process, so it is attempted only while a few
+ * files can be opened; until then the wrapper rejects with EMFILE.
  */
 export function lazyModule<T>(load: () => Promise<T>): () => Promise<T> {
   let loaded: Promise<T> | undefined
   return async () => {
     if (loaded === undefined) {
+      const opened: number[] = []
       try {
-        closeSync(openSync(devNull, 'r'))
+        while (opened.length < IMPORT_DESCRIPTORS) opened.push(openSync(devNull, 'r'))
       } catch (error) {
         if (isOutOfDescriptors(error)) throw error
+      } finally {
+        for (const fd of opened) closeSync(fd)
       }
       loaded = load()
     }
