@@ -43,7 +43,11 @@ export function openReadWorkers(deps: ReadWorkersDeps, server: Components): Read
   const obstacle = obstacleIn(config)
   if (threads === undefined || memory === undefined || obstacle !== undefined) {
     const reason = obstacle ?? `they need ${LIBC_REQUIREMENT}`
-    if (config.readWorkers.min > 0) host.log.warn('read workers are disabled', { reason })
+    const warnIfWanted = ({ readWorkers }: Pick<RuntimeConfig, 'readWorkers'>) => {
+      if (readWorkers.min > 0) host.log.warn('read workers are disabled', { reason })
+    }
+    warnIfWanted(config)
+    deps.reloads.onReload(warnIfWanted)
     return undefined
   }
   return new ReadWorkers({ ...deps, ...server, threads, memory })
