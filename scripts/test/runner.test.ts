@@ -39,7 +39,8 @@ suite('tiers', () => {
 
   test('a file that declares tests is in a tier, or a test or an npm script names it', () => {
     const inTiers = new Set(allTestFiles())
-    const users = [...inTiers].map((file) => sources.get(file)).join() + readFileSync(join(ROOT, 'package.json'))
+    const users =
+      [...inTiers].map((file) => sources.get(file)).join() + readFileSync(join(ROOT, 'scripts/subcommands.ts'))
     const declaresTests = /^import (?:test\b|\{[^}]*\b(?:test|it|suite|describe)\b[^}]*\} from 'node:test')/m
     const isNamed = (file: string) => ['/', "'"].some((before) => users.includes(before + basename(file)))
     const orphans = [...sources].filter(
