@@ -24,6 +24,7 @@ export const CELLS: Record<string, (recording: Recording, name: string) => strin
   everyday: (recording, name) => comparison(runsOf(recording, 'everyday'), `everyday-${name}`),
   leader: (recording, name) => comparison(runsOf(recording, 'leader'), `leader-${name}`),
   mixed: (recording, name) => comparison(runsOf(recording, 'mixed'), `mixed-${name}`),
+  extremes: (recording, name) => comparison(runsOf(recording, 'extremes'), `mixed-${name}`),
   datacenter: (recording, name) => comparison(runsOf(recording, 'datacenter'), name),
   failover: (recording, fault) =>
     MEASURES.map((measure) => both((product) => outage(runsOf(recording, 'failover'), `${fault} ${measure}`, product))),
