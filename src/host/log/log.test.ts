@@ -208,6 +208,7 @@ suite('the segmented raft log', () => {
     const sealed = await open({ seal })
     const data = Buffer.from('nobody may read this')
     await sealed.write(change({ entries: [{ ...entry(4), data }], hardState: STATE }))
+    assert.deepEqual((await sealed.read!(4, 4)).map(plain), [plain({ ...entry(4), data })])
     assert.deepEqual(indexes(await reload(sealed, { seal })), [1, 2, 3, 4])
     for (const name of segments()) assert.ok(!readFileSync(join(folder, name)).includes(data))
     await assert.rejects(open(), { kind: 'permission', message: /it is encrypted, and no key is configured/ })

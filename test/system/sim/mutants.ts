@@ -113,7 +113,7 @@ export const MUTANTS = {
     patches: [
       {
         file: 'leader-requests.ts',
-        from: "leaderState.startIndex = raft.append('noop', NO_DATA, null)\n  leaderState.awaitingApply.push({ ticket, index: leaderState.startIndex })",
+        from: "leaderState.startIndex = raft.append('noop', NO_DATA, null)\n  for (const waiting of [leaderState.verifyNext, leaderState.verifyNow, leaderState.awaitingApply])\n    for (const request of waiting) request.index = leaderState.startIndex\n  leaderState.awaitingApply.push({ ticket, index: leaderState.startIndex })",
         to: "leaderState.awaitingApply.push({ ticket, index: raft.append('noop', NO_DATA, null) })",
       },
     ],
@@ -155,7 +155,7 @@ export const LOG_MUTANTS = {
   },
   'back-to-the-old': {
     about: 'after a failed write to a new segment the log continues in the old one, but a restart uses the new one',
-    from: 190,
+    from: 52,
     patches: [{ file: 'log.ts', from: "this.current.retired ??= 'superseded'", to: '{}' }],
   },
   'tail-unchecked': {
