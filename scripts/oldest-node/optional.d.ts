@@ -1,5 +1,6 @@
 /**
  * The newer APIs that the source uses where they exist. They may be undefined, so the type checker demands a fallback.
+ * After changing this file, delete .cache/types: the incremental check does not notice.
  */
 declare namespace NodeJS {
   interface Process {

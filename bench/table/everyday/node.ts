@@ -56,7 +56,13 @@ export async function startNode(disposables: Disposables, product: Product): Pro
   async function useFollower(): Promise<void> {
     if (!(await usesLeader(client, security.token))) return
     await client.api('POST', '/v1/operator/raft/transfer-leader')
-    await client.until('a new leader', () => put(http).then(() => true))
+    // Consul may serve a request before the transfer takes effect, and then none for ten seconds.
+    await client.until('a new leader', async () => {
+      if (await usesLeader(client, security.token)) return false
+      await put(http)
+      await get(http)
+      return true
+    })
   }
   return { client, servers, send, useFollower }
 }

@@ -69,5 +69,5 @@ export const MIXED_ROWS: MixedRow[] = [
   { kind: 'mixed-idle', id: 'mixed-idle-servers', title: 'mixed: idle CPU time after a bulk load, servers', client: 'idle', of: 'servers', unit: 'ms/s', target: 1 },
   { kind: 'mixed-memory', id: 'mixed-memory', title: 'mixed: peak memory of the client agent', client: 'reads', target: 0.8 },
   { kind: 'mixed-memory', id: 'mixed-memory-cache', title: 'mixed: peak memory with use_cache', client: 'cache', target: 0.8 },
-  { kind: 'mixed-memory', id: 'mixed-server-memory', title: 'mixed: peak memory of a server under puts of 100 kB', client: 'large', target: 0.55 },
+  { kind: 'mixed-memory', id: 'mixed-server-memory', title: 'mixed: peak memory of a server under puts of 100 kB', client: 'large', target: 0.44 },
 ]
