@@ -64,8 +64,6 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
   readonly query: Query
   /** The number of the last write to the query's key. */
   written = 0
-  /** It was added before its first read, which may be its last. So its first source is the cheapest to open. */
-  isEarly = false
   readonly #deps: ReadViewDeps
   readonly #token: ResolvedToken
   readonly #unwatchToken: Cancel
@@ -318,9 +316,7 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
     unsuitable?.renew()
     if (this.#account.isInDebt) this.#usefulAt = host.now()
     const mayOpen = this.#account.mayOpen(readWeight(reply)) && host.now() >= this.#openAt
-    const mayStream = this.#mayStream && !(this.isEarly && sources.suitsQuery(this.query, reply))
-    this.isEarly = false
-    const attached = mayOpen ? sources.forView(this.query, this.#token, reply.Index, mayStream) : undefined
+    const attached = mayOpen ? sources.forView(this.query, this.#token, reply.Index, this.#mayStream) : undefined
     this.#attached = attached
     this.#sourceUsed = false
     if (attached === undefined) return void this.#release()

@@ -12,7 +12,7 @@ import type { Selection } from '../../core/methods/catalog/health.ts'
 import { ANONYMOUS_SECRET, isAuthenticated } from '../../model/acl/acl.ts'
 import type { ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
 import { ConsulError } from '../../model/errors.ts'
-import type { Caller, Reply } from '../../model/rpc.ts'
+import type { Caller } from '../../model/rpc.ts'
 import type { ResolvedToken } from '../acl/resolved-token.ts'
 import type { Router } from '../dispatch/servers/router.ts'
 import { queryKey } from '../live/query-key.ts'
@@ -24,8 +24,6 @@ import { QuerySource, type Source, type SourceHost, StreamSource, type StreamSou
 /** Rate and burst of the subscriptions that views open. Each costs a server a snapshot, about as much as two reads. */
 const SUBSCRIPTIONS_PER_SECOND = 500
 const SUBSCRIPTIONS_BURST = 500
-/** See `suitsQuery`. */
-const QUERY_INSTANCES_MAX = 16
 /** Timeout of a blocking query beyond its wait. */
 const TIMEOUT_MS: Millis = 15_000
 
@@ -63,9 +61,10 @@ export class Sources {
 
   /** @returns a source that is idle until it is held; undefined if streaming is disabled, or the key is too long */
   streamOf(args: ServiceSpecificRequest): StreamSource | undefined {
-    const { host, streams, direct } = this.#deps
+    const { host, datacenter, streams, direct } = this.#deps
     const { ServiceName, Token = '', Datacenter = '', Connect = false, PeerName = '' } = args
-    const key = this.#keyOf(args)
+    const folded = { ServiceName: fold(ServiceName), Token, Datacenter, Connect, PeerName: fold(PeerName) }
+    const key = queryKey('Health.ServiceNodes', folded, datacenter)
     const held = this.#held.get(key)
     if (held !== undefined || streams === undefined || key.length > KEY_LENGTH_MAX) return held
     // Consul finds the subscriptions that an ACL change affects by their secret, so the anonymous one is spelled out.
@@ -76,7 +75,7 @@ export class Sources {
 
   /**
    * @param index that of the reply from which blocking queries go on
-   * @param mayStream false if the view wants blocking queries
+   * @param mayStream false if a stream has proved unsuitable for this query
    * @returns undefined if no source can be opened now
    */
   forView(query: Query, token: ResolvedToken, index: Index, mayStream: boolean): Attachment | undefined {
@@ -106,17 +105,6 @@ export class Sources {
   }
 
   /**
-   * Whether a blocking query is the cheaper way to follow this reply for a while. It goes on from the reply, where a
-   * new stream needs a snapshot and a comparison, but it transfers the whole result at each change.
-   */
-  suitsQuery({ args }: Query, reply: Result): boolean {
-    const { datacenter, router } = this.#deps
-    const instances = (reply as Reply<'Health.ServiceNodes'>).Nodes?.length ?? 0
-    if (instances > QUERY_INSTANCES_MAX || !router.of(datacenter)[0]?.exactWatches) return false
-    return !this.#held.has(this.#keyOf(args as ServiceSpecificRequest))
-  }
-
-  /**
    * Whether RPCs go to another server, so that the source should too. One that is watched moves only after a failure.
    */
   isMisplaced({ source, server }: Attachment): boolean {
@@ -131,11 +119,6 @@ export class Sources {
   /** Whether the server tells the age of each source. Consul and earlier releases do not. */
   reportsWatches({ server }: Attachment): boolean {
     return this.#deps.router.monitor.statusOf(server)?.reportsWatches === true
-  }
-
-  #keyOf({ ServiceName, Token = '', Datacenter = '', Connect = false, PeerName = '' }: ServiceSpecificRequest): string {
-    const folded = { ServiceName: fold(ServiceName), Token, Datacenter, Connect, PeerName: fold(PeerName) }
-    return queryKey('Health.ServiceNodes', folded, this.#deps.datacenter)
   }
 
   readonly #call: Pool['call'] = (...params) => {
