@@ -64,6 +64,8 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
   readonly query: Query
   /** The number of the last write to the query's key. */
   written = 0
+  /** It was added before its first read, which may be its last. So its first source is the cheapest to open. */
+  isEarly = false
   readonly #deps: ReadViewDeps
   readonly #token: ResolvedToken
   readonly #unwatchToken: Cancel
@@ -316,7 +318,9 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
     unsuitable?.renew()
     if (this.#account.isInDebt) this.#usefulAt = host.now()
     const mayOpen = this.#account.mayOpen(readWeight(reply)) && host.now() >= this.#openAt
-    const attached = mayOpen ? sources.forView(this.query, this.#token, reply.Index, this.#mayStream) : undefined
+    const traits = { mayStream: this.#mayStream, isEarly: this.isEarly }
+    this.isEarly = false
+    const attached = mayOpen ? sources.forView(this.query, this.#token, reply, traits) : undefined
     this.#attached = attached
     this.#sourceUsed = false
     if (attached === undefined) return void this.#release()

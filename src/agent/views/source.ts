@@ -4,7 +4,7 @@
  * served, and for how long a source is held, is for the holders to decide (read-view.ts, watched-reads.ts).
  */
 import { sizeOf } from '../../base/cache/heap-size.ts'
-import type { Index } from '../../base/text/units.ts'
+import type { Index, Millis } from '../../base/text/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import { POLICIES } from '../../core/live/policies.ts'
 import type { Failure } from '../../core/live/query.ts'
@@ -113,10 +113,10 @@ export class QuerySource<R extends QueryMeta> extends Source<R> implements Watch
   readonly watch: Watch
   readonly read: Watcher<R>['read']
 
-  constructor(host: SourceHost, key: string, index: Index, read: Watcher<R>['read']) {
+  constructor(host: SourceHost, key: string, index: Index, waitMs: Millis, read: Watcher<R>['read']) {
     super(host, key)
     this.read = read
-    this.watch = new Watch(host, POLICIES.view, this, Math.max(1, index))
+    this.watch = new Watch(host, { ...POLICIES.view, waitMs }, this, Math.max(1, index))
   }
 }
 

@@ -5,14 +5,14 @@
 import { detached } from '../../base/cache/heap-size.ts'
 import { TokenBucket } from '../../base/limits/token-bucket.ts'
 import { fold } from '../../base/text/text.ts'
-import type { Index, Millis } from '../../base/text/units.ts'
+import type { Millis } from '../../base/text/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import { POLICIES } from '../../core/live/policies.ts'
 import type { Selection } from '../../core/methods/catalog/health.ts'
 import { ANONYMOUS_SECRET, isAuthenticated } from '../../model/acl/acl.ts'
 import type { ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
 import { ConsulError } from '../../model/errors.ts'
-import type { Caller } from '../../model/rpc.ts'
+import type { Caller, Reply } from '../../model/rpc.ts'
 import type { ResolvedToken } from '../acl/resolved-token.ts'
 import type { Router } from '../dispatch/servers/router.ts'
 import { queryKey } from '../live/query-key.ts'
@@ -24,6 +24,10 @@ import { QuerySource, type Source, type SourceHost, StreamSource, type StreamSou
 /** Rate and burst of the subscriptions that views open. Each costs a server a snapshot, about as much as two reads. */
 const SUBSCRIPTIONS_PER_SECOND = 500
 const SUBSCRIPTIONS_BURST = 500
+/** See `#suitsQuery`. */
+const QUERY_INSTANCES_MAX = 16
+/** Early views open together, and subscribe when their first query times out. Those timeouts are spread this far. */
+const EARLY_SPREAD_MS: Millis = 270_000
 /** Timeout of a blocking query beyond its wait. */
 const TIMEOUT_MS: Millis = 15_000
 
@@ -33,6 +37,13 @@ export interface Attachment {
   readonly server: ServerInfo
   /** The query's filters, for a stream, which has all instances. Absent for blocking queries. */
   readonly selection?: Selection
+}
+
+export interface ViewTraits {
+  /** False if a stream has proved unsuitable for the query. */
+  mayStream: boolean
+  /** The view may never be read again, so its source should be cheap to open. */
+  isEarly: boolean
 }
 
 export interface SourcesDeps {
@@ -61,10 +72,9 @@ export class Sources {
 
   /** @returns a source that is idle until it is held; undefined if streaming is disabled, or the key is too long */
   streamOf(args: ServiceSpecificRequest): StreamSource | undefined {
-    const { host, datacenter, streams, direct } = this.#deps
+    const { host, streams, direct } = this.#deps
     const { ServiceName, Token = '', Datacenter = '', Connect = false, PeerName = '' } = args
-    const folded = { ServiceName: fold(ServiceName), Token, Datacenter, Connect, PeerName: fold(PeerName) }
-    const key = queryKey('Health.ServiceNodes', folded, datacenter)
+    const key = this.#keyOf(args)
     const held = this.#held.get(key)
     if (held !== undefined || streams === undefined || key.length > KEY_LENGTH_MAX) return held
     // Consul finds the subscriptions that an ACL change affects by their secret, so the anonymous one is spelled out.
@@ -74,18 +84,23 @@ export class Sources {
   }
 
   /**
-   * @param index that of the reply from which blocking queries go on
-   * @param mayStream false if a stream has proved unsuitable for this query
+   * @param reply the one from which blocking queries go on
    * @returns undefined if no source can be opened now
    */
-  forView(query: Query, token: ResolvedToken, index: Index, mayStream: boolean): Attachment | undefined {
+  forView(
+    query: Query,
+    token: ResolvedToken,
+    reply: Result,
+    { mayStream, isEarly }: ViewTraits,
+  ): Attachment | undefined {
     const { host, datacenter, router, streams, serversEnforceAcls } = this.#deps
     const [server] = router.of(datacenter)
     if (server === undefined || server.failed) return undefined
     const enforced = serversEnforceAcls()
     // Without the stored token, this agent knows neither its expiry nor its permissions.
     if (enforced && token.token === undefined) return undefined
-    if (mayStream && streams?.accepts(server) && isStreamable(query, token)) {
+    const defersStream = isEarly && server.exactWatches === true && this.#suitsQuery(query, reply)
+    if (mayStream && !defersStream && streams?.accepts(server) && isStreamable(query, token)) {
       const args = query.args as ServiceSpecificRequest
       const [selection, source] = [filterOf(args), this.streamOf(args)]
       if (selection === undefined || source === undefined) return undefined
@@ -96,12 +111,23 @@ export class Sources {
     // Consul's servers do not end a blocking query when its token is revoked, and do not raise the index of a Connect
     // query on every change.
     if (!server.proconsul && (enforced || query.args.Connect)) return undefined
-    const timeoutMs = POLICIES.view.waitMs + TIMEOUT_MS
-    const source = new QuerySource<Result>(host, query.method, index, (options, signal, age) => {
+    const waitMs = POLICIES.view.waitMs + (defersStream ? Math.floor(host.random.float() * EARLY_SPREAD_MS) : 0)
+    const timeoutMs = waitMs + TIMEOUT_MS
+    const source = new QuerySource<Result>(host, query.method, reply.Index, waitMs, (options, signal, age) => {
       const args = { ...query.args, Datacenter: datacenter, MaxStaleDuration: 0, ...options }
       return this.#call(server.address, query.method, args as never, { signal, age, timeoutMs })
     })
     return { source, server }
+  }
+
+  /**
+   * Whether a blocking query is the cheaper way to follow this reply for a while. It goes on from the reply, where a
+   * new stream needs a snapshot and a comparison, but it transfers the whole result at each change.
+   */
+  #suitsQuery({ args }: Query, reply: Result): boolean {
+    const instances = (reply as Reply<'Health.ServiceNodes'>).Nodes?.length ?? 0
+    if (instances > QUERY_INSTANCES_MAX) return false
+    return !this.#held.has(this.#keyOf(args as ServiceSpecificRequest))
   }
 
   /**
@@ -119,6 +145,11 @@ export class Sources {
   /** Whether the server tells the age of each source. Consul and earlier releases do not. */
   reportsWatches({ server }: Attachment): boolean {
     return this.#deps.router.monitor.statusOf(server)?.reportsWatches === true
+  }
+
+  #keyOf({ ServiceName, Token = '', Datacenter = '', Connect = false, PeerName = '' }: ServiceSpecificRequest): string {
+    const folded = { ServiceName: fold(ServiceName), Token, Datacenter, Connect, PeerName: fold(PeerName) }
+    return queryKey('Health.ServiceNodes', folded, this.#deps.datacenter)
   }
 
   readonly #call: Pool['call'] = (...params) => {

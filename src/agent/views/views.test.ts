@@ -376,6 +376,33 @@ suite('views', () => {
     assert.ok(!(await opensView('after')))
   })
 
+  for (const [exactWatches, count, queries] of [
+    [true, 1, 1],
+    [true, 100, 0],
+    [false, 1, 0],
+  ] as const) {
+    test(`such a view of ${count} instances starts with ${queries} blocking queries, and later streams`, async () => {
+      const world = setup({ streaming: true, exactWatches })
+      for (let name = 0; name <= SURGE_VIEWS; name++) await world.warm(`service-${name}`)
+      const before = world.streams.length
+      world.state.count = count
+      await world.warm('new')
+      assert.deepEqual([world.blocked.size, world.streams.length - before], [queries, 1 - queries])
+      await world.push()
+      await world.warm('new')
+      assert.deepEqual([world.blocked.size, world.streams.length - before], [0, 1])
+    })
+  }
+
+  test('the first queries of such views time out over five minutes, so that few subscribe at once', async () => {
+    const world = setup({ streaming: true })
+    for (let name = 0; name <= SURGE_VIEWS + 100; name++) await world.warm(`service-${name}`)
+    assert.equal(world.waits.length, 100)
+    const byMinute = Object.groupBy(world.waits, (nanos) => Math.floor(nanos / NANOS_PER_MS / 60_000))
+    assert.deepEqual(Object.keys(byMinute), ['0', '1', '2', '3', '4'])
+    for (const waits of Object.values(byMinute)) assert.ok(waits!.length < 35)
+  })
+
   test('admission is bounded, and admits a frequent query among rare ones', () => {
     const admission = new Candidates(0, () => 1)
     let admitted = false

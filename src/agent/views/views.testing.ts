@@ -119,6 +119,8 @@ export function setup({ streaming = false, exactWatches = true, nodeName = 'own'
     delay: undefined as Promise<void> | undefined,
     /** The methods of all calls that the views have made themselves. */
     background: [] as string[],
+    /** The `MaxQueryTime` of each blocking query. */
+    waits: [] as number[],
     streams: [] as FakeStream[],
     /** What the snapshots of new streams have, if that differs. */
     streamState: undefined as State | undefined,
@@ -140,6 +142,7 @@ export function setup({ streaming = false, exactWatches = true, nodeName = 'own'
       return { LastContact: world.status.lastContact, ...(world.status.reportsWatches && { WatchAges: {} }) }
     if (method === 'Status.Leader') return world.status.leader
     age?.follow(source)
+    world.waits.push(args.MaxQueryTime!)
     return new Promise((resolve, reject) => {
       const wake = (state: State) => resolve(replyOf(method, args, state))
       blocked.add(wake)

@@ -254,6 +254,7 @@ export class Views implements Caller {
       // The servers report the token's error to the caller.
     }
     if (view === undefined) this.#candidates.release(key)
+    else view.isEarly = true
     return view
   }
 
