@@ -77,6 +77,7 @@ const BODIES: Record<string, ((path: string[]) => object) | 'decoded like the ro
   '/v1/discovery-chain/{service}': () => ({}),
   '/v1/drains': () => ({ Node: 'n', Reason: 'test', Force: true }),
   '/v1/operator/autopilot/configuration': () => ({}),
+  '/v1/operator/enrollment/token': () => ({}),
   '/v1/session/create': () => ({}),
   '/v1/txn': ([, name]) => [
     name === 'KV' ? { KV: { Verb: 'set', Key: 'a' } } : { Check: { Verb: 'set', Check: NODE_CHECK } },

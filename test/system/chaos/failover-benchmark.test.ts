@@ -16,5 +16,5 @@ test("the benchmark sees writes stop and resume when the leader's host is powere
   assert.ok(result.figures.writes!.seconds > 2, JSON.stringify(result))
   assert.equal(result.figures.writes!.unresolved, false, JSON.stringify(result))
   const table = report([{ fault, product: 'Proconsul', results: [result], errors: [] }])
-  assert.match(table, /^\| The leader's host is powered off \| Proconsul( \| \d+\.\d[^|]*){4}/m)
+  assert.match(table, /^\| The leader's host is powered off \| Proconsul \| \d+( \| \d+\.\d[^|]*){4}/m)
 })
