@@ -4,12 +4,12 @@
  * ratios.
  */
 import { execFileSync, spawn } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { resolve } from 'node:path'
 import { launchAgent } from '../test/support/launch.ts'
 import { freePorts, portFlags } from '../test/support/ports.ts'
 import { median } from './load.ts'
+import { preciseCpuMs } from './table/processes.ts'
 import { hasGrpcTls, stageExecutable, startAgent, type TargetName } from './targets.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
@@ -41,7 +41,7 @@ async function timeStart(program: Program, flags: string[]): Promise<Times> {
   try {
     await agent.until('HTTP', () => succeeds(ports.http, 'GET /v1/status/leader'), POLLING)
     const httpMs = performance.now() - startedAt
-    const cpuMs = cpuMsOfThreads(agent.child.pid!)
+    const cpuMs = preciseCpuMs(agent.child.pid!)
     await agent.until('a write', () => succeeds(ports.http, 'PUT /v1/kv/first'), POLLING)
     return {
       'agent -dev, until HTTP answers': httpMs,
@@ -60,12 +60,6 @@ function succeeds(port: number, request: string): Promise<boolean> {
     socket.once('data', (response) => done(response.includes(' 200 OK')))
     socket.on('error', () => {}).once('close', () => done(false))
   })
-}
-
-/** The scheduler counts nanoseconds, whereas /proc/PID/stat has only hundredths of a second. */
-function cpuMsOfThreads(pid: number): number {
-  const nanosOf = (thread: string) => Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8'), 10)
-  return readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + nanosOf(thread), 0) / 1e6
 }
 
 function printRow(label: string, theirs: string, ours: string, ratio: string): void {
