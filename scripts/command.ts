@@ -113,6 +113,22 @@ export const SCRIPTS = {
   plugins: [replacements, reflectPolyfill, libraries],
 } satisfies BuildOptions
 
+/**
+ * Bundles each of the AWS SDK's credential providers by itself. They import the same index modules as the AWS client,
+ * whose chunks would otherwise have all that any of them uses. It is not in `SCRIPTS`, because it hides their libraries
+ * from the list of licences.
+ */
+const separateAwsProviders: Plugin = {
+  name: 'separate-aws-providers',
+  setup(context) {
+    context.onLoad({ filter: /host.aws.sdk-\w+\.ts$/ }, async ({ path }) => {
+      const options = { ...SCRIPT, ...ES_MODULES, inject: [], entryPoints: [path] }
+      const { outputFiles } = await build({ ...options, format: 'esm', legalComments: 'inline', write: false })
+      return { contents: outputFiles[0]!.text }
+    })
+  },
+}
+
 export interface CommandBuildOptions {
   /** The build is next to its sources, which may change. */
   inCheckout?: boolean
@@ -128,7 +144,8 @@ export async function buildCommand(
 ): Promise<void> {
   const { outputFiles, metafile } = await build({
     ...SCRIPTS,
-    ...(!standalone && { plugins: [replacements, reflectPolyfill], external: ['@opentelemetry/*'] }),
+    plugins: [...SCRIPTS.plugins.filter((plugin) => standalone || plugin !== libraries), separateAwsProviders],
+    external: standalone ? [] : ['@opentelemetry/*'],
     outdir: ROOT,
     write: false,
     metafile: true,

@@ -36,7 +36,7 @@ const newLoader = () =>
     cache: {
       read: () => undefined,
       onCompiled: (chunk, script) => void scripts.set(chunk, scripts.get(chunk) ?? script),
-      close() {},
+      async close() {},
     },
     require: createRequire(start),
   })

@@ -7,7 +7,7 @@ import { test } from 'node:test'
 const SRC = resolve(import.meta.dirname, '../../src')
 const AGENT = [
   '{agent,base,core,host,model,serve,wire}/**/*.ts',
-  'cli/agent/*.ts',
+  'cli/{agent,built}/*.ts',
   'cli/{commands/agent,output-queue}.ts',
 ]
 const SYNC_CALL = /\b\w+Sync\b[^;=]*?\}( from | = process\.getBuiltinModule\()'node:(fs|child_process)'|\bfs\.\w+Sync\b/
@@ -15,6 +15,7 @@ const SYNC_CALL = /\b\w+Sync\b[^;=]*?\}( from | = process\.getBuiltinModule\()'n
 const ALLOWED = {
   'only before the agent runs': [
     'agent/config/input/files.ts',
+    'cli/built/stale.ts',
     'host/consul-data/bolt-file.ts',
     'host/consul-data/in-use.ts',
     'host/consul-data/raft-wal.ts',
@@ -41,6 +42,7 @@ const ALLOWED = {
     'host/workers/sockets.ts',
   ],
   'only the disk of the system or of the program': [
+    'cli/built/pack.ts',
     'host/net/resolver-files.ts',
     'host/process/platform/kill.ts',
     'host/workers/thread.ts',

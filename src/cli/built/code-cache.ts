@@ -4,16 +4,15 @@
  */
 import type { Script } from 'node:vm'
 import { attempt } from '../../base/attempt.ts'
+import { CODE_CACHE_SUFFIX } from './names.ts'
 import { encodePack, type Pack, packInMemory, packOnDisk } from './pack.ts'
-
-const { readFileSync, renameSync, rmSync, writeFileSync } = process.getBuiltinModule('node:fs')
 
 export interface CodeCache {
   read(chunk: string): Buffer | undefined
   /** Called for each chunk that had no cache, or one that V8 rejected. */
   onCompiled?(chunk: string, script: Script): void
   /** Later chunks are compiled from their source. */
-  close(): void
+  close(): Promise<void>
 }
 
 /** The cache that the build has recorded (scripts/compile.ts). It needs no writable directory. */
@@ -21,7 +20,7 @@ export function builtCodeCache(opened: Pack | undefined): CodeCache {
   let pack = opened
   return {
     read: (chunk) => attempt(() => pack?.read(chunk)),
-    close() {
+    async close() {
       pack?.close()
       pack = undefined
     },
@@ -29,32 +28,35 @@ export function builtCodeCache(opened: Pack | undefined): CodeCache {
 }
 
 const CHECKSUM_BYTES = 4
+/** The number of other builds whose caches stay in the user's directory. Each has about 5 MB. */
+const OTHER_CACHES_MAX = 3
 
 /**
  * A cache in the user's directory, for a Node.js other than that of the build. Closing it adds the chunks that were
  * missing. Each member begins with a checksum, because V8 would run damaged code.
  */
-export function userCodeCache(path: string): CodeCache {
+export function userCodeCache(folder: string, file: string): CodeCache {
   const { crc32 } = process.getBuiltinModule('node:zlib')
+  const path = `${folder}/${file}`
   const saved = builtCodeCache(attempt(() => packOnDisk(path)))
-  let compiled: Map<string, Script> | undefined = new Map()
+  const compiled = new Map<string, Script>()
+  let closing: Promise<void> | undefined
 
-  function save(scripts: Map<string, Script>): void {
-    // Another process may have added chunks meanwhile.
-    const members = attempt(() => membersOf(packInMemory(readFileSync(path)))) ?? new Map<string, Uint8Array>()
-    for (const [chunk, script] of scripts) {
-      const code = script.createCachedData()
-      const checksum = Buffer.alloc(CHECKSUM_BYTES)
-      checksum.writeUInt32LE(crc32(code))
-      members.set(chunk, Buffer.concat([checksum, code]))
-    }
-    const temporary = `${path}.${process.pid}`
-    try {
-      writeFileSync(temporary, encodePack(members), { flag: 'wx', mode: 0o600 })
-      renameSync(temporary, path)
-    } finally {
-      rmSync(temporary, { force: true })
-    }
+  function memberOf(script: Script): Uint8Array {
+    const code = script.createCachedData()
+    const checksum = Buffer.alloc(CHECKSUM_BYTES)
+    checksum.writeUInt32LE(crc32(code))
+    return Buffer.concat([checksum, code])
+  }
+
+  async function saveAndClose(): Promise<void> {
+    // This must precede the first `await`, after which the flags of V8 may have changed.
+    const added = new Map([...compiled].map(([chunk, script]) => [chunk, memberOf(script)]))
+    compiled.clear()
+    await saved.close()
+    if (added.size === 0) return
+    await addMembers(path, added)
+    await removeOtherCaches(folder, file)
   }
 
   return {
@@ -64,14 +66,40 @@ export function userCodeCache(path: string): CodeCache {
       const code = member.subarray(CHECKSUM_BYTES)
       return member.readUInt32LE() === crc32(code) ? code : undefined
     },
-    onCompiled: (chunk, script) => void compiled?.set(chunk, script),
+    onCompiled(chunk, script) {
+      if (closing === undefined) compiled.set(chunk, script)
+    },
     close() {
-      saved.close()
-      const scripts = compiled
-      compiled = undefined
-      if (scripts !== undefined && scripts.size > 0) attempt(() => save(scripts))
+      closing ??= saveAndClose().catch(() => {})
+      return closing
     },
   }
+}
+
+/** It is asynchronous, so that a hung home directory does not stall a running agent. */
+async function addMembers(path: string, added: Map<string, Uint8Array>): Promise<void> {
+  const { readFile, rename, rm, writeFile } = process.getBuiltinModule('node:fs/promises')
+  // Another process may have added chunks meanwhile.
+  const existing = await readFile(path)
+    .then((bytes) => membersOf(packInMemory(bytes)))
+    .catch(() => [])
+  const temporary = `${path}.${process.pid}`
+  try {
+    await writeFile(temporary, encodePack(new Map([...existing, ...added])), { flag: 'wx', mode: 0o600 })
+    await rename(temporary, path)
+  } finally {
+    await rm(temporary, { force: true })
+  }
+}
+
+/** Also removes the temporary files that killed processes of other builds have left. */
+async function removeOtherCaches(folder: string, own: string): Promise<void> {
+  const { readdir, rm, stat } = process.getBuiltinModule('node:fs/promises')
+  const isOtherCache = (file: string) => file.includes(CODE_CACHE_SUFFIX) && !file.startsWith(own)
+  const paths = (await readdir(folder)).filter(isOtherCache).map((file) => `${folder}/${file}`)
+  const caches = await Promise.all(paths.map(async (path) => ({ path, writtenAt: (await stat(path)).mtimeMs })))
+  const newestFirst = caches.sort((a, b) => b.writtenAt - a.writtenAt)
+  for (const { path } of newestFirst.slice(OTHER_CACHES_MAX)) await rm(path, { force: true })
 }
 
 function membersOf(pack: Pack): Map<string, Uint8Array> {

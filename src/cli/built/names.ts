@@ -17,8 +17,11 @@ export const LAZY_PREFIX = 'lazy:'
 /** @param build a hash of the chunks, so that the files of two builds are never mixed, even in one folder */
 export const chunksFile = (build: string) => `${build}.chunks`
 
+export const CODE_CACHE_SUFFIX = '.code'
+
 /** A code cache is specific to the platform, the architecture and the version of Node.js. */
-export const codeCacheFile = (build: string) => `${build}.${process.platform}-${process.arch}-${process.version}.code`
+export const codeCacheFile = (build: string) =>
+  `${build}.${process.platform}-${process.arch}-${process.version}${CODE_CACHE_SUFFIX}`
 
 /** The member of a checkout's pack that lists the sources of an entry or of a command. */
 export const sourcesMember = (chunk: string) => `${chunk}.sources`

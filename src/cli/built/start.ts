@@ -35,7 +35,7 @@ function openCodeCache(mayWrite: boolean): CodeCache {
   if (built !== undefined || !mayWrite) return builtCodeCache(built)
   // bin/consul chooses this folder. Node.js 20 has none.
   const folder = process.getBuiltinModule('node:module').getCompileCacheDir?.()
-  return folder === undefined ? builtCodeCache(undefined) : userCodeCache(`${folder}/${file}`)
+  return folder === undefined ? builtCodeCache(undefined) : userCodeCache(folder, file)
 }
 
 const argv = process.argv.slice(2)
@@ -43,7 +43,7 @@ const entry = entryOf(argv[0])
 const chunks = openPack(chunksFile(BUILD))
 const cache = openCodeCache(entry === 'main')
 const substitute = (chunk: string) => entryIfStale(chunks, __dirname, chunk)
-const onLoaded = entry === 'main' ? tuneV8AfterStart(cache.close) : undefined
+const onLoaded = entry === 'main' ? tuneV8AfterStart(() => void cache.close()) : undefined
 const loader = makeLoader({ filename: __filename, chunks, cache, require, substitute, onLoaded })
 
 // A helper's module starts by itself. The process that started the helper has checked its sources.
@@ -51,7 +51,7 @@ if (entry !== 'main') loader.load(entry)
 else {
   void loader.import(entry).then(async (exports) => {
     const code = await (exports as typeof main).start(argv)
-    cache.close()
+    await cache.close()
     process.exit(code)
   })
 }

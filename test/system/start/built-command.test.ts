@@ -5,7 +5,17 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
+import {
+  globSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -14,6 +24,7 @@ import { text } from 'node:stream/consumers'
 import { after, before, suite, type TestContext, test } from 'node:test'
 import { buildCommand, NODE_FLAGS, writeCommand } from '../../../scripts/command.ts'
 import { chunksFile, codeCacheFile, sourcesMember } from '../../../src/cli/built/names.ts'
+import { packOnDisk } from '../../../src/cli/built/pack.ts'
 import type { Sources } from '../../../src/cli/built/stale.ts'
 import { launchAgent } from '../../support/launch.ts'
 import { freePorts, portFlags } from '../../support/ports.ts'
@@ -91,6 +102,33 @@ suite('the loader', () => {
     const bytes = readFileSync(file)
     writeFileSync(file, bytes.fill(0xff, bytes.length - 100))
     assert.deepEqual([chunksCompiled(), chunksCompiled()], [1, 0])
+  })
+
+  test("removes all but the newest of other builds' caches, and no other file", async () => {
+    const { folder, hash, run } = await build('')
+    const env = { NODE_COMPILE_CACHE: join(folder, 'cache') }
+    const cache = node(['-p', 'require("node:module").getCompileCacheDir()'], env).trim()
+    const oldestFirst = ['unrelated', `${codeCacheFile('a')}.123`, ...['b', 'c', 'd', 'e'].map(codeCacheFile)]
+    for (const [seconds, file] of oldestFirst.entries()) {
+      writeFileSync(join(cache, file), '')
+      utimesSync(join(cache, file), seconds, seconds)
+    }
+    run(env)
+    assert.deepEqual(
+      [...oldestFirst, codeCacheFile(hash)].filter((file) => readdirSync(cache).includes(file)),
+      ['unrelated', ...['c', 'd', 'e', hash].map(codeCacheFile)],
+    )
+  })
+
+  test("fills the user's code cache from a process that keeps running", async () => {
+    const { folder, run } = await build(
+      `const tag = require('node:v8').cachedDataVersionTag
+       for (const first = tag(); tag() === first; ) await require('node:timers/promises').setTimeout(20)`,
+    )
+    for (const compiled of [1, 0]) {
+      run({ NODE_COMPILE_CACHE: join(folder, 'cache') })
+      assert.equal(lastLoaded().compiled, compiled)
+    }
   })
 
   test('loads a chunk after the program was removed from the disk', async () => {
@@ -180,6 +218,21 @@ suite('the real command', () => {
     await startAgent(t, ['-dev', `-hcl=proconsul { otlp_endpoint = "http://127.0.0.1:${port}" }`])
     const [request] = await exported
     assert.match(await text(request), /"resourceMetrics".*"consul\.raft\./)
+  })
+
+  // A leader may load it at any time, and runs nothing else meanwhile.
+  test('the AWS client adds little to the code of a server', () => {
+    const chunks = packOnDisk(globSync(`${folder}/*.chunks`)[0]!)
+    function loadedWith(entries: RegExp): Set<string> {
+      const names = new Set(chunks.names().filter((name) => entries.test(name)))
+      for (const name of names)
+        for (const [, imported] of String(chunks.read(name)).matchAll(/\.load\("(chunk-\w+)"\)/g)) names.add(imported!)
+      return names
+    }
+    const added = loadedWith(/^aws-client-/).difference(loadedWith(/^(main|(agent|server)-\w+)$/))
+    const bytes = [...added].reduce((sum, name) => sum + chunks.read(name)!.length, 0)
+    chunks.close()
+    assert.ok(bytes > 0 && bytes <= 120_000, `${bytes} bytes`)
   })
 
   test('every chunk can be evaluated, and has no undefined export', () => {
