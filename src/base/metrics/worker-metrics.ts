@@ -89,7 +89,7 @@ export function workerMetrics(): WorkerMetrics {
   let keyChars = 0
   let deltas = 0
 
-  /** Loses nothing: a recorder holds no totals, and keeps working for whoever has it. */
+  /** Loses nothing: a recorder holds no totals, and keeps working for its holder. */
   function forgetNames(): void {
     for (const cache of [recorders, ...caches]) cache.clear()
     keyChars = 0

@@ -78,7 +78,7 @@ const CASES: Record<string, [...Parameters<typeof transcript>, expected: string[
     1_000,
     probes(0, 300, 800),
   ],
-  'one probe is in flight at a time, whoever asks': [
+  'one probe is in flight at a time, for all callers': [
     'frozen',
     true,
     [need(0, 0), need(600, 500), review(700), waiting(800, true)],
