@@ -51,6 +51,7 @@ function allows(rbac: RBAC, certificate: string, header = ''): boolean {
     prefix === undefined ? compileGoRegexp(`^(?:${safe_regex!.regex})$`).test(value) : value.startsWith(prefix)
   const matches = (principal: Principal): boolean => {
     if (principal.and_ids) return principal.and_ids.ids!.every(matches)
+    if (principal.or_ids) return principal.or_ids.ids!.some(matches)
     if (principal.not_id) return !matches(principal.not_id)
     if (principal.header) return text(principal.header.string_match!, header)
     return principal.any ?? text(principal.authenticated!.principal_name!, certificate)
@@ -90,6 +91,25 @@ test("each cluster's services get only that cluster's intentions", () => {
         assert.deepEqual([overHttp, allows(tcp(peer), id)], [expected, expected], `seed ${seed}: ${id}`)
       }
     }
+  }
+})
+
+test("an intention matches both Consul's spelling of a name and ours", () => {
+  for (const [action, defaultAllow] of [
+    ['allow', false],
+    ['deny', true],
+  ] as const) {
+    const { http, tcp } = rules(
+      ['', 'a'].map((peer) => intention(peer, "w*'(b)!", action)),
+      defaultAllow,
+    )
+    const verdictsOn = (name: string) => [
+      allows(tcp(''), idOf('', name)),
+      allows(tcp('a'), idOf('a', name)),
+      allows(http, GATEWAY, element(`URI=${idOf('a', name)}`)),
+    ]
+    for (const name of ["w*'(b)!", 'w%2A%27%28b%29%21']) assert.ok(!verdictsOn(name).includes(defaultAllow), name)
+    assert.ok(!verdictsOn('wb').includes(!defaultAllow))
   }
 })
 

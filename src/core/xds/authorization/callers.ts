@@ -27,6 +27,15 @@ function segmentOf(name: string): string {
   return id.slice(id.lastIndexOf('/') + 1)
 }
 
+/** Consul also percent-encodes these characters, and a caller may have its certificate from either product. */
+const ESCAPED_BY_CONSUL = /[*'()!]/g
+
+function inEitherSpelling(name: string, bySegment: (segment: string) => Principal): Principal {
+  const ours = segmentOf(name)
+  const consuls = ours.replace(ESCAPED_BY_CONSUL, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`)
+  return ours === consuls ? bySegment(ours) : { or_ids: { ids: [bySegment(ours), bySegment(consuls)] } }
+}
+
 /**
  * Envoy matches every name in a certificate, so the connection's TLS context must trust no CA but the issuer's: another
  * one could add any name.
@@ -36,15 +45,12 @@ export function byCertificate(issuer: Issuer): Callers {
     const pattern = `^${escapeRegex(peerIdentityPrefix(issuer))}default/dc/[^/]+/svc/${namePattern}$`
     return { authenticated: { principal_name: regex(pattern) } }
   }
-  return {
-    anyService: identity('[^/]+'),
-    service(name) {
-      const segment = segmentOf(name)
-      if (segment.length <= NAME_LENGTH_MAX) return identity(escapeRegex(segment))
-      const start = identity(`${escapeRegex(segment.slice(0, NAME_LENGTH_MAX))}[!-.0-~]+`)
-      return { and_ids: { ids: [start, { authenticated: { principal_name: { suffix: `/svc/${segment}` } } }] } }
-    },
+  const bySegment = (segment: string): Principal => {
+    if (segment.length <= NAME_LENGTH_MAX) return identity(escapeRegex(segment))
+    const start = identity(`${escapeRegex(segment.slice(0, NAME_LENGTH_MAX))}[!-.0-~]+`)
+    return { and_ids: { ids: [start, { authenticated: { principal_name: { suffix: `/svc/${segment}` } } }] } }
   }
+  return { anyService: identity('[^/]+'), service: (name) => inEitherSpelling(name, bySegment) }
 }
 
 /** The SPIFFE ID of a mesh gateway, without its datacenter. */
@@ -73,7 +79,7 @@ export function byGateway(issuer: Issuer, localTrustDomain: string): Required<Ca
     return { and_ids: { ids: [meshGateway(localTrustDomain), uri, ONE_URI] } }
   }
   return {
-    service: (name) => identity('default', escapeRegex(segmentOf(name))),
+    service: (name) => inEitherSpelling(name, (segment) => identity('default', escapeRegex(segment))),
     anyService: identity('default', '[^/]+'),
     anyone: identity('[^/,]+', '[^/]+'),
   }

@@ -76,8 +76,9 @@ function stringMatches({ safe_regex, ignore_case, ...literals }: StringMatcher, 
   return fold(given)[kind === 'prefix' ? 'startsWith' : kind === 'suffix' ? 'endsWith' : 'includes'](fold(literal))
 }
 
-function principalMatches({ any, and_ids, not_id, authenticated }: Principal, id: string): boolean {
+function principalMatches({ any, and_ids, or_ids, not_id, authenticated }: Principal, id: string): boolean {
   if (and_ids) return and_ids.ids!.every((each) => principalMatches(each, id))
+  if (or_ids) return or_ids.ids!.some((each) => principalMatches(each, id))
   if (not_id) return !principalMatches(not_id, id)
   return any ?? stringMatches(authenticated!.principal_name!, id)
 }
