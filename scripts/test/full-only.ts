@@ -40,8 +40,11 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/sim/gossip.test.ts',
 
   // Outside suites, and third-party programs that only use the API or the protocols.
+  'test/interop/clients/consul-template-suite.test.ts',
   'test/interop/clients/go-api.test.ts',
+  'test/interop/clients/npm-consul-suite.test.ts',
   'test/interop/clients/prometheus.test.ts',
+  'test/interop/clients/py-consul-suite.test.ts',
   'test/interop/gossip/serf.test.ts',
   'test/interop/http/h2spec.test.ts',
   'test/interop/integrations',

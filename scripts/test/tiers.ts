@@ -11,7 +11,11 @@ export type Tier = (typeof TIERS)[number]
 export const SOURCE_FOLDERS = ['test', 'src', 'ui', 'scripts', 'bench']
 
 /** These load the machine and have timeouts of their own, so each runs alone after the rest of its tier. */
-const EXCLUSIVE = ['test/interop/clients/go-api.test.ts', 'test/system/soak/run.ts']
+const EXCLUSIVE = [
+  'test/interop/clients/consul-template-suite.test.ts',
+  'test/interop/clients/go-api.test.ts',
+  'test/system/soak/run.ts',
+]
 
 /** Started last, these would leave a core idle at the end of the run. */
 const STARTED_FIRST = [

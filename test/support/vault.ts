@@ -9,7 +9,7 @@ import { freePorts } from './process.ts'
 import { installed, needs } from './programs.ts'
 import { makeUntil } from './until.ts'
 
-const VAULT = process.env.REAL_VAULT || installed('vault-nomad', 'bin/vault')
+export const VAULT = process.env.REAL_VAULT || installed('vault-nomad', 'bin/vault')
 /** For the `skip` option of tests. */
 export const NO_VAULT = VAULT === undefined && needs('vault-nomad')
 

@@ -1,5 +1,5 @@
 /** The Go client's tests that are known to fail, by reason. A name with a slash is a subtest. */
-export type Pending = Readonly<Record<string, readonly string[]>>
+import type { Pending } from './outside-suite.ts'
 
 const WITHOUT_CERTIFICATE = 'TestAPI_ClientTLSOptions/client_without_cert,_validation'
 

@@ -6,7 +6,6 @@
  * unlisted one fails.
  */
 
-import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import {
   GO_CLIENT,
@@ -16,8 +15,9 @@ import {
   NO_NEWEST_GO,
   newestGoOffline,
 } from '../../support/programs.ts'
-import { PENDING, PENDING_IN_NEWEST, type Pending, RACING_IN_NEWEST } from './go-api-pending.ts'
-import { type GoResults, type GoTests, goTests } from './go-tests.ts'
+import { PENDING, PENDING_IN_NEWEST, RACING_IN_NEWEST } from './go-api-pending.ts'
+import { type GoTests, goTests } from './go-tests.ts'
+import { assertSuitePasses, type Pending } from './outside-suite.ts'
 
 /**
  * The test server always waits two seconds per agent. Parallelism uses that time, but too much starves the agents, so
@@ -39,25 +39,8 @@ test('the test suite of the newest Go client passes', { skip: NO_NEWEST_GO, time
 
 async function assertPasses(t: TestContext, tests: GoTests, pending: Pending, racing: Pending = {}): Promise<void> {
   try {
-    const listed = new Set<string>(Object.values(pending).flat())
-    const excused = new Set([...listed, ...Object.values(racing).flat()])
-    const failed = new Set<string>()
-    let broken: [name: string, said: string][] = []
-    let retry: string[] | undefined
-    for (const [round, options] of ROUNDS.entries()) {
-      const results: GoResults = await tests.run({ ...options, only: retry })
-      if (round === 0) t.diagnostic(`${results.passed.length} pass, ${results.skipped.length} skip themselves`)
-      for (const name of results.failed.keys()) failed.add(name)
-      broken = [...results.failed].filter(([name]) => !excused.has(name))
-      retry = [...broken.map(([name]) => name), ...results.unfinished]
-      if (retry.length === 0) break
-      t.diagnostic(`failed or timed out in round ${round + 1}: ${retry.join(', ')}`)
-    }
-    const report = broken.map(([name, output]) => `${name}\n${output}`).join('\n')
-    assert.deepEqual(retry, [], `unlisted tests failed or timed out:\n${report}`)
-    // If a test failed before its subtests started, they have failed in a later round.
-    const unlisted = [...listed].filter((name) => !failed.has(name))
-    assert.deepEqual(unlisted, [], 'listed tests no longer fail: remove them from go-api-pending.ts')
+    const rounds = ROUNDS.map((options) => (only?: string[]) => tests.run({ ...options, only }))
+    await assertSuitePasses(t, rounds, { pending, racing })
   } finally {
     tests.remove()
   }

@@ -10,19 +10,11 @@ import { delimiter, dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { makeTestCa, type Pair } from '../../support/certificates.ts'
 import { CONSUL, runCommand } from '../../support/process.ts'
-
-export interface GoResults {
-  passed: string[]
-  skipped: string[]
-  /** The innermost failed tests, with the end of their output. Parents of failed subtests are omitted. */
-  failed: Map<string, string>
-  /** Tests that had not finished at the timeout, whether or not they had started. */
-  unfinished: string[]
-}
+import type { SuiteResults } from './outside-suite.ts'
 
 export interface GoTests {
   /** @param only full names of the tests to run; all by default */
-  run(options: { parallel: number; timeoutMs: number; only?: string[] }): Promise<GoResults>
+  run(options: { parallel: number; timeoutMs: number; only?: string[] }): Promise<SuiteResults>
   remove(): void
 }
 
@@ -94,7 +86,7 @@ interface Event {
   Output?: string
 }
 
-async function read(lines: AsyncIterable<string>, names: string[]): Promise<GoResults> {
+async function read(lines: AsyncIterable<string>, names: string[]): Promise<SuiteResults> {
   const open = new Set(names)
   const ended = { pass: [] as string[], skip: [] as string[], fail: [] as string[] }
   const output = new Map<string, string>()

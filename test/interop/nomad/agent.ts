@@ -11,7 +11,7 @@ import { MANAGEMENT } from '../../support/secured.ts'
 import { makeUntil } from '../../support/until.ts'
 
 const JWKS_PATH = '/.well-known/jwks.json'
-const NOMAD = process.env.REAL_NOMAD || installed('vault-nomad', 'bin/nomad')
+export const NOMAD = process.env.REAL_NOMAD || installed('vault-nomad', 'bin/nomad')
 /** For the `skip` option of tests. */
 export const NO_NOMAD = NOMAD === undefined && needs('vault-nomad')
 
@@ -23,6 +23,19 @@ const CLIENT_RULES = `
 export const SERVER_RULES = `${CLIENT_RULES}
   acl  = "write"
   mesh = "write"`
+
+/** By default, Nomad checks for updates, and probes Docker and the metadata services of clouds. */
+export const OFFLINE_SETTINGS = `
+  disable_update_check = true
+  client {
+    cpu_total_compute = 1000
+    network_interface = "${process.platform === 'darwin' ? 'lo0' : 'lo'}"
+    options = {
+      "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean,vault"
+      "driver.allowlist"     = "raw_exec"
+    }
+  }
+`
 
 export interface NomadOptions {
   name: string
@@ -58,10 +71,9 @@ export async function startNomad({ name, datacenter, token, dev, settings = '' }
   symlinkSync(CONSUL, join(bin, 'consul'))
   const ports = await freePorts()
   const common = `
-    name                 = "${name}"
-    data_dir             = "${folder}/data"
-    bind_addr            = "127.0.0.1"
-    disable_update_check = true
+    name      = "${name}"
+    data_dir  = "${folder}/data"
+    bind_addr = "127.0.0.1"
     advertise {
       http = "127.0.0.1"
       rpc  = "127.0.0.1"
@@ -72,14 +84,7 @@ export async function startNomad({ name, datacenter, token, dev, settings = '' }
       rpc  = ${ports.server}
       serf = ${ports.serfLan}
     }
-    client {
-      cpu_total_compute = 1000
-      network_interface = "${process.platform === 'darwin' ? 'lo0' : 'lo'}"
-      options = {
-        "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean,vault"
-        "driver.allowlist"     = "raw_exec"
-      }
-    }
+    ${OFFLINE_SETTINGS}
     consul {
       address      = "${datacenter.address}"
       ssl          = true

@@ -6,7 +6,8 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { resolve } from 'node:path'
 import { suite, test } from 'node:test'
-import { CONSUL, runCommand } from '../../support/process.ts'
+import { runIsolated } from '../../support/isolated.ts'
+import { CONSUL } from '../../support/process.ts'
 
 const { TERRAFORM_PROVIDER_TESTS: BINARY, TERRAFORM_PROVIDER_FOLDER: FOLDER } = process.env
 const NO_SUITE =
@@ -15,10 +16,6 @@ const NO_SUITE =
 
 /** Downloads a key from keybase.io. */
 const NEVER_RUN = 'TestAccDataACLTokenSecretID_PGP'
-const ISOLATED = [
-  ...['--map-root-user', '--net', '--pid', '--fork', '--kill-child'],
-  ...['sh', '-c', 'ip link set lo up && exec "$@"', 'sh'],
-]
 const ENV = {
   TF_ACC: '1',
   CONSUL_TEST_BINARY: CONSUL,
@@ -46,9 +43,9 @@ function testNames(): string[] {
 }
 
 async function runTest(name: string): Promise<{ passed: boolean; output: string }> {
-  const args = [...ISOLATED, resolve(BINARY!), '-test.v', '-test.timeout=10m', `-test.run=^${name}$`]
+  const args = [resolve(BINARY!), '-test.v', '-test.timeout=10m', `-test.run=^${name}$`]
   for (let attempt = 1; ; attempt++) {
-    const { code, stdout, stderr } = await runCommand(args, { command: 'unshare', cwd: FOLDER!, env: ENV })
+    const { code, stdout, stderr } = await runIsolated(args, { cwd: FOLDER!, env: ENV })
     if (attempt === ATTEMPTS || !RACES.some((race) => race.test(stdout)))
       return { passed: code === 0, output: stdout + stderr.replace(/^.*\[DEBUG\].*\n/gm, '') }
   }
