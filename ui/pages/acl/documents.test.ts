@@ -27,6 +27,18 @@ test('a draft has no secret and no ID', () => {
   assert.doesNotMatch(draftOf('tokens', TOKEN) + draftOf('auth-methods', METHOD), /the-secret|id-\d|accessor/)
 })
 
+test("a draft has one spelling of a template's variable, and so can be saved", () => {
+  const saved = (kind: DocumentKind, stored: object) => requestOf(kind, draftOf(kind, stored), stored)
+  for (const variables of [{ name: 'web', Name: 'web' }, { name: 'web' }, { Name: 'web' }]) {
+    const TemplateName = 'builtin/service'
+    for (const kind of ['tokens', 'roles'] as const) {
+      const { TemplatedPolicies } = saved(kind, { TemplatedPolicies: [{ TemplateName, TemplateVariables: variables }] })
+      assert.deepEqual(TemplatedPolicies, [{ TemplateName, TemplateVariables: { Name: 'web' } }])
+    }
+    assert.deepEqual(saved('binding-rules', { AuthMethod: 'sso', BindVars: variables }).BindVars, { Name: 'web' })
+  }
+})
+
 test('a changed name replaces the link, and an unchanged one keeps its ID', () => {
   const text = draftOf('tokens', TOKEN)
   assert.deepEqual(requestOf('tokens', text, TOKEN).Policies, [{ ID: 'id-1' }])

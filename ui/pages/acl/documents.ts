@@ -142,11 +142,22 @@ export function draftOf(kind: DocumentKind, stored: object | null, preset: Docum
   for (const key of LINKS) if (key in blank) document[key] = (document[key] as AclLink[]).map(({ Name }) => Name)
   if ('TemplatedPolicies' in blank) {
     const uses = document.TemplatedPolicies as AclTemplatedPolicy[]
-    document.TemplatedPolicies = uses.map(({ TemplateID: _, ...use }) => use)
+    document.TemplatedPolicies = uses.map(({ TemplateID: _, ...use }) => ({
+      ...use,
+      TemplateVariables: withOneSpelling(use.TemplateVariables),
+    }))
   }
+  if (kind === 'binding-rules') document.BindVars = withOneSpelling(document.BindVars)
   if (kind === 'auth-methods')
     document.Config = mapSecrets(document.Config, (_, value) => (value === '' || value === null ? value : HIDDEN))
   return textOf(document)
+}
+
+/** Agents send a template's variable as both `name` and `Name`, and later versions of Consul only as `name`. */
+function withOneSpelling(variables: unknown): Document | undefined {
+  if (!isObject(variables)) return undefined
+  const { name, ...others } = variables
+  return { Name: name, ...others }
 }
 
 function mapSecrets(config: unknown, replace: (key: string, value: unknown) => unknown): Document {
