@@ -56,7 +56,7 @@ test(`keys can be listed, edited and copied with Consul ${kind}`, {
   await page.waitForURL(/app\/copy\/edit$/)
   assert.equal((await kv.get('app/copy')).value?.Flags, FLAGS)
 
-  await page.getByRole('link', { name: 'History' }).click()
+  await page.getByRole('navigation', { name: 'Key' }).getByRole('link', { name: 'History' }).click()
   await page.getByText('These servers keep no history').waitFor()
   await page.goto(`${origin}/ui/dc1/kv/?tab=deleted`)
   await page.getByText('These servers keep no history').waitFor()
