@@ -182,8 +182,11 @@ export class Refresher {
     const Servers = grant.IsConnected ? grant.Servers : own.current.Servers
     await own.update({ Claim: { ...own.current.Claim, Voucher: grant.Voucher }, Servers })
     for (const { Node, Gossip } of grant.Servers) {
+      // A server with an empty log knows no voters, so it counts as cut off even while it gossips with all of them.
+      const isJoined = pools.lanServers().some((member) => member.name === Node && isAlive(member))
       // A failure is logged there, and the next server may work.
-      if (Node !== config.nodeName && this.#isCutOff()) await pools.self.join(Gossip, 'lan').catch(() => {})
+      if (Node !== config.nodeName && !isJoined && this.#isCutOff())
+        await pools.self.join(Gossip, 'lan').catch(() => {})
     }
   }
 

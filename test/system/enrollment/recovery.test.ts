@@ -47,6 +47,18 @@ suite('recovery of an enrolled cluster', { timeout: 1_800_000 }, () => {
     await cluster.voters(3)
   })
 
+  test('a server that waits for its first log entry does not keep joining the servers that it gossips with', async () => {
+    const emptied = servers[2]!
+    await Promise.all(servers.map((each) => each.kill()))
+    rmSync(join(emptied.dataDir, 'raft'), { recursive: true })
+    await Promise.all(servers.map((each) => each.start()))
+    await works(emptied)
+    await cluster.voters(3)
+    const sinceLastServer = emptied.process!.output().split('lan: serf: EventMemberJoin: server-').at(-1)!
+    const joins = sinceLastServer.match(/\(LAN\) joining/g) ?? []
+    assert.ok(joins.length <= 1, `${joins.length} joins, where only retry_join may make one`)
+  })
+
   test('a server that was off for two rotations of each kind catches up, also if the quorum needs it', async () => {
     const [sleeper, second, third] = servers as [Machine, Machine, Machine]
     await cluster
