@@ -89,7 +89,8 @@ const list = command({
     return withAgent(io, flags, 'Error listing the drains', async ({ drains }) => {
       const { value } = await drains.list({ node: flags.node, service: flags.service, stale: flags.stale })
       if (flags.format === 'json') printJson(io, value)
-      else if (value.length === 0) io.err('No drains match the given query.')
+      else if (value.length === 0)
+        io.err('No drains match the given query. Drains that the token may not read are hidden.')
       else printColumns(io, [HEADER, ...value.map(rowOf)])
       return 0
     })

@@ -161,6 +161,13 @@ test('the status fits one screen when everything fails', () => {
   assert.ok(lines.every((line) => line.length <= 120))
 })
 
+test('the status does not rule out drains that the token may not read', () => {
+  const empty = { Status: 'passing' as const, Leader: 's1', FailingServices: [], FailingNodes: [], Drains: [] }
+  const Unchecked = [{ Subject: 'failing services and nodes', Reason: 'no token' }]
+  assert.match(formatStatus({ ...empty, Unchecked: [] }, NOW, plain), /^Drains +none$/m)
+  assert.match(formatStatus({ ...empty, Unchecked }, NOW, plain), /^Drains +none among those that could be read$/m)
+})
+
 test('an unfinished rotation is found from the gossip tags, with the agents that lag', () => {
   const rotationOf = (server: string, client: string) =>
     findings({

@@ -103,7 +103,7 @@ function healthRows({ FailingServices, FailingNodes, Drains, Unchecked, IsTrunca
   return [
     row('Services', FailingServices, services, LINES_MAX.services),
     row('Nodes', FailingNodes, nodes, LINES_MAX.nodes),
-    ['Drains', undefined, drains.join('; ') || 'none'],
+    ['Drains', undefined, drains.join('; ') || (isPartial ? 'none among those that could be read' : 'none')],
   ]
 }
 
