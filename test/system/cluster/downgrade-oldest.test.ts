@@ -1,8 +1,9 @@
-/** An upgrade from 0.1.0, and the way back. */
+/** An upgrade from the releases before the previous one, and the way back. */
 import { test } from 'node:test'
-import { previousReleaseMissing, RELEASE_0_1_0 } from '../../support/previous-release.ts'
+import { previousReleaseMissing, RELEASE_0_1_0, RELEASE_0_2_0 } from '../../support/previous-release.ts'
 import { upgradeAndGoBack } from './downgrade.suite.ts'
 
-const options = { skip: previousReleaseMissing(RELEASE_0_1_0), timeout: 550_000 }
-
-test('an upgraded cluster goes back to 0.1.0', options, (t) => upgradeAndGoBack(t, RELEASE_0_1_0))
+for (const [version, release] of Object.entries({ '0.1.0': RELEASE_0_1_0, '0.2.0': RELEASE_0_2_0 })) {
+  const options = { skip: previousReleaseMissing(release), timeout: 550_000 }
+  test(`an upgraded cluster goes back to ${version}`, options, (t) => upgradeAndGoBack(t, release))
+}

@@ -1,6 +1,7 @@
 /**
  * The procedure of docs/guides/upgrade.md: a secured cluster moves from an earlier release to this one, back, and
- * forward again, one agent at a time on its own data directory, while a client writes.
+ * forward again, one agent at a time on its own data directory, while a client writes. Each version also restores a
+ * snapshot of the other.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -10,7 +11,7 @@ import type { TestContext } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { makeTestCa, serverNames, writeAll } from '../../support/certificates.ts'
 import { unpackPreviousRelease } from '../../support/previous-release.ts'
-import { type AgentProcess, CONSUL, freePorts, startAgentProcess } from '../../support/process.ts'
+import { type AgentProcess, CONSUL, freePorts, runCommand, startAgentProcess } from '../../support/process.ts'
 import { MANAGEMENT } from '../../support/secured.ts'
 import { makeUntil } from '../../support/until.ts'
 
@@ -74,10 +75,10 @@ export async function upgradeAndGoBack(t: TestContext, release: string): Promise
   }
 
   /** Writes through the client agent, retrying during elections. */
-  async function put(path: string, body: unknown) {
+  async function put(path: string, body: unknown, method = 'PUT') {
     let result = { SecretID: '' }
-    await until(`PUT ${path}`, async () => {
-      result = await request(3, 'PUT', path, body)
+    await until(`${method} ${path}`, async () => {
+      result = await request(3, method, path, body)
       return true
     })
     return result
@@ -115,13 +116,38 @@ export async function upgradeAndGoBack(t: TestContext, release: string): Promise
       await until(`${NAMES[n]} serves all that was written`, async () => {
         const keys = new Set(await request(n, 'GET', '/v1/kv/load/?keys&stale'))
         for (const [name, secret] of secrets) {
-          assert.equal((await request(n, 'GET', `/v1/health/service/${name}?stale`, undefined, secret)).length, 1)
+          assert.equal(
+            (await request(n, 'GET', `/v1/health/service/${name}?stale&passing`, undefined, secret)).length,
+            1,
+          )
           assert.equal((await request(n, 'GET', `/v1/config/service-intentions/${name}?stale`)).Sources.length, 1)
           assert.ok((await request(n, 'GET', `/v1/agent/connect/ca/leaf/${name}`, undefined, secret)).CertPEM)
         }
         return expected.every((key) => keys.has(key))
       })
     }
+  }
+
+  /** Leaves entries of this release in the log, and ends in a state that the guide allows for the way back. */
+  async function drainAndStop(): Promise<void> {
+    await put('/v1/drains', { ServiceName: 'before', Reason: 'upgrade', Force: true }, 'POST')
+    const [{ ID }] = await request(3, 'GET', '/v1/drains?consistent')
+    assert.deepEqual(await request(3, 'GET', '/v1/health/service/before?passing&consistent'), [])
+    await request(3, 'DELETE', `/v1/drains/${ID}`)
+  }
+
+  async function assertRestores(command: string): Promise<void> {
+    const expected = [...acknowledged]
+    const target = await startAgentProcess(['-dev', '-grpc-tls-port=-1'], { command })
+    t.after(() => target.kill())
+    for (const [action, { ports }] of Object.entries({ save: agents[3]!, restore: target })) {
+      const flags = [`-http-addr=127.0.0.1:${ports.http}`, `-token=${MANAGEMENT}`]
+      const { code, stderr } = await runCommand(['snapshot', action, ...flags, join(folder, 'backup.snap')])
+      assert.equal(code, 0, stderr)
+    }
+    const keys = new Set(JSON.parse((await target.http('GET', '/v1/kv/load/?keys')).body))
+    assert.deepEqual(new Set(expected).difference(keys), new Set())
+    await target.kill()
   }
 
   // Its exit fills the compile cache. Otherwise each of the four agents would strip the types of all sources.
@@ -138,6 +164,8 @@ export async function upgradeAndGoBack(t: TestContext, release: string): Promise
     }
     await useFeatures(name)
     await assertComplete()
+    if (name === 'upgraded') await drainAndStop()
+    if (name !== 'again') await assertRestores(command === CONSUL ? previous : CONSUL)
     for (const agent of agents) assert.doesNotMatch(agent.output(), /lost entries|entries were lost|damaged|corrupt/i)
   }
   writing = false
