@@ -146,7 +146,10 @@ export async function upgradeAndGoBack(t: TestContext, release: string): Promise
       assert.equal(code, 0, stderr)
     }
     const keys = new Set(JSON.parse((await target.http('GET', '/v1/kv/load/?keys')).body))
-    assert.deepEqual(new Set(expected).difference(keys), new Set())
+    assert.deepEqual(
+      expected.filter((key) => !keys.has(key)),
+      [],
+    )
     await target.kill()
   }
 

@@ -229,8 +229,9 @@ suite('the real command', () => {
         for (const [, imported] of String(chunks.read(name)).matchAll(/\.load\("(chunk-\w+)"\)/g)) names.add(imported!)
       return names
     }
-    const added = loadedWith(/^aws-client-/).difference(loadedWith(/^(main|(agent|server)-\w+)$/))
-    const bytes = [...added].reduce((sum, name) => sum + chunks.read(name)!.length, 0)
+    const ofServer = loadedWith(/^(main|(agent|server)-\w+)$/)
+    const added = [...loadedWith(/^aws-client-/)].filter((name) => !ofServer.has(name))
+    const bytes = added.reduce((sum, name) => sum + chunks.read(name)!.length, 0)
     chunks.close()
     assert.ok(bytes > 0 && bytes <= 120_000, `${bytes} bytes`)
   })
