@@ -21,9 +21,10 @@ function setup({ primary = true, enabled = true } = {}) {
     config: { datacenter: 'dc1', primaryDatacenter: primary ? 'dc1' : 'dc0', connect: { enabled } },
     host: withScheduler({ now: () => 0, wake: () => () => {}, soon: (run) => void setImmediate(run) }),
     store,
-    async propose(command: Command) {
+    async propose(command: Command, accessor?: string) {
+      assert.equal(accessor, undefined, 'no token has made this write')
       written.push(command.type)
-      return { result: apply(command).result }
+      return apply(command)
     },
     async serialize(run) {
       others.shift()?.()

@@ -20,9 +20,10 @@ import {
 } from '../../core/leader/upgrade.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import type { Command, Result } from '../../model/command.ts'
+import type { Command } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
+import type { Replica } from '../raft/replica.ts'
 import type { Duty } from './leadership.ts'
 
 const RETRY_MS: Millis = 5_000
@@ -35,7 +36,7 @@ export interface UpgradeDeps {
   }
   host: Pick<Host, 'now' | 'wake' | 'scheduler'>
   store: Pick<Store, 'read' | 'snapshot'>
-  propose(command: Command): Promise<{ result: Result }>
+  propose: Replica['propose']
   /** Runs a function serialized with intention writes (agent/dispatch/writes/local-writes.ts). */
   serialize<T>(run: () => Promise<T>): Promise<T>
   /** Returns the name of an older server that blocks the upgrade, if any. */
@@ -75,7 +76,8 @@ export function makeUpgrade(deps: UpgradeDeps): Upgrade {
   /** Proposes in batches. The log keeps the order of proposals. */
   async function write(commands: readonly Command[]): Promise<void> {
     for (let at = 0; at < commands.length; at += BATCH) {
-      for (const { result } of await Promise.all(commands.slice(at, at + BATCH).map(propose))) {
+      const outcomes = commands.slice(at, at + BATCH).map((command) => propose(command))
+      for (const { result } of await Promise.all(outcomes)) {
         if (result.kind === 'failed') throw new ConsulError('refused', result.message)
       }
     }
