@@ -496,7 +496,9 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
       await server.start({ env: { VAULT_NAMESPACE: 'root' } })
       await server.configure({ ...server.state().config!.Config, Namespace: 'root/' })
       assert.deepEqual(sent(), new Set(['root 60000', 'root/ 60000']))
-      await assert.rejects(server.start({ env: { VAULT_PROXY_ADDR: 'http://127.0.0.1:1' } }), /proxyconnect tcp/)
+      // A retry would wait for this server's clock, which stands still.
+      const env = { VAULT_PROXY_ADDR: 'http://127.0.0.1:1', VAULT_MAX_RETRIES: '0' }
+      await assert.rejects(server.start({ env }), /proxyconnect tcp/)
     })
   })
 
