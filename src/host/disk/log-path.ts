@@ -17,7 +17,7 @@ export async function regularFileAt(path: string): Promise<string | undefined> {
   let current = path
   for (let links = 0; links <= LINKS_MAX; links++) {
     const folder = await realpath(dirname(current)).catch(() => dirname(current))
-    if (DESCRIPTOR_FOLDER.test(folder)) return undefined
+    if (DESCRIPTOR_FOLDER.test(dirname(current)) || DESCRIPTOR_FOLDER.test(folder)) return undefined
     const found = await lstat(current).catch(() => undefined)
     if (found === undefined || found.isFile()) return current
     if (!found.isSymbolicLink()) return undefined
