@@ -199,7 +199,7 @@ export function image(packages: string): void {
   test('openssl creates and verifies certificates, and finds the public roots', async () => {
     const script = `
       cd /tmp
-      openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ca -keyout key -out ca 2>/dev/null
+      openssl req -days 1825 -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ca -keyout key -out ca 2>/dev/null
       consul tls cert create -server -ca=ca -key=key >/dev/null
       openssl verify -CAfile ca dc1-server-consul-0.pem
       openssl x509 -in /etc/ssl/certs/ca-certificates.crt | openssl verify -no_check_time`

@@ -85,7 +85,11 @@ async function checkInstallation({ root, command }: Installation): Promise<void>
   )
   assert.deepEqual(readdirSync(dirname(command)).sort(), ['consul', 'proconsul'])
   // The names of chunks have hashes, which depend on the path of node_modules.
-  const unhashed = (folder: string) => files(folder).filter((path) => !/^dist.(chunks|ui)/.test(path))
+  const unhashed = (folder: string) =>
+    files(folder)
+      .filter((path) => !/^dist.(chunks|ui)/.test(path))
+      .map((path) => path.replace(/\w+\.chunks$/, 'HASH.chunks'))
+      .sort()
   assert.deepEqual(unhashed(root), unhashed(installed))
   assert.ok(existsSync(join(root, 'dist/ui/index.html')))
   const version = await shell(tmpdir(), command, 'version')
@@ -123,7 +127,7 @@ describe('the published package', { skip: NO_OLDEST_NODE }, () => {
   test('contains the command, the compiled code with its types, and the docs, but no tests', () => {
     const all = files(installed)
     const known =
-      /^(package\.json|README\.md|LICENSE|CHANGELOG\.md|bin\/consul|docs\/.*|dist\/.*\.(js|d\.ts)|dist\/(cli|chunks)\/\w+\.cjs|dist\/LICENCES\.txt|dist\/man\/consul.*\.1|dist\/ui\/.*)$/
+      /^(package\.json|README\.md|LICENSE|CHANGELOG\.md|bin\/consul|docs\/.*|dist\/.*\.(js|d\.ts)|dist\/(cli|chunks)\/\w+\.cjs|dist\/cli\/\w+\.chunks|dist\/LICENCES\.txt|dist\/man\/consul.*\.1|dist\/ui\/.*)$/
     assert.deepEqual(
       all.filter((path) => !known.test(path)),
       [],
