@@ -143,7 +143,7 @@ const CLOCK_SKEW_MS = 60_000
 /** The status of the response, which is not sent again when backups merely become overdue: two intervals old. */
 export function severityOfBackup({ Status, Interval, LastSuccess }: BackupStatus, nowMs: number): Severity {
   let intervalMs = 0
-  for (const [, amount, unit] of Interval.matchAll(/([\d.]+)([a-zµ]+)/g))
+  for (const [, amount, unit] of Interval.matchAll(/([\d.]+)([a-zµ]*)/g))
     intervalMs += Number(amount) * (UNIT_MS[unit!] ?? 0)
   const isOverdue = LastSuccess !== null && nowMs - Date.parse(LastSuccess.Time) > 2 * intervalMs + CLOCK_SKEW_MS
   return isOverdue ? 'critical' : Status

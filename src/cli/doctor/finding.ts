@@ -34,4 +34,6 @@ export function shell(parts: TemplateStringsArray, ...values: readonly (string |
 }
 
 /** Errors that come from an agent or a library may have several lines. */
-export const oneLine = (text: string): string => text.trim().replace(/\s*\n\s*(?:\* )?/g, ' ')
+export function oneLine(text: string): string {
+  return text.trim().replace(/\s+(?:\* )?/g, (gap) => (gap.includes('\n') ? ' ' : gap))
+}

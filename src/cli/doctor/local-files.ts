@@ -118,8 +118,9 @@ async function agentUser(hasUnit: boolean): Promise<User | undefined> {
   const read = (path: string) => (hasUnit ? readFile(path, 'utf8').catch(() => '') : '')
   const [, unitUid, unitGid] = /^consul:[^:]*:(\d+):(\d+):/m.exec(await read('/etc/passwd')) ?? []
   if (unitUid !== undefined) {
-    const memberships = (await read('/etc/group')).matchAll(/^[^:]*:[^:]*:(\d+):(?:.*,)?consul(?:,.*)?$/gm)
-    const groups = [unitGid, ...Array.from(memberships, ([, gid]) => gid)].map(Number)
+    const rows = (await read('/etc/group')).split('\n').map((line) => line.split(':'))
+    const memberships = rows.filter(([, , , members = '']) => members.split(',').includes('consul'))
+    const groups = [unitGid, ...memberships.map(([, , gid]) => gid)].map(Number)
     return { name: 'consul', uid: Number(unitUid), groups }
   }
   const uid = process.getuid?.() ?? 0

@@ -49,7 +49,7 @@ export function loadLocal(host: Host, paths: readonly string[], args: readonly s
 
 const sourcesOf = (paths: readonly string[]) => attempt(() => readSources(paths, '', nodeConfigDisk))
 
-const LIKE_A_SECRET = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[A-Za-z0-9+/]{22,}={1,2}/gi
+const LIKE_A_SECRET = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?<![a-z0-9+/])[a-z0-9+/]{22,}={1,2}/gi
 
 /** The address of the configured agent's HTTP API, as seen from its own machine. */
 export function httpAddressOf({ ports, addresses }: RuntimeConfig): string | undefined {

@@ -80,7 +80,7 @@ const TLS_CAUSES: readonly [error: RegExp, check: string, cause: string, remedy:
     'Put the same CA in ca_file on all agents, or issue the certificate from that CA. Then send the agent SIGHUP.',
   ],
   [
-    /is valid for .*not|not valid for any|legacy Common Name/,
+    /certificate is valid for |not valid for any|legacy Common Name/,
     'tls',
     'lacks the name server.DATACENTER.DOMAIN, which % requires',
     'Issue it with "consul tls cert create -server -dc=DATACENTER", and send the server SIGHUP.',

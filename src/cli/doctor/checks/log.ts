@@ -69,7 +69,7 @@ const FAILURES: readonly [message: RegExp, check: string, what: string, remedy: 
     'guides/tls.md#certificates-for-client-agents',
   ],
   [
-    /replication of .* failed/,
+    /^replication of .* failed/,
     'federation',
     'cannot replicate from the primary datacenter',
     "Check the replication token's permissions, and the path to the primary.",

@@ -58,14 +58,15 @@ export const ignoredFiles: Check = function* ({ local }) {
 }
 
 /** The loader's warnings about certificates that other agents would reject. */
-const REJECTED_CERTIFICATE =
-  /^(.+): (.*(?:expired on|is not valid before|does not verify against|is not valid for server\.).*)$/s
+const REJECTED_CERTIFICATE = /expired on|is not valid before|does not verify against|is not valid for server\./
 
 /** An agent that runs and reports on itself has loaded its certificate earlier, and that one is examined instead. */
 export const certificateFiles: Check = function* ({ local, agents: [own], nowMs }) {
   for (const warning of own?.report === undefined ? (local?.warnings ?? []) : []) {
-    const [, file, problem] = REJECTED_CERTIFICATE.exec(warning) ?? []
-    if (problem === undefined) continue
+    const reasonAt = warning.search(REJECTED_CERTIFICATE)
+    const fileEnd = reasonAt < 0 ? -1 : warning.lastIndexOf(': ', reasonAt)
+    if (fileEnd < 0) continue
+    const [file, problem] = [warning.slice(0, fileEnd), warning.slice(fileEnd + 2)]
     yield {
       ...STOPS_THE_AGENT,
       Check: /expired|not valid before/.test(problem) ? 'certificate' : 'tls',
