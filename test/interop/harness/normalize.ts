@@ -3,6 +3,7 @@
  * correspond (IDs, indexes, hashes) in order of appearance.
  */
 import type { Ports } from '../../support/process.ts'
+import { withoutIgnoredFields } from './ignored-fields.ts'
 import type { RawResponse } from './raw-http.ts'
 import type { Request } from './request-table.ts'
 
@@ -36,8 +37,10 @@ export function comparable(
   for (const [name, port] of Object.entries(ports))
     text = text.replaceAll(new RegExp(`\\b${port}\\b`, 'g'), `<${name}>`)
   if (text.includes('"LockDelay"')) text = sortedList(text, byAge)
-  // Services and their checks both come from Go maps, in random order.
-  if (url.startsWith('/v1/agent/health/service/')) text = sortedParts(text)
+  // Services and their checks both come from Go maps, in random order. The sorted text is not JSON, so the ignored fields
+  // must be removed first.
+  if (url.startsWith('/v1/agent/health/service/'))
+    text = sortedParts(withoutIgnoredFields(`${request.method} ${url}`, text, new Set()))
   if (/^\/v1\/query(\?|$)/.test(url)) text = sortedList(text, byAge)
   if (url.startsWith('/v1/agent/members')) text = sortedList(text, byText)
   if (/^\/v1\/acl\/(policies|roles|tokens)/.test(url)) text = sortedList(text, byContent)

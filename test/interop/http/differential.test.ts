@@ -140,6 +140,24 @@ test('the requests cover every route, method and described parameter', () => {
   assert.deepEqual([first, others.length], ['GET /v1/status/leader', 3])
 })
 
+test("a virtual IP that only one agent has synced yet is no difference in a local service's health", async () => {
+  const path = '/v1/agent/health/service/id/'
+  const health = (TaggedAddresses: object) => ({ body: JSON.stringify({ Service: { ID: 'p', TaggedAddresses } }) })
+  const address = { Address: '240.0.0.2', Port: 1000 }
+  const ours = await fake({ [`${path}virtual`]: health({}), [`${path}wan`]: health({}) })
+  const theirs = await fake({
+    [`${path}virtual`]: health({ 'consul-virtual': address }),
+    [`${path}wan`]: health({ wan: address }),
+  })
+  const both = new SideBySide(ours.agent, theirs.agent, [])
+  const found = await both.differences(get(path, ['virtual', 'wan']))
+  for (const each of [both, ours, theirs]) each.close()
+  assert.deepEqual(
+    found.map((line) => line.split('\n')[0]),
+    [`GET ${path}wan`],
+  )
+})
+
 test('the comparison detects exactly the differences in status, headers, body, IDs and index order', async () => {
   const id = (digit: string) => `${digit.repeat(8)}-0000-0000-0000-000000000000`
   const row = (index: number, own: string) => ({ body: `{"ID": "${own}", "ModifyIndex": ${index}}` })
