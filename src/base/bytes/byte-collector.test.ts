@@ -19,3 +19,9 @@ test('returns the parts in order, in few buffers of at most twice their size', (
     assert.ok(taken.length <= 10 + length / 8192)
   }
 })
+
+test('allocates no more than the small end of a large message', () => {
+  const collector = new ByteCollector()
+  for (const size of [16_384, 16_384, 16_384, 1_000]) collector.append(new Uint8Array(size))
+  assert.equal(collector.takeParts().at(-1)!.buffer.byteLength, 1_000)
+})

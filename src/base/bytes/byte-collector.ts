@@ -16,6 +16,8 @@ export class ByteCollector {
   #start = 0
   #end = 0
   #length = 0
+  /** Blocks grow with this, so that one small part among large ones takes a small block. */
+  #copiedBytes = 0
 
   get length(): number {
     return this.#length
@@ -29,13 +31,14 @@ export class ByteCollector {
       this.#parts.push(part)
       return
     }
+    this.#copiedBytes += part.length
     const fitting = Math.min(part.length, this.#block.length - this.#end)
     this.#block.set(fitting === part.length ? part : part.subarray(0, fitting), this.#end)
     this.#end += fitting
     if (fitting === part.length) return
     this.#seal()
     const rest = part.subarray(fitting)
-    this.#block = new Uint8Array(Math.max(rest.length, BLOCK_BYTES_MIN, Math.min(this.#length, BLOCK_BYTES_MAX)))
+    this.#block = new Uint8Array(Math.max(rest.length, BLOCK_BYTES_MIN, Math.min(this.#copiedBytes, BLOCK_BYTES_MAX)))
     this.#block.set(rest)
     this.#start = 0
     this.#end = rest.length
@@ -52,7 +55,7 @@ export class ByteCollector {
   clear(): void {
     this.#parts = []
     this.#block = EMPTY
-    this.#start = this.#end = this.#length = 0
+    this.#start = this.#end = this.#length = this.#copiedBytes = 0
   }
 
   #seal(): void {
