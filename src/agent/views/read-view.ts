@@ -216,12 +216,14 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
   }
 
   onResult(result: Result | StreamedInstances): void {
-    const { source } = this.#attached!
+    const attached = this.#attached!
+    const { source } = attached
     if (!this.#resize(source.bytes)) return
     const isFirst = this.#awaitsSnapshot && this.#pending === undefined
     if (isFirst && largeInstances(this.#result) !== undefined) this.#matchSnapshot(result as Result)
     else this.#pending = result
-    if (!source.isWatched && !this.#account.onChange(readWeight(result as Result))) this.#closeSource()
+    const isWorthwhile = source.isWatched || this.#account.onChange(readWeight(result as Result))
+    if (!isWorthwhile || this.#deps.sources.isStreamDue(attached, this.query, result as Result)) this.#closeSource()
   }
 
   onReleased(hasFailed: boolean): void {

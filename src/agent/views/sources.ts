@@ -5,7 +5,7 @@
 import { detached } from '../../base/cache/heap-size.ts'
 import { TokenBucket } from '../../base/limits/token-bucket.ts'
 import { fold } from '../../base/text/text.ts'
-import type { Millis } from '../../base/text/units.ts'
+import type { Instant, Millis } from '../../base/text/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import { POLICIES } from '../../core/live/policies.ts'
 import type { Selection } from '../../core/methods/catalog/health.ts'
@@ -37,6 +37,8 @@ export interface Attachment {
   readonly server: ServerInfo
   /** The query's filters, for a stream, which has all instances. Absent for blocking queries. */
   readonly selection?: Selection
+  /** Until when blocking queries stand in for the stream of an early view. */
+  readonly streamAt?: Instant
 }
 
 export interface ViewTraits {
@@ -99,8 +101,9 @@ export class Sources {
     const enforced = serversEnforceAcls()
     // Without the stored token, this agent knows neither its expiry nor its permissions.
     if (enforced && token.token === undefined) return undefined
+    const canStream = mayStream && streams?.accepts(server) === true && isStreamable(query, token)
     const defersStream = isEarly && server.exactWatches === true && this.#suitsQuery(query, reply)
-    if (mayStream && !defersStream && streams?.accepts(server) && isStreamable(query, token)) {
+    if (canStream && !defersStream) {
       const args = query.args as ServiceSpecificRequest
       const [selection, source] = [filterOf(args), this.streamOf(args)]
       if (selection === undefined || source === undefined) return undefined
@@ -117,7 +120,12 @@ export class Sources {
       const args = { ...query.args, Datacenter: datacenter, MaxStaleDuration: 0, ...options }
       return this.#call(server.address, query.method, args as never, { signal, age, timeoutMs })
     })
-    return { source, server }
+    return canStream ? { source, server, streamAt: host.now() + waitMs } : { source, server }
+  }
+
+  /** Whether an early view should subscribe after this change. Frequent changes keep its query from timing out. */
+  isStreamDue({ streamAt }: Attachment, query: Query, reply: Result): boolean {
+    return streamAt !== undefined && (this.#deps.host.now() >= streamAt || !this.#suitsQuery(query, reply))
   }
 
   /**

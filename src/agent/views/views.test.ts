@@ -394,6 +394,28 @@ suite('views', () => {
     })
   }
 
+  for (const [reason, count, changes] of [
+    ['has grown', 100, 1],
+    ['changes too often for its query to time out', 1, 300],
+  ] as const) {
+    test(`such a view subscribes if its service ${reason}`, async () => {
+      const world = setup({ streaming: true })
+      for (let name = 0; name <= SURGE_VIEWS; name++) await world.warm(`service-${name}`)
+      const before = new Set(world.streams)
+      await world.warm('new')
+      assert.equal(world.blocked.size, 1)
+      for (let change = 1; change <= changes; change++) {
+        world.advance(1000)
+        world.state = { index: 10 + change, value: String(change), count }
+        await world.push()
+        await world.warm('new')
+      }
+      assert.equal(world.blocked.size, 0)
+      assert.equal(world.streams.filter((stream) => !before.has(stream)).length, 1)
+      assert.equal(world.peek('new')?.Index, 10 + changes)
+    })
+  }
+
   test('the first queries of such views time out over five minutes, so that few subscribe at once', async () => {
     const world = setup({ streaming: true })
     for (let name = 0; name <= SURGE_VIEWS + 100; name++) await world.warm(`service-${name}`)
