@@ -71,3 +71,15 @@ function pathOf(id: MeshId): string {
 function escaped(part: string): string {
   return encodeURIComponent(part).replace(/%(24|26|2B|2C|3A|3B|3D|40)/g, (code) => decodeURIComponent(code))
 }
+
+/** Consul also percent-encodes these characters. */
+const ESCAPED_BY_CONSUL = /[*'()!]/g
+
+/**
+ * A service may have its certificate from either product.
+ * @param text an ID as `meshIdText` spells it, or a part of one
+ */
+export function spellingsOf(text: string): [ours: string] | [ours: string, consuls: string] {
+  const consuls = text.replace(ESCAPED_BY_CONSUL, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`)
+  return consuls === text ? [text] : [text, consuls]
+}

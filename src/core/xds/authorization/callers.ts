@@ -1,6 +1,6 @@
 /** How RBAC rules recognize a caller: by its certificate, or by the identity that a local mesh gateway forwards. */
 import type { Principal } from '../../../model/envoy/types.ts'
-import { meshIdText } from '../../mesh/ids.ts'
+import { meshIdText, spellingsOf } from '../../mesh/ids.ts'
 import { peerIdentityPrefix } from '../common/names.ts'
 import type { PeerBundle } from '../reader.ts'
 import { escapeRegex, regex } from './conditions.ts'
@@ -27,13 +27,9 @@ function segmentOf(name: string): string {
   return id.slice(id.lastIndexOf('/') + 1)
 }
 
-/** Consul also percent-encodes these characters, and a caller may have its certificate from either product. */
-const ESCAPED_BY_CONSUL = /[*'()!]/g
-
 function inEitherSpelling(name: string, bySegment: (segment: string) => Principal): Principal {
-  const ours = segmentOf(name)
-  const consuls = ours.replace(ESCAPED_BY_CONSUL, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`)
-  return ours === consuls ? bySegment(ours) : { or_ids: { ids: [bySegment(ours), bySegment(consuls)] } }
+  const [ours, consuls] = spellingsOf(segmentOf(name))
+  return consuls === undefined ? bySegment(ours) : { or_ids: { ids: [bySegment(ours), bySegment(consuls)] } }
 }
 
 /**

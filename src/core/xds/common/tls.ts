@@ -5,6 +5,7 @@
 import { laterParts } from '../../../model/config-entries/later-uses.ts'
 import { restrictingPaths, unknownReason } from '../../../model/config-entries/unknown-fields.ts'
 import type { CommonTlsContext, Secret, TlsParameters, TransportSocket } from '../../../model/envoy/types.ts'
+import { spellingsOf } from '../../mesh/ids.ts'
 import type { ProxyConfig } from '../proxy.ts'
 import { type CatalogReader, derivation, type ProxyQueries, type ProxyReader } from '../reader.ts'
 import { adsSource, isHttp2, listField } from './values.ts'
@@ -122,7 +123,7 @@ function isClosed(reader: CatalogReader, direction: 'Incoming' | 'Outgoing'): bo
 /** Accepts the certificates with one of these SPIFFE IDs. */
 function validation(identities: readonly string[], roots: string): CommonTlsContext {
   // Envoy accepts any certificate if the list is empty.
-  const accepted = identities.length > 0 ? identities : ['spiffe://none.invalid']
+  const accepted = identities.length > 0 ? identities.flatMap(spellingsOf) : ['spiffe://none.invalid']
   return {
     combined_validation_context: {
       default_validation_context: {

@@ -310,3 +310,12 @@ describe('sidecar', () => {
     )
   })
 })
+
+test("an upstream's certificate may spell its name as Consul does", async () => {
+  const clusters = brief(await generateWeb({ Upstreams: [upstream('db(1)', 9191)] }))
+  const accepted = clusters.flatMap(({ tls }) => tls?.accepts?.split(' ') ?? [])
+  assert.deepEqual(
+    accepted.map((id) => id.split('/').at(-1)),
+    ['db(1)', 'db%281%29'],
+  )
+})
