@@ -20,7 +20,7 @@ Measures this checkout against Consul 1.16.4. Needs Linux, wrk, h2load and dnspe
 ${COMMON_HELP}
   --consul PATH        Consul 1.16.4 (default: $REAL_CONSUL_1_16)
   --etcd PATH          etcd, for the KV rows (default: $REAL_ETCD; skipped without it)
-  --floor              also measure a minimal Node.js program, in the rows leader-1 and everyday
+  --floor              also measure a minimal Node.js program, in leader-1, everyday, mixed-burst and mixed-server-memory
   --alone              measure only Proconsul, and print the CPU time of each process
   --profile DIR        run each row once more under the profiler, and write a .cpuprofile and a .txt summary per thread
   --build              only build the command; the build is cached until a source file changes

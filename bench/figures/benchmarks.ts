@@ -21,14 +21,17 @@ const FAULTS = [
   ...['follower-power', 'follower-disk', 'follower-cut', 'client-silent'],
 ]
 
+const EXTREMES = 'mixed-cold,mixed-burst,mixed-server-memory'
+
 export const BENCHMARKS: Record<string, Benchmark> = {
   everyday: { command: 'npm run bench -- --rows everyday --pairs 3 --floor', times: 3, read: readTable },
   leader: { command: 'npm run bench -- --rows leader --pairs 3 --warm-up 6 --floor', read: readTable },
-  mixed: { command: 'npm run bench -- --rows mixed --pairs 2 --warm-up 6', times: 3, read: readTable },
-  extremes: {
-    command: 'npm run bench -- --rows mixed-cold,mixed-burst,mixed-server-memory --pairs 3',
+  mixed: {
+    command: `npm run bench -- --rows mixed --skip ${EXTREMES} --pairs 2 --warm-up 6`,
+    times: 3,
     read: readTable,
   },
+  extremes: { command: `npm run bench -- --rows ${EXTREMES} --pairs 3 --floor`, read: readTable },
   failover: { command: `npm run bench -- failover --runs 3 --parallel 6 --only ${FAULTS.join()}`, read: readFailover },
   datacenter: {
     command: 'npm run bench -- datacenter --agents 2000 --steady 20 --only steady,removal,deployment,leader',

@@ -5,6 +5,7 @@ import { ROWS, selectRows } from './rows.ts'
 
 export const COMMON_OPTIONS = {
   rows: { type: 'string' },
+  skip: { type: 'string' },
   pairs: { type: 'string' },
   seconds: { type: 'string', default: '3' },
   'warm-up': { type: 'string', default: '3' },
@@ -17,6 +18,7 @@ export const COMMON_OPTIONS = {
 
 export const COMMON_HELP = `\
   --rows A,B           rows to run (default: all); a prefix such as "client" selects a group
+  --skip A,B           rows or groups to leave out
   --pairs N            measurements per row and product (5)
   --seconds N          duration of each (3)
   --warm-up N          seconds of load before the first (3)
@@ -29,6 +31,7 @@ export const ROWS_HELP = `Rows:\n${ROWS.map(({ id, title }) => `  ${id.padEnd(22
 
 interface CommonValues {
   rows?: string
+  skip?: string
   pairs?: string
   seconds: string
   'warm-up': string
@@ -37,8 +40,9 @@ interface CommonValues {
 }
 
 export function planOf(values: CommonValues): Omit<Plan, 'products'> {
+  const skipped = values.skip === undefined ? [] : selectRows(values.skip)
   return {
-    rows: selectRows(values.rows),
+    rows: selectRows(values.rows).filter((row) => !skipped.includes(row)),
     pairs: positiveInteger('pairs', values.pairs ?? '5'),
     seconds: positiveInteger('seconds', values.seconds),
     warmUpSeconds: positiveInteger('warm-up', values['warm-up']),

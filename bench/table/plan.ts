@@ -16,7 +16,7 @@ export interface Plan {
   profileFolder?: string
   /** Path of etcd, to measure it in the KV rows. */
   etcd?: string
-  /** Also measures the floor (floor/program.mjs), in the rows that send one request at a time. */
+  /** Also measures the floor (floor/cluster.ts), in the rows that have one. */
   floor?: boolean
 }
 

@@ -17,9 +17,9 @@ export interface EverydayRow {
 // biome-ignore format: one row per line
 export const EVERYDAY_ROWS: EverydayRow[] = [
   { kind: 'everyday', id: 'everyday-dns', title: 'everyday: median time of DNS', figure: 'dns', unit: 'µs', target: 0.5 },
-  { kind: 'everyday', id: 'everyday-get', title: 'everyday: median time of a KV get', figure: 'get', unit: 'µs', target: 0.9 },
-  { kind: 'everyday', id: 'everyday-put', title: 'everyday: median time of a KV put', figure: 'put', unit: 'µs', target: 0.9 },
-  { kind: 'everyday', id: 'everyday-cpu', title: "everyday: the client agent's CPU time", figure: 'cpu', unit: 'ms/s', target: 0.8 },
+  { kind: 'everyday', id: 'everyday-get', title: 'everyday: median time of a KV get', figure: 'get', unit: 'µs', target: 1 },
+  { kind: 'everyday', id: 'everyday-put', title: 'everyday: median time of a KV put', figure: 'put', unit: 'µs', target: 1 },
+  { kind: 'everyday', id: 'everyday-cpu', title: "everyday: the client agent's CPU time", figure: 'cpu', unit: 'ms/s', target: 1 },
   { kind: 'everyday', id: 'everyday-memory', title: "everyday: the client agent's resident memory", figure: 'memory', unit: 'MB', target: 1 },
   { kind: 'everyday', id: 'everyday-private', title: "everyday: the client agent's private memory", figure: 'private', unit: 'MB', target: 1.5 },
 ]

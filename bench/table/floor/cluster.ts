@@ -12,8 +12,6 @@ import { type Process, startProcess } from '../processes.ts'
 import type { LoadRow } from '../rows.ts'
 import type { Subject, Workload } from '../workload.ts'
 
-const PROGRAM = join(import.meta.dirname, 'program.mjs')
-
 export interface FloorProcess extends Process {
   port: number
 }
@@ -24,6 +22,8 @@ interface Settings {
   peers?: number[]
   tls?: Pair
   checks?: { port: number; intervalMs: number }
+  /** The values that a server keeps. With them, it runs large-values.mjs. */
+  values?: { count: number; bytes: number }
 }
 
 export const hasFloor = ({ connections }: LoadRow) => connections === 1
@@ -33,7 +33,7 @@ export async function startFloor(disposables: Disposables, name: string, setting
   const logPath = join(makeDataFolder(disposables), 'log')
   const started = startProcess(disposables, name, [
     process.execPath,
-    PROGRAM,
+    join(import.meta.dirname, settings.values === undefined ? 'program.mjs' : 'large-values.mjs'),
     JSON.stringify({ ...settings, port, logPath }),
   ])
   await started.until('its listener', async () => {
@@ -46,12 +46,16 @@ export async function startFloor(disposables: Disposables, name: string, setting
 }
 
 /** @returns the leader first */
-export async function startFloorServers(disposables: Disposables, tls?: Pair): Promise<FloorProcess[]> {
+export async function startFloorServers(
+  disposables: Disposables,
+  tls?: Pair,
+  values?: Settings['values'],
+): Promise<FloorProcess[]> {
   const followers: FloorProcess[] = []
   for (const name of ['follower-1', 'follower-2'])
-    followers.push(await startFloor(disposables, name, { role: 'follower', tls }))
+    followers.push(await startFloor(disposables, name, { role: 'follower', tls, values }))
   const peers = followers.map(({ port }) => port)
-  return [await startFloor(disposables, 'leader', { role: 'leader', peers, tls }), ...followers]
+  return [await startFloor(disposables, 'leader', { role: 'leader', peers, tls, values }), ...followers]
 }
 
 /** @param ofAgents the workload that the agents get */

@@ -1,7 +1,7 @@
 /**
  * The floor: a minimal Node.js program that makes the system calls of an agent for a get, a put, a DNS lookup, an HTTP
- * check and a gossip probe, and nothing else. It parses, stores and authorizes nothing, and serves one request at a
- * time. It is JavaScript, since stripping types would add to its memory. cluster.ts starts it.
+ * check and a gossip probe, and nothing else. It parses, stores and authorizes nothing, and serves one put or
+ * consistent get at a time. It is JavaScript, since stripping types would add to its memory. cluster.ts starts it.
  */
 const [dgram, fs, net] = ['dgram', 'fs', 'net'].map((name) => process.getBuiltinModule(name))
 
@@ -65,8 +65,12 @@ function leader() {
   listen((bytes, socket) => {
     const request = bytes.toString('latin1')
     caller = socket
-    if (request.startsWith('GET'))
-      return request.includes('?consistent') ? heartbeats.write(HEARTBEAT) : socket.write(RESPONSE)
+    if (request.includes('?consistent')) return heartbeats.write(HEARTBEAT)
+    if (request.startsWith('GET')) {
+      // A client agent under load passes on several gets at once.
+      for (let at = 0; at >= 0; at = request.indexOf('GET /', at + 1)) socket.write(RESPONSE)
+      return
+    }
     const awaitsBody = request.endsWith('\r\n\r\n')
     if (awaitsBody) return
     awaited += 2
@@ -76,16 +80,22 @@ function leader() {
 }
 
 function client() {
-  let caller
-  const server = connect(peers[0]).on('data', (bytes) => caller.write(bytes))
+  const callers = []
+  let unreadBytes = 0
+  const server = connect(peers[0]).on('data', ({ length }) => {
+    for (unreadBytes += length; unreadBytes >= RESPONSE.length; unreadBytes -= RESPONSE.length)
+      callers.shift().write(RESPONSE)
+  })
   listen((bytes, socket) => {
-    caller = socket
+    const continuesRequest = callers.at(-1) === socket
+    if (!continuesRequest) callers.push(socket)
     server.write(bytes)
   })
   const dns = dgram.createSocket('udp4', (bytes, from) => dns.send(bytes, from.port, HOST)).bind(port, HOST)
   // One exchange with itself has the packets of a probe that it sends and of one that it answers.
   const gossip = dgram.createSocket('udp4', () => {}).bind(0, HOST)
   setInterval(() => gossip.send(ACK, port, HOST), PROBE_INTERVAL_MS)
+  if (checks === undefined) return
   setInterval(() => {
     const socket = net.connect(checks.port, HOST)
     socket.on('data', () => socket.destroy()).write('GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n')

@@ -1,5 +1,4 @@
 /** Measures the mixed rows: three secured servers per product, and in front of them one client agent after another. */
-import { writeFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Disposables } from '../../../src/base/disposables.ts'
 import { requireTool } from '../../load.ts'
@@ -12,7 +11,7 @@ import { inPairs, type Sample, takeSample } from '../sample.ts'
 import { scoped } from '../scoped.ts'
 import { type Security, startClient, startProductionServers } from '../topologies.ts'
 import type { Loadable } from '../workload.ts'
-import { generateBurst, PACED_FACTOR, PACED_PER_SECOND } from './burst.ts'
+import { generateBurst, PACED_FACTOR, PACED_PER_SECOND, startBurstFloor } from './burst.ts'
 import { CHANGES_PER_SECOND, HealthChanges, INSTANCES, KEYS, SERVICES, storeMixedData } from './data.ts'
 import { generateRequests, type Target } from './requests.ts'
 import {
@@ -24,6 +23,7 @@ import {
   type MixedMemoryRow,
   type MixedRow,
 } from './rows.ts'
+import { measureFloorPeaks, measurePeaks } from './server-memory.ts'
 import { Watchers } from './watchers.ts'
 
 /** Multiplies the warm-up of DNS, in which views and cache entries are created for all names. */
@@ -44,7 +44,9 @@ export const MIXED_METHOD = [
 ]
 
 /** A client agent is replaced until its server is a follower. */
-const START_ATTEMPTS_MAX = 12
+const START_ATTEMPTS_MAX = 36
+/** Lets the servers get on with their round of probes, after all of them have offered the leader first. */
+const START_PAUSE_MS = 5000
 const CLIENT_SETTINGS = { limits: { http_max_conns_per_client: 2 * SERVICES } }
 
 interface Servers {
@@ -97,6 +99,7 @@ async function startFront(disposables: Disposables, name: ClientName, servers: S
     if (!(await usesLeader(agent, security.token)))
       return { product, client: { ...agent, role: 'client' }, servers: agents, token: security.token, changes }
     agent.child.kill('SIGKILL')
+    if (attempt % agents.length === 0) await sleep(START_PAUSE_MS)
   }
   throw new Error(`${product.name}: every client agent chose the leader as its server`)
 }
@@ -147,10 +150,12 @@ function measureClient(plan: Plan, name: ClientName, rows: MixedRow[], clusters:
       console.error(`measuring ${first?.id ?? `${memoryRow?.id}: ${operation}`}`)
       const subjects: Loadable[] = []
       for (const front of fronts) subjects.push(await loadableOf(disposables, operation, front))
+      if (operation === 'burst' && plan.floor) subjects.push(await startBurstFloor(disposables))
       for (const { generate } of subjects) await generate(warmUpSecondsOf(plan, operation))
       if (first === undefined) continue
       const samples = await measureLoad(plan, first, subjects)
-      results.push(...sharing.map((row) => ({ row, samples })))
+      const [floor] = samples.splice(fronts.length)
+      results.push(...sharing.map((row) => ({ row, samples, floor })))
     }
     if (memoryRow) results.push({ row: memoryRow, figures: fronts.map(({ client }) => [treePeakMb(client.pid)]) })
     return results
@@ -181,23 +186,11 @@ function measureServerMemory(plan: Plan, row: MixedMemoryRow, clusters: Servers[
     const figures: number[][] = []
     for (const servers of clusters) {
       const front = await startFront(disposables, row.client, servers)
-      await generateRequests('put', front, plan.warmUpSeconds)
-      const peaks: number[] = []
-      while (peaks.length < plan.pairs) {
-        for (const { pid } of servers.agents) resetPeak(pid)
-        const { failed, wrong } = await generateRequests('put', front, plan.seconds)
-        if (failed || wrong?.length) throw new Error(`${servers.product.name}: puts failed or stored a wrong value`)
-        peaks.push(Math.max(...servers.agents.map(({ pid }) => treePeakMb(pid))))
-      }
-      figures.push(peaks)
+      const generate = (seconds: number) => generateRequests('put', front, seconds)
+      figures.push(await measurePeaks(plan, servers.product.name, servers.agents, generate))
     }
-    return { row, figures }
+    return { row, figures, floor: plan.floor ? await measureFloorPeaks(disposables, plan) : undefined }
   })
-}
-
-/** Lowers VmHWM to the current resident size; see proc(5). */
-function resetPeak(pid: number): void {
-  writeFileSync(`/proc/${pid}/clear_refs`, '5')
 }
 
 function warmUpSecondsOf({ warmUpSeconds }: Plan, operation: MixedLoadRow['operation']): number {

@@ -29,8 +29,8 @@ export interface Target {
   changes: HealthChanges
 }
 
-const LARGE_KEYS = 200
-const LARGE_BYTES = 100_000
+export const LARGE_KEYS = 200
+export const LARGE_BYTES = 100_000
 const TXN_KEYS = 50
 const TXN_GROUPS = 200
 /** The default of `dns_config.udp_answer_limit`. */
@@ -65,14 +65,14 @@ export async function generateRequests(
     else failed += 1
   }
   const [result] = await Promise.all([
-    generateCountedLoad(workloadOf(request, target), seconds),
+    generateCountedLoad(workloadOf(request, target.client.ports, target.token), seconds),
     hasChanges && target.changes.run(seconds),
     atRate(perSecond, seconds, () => verify(target).then(() => count(), count)),
   ])
   return { ...result, failed: (result.failed ?? 0) + failed, verified, wrong }
 }
 
-function workloadOf(request: Request, { client: { ports }, token }: Target): Workload {
+export function workloadOf(request: Request, ports: { dns: number; https: number }, token: string): Workload {
   if (request === 'dns') return { protocol: 'dns', port: ports.dns, names: range(SERVICES).map(dnsName) }
   const origin = `https://127.0.0.1:${ports.https}`
   const http = { protocol: 'http/1.1', origin, headers: { 'x-consul-token': token }, random: true } as const
