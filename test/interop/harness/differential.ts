@@ -39,6 +39,7 @@ export class SideBySide {
   readonly #explained: readonly KnownDifference[]
   readonly #withEquivalents: readonly KnownDifference[]
   readonly #recorder = new Recorder()
+  readonly #comparedUrls = new Set<string>()
   /** The ignored fields that occurred. */
   readonly smoothed = new Set<IgnoredField>()
   /** The known differences that occurred. */
@@ -117,6 +118,7 @@ export class SideBySide {
       if (recorded !== undefined) this.onResponse('theirs', request, theirs)
       this.#recorder.add(request, isRandom ? [...seen.values()] : [theirs])
       found.push(...this.#compare(request, ours, await this.#afterEquivalent(request, ours, theirs)))
+      this.#comparedUrls.add(request.url)
       return found
     }
   }
@@ -170,7 +172,8 @@ export class SideBySide {
     theirs: RawResponse,
     among = this.#explained,
   ): KnownDifference | undefined {
-    const found = among.find(({ request: sent, applies, exceptHeaders }) => {
+    const found = among.find(({ request: sent, applies, isFirstOnly, exceptHeaders }) => {
+      if (isFirstOnly && this.#comparedUrls.has(request.url)) return false
       if (!sent.test(`${request.method} ${request.url}`) || applies?.(ours, theirs, request) === false) return false
       return (
         exceptHeaders === undefined ||

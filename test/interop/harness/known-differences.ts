@@ -11,6 +11,8 @@ export interface KnownDifference {
   reason: string
   /** The condition under which the entry applies. */
   applies?(ours: RawResponse, theirs: RawResponse, request: Request): boolean
+  /** Whether the entry applies only the first time that its URL is requested. */
+  isFirstOnly?: boolean
   /** Headers that may differ or be missing; everything else must be equal. If absent, `applies` alone decides. */
   exceptHeaders?: RegExp
   /**
@@ -62,6 +64,18 @@ export const CACHED_AGE: KnownDifference = {
   reason: "a cached result reports its current age; Consul's that at the time of the read",
   applies: (ours) => ours.headers.some((line) => line.startsWith('X-Cache: ')),
   exceptHeaders: /^X-Consul-Lastcontact: /,
+}
+
+/** Consul starts a view in another goroutine before it reads it. On a busy machine, the snapshot can arrive between. */
+export const EARLY_HIT: KnownDifference = {
+  request: /^GET \/v1\/health\/\w+\/.*cached/,
+  reason: 'Consul’s streaming backend can report a cache hit for the request that opened the view',
+  isFirstOnly: true,
+  applies: (ours, theirs) =>
+    ours.headers.includes('X-Cache: MISS') &&
+    theirs.headers.includes('X-Cache: HIT') &&
+    theirs.headers.includes('X-Consul-Query-Backend: streaming'),
+  exceptHeaders: /^(X-Cache|Age|X-Consul-(Knownleader|Lastcontact)): /,
 }
 
 const hasIndex = ({ headers }: RawResponse) => headers.some((line) => line.startsWith('X-Consul-Index: '))

@@ -11,7 +11,7 @@ import { after, before, suite, test } from 'node:test'
 import { type AgentProcess, settled, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { SideBySide } from '../harness/differential.ts'
-import { CACHED_AGE, KNOWN_DIFFERENCES, type KnownDifference } from '../harness/known-differences.ts'
+import { CACHED_AGE, EARLY_HIT, KNOWN_DIFFERENCES, type KnownDifference } from '../harness/known-differences.ts'
 import type { Request } from '../harness/request-table.ts'
 import { randomRequests } from './random-requests.ts'
 import { TABLES as ALL_TABLES } from './tables.ts'
@@ -101,7 +101,12 @@ for (const kind of ['ours', 'theirs'] as const) {
           return { ...agent, ports: { ...agent.ports, server: rpc, serverLan, serverWan } }
         }),
       )
-      both = new SideBySide(sides[0]!, sides[1]!, [...KNOWN_DIFFERENCES, DISABLED_PROFILES, CACHED_AGE], 'client')
+      both = new SideBySide(
+        sides[0]!,
+        sides[1]!,
+        [...KNOWN_DIFFERENCES, DISABLED_PROFILES, CACHED_AGE, EARLY_HIT],
+        'client',
+      )
       await both.begin()
     })
     after(async () => {

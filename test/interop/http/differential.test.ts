@@ -16,7 +16,7 @@ import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { SideBySide } from '../harness/differential.ts'
 import { IGNORED_FIELDS, type IgnoredField } from '../harness/ignored-fields.ts'
-import { CACHED_AGE, KNOWN_DIFFERENCES, type KnownDifference } from '../harness/known-differences.ts'
+import { CACHED_AGE, EARLY_HIT, KNOWN_DIFFERENCES, type KnownDifference } from '../harness/known-differences.ts'
 import { ELSEWHERE, OpenApiChecker } from '../harness/openapi-check.ts'
 import { Recording } from '../harness/recording.ts'
 import { get, type Request } from '../harness/request-table.ts'
@@ -81,7 +81,7 @@ suite('HTTP API compared with Consul', () => {
       const [ours, live] = await Promise.all(starts)
       const theirs = live ?? Recording.of(table)
       assert.ok(theirs, `${table} was never recorded`)
-      const both = new SideBySide(ours!, theirs, [...KNOWN_DIFFERENCES, NAN_GAUGE, CACHED_AGE])
+      const both = new SideBySide(ours!, theirs, [...KNOWN_DIFFERENCES, NAN_GAUGE, CACHED_AGE, EARLY_HIT])
       both.onResponse = (side, request, response) => {
         if (side === 'ours') described.check(request, response)
       }
@@ -124,6 +124,7 @@ async function fake(responses: Record<string, { status?: number; header?: [strin
   const server = createServer((request, response) => {
     const { status = 200, header = ['X-A', 'b'], body = '' } = responses[request.url!]!
     response.sendDate = false
+    response.setHeader('X-Consul-Query-Backend', 'streaming')
     response.setHeader(...header).writeHead(status)
     response.end(body)
   })
@@ -156,6 +157,16 @@ test("a virtual IP that only one agent has synced yet is no difference in a loca
     found.map((line) => line.split('\n')[0]),
     [`GET ${path}wan`],
   )
+})
+
+test('only the first request for a streamed result may be a cache hit in Consul alone', async () => {
+  const url = '/v1/health/service/web?cached'
+  const ours = await fake({ [url]: { header: ['X-Cache', 'MISS'] } })
+  const theirs = await fake({ [url]: { header: ['X-Cache', 'HIT'] } })
+  const both = new SideBySide(ours.agent, theirs.agent, [EARLY_HIT])
+  const [first, second] = [await both.differences(get(url, [''])), await both.differences(get(url, ['']))]
+  for (const each of [both, ours, theirs]) each.close()
+  assert.deepEqual([first.length, second.length], [0, 1])
 })
 
 test('the comparison detects exactly the differences in status, headers, body, IDs and index order', async () => {
