@@ -9,10 +9,9 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import dnsPacket from 'dns-packet'
 import type { Disposables } from '../../../src/base/disposables.ts'
-import { selfSigned, serverNames } from '../../../test/support/certificates.ts'
 import type { Agent, Product } from '../agents.ts'
 import { nodeAddress, VALUE } from '../data.ts'
-import { startFloor, startFloorServers } from '../floor/cluster.ts'
+import { startSecuredFloor } from '../floor/cluster.ts'
 import { keyName, keyValue, nodesOf, range, storeMixedData } from '../mixed/data.ts'
 import { dnsName } from '../mixed/requests.ts'
 import { usesLeader } from '../own-server.ts'
@@ -69,10 +68,8 @@ export async function startNode(disposables: Disposables, product: Product): Pro
 
 /** The floor gets the same requests. Its responses mean nothing, and are not verified. */
 export async function startFloorNode(disposables: Disposables): Promise<EverydayNode> {
-  const tls = await selfSigned(serverNames())
-  const servers = await startFloorServers(disposables, tls)
   const checks = { port: await startCheckTarget(disposables), intervalMs: CHECK_INTERVAL_MS / LOCAL_CHECKS }
-  const client = await startFloor(disposables, 'client', { role: 'client', peers: [servers[0]!.port], tls, checks })
+  const { client, servers } = await startSecuredFloor(disposables, checks)
   const http = new TimedHttp(client.port, randomUUID())
   disposables.defer(() => http.close())
   let previous = Promise.resolve(0)

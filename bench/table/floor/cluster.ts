@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import type { Disposables } from '../../../src/base/disposables.ts'
-import type { Pair } from '../../../test/support/certificates.ts'
+import { type Pair, selfSigned, serverNames } from '../../../test/support/certificates.ts'
 import { pickPorts } from '../../../test/support/ports.ts'
 import { makeDataFolder } from '../agents.ts'
 import { probe } from '../probe.ts'
@@ -28,7 +28,7 @@ interface Settings {
 
 export const hasFloor = ({ connections }: LoadRow) => connections === 1
 
-export async function startFloor(disposables: Disposables, name: string, settings: Settings): Promise<FloorProcess> {
+async function startFloor(disposables: Disposables, name: string, settings: Settings): Promise<FloorProcess> {
   const [port = 0] = await pickPorts(1)
   const logPath = join(makeDataFolder(disposables), 'log')
   const started = startProcess(disposables, name, [
@@ -56,6 +56,17 @@ export async function startFloorServers(
     followers.push(await startFloor(disposables, name, { role: 'follower', tls, values }))
   const peers = followers.map(({ port }) => port)
   return [await startFloor(disposables, 'leader', { role: 'leader', peers, tls, values }), ...followers]
+}
+
+/** Starts a client in front of three servers, all with TLS. */
+export async function startSecuredFloor(
+  disposables: Disposables,
+  checks?: Settings['checks'],
+): Promise<{ client: FloorProcess; servers: FloorProcess[] }> {
+  const tls = await selfSigned(serverNames())
+  const servers = await startFloorServers(disposables, tls)
+  const client = await startFloor(disposables, 'client', { role: 'client', peers: [servers[0]!.port], tls, checks })
+  return { client, servers }
 }
 
 /** @param ofAgents the workload that the agents get */

@@ -1,8 +1,7 @@
 /** Times paced KV gets right after a burst of reads, while the agents clean up after it. */
 import { randomInt, randomUUID } from 'node:crypto'
 import type { Disposables } from '../../../src/base/disposables.ts'
-import { selfSigned, serverNames } from '../../../test/support/certificates.ts'
-import { startFloor, startFloorServers } from '../floor/cluster.ts'
+import { startSecuredFloor } from '../floor/cluster.ts'
 import { generateLoad } from '../generators.ts'
 import { percentile } from '../statistics.ts'
 import { TimedHttp } from '../timed-http.ts'
@@ -39,9 +38,7 @@ export function generateBurst(target: Target, seconds: number): Promise<LoadOutc
 
 /** The floor gets the same reads, but no health changes. Its responses mean nothing. */
 export async function startBurstFloor(disposables: Disposables): Promise<Loadable> {
-  const tls = await selfSigned(serverNames())
-  const servers = await startFloorServers(disposables, tls)
-  const client = await startFloor(disposables, 'client', { role: 'client', peers: [servers[0]!.port], tls })
+  const { client, servers } = await startSecuredFloor(disposables)
   const [port, token] = [client.port, randomUUID()]
   const burst = (request: Request) =>
     generateLoad(workloadOf(request, { dns: port, https: port }, token), BURST_SECONDS)
