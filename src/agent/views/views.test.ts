@@ -416,6 +416,21 @@ suite('views', () => {
     })
   }
 
+  test('such a view shares the stream of a later reader from the next change on', async () => {
+    const world = setup({ streaming: true })
+    for (let name = 0; name <= SURGE_VIEWS; name++) await world.warm(`service-${name}`)
+    const before = world.streams.length
+    await world.warm('new')
+    world.advance(SURGE_MS)
+    await world.warm('new', { Filter: 'Service.Port != 1' })
+    assert.deepEqual([world.blocked.size, world.streams.length], [1, before + 1])
+    world.state = { index: 11, value: 'b' }
+    await world.push()
+    await world.warm('new')
+    assert.deepEqual([world.blocked.size, world.streams.length], [0, before + 1])
+    assert.equal(world.peek('new')?.Index, 11)
+  })
+
   test('the first queries of such views time out over five minutes, so that few subscribe at once', async () => {
     const world = setup({ streaming: true })
     for (let name = 0; name <= SURGE_VIEWS + 100; name++) await world.warm(`service-${name}`)
