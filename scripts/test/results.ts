@@ -40,8 +40,10 @@ function record(results: Results, event: TestEvent): void {
   const skipReason = skip ?? todo
   if (event.type === 'test:fail' && !todo) {
     // A parent that fails only because of its subtests is not a further failure.
-    const { failureType, message } = event.data.details.error as { failureType?: string; message: string }
-    if (failureType !== 'subtestsFailed') results.failures.push(`${file}: ${name} (${shorten(String(message))})`)
+    const { failureType, message, cause }: Error & { failureType?: string } = event.data.details.error
+    // The message of a failed hook names only the kind of hook.
+    const text = failureType === 'hookFailed' && cause instanceof Error ? `${message}: ${cause.message}` : message
+    if (failureType !== 'subtestsFailed') results.failures.push(`${file}: ${name} (${shorten(String(text))})`)
   } else if (skipReason !== undefined && skipReason !== false) {
     results.skips.push({ file, reason: skipReason === true ? 'no reason given' : skipReason })
   } else if (details.type !== 'suite') results.passed++

@@ -88,7 +88,7 @@ test('results and progress show each failure once, and results record the reason
         test('passes', { skip: false }, () => {})
         test('fails', () => { throw new Error('two\\n lines') })
       })
-      suite('setup', () => { before(() => { throw new Error() }) })
+      suite('setup', () => { before(() => { throw new Error('no leader') }) })
       suite('skipped', { skip: 'for a suite' }, () => {})
       test('skips itself', (t) => t.skip('at run time'))
       test('verbose', () => { throw new Error('exited: ' + 'banner '.repeat(500) + 'the reason') })
@@ -115,7 +115,11 @@ test('results and progress show each failure once, and results record the reason
   assert.match(shortened!, /: verbose \(exited: .{0,200} … .{0,600} the reason\)$/)
   assert.deepEqual(
     results.failures.map((failure) => basename(failure)),
-    ['mixed.mjs: fails (two lines)', 'mixed.mjs: setup (failed running before hook)', 'crashes.mjs (test failed)'],
+    [
+      'mixed.mjs: fails (two lines)',
+      'mixed.mjs: setup (failed running before hook: no leader)',
+      'crashes.mjs (test failed)',
+    ],
   )
   assert.deepEqual(
     results.skips.map(({ file, reason }) => `${basename(file)}: ${reason}`),
