@@ -68,8 +68,10 @@ export async function startVaultNode(config: object): Promise<VaultServer> {
 export async function startVaultPair(consulAddress: string): Promise<{ active: VaultServer; standby: VaultServer }> {
   const storage = { consul: { address: consulAddress, disable_registration: 'true' } }
   const startNode = () => startVaultNode({ disable_clustering: true, storage })
-  const [active, standby] = await Promise.all([startNode(), startNode()])
+  const active = await startNode()
+  let standby: VaultServer | undefined
   try {
+    standby = await startNode()
     const shares = { secret_shares: 1, secret_threshold: 1 }
     const { keys, root_token } = await active.api<{ keys: string[]; root_token: string }>('PUT', 'sys/init', shares)
     for (const node of [active, standby]) {
@@ -79,7 +81,7 @@ export async function startVaultPair(consulAddress: string): Promise<{ active: V
     }
     return { active, standby }
   } catch (error) {
-    await Promise.all([active.stop(), standby.stop()])
+    await Promise.all([active.stop(), standby?.stop()])
     throw error
   }
 }

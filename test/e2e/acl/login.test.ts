@@ -38,11 +38,9 @@ suite('login', { timeout: 200_000 }, () => {
 
   before(async () => {
     folder = mkdtempSync(join(tmpdir(), 'logins-'))
-    ;[provider, kubernetes, agent] = await Promise.all([
-      startProvider(),
-      startKubernetes(),
-      startAgentProcess(['-dev', `-hcl=${ACL}`, '-log-level=trace'], { token: ROOT_TOKEN }),
-    ])
+    provider = await startProvider()
+    kubernetes = await startKubernetes()
+    agent = await startAgentProcess(['-dev', `-hcl=${ACL}`, '-log-level=trace'], { token: ROOT_TOKEN })
   })
   after(async () => {
     await Promise.all([agent?.kill(), provider?.close(), kubernetes?.close()])

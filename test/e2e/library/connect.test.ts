@@ -20,15 +20,16 @@ suite('the service mesh', { timeout: 120_000 }, () => {
     const { http } = await agent
     consul = connect({ address: http })
     const join = (name: string) => joinMesh(name, { agent: { address: http }, onError })
-    ;[web, db] = await Promise.all([join('web'), join('db')])
+    web = await join('web')
+    db = await join('db')
     server = db.createServer((socket) => socket.end(`db to ${socket.peerService}`)).listen(0, '127.0.0.1')
     await once(server, 'listening')
     const { port } = server.address() as AddressInfo
     await consul.agent.registerService({ Name: 'db', Port: port, Address: '127.0.0.1', Connect: { Native: true } })
   })
   after(async () => {
-    server.close()
-    await Promise.all([web.leave(), db.leave()])
+    server?.close()
+    await Promise.all([web?.leave(), db?.leave()])
     await (await agent).stop()
   })
 

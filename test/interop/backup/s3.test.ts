@@ -29,7 +29,8 @@ suite('backups to S3', { skip: NO_MINIO }, () => {
   let archive: Buffer
   let buckets = 0
   before(async () => {
-    ;[minio, archive] = await Promise.all([startMinio(), anArchive(1_500_000)])
+    minio = await startMinio()
+    archive = await anArchive(1_500_000)
   })
   after(() => minio?.stop())
 

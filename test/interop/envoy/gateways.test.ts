@@ -8,6 +8,7 @@ import { text } from 'node:stream/consumers'
 import { after, before, describe, test } from 'node:test'
 import type { ConnectionOptions, TLSSocket } from 'node:tls'
 import { type Pair, selfSigned, writeAll } from '../../support/certificates.ts'
+import { REQUEST_TIMEOUT_MS } from '../../support/envoy/apps.ts'
 import { type SdsServer, startSdsServer } from '../../support/envoy/sds-server.ts'
 import { type Envoy, freePort, type Gateway, http, type Mesh, NO_ENVOY, startMesh, tcp } from '../../support/envoy.ts'
 
@@ -21,7 +22,8 @@ const listenerChanges = (envoy: Envoy) => envoy.stat(/^listener_manager\.listene
 /** Sends a request over TLS, verifying the certificate against `ca`. @returns the name of the application */
 function https(port: number, servername: string, ca: string, options: ConnectionOptions = {}): Promise<string> {
   return new Promise((done, fail) => {
-    request({ ...options, host: '127.0.0.1', port, servername, ca, agent: false, ...host(servername) }, (response) => {
+    const target = { host: '127.0.0.1', port, servername, ca, ...host(servername) }
+    request({ ...options, ...target, agent: false, signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) }, (response) => {
       text(response)
         .then((body) => done(JSON.parse(body).name))
         .catch(fail)
@@ -52,7 +54,8 @@ describe('gateways', { skip: NO_ENVOY }, () => {
       'listener-certificate': await selfSigned({ names: ['web.sds.test'] }),
       'service-certificate': await selfSigned({ names: ['api.sds.test'] }),
     }
-    ;[mesh, sds] = await Promise.all([startMesh(), startSdsServer(external)])
+    mesh = await startMesh()
+    sds = await startSdsServer(external)
     await mesh.config(protocol(LONG_NAME, 'http'), protocol('web', 'http'), protocol('api', 'http'), {
       Kind: 'proxy-defaults',
       Name: 'global',

@@ -72,11 +72,9 @@ describe('features of later versions', { skip: NO_ENVOY }, () => {
     const serverSettings = { proconsul: { keep_zero_route_weights: true } }
     // The ACLs deny by default.
     const settings = { default_intention_policy: 'allow' }
-    ;[mesh, sds, Port] = await Promise.all([
-      startMesh({ settings, serverSettings }),
-      startSdsServer(external),
-      freePort(),
-    ])
+    mesh = await startMesh({ settings, serverSettings })
+    sds = await startSdsServer(external)
+    Port = await freePort()
     const Config = { envoy_extra_static_clusters_json: sds.clusterJson, envoy_server_header_name: 'edge' }
     await mesh.config({ Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http', ...Config } })
     await listen({})

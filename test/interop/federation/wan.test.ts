@@ -64,7 +64,8 @@ function defineTests(version: string, real: string | undefined): void {
   }
 
   before(async () => {
-    ;[ours, theirs] = await Promise.all([startDatacenter('ours', {}), startDatacenter('theirs', { command: real! })])
+    ours = await startDatacenter('ours', {})
+    theirs = await startDatacenter('theirs', { command: real! })
     const joined = await ours.server.http('PUT', `/v1/agent/join/127.0.0.1:${theirs.server.ports.serfWan}?wan=1`)
     assert.equal(joined.status, 200)
     for (const agent of agents) {

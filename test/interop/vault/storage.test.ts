@@ -64,7 +64,8 @@ suite('Vault with Consul storage', { timeout: 600_000, skip: NO_VAULT }, () => {
       storage: { consul: { ...consul, consistency_mode: 'strong', session_ttl: '40s' } },
       service_registration: { consul },
     }
-    ;[active, standby] = await Promise.all([startNode(), startNode()])
+    active = await startNode()
+    standby = await startNode()
   })
   after(async () => {
     await Promise.all(nodes.map((node) => node.stop()))

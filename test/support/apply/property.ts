@@ -19,8 +19,10 @@ const APPLY = ['apply', '-yes', '-prune']
 const SELECTION = '-name=shop -kv=set -policies -roles -auth-methods -binding-rules -config -queries'.split(' ')
 
 export async function checkProperty(context: TestContext, seeds: number, command?: string): Promise<void> {
-  const [source, target] = await Promise.all([startTestCluster(command), startTestCluster(command)])
-  context.after(() => Promise.all([source.stop(), target.stop()]))
+  const source = await startTestCluster(command)
+  context.after(() => source.stop())
+  const target = await startTestCluster(command)
+  context.after(() => target.stop())
   const certificate = await selfSigned({ names: ['gate.example'], key: 'rsa' })
   const first = Number(process.env.APPLY_SEED ?? 1)
   await writeRandomState(target, seededRandom(first - 1), certificate)

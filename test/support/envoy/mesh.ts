@@ -272,6 +272,7 @@ function makeMesh(cluster: Secured, ca: TestCa, primary: Datacenter): Mesh {
     },
     reachesTcp: (port, app) => untilTraffic(`a reply from ${app}`, async () => (await tcp(port)) === app),
     traffic(port, options) {
+      stopped.signal.throwIfAborted()
       const started = startTraffic(port, options)
       traffic.push(started)
       return started

@@ -41,7 +41,8 @@ suite('web UI: access control', { skip, timeout: 600_000 }, () => {
   }
 
   before(async () => {
-    ;[ui, provider] = await Promise.all([startSecuredUi(), startProvider()])
+    ui = await startSecuredUi()
+    provider = await startProvider()
     web = await put('policy', { Name: 'team/web', Description: MARKUP, Rules: WEB_RULES })
     team = await put('role', { Name: 'team', Policies: [{ ID: web.ID }] })
     member = await put('token', { Description: MARKUP, Roles: [{ ID: team.ID }] })

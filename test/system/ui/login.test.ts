@@ -31,7 +31,8 @@ suite('web UI: login', { skip, timeout: 600_000 }, () => {
   }
 
   before(async () => {
-    ;[ui, provider] = await Promise.all([startSecuredUi(), startProvider()])
+    ui = await startSecuredUi()
+    provider = await startProvider()
     const { id, secret } = provider.client
     const method = (Name: string, DisplayName: string, redirect: string) =>
       put('auth-method', {

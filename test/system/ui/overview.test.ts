@@ -112,11 +112,9 @@ suite('the overview', { skip, timeout: 600_000 }, () => {
   })
 
   test('describes a dev server without alarm, then its peer, whose imports have pages', async (t) => {
-    const [west, east] = await Promise.all([
-      startAgentProcess(['-dev', '-node=x']),
-      startAgentProcess(['-dev', '-node=x', '-datacenter=east'], { grpc: true }),
-    ])
+    const west = await startAgentProcess(['-dev', '-node=x'])
     t.after(() => west.kill())
+    const east = await startAgentProcess(['-dev', '-node=x', '-datacenter=east'], { grpc: true })
     t.after(() => east.kill('SIGKILL'))
     await settled(west)
     const root = `http://127.0.0.1:${west.ports.http}/ui/`
