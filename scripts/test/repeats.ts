@@ -2,6 +2,7 @@
  * Decides which failed files may run once more: those that only ran out of time, as any can on an overloaded machine.
  */
 import type { TestEvent } from 'node:test/reporters'
+import { FileTimeout } from './file-deadline.ts'
 
 /** More timeouts than this have a common cause, and none is repeated. */
 export const REPEATS_MAX = 3
@@ -20,12 +21,13 @@ export function mayRepeat(file: string, events: readonly TestEvent[]): boolean {
     .filter(({ failureType }) => failureType !== 'subtestsFailed' && failureType !== 'cancelledByParent')
   const hasEnded = events.some(({ type, data }) => type === 'test:summary' && data.file !== undefined)
   const hasLateError = events.some(({ type, data }) => type === 'test:diagnostic' && data.message.startsWith('Error:'))
-  if (!hasEnded || hasLateError) return false
+  const hasCrashed = !hasEnded && !failures.some((failure) => failure instanceof FileTimeout)
+  if (hasCrashed || hasLateError) return false
   return !NEVER_REPEATED.test(file) && failures.length > 0 && failures.every(isTimeout)
 }
 
-function isTimeout({ failureType, cause }: Failure): boolean {
-  if (failureType === 'testTimeoutFailure') return true
-  const { name, code, message = '' } = (cause ?? {}) as Partial<NodeJS.ErrnoException>
+function isTimeout(failure: Failure): boolean {
+  if (failure instanceof FileTimeout || failure.failureType === 'testTimeoutFailure') return true
+  const { name, code, message = '' } = (failure.cause ?? {}) as Partial<NodeJS.ErrnoException>
   return code !== 'ERR_ASSERTION' && (name === 'TimeoutError' || EXPIRED_WAIT.test(message))
 }

@@ -19,6 +19,7 @@ import { type RunOptions, run } from 'node:test'
 import { lcov, spec, type TestEvent } from 'node:test/reporters'
 import { parseArgs } from 'node:util'
 import { fillCompileCache } from './compile-cache.ts'
+import { runUntil } from './file-deadline.ts'
 import { isInGate } from './full-only.ts'
 import { describeFailures, Progress } from './progress.ts'
 import type { FileTime } from './record-time.ts'
@@ -27,6 +28,11 @@ import { runFiles } from './run-files.ts'
 import { isBackground, isTier, ROOT, select } from './tiers.ts'
 
 const TEST_TIMEOUT_MS = 600_000
+/**
+ * The deadline of each file in a run of several. That of the gate leaves time to run the file again, and the other
+ * exceeds the longest timeout of a suite.
+ */
+const FILE_TIMEOUT_MS = { gate: 300_000, other: 3_900_000 }
 const SLOWEST_SHOWN = 5
 /** Tests of agents mostly wait, so more files run than there are cores. */
 const FILES_PER_CORE = 2
@@ -64,6 +70,7 @@ if (!Number.isInteger(concurrency) || concurrency < 1) throw new Error('--concur
 const fromRoot = (path: string) => relative(ROOT, resolve(path)).replaceAll(sep, '/')
 const selectors = positionals.map((each) => (isTier(each) ? each : fromRoot(each)))
 const files = select(selectors.length > 0 ? selectors : [values.tier]).filter((file) => !values.gate || isInGate(file))
+const common: RunOptions = { execArgv: EXEC_ARGV, timeout: TEST_TIMEOUT_MS, testNamePatterns: values.name }
 
 const { PROCONSUL_TEST_RESULTS, PROCONSUL_TEST_TIMES } = process.env
 const home = mkdtempSync(join(tmpdir(), 'proconsul-home-'))
@@ -79,7 +86,7 @@ if (PROCONSUL_TEST_RESULTS) writeFileSync(PROCONSUL_TEST_RESULTS, JSON.stringify
 process.exitCode = results.failures.length > 0 ? 1 : 0
 
 function start(options: RunOptions): Readable {
-  return run({ execArgv: EXEC_ARGV, timeout: TEST_TIMEOUT_MS, testNamePatterns: values.name, ...options })
+  return run({ ...common, ...options })
 }
 
 async function printAll(events: Readable): Promise<void> {
@@ -110,7 +117,9 @@ async function runMany(): Promise<Results> {
       concurrency,
       async runFile(file) {
         progress.start(file)
-        const events = await start({ files: [file], ...(background.includes(file) && IN_BACKGROUND) }).toArray()
+        const deadline = AbortSignal.timeout(values.gate ? FILE_TIMEOUT_MS.gate : FILE_TIMEOUT_MS.other)
+        const options = { ...common, ...(background.includes(file) && IN_BACKGROUND) }
+        const events: TestEvent[] = await Readable.from(runUntil(deadline, file, options)).toArray()
         await print(events)
         progress.finish(file)
         return events
