@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { isDeepStrictEqual } from 'node:util'
 import { previousReleaseMissing, unpackPreviousRelease } from '../../support/previous-release.ts'
 import { type Kind, MANAGEMENT, missing, type SecuredAgent, secured } from '../../support/secured.ts'
 
@@ -97,10 +98,15 @@ for (const { servers, client } of TOPOLOGIES) {
     async function expectFresh(color: string, instances: number): Promise<void> {
       for (const agent of agents.filter((each) => each !== leader)) {
         for (const path of PATHS) {
-          const expected = await read(agent, `${path}${path.includes('?') ? '&' : '?'}wait=${++fresh}s`)
+          const readFresh = () => read(agent, `${path}${path.includes('?') ? '&' : '?'}wait=${++fresh}s`)
+          let expected = await readFresh()
           for (let round = 0; round < 3; round++) {
             const responses = await Promise.all([read(agent, path), read(agent, path)])
-            for (const response of responses) assert.deepEqual(response, expected, `${agent.name}: ${path}`)
+            // The leader also writes by itself, such as the failed check of a killed server. A response that differs
+            // must therefore equal a fresh read that follows it.
+            const changed = responses.filter((response) => !isDeepStrictEqual(response, expected))
+            if (changed.length > 0) expected = await readFresh()
+            for (const response of changed) assert.deepEqual(response, expected, `${agent.name}: ${path}`)
           }
         }
         assert.equal((await read(agent, 'kv/app/color?raw')).body, color)
