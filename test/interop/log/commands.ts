@@ -76,7 +76,18 @@ export function randomCommands(seed: number, count: number, level: Level = '1.16
     next()
     add(gen.one(mixture)(gen))
   }
-  return steps.some(hasWildcardGateway) ? steps.filter((step) => !importsMeshEndpoint(step)) : steps
+  const kept = gen.migrated ? steps : steps.filter((step) => !usesLegacyCaIndex(step, steps))
+  return kept.some(hasWildcardGateway) ? kept.filter((step) => !importsMeshEndpoint(step)) : kept
+}
+
+/**
+ * After `set-roots-config`, Consul 1.8 expects the index of that command plus one. Proconsul deliberately accepts it in
+ * a cluster without system metadata, whereas Consul 1.16.4 never does.
+ */
+function usesLegacyCaIndex({ command }: Step, steps: readonly Step[]): boolean {
+  if (command.type !== 'ConnectCA') return false
+  const earlier = steps.find(({ index }) => index + 1 === command.body.Config?.ModifyIndex)?.command
+  return earlier?.type === 'ConnectCA' && earlier.body.Op === 'set-roots-config'
 }
 
 // Consul adds the destination of an imported proxy to the local wildcard gateways. Proconsul deliberately does not.

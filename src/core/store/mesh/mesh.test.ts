@@ -241,6 +241,19 @@ suite('the CA', () => {
     ])
   })
 
+  test("accepts Consul 1.8's index of the configuration only in a cluster without system metadata", () => {
+    const Roots = [{ ...rows['ca-roots'][0]!, Active: true }]
+    const Config = { ...rows['ca-config'][0]!, ModifyIndex: 0 }
+    const Entry = { Key: 'intention-format', Value: 'config-entry', CreateIndex: 0, ModifyIndex: 0 }
+    for (const hasMetadata of [false, true]) {
+      const store = makeStore(memoryRows())
+      if (hasMetadata) store.apply(4, { type: 'SystemMetadata', body: { Op: 'upsert', Entry } })
+      store.apply(5, { type: 'ConnectCA', body: { ...NONE, Op: 'set-roots-config', Roots, Config } })
+      const { result } = store.apply(9, { type: 'ConnectCA', body: { ...NONE, Config: { ...Config, ModifyIndex: 6 } } })
+      assert.deepEqual(result, { kind: 'bool', value: !hasMetadata })
+    }
+  })
+
   test('counts serial numbers independently of the log, and keeps the cluster ID', () => {
     const store = makeStore(memoryRows())
     const apply = (index: number, body: Partial<CaRequest>) =>
