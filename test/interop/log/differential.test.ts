@@ -1,10 +1,11 @@
 /**
  * Applies random log commands to Proconsul's store and to Consul servers. Their snapshots and their responses to reads
- * must match. Each run takes a minute with a new seed; PROCONSUL_LOG_SEED repeats a run and PROCONSUL_LOG_SECONDS
- * extends it. Without Consul, test/e2e/storage/recorded-log.test.ts checks against a recording.
+ * must match. Each run takes a minute, and has a new seed except in the gate. PROCONSUL_LOG_SEED repeats a run and
+ * PROCONSUL_LOG_SECONDS extends it. Without Consul, test/e2e/storage/recorded-log.test.ts checks against a recording.
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { sized } from '../../support/gate.ts'
 import { missing } from '../../support/secured.ts'
 import { applyAll } from './apply.ts'
 import { randomCommands, type Step, shifted } from './commands.ts'
@@ -16,7 +17,7 @@ import { textOf, withoutZeroValues } from './records.ts'
 import { shrink } from './shrink.ts'
 
 const SECONDS = Number(process.env.PROCONSUL_LOG_SECONDS ?? 60)
-const SEED = Number(process.env.PROCONSUL_LOG_SEED ?? Date.now() % 1e9)
+const SEED = Number(process.env.PROCONSUL_LOG_SEED ?? sized({ full: Date.now() % 1e9, gate: 1 }))
 const LENGTH = 60
 /** Reads whose index in Consul misses some changes, so that ours may be higher (core/store/read-indexes.ts). */
 const MISSED_CHANGES =
