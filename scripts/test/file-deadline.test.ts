@@ -1,6 +1,5 @@
 /** A test file that hangs is killed with its descendants, and reports where it hung and what had failed before. */
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
@@ -8,13 +7,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import type { TestEvent } from 'node:test/reporters'
+import { NO_PROC } from '../../test/support/peer-socket.ts'
 import { runUntil } from './file-deadline.ts'
 import { mayRepeat } from './repeats.ts'
 import { resultsOf } from './results.ts'
 
 const LEAK = 'setInterval(() => {}, 1000)'
 const NEVER = `new Promise(() => ${LEAK})`
-const NO_PS = spawnSync('ps', ['-A']).status !== 0 && 'needs ps'
 
 const folder = mkdtempSync(join(tmpdir(), 'proconsul-deadline-'))
 after(() => rmSync(folder, { recursive: true }))
@@ -71,7 +70,7 @@ test('a failure behind a hanging test is reported, and is final', async () => {
   assert.equal(isRepeated, false)
 })
 
-test('a blocked process is killed with its descendants', { skip: NO_PS }, async () => {
+test('a blocked process is killed with its descendants', { skip: NO_PROC }, async () => {
   const listen = `const server = net.createServer()
     server.listen(0, '127.0.0.1', () => console.error('port ' + server.address().port))`
   const runSync = (code: string) =>

@@ -2,26 +2,21 @@
  * Ends a test file that hangs. The timeouts of `node:test` apply only to tests and hooks, from within the file's
  * process. They do not end a process that has leaked a listener or a child, or whose main thread is blocked.
  */
-import { type ChildProcess, spawnSync } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { readFileSync } from 'node:fs'
 import { type RunOptions, run } from 'node:test'
 import type { TestEvent } from 'node:test/reporters'
-
-const PS_TIMEOUT_MS = 30_000
+import { attempt } from '../../src/base/attempt.ts'
+import { hasExited } from '../../src/host/process/platform/kill.ts'
+import { childTree, type TreeSpec } from '../../src/host/process/platform/process-tree.ts'
 
 /** The failure of a file that was still running at its deadline. */
 export class FileTimeout extends Error {}
 
-interface ProcessInfo {
-  pid: number
-  parent: number
-  /** Its state, the kernel function in which it sleeps, and its name. */
-  description: string
-}
-
 /**
- * Runs one file and yields its events. At the deadline, its process and all descendants are killed, and the file fails
- * with a `FileTimeout` that lists them and its unfinished tests.
+ * Runs one file and yields its events. At the deadline, its process tree is killed, and the file fails with a
+ * `FileTimeout` that lists the processes and the unfinished tests.
  */
 export async function* runUntil(deadline: AbortSignal, file: string, options: RunOptions): AsyncGenerator<TestEvent> {
   const cancellation = new AbortController()
@@ -37,12 +32,12 @@ export async function* runUntil(deadline: AbortSignal, file: string, options: Ru
   }
 
   function onDeadline(): void {
-    const processes = child === undefined ? [] : killTree(child)
+    const processes = child === undefined ? [] : killAndDescribe(child)
     const unfinished = unfinishedTests(seen).filter((name) => name !== file)
     const lines = [
       'the file timed out, and was killed.',
       `Unfinished tests: ${unfinished.join('; ') || 'none'}.`,
-      `Processes: ${processes.map(({ description }) => description).join('; ') || 'none found'}.`,
+      `Processes: ${processes.join('; ') || 'none found'}.`,
     ]
     cancellation.abort(new FileTimeout(lines.join('\n')))
   }
@@ -81,32 +76,21 @@ function* unreportedFailures(events: readonly TestEvent[]): Generator<TestEvent>
   }
 }
 
-/** @returns the killed processes, with the child first. Without `ps`, only the child is killed, and none is listed. */
-function killTree(child: ChildProcess): ProcessInfo[] {
-  // After its exit, another process may have its ID.
-  const isRunning = child.exitCode === null && child.signalCode === null
-  const all = isRunning ? listProcesses() : []
-  const tree = all.filter(({ pid }) => pid === child.pid)
-  for (const { pid } of tree) {
-    for (const each of all) if (each.parent === pid) tree.push(each)
-    try {
-      process.kill(pid, 'SIGKILL')
-    } catch {
-      // It has exited since it was listed.
-    }
+/** @returns a description of each killed process, with the child first */
+function killAndDescribe(child: ChildProcess): string[] {
+  let descriptions: string[] = []
+  const onSeen = ({ members = [] }: TreeSpec) => {
+    descriptions = members.map(({ pid }) => describeProcess(pid))
   }
-  child.kill('SIGKILL')
+  // After its exit, another process may have its ID.
+  if (!hasExited(child)) childTree(child, undefined, onSeen).signal('SIGKILL')
   // An orphan that has inherited these pipes would keep the runner alive.
   for (const stream of child.stdio) stream?.destroy()
-  return tree
+  return descriptions
 }
 
-function listProcesses(): ProcessInfo[] {
-  const columns = ['pid', 'ppid', 'stat', 'wchan', 'comm'].flatMap((name) => ['-o', `${name}=`])
-  const { stdout, error } = spawnSync('ps', ['-A', ...columns], { encoding: 'utf8', timeout: PS_TIMEOUT_MS })
-  if (error !== undefined) return []
-  return (stdout.match(/\S.*/g) ?? []).map((line) => {
-    const [pid, parent, ...rest] = line.split(/\s+/)
-    return { pid: Number(pid), parent: Number(parent), description: rest.join(' ') }
-  })
+/** Its ID and, on Linux, its name and the kernel function in which it sleeps. */
+function describeProcess(pid: number): string {
+  const read = (name: string) => attempt(() => readFileSync(`/proc/${pid}/${name}`, 'utf8').trim()) ?? []
+  return [pid, ...['comm', 'wchan'].flatMap(read)].join(' ')
 }
