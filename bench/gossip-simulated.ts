@@ -73,6 +73,10 @@ class SharedNodes implements NodeTable {
     return this.#base.length + this.#added.length
   }
 
+  tombstone(): undefined {
+    return undefined
+  }
+
   get(name: string): Node | undefined {
     const own = this.#own.get(name)
     if (own !== undefined) return own

@@ -9,6 +9,7 @@ import { labelled } from '../../base/metrics/metrics.ts'
 import { shuffle } from '../../base/random.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { type MemberlistConfig, SERF } from '../../core/gossip/config.ts'
+import { firstIncarnation } from '../../core/gossip/incarnation.ts'
 import { base64 } from '../../core/gossip/keyring.ts'
 import { poolMember } from '../../core/gossip/members.ts'
 import type { GossipTarget } from '../../core/gossip/nodes.ts'
@@ -130,6 +131,7 @@ export class GossipPool {
       name: deps.name,
       address: { host: deps.advertise, port: this.port },
       tags: deps.tags,
+      incarnation: firstIncarnation(host.date()),
       memberlist: deps.memberlist,
       // Losing a node name conflict would stop the server's gossip, so servers only log conflicts.
       serf: {

@@ -9,7 +9,7 @@ import { drain } from '../../base/slices.ts'
 import type { Delegate, MemberlistContext } from './memberlist-context.ts'
 import type { Alive, Dead, Suspect } from './messages.ts'
 import { NODE_ALIVE } from './messages.ts'
-import { type GossipAddress, LIVENESS, type Node, OUR_VSN, sameAddress, sameBytes } from './nodes.ts'
+import { type GossipAddress, isUp, LIVENESS, type Node, OUR_VSN, sameAddress, sameBytes } from './nodes.ts'
 import { Suspicion, suspicionMinMs } from './suspicion.ts'
 
 /** How long a pending address change stays valid. A live agent repeats it with each push/pull, every 30 s on a LAN. */
@@ -18,11 +18,12 @@ const PENDING_MOVE_TTL_MS = 60_000
 export class Claims {
   readonly #list: MemberlistContext
   readonly #delegate: Delegate
-  #incarnation = 0
+  #incarnation: number
 
   constructor(list: MemberlistContext, delegate: Delegate) {
     this.#list = list
     this.#delegate = delegate
+    this.#incarnation = (list.options.incarnation ?? 1) - 1
   }
 
   /** This node's current incarnation number. */
@@ -50,6 +51,7 @@ export class Claims {
       node.address.port === claim.Port &&
       node.address.host === claim.Addr
     ) {
+      if (!isUp(node)) this.#challenge(node)
       return
     }
     const vsn = claim.Vsn
@@ -135,6 +137,17 @@ export class Claims {
     if (!isSelf) this.#list.startPeriodicTasks()
     if (before.state === 'dead' || before.state === 'left') this.#delegate.joined(node)
     else if (!sameBytes(before.meta, node.meta)) this.#delegate.updated(node)
+  }
+
+  /**
+   * An outdated alive message about a node that has died or left is either a stale copy, or comes from a new process
+   * that counts from 1 again. Nobody probes such a node, so it must be told which incarnation it has to exceed.
+   */
+  #challenge(node: Node): void {
+    const { timers, options } = this.#list
+    if (node.challengedAt !== undefined && timers.now - node.challengedAt < options.config.probeIntervalMs) return
+    node.challengedAt = timers.now
+    this.#list.sendTo(node, [{ type: 'suspect', Incarnation: node.incarnation, Node: node.name, From: options.name }])
   }
 
   suspect(claim: Suspect): void {

@@ -90,11 +90,17 @@ for (const [pool, config] of Object.entries({ LAN, WAN })) {
   })
 }
 
-test('a stale alive message does not bring back a member that left, and a newer one does', () => {
+test('a stale alive message only asks a member that left to refute, and a newer one brings it back', () => {
   const { serf, receive, advance } = member(LAN, 1, 'left')
   advance(120_000)
   receive(alive('gone-0'))
+  receive(alive('gone-0'))
   assert.equal(serf.roster.upCount, 3)
+  const sent = advance(1).filter(({ effect }) => effect.kind === 'send' && effect.to.name === 'gone-0')
+  assert.deepEqual(
+    sent.flatMap(({ messages }) => messages),
+    [{ type: 'suspect', Node: 'gone-0', From: 'me', Incarnation: 1 }],
+  )
   receive(alive('gone-0', 2))
   assert.equal(serf.roster.upCount, 4)
   const probed = advance(10_000).flatMap(({ messages }) => messages.filter((each) => each.type === 'ping'))

@@ -36,6 +36,8 @@ export interface Delegate {
 export interface MemberlistOptions {
   name: string
   address: GossipAddress
+  /** This node's first incarnation number; 1 by default. */
+  incarnation?: number | undefined
   config: MemberlistConfig
   codec: GossipCodec
   random: Random

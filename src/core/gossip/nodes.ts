@@ -35,6 +35,8 @@ export interface Node {
   suspicion: { timer: Suspicion; timeout: TimerCallback; isConfirming?: boolean } | undefined
   /** A pending address change: the same agent is alive at another address, but the old one has not failed yet. */
   pendingMove?: { claim: Alive; at: Instant } | undefined
+  /** When this node was last asked to refute its departure. */
+  challengedAt?: Instant
 }
 
 /** Protocol versions: memberlist 2 (1 to 5 understood), Serf 4 (2 to 5 understood). */
@@ -57,8 +59,8 @@ const TOMBSTONE_MS: Millis = 24 * 3_600_000
 export class Nodes {
   readonly #byName = new Map<string, Node>()
   readonly #list: Node[] = []
-  /** Nodes that left a while ago, oldest first. Only `get` finds them. */
-  readonly #tombstones = new Set<Node>()
+  /** Nodes that left a while ago, oldest first. Only a lookup by name finds them. */
+  readonly #tombstones = new Map<string, Node>()
   readonly #random: Random
   #probeAt = 0
   #upCount = 0
@@ -69,6 +71,11 @@ export class Nodes {
 
   get(name: string): Node | undefined {
     return this.#byName.get(name)
+  }
+
+  /** Returns the node only if it has left, and is not among `all` any more. */
+  tombstone(name: string): Node | undefined {
+    return this.#tombstones.get(name)
   }
 
   /** The length of `all`, which includes the nodes that have just died or left. */
@@ -96,7 +103,7 @@ export class Nodes {
   }
 
   setState(node: Node, state: Liveness, now: Instant): void {
-    if (this.#tombstones.delete(node)) this.add(node)
+    if (this.#tombstones.delete(node.name)) this.add(node)
     if (isUp(node)) this.#upCount -= 1
     node.state = state
     node.since = now
@@ -123,13 +130,13 @@ export class Nodes {
     let remaining = 0
     for (const node of this.#list) {
       if (isUp(node) || !isDue(node)) this.#list[remaining++] = node
-      else if (node.state === 'left') this.#tombstones.add(node)
+      else if (node.state === 'left') this.#tombstones.set(node.name, node)
       else this.#byName.delete(node.name)
     }
     this.#list.length = remaining
-    for (const node of this.#tombstones) {
+    for (const node of this.#tombstones.values()) {
       if (now - node.since <= TOMBSTONE_MS) break
-      this.#tombstones.delete(node)
+      this.#tombstones.delete(node.name)
       this.#byName.delete(node.name)
     }
   }

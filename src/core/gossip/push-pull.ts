@@ -6,7 +6,7 @@ import { drain, SliceCounter, type Slices } from '../../base/slices.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { Claims } from './claims.ts'
 import type { Delegate, MemberlistContext } from './memberlist-context.ts'
-import { NODE_ALIVE, NODE_LEFT, type NodeState, type PushPull } from './messages.ts'
+import { NODE_ALIVE, NODE_LEFT, NODE_SUSPECT, type NodeState, type PushPull } from './messages.ts'
 import { type GossipTarget, OUR_VSN, targetOf, wireState } from './nodes.ts'
 
 /** Pool size above which the interval grows with the logarithm of the size. */
@@ -70,8 +70,11 @@ export class PushPullExchanger {
     })
   }
 
-  replyTo({ Join }: PushPull): PushPull {
-    if (!Join || this.#list.nodes.size < SHARED_REPLY_NODES_MIN) return this.#localState(Join)
+  replyTo({ Join, nodes }: PushPull): PushPull {
+    if (!Join || this.#list.nodes.size < SHARED_REPLY_NODES_MIN) {
+      const state = this.#localState(Join)
+      return { ...state, nodes: state.nodes.concat(this.#challenges(nodes)) }
+    }
     if (this.#sharedReply === undefined) {
       this.#sharedReply = this.#localState(true)
       this.#list.timers.after(SHARED_REPLY_MS, () => {
@@ -79,6 +82,20 @@ export class PushPullExchanger {
       })
     }
     return this.#sharedReply
+  }
+
+  /**
+   * Suspicions of the nodes that the peer lists as alive, and that left at that incarnation or later. They reach a
+   * returning node that gets no UDP packets.
+   */
+  #challenges(remote: readonly NodeState[]): NodeState[] {
+    const challenges: NodeState[] = []
+    for (const state of remote) {
+      const left = state.State === NODE_ALIVE ? this.#list.nodes.tombstone(state.Name) : undefined
+      if (left !== undefined && state.Incarnation <= left.incarnation)
+        challenges.push({ ...state, State: NODE_SUSPECT, Incarnation: left.incarnation })
+    }
+    return challenges
   }
 
   /**

@@ -36,6 +36,8 @@ export interface SerfOptions {
   /** The advertised address. */
   address: GossipAddress
   tags: Record<string, string>
+  /** See `firstIncarnation`; 1 by default. */
+  incarnation?: number
   memberlist: MemberlistConfig
   serf: SerfConfig
   codec: GossipCodec

@@ -73,6 +73,7 @@ export class Pool implements Serf, Delegate {
       {
         name: options.name,
         address: options.address,
+        incarnation: options.incarnation,
         config: options.memberlist,
         codec,
         random,

@@ -94,8 +94,8 @@ export class Simulation {
   }
 
   /** Restarts a member with the same name and address. @param clocks its saved Lamport clocks */
-  restart(member: SimMember, clocks?: Clocks): void {
-    member.serf = this.#make(member.name, member.address, {}, member.keyring, clocks)
+  restart(member: SimMember, clocks?: Clocks, tags: Record<string, string> = {}): void {
+    member.serf = this.#make(member.name, member.address, tags, member.keyring, clocks)
     member.up = true
     this.#settle(member)
   }
