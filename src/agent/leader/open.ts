@@ -83,7 +83,6 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   const { rejection } = agent.tls
   const members = pools.lanServers
   const caller = primaryCaller({ config, caller: dispatch, servers: members })
-  const isRejoining = () => pools.lan.serf.isRejoining()
   const log = host.log.named('server')
   const adopt = <T extends { stop(): void; end?(): void }>(duty: T) =>
     disposables.adopt(duty, () => {
@@ -104,7 +103,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
       store,
       members: pools.lanMembers,
       named: (name) => pools.lan.serf.roster.named(name),
-      isRejoining,
+      isPeer: (id) => replica.status().configuration.servers.some((peer) => peer.id === id),
       propose,
       log,
     }),

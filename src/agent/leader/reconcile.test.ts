@@ -12,13 +12,13 @@ import { NO_CHECK, SERF_HEALTH } from '../../model/catalog/health.ts'
 import type { Command } from '../../model/command.ts'
 import { reconcileDuty } from './reconcile.ts'
 
-async function restartedLeader(externalNodes = 0) {
+async function restartedLeader(externalNodes = 0, retryIntervalMs = 30_000) {
   const store = makeStore(memoryRows())
   const Check = { ...NO_CHECK, Node: 'client', CheckID: SERF_HEALTH, Name: 'serf', Status: 'passing' }
   store.apply(1, { type: 'Register', body: { Node: 'client', Address: '10.0.0.1', Check } })
   for (let n = 0; n < externalNodes; n++)
     store.apply(2 + n, { type: 'Register', body: { Node: `external-${n}`, Address: '10.0.0.2' } })
-  const state = { now: 0, rejoining: true, proposed: [] as string[], lookups: 0 }
+  const state = { now: 0, proposed: [] as string[], lookups: 0 }
   const timers = new Set<{ at: number; run(): void }>()
   const host = withScheduler({
     metrics: NO_METRICS,
@@ -31,7 +31,7 @@ async function restartedLeader(externalNodes = 0) {
     },
   })
   const duty = reconcileDuty({
-    config: { nodeName: 'server', datacenter: 'dc1' } as never,
+    config: { nodeName: 'server', datacenter: 'dc1', gossip: { lan: { join: { retryIntervalMs } } } } as never,
     host: host as never,
     store,
     log: silentLog,
@@ -40,9 +40,9 @@ async function restartedLeader(externalNodes = 0) {
       state.lookups += 1
       return []
     },
-    isRejoining: () => state.rejoining,
+    isPeer: () => false,
     async propose(command: Command) {
-      state.proposed.push(command.type)
+      state.proposed.push(command.type === 'Register' ? command.body.Check.Status : command.type)
       return store.apply(store.applied + 1, command)
     },
   })
@@ -56,19 +56,31 @@ async function restartedLeader(externalNodes = 0) {
   return { state, duty, timers, advance }
 }
 
-test('an unknown node is deregistered only once the server has rejoined the pool', async () => {
-  const { state, advance } = await restartedLeader()
-  await advance(1000)
-  assert.deepEqual(state.proposed, [])
-  state.rejoining = false
-  await advance(1000)
-  assert.deepEqual(state.proposed, ['Deregister'])
-})
+for (const [retryIntervalMs, graceMs] of [
+  [1000, 60_000],
+  [30_000, 60_000],
+  [100_000, 130_000],
+]) {
+  test(`with a retry_interval of ${retryIntervalMs} ms, an unknown node keeps its health, fails and is reaped`, async () => {
+    const { state, advance } = await restartedLeader(0, retryIntervalMs)
+    await advance(graceMs - 1)
+    assert.deepEqual(state.proposed, [])
+    await advance(1)
+    assert.deepEqual(state.proposed, ['critical'])
+    await advance(graceMs - 1)
+    assert.deepEqual(state.proposed, ['critical'])
+    await advance(1)
+    assert.deepEqual(state.proposed, ['critical', 'Deregister'])
+  })
+}
 
-test('a rejoin delays that by at most a minute', async () => {
-  const { state, advance } = await restartedLeader()
+test('a new term does not prolong the grace period', async () => {
+  const { state, duty, advance } = await restartedLeader()
+  duty.stop()
   await advance(60_000)
-  assert.equal(state.proposed[0], 'Deregister')
+  duty.start()
+  await duty.all()
+  assert.deepEqual(state.proposed, ['critical'])
 })
 
 test('no timer outlives the leadership', async () => {
@@ -79,7 +91,8 @@ test('no timer outlives the leadership', async () => {
 
 test('the search for unknown nodes among many external ones runs in time slices', async () => {
   const { state, duty } = await restartedLeader(3000)
-  state.rejoining = false
+  state.now += 120_000
+  state.lookups = 0
   const round = duty.all()
   assert.ok(state.lookups > 0 && state.lookups < 1000, `${state.lookups} nodes in the first slice`)
   await round

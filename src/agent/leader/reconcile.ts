@@ -5,12 +5,15 @@
 
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
+import type { Instant } from '../../base/text/units.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import {
   type GossipMember,
   lostCasRace,
   type Reconciliation,
   reconcileNode,
+  reconcileUnknown,
+  unknownGraceMs,
   unknownMembers,
 } from '../../core/leader/reconcile.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
@@ -22,7 +25,6 @@ import type { MemberEvent } from '../gossip/pool.ts'
 import type { Duty } from './leadership.ts'
 
 const EVERY_MS = 60_000
-const REJOIN_POLL_MS = 1000
 /** About two milliseconds of comparing members with the catalog. */
 const MEMBERS_PER_SLICE = 256
 
@@ -33,8 +35,8 @@ export interface ReconcileDeps {
   members(): SerfMember[]
   /** The members that are one node of the catalog, whose names ignore case. */
   named(name: string): SerfMember[]
-  /** Whether `members` is still incomplete after a restart. */
-  isRejoining(): boolean
+  /** Whether a node ID is in the Raft configuration. */
+  isPeer(id: string): boolean
   propose(command: Command): Promise<{ result: Result }>
   log: Log
 }
@@ -52,12 +54,14 @@ export interface CatalogDuty extends Duty {
 const TRIES = 3
 
 export function reconcileDuty(deps: ReconcileDeps): CatalogDuty {
-  const { config, host, store, members, named, isRejoining, propose, log } = deps
-  const rejoinDeadline = host.now() + EVERY_MS
+  const { config, host, store, members, named, isPeer, propose, log } = deps
+  const graceMs = unknownGraceMs(config.gossip.lan.join.retryIntervalMs)
   const duration = host.metrics.sample('leader.reconcileMember')
   let leading = false
   let next: Cancel | undefined
-  let cancelReap: Cancel | undefined
+  let cancelGrace: Cancel | undefined
+  /** By node name. It outlasts a term, so that frequent elections do not keep a dead node passing. */
+  let unknownSince = new Map<string, Instant>()
 
   /** Reads immediately before each write, since the node's own agent may have written in between. */
   async function writeWithRetry(decide: (txn: ReadTxn) => Reconciliation | undefined): Promise<void> {
@@ -90,20 +94,28 @@ export function reconcileDuty(deps: ReconcileDeps): CatalogDuty {
       const isDue = same[0]?.name === name && store.read((txn) => reconcileNode(txn, name, same, config)) !== undefined
       if (isDue) await reconcileName(name)
     }
-    await reapUnknown()
+    await allUnknown()
   }
 
-  /** A single server leads within milliseconds of its start, when it does not know its live client agents yet. */
-  async function reapUnknown(): Promise<void> {
-    cancelReap?.()
-    if (isRejoining() && host.now() < rejoinDeadline) {
-      if (leading) cancelReap = host.wake(host.now() + REJOIN_POLL_MS, () => logOnError(reapUnknown()))
-      return
-    }
+  /** Reconciles the nodes that gossip does not know, and does so again when the next grace period ends. */
+  async function allUnknown(): Promise<void> {
     const { rows } = store.snapshot()
-    const scan = unknownMembers(rows, (name) => named(name).length > 0)
+    const isKnown = (name: string) => named(name).length > 0
+    const scan = unknownMembers(rows, isKnown)
     const unknown = await host.scheduler.run(scan, undefined, 'background').finally(() => rows.release())
-    for (const name of unknown) await reconcileName(name)
+    const now = host.now()
+    const found = new Map(unknown.map((name) => [name, unknownSince.get(name) ?? now]))
+    unknownSince = found
+    let nextAt = Number.POSITIVE_INFINITY
+    let position = 0
+    for (const [name, since] of found) {
+      if (++position % MEMBERS_PER_SLICE === 0) await host.scheduler.turn('background')
+      const periods = Math.floor((now - since) / graceMs)
+      nextAt = Math.min(nextAt, since + (periods + 1) * graceMs)
+      await writeWithRetry((txn) => (isKnown(name) ? undefined : reconcileUnknown(txn, name, periods, isPeer, config)))
+    }
+    cancelGrace?.()
+    if (leading && found.size > 0) cancelGrace = host.wake(nextAt, () => logOnError(allUnknown()))
   }
 
   /** Logs a failure; the next round retries. */
@@ -127,9 +139,10 @@ export function reconcileDuty(deps: ReconcileDeps): CatalogDuty {
     stop() {
       leading = false
       next?.()
-      cancelReap?.()
+      cancelGrace?.()
     },
     onMember(event, member) {
+      unknownSince.delete(member.name)
       if (!leading) return
       logOnError(reconcileName(member.name, event))
     },

@@ -8,6 +8,7 @@
 
 import { pushAll } from '../../base/data/lists.ts'
 import { SliceCounter, type Slices } from '../../base/slices.ts'
+import type { Millis } from '../../base/text/units.ts'
 import { NO_SERVICE, type Node, type NodeService, type RegisterRequest } from '../../model/catalog/catalog.ts'
 import { type HealthCheck, NO_CHECK, SERF_HEALTH } from '../../model/catalog/health.ts'
 import { originOf } from '../../model/catalog/origin.ts'
@@ -23,6 +24,10 @@ const ALIVE_OUTPUT = 'Agent alive and reachable'
 const FAILED_OUTPUT = 'Agent not live or unreachable'
 const REPLACED_OUTPUT = 'Agent replaced by another of its name'
 const RENAMED_OUTPUT = 'Agent renamed'
+const GRACE_MARGIN_MS: Millis = 30_000
+/** Other agents may have the default `retry_interval`, whatever this server has. */
+const GRACE_MS_MIN: Millis = 60_000
+const GRACE_MS_MAX: Millis = 900_000
 
 export interface GossipMember {
   name: string
@@ -35,6 +40,8 @@ export interface GossipMember {
   protocolMax: number
   protocolCur: number
 }
+
+type NodeIdentity = Pick<GossipMember, 'name' | 'addr' | 'tags'>
 
 /** The server doing the reconciliation. */
 export interface ReconcileSelf {
@@ -117,6 +124,32 @@ export function* unknownMembers(txn: ReadTxn, isKnown: (name: string) => boolean
   return names
 }
 
+/**
+ * Reconciles a node of the catalog that gossip does not know. After a restore, or a restart of all servers, its agent
+ * may be healthy and about to join. It keeps its health for one grace period, and is critical for another.
+ * @param periods how many grace periods have passed since the node was first found to be unknown
+ * @param isPeer whether a node ID is in the Raft configuration
+ */
+export function reconcileUnknown(
+  txn: ReadTxn,
+  name: string,
+  periods: number,
+  isPeer: (id: string) => boolean,
+  self: ReconcileSelf,
+): Reconciliation | undefined {
+  const node = txn.get('nodes', nodeKey(name))
+  if (node === undefined) return undefined
+  // Clients find the servers by this service, so those that a restore has replaced go at once.
+  const isFormerServer = txn.get('services', serviceKey(name, CONSUL_SERVICE)) !== undefined && !isPeer(node.ID)
+  if (periods >= 2 || isFormerServer) return reapMember(txn, name, self)
+  return periods >= 1 ? failed(txn, { name: node.Node, addr: node.Address, tags: { id: node.ID } }, self) : undefined
+}
+
+/** The grace period covers an agent's next `retry_join`, after it has noticed the failure and its last dial has ended. */
+export function unknownGraceMs(retryIntervalMs: Millis): Millis {
+  return Math.min(Math.max(retryIntervalMs + GRACE_MARGIN_MS, GRACE_MS_MIN), GRACE_MS_MAX)
+}
+
 /** @param name a node that is no longer a gossip member */
 export function reapMember(txn: ReadTxn, name: string, self: ReconcileSelf): Reconciliation | undefined {
   return deregister(txn, name, 'reaped', self)
@@ -197,7 +230,7 @@ export function lostCasRace(result: Result): boolean {
   return result.kind === 'txn' && result.response.Errors !== null
 }
 
-function failed(txn: ReadTxn, member: GossipMember, self: ReconcileSelf): Reconciliation | undefined {
+function failed(txn: ReadTxn, member: NodeIdentity, self: ReconcileSelf): Reconciliation | undefined {
   const node = txn.get('nodes', nodeKey(member.name))
   if (node === undefined) {
     return logOnly('info', 'ignoring failed event for member because it does not exist in the catalog', member.name)
@@ -234,7 +267,7 @@ function logOnly(level: 'info' | 'warn', message: string, member: string): Recon
   return { command: undefined, level, message, fields: { member } }
 }
 
-function registration(member: GossipMember, self: ReconcileSelf): RegisterRequest {
+function registration(member: NodeIdentity, self: ReconcileSelf): RegisterRequest {
   return {
     Datacenter: self.datacenter,
     ID: member.tags.id ?? '',
@@ -252,7 +285,7 @@ function registration(member: GossipMember, self: ReconcileSelf): RegisterReques
   }
 }
 
-function serfStatus(txn: ReadTxn, member: GossipMember): string | undefined {
+function serfStatus(txn: ReadTxn, member: NodeIdentity): string | undefined {
   return txn.get('checks', checkKey(member.name, SERF_HEALTH))?.Status
 }
 
