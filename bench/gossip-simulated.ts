@@ -226,6 +226,7 @@ class LargePool {
       left: (about) => this.verdicts.push({ at: this.now, by: node.name, about: about.name }),
       updated: () => {},
       conflict: () => {},
+      pinged() {},
       ackPayload: () => null,
       acked: () => {},
       rejectionReason: noWork,

@@ -158,7 +158,7 @@ export class GossipPool {
     this.#measureQueues()
   }
 
-  get serf(): Pick<Serf, 'members' | 'roster' | 'member' | 'coordinate' | 'coordinateOf' | 'isRejoining' | 'stats'> {
+  get serf(): Pick<Serf, 'members' | 'roster' | 'member' | 'coordinate' | 'coordinateOf' | 'stats'> {
     return this.#serf
   }
 
@@ -235,6 +235,11 @@ export class GossipPool {
     if (previous.length === 0) return
     const known = previous.map(({ name, address }) => ({ name, text: address, address: parseJoin(address, this.port) }))
     this.#driven.send({ kind: 'rejoin', previous: shuffle(known, this.#deps.host.random) })
+  }
+
+  /** Contacts the failed servers now. */
+  reconnect(): void {
+    this.#driven.send({ kind: 'reconnect' })
   }
 
   /** Handles a packet from the pool's port, or one that arrived elsewhere. */

@@ -36,7 +36,7 @@ export interface Pools extends PoolSubscriptions {
   /** The servers among them, at a cost that does not grow with the number of client agents. */
   lanServers(): SerfMember[]
   /** The pools themselves. A client agent has no WAN. */
-  readonly lan: Pick<GossipPool, 'serf' | 'key' | KeyringAccess | 'ping'>
+  readonly lan: Pick<GossipPool, 'serf' | 'key' | KeyringAccess | 'ping' | 'reconnect'>
   readonly wan: Pick<GossipPool, 'serf' | KeyringAccess | 'ping' | 'receivePacket' | 'acceptStream'> | undefined
   stats(pool: PoolName): Record<string, string>
   coordinate(): Coordinate

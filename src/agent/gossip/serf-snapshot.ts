@@ -103,8 +103,10 @@ export async function openSerfSnapshot(deps: SerfSnapshotDeps): Promise<SerfSnap
     clocks,
     previous,
     onMember(event, member) {
+      // An agent that restarts during an outage of the servers must still know where they were.
+      const isFailedClient = event === 'failed' && member.tags.role !== 'consul'
       if (event === 'join') append(state.joined(member.name, joinHostPort(member.addr, member.port)))
-      else if (event === 'leave' || event === 'failed') append(state.removed(member.name))
+      else if (event === 'leave' || event === 'reap' || isFailedClient) append(state.removed(member.name))
     },
     onClocks(now) {
       append(state.advanceClocks(now))

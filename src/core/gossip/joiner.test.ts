@@ -12,7 +12,7 @@ test('a rejoin goes on after a peer that has forgotten the pool too', () => {
   const serf = makeSerf({
     name: 'me',
     address: { host: '127.0.0.1', port: 1 },
-    tags: {},
+    tags: { role: 'consul' },
     memberlist: LAN,
     serf: SERF,
     codec: gossipCodec,
@@ -30,7 +30,6 @@ test('a rejoin goes on after a peer that has forgotten the pool too', () => {
   const previous = names.map((name) => ({ name, text: name, address: { host: '127.0.0.1', port: portOf(name) } }))
   serf.step(0, { kind: 'rejoin', previous })
   reply(['restarted'])
-  assert.equal(serf.isRejoining(), true)
   reply(['a', 'b', 'c'])
-  assert.equal(serf.isRejoining(), false)
+  assert.ok(!serf.take().some((effect) => effect.kind === 'open-stream'))
 })

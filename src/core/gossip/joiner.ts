@@ -1,23 +1,24 @@
 /**
- * Joins other nodes: at given addresses, at those known before a restart, and periodically at the address of a failed
- * member. The state exchange itself is in push-pull.ts. Source: docs/internals/serf.md.
+ * Joins other nodes: at given addresses, and at those known before a restart. The state exchange itself is in
+ * push-pull.ts. Source: docs/internals/serf.md.
  */
 
 import { multiErrorText } from '../../base/go/multi-error.ts'
 import type { Level } from '../../base/logging/log.ts'
-import type { Random } from '../../base/random.ts'
-import type { SerfConfig } from './config.ts'
+import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Memberlist } from './memberlist.ts'
 import type { GossipTarget } from './nodes.ts'
+import type { NamedTarget } from './reconnector.ts'
 import type { Roster } from './roster.ts'
 import type { PreviousAddress } from './serf-messages.ts'
-import type { GossipTimers, TimerCallback } from './timers.ts'
+import type { GossipTimers } from './timers.ts'
+
+/** How long a restarted node that knows a server looks for the rest of its earlier pool, which may be gone. */
+const SEARCH_MS: Millis = 600_000
 
 export interface JoinerOptions {
   name: string
   timers: GossipTimers
-  random: Random
-  config: SerfConfig
   list: Memberlist
   roster: Roster
   /** Whether this node has not started to leave. */
@@ -37,15 +38,11 @@ export interface JoinRequest {
 export class Joiner {
   readonly #options: JoinerOptions
   #ignoreOldEvents = 0
-  #rejoining = false
-  #reconnectTimer: TimerCallback | undefined
+  #previous: readonly PreviousAddress[] = []
+  #searchEndsAt: Instant = 0
 
   constructor(options: JoinerOptions) {
     this.#options = options
-  }
-
-  get isRejoining(): boolean {
-    return this.#rejoining
   }
 
   /** Whether a join that ignores old events is in progress. */
@@ -86,49 +83,41 @@ export class Joiner {
     }
   }
 
-  /** Tries the previously known nodes in order until one responds that knows at least half of them. */
-  rejoin(previous: readonly PreviousAddress[], at = 0): void {
-    const { name, list, roster, isAlive, log } = this.#options
-    const known = previous[at]
-    this.#rejoining = known !== undefined
+  /** Tries the previously known nodes in order, until this node knows most of them again. */
+  rejoin(previous: readonly PreviousAddress[]): void {
+    const { name, timers } = this.#options
+    this.#previous = previous.filter((each) => each.name !== name)
+    this.#searchEndsAt = timers.now + SEARCH_MS
+    this.#rejoinFrom(0)
+  }
+
+  /**
+   * The previously known nodes that are not members, while this node has not found the pool again. After a power
+   * failure the agents start in any order, and those that meet first may be a small group without a server.
+   */
+  missing(): NamedTarget[] {
+    const { roster, timers } = this.#options
+    const missing = this.#previous.filter(({ name }) => roster.get(name) === undefined)
+    const knowsServer = roster.servers().some(({ status }) => status === 'alive')
+    const knowsMost = 2 * missing.length <= this.#previous.length
+    if (knowsServer && (knowsMost || timers.now >= this.#searchEndsAt)) this.#previous = []
+    return this.#previous.length === 0 ? [] : missing.map(({ name, address }) => ({ ...address, name }))
+  }
+
+  #rejoinFrom(position: number): void {
+    const { list, roster, isAlive, log } = this.#options
+    const at = this.#previous.findIndex(({ name }, i) => i >= position && roster.get(name) === undefined)
+    const known = this.#previous[at]
     if (known === undefined) {
-      log('warn', 'serf: Failed to re-join any previously known node')
-      return
-    }
-    if (known.name === name) {
-      this.rejoin(previous, at + 1)
+      if (!list.hasOthers) log('warn', 'serf: Failed to re-join any previously known node')
       return
     }
     const shown = `${known.name}: ${known.text}`
     log('info', `serf: Attempting re-join to previously known node: ${shown}`)
     list.join({ ...known.address, name: known.name }, (error) => {
-      this.#rejoining = false
-      if (error === '') {
-        log('info', `serf: Re-joined to previously known node: ${shown}`)
-        // The peer may have just restarted too. A leader that stopped here would deregister the members it lacks.
-        const isMissing = (each: PreviousAddress) => roster.get(each.name) === undefined
-        const untried = previous.slice(at + 1).filter(isMissing)
-        const lacksMost = previous.filter(isMissing).length > previous.length / 2
-        if (lacksMost && untried.length > 0 && isAlive()) this.rejoin(untried)
-      } else {
-        log('debug', `memberlist: Failed to join ${known.address.host}: ${error}`)
-        if (isAlive()) this.rejoin(previous, at + 1)
-      }
-    })
-  }
-
-  /** Periodically tries to reconnect to a random failed member, while there are any. */
-  scheduleReconnect(): void {
-    if (this.#reconnectTimer !== undefined || !this.#options.roster.anyGone) return
-    const { timers, random, config, list, roster, isAlive, log } = this.#options
-    this.#reconnectTimer = timers.after(config.reconnectIntervalMs, () => {
-      this.#reconnectTimer = undefined
-      const member = roster.pickFailed(random.float(), (bound) => random.int(bound))
-      if (member !== undefined && isAlive()) {
-        log('info', `serf: attempting reconnect to ${member.name} ${member.addr}:${member.port}`)
-        list.join({ host: member.addr, port: member.port, name: member.name }, () => {})
-      }
-      this.scheduleReconnect()
+      if (error === '') log('info', `serf: Re-joined to previously known node: ${shown}`)
+      else log('debug', `memberlist: Failed to join ${known.address.host}: ${error}`)
+      if (isAlive() && this.missing().length > 0) this.#rejoinFrom(at + 1)
     })
   }
 }

@@ -26,6 +26,8 @@ export interface Delegate {
   conflict(known: Node, other: GossipAddress): void
   /** Whether these tags belong to the same agent, rather than to two that share a name. */
   sameAgent(a: Uint8Array | null, b: Uint8Array | null): boolean
+  /** Called for each ping that this node answers by UDP. */
+  pinged(source: GossipTarget): void
   ackPayload(): Uint8Array | null
   /** Called for an ack of a direct ping. */
   acked(node: Node, rttMs: number, payload: Uint8Array | null): void
@@ -65,6 +67,8 @@ export interface MemberlistContext {
   openStream(to: GossipTarget, message: StreamMessage, timeoutMs: number, done: StreamDone): void
   /** Sends a message with as many piggybacked broadcasts as fit. */
   send(to: GossipTarget, message: PacketMessage): void
+  /** Sends a message without broadcasts, which would be wasted on an address that may be dead. */
+  sendAlone(to: GossipTarget, message: PacketMessage): void
   /** Sends exactly these messages to a known node. */
   sendTo(node: Node, messages: readonly PacketMessage[]): void
   /**

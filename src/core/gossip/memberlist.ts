@@ -90,11 +90,6 @@ export class Memberlist implements MemberlistContext {
     return this.#queue.size
   }
 
-  /** Whether a peer's state is only partly merged. */
-  get isMerging(): boolean {
-    return this.#exchanges.isMerging
-  }
-
   get leaving(): boolean {
     return this.#leaving
   }
@@ -205,6 +200,10 @@ export class Memberlist implements MemberlistContext {
     this.#out.push({ kind: 'send', to, parts: [first, ...this.#takeBroadcasts(budget)], crc: false })
   }
 
+  sendAlone(to: GossipTarget, message: PacketMessage): void {
+    this.#out.push({ kind: 'send', to, parts: [this.options.codec.encode(message)], crc: false })
+  }
+
   /** Sends exactly these messages to a known node. */
   sendTo(node: Node, messages: readonly PacketMessage[]): void {
     const parts = messages.map((message) => this.options.codec.encode(message))
@@ -237,6 +236,11 @@ export class Memberlist implements MemberlistContext {
 
   confirmFailure(node: Node, done: (hasFailed: boolean) => void): void {
     this.#prober.confirm(node, done)
+  }
+
+  /** See `Prober.ping`. */
+  ping(to: GossipTarget, done: (isAcked: boolean) => void): void {
+    this.#prober.ping(to, done)
   }
 
   /** Removes the other nodes that died or left a while ago. */

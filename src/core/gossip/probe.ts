@@ -67,21 +67,34 @@ export class Prober {
 
   /** A last probe of a suspect node, direct and indirect at once. It ends within the probe timeout. */
   confirm(node: Node, done: (hasFailed: boolean) => void): void {
-    const { timers, options } = this.#list
     if (this.#confirmations >= CONFIRMATIONS_MAX) return done(true)
-    const seqNo = this.#nextSeqNo()
-    const finish = (hasFailed: boolean) => {
-      this.#confirmations -= 1
-      this.#ackHandlers.delete(seqNo)
-      timers.cancel(timeout)
-      done(hasFailed)
-    }
-    const timeout = timers.after(options.config.probeTimeoutMs, () => finish(true))
     this.#confirmations += 1
-    this.#ackHandlers.set(seqNo, { ack: () => finish(false), nack: () => {} })
+    const seqNo = this.#expectAck((isAcked) => {
+      this.#confirmations -= 1
+      done(!isAcked)
+    })
     // In this order, the refutation comes back with the ack.
     this.#list.sendTo(node, [this.#suspect(node), this.#ping(node.name, seqNo)])
     this.#sendIndirectPings(node, seqNo)
+  }
+
+  /** Pings any address once, without consequences for a node's state. It ends within the probe timeout. */
+  ping(to: GossipTarget, done: (isAcked: boolean) => void): void {
+    this.#list.sendAlone(to, this.#ping(to.name ?? '', this.#expectAck(done)))
+  }
+
+  /** @returns the sequence number for the ping */
+  #expectAck(done: (isAcked: boolean) => void): number {
+    const { timers, options } = this.#list
+    const seqNo = this.#nextSeqNo()
+    const finish = (isAcked: boolean) => {
+      this.#ackHandlers.delete(seqNo)
+      timers.cancel(timeout)
+      done(isAcked)
+    }
+    const timeout = timers.after(options.config.probeTimeoutMs, () => finish(false))
+    this.#ackHandlers.set(seqNo, { ack: () => finish(true), nack: () => {} })
+    return seqNo
   }
 
   #handlePing(ping: Ping, from: GossipAddress): void {
@@ -91,7 +104,9 @@ export class Prober {
       return
     }
     const payload = this.#delegate.ackPayload()
-    this.#list.send(source(ping, from), { type: 'ackResp', SeqNo: ping.SeqNo, Payload: payload })
+    const sender = source(ping, from)
+    this.#list.send(sender, { type: 'ackResp', SeqNo: ping.SeqNo, Payload: payload })
+    this.#delegate.pinged(sender)
   }
 
   #handleIndirectPing(request: IndirectPing, from: GossipAddress): void {

@@ -37,10 +37,6 @@ export class PushPullExchanger {
     this.#delegate = delegate
   }
 
-  get isMerging(): boolean {
-    return this.#merges.length > 0
-  }
-
   start(): void {
     const { random, config } = this.#list.options
     this.#schedule(random.float() * config.pushPullIntervalMs)
@@ -112,7 +108,7 @@ export class PushPullExchanger {
   #continueMerges(): void {
     this.#list.timers.after(MERGE_PAUSE_MS, () => {
       if (this.#merges[0]!.next().done === true) this.#merges.shift()
-      if (this.isMerging) this.#continueMerges()
+      if (this.#merges.length > 0) this.#continueMerges()
     })
   }
 

@@ -318,6 +318,6 @@ export class Roster {
   }
 }
 
-function isGone({ status }: SerfMember): boolean {
+export function isGone({ status }: SerfMember): boolean {
   return status === 'left' || status === 'failed'
 }

@@ -74,6 +74,8 @@ export type SerfInput =
     }
   /** Tries the nodes known before a restart in order until one responds. */
   | { kind: 'rejoin'; previous: readonly PreviousAddress[] }
+  /** Contacts the failed servers now. */
+  | { kind: 'reconnect' }
   | { kind: 'leave'; ticket: number }
   | { kind: 'force-leave'; ticket: number; name: string; prune: boolean }
   | { kind: 'user-event'; ticket: number; name: string; payload: Uint8Array | null; coalesce: boolean }
@@ -103,8 +105,6 @@ export interface Serf extends Core<SerfInput, SerfEffect> {
   /** A copy of the whole list. What runs for each event or request uses `roster`. */
   members(): SerfMember[]
   readonly roster: Pick<Roster, 'size' | 'upCount' | 'servers' | 'named'>
-  /** Whether `members` may be incomplete: it is contacting those that it knew before a restart, or merging a peer's. */
-  isRejoining(): boolean
   member(name: string): SerfMember | undefined
   /** This node's network coordinate. */
   coordinate(): Coordinate

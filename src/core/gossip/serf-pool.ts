@@ -24,8 +24,9 @@ import { Memberlist } from './memberlist.ts'
 import type { Delegate } from './memberlist-context.ts'
 import { NODE_LEFT, type NodeState, type SerfMessage } from './messages.ts'
 import { type SerfMeters, serfMeters } from './meters.ts'
-import type { GossipAddress, Node } from './nodes.ts'
+import type { GossipAddress, GossipTarget, Node } from './nodes.ts'
 import { Queries, type QueryParams } from './queries.ts'
+import { Reconnector } from './reconnector.ts'
 import { type MemberEventKind, Roster, type SerfMember } from './roster.ts'
 import { type BroadcastKind, SerfBroadcasts } from './serf-broadcasts.ts'
 import type { Candidate, Serf, SerfEffect, SerfInput, SerfOptions } from './serf-messages.ts'
@@ -51,6 +52,7 @@ export class Pool implements Serf, Delegate {
   readonly #conflicts: Conflicts
   readonly #departures: Departures
   readonly #joiner: Joiner
+  readonly #reconnector: Reconnector
   readonly #broadcasts: SerfBroadcasts
   readonly #coordinates: CoordinateTracker
   readonly #meters: SerfMeters
@@ -145,16 +147,21 @@ export class Pool implements Serf, Delegate {
       broadcast: (intent, onSent) => this.#broadcasts.enqueue('intent', codec.encodeSerf(intent), onSent),
       warn: (message) => this.#log('warn', message),
     })
-    this.#joiner = new Joiner({
-      name: options.name,
+    const shared = {
       timers: this.#timers,
-      random,
-      config: serf,
       list: this.#list,
       roster: this.#roster,
       isAlive: () => this.#departures.isAlive,
-      announce: () => this.#broadcastJoin(),
-      log: (level, message) => this.#log(level, message),
+      log: (level: Level, message: string) => this.#log(level, message),
+    }
+    this.#joiner = new Joiner({ ...shared, name: options.name, announce: () => this.#broadcastJoin() })
+    const isServer = options.tags.role === 'consul'
+    this.#reconnector = new Reconnector({
+      ...shared,
+      isServer,
+      random,
+      config: serf,
+      missing: () => this.#joiner.missing(),
     })
     this.#state = this.#makeState()
     this.#list.start()
@@ -200,6 +207,10 @@ export class Pool implements Serf, Delegate {
         return
       case 'rejoin':
         this.#joiner.rejoin(input.previous)
+        this.#reconnector.schedulePings()
+        return
+      case 'reconnect':
+        this.#reconnector.pingFailedServers()
         return
       case 'leave':
         this.#departures.leave(() => this.#done(input.ticket))
@@ -231,10 +242,6 @@ export class Pool implements Serf, Delegate {
 
   wakeAt(): Instant | null {
     return this.#timers.next()
-  }
-
-  isRejoining(): boolean {
-    return this.#joiner.isRejoining || this.#list.isMerging
   }
 
   members(): SerfMember[] {
@@ -405,7 +412,6 @@ export class Pool implements Serf, Delegate {
 
   left(node: Node): void {
     this.#roster.nodeLeft(node)
-    this.#joiner.scheduleReconnect()
   }
 
   updated(node: Node): void {
@@ -414,6 +420,10 @@ export class Pool implements Serf, Delegate {
 
   conflict(known: Node, other: GossipAddress): void {
     this.#conflicts.handle(known, other)
+  }
+
+  pinged(source: GossipTarget): void {
+    this.#reconnector.onPing(source)
   }
 
   ackPayload(): Uint8Array {
@@ -473,9 +483,9 @@ export class Pool implements Serf, Delegate {
       reap: `EventMemberReap: ${member.name}`,
     }
     this.#log('info', `serf: ${messages[event]}`)
-    if (event === 'reap') {
-      this.#coordinates.forget(member.name)
-    }
+    if (event === 'reap') this.#coordinates.forget(member.name)
+    if (event === 'join') this.#reconnector.onJoined(member)
+    if (event === 'failed') this.#reconnector.onFailed(member)
     this.#out.push({ kind: 'member', event, member: { ...member } })
   }
 

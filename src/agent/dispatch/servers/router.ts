@@ -10,6 +10,8 @@
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import type { Millis } from '../../../base/text/units.ts'
+import { isServer } from '../../../core/gossip/pools.ts'
+import { isGone } from '../../../core/gossip/roster.ts'
 import type { SerfMember } from '../../../core/gossip/serf.ts'
 import {
   makeServers,
@@ -29,6 +31,7 @@ import type { Pools } from '../../gossip/pools.ts'
 import { ConnectionLost, type Pool } from '../../rpc/pool.ts'
 import { Hedging } from './hedging.ts'
 import { isWaitingRead } from './hold.ts'
+import { RejoinHold } from './rejoin-hold.ts'
 import { type ProbeResult, ServerMonitor } from './server-monitor.ts'
 
 /** Minimum time from one probe to another that a watch asks for. */
@@ -89,7 +92,13 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
   })
   for (const member of pools[area]?.serf.members() ?? [])
     driven.send({ kind: 'member', event: 'join', member: addressed(member) })
+  const hold = new RejoinHold(host, () => pools.lan.reconnect())
+  const noteIfCutOff = () => {
+    if (area === 'lan' && pools.lan.serf.roster.servers().every(isGone)) hold.onCutOff()
+  }
   pools.onMember(area, (event, member) => {
+    if (event === 'failed' && isServer(member.tags)) noteIfCutOff()
+    if (event === 'join' && isServer(member.tags)) hold.onContact()
     driven.send({ kind: 'member', event, member: addressed(member) })
     driven.send({ kind: 'cluster-size', nodes: pools[area]?.serf.roster.upCount ?? 0 })
   })
@@ -105,6 +114,8 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
 
   function of(wanted: string): readonly ServerInfo[] {
     const known = servers.of(wanted)
+    // No stream goes to a failed server, and each call to one passes `requireResponse`.
+    if (hold.isActive) return known.map((server) => ({ ...server, failed: true }))
     // A server whose refutations cannot arrive may only seem to have failed.
     const isDoubtful = gateways !== undefined && known.at(-1)?.failed === true && gateways.isOneWay(wanted)
     return isDoubtful ? known.map((server) => ({ ...server, failed: false })) : known
@@ -130,9 +141,13 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
 
   async function requireResponse({ address }: ServerInfo): Promise<void> {
     const probe = monitor.probe(address)
-    if (!(await settledWithin(host, FAILED_PROBE_MS, probe))) throw new ConnectionLost('i/o timeout', false)
-    const { status, error } = await probe
-    if (status === undefined) throw new ConnectionLost(messageOf(error), false, { cause: error })
+    const result = (await settledWithin(host, FAILED_PROBE_MS, probe)) ? await probe : undefined
+    if (result?.status === undefined) {
+      noteIfCutOff()
+      throw new ConnectionLost(result ? messageOf(result.error) : 'i/o timeout', false, { cause: result?.error })
+    }
+    hold.onContact()
+    await hold.ended()
   }
 
   const hedging = new Hedging(responsive)

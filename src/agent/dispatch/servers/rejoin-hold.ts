@@ -1,0 +1,46 @@
+/**
+ * Holds a client agent's calls for a moment at the end of a partition. The servers have marked every node on this side
+ * as critical, and go on saying so until gossip has reconnected and the leader has written that down. A read in between
+ * would replace the last known answers, and the results of watches, with empty ones.
+ */
+import type { Instant, Millis } from '../../../base/text/units.ts'
+import type { Host } from '../../../host/host.ts'
+import { sleep } from '../../../host/sleep.ts'
+
+/** A few round trips, two gossip intervals and a commit. Calls go on afterwards even if gossip is still blocked. */
+const HOLD_MS: Millis = 750
+
+export class RejoinHold {
+  readonly #host: Pick<Host, 'now' | 'wake'>
+  readonly #reconnect: () => void
+  #isCutOff = false
+  #endsAt: Instant | undefined
+
+  /** @param reconnect makes gossip contact the failed servers now */
+  constructor(host: Pick<Host, 'now' | 'wake'>, reconnect: () => void) {
+    this.#host = host
+    this.#reconnect = reconnect
+  }
+
+  get isActive(): boolean {
+    if (this.#endsAt !== undefined && this.#host.now() >= this.#endsAt) this.#endsAt = undefined
+    return this.#endsAt !== undefined
+  }
+
+  /** Gossip lists all servers as failed. */
+  onCutOff(): void {
+    this.#isCutOff = true
+  }
+
+  /** A server has responded, by RPC or in gossip. */
+  onContact(): void {
+    if (!this.#isCutOff) return
+    this.#isCutOff = false
+    this.#endsAt = this.#host.now() + HOLD_MS
+    this.#reconnect()
+  }
+
+  async ended(): Promise<void> {
+    if (this.isActive) await sleep(this.#host, this.#endsAt! - this.#host.now())
+  }
+}
