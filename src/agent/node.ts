@@ -148,6 +148,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
     host: checksHost(host, config.tls, agent.tls, onReload),
     disk,
     dispatch: caller,
+    ownName: pools.ownName,
     members,
     tokens,
     resolveToken,
@@ -158,6 +159,8 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   pools.onMember('lan', () => local.clusterChanged(members()))
   // Sync check results that could not be written while there was no leader.
   pools.onNewLeader(local.leaderChanged)
+  // A namesake may have overwritten the node.
+  pools.ownName.onKept(local.leaderChanged)
   // The node may have been removed from the catalog meanwhile.
   disposables.defer(onThaw(host, local.leaderChanged))
   onReload((fresh) => local.reload(fresh))

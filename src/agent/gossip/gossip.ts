@@ -9,6 +9,7 @@ import { labelled } from '../../base/metrics/metrics.ts'
 import { shuffle } from '../../base/random.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { type MemberlistConfig, SERF } from '../../core/gossip/config.ts'
+import type { ConflictState } from '../../core/gossip/conflict.ts'
 import { firstIncarnation } from '../../core/gossip/incarnation.ts'
 import { base64 } from '../../core/gossip/keyring.ts'
 import { poolMember } from '../../core/gossip/members.ts'
@@ -68,6 +69,7 @@ export interface PoolDeps {
   rejectionReason(candidates: readonly Candidate[]): string | undefined
   onMember(event: MemberEvent, member: SerfMember): void
   onUserEvent(name: string, payload: Uint8Array | null, time: number): void
+  onNameConflict?(state: ConflictState, other: GossipAddress): void
   /** Handles an incoming query. @param respond sends the response; call it once, before the query times out */
   onQuery?(name: string, payload: Uint8Array | null, respond: (payload: Uint8Array) => void): void
 }
@@ -133,7 +135,7 @@ export class GossipPool {
       tags: deps.tags,
       incarnation: firstIncarnation(host.date()),
       memberlist: deps.memberlist,
-      // Losing a node name conflict would stop the server's gossip, so servers only log conflicts.
+      // Losing a node name conflict would stop the server, so servers only log conflicts.
       serf: {
         ...SERF,
         resolveConflicts: deps.role === 'client',
@@ -327,8 +329,8 @@ export class GossipPool {
           this.#logs.serf.error('serf: Failed to write keyring file', { error: messageOf(error) })
         })
         return
-      case 'give-way':
-        return void this.stop()
+      case 'name-conflict':
+        return this.#deps.onNameConflict?.(effect.state, effect.other)
       case 'query':
         this.#deps.onQuery?.(effect.query.Name, effect.query.Payload, (payload) => {
           this.#driven.send({ kind: 'respond', query: effect.query, payload })

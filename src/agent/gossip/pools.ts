@@ -22,6 +22,7 @@ import { makeFlood } from './flood.ts'
 import { type GossipPool, openPool } from './gossip.ts'
 import { makeJoins } from './joins.ts'
 import { loadKeyring } from './keyring.ts'
+import { OwnName } from './own-name.ts'
 import type { GossipTunnel, PoolName } from './pool.ts'
 import { NEW_LEADER, type PoolSubscriptions, poolEvents } from './pool-events.ts'
 import { openSerfSnapshot } from './serf-snapshot.ts'
@@ -38,6 +39,7 @@ export interface Pools extends PoolSubscriptions {
   /** The pools themselves. A client agent has no WAN. */
   readonly lan: Pick<GossipPool, 'serf' | 'key' | KeyringAccess | 'ping' | 'reconnect'>
   readonly wan: Pick<GossipPool, 'serf' | KeyringAccess | 'ping' | 'receivePacket' | 'acceptStream'> | undefined
+  readonly ownName: Pick<OwnName, 'contested' | 'onKept'>
   stats(pool: PoolName): Record<string, string>
   coordinate(): Coordinate
   /** Broadcasts a user event in the LAN. */
@@ -64,7 +66,7 @@ export interface PoolsDeps {
   disk: Disk
   /** Of an enrolled agent, which has its own tags. */
   enrollment?: { own: { tags: Record<string, string> } } | undefined
-  /** Called when the join retries are exhausted. */
+  /** Called when the join retries are exhausted, or another agent has this node's name. */
   stopAgent(failure: Error): void
   disposables: Disposables
 }
@@ -102,6 +104,7 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
   if (wan !== undefined) disposables.adopt(wan, stop)
   const lanSelf = lanMember(identity(wan?.port ?? -1), CONSUL_API_VERSION)
   const lanTags = { ...lanSelf.Tags, ...reconnectTags(gossip.advertisedReconnectMs), ...deps.enrollment?.own.tags }
+  const ownName = new OwnName(nodeName, stopAgent)
   const lan = await openPool({
     ...(await loadPoolOptions('lan', deps, log)),
     name: nodeName,
@@ -109,6 +112,7 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
     rejectionReason: lanAdmissionCheck({ nodeName, nodeId, datacenter, segment: '' }),
     onMember: events.lanEvent,
     onUserEvent: events.userEvent,
+    onNameConflict: (state, other) => ownName.onConflict(state, other),
   })
   disposables.adopt(lan, stop)
   if (wan !== undefined) {
@@ -155,6 +159,7 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
     lanServers: () => lan.serf.roster.servers(),
     lan,
     wan,
+    ownName,
     stats: (pool) => (pool === 'lan' ? lan : wan)?.serf.stats() ?? {},
     coordinate: () => lan.serf.coordinate(),
     fire: (name, payload) => lan.fire(name, payload, false),

@@ -21,6 +21,8 @@ export interface LocalDriverDeps {
   host: Host
   disk: Disk
   dispatch: Caller
+  /** See `OwnName` in agent/gossip. */
+  ownName: { readonly contested: Promise<void> | undefined }
   resolveToken: ResolveToken
   /** Aborted at shutdown, which ends all waits for changes. */
   stopping: AbortSignal
@@ -144,8 +146,10 @@ export class LocalDriver {
   }
 
   #call({ id, method, args }: LocalCall): void {
-    const { host, dispatch, resolveToken } = this.#deps
-    dispatch.call(method, args).then(
+    const { host, dispatch, ownName, resolveToken } = this.#deps
+    const send = () => dispatch.call(method, args)
+    const sent = ownName.contested?.then(send) ?? send()
+    sent.then(
       (reply) => this.#sendAndNotify({ kind: 'reply', id, reply }),
       async (error: unknown) => {
         const code = codeOf(error)

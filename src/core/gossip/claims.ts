@@ -102,12 +102,13 @@ export class Claims {
         node.pendingMove = { claim, at: timers.now }
         return
       }
-      if (isSelf || !(node.state === 'left' || reclaimed)) {
+      if (isSelf) return this.#delegate.conflict(node, claim)
+      if (node.state !== 'left' && !reclaimed) {
         this.#list.log(
           'error',
           `memberlist: Conflicting address for ${node.name}. Mine: ${textOf(node.address)} Theirs: ${textOf(address)} Old state: ${LIVENESS.indexOf(node.state)}`,
         )
-        this.#delegate.conflict(node, address)
+        this.#delegate.conflict(node, claim)
         return
       }
       moves = true
@@ -255,6 +256,21 @@ export class Claims {
     // Apply a pending address change now rather than wait for the agent's next alive message.
     if (pendingMove !== undefined && this.#list.timers.now - pendingMove.at <= PENDING_MOVE_TTL_MS)
       this.alive(pendingMove.claim, false)
+  }
+
+  /**
+   * Tells each member that this node has left its earlier address, which would never fail since this process answers
+   * there. Gossip cannot carry that: the alive message replaces the departure in every queue.
+   * @param incarnation that of the earlier address
+   */
+  vacateAddress(incarnation: number): void {
+    if (this.#list.leaving) return
+    const { name } = this.#list.options
+    this.#incarnation = Math.max(this.#incarnation, incarnation)
+    this.announce()
+    const departure: Dead = { type: 'dead', Incarnation: incarnation, Node: name, From: name }
+    const messages = [departure, this.#ownAlive(this.#incarnation)]
+    for (const node of this.#list.nodes.all()) if (node.name !== name && isUp(node)) this.#list.sendTo(node, messages)
   }
 
   /** Refutes a claim about this node with a higher incarnation, and counts it against local health. */

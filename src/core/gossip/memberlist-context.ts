@@ -23,7 +23,7 @@ export interface Delegate {
   joined(node: Node): void
   left(node: Node): void
   updated(node: Node): void
-  conflict(known: Node, other: GossipAddress): void
+  conflict(known: Node, claim: Alive): void
   /** Whether these tags belong to the same agent, rather than to two that share a name. */
   sameAgent(a: Uint8Array | null, b: Uint8Array | null): boolean
   /** Called for each ping that this node answers by UDP. */

@@ -7,7 +7,7 @@ import type { Millis } from '../../base/text/units.ts'
 import type { Claims } from './claims.ts'
 import type { Delegate, MemberlistContext } from './memberlist-context.ts'
 import { NODE_ALIVE, NODE_LEFT, NODE_SUSPECT, type NodeState, type PushPull } from './messages.ts'
-import { type GossipTarget, OUR_VSN, targetOf, wireState } from './nodes.ts'
+import { type GossipTarget, OUR_VSN, sameAddress, targetOf, wireState } from './nodes.ts'
 
 /** Pool size above which the interval grows with the logarithm of the size. */
 const SCALE_FROM = 32
@@ -22,6 +22,8 @@ const MERGE_PAUSE_MS: Millis = 1
 const MERGES_MAX = 16
 /** Adding a member takes this many times as long as comparing a known one. */
 const NEW_NODE_UNITS = 8
+/** About the time in which a LAN detects a failure. */
+const DISPLACED_RETRY_MS: Millis = 5_000
 
 export class PushPullExchanger {
   readonly #list: MemberlistContext
@@ -30,6 +32,7 @@ export class PushPullExchanger {
   /** Oldest first. */
   readonly #merges: Slices<void>[] = []
   #sharedReply: PushPull | undefined
+  #isRepeating = false
 
   constructor(list: MemberlistContext, claims: Claims, delegate: Delegate) {
     this.#list = list
@@ -60,9 +63,23 @@ export class PushPullExchanger {
           if (join && mergeError === '' && this.#claims.incarnation > incarnation && !this.#list.leaving) {
             this.exchange(to, false, () => {})
           }
+          if (mergeError === '') this.#repeatIfDisplaced(to, reply)
           done(mergeError)
         })
       }
+    })
+  }
+
+  /** A peer that has this node's name at another address accepts the new one only after the old one has failed. */
+  #repeatIfDisplaced(to: GossipTarget, reply: PushPull): void {
+    const { name, address } = this.#list.options
+    const own = reply.nodes.find(({ Name }) => Name === name)
+    const isDisplaced = own && own.State !== NODE_LEFT && !sameAddress(address, { host: own.Addr, port: own.Port })
+    if (!isDisplaced || this.#isRepeating) return
+    this.#isRepeating = true
+    this.#list.timers.after(DISPLACED_RETRY_MS, () => {
+      this.#isRepeating = false
+      if (!this.#list.leaving) this.exchange(to, false, () => {})
     })
   }
 

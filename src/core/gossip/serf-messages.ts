@@ -5,6 +5,7 @@ import type { Random } from '../../base/random.ts'
 import type { Instant } from '../../base/text/units.ts'
 import type { Coordinate } from '../../model/catalog/coordinate.ts'
 import type { MemberlistConfig, SerfConfig } from './config.ts'
+import type { ConflictState } from './conflict.ts'
 import type { TransportEffect } from './effects.ts'
 import type { KeyOutcome, KeyRequestParams } from './key-manager.ts'
 import type { GossipKeyring } from './keyring.ts'
@@ -98,8 +99,8 @@ export type SerfEffect =
   | { kind: 'keys'; ticket: number; outcome: KeyOutcome }
   /** This node's keyring has changed. */
   | { kind: 'keys-changed' }
-  /** This node lost a name conflict and must shut down. */
-  | { kind: 'give-way' }
+  /** The pool knows this node's name at another address. A node that has lost must shut down. */
+  | { kind: 'name-conflict'; state: ConflictState; other: GossipAddress }
 
 export interface Serf extends Core<SerfInput, SerfEffect> {
   /** A copy of the whole list. What runs for each event or request uses `roster`. */

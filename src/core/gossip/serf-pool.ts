@@ -22,7 +22,7 @@ import { KeyManager } from './key-manager.ts'
 import { LamportClock } from './lamport.ts'
 import { Memberlist } from './memberlist.ts'
 import type { Delegate } from './memberlist-context.ts'
-import { NODE_LEFT, type NodeState, type SerfMessage } from './messages.ts'
+import { type Alive, NODE_LEFT, type NodeState, type SerfMessage } from './messages.ts'
 import { type SerfMeters, serfMeters } from './meters.ts'
 import type { GossipAddress, GossipTarget, Node } from './nodes.ts'
 import { Queries, type QueryParams } from './queries.ts'
@@ -129,13 +129,11 @@ export class Pool implements Serf, Delegate {
       warn: (message) => this.#log('warn', message),
     })
     this.#conflicts = new Conflicts({
-      name: options.name,
-      address: options.address,
-      codec,
+      list: this.#list,
       queries: this.#queries,
       resolve: serf.resolveConflicts,
       log: (level, message) => this.#log(level, message),
-      onLost: () => this.#out.push({ kind: 'give-way' }),
+      report: (state, other) => this.#out.push({ kind: 'name-conflict', state, other }),
     })
     this.#departures = new Departures({
       name: options.name,
@@ -418,12 +416,13 @@ export class Pool implements Serf, Delegate {
     this.#roster.nodeUpdated(node)
   }
 
-  conflict(known: Node, other: GossipAddress): void {
-    this.#conflicts.handle(known, other)
+  conflict(known: Node, claim: Alive): void {
+    this.#conflicts.handle(known, claim)
   }
 
   pinged(source: GossipTarget): void {
     this.#reconnector.onPing(source)
+    this.#conflicts.onPing(source)
   }
 
   ackPayload(): Uint8Array {

@@ -236,8 +236,8 @@ suite('serf', () => {
     })
     sim.join(twin, all[0]!)
     sim.run(60_000)
-    assert.ok(twin.effects.some((effect) => effect.kind === 'give-way'))
-    assert.ok(!all[1]!.effects.some((effect) => effect.kind === 'give-way'))
+    assert.ok(twin.effects.some((effect) => effect.kind === 'name-conflict' && effect.state === 'lost'))
+    assert.ok(!all[1]!.effects.some((effect) => effect.kind === 'name-conflict' && effect.state === 'lost'))
     assert.equal(all[0]!.serf.member('n1')!.addr, all[1]!.address.host)
   })
 
