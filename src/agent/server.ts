@@ -62,8 +62,13 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     ? (await import('./wan-federation/open.ts')).openFederation(bound, raft.store)
     : undefined
   const pools = await openPools(bound, federation?.gossip)
-  pools.lanMembers().forEach(raft.updatePeer)
-  pools.onMember('lan', (_, member) => raft.updatePeer(member))
+  pools.lanServers().forEach(raft.updatePeer)
+  pools.onMember('lan', (_, member) => {
+    if (member.tags.role !== 'consul') return
+    // The end of a former name must not replace the server's address.
+    if (member.status === 'alive') raft.updatePeer(member)
+    else pools.lanServers().forEach(raft.updatePeer)
+  })
   const agent = withPorts(bound, pools.ports)
 
   // RPC dispatch, and the state outside the store that its methods need.

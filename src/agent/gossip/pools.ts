@@ -6,6 +6,7 @@ import { type Disposables, stop } from '../../base/disposables.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { joinHostPort } from '../../base/net/host-port.ts'
+import { withoutFormerNames } from '../../core/gossip/former-names.ts'
 import { lanMember, wanMember } from '../../core/gossip/members.ts'
 import { isCutOff, lanAdmissionCheck, wanAdmissionCheck } from '../../core/gossip/pools.ts'
 import { reconnectTags } from '../../core/gossip/reconnect.ts'
@@ -34,7 +35,7 @@ export interface Pools extends PoolSubscriptions {
   readonly ports: { serfLan: number; serfWan: number }
   members(pool: PoolName): Member[]
   lanMembers(): SerfMember[]
-  /** The servers among them, at a cost that does not grow with the number of client agents. */
+  /** The servers among them, without their former names. The cost does not grow with the number of client agents. */
   lanServers(): SerfMember[]
   /** The pools themselves. A client agent has no WAN. */
   readonly lan: Pick<GossipPool, 'serf' | 'key' | KeyringAccess | 'ping' | 'reconnect'>
@@ -104,12 +105,13 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
   if (wan !== undefined) disposables.adopt(wan, stop)
   const lanSelf = lanMember(identity(wan?.port ?? -1), CONSUL_API_VERSION)
   const lanTags = { ...lanSelf.Tags, ...reconnectTags(gossip.advertisedReconnectMs), ...deps.enrollment?.own.tags }
+  const address = { addr: lanSelf.Addr, port: lanSelf.Port }
   const ownName = new OwnName(nodeName, stopAgent)
   const lan = await openPool({
     ...(await loadPoolOptions('lan', deps, log)),
     name: nodeName,
     tags: lanTags,
-    rejectionReason: lanAdmissionCheck({ nodeName, nodeId, datacenter, segment: '' }),
+    rejectionReason: lanAdmissionCheck({ nodeName, nodeId, datacenter, segment: '', address }),
     onMember: events.lanEvent,
     onUserEvent: events.userEvent,
     onNameConflict: (state, other) => ownName.onConflict(state, other),
@@ -156,7 +158,7 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
     ports: { serfLan: lan.port, serfWan: wan?.port ?? -1 },
     members: (pool) => (pool === 'lan' ? lan : wan)?.members() ?? [],
     lanMembers: () => lan.serf.members(),
-    lanServers: () => lan.serf.roster.servers(),
+    lanServers: () => withoutFormerNames(lan.serf.roster.servers()),
     lan,
     wan,
     ownName,

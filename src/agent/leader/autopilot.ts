@@ -67,6 +67,8 @@ export interface AutopilotDeps {
   ownStats(): ServerStats
   rejection(address: string): Rejection | undefined
   members(): SerfMember[]
+  /** The failed members that `members` leaves out, because their servers were renamed. */
+  formerNames(): string[]
   forceLeave(name: string): Promise<void>
   log: Log
 }
@@ -177,13 +179,20 @@ export class Autopilot implements Duty {
     }
   }
 
-  #reconcile(member: SerfMember, event?: MemberEvent): void {
-    const server = serverOf(member, this.#deps.config.datacenter)
-    if (server === undefined) return
+  /** Reconciles a member's Raft ID. It goes by the members at its turn, of which another may have that ID by then. */
+  #reconcile(changed: SerfMember, event?: MemberEvent): void {
+    const { config, members } = this.#deps
+    const identity = serverOf(changed, config.datacenter)
+    if (identity === undefined) return
     this.#enqueue(async () => {
-      if (event === 'reap' || member.status === 'left') {
+      const holders = members().filter((each) => serverOf(each, config.datacenter)?.id === identity.id)
+      const member = holders.find(({ name }) => name === changed.name) ?? holders[0]
+      const server = (member && serverOf(member, config.datacenter)) ?? identity
+      if (member === undefined || member.status === 'left') {
+        // A server whose name another has taken counts as dead, and is left to the cleanup.
+        if (member === undefined && event !== 'reap' && changed.status !== 'left') return
         // Gossip also reaps a failed server that was never cleaned up.
-        if (member.status === 'failed') await this.#recordFailures([server.id])
+        if (member === undefined && changed.status === 'failed') await this.#recordFailures([server.id])
         await this.#applyChanges(planLeave(server, this.#peers(), this.#deps.nodeId), '', server.name)
       } else if (member.status === 'alive') {
         const { changes, error } = planJoin(server, this.#servers(), this.#peers(), this.#deps.nodeId)
@@ -272,7 +281,8 @@ export class Autopilot implements Duty {
     const dead = this.#servers().filter(({ name }) => forceLeave.includes(name))
     await this.#recordFailures([...dead, ...changes].flatMap((each) => ('id' in each ? each.id : [])))
     if (!this.#leading) return
-    for (const name of forceLeave) {
+    const formerNames = autopilotConfig.CleanupDeadServers ? this.#deps.formerNames() : []
+    for (const name of forceLeave.concat(formerNames)) {
       this.#log.info('attempting removal of failed server node', { name })
       await this.#deps.forceLeave(name)
     }
@@ -307,7 +317,7 @@ function describeMember(member: SerfMember | undefined): string {
 }
 
 export interface ExpectBootstrapDeps
-  extends Omit<AutopilotDeps, 'forceLeave' | 'store' | 'replica' | 'ownStats' | 'rejection'> {
+  extends Omit<AutopilotDeps, 'forceLeave' | 'formerNames' | 'store' | 'replica' | 'ownStats' | 'rejection'> {
   replica: Pick<Replica, 'status' | 'change' | 'role' | 'start'>
 }
 

@@ -153,10 +153,8 @@ export class MissingServers {
     })
   }
 
-  /** A server that was renamed is a member twice. */
   #member(id: string): SerfMember | undefined {
-    const found = this.#deps.members().filter((member) => serverOf(member, this.#deps.config.datacenter)?.id === id)
-    return found.find(({ status }) => status === 'alive') ?? found[0]
+    return this.#deps.members().find((member) => serverOf(member, this.#deps.config.datacenter)?.id === id)
   }
 
   #expect(): number {

@@ -2,6 +2,7 @@
 
 import { type Disposables, stop } from '../../base/disposables.ts'
 import { lacksFeature } from '../../core/gossip/feature-support.ts'
+import { failedFormerNames } from '../../core/gossip/former-names.ts'
 import {
   olderServer as findOlderServer,
   hasNewerServer,
@@ -93,6 +94,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   const newerServer = () => hasNewerServer(members())
   const mayDelete = ({ Local }: AclToken) => Local || config.datacenter === config.primaryDatacenter
   const forceLeave = (name: string) => pools.self.forceLeave(name, false)
+  const formerNames = () => failedFormerNames(pools.lan.serf.roster.servers())
   const hasHistoryPeer = () => hasPeerWithKvHistory(pools, config.nodeName)
 
   const timers = adopt(leaderDuties(config, host, store, replica))
@@ -135,7 +137,20 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   const gates = adopt(featureGatesDuty({ bootstrap: config.featureGates, store, propose, serialize, members, log }))
   const drains = adopt(drainsDuty({ datacenter: config.datacenter, host, store, propose, log }))
   const autopilot = adopt(
-    new Autopilot({ config, nodeId, host, store, replica, pool, ownStats, rejection, members, forceLeave, log }),
+    new Autopilot({
+      config,
+      nodeId,
+      host,
+      store,
+      replica,
+      pool,
+      ownStats,
+      rejection,
+      members,
+      formerNames,
+      forceLeave,
+      log,
+    }),
   )
   const expectBootstrap = adopt(makeExpectBootstrap({ config, nodeId, host, replica, pool, members, log }))
   pools.onMember('wan', () => aclInit.recheck())

@@ -5,6 +5,7 @@
 
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
+import { fold } from '../../base/text/text.ts'
 import type { Instant } from '../../base/text/units.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import {
@@ -16,6 +17,7 @@ import {
   unknownGraceMs,
   unknownMembers,
 } from '../../core/leader/reconcile.ts'
+import { nodeById } from '../../core/store/catalog/catalog.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
@@ -86,13 +88,22 @@ export function reconcileDuty(deps: ReconcileDeps): CatalogDuty {
     duration.add(host.now() - startedAt)
   }
 
+  /** The other live member under whose name the catalog has this member's node ID, as after a rename. */
+  function otherName({ name, tags }: Pick<SerfMember, 'name' | 'tags'>): string | undefined {
+    const node = store.read((txn) => (tags.id ? nodeById(txn, tags.id) : undefined))
+    const isLive =
+      node !== undefined && named(node.Node).some((each) => each.status === 'alive' && each.tags.id === tags.id)
+    return isLive && fold(node.Node) !== fold(name) ? node.Node : undefined
+  }
+
   async function all(): Promise<void> {
     for (const [position, { name }] of members().entries()) {
       if (position > 0 && position % MEMBERS_PER_SLICE === 0) await host.scheduler.turn('background')
       const same = named(name).map(gossipMember)
       // Most nodes need no write, and are not measured.
       const isDue = same[0]?.name === name && store.read((txn) => reconcileNode(txn, name, same, config)) !== undefined
-      if (isDue) await reconcileName(name)
+      // A former name is alive until its failure is detected. Renaming the node back would remove its services.
+      if (isDue && (same[0]!.status !== 'alive' || otherName(same[0]!) === undefined)) await reconcileName(name)
     }
     await allUnknown()
   }
@@ -145,6 +156,8 @@ export function reconcileDuty(deps: ReconcileDeps): CatalogDuty {
       unknownSince.delete(member.name)
       if (!leading) return
       logOnError(reconcileName(member.name, event))
+      const successor = event === 'failed' ? otherName(member) : undefined
+      if (successor !== undefined) logOnError(reconcileName(successor))
     },
   }
 }

@@ -79,6 +79,7 @@ export type PacketMessage = Ping | IndirectPing | Ack | Nack | Suspect | Dead | 
 /** Node states in a push/pull. Suspect (1) and dead (2) are both merged as suspicions and need no constant. */
 export const NODE_ALIVE = 0
 export const NODE_SUSPECT = 1
+export const NODE_DEAD = 2
 export const NODE_LEFT = 3
 
 export interface NodeState {

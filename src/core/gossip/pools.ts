@@ -10,7 +10,11 @@ export interface LanRules {
   nodeId: string
   datacenter: string
   segment: string
+  /** This agent's advertised address. */
+  address?: Endpoint
 }
+
+type Endpoint = Pick<Candidate, 'addr' | 'port'>
 
 /** Agents have unique node IDs since 0.8.5; older ones may share one. */
 const UNIQUE_IDS_SINCE = [0, 8, 5] as const
@@ -20,19 +24,20 @@ const INTEGER = /^[+-]?\d+$/
 /** Returns a function that gives the reason to reject candidates, or undefined to admit them. */
 export function lanAdmissionCheck(rules: LanRules): (candidates: readonly Candidate[]) => string | undefined {
   return (candidates) => {
-    const byId = new Map<string, string>()
-    for (const { name, tags, left } of candidates) {
+    const byId = new Map<string, Candidate>()
+    for (const candidate of candidates) {
+      const { name, tags, left } = candidate
       const { id = '' } = tags
       if (id !== '') {
         if (left) continue
         // Names that differ only in case are the same node, restarted with a different spelling.
-        if (id === rules.nodeId && fold(name) !== fold(rules.nodeName)) {
+        if (id === rules.nodeId && fold(name) !== fold(rules.nodeName) && !isAt(candidate, rules.address)) {
           return `Member '${name}' has conflicting node ID '${id}' with this agent's ID`
         }
         const other = byId.get(id)
-        if (other !== undefined && fold(other) !== fold(name))
-          return `Member '${name}' has conflicting node ID '${id}' with member '${other}'`
-        if (hasUniqueId(tags.build ?? '')) byId.set(id, name)
+        if (other !== undefined && fold(other.name) !== fold(name) && !isAt(candidate, other))
+          return `Member '${name}' has conflicting node ID '${id}' with member '${other.name}'`
+        if (hasUniqueId(tags.build ?? '')) byId.set(id, candidate)
       }
       if ((tags.role === 'node' || isServer(tags)) && tags.dc !== rules.datacenter) {
         return `Member '${name}' part of wrong datacenter '${tags.dc ?? ''}'`
@@ -44,6 +49,11 @@ export function lanAdmissionCheck(rules: LanRules): (candidates: readonly Candid
     }
     return undefined
   }
+}
+
+/** An address has one process, so two names with one ID at one address are an agent that was renamed. */
+function isAt({ addr, port }: Endpoint, other: Endpoint | undefined): boolean {
+  return addr === other?.addr && port === other.port
 }
 
 export function wanAdmissionCheck(candidates: readonly Candidate[]): string | undefined {

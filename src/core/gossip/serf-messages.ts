@@ -22,6 +22,7 @@ export interface Candidate {
   addr: string
   port: number
   tags: Record<string, string>
+  /** Whether it has left or died. */
   left: boolean
 }
 

@@ -22,7 +22,7 @@ import { KeyManager } from './key-manager.ts'
 import { LamportClock } from './lamport.ts'
 import { Memberlist } from './memberlist.ts'
 import type { Delegate } from './memberlist-context.ts'
-import { type Alive, NODE_LEFT, type NodeState, type SerfMessage } from './messages.ts'
+import { type Alive, NODE_DEAD, NODE_LEFT, type NodeState, type SerfMessage } from './messages.ts'
 import { type SerfMeters, serfMeters } from './meters.ts'
 import type { GossipAddress, GossipTarget, Node } from './nodes.ts'
 import { Queries, type QueryParams } from './queries.ts'
@@ -445,7 +445,13 @@ export class Pool implements Serf, Delegate {
     const candidates: Candidate[] = []
     const slice = new SliceCounter(CANDIDATES_PER_SLICE)
     for (const { Name: name, Addr: addr, Port: port, Meta, State } of nodes) {
-      candidates.push({ name, addr, port, tags: codec.decodeTags(Meta), left: State === NODE_LEFT })
+      candidates.push({
+        name,
+        addr,
+        port,
+        tags: codec.decodeTags(Meta),
+        left: State === NODE_LEFT || State === NODE_DEAD,
+      })
       if (slice.full()) yield
     }
     return rejectionReason(candidates)

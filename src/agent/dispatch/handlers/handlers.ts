@@ -90,7 +90,7 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
   const { call } = rpc.dispatch
   const { ca, health, dismissServer, aclReplication: replication } = leader
   const log = host.log.named('server')
-  const members = pools.lanMembers
+  const members = pools.lanServers
   const gossipPools = pools.wan === undefined ? [pools.lan.serf] : [pools.lan.serf, pools.wan.serf]
   const topDeps = {
     host,

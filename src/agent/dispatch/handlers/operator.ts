@@ -75,11 +75,12 @@ export function operatorHandlers(deps: OperatorDeps): OperatorHandlers {
     async 'Operator.RaftGetConfiguration'({ Token }) {
       requirePermission(await authorize(Token), 'operator', 'read', '')
       const lastIndexes = replica.role().leading ? await lastIndexesSeen() : new Map<string, number>()
+      const byId = new Map(members().map((member) => [serverOf(member, datacenter)?.id, member]))
       const byAddress = new Map(members().map((member) => [serverOf(member, datacenter)?.address, member]))
       const { leader } = replica.role()
       return {
         Servers: servers().map(({ id, address, suffrage }) => {
-          const member = byAddress.get(address)
+          const member = byId.get(id) ?? byAddress.get(address)
           return {
             ID: id,
             Node: member?.name ?? '(unknown)',
