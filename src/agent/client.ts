@@ -173,7 +173,7 @@ function startSources({ config, disposables }: NodeDeps, deps: SourcesDeps) {
     if (server === undefined) return
     const gone = event !== 'join' && event !== 'update'
     streams?.onServerEvent(server, gone)
-    if (!gone) watched.retry()
+    if (!gone) void router.rejoined().then(() => watched.retry())
   })
   return { sources, watched }
 }

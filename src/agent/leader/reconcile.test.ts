@@ -42,7 +42,7 @@ async function restartedLeader(externalNodes = 0, retryIntervalMs = 30_000) {
     },
     isPeer: () => false,
     async propose(command: Command) {
-      state.proposed.push(command.type === 'Register' ? command.body.Check.Status : command.type)
+      state.proposed.push(command.type === 'Register' ? command.body.Check!.Status : command.type)
       return store.apply(store.applied + 1, command)
     },
   })
@@ -60,7 +60,7 @@ for (const [retryIntervalMs, graceMs] of [
   [1000, 60_000],
   [30_000, 60_000],
   [100_000, 130_000],
-]) {
+] as const) {
   test(`with a retry_interval of ${retryIntervalMs} ms, an unknown node keeps its health, fails and is reaped`, async () => {
     const { state, advance } = await restartedLeader(0, retryIntervalMs)
     await advance(graceMs - 1)

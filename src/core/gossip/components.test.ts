@@ -360,8 +360,13 @@ suite('pool admission', () => {
       [[candidate('me', server({ id: 'id-me' }))], undefined],
       [[candidate('Me', server({ id: 'id-me' }))], undefined],
       [[candidate('x', server()), candidate('X', server())], undefined],
-      [[candidate('x', server()), candidate('y', server())], /conflicting node ID 'id-x' with member 'x'/],
-      [[candidate('x', server(old)), candidate('y', server(old))], undefined],
+      // The same address shows that the agent was renamed.
+      [[candidate('x', server()), candidate('y', server())], undefined],
+      [
+        [candidate('x', server()), { ...candidate('y', server()), port: 9301 }],
+        /conflicting node ID 'id-x' with member 'x'/,
+      ],
+      [[candidate('x', server(old)), { ...candidate('y', server(old)), port: 9301 }], undefined],
       [[candidate('x', server({ dc: 'dc2' }))], /Member 'x' part of wrong datacenter 'dc2'/],
       [[candidate('x', { role: 'node', dc: 'dc2' })], /wrong datacenter/],
       [[candidate('x', server({ segment: 'alpha' }))], /wrong segment 'alpha' \(expected ''\)/],

@@ -1,6 +1,7 @@
 /** A member that has left, failed or been cut off gets back into the pool, however long it was away. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { gossipCodec } from '../../wire/gossip/serf.ts'
 import { LAN, WAN } from './config.ts'
 import { firstIncarnation } from './incarnation.ts'
 import { type SimMember, type SimOptions, Simulation, view } from './simulation.suite.ts'
@@ -63,4 +64,51 @@ test('the first incarnation rises with the clock, and is valid for any clock', (
   const date = Date.UTC(2027, 0, 1)
   assert.equal(firstIncarnation(date + 45_000) - firstIncarnation(date), 45)
   assert.deepEqual([0, Date.UTC(2500, 0, 1)].map(firstIncarnation), [1, 2 ** 31])
+})
+
+test('a live member survives a forced leave with pruning', () => {
+  const { sim, first, last, assertWholeWithin } = pool(4)
+  sim.inject(first, { kind: 'force-leave', ticket: sim.ticket(), name: last.name, prune: true })
+  sim.run(30_000)
+  assertWholeWithin(0)
+})
+
+test('a member refutes a leave that only one node has heard of', () => {
+  const { sim, first, last, assertWholeWithin } = pool(4)
+  const clocks = { LTime: 50, EventLTime: 1, QueryLTime: 1 }
+  const left = { StatusLTimes: { [last.name]: 40 }, LeftMembers: [last.name] }
+  const userState = gossipCodec.encodeSerf({ type: 'pushPull', ...clocks, ...left, Events: [] })
+  const message = { type: 'pushPull' as const, Join: false, nodes: [], userState }
+  sim.inject(first, { kind: 'stream-request', id: 0, from: last.address, message })
+  assert.deepEqual(view(first).leaving, [last.name])
+  assertWholeWithin(6000)
+})
+
+const PARTITIONS: Record<string, (index: number) => number> = {
+  'the client agents together': (index) => Number(index >= 3),
+  'each client agent alone': (index) => (index >= 3 ? index : 0),
+  'a server with some client agents': (index) => index % 2,
+}
+for (const [name, groupOf] of Object.entries(PARTITIONS)) {
+  for (const seconds of [15, 50, 400]) {
+    test(`the servers have all members 2 s after ${seconds} s without ${name}`, () => {
+      const { sim, all, assertWholeWithin } = pool(7)
+      for (const [index, member] of all.entries()) member.group = groupOf(index)
+      sim.run(seconds * 1000)
+      for (const member of all) member.group = 0
+      assert.ok(sim.run(2000, () => all.slice(0, 3).every((server) => view(server).alive!.length === 7)) >= 0)
+      assertWholeWithin(5000)
+    })
+  }
+}
+
+test('a member that restarts while all others are down finds them when they are back', () => {
+  const { sim, all, first, last, assertWholeWithin } = pool(4)
+  for (const member of all) sim.kill(member)
+  sim.restart(last)
+  sim.inject(last, { kind: 'rejoin', previous: all.map(({ name, address }) => ({ name, address, text: name })) })
+  sim.run(1_000_000)
+  for (const server of all.slice(0, 3)) sim.restart(server, undefined, { role: 'consul' })
+  for (const server of all.slice(1, 3)) sim.join(server, first)
+  assertWholeWithin(3000)
 })

@@ -48,6 +48,8 @@ export interface RosterOptions {
   isAlive(): boolean
   /** Refutes a leave intent about this node. */
   refute(): void
+  /** Sends a member the leave intent about itself, which it refutes unless it is leaving. */
+  challenge(member: SerfMember, time: number): void
   notify(kind: MemberEventKind, member: SerfMember, note: string): void
   warn(message: string): void
 }
@@ -153,7 +155,7 @@ export class Roster {
       const intent = this.#intents.get(node.name)
       if (intent !== undefined) {
         entry.statusTime = intent.time
-        if (intent.type === 'leave') entry.status = 'leaving'
+        if (intent.type === 'leave') this.#markLeaving(entry)
         this.#intents.delete(node.name)
       }
     } else if (isGone(known)) this.#gone -= 1
@@ -195,8 +197,12 @@ export class Roster {
     if (entry === undefined) return this.#bufferIntent(Node, 'join', LTime)
     if (LTime <= entry.statusTime) return false
     entry.statusTime = LTime
-    if (entry.status === 'leaving') entry.status = 'alive'
     entry.returning = entry.status === 'left'
+    if (entry.status === 'leaving') {
+      entry.status = 'alive'
+      // The leader passes over a member that is leaving, and may have done so at its join.
+      this.#options.notify('update', entry, '')
+    }
     return true
   }
 
@@ -217,7 +223,7 @@ export class Roster {
     entry.returning = false
     switch (entry.status) {
       case 'alive':
-        entry.status = 'leaving'
+        this.#markLeaving(entry)
         break
       case 'failed':
         entry.status = 'left'
@@ -255,6 +261,21 @@ export class Roster {
     else this.#servers.delete(name)
   }
 
+  /**
+   * An intent from before a member's return may reach only some nodes, by push/pull. The member must hear of it, or it
+   * would stay `leaving` there.
+   */
+  #markLeaving(entry: Entry): void {
+    const { self, timers, config, challenge } = this.#options
+    const check = () => {
+      if (entry.status !== 'leaving' || this.#members.get(entry.name) !== entry) return
+      challenge(entry, entry.statusTime)
+      timers.after(config.broadcastTimeoutMs, check)
+    }
+    entry.status = 'leaving'
+    if (entry.name !== self) timers.after(config.broadcastTimeoutMs, check)
+  }
+
   #depart(entry: Entry, status: 'left' | 'failed'): void {
     entry.status = status
     entry.goneSince = this.#options.timers.now
@@ -262,7 +283,10 @@ export class Roster {
     this.#scheduleReap()
   }
 
-  /** A leaving member is removed only after its leave has had time to propagate. */
+  /**
+   * A member is removed only once it is gone. One that refutes the leave stays: memberlist would go on listing it as
+   * alive, and so never report it as new.
+   */
   #prune(entry: Entry): void {
     const { timers, config } = this.#options
     if (entry.status !== 'leaving') {
@@ -270,7 +294,7 @@ export class Roster {
       return
     }
     timers.after(config.broadcastTimeoutMs + config.leavePropagateMs, () => {
-      if (this.#members.get(entry.name) === entry) this.#erase(entry)
+      if (this.#members.get(entry.name) === entry && entry.status !== 'alive') this.#prune(entry)
     })
   }
 

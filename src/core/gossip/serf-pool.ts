@@ -97,6 +97,8 @@ export class Pool implements Serf, Delegate {
       decodeTags: (meta) => codec.decodeTags(meta),
       isAlive: () => this.#departures.isAlive,
       refute: () => this.#broadcastJoin(),
+      challenge: ({ name, addr: host, port }, LTime) =>
+        this.#list.sendUser({ host, port, name }, codec.encodeSerf({ type: 'leave', LTime, Node: name, Prune: false })),
       notify: (kind, member, note) => this.#emitMemberEvent(kind, member, note),
       warn: (message) => this.#log('warn', message),
     })

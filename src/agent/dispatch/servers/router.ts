@@ -59,6 +59,8 @@ export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
     context: CallContext,
     run: (context: CallContext) => Promise<R>,
   ): Promise<R>
+  /** Resolves once the servers may be used after a partition (rejoin-hold.ts); otherwise at once. */
+  rejoined(): Promise<void>
   stop(): void
 }
 
@@ -171,6 +173,7 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     failed,
     datacenters: servers.datacenters,
     monitor,
+    rejoined: () => hold.ended(),
     async send(server, method, args, attempt) {
       if (server.failed) await requireResponse(server)
       const isHedged = !(args as QueryOptions).MinQueryIndex && traitsOf(method).retry === 'hedged'
