@@ -7,6 +7,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { sized } from '../../support/gate.ts'
 import { missing } from '../../support/secured.ts'
+import { shrink } from '../../support/shrink.ts'
 import { applyAll } from './apply.ts'
 import { randomCommands, type Step, shifted } from './commands.ts'
 import { differences } from './compare.ts'
@@ -14,7 +15,6 @@ import type { Level } from './fixture.ts'
 import { type Follower, startFollower } from './follower.ts'
 import { readAll } from './reads.ts'
 import { textOf, withoutZeroValues } from './records.ts'
-import { shrink } from './shrink.ts'
 
 const SECONDS = Number(process.env.PROCONSUL_LOG_SECONDS ?? 60)
 const SEED = Number(process.env.PROCONSUL_LOG_SEED ?? sized({ full: Date.now() % 1e9, gate: 1 }))
