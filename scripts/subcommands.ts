@@ -25,6 +25,7 @@ const SCRIPTS: Record<string, Record<string, Subcommand>> = {
   soak: {
     simulation: ['Raft under simulated faults, or years of churn with --churn', SOURCE, 'scripts/soak.ts'],
     liveness: ['availability while simulated faults last', SOURCE, 'test/sim/liveness/main.ts'],
+    walk: ["random sequences of operators' actions", SOURCE, 'test/sim/walk/main.ts'],
     processes: ['real processes that are killed, paused or partitioned', SOURCE, '--test', 'test/system/chaos/soak.ts'],
     production: ['the executable in a secured datacenter, under disruptions', SOURCE, 'test/system/soak/run.ts'],
     patroni: ['Patroni with PostgreSQL', SOURCE, '--test', 'test/interop/clients/patroni.ts'],

@@ -1,11 +1,10 @@
 /** Servers and a client agent with default deny and default timing, for scripted scenarios in virtual time. */
 import assert from 'node:assert/strict'
-import dnsPacket from 'dns-packet'
 import type { LogRecord } from '../../../src/base/logging/log.ts'
 import { textLine } from '../../../src/base/logging/log-lines.ts'
 import { World } from '../../../src/sim/world.ts'
 import { bodyOf, Machine } from './machine.ts'
-import { IpNetwork, keyOf } from './network.ts'
+import { IpNetwork } from './network.ts'
 import { prepareProcess, watched } from './runtime.ts'
 
 export const ROOT = '00000000-0000-4000-8000-00000000ffff'
@@ -86,20 +85,9 @@ export class Datacenter {
   }
 
   /** @returns the addresses in the response; undefined at the timeout */
-  resolve(name: string, at: Machine, timeoutMs: number): Promise<string[] | undefined> {
-    const local = { host: at.ip, port: this.network.freePort() }
-    const query = dnsPacket.encode({ type: 'query', id: 1, questions: [{ type: 'A', name }] })
-    return new Promise((done) => {
-      const cancel = this.world.after(timeoutMs, () => done(undefined))
-      this.network.udpPorts.set(keyOf(local), (bytes) => {
-        cancel()
-        this.network.udpPorts.delete(keyOf(local))
-        done(
-          dnsPacket.decode(Buffer.from(bytes)).answers!.flatMap((answer) => (answer.type === 'A' ? answer.data : [])),
-        )
-      })
-      this.network.sendPacket(local, { ...local, port: 8600 }, query)
-    })
+  async resolve(name: string, at: Machine, timeoutMs: number): Promise<string[] | undefined> {
+    const response = await at.queryDns({ type: 'query', id: 1, questions: [{ type: 'A', name }] }, timeoutMs)
+    return response?.answers?.flatMap((answer) => (answer.type === 'A' ? answer.data : []))
   }
 
   async leader(): Promise<Machine> {

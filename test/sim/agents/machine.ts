@@ -3,6 +3,7 @@
  * requests go straight to the listener's handler.
  */
 
+import dnsPacket, { type DecodedPacket, type Packet } from 'dns-packet'
 import { type Agent, startAgentOn } from '../../../src/agent/agent.ts'
 import { loadConfig } from '../../../src/agent/config/build.ts'
 import { type LogRecord, makeLog } from '../../../src/base/logging/log.ts'
@@ -66,6 +67,7 @@ export class Machine {
     seed: number,
     settings: { node_name: string; bind_addr: string },
     log: (record: LogRecord) => void,
+    disk?: DataDirectory,
   ) {
     this.name = settings.node_name
     this.ip = settings.bind_addr
@@ -73,7 +75,7 @@ export class Machine {
     this.#network = network
     this.#random = seededRandom(seed)
     this.#log = log
-    this.disk = new DataDirectory(network.world, this.#random)
+    this.disk = disk ?? new DataDirectory(network.world, this.#random)
     this.process = new SimProcess(network.world)
     this.process.exit()
   }
@@ -102,6 +104,11 @@ export class Machine {
       })
     }
     this.#running = { agent, terminate }
+  }
+
+  /** Settles when the running agent has shut down, also by its own decision. */
+  get ended(): Promise<void> | undefined {
+    return this.#running?.agent.ended
   }
 
   /** Shuts the agent down, without leaving the cluster. */
@@ -225,6 +232,22 @@ export class Machine {
     }
     const header = (name: string) => pairs.find((_, i) => i % 2 === 1 && pairs[i - 1]!.toLowerCase() === name)
     return { status, header, chunks: chunks() }
+  }
+
+  /** Sends a query to the agent's DNS port. @returns undefined at the timeout */
+  queryDns(query: Packet, timeoutMs: Millis): Promise<DecodedPacket | undefined> {
+    const network = this.#network
+    const local = { host: this.ip, port: network.freePort() }
+    return new Promise((done) => {
+      const finish = (bytes?: Uint8Array) => {
+        cancel()
+        network.udpPorts.delete(keyOf(local))
+        done(bytes && dnsPacket.decode(Buffer.from(bytes)))
+      }
+      const cancel = network.world.after(timeoutMs, finish)
+      network.udpPorts.set(keyOf(local), finish)
+      network.sendPacket(local, { ...local, port: 8600 }, dnsPacket.encode(query))
+    })
   }
 
   #hostOf(process: SimProcess): Host {

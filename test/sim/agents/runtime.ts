@@ -34,8 +34,18 @@ export const SYNCHRONOUS_GZIP: GzipStreams = {
 /** Folders and files with features that simulated agents do not use. */
 const UNUSED = /\b(discover|login|backup|workers|auto-config|wan-federation|migrate|ca|tls|testdata)\/|otlp|test/
 
+let loading: Promise<void> | undefined
+
 /** Loads the modules that agents import on demand, and empties the caches, whose hits save time slices. */
 export async function prepareProcess(): Promise<void> {
+  loading ??= loadModules()
+  await loading
+  const { bytesMax } = CACHES
+  CACHES.resize(0)
+  CACHES.resize(bytesMax)
+}
+
+async function loadModules(): Promise<void> {
   const source = new URL('../../../src/', import.meta.url)
   for (const path of globSync(['agent/**/*.ts', 'serve/grpc/*.ts'], { cwd: source })) {
     if (UNUSED.test(path)) continue
@@ -43,9 +53,6 @@ export async function prepareProcess(): Promise<void> {
     for (const [, target] of readFileSync(file, 'utf8').matchAll(/\bimport\('(\..+?)'\)/g))
       if (!UNUSED.test(target!)) await import(new URL(target!, file).href)
   }
-  const { bytesMax } = CACHES
-  CACHES.resize(0)
-  CACHES.resize(bytesMax)
 }
 
 /** Timers, files, sockets, processes and the thread pool, by the types of their asynchronous resources. */

@@ -1,0 +1,72 @@
+/** By when the cluster must have caught up with the model: as a whole, and for each instance. */
+import type { Instant, Millis } from '../../../src/base/text/units.ts'
+import type { Agent, Instance, Model } from './model.ts'
+
+/** DNS tells instances apart only by this. */
+export const keyOf = ({ service, address }: Pick<Instance, 'service' | 'address'>) => `${service} at ${address}`
+
+export class Deadlines {
+  /** From this time on, no judge may have a complaint. */
+  settledAt: Instant = 0
+  /** From this time on, there must be a leader. */
+  availableAt: Instant = 0
+  /** Until this time, the servers' state is being replaced, and no answer is wrong. */
+  restoredAt: Instant = 0
+  healthy = new Map<string, Instance>()
+  /** The last change of each instance that has ever been healthy. */
+  readonly #changes = new Map<string, { dueAt: Instant; boundMs: Millis; agent: Agent | undefined }>()
+  readonly #model: Model
+  readonly #now: () => Instant
+
+  constructor(model: Model, now: () => Instant) {
+    this.#model = model
+    this.#now = now
+  }
+
+  /** Until this time, answers may or may not have the instance. */
+  dueAt(key: string): Instant {
+    return this.#changes.get(key)?.dueAt ?? 0
+  }
+
+  /** The agent that has or last had the instance. */
+  agentOf(key: string): Agent | undefined {
+    return this.#changes.get(key)?.agent
+  }
+
+  /** Gives the cluster this long, from when it has a leader. @returns the deadline */
+  allow(boundMs: Millis, from: Instant = 0): Instant {
+    const dueAt = Math.max(this.#now(), this.availableAt, from) + boundMs
+    this.settledAt = Math.max(this.settledAt, dueAt)
+    return dueAt
+  }
+
+  /** Call after each change of the model. Only the instances that it affects are excused. */
+  changed(boundMs: Millis, from?: Instant): void {
+    const before = this.healthy
+    this.healthy = new Map(this.#model.healthy().map((instance) => [keyOf(instance), instance]))
+    const dueAt = this.allow(boundMs, from)
+    for (const [key, { agent }] of [...before, ...this.healthy])
+      if (before.get(key)?.isCertain !== this.healthy.get(key)?.isCertain)
+        this.#changes.set(key, { dueAt: Math.max(dueAt, this.dueAt(key)), boundMs, agent })
+  }
+
+  /** Excuses the instances that have changed since that time, or were changing then. */
+  reopen(since: Instant, boundMs: Millis): void {
+    const dueAt = this.allow(boundMs)
+    for (const change of this.#changes.values())
+      if (Math.max(change.dueAt, change.agent?.cut?.until ?? 0) > since) change.dueAt = Math.max(change.dueAt, dueAt)
+  }
+
+  /** The servers may be unavailable for this long, after which whatever is under way starts again. */
+  outage(ms: Millis): void {
+    const now = this.#now()
+    const delayMs = Math.max(0, now + ms - Math.max(this.availableAt, now))
+    this.availableAt = Math.max(this.availableAt, now + ms)
+    this.settledAt = Math.max(this.settledAt, now) + delayMs
+    for (const change of this.#changes.values())
+      if (change.dueAt > now) change.dueAt = Math.max(change.dueAt + delayMs, this.allow(change.boundMs))
+    for (const agent of this.#model.agents) if (agent.readyAt > now) agent.readyAt += delayMs
+    for (const cut of new Set(this.#model.agents.map((agent) => agent.cut)))
+      if (cut !== undefined && cut.until > now) cut.until += delayMs
+  }
+}

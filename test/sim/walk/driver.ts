@@ -1,0 +1,66 @@
+/** What a walk needs from the machines on which it runs, be they simulated or real. */
+import type { DecodedPacket } from 'dns-packet'
+import type { Instant, Millis } from '../../../src/base/text/units.ts'
+
+/** A TCP check of the first always passes, since it is the agent's own HTTP port. One of the second always fails. */
+export const CHECK_TARGETS = { healthy: '127.0.0.1:8500', dead: '127.0.0.1:1' }
+/** Large enough for every instance of a service. */
+export const DNS_PAYLOAD_BYTES = 1400
+
+export type Version = 'current' | 'previous' | 'consul'
+
+export interface Launch {
+  /** Names the data directory, which is empty at its first use. */
+  directory: string
+  version: Version
+  settings: { node_name: string; bind_addr: string; [key: string]: unknown }
+  /** Otherwise only errors matter. */
+  isVerbose: boolean
+  onLog(line: string): void
+}
+
+export interface Reply {
+  /** 0 if the connection failed or the time ran out. */
+  status: number
+  body: Buffer
+  index?: string | undefined
+}
+
+export const NO_REPLY: Reply = { status: 0, body: Buffer.alloc(0) }
+
+export interface AgentProcess {
+  readonly exited: Promise<unknown>
+  /** Sends the token of `tokenFor`. */
+  request(method: string, path: string, body: string | Uint8Array, timeoutMs: Millis): Promise<Reply>
+  /** Asks for A records. @returns undefined at the timeout */
+  resolve(name: string, timeoutMs: Millis): Promise<DecodedPacket | undefined>
+  terminate(): void
+  kill(): void
+  /** Its address is silent until an agent starts there. */
+  powerOff(): void
+  /** Kills it once it has changed this many more files of services and checks. */
+  killAfterWrites(count: number): void
+}
+
+export interface Driver {
+  /** The first three octets of all addresses. */
+  readonly network: string
+  readonly managementToken: string
+  /** For encryption at rest. */
+  readonly keyFile: string
+  now(): Instant
+  sleep(ms: Millis): Promise<void>
+  /** Suspends all machines, while `now` stands still. Absent if the driver cannot skip time. */
+  suspend?(ms: Millis): Promise<void>
+  /** Resolves once the agent listens. */
+  start(launch: Launch): Promise<AgentProcess>
+  /** Drops all packets between these addresses and the others. An empty list heals the network. */
+  partition(addresses: readonly string[]): void
+}
+
+export const RECOVERY_TOKEN = '00000000-0000-4000-8000-00000000eeee'
+
+/** An agent must join and leave even if no server can resolve a token for it. */
+export function tokenFor(path: string, { managementToken }: Driver): string {
+  return /^\/v1\/agent\/(join|leave)\b/.test(path) ? RECOVERY_TOKEN : managementToken
+}

@@ -1,0 +1,36 @@
+/** `drain AGENT` starts or stops a drain of `web` on that node, whether or not its agent runs. */
+import { BOUNDS_MS } from '../bounds.ts'
+import { difference } from '../judges/difference.ts'
+import { findAgent } from '../operator.ts'
+import type { Feature } from './feature.ts'
+
+const DRAIN = { ServiceName: 'web', ServiceID: 'web', Reason: 'walk', Duration: '300d', Force: true }
+
+export const DRAINS: Feature = {
+  chance: 0.3,
+  steps: {
+    drain: {
+      weight: 8,
+      draw: (sketch) => [sketch.pick(['c1', sketch.pick(sketch.local)])],
+      async take(walk, [id]) {
+        const { drains } = walk.model.stored
+        const Node = (await findAgent(walk, id))?.name
+        if (Node === undefined) return 'there is no such agent'
+        const started = drains.get(Node)
+        if (!drains.delete(Node)) drains.set(Node, '')
+        walk.deadlines.changed(BOUNDS_MS.write, walk.server!.readyAt)
+        if (started === undefined) {
+          const body = await walk.insist(walk.server, 'POST /v1/drains', { ...DRAIN, Node })
+          drains.set(Node, JSON.parse(String(body)).Drains[0].ID)
+        } else await walk.insist(walk.server, `DELETE /v1/drains/${started}`)
+        return undefined
+      },
+    },
+  },
+  judges: {
+    async drains(walk) {
+      const shown = (await walk.list<{ ID: string }>(walk.server, '/v1/drains')).map(({ ID }) => ID)
+      return difference('the drains', shown, [...walk.model.stored.drains.values()])
+    },
+  },
+}

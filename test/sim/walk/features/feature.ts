@@ -1,0 +1,16 @@
+/** Something that only some plans switch on, with its own settings, steps and judges. */
+import type { Steps } from '../steps/step.ts'
+import type { Judge, Walk } from '../walk.ts'
+
+export interface Feature {
+  /** The share of the seeds that have it. */
+  chance: number
+  /** The features that are not drawn if this one is required. */
+  excludes?: string[]
+  /** Runs before the first agent starts. */
+  prepare?(walk: Walk): void
+  /** Runs once the cluster has formed. */
+  begin?(walk: Walk): Promise<unknown>
+  steps?: Steps
+  judges?: Record<string, Judge>
+}

@@ -1,0 +1,29 @@
+/** The features, by their names in plans. */
+import type { Plan } from '../plan.ts'
+import { STEPS } from '../steps/index.ts'
+import type { Steps } from '../steps/step.ts'
+import { DRAINS } from './drains.ts'
+import type { Feature } from './feature.ts'
+import { KV_HISTORY } from './kv-history.ts'
+import { LEASES } from './leases.ts'
+import { SECOND_DATACENTER } from './second-datacenter.ts'
+import { DEFAULT_DENY, ENCRYPTION } from './security.ts'
+
+export const FEATURES: Record<string, Feature> = {
+  acl: DEFAULT_DENY,
+  dc2: SECOND_DATACENTER,
+  drains: DRAINS,
+  leases: LEASES,
+  'kv-history': KV_HISTORY,
+  encryption: ENCRYPTION,
+}
+
+export function featuresOf({ features }: Pick<Plan, 'features'>): Feature[] {
+  const unknown = features.find((name) => !Object.hasOwn(FEATURES, name))
+  if (unknown !== undefined) throw new Error(`the feature "${unknown}" is none of ${Object.keys(FEATURES).join(', ')}`)
+  return features.map((name) => FEATURES[name]!)
+}
+
+export function stepsOf(plan: Pick<Plan, 'features'>): Steps {
+  return Object.assign({}, STEPS, ...featuresOf(plan).map(({ steps }) => steps))
+}

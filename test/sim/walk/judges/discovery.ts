@@ -1,0 +1,118 @@
+/**
+ * Applications look up and watch every service at every client agent, and read the leader's catalog. A healthy instance
+ * never leaves their answers, and no other is in them, except while a change of that very instance is under way.
+ */
+import type { Instant, Millis } from '../../../../src/base/text/units.ts'
+import { BOUNDS_MS } from '../bounds.ts'
+import { keyOf } from '../deadlines.ts'
+import type { AgentProcess } from '../driver.ts'
+import { type Agent, SERVICES } from '../model.ts'
+import { ignoreUnanswered } from '../operator.ts'
+import { READ_TIMEOUT_MS, type Walk } from '../walk.ts'
+import type { HealthEntry } from './catalog.ts'
+
+const POLL_MS: Millis = 2000
+/** Outlasts the default wait of a blocking query. */
+const WATCH_TIMEOUT_MS: Millis = 330_000
+const [NOERROR, NXDOMAIN, RCODE_MASK] = [0, 3, 0xf]
+
+const addressesOf = (entries: HealthEntry[]) => entries.map(({ Node }) => Node.Address)
+
+export function monitorDiscovery(walk: Walk): void {
+  for (const service of SERVICES) {
+    readCatalog(walk, service)
+    for (const agent of walk.model.agents.filter(({ role }) => role === 'client')) {
+      lookUp(walk, service, agent)
+      watch(walk, service, agent)
+    }
+  }
+}
+
+function readCatalog(walk: Walk, service: string): void {
+  const answers = new Answers(walk, service, 'the catalog')
+  walk.repeat(POLL_MS, async () => {
+    const { server, now } = walk
+    const entries = await walk
+      .list<HealthEntry>(server, `/v1/health/service/${service}?passing`)
+      .catch(ignoreUnanswered)
+    if (entries !== undefined) answers.judge(server!, addressesOf(entries), now)
+  })
+}
+
+function lookUp(walk: Walk, service: string, agent: Agent): void {
+  const answers = new Answers(walk, service, 'DNS')
+  walk.repeat(POLL_MS, async () => {
+    const { process } = agent
+    const askedAt = walk.now
+    const response = await process?.resolve(`${service}.service.consul`, READ_TIMEOUT_MS)
+    if (process === undefined || agent.process !== process) return
+    const code = response && response.flags! & RCODE_MASK
+    const mustAnswer = !agent.isCutOff && askedAt > Math.max(agent.readyAt, walk.deadlines.availableAt)
+    if (code === NOERROR || code === NXDOMAIN)
+      answers.judge(
+        agent,
+        response!.answers!.flatMap((answer) => (answer.type === 'A' ? answer.data : [])),
+        askedAt,
+      )
+    else if (mustAnswer) walk.fail('no-answer', `DNS at ${agent.id} fails for ${service}: ${code ?? 'timeout'}`)
+  })
+}
+
+function watch(walk: Walk, service: string, agent: Agent): void {
+  const answers = new Answers(walk, service, 'the watch')
+  let last: { process: AgentProcess | undefined; index: string | undefined; addresses: string[] } | undefined
+  const current = () => (last?.process === agent.process ? last : undefined)
+  const judge = async () => current() && answers.judge(agent, last!.addresses, walk.now)
+  walk.repeat(POLL_MS, judge)
+  walk.repeat(10, async () => {
+    const { process } = agent
+    const request = `GET /v1/health/service/${service}?passing&index=${current()?.index ?? 0}`
+    const { status, body, index } = await walk.send(agent, request, '', WATCH_TIMEOUT_MS)
+    if (status !== 200 || agent.process !== process) return walk.driver.sleep(1000)
+    last = { process, index, addresses: addressesOf(JSON.parse(String(body))) }
+    return judge()
+  })
+}
+
+/** The successive answers that one application gets. */
+class Answers {
+  readonly #walk: Walk
+  readonly #service: string
+  readonly #source: string
+  #missingSince = new Map<string, Instant>()
+
+  constructor(walk: Walk, service: string, source: string) {
+    this.#walk = walk
+    this.#service = service
+    this.#source = source
+  }
+
+  judge(at: Agent, addresses: string[], askedAt: Instant): void {
+    const walk = this.#walk
+    const { deadlines } = walk
+    const cutOf = (agent: Agent | undefined) =>
+      agent?.cut !== undefined && askedAt < agent.cut.until ? agent.cut : undefined
+    if ((cutOf(at)?.since ?? askedAt) < deadlines.restoredAt) return
+    /** A change cannot cross a partition, whichever of the two is behind it. */
+    const isDue = (key: string) =>
+      deadlines.dueAt(key) <= Math.min(cutOf(at)?.since ?? askedAt, cutOf(deadlines.agentOf(key))?.since ?? askedAt)
+    const report = (kind: string, verb: string, key: string) =>
+      walk.fail(
+        kind,
+        `${this.#source} at ${at.id} ${verb} ${key} (${deadlines.agentOf(key)?.id ?? 'never healthy on an agent'})`,
+      )
+    const shown = addresses.map((address) => keyOf({ service: this.#service, address }))
+    for (const key of shown) if (!deadlines.healthy.has(key) && isDue(key)) report('dead-instance', 'has', key)
+
+    const missingSince = new Map<string, Instant>()
+    for (const [key, { service, agent, isCertain }] of deadlines.healthy) {
+      const areOnOneSide = cutOf(agent) === cutOf(at)
+      if (service !== this.#service || shown.includes(key) || !isCertain || !isDue(key) || !areOnOneSide) continue
+      const since = this.#missingSince.get(key) ?? askedAt
+      missingSince.set(key, since)
+      if (cutOf(at) === undefined) report('lost-instance', 'lacks', key)
+      else if (askedAt - since > BOUNDS_MS.refutation) report('lost-in-partition', 'lacks', key)
+    }
+    this.#missingSince = missingSince
+  }
+}

@@ -1,0 +1,27 @@
+/** A client agent that is neither stopped nor cut off keeps its session, which ends if its node fails for a moment. */
+import { ignoreUnanswered } from '../operator.ts'
+import type { Judge, Walk } from '../walk.ts'
+
+export const openSessions: Judge = async (walk) => {
+  const { model, deadlines } = walk
+  for (const agent of model.reachable('client')) {
+    const isSteady = walk.now >= Math.max(agent.readyAt, deadlines.dueAt(`web at ${agent.address}`))
+    if (model.sessions.has(agent) || !isSteady) continue
+    const { status, body } = await walk.send(agent, 'PUT /v1/session/create')
+    if (status !== 200) return `${agent.id} cannot create a session: ${status} ${body}`
+    model.sessions.set(agent, { id: JSON.parse(String(body)).ID, createdAt: walk.now })
+  }
+  return undefined
+}
+
+export function monitorSessions(walk: Walk): void {
+  const { sessions } = walk.model
+  walk.repeat(4000, async () => {
+    if (walk.now < walk.deadlines.restoredAt) return
+    const before = [...sessions]
+    const shown = await walk.list<{ ID: string }>(walk.server, '/v1/session/list?consistent').catch(ignoreUnanswered)
+    for (const [agent, session] of before)
+      if (sessions.get(agent) === session && shown?.every(({ ID }) => ID !== session.id))
+        walk.fail('session', `${agent.id} has lost its session`)
+  })
+}

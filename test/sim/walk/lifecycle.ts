@@ -1,0 +1,98 @@
+/** Starts and ends agents, and keeps the model in step. Their settings are the defaults, apart from the features'. */
+import type { Millis } from '../../../src/base/text/units.ts'
+import { loggedExceptions } from '../../support/leaks.ts'
+import { BOUNDS_MS } from './bounds.ts'
+import { type AgentProcess, CHECK_TARGETS, type Launch } from './driver.ts'
+import type { Agent } from './model.ts'
+import type { Walk } from './walk.ts'
+
+/** The agent's own timeouts of a leave and a shutdown, and a margin. */
+const EXIT_MS: Millis = 30_000
+
+export const ENDINGS = {
+  leave: (process) => void process.request('PUT', '/v1/agent/leave', '', EXIT_MS),
+  stop: (process) => process.terminate(),
+  kill: (process) => process.kill(),
+  'power-off': (process) => process.powerOff(),
+} satisfies Record<string, (process: AgentProcess) => void>
+
+export type Ending = keyof typeof ENDINGS
+
+/** The service and its check both name the variant, so that a mixture of two registrations shows. */
+export function definitionOf(name: string, variant: keyof typeof CHECK_TARGETS): object {
+  return { name, port: 80, tags: [variant], check: { tcp: CHECK_TARGETS[variant], interval: '5s', notes: variant } }
+}
+
+export async function startAgent(walk: Walk, agent: Agent, { hasRetryJoin = true } = {}): Promise<void> {
+  const { deadlines, driver } = walk
+  const isVerbose = walk.tracing.hasLogs ?? false
+  const onLog = (line: string) => {
+    if (isVerbose) walk.note(`    ${agent.id} ${line.replace(/^\d\S+ /, '').trimEnd()}`)
+    if (loggedExceptions(line).length > 0) walk.onError(`${agent.id} logs ${line}`)
+  }
+  const { directory, version } = agent
+  const process = await driver.start({
+    directory,
+    version,
+    settings: settingsOf(walk, agent, hasRetryJoin),
+    isVerbose,
+    onLog,
+  })
+  agent.process = process
+  void process.exited.then(() => agent.process === process && walk.fail('exit', `${agent.id} has exited by itself`))
+  agent.readyAt = deadlines.allow(BOUNDS_MS.start)
+  deadlines.changed(BOUNDS_MS.start)
+  if (agent.role !== 'client') deadlines.allow(BOUNDS_MS.promotion)
+}
+
+/** @param lastAct may itself end the process */
+export async function endAgent(
+  walk: Walk,
+  agent: Agent,
+  ending: Ending,
+  lastAct?: (process: AgentProcess) => Promise<void>,
+): Promise<void> {
+  const { model, deadlines, driver } = walk
+  const process = agent.process!
+  const leaves = ending === 'leave' || (ending === 'stop' && agent.role === 'client')
+  const isAnnounced = leaves && !agent.isCutOff && walk.now >= agent.readyAt
+  if (agent.role === 'server') deadlines.outage(BOUNDS_MS.election)
+  if (leaves) agent.peers = []
+  agent.process = undefined
+  model.sessions.delete(agent)
+  deadlines.changed(isAnnounced ? BOUNDS_MS.leave : BOUNDS_MS.failure)
+  await lastAct?.(process)
+  ENDINGS[ending](process)
+  const hasExited = await Promise.race([process.exited.then(() => true), driver.sleep(EXIT_MS)])
+  if (!hasExited) walk.fail('exit', `${agent.id} still runs after "${ending}"`)
+}
+
+export function emptyDirectory({ model }: Walk, agent: Agent): void {
+  agent.directory = model.unique(agent.id)
+  agent.isFounder = false
+  agent.peers = []
+  agent.api = ['none']
+  agent.isInMaintenance = false
+}
+
+function settingsOf(walk: Walk, agent: Agent, hasRetryJoin: boolean): Launch['settings'] {
+  const { model, plan, driver } = walk
+  const servers = model.agents.filter(
+    (each) => each.role === 'server' && (each.process !== undefined || each.isFounder),
+  )
+  // With `bootstrap_expect = 1`, a later server would form a cluster of its own.
+  const expectsOthers = agent.role === 'server' && (agent.isFounder || plan.servers > 1)
+  const own = {
+    node_name: agent.name,
+    bind_addr: agent.address,
+    server: agent.role !== 'client',
+    ...(expectsOthers && { bootstrap_expect: plan.servers }),
+    retry_join: hasRetryJoin ? servers.map(({ address }) => address) : [],
+    services: [{ ...definitionOf('web', 'healthy'), token: driver.managementToken }],
+  }
+  const added: { proconsul?: object }[] = walk.settings.map((settingsFor) => settingsFor(agent))
+  const proconsul = Object.assign({}, ...added.map((each) => each.proconsul))
+  const settings = Object.assign(own, ...added, { proconsul })
+  if (agent.version === 'consul') delete settings.proconsul
+  return settings
+}

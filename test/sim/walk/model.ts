@@ -1,0 +1,116 @@
+/** What the operator has done, from which the judges derive what the cluster must show. */
+import type { Instant } from '../../../src/base/text/units.ts'
+import type { AgentProcess, Version } from './driver.ts'
+import { agentsOf, type Plan } from './plan.ts'
+
+/** Every agent has `web` in its configuration. Steps register `api` over HTTP. */
+export const SERVICES = ['web', 'api'] as const
+
+export type Registration = 'healthy' | 'dead' | 'none'
+
+export class Agent {
+  /** Its name in plans, which a rename does not change. */
+  readonly id: string
+  readonly role: 'server' | 'client' | 'remote'
+  name: string
+  address: string
+  directory: string
+  version: Version = 'current'
+  process: AgentProcess | undefined
+  /** Whether it has formed its datacenter with its present directory. */
+  isFounder = false
+  /** The processes whose addresses it has certainly stored, and can rejoin without `retry_join`. */
+  peers: AgentProcess[] = []
+  /** Has several entries after a crash, until the agent has shown which of them it stored. */
+  api: Registration[] = ['none']
+  isInMaintenance = false
+  /** From this time on, it must be a working member. */
+  readyAt: Instant = 0
+  /** The last partition that has cut it off from the majority. `until` includes the time to rejoin. */
+  cut: { since: Instant; until: Instant } | undefined
+
+  constructor(id: string, address: string) {
+    this.id = id
+    this.role = id.startsWith('s') ? 'server' : id.startsWith('c') ? 'client' : 'remote'
+    this.name = id
+    this.directory = id
+    this.address = address
+  }
+
+  get isCutOff(): boolean {
+    return this.cut?.until === Number.POSITIVE_INFINITY
+  }
+
+  get isReachable(): boolean {
+    return this.process !== undefined && !this.isCutOff
+  }
+}
+
+/** The part of the model that a snapshot saves and restores. */
+export interface Stored {
+  /** The values of each key, newest first. */
+  keys: Map<string, string[]>
+  /** The IDs of the drains of `web`, by node name. */
+  drains: Map<string, string>
+}
+
+export interface Instance {
+  service: string
+  node: string
+  address: string
+  /** False if it may or may not be registered. */
+  isCertain: boolean
+  agent?: Agent
+}
+
+export class Model {
+  readonly agents: Agent[]
+  stored: Stored = { keys: new Map(), drains: new Map() }
+  saved: { at: Instant; archive: Buffer; stored: Stored } | undefined
+  /** The sessions that must exist. */
+  readonly sessions = new Map<Agent, { id: string; createdAt: Instant }>()
+  /** The healthy instances that have no agent. */
+  readonly agentless = new Set<Instance>()
+  /** The addresses that agents have given up, oldest first. */
+  readonly vacated: string[] = []
+  /** The server that a step has last addressed as `leader`. */
+  formerLeader: Agent | undefined
+  readonly #network: string
+  #addresses = 0
+  #serial = 0
+
+  constructor(plan: Plan, network: string) {
+    this.#network = network
+    const { initial, spare } = agentsOf(plan)
+    this.agents = [...initial, spare].map((id) => new Agent(id, this.newAddress()))
+  }
+
+  newAddress(): string {
+    return `${this.#network}.${++this.#addresses}`
+  }
+
+  unique(prefix: string): string {
+    return `${prefix}-${++this.#serial}`
+  }
+
+  get isPartitioned(): boolean {
+    return this.agents.some((agent) => agent.isCutOff)
+  }
+
+  /** The running agents of these roles on the majority's side. */
+  reachable(...roles: Agent['role'][]): Agent[] {
+    return this.agents.filter((agent) => agent.isReachable && roles.includes(agent.role))
+  }
+
+  /** The instances of the first datacenter that deserve traffic. */
+  healthy(): Instance[] {
+    const instances = [...this.agentless]
+    for (const agent of this.agents) {
+      if (agent.role === 'remote' || agent.process === undefined || agent.isInMaintenance) continue
+      const place = { agent, node: agent.name, address: agent.address }
+      if (!this.stored.drains.has(agent.name)) instances.push({ ...place, service: 'web', isCertain: true })
+      if (agent.api.includes('healthy')) instances.push({ ...place, service: 'api', isCertain: agent.api.length === 1 })
+    }
+    return instances
+  }
+}

@@ -1,0 +1,26 @@
+/** Shrinks a failing plan by dropping steps and features, as long as the same judge objects. */
+import { shrink } from '../../support/shrink.ts'
+import type { Plan } from './plan.ts'
+import type { Finding } from './walk.ts'
+
+export interface Failure {
+  plan: Plan
+  finding: Finding
+}
+
+export async function shrinkPlan(
+  failure: Failure,
+  run: (plan: Plan) => Promise<Finding | undefined>,
+): Promise<Failure> {
+  let best = failure
+  const failsWith = async (change: Partial<Plan>) => {
+    const plan = { ...best.plan, ...change }
+    const finding = await run(plan)
+    if (finding?.kind !== failure.finding.kind) return false
+    best = { plan, finding }
+    return true
+  }
+  await shrink(best.plan.actions, (actions) => failsWith({ actions }))
+  await shrink(best.plan.features, (features) => failsWith({ features }))
+  return best
+}

@@ -1,0 +1,181 @@
+/** Runs a plan on simulated machines, in virtual time. */
+import type { OptAnswer } from 'dns-packet'
+import type { LogRecord } from '../../../src/base/logging/log.ts'
+import { textLine } from '../../../src/base/logging/log-lines.ts'
+import type { Instant, Millis } from '../../../src/base/text/units.ts'
+import type { Host } from '../../../src/host/host.ts'
+import { World } from '../../../src/sim/world.ts'
+import { ROOT } from '../agents/datacenter.ts'
+import type { DataDirectory } from '../agents/disk.ts'
+import { bodyOf, Machine } from '../agents/machine.ts'
+import { IpNetwork } from '../agents/network.ts'
+import { SimProcess } from '../agents/process.ts'
+import { prepareProcess, watched } from '../agents/runtime.ts'
+import {
+  type AgentProcess,
+  CHECK_TARGETS,
+  DNS_PAYLOAD_BYTES,
+  type Driver,
+  type Launch,
+  NO_REPLY,
+  type Reply,
+  tokenFor,
+} from './driver.ts'
+import type { Plan } from './plan.ts'
+import { run } from './run.ts'
+import { type Finding, type Tracing, Walk } from './walk.ts'
+
+/** The mesh's CA would take most of a run's CPU time, and TLS is not simulated. */
+const SETTINGS = { connect: { enabled: false }, ports: { grpc_tls: -1 }, telemetry: { enable_host_metrics: false } }
+
+export async function simulate(plan: Plan, tracing: Tracing = {}): Promise<Finding | undefined> {
+  await prepareProcess()
+  const driver = new SimulatedDriver(plan.seed)
+  const walk = new Walk(plan, driver, tracing)
+  driver.world.onError = walk.onError
+  await watched(() => {
+    void run(walk)
+    return driver.world.run(Number.POSITIVE_INFINITY, () => walk.isOver)
+  }, walk.onError)
+  for (const machine of driver.running) machine.crash()
+  return walk.outcome
+}
+
+class SimulatedDriver implements Driver {
+  readonly network = '192.0.2'
+  readonly managementToken = ROOT
+  /** Simulated disks ignore it. */
+  readonly keyFile = '/simulated.keys'
+  readonly world = new World()
+  readonly running = new Set<Machine>()
+  /** The operator's and the applications' clock, which is suspended with the machines. */
+  readonly #clock = new SimProcess(this.world)
+  readonly #links: IpNetwork
+  readonly #disks = new Map<string, DataDirectory>()
+  #nextSeed: number
+
+  constructor(seed: number) {
+    this.#links = new IpNetwork(this.world, seed)
+    this.#nextSeed = 1000 * seed
+  }
+
+  now(): Instant {
+    return this.#clock.monotonic()
+  }
+
+  sleep(ms: Millis): Promise<void> {
+    return new Promise((done) => this.#clock.timer(this.now() + ms, done))
+  }
+
+  async suspend(ms: Millis): Promise<void> {
+    const sleepers = [...this.running, this.#clock]
+    for (const each of sleepers) each.suspend()
+    await new Promise<void>((done) => this.world.after(ms, done))
+    for (const each of sleepers) each.wake()
+  }
+
+  async start({ directory, version, settings, isVerbose, onLog }: Launch): Promise<AgentProcess> {
+    if (version !== 'current') throw new Error('other versions need real processes')
+    const log = (record: LogRecord) => (isVerbose || record.level === 'error') && onLog(textLine(record, 0))
+    const all = { ...SETTINGS, ...settings }
+    const machine = new Machine(this.#links, this.#nextSeed++, all, log, this.#disks.get(directory))
+    this.#disks.set(directory, machine.disk)
+    const agent = new SimulatedAgent(machine, this)
+    await agent.start()
+    this.running.add(machine)
+    machine.process.onExit.add(() => this.running.delete(machine))
+    return agent
+  }
+
+  partition(addresses: readonly string[]): void {
+    const all = Array.from({ length: 254 }, (_, i) => ({ ip: `${this.network}.${i + 1}` }))
+    const inside = all.filter(({ ip }) => addresses.includes(ip))
+    const outside = all.filter(({ ip }) => !addresses.includes(ip))
+    const { faults } = this.#links
+    faults.clear()
+    if (inside.length > 0)
+      faults.add({ from: inside, to: outside, loss: 1 }).add({ from: outside, to: inside, loss: 1 })
+  }
+}
+
+class SimulatedAgent implements AgentProcess {
+  readonly #exit = Promise.withResolvers<void>()
+  readonly exited = this.#exit.promise
+  readonly #machine: Machine
+  readonly #driver: Driver
+  #writesLeft = Number.POSITIVE_INFINITY
+
+  constructor(machine: Machine, driver: Driver) {
+    this.#machine = machine
+    this.#driver = driver
+  }
+
+  async start(): Promise<void> {
+    const machine = this.#machine
+    machine.onHost = (host) => {
+      host.probe = async (probe) => ({
+        status: Object.values(probe).includes(CHECK_TARGETS.healthy) ? 'passing' : 'critical',
+        output: '',
+      })
+      this.#countWrites(host)
+    }
+    await machine.start()
+    machine.process.onExit.add(this.#exit.resolve)
+    const exit = () => this.#driver.sleep(1).then(() => this.kill())
+    machine.ended!.then(exit, exit)
+  }
+
+  request(method: string, path: string, body: string | Uint8Array, timeoutMs: Millis): Promise<Reply> {
+    const reply = this.#machine
+      .request(path, { method, body, timeoutMs, headers: { 'x-consul-token': tokenFor(path, this.#driver) } })
+      .then(async (response) => ({
+        status: response.status,
+        body: await bodyOf(response),
+        index: response.header('x-consul-index'),
+      }))
+    return Promise.race([reply, this.#driver.sleep(timeoutMs).then(() => NO_REPLY)])
+  }
+
+  resolve(name: string, timeoutMs: Millis): ReturnType<AgentProcess['resolve']> {
+    const additionals = [{ type: 'OPT', name: '.', udpPayloadSize: DNS_PAYLOAD_BYTES } as OptAnswer]
+    return this.#machine.queryDns({ type: 'query', id: 1, questions: [{ type: 'A', name }], additionals }, timeoutMs)
+  }
+
+  terminate(): void {
+    void this.#machine.terminate()
+  }
+
+  kill(): void {
+    // After the exit, the disk may belong to the next process.
+    if (this.#machine.process.isAlive) this.#machine.crash()
+  }
+
+  powerOff(): void {
+    this.#machine.powerOff()
+  }
+
+  killAfterWrites(count: number): void {
+    this.#writesLeft = count
+  }
+
+  #countWrites(host: Host): void {
+    const counted =
+      <A extends unknown[]>(write: (name: string, ...args: A) => Promise<void>) =>
+      (name: string, ...args: A): Promise<void> => {
+        if (!this.#machine.process.isAlive) return new Promise(() => {})
+        const written = write(name, ...args)
+        if (/^(services|checks)\//.test(name) && --this.#writesLeft === 0) this.kill()
+        return written
+      }
+    const open = host.disk
+    host.disk = async (...args) => {
+      const disk = await open(...args)
+      return {
+        ...disk,
+        writeFile: counted(disk.writeFile),
+        appendFile: counted(disk.appendFile),
+        removeFile: counted(disk.removeFile),
+      }
+    }
+  }
+}

@@ -1,0 +1,17 @@
+/** The steps that every plan may have. Features add their own. */
+import { AGENT_STEPS } from './agents.ts'
+import { DATA_STEPS } from './data.ts'
+import { NETWORK_STEPS } from './network.ts'
+import { SERVER_STEPS } from './servers.ts'
+import { SERVICE_STEPS } from './services.ts'
+import type { Steps } from './step.ts'
+import { TIME_STEPS } from './time.ts'
+
+export const STEPS: Steps = {
+  ...TIME_STEPS,
+  ...AGENT_STEPS,
+  ...SERVER_STEPS,
+  ...NETWORK_STEPS,
+  ...SERVICE_STEPS,
+  ...DATA_STEPS,
+}
