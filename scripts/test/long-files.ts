@@ -5,6 +5,7 @@
 export const LONG_FILES: readonly string[] = [
   // Files start in this order, so those that take longest come first.
   'test/e2e/storage/snapshot.test.ts',
+  'test/sim/walk.test.ts',
   'test/sim/liveness.test.ts',
   'test/sim/writes.test.ts',
   'test/sim/histories.test.ts',
