@@ -4,6 +4,7 @@ import { mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { ROOT } from './process.ts'
 
+export const RELEASE_0_4_0 = 'f97da6b6b35a963534d0c8b77a7cde083974707a'
 export const RELEASE_0_3_0 = '85348aede58287642723cd244cc4c7f00921dfe5'
 export const RELEASE_0_2_0 = '7003782ea5cefb1b778de78854ddac82b8e304db'
 export const RELEASE_0_1_0 = '106a146055ac37373938d1632ea910124cb2f7b7'

@@ -7,8 +7,10 @@ export const BOUNDS_MS = {
   registration: 12_000,
   /** The agent announces it. */
   leave: 5000,
-  /** A round of probes, and the suspicion timeout of 24 s that applies when too few members can confirm it. */
-  failure: 35_000,
+  /** Two rounds of probes, and the timeout of a suspicion that others confirm. */
+  failure: 20_000,
+  /** When several members fail, probes slow down to one in 8 s, and an unconfirmed suspicion lasts for 24 s. */
+  failures: 70_000,
   /** The longest outage that the manual allows for the loss of a leader. */
   election: 15_000,
   /** Joining, the checks' first run, and a full sync. */
@@ -17,8 +19,7 @@ export const BOUNDS_MS = {
   promotion: 35_000,
   /** `retry_interval` or gossip's reconnect interval, and then as for a start. */
   rejoin: 50_000,
-  /** The WAN pool's push/pull interval, and as long again for its slow probes. */
-  wan: 120_000,
+
   /** The agents' next full sync, and the grace of restored nodes that no longer exist. */
   restore: 90_000,
   /** After a partition, an agent may pass on the servers' outdated view of its own side for this long. */

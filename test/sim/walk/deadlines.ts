@@ -1,5 +1,6 @@
 /** By when the cluster must have caught up with the model: as a whole, and for each instance. */
 import type { Instant, Millis } from '../../../src/base/text/units.ts'
+import { BOUNDS_MS } from './bounds.ts'
 import type { Agent, Instance, Model } from './model.ts'
 
 /** DNS tells instances apart only by this. */
@@ -15,6 +16,7 @@ export class Deadlines {
   healthy = new Map<string, Instance>()
   /** The last change of each instance that has ever been healthy. */
   readonly #changes = new Map<string, { dueAt: Instant; boundMs: Millis; agent: Agent | undefined }>()
+  #detectedAt: Instant = 0
   readonly #model: Model
   readonly #now: () => Instant
 
@@ -55,6 +57,17 @@ export class Deadlines {
     const dueAt = this.allow(boundMs)
     for (const change of this.#changes.values())
       if (Math.max(change.dueAt, change.agent?.cut?.until ?? 0) > since) change.dueAt = Math.max(change.dueAt, dueAt)
+  }
+
+  /** Gossip has lost members without notice. @returns the time that it may take to find out */
+  lose(count: number): Millis {
+    const now = this.#now()
+    const isAlone = count === 1 && now >= this.#detectedAt
+    const boundMs = isAlone ? BOUNDS_MS.failure : BOUNDS_MS.failures
+    this.#detectedAt = this.allow(boundMs)
+    for (const [key, change] of this.#changes)
+      if (change.dueAt > now && !this.healthy.has(key)) change.dueAt = Math.max(change.dueAt, this.#detectedAt)
+    return boundMs
   }
 
   /** The servers may be unavailable for this long, after which whatever is under way starts again. */

@@ -9,11 +9,15 @@ export const DNS_PAYLOAD_BYTES = 1400
 
 export type Version = 'current' | 'previous' | 'consul'
 
+/** Called for a machine that has not enrolled yet. @returns its join token, or undefined for the first server */
+export type Enrollment = () => Promise<{ server: string; token: string } | undefined>
+
 export interface Launch {
   /** Names the data directory, which is empty at its first use. */
   directory: string
   version: Version
   settings: { node_name: string; bind_addr: string; [key: string]: unknown }
+  enrollment: Enrollment | undefined
   /** Otherwise only errors matter. */
   isVerbose: boolean
   onLog(line: string): void

@@ -31,13 +31,18 @@ export async function startAgent(walk: Walk, agent: Agent, { hasRetryJoin = true
     if (loggedExceptions(line).length > 0) walk.onError(`${agent.id} logs ${line}`)
   }
   const { directory, version } = agent
+  // A real agent works before the walk learns that it has started.
+  agent.isStarting = true
+  deadlines.changed(BOUNDS_MS.start)
   const process = await driver.start({
     directory,
     version,
     settings: settingsOf(walk, agent, hasRetryJoin),
+    enrollment: walk.enrollmentOf?.(agent),
     isVerbose,
     onLog,
   })
+  agent.isStarting = false
   agent.process = process
   void process.exited.then(() => agent.process === process && walk.fail('exit', `${agent.id} has exited by itself`))
   agent.readyAt = deadlines.allow(BOUNDS_MS.start)
@@ -60,7 +65,7 @@ export async function endAgent(
   if (leaves) agent.peers = []
   agent.process = undefined
   model.sessions.delete(agent)
-  deadlines.changed(isAnnounced ? BOUNDS_MS.leave : BOUNDS_MS.failure)
+  deadlines.changed(isAnnounced ? BOUNDS_MS.leave : deadlines.lose(1))
   await lastAct?.(process)
   ENDINGS[ending](process)
   const hasExited = await Promise.race([process.exited.then(() => true), driver.sleep(EXIT_MS)])
@@ -76,7 +81,7 @@ export function emptyDirectory({ model }: Walk, agent: Agent): void {
 }
 
 function settingsOf(walk: Walk, agent: Agent, hasRetryJoin: boolean): Launch['settings'] {
-  const { model, plan, driver } = walk
+  const { model, plan } = walk
   const servers = model.agents.filter(
     (each) => each.role === 'server' && (each.process !== undefined || each.isFounder),
   )
@@ -88,7 +93,7 @@ function settingsOf(walk: Walk, agent: Agent, hasRetryJoin: boolean): Launch['se
     server: agent.role !== 'client',
     ...(expectsOthers && { bootstrap_expect: plan.servers }),
     retry_join: hasRetryJoin ? servers.map(({ address }) => address) : [],
-    services: [{ ...definitionOf('web', 'healthy'), token: driver.managementToken }],
+    services: [definitionOf('web', 'healthy')],
   }
   const added: { proconsul?: object }[] = walk.settings.map((settingsFor) => settingsFor(agent))
   const proconsul = Object.assign({}, ...added.map((each) => each.proconsul))

@@ -1,9 +1,9 @@
 /** `npm run soak -- walk`: runs seeds or a plan, and prints a line for each that fails. */
 import { parseArgs } from 'node:util'
+import { isolateThisProcess } from '../../system/walk/isolation.ts'
 import { drawPlan } from './draw.ts'
 import { formatPlan, type Plan, parsePlan } from './plan.ts'
 import { shrinkPlan } from './shrink.ts'
-import { simulate } from './simulated.ts'
 import { seconds } from './walk.ts'
 
 const USAGE = `Usage: npm run soak -- walk [OPTIONS]
@@ -39,7 +39,10 @@ if (values.help || !(length > 0)) {
 
 const plans: Plan[] =
   values.plan?.map(parsePlan) ?? Array.from({ length }, (_, i) => drawPlan(Number(first) + i, values.with))
-const run = simulate
+if (values.processes) isolateThisProcess()
+const run = values.processes
+  ? (await import('../../system/walk/processes.ts')).runOnProcesses
+  : (await import('./simulated.ts')).simulate
 const print = values.steps || values.logs ? console.log : undefined
 let failures = 0
 for (const plan of plans) {
@@ -53,4 +56,5 @@ for (const plan of plans) {
 const { user, system } = process.cpuUsage()
 const cost = values.processes ? '' : `, with ${seconds((user + system) / 1000 / plans.length)} s of CPU time each`
 console.log(`${plans.length - failures} of ${plans.length} plans passed${cost}`)
-process.exitCode = failures > 0 ? 1 : 0
+// The timeouts of the last requests need not run out.
+process.stdout.write('', () => process.exit(failures > 0 ? 1 : 0))

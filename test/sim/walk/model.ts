@@ -17,6 +17,7 @@ export class Agent {
   directory: string
   version: Version = 'current'
   process: AgentProcess | undefined
+  isStarting = false
   /** Whether it has formed its datacenter with its present directory. */
   isFounder = false
   /** The processes whose addresses it has certainly stored, and can rejoin without `retry_join`. */
@@ -106,10 +107,12 @@ export class Model {
   healthy(): Instance[] {
     const instances = [...this.agentless]
     for (const agent of this.agents) {
-      if (agent.role === 'remote' || agent.process === undefined || agent.isInMaintenance) continue
+      const isRunning = agent.process !== undefined
+      if (agent.role === 'remote' || !(isRunning || agent.isStarting) || agent.isInMaintenance) continue
       const place = { agent, node: agent.name, address: agent.address }
-      if (!this.stored.drains.has(agent.name)) instances.push({ ...place, service: 'web', isCertain: true })
-      if (agent.api.includes('healthy')) instances.push({ ...place, service: 'api', isCertain: agent.api.length === 1 })
+      if (!this.stored.drains.has(agent.name)) instances.push({ ...place, service: 'web', isCertain: isRunning })
+      if (agent.api.includes('healthy'))
+        instances.push({ ...place, service: 'api', isCertain: isRunning && agent.api.length === 1 })
     }
     return instances
   }

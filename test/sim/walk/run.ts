@@ -18,7 +18,9 @@ async function play(walk: Walk): Promise<void> {
   if (unknown !== undefined) return walk.fail('plan', `the step "${unknown[0]}" is unknown, or needs a feature`)
   const take = async ([name, ...args]: Action) => {
     walk.note([name, ...args].join(' '))
-    const obstacle = await steps[name]!.take(walk, args)
+    let obstacle: unknown
+    for (const feature of featuresOf(walk.plan)) obstacle ??= await feature.obstacle?.(walk, [name, ...args])
+    obstacle ??= await steps[name]!.take(walk, args)
     if (typeof obstacle === 'string') walk.note(`  skipped: ${obstacle}`)
   }
   await formCluster(walk)

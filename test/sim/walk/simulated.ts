@@ -74,8 +74,8 @@ class SimulatedDriver implements Driver {
     for (const each of sleepers) each.wake()
   }
 
-  async start({ directory, version, settings, isVerbose, onLog }: Launch): Promise<AgentProcess> {
-    if (version !== 'current') throw new Error('other versions need real processes')
+  async start({ directory, version, settings, enrollment, isVerbose, onLog }: Launch): Promise<AgentProcess> {
+    if (version !== 'current' || enrollment) throw new Error('other versions and enrollment need real processes')
     const log = (record: LogRecord) => (isVerbose || record.level === 'error') && onLog(textLine(record, 0))
     const all = { ...SETTINGS, ...settings }
     const machine = new Machine(this.#links, this.#nextSeed++, all, log, this.#disks.get(directory))

@@ -2,7 +2,7 @@
 import type { Instant, Millis } from '../../../src/base/text/units.ts'
 import { BOUNDS_MS } from './bounds.ts'
 import { Deadlines } from './deadlines.ts'
-import { type Driver, NO_REPLY, type Reply } from './driver.ts'
+import { type Driver, type Enrollment, NO_REPLY, type Reply } from './driver.ts'
 import { type Agent, Model } from './model.ts'
 import type { Plan } from './plan.ts'
 
@@ -38,6 +38,7 @@ export class Walk {
   readonly settings: ((agent: Agent) => object)[] = []
   /** By name. Each returns its complaint, if the cluster differs from the model. */
   readonly judges = new Map<string, Judge>()
+  enrollmentOf: ((agent: Agent) => Enrollment) | undefined
   isOver = false
   readonly #end = Promise.withResolvers<Finding | undefined>()
   readonly outcome = this.#end.promise

@@ -1,4 +1,5 @@
 /** Something that only some plans switch on, with its own settings, steps and judges. */
+import type { Action } from '../plan.ts'
 import type { Steps } from '../steps/step.ts'
 import type { Judge, Walk } from '../walk.ts'
 
@@ -11,6 +12,8 @@ export interface Feature {
   prepare?(walk: Walk): void
   /** Runs once the cluster has formed. */
   begin?(walk: Walk): Promise<unknown>
+  /** @returns why the action must be skipped, if the feature rules it out */
+  obstacle?(walk: Walk, action: Action): Promise<string | undefined>
   steps?: Steps
   judges?: Record<string, Judge>
 }

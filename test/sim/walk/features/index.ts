@@ -3,11 +3,13 @@ import type { Plan } from '../plan.ts'
 import { STEPS } from '../steps/index.ts'
 import type { Steps } from '../steps/step.ts'
 import { DRAINS } from './drains.ts'
+import { ENROLLED } from './enrolled.ts'
 import type { Feature } from './feature.ts'
 import { KV_HISTORY } from './kv-history.ts'
 import { LEASES } from './leases.ts'
 import { SECOND_DATACENTER } from './second-datacenter.ts'
 import { DEFAULT_DENY, ENCRYPTION } from './security.ts'
+import { startingOn } from './versions.ts'
 
 export const FEATURES: Record<string, Feature> = {
   acl: DEFAULT_DENY,
@@ -16,6 +18,10 @@ export const FEATURES: Record<string, Feature> = {
   leases: LEASES,
   'kv-history': KV_HISTORY,
   encryption: ENCRYPTION,
+  enrolled: ENROLLED,
+  previous: startingOn('previous', /[24]$/),
+  'all-previous': startingOn('previous', /./),
+  consul: startingOn('consul', /s3|c[23]/),
 }
 
 export function featuresOf({ features }: Pick<Plan, 'features'>): Feature[] {

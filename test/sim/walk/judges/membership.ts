@@ -4,11 +4,13 @@ import { nodeIdOf, raftServers } from '../operator.ts'
 import type { Judge, Walk } from '../walk.ts'
 import { difference } from './difference.ts'
 
-const ALIVE = 1
+const [ALIVE, LEAVING] = [1, 2]
 
 export async function aliveAt(walk: Walk, agent: Agent, query = ''): Promise<string[]> {
   const members = await walk.list<{ Name: string; Addr: string; Status: number }>(agent, `/v1/agent/members${query}`)
-  return members.filter(({ Status }) => Status === ALIVE).map(({ Name, Addr }) => `${Name} at ${Addr}`)
+  return members
+    .filter(({ Status }) => Status === ALIVE || Status === LEAVING)
+    .map(({ Name, Addr, Status }) => `${Name} at ${Addr}${Status === LEAVING ? ' (leaving)' : ''}`)
 }
 
 export const judgeMembers: Judge = async (walk) => {

@@ -24,7 +24,7 @@ export const NETWORK_STEPS: Steps = {
       // An agent that is still recovering from the last partition may have seen nothing since that one began.
       const recovering = model.agents.flatMap(({ cut }) => (cut !== undefined && cut.until > walk.now ? cut.since : []))
       const cut = { since: Math.min(walk.now, ...recovering), until: Number.POSITIVE_INFINITY }
-      deadlines.reopen(walk.now, BOUNDS_MS.failure)
+      deadlines.lose(agents.length)
       for (const agent of agents) {
         agent.cut = cut
         model.sessions.delete(agent)

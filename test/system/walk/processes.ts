@@ -1,0 +1,121 @@
+/** Runs a plan on real processes, in real time. Call `isolateThisProcess` first. */
+import assert from 'node:assert/strict'
+import { randomBytes, randomUUID } from 'node:crypto'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Instant, Millis } from '../../../src/base/text/units.ts'
+import type { AgentProcess, Driver, Enrollment, Launch, Version } from '../../sim/walk/driver.ts'
+import type { Plan } from '../../sim/walk/plan.ts'
+import { run } from '../../sim/walk/run.ts'
+import { type Finding, type Tracing, Walk } from '../../sim/walk/walk.ts'
+import { CONSUL, type Launched, launchAgent } from '../../support/launch.ts'
+import { RELEASE_0_4_0, unpackPreviousRelease } from '../../support/previous-release.ts'
+import { runCommand } from '../../support/process.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
+import { RealAgent } from './agent.ts'
+import { Network } from './network.ts'
+
+const COMMAND_TIMEOUT_MS: Millis = 60_000
+
+export async function runOnProcesses(plan: Plan, tracing: Tracing = {}): Promise<Finding | undefined> {
+  const driver = new ProcessDriver()
+  try {
+    return await run(new Walk(plan, driver, tracing))
+  } finally {
+    await driver.close()
+  }
+}
+
+class ProcessDriver implements Driver {
+  readonly #root = mkdtempSync(join(tmpdir(), 'proconsul-walk-'))
+  readonly #links = new Network()
+  readonly network = this.#links.prefix
+  readonly keyFile = join(this.#root, 'disk.keys')
+  managementToken: string = randomUUID()
+  readonly #startedAt = performance.now()
+  readonly #processes: Launched[] = []
+  /** The data directories that are in the format of Consul's servers. */
+  readonly #ofConsul = new Set<string>()
+  #previousRelease: string | undefined
+  #isClosed = false
+
+  constructor() {
+    writeFileSync(this.keyFile, randomBytes(32).toString('base64'), { mode: 0o400 })
+  }
+
+  now(): Instant {
+    return performance.now() - this.#startedAt
+  }
+
+  /** Never resolves after `close`, which ends the step that a finding has interrupted. */
+  sleep(ms: Millis): Promise<void> {
+    return new Promise((done) => sleep(Math.max(ms, 0)).then(() => this.#isClosed || done()))
+  }
+
+  async start({ directory, version, settings, enrollment, isVerbose, onLog }: Launch): Promise<AgentProcess> {
+    const address = settings.bind_addr
+    const dataDir = join(this.#root, 'data', directory)
+    const configDir = join(this.#root, 'config', settings.node_name)
+    assert.ok(!this.#isClosed)
+    this.#links.powerOn(address)
+    mkdirSync(configDir, { recursive: true })
+    const own = { data_dir: dataDir, client_addr: '0.0.0.0', log_level: isVerbose ? 'debug' : 'info' }
+    writeFileSync(join(configDir, 'agent.json'), JSON.stringify({ ...settings, ...own }))
+    if (enrollment !== undefined) await this.#enroll(address, configDir, enrollment)
+    if (version === 'consul' && settings.server) this.#ofConsul.add(dataDir)
+    else if (this.#ofConsul.delete(dataDir)) {
+      renameSync(dataDir, `${dataDir}.before`)
+      await this.#command(address, ['migrate', 'data', `${dataDir}.before`, dataDir])
+    }
+    const process = launchAgent(this.#programOf(version), [`-config-dir=${configDir}`], {
+      within: (command, args) => this.#links.within(address, command, args),
+      outputCharsMax: 1 << 20,
+    })
+    this.#processes.push(process)
+    for (const input of [process.child.stdout!, process.child.stderr!]) createInterface({ input }).on('line', onLog)
+    await process.printed(/Consul agent running!/)
+    return new RealAgent(process, { address, dataDir, network: this.#links, driver: this })
+  }
+
+  partition(addresses: readonly string[]): void {
+    if (!this.#isClosed) this.#links.partition(addresses)
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    await Promise.all(this.#processes.map((process) => process.kill()))
+    this.#links.remove()
+    rmSync(this.#root, { recursive: true, force: true })
+  }
+
+  #programOf(version: Version): string {
+    if (version === 'current') return CONSUL
+    if (version === 'consul') return process.env.REAL_CONSUL_1_16 || assert.fail(String(NO_CONSUL_1_16))
+    this.#previousRelease ??= unpackPreviousRelease(join(this.#root, 'previous'), RELEASE_0_4_0)
+    return this.#previousRelease
+  }
+
+  async #enroll(address: string, configDir: string, enrollment: Enrollment): Promise<void> {
+    if (existsSync(join(configDir, 'cluster.hcl'))) return
+    const invitation = await enrollment()
+    const folder = `-config-dir=${configDir}`
+    if (invitation === undefined) {
+      await this.#command(address, ['cluster', 'init', folder])
+      this.managementToken = readFileSync(join(configDir, 'cluster/management.token'), 'utf8').trim()
+    } else
+      await this.#command(address, ['cluster', 'join', folder, invitation.server], {
+        CONSUL_JOIN_TOKEN: invitation.token,
+      })
+    const tokens = { config_file_service_registration: this.managementToken }
+    writeFileSync(join(configDir, 'services.json'), JSON.stringify({ acl: { tokens } }))
+  }
+
+  async #command(address: string, words: string[], env: Record<string, string> = {}): Promise<void> {
+    const { command, args } = this.#links.within(address, CONSUL, words)
+    const { code, stderr } = await runCommand(args, { command, env, timeoutMs: COMMAND_TIMEOUT_MS })
+    assert.equal(code, 0, `consul ${words.join(' ')}: ${stderr}`)
+  }
+}
