@@ -27,6 +27,7 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/peering.test.ts',
   'test/sim/acknowledgements.test.ts',
 
+  'src/agent/services/journal.test.ts',
   'src/agent/ca/promotion.test.ts',
   'src/agent/raft/pending-locks.test.ts',
   'test/e2e/tls/chain-expiry.test.ts',

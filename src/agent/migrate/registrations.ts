@@ -5,7 +5,7 @@
 import { messageOf } from '../../base/message-of.ts'
 import type { PersistFolder } from '../../core/local/local.ts'
 import type { ConsulData } from '../../host/consul-data/consul-data.ts'
-import { canonicalName, FOLDERS, oldestFirst } from '../services/files.ts'
+import { canonicalName, FOLDERS, oldestFirst } from '../services/file-names.ts'
 
 export interface Registrations {
   /** File contents, keyed by the names that our agent uses. */

@@ -112,10 +112,8 @@ export class LocalDriver {
     switch (effect.kind) {
       case 'call':
         return this.#call(effect)
-      case 'persist':
-        return void this.files.save(effect.folder, effect.id, effect.value, effect.ticket)
-      case 'forget':
-        return void this.files.forget(effect.folder, effect.id, effect.ticket)
+      case 'store':
+        return this.files.store(effect.changes, effect.ticket)
       case 'probe':
         return void this.#probe(effect.attempt, effect.probe)
       case 'abandon':
@@ -136,6 +134,7 @@ export class LocalDriver {
       case 'answer':
         return void this.#answer(effect)
       case 'refused':
+        this.files.written(effect.ticket).catch(() => {})
         return this.#settle(effect.ticket, refused(effect.message, kindFromText(effect.message)))
       case 'log':
         return (effect.part === '' ? host.log : host.log.named(effect.part))[effect.level](

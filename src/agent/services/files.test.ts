@@ -2,9 +2,10 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { silentLog } from '../../base/logging/log.ts'
-import { SYSTEM_CLOCK } from '../../host/disk/hang-watch.ts'
+import { DiskHung, HUNG_MS, SYSTEM_CLOCK } from '../../host/disk/hang-watch.ts'
 import { hangingDisk } from '../../host/disk/hanging.testing.ts'
 import { memoryDisk } from '../../host/disk/memory.ts'
+import { watchDisk } from '../../host/disk/watched-disk.ts'
 import { localFiles, STATE_WAIT_MS } from './files.ts'
 
 test('files with names from older Consul versions are loaded, and stay deleted after deregistration', async () => {
@@ -22,7 +23,7 @@ test('files with names from older Consul versions are loaded, and stay deleted a
   const { services } = await files.read()
   const ports = (services as { Service: { Port: number } }[]).map(({ Service }) => Service.Port)
   assert.deepEqual(ports.sort(), [1, 3])
-  files.forget('services', 'old')
+  files.store([{ folder: 'services', id: 'old' }])
   await files.written()
   assert.deepEqual(
     await localFiles(disk, SYSTEM_CLOCK, silentLog)
@@ -37,10 +38,15 @@ test("a failed save fails only its own request, and skips that request's other c
   const writeFile: typeof disk.writeFile = (name, bytes) =>
     name.startsWith('services/') ? Promise.reject(new Error('no space')) : disk.writeFile(name, bytes)
   const files = localFiles({ ...disk, writeFile }, SYSTEM_CLOCK, silentLog)
-  files.save('checks', 'old', {}, 1)
-  files.save('services', 'web', {}, 2)
-  files.forget('checks', 'old', 2)
-  files.save('checks', 'new', {}, 3)
+  files.store([{ folder: 'checks', id: 'old', value: {} }], 1)
+  files.store(
+    [
+      { folder: 'services', id: 'web', value: {} },
+      { folder: 'checks', id: 'old' },
+    ],
+    2,
+  )
+  files.store([{ folder: 'checks', id: 'new', value: {} }], 3)
   const outcomes = await Promise.allSettled([1, 2, 3].map((ticket) => files.written(ticket)))
   assert.deepEqual(
     outcomes.map(({ status }) => status),
@@ -54,10 +60,10 @@ test('heartbeats do not wait for a hung disk, which later gets only the newest s
   const files = localFiles(disk, clock, silentLog)
   const acknowledged: number[] = []
   hang()
-  files.save('services', 'web', {}, 0)
+  files.store([{ folder: 'services', id: 'web', value: {} }], 0)
   void files.written(0).then(() => acknowledged.push(0))
   for (const ticket of [1, 2, 3]) {
-    files.save('checks/state', 'ttl', { ticket }, ticket)
+    files.store([{ folder: 'checks/state', id: 'ttl', value: { ticket } }], ticket)
     void files.written(ticket).then(() => acknowledged.push(ticket))
   }
   await pass(STATE_WAIT_MS)
@@ -69,9 +75,33 @@ test('heartbeats do not wait for a hung disk, which later gets only the newest s
 
 test('a state that is saved after its removal is kept', async () => {
   const files = localFiles(memoryDisk(), SYSTEM_CLOCK, silentLog)
-  files.save('checks/state', 'ttl', { n: 1 })
-  files.forget('checks/state', 'ttl')
-  files.save('checks/state', 'ttl', { n: 2 })
-  await files.settled()
+  files.store([{ folder: 'checks/state', id: 'ttl', value: { n: 1 } }])
+  files.store([{ folder: 'checks/state', id: 'ttl' }])
+  files.store([{ folder: 'checks/state', id: 'ttl', value: { n: 2 } }])
+  await files.close()
   assert.deepEqual((await files.read()).states, [{ n: 2 }])
+})
+
+test('requests fail while the disk hangs, and their net change is stored when it returns', async () => {
+  const { disk, clock, hang, resume, pass, started } = hangingDisk()
+  const watched = watchDisk(disk, '/data', clock, silentLog)
+  watched.enforceDeadlines()
+  const files = localFiles(watched, clock, silentLog)
+  function store(id: string, value?: object): Promise<void> {
+    files.store(
+      [
+        { folder: 'services', id, value },
+        { folder: 'checks', id, value },
+      ],
+      1,
+    )
+    return files.written(1)
+  }
+  await store('old', {})
+  hang()
+  await Promise.all([assert.rejects(store('new', {}), DiskHung), assert.rejects(store('old'), DiskHung), pass(HUNG_MS)])
+  for (let n = 0; n < 100; n++) await assert.rejects(store('new', { n }), DiskHung)
+  await resume()
+  assert.deepEqual(await files.read(), { services: [{ n: 99 }], checks: [{ n: 99 }], states: [], configs: [] })
+  assert.ok(started.length < 20)
 })

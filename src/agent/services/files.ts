@@ -1,45 +1,47 @@
 /**
- * Persists registrations made over HTTP in the data directory, one file each. Writes are serialized, so the last change
- * to a file wins. The state of a TTL check only spares it a critical status after a restart, so a heartbeat neither
- * fails with the disk nor waits long for it.
+ * Queues the changes of persisted registrations, and stores those of each request as one transaction (journal.ts). The
+ * state of a TTL check only spares it a critical status after a restart, so it is no part of a transaction, and a
+ * heartbeat neither fails with the disk nor waits long for it.
  */
-import { createHash } from 'node:crypto'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
-import type { PersistFolder } from '../../core/local/local.ts'
+import type { FileChange, PersistedFiles } from '../../core/local/local.ts'
 import { DiskError } from '../../host/disk/error.ts'
 import { type Clock, DiskHung } from '../../host/disk/hang-watch.ts'
+import { HUNG_FILES_MAX } from '../../host/disk/watched-disk.ts'
 import type { Disk } from '../../host/host.ts'
 import { settledWithin } from '../../host/sleep.ts'
-
-type Stored = Record<string, unknown>
-
-/** Extracts the ID that a file is named after. */
-const ID_OF: Record<PersistFolder, (stored: Stored) => unknown> = {
-  services: ({ Service }) => (Service as Stored | undefined)?.ID,
-  checks: ({ Check }) => (Check as Stored | undefined)?.CheckID,
-  'checks/state': ({ CheckID }) => CheckID,
-  'services/configs': ({ ServiceID }) => ServiceID,
-}
-export const FOLDERS = Object.keys(ID_OF) as PersistFolder[]
+import { fileName } from './file-names.ts'
+import { type Contents, Journal, onlyRemoves } from './journal.ts'
+import { readFiles } from './read-files.ts'
 
 /** On a healthy disk, the state of a check is durable when its heartbeat is acknowledged. */
 export const STATE_WAIT_MS: Millis = 100
 
 export interface LocalFiles {
-  /** Reads all persisted registrations, skipping unreadable files. */
-  read(): Promise<Record<'services' | 'checks' | 'states' | 'configs', unknown[]>>
-  /** @param ticket identifies the request: after one of its files fails to save, its remaining changes are skipped */
-  save(folder: PersistFolder, id: string, value: unknown, ticket?: number): void
-  forget(folder: PersistFolder, id: string, ticket?: number): void
+  /** Reads all persisted registrations, and rolls back a transaction that a crash has interrupted. */
+  read(): Promise<PersistedFiles>
+  /** Sets the IDs of the services in the configuration files. */
+  configure(services: string[]): void
+  /** Stores all of the changes or none. @param ticket identifies the request */
+  store(changes: FileChange[], ticket?: number): void
   /**
-   * Resolves when the queued changes of registrations have finished, and rejects if one of this request's failed. Call
-   * it once per request.
+   * Resolves when the queued changes of registrations have finished, and rejects if this request's failed. Call it once
+   * per request.
    */
   written(ticket?: number): Promise<void>
-  /** Resolves when all queued changes have finished, also those of check states. */
-  settled(): Promise<void>
+  /** Finishes all queued changes, unless the disk hangs. */
+  close(): Promise<void>
+}
+
+type Failure = { error: unknown } | undefined
+
+interface Batch {
+  definitions: Contents
+  states: Contents
+  done: Promise<Failure>
+  finish(failure?: Failure): void
 }
 
 export function localFiles(
@@ -47,125 +49,163 @@ export function localFiles(
   clock: Clock,
   log: Log,
 ): LocalFiles {
-  let last: Promise<void> = Promise.resolve()
-  let lastRegistration = last
-  /** Failures by ticket. */
-  const failures = new Map<number, { error: unknown; skipsRest: boolean }>()
-  /** The check states whose write has not started, by file. A heartbeat replaces the value, which bounds the queue. */
-  const states = new Map<string, { value: unknown; saved: Promise<void> }>()
-  /** The write of each heartbeat, by ticket. */
-  const heartbeats = new Map<number, Promise<void>>()
+  const journal = new Journal({ get, put })
+  /** The batches that have not started, in order. */
+  const queue = new Set<Batch>()
+  /** Those of heartbeats, by file. A heartbeat replaces the value, which bounds the queue. */
+  const heartbeats = new Map<string, Batch>()
+  const byTicket = new Map<number, Batch>()
+  /** Removals that failed. Unlike a registration, a deregistration stays in effect, so they are tried again. */
+  const unremoved: Contents = new Map()
+  let running: Batch | undefined
+  let lastRegistration: Promise<unknown> = Promise.resolve()
+  /** While the disk hangs, requests fail at once. Their changes and rollbacks merge into one batch for its return. */
+  let hang: { error: DiskHung; backlog: Batch } | undefined
+  let isClosed = false
 
-  function schedule(run: () => Promise<void>, ticket?: number, skipsRest = false): Promise<void> {
-    last = last.then(async () => {
-      if (ticket !== undefined && failures.get(ticket)?.skipsRest) return
-      try {
-        await run()
-      } catch (error) {
-        // A hang is logged once, where it is detected.
-        if (!(error instanceof DiskHung))
-          log.error('failed to write to the data directory', { error: messageOf(error) })
-        if (ticket !== undefined) failures.set(ticket, { error, skipsRest })
-      }
-    })
-    return last
-  }
-
-  function enqueue(run: () => Promise<void>, ticket?: number, skipsRest = false): void {
-    lastRegistration = schedule(run, ticket, skipsRest)
-  }
-
-  const write = (name: string, value: unknown) => disk.writeFile(name, Buffer.from(JSON.stringify(value)))
-
-  function saveState(name: string, value: unknown, ticket?: number): void {
-    const state = states.get(name) ?? {
-      value,
-      saved: schedule((): Promise<void> => {
-        if (states.get(name) === state) states.delete(name)
-        return write(name, state.value)
-      }),
+  function store(changes: FileChange[], ticket?: number): void {
+    let batch = newBatch()
+    for (const { folder, id, value } of changes) {
+      const contents = folder === 'checks/state' ? batch.states : batch.definitions
+      contents.set(fileName(folder, id), value === undefined ? null : JSON.stringify(value))
     }
-    state.value = value
-    states.set(name, state)
-    if (ticket !== undefined) heartbeats.set(ticket, state.saved)
-  }
-
-  async function written(ticket?: number): Promise<void> {
-    if (ticket === undefined) return lastRegistration
-    const heartbeat = heartbeats.get(ticket)
-    heartbeats.delete(ticket)
-    await (heartbeat === undefined ? lastRegistration : settledWithin(clock, STATE_WAIT_MS, heartbeat))
-    const failure = failures.get(ticket)
-    failures.delete(ticket)
-    if (failure !== undefined) throw failure.error
-  }
-
-  async function readAll(folder: PersistFolder): Promise<unknown[]> {
-    const values = new Map<string, unknown>()
-    for (const name of oldestFirst(await disk.listFiles(folder))) {
-      const file = `${folder}/${name}`
-      try {
-        const bytes = await disk.readFile(file)
-        if (bytes === undefined) continue
-        const stored: unknown = JSON.parse(Buffer.from(bytes).toString())
-        const canonical = canonicalName(folder, stored) ?? file
-        // Move the file to its canonical name. Deregistration deletes only that name, so the entry would otherwise come
-        // back at the next start.
-        if (canonical !== file) rename(file, canonical, bytes)
-        values.set(canonical, stored)
-      } catch (error) {
-        if (error instanceof DiskError && error.kind !== 'corrupt') throw error
-        log.error('failed to read a persisted registration, skipping it', {
-          file,
-          error: String(error),
-        })
+    const isBeat = isHeartbeat(batch)
+    for (const [name, text] of batch.states) {
+      // A later state must be written after the removal.
+      if (!isBeat) heartbeats.delete(name)
+      else if (hang === undefined) {
+        batch = heartbeats.get(name) ?? batch
+        batch.states.set(name, text)
+        heartbeats.set(name, batch)
       }
     }
-    return [...values.values()]
+    if (!isBeat) lastRegistration = batch.done
+    if (ticket !== undefined) byTicket.set(ticket, batch)
+    enqueue(batch)
   }
 
-  function rename(from: string, to: string, bytes: Uint8Array): void {
-    enqueue(async () => {
-      if ((await disk.readFile(to)) === undefined) await disk.writeFile(to, bytes)
-      await disk.removeFile(from)
-    })
+  function enqueue(batch: Batch): void {
+    if (hang !== undefined) {
+      merge(hang.backlog, batch)
+      return batch.finish(hang)
+    }
+    queue.add(batch)
+    if (running === undefined) void drain()
+  }
+
+  async function drain(): Promise<void> {
+    for (running of queue) {
+      queue.delete(running)
+      for (const name of running.states.keys()) if (heartbeats.get(name) === running) heartbeats.delete(name)
+      running.finish(await write(running))
+    }
+    running = undefined
+  }
+
+  async function write(batch: Batch): Promise<Failure> {
+    const failure = isHeartbeat(batch) ? undefined : await commit(batch.definitions).catch(report)
+    if (failure !== undefined && !onlyRemoves(batch.definitions)) return failure
+    for (const [name, text] of batch.states) await put(name, text).catch(report)
+    return failure
+  }
+
+  async function commit(contents: Contents): Promise<undefined> {
+    if (unremoved.size > 0) await journal.commit(unremoved).then(() => unremoved.clear(), report)
+    if (onlyRemoves(contents) && unremoved.size < HUNG_FILES_MAX) {
+      for (const name of contents.keys()) unremoved.set(name, null)
+    }
+    await journal.commit(contents)
+    for (const name of contents.keys()) unremoved.delete(name)
+  }
+
+  function report(error: unknown): Failure {
+    // A hang is logged once, where it is detected.
+    if (!(error instanceof DiskHung) && !isClosed)
+      log.error('failed to write to the data directory', { error: messageOf(error) })
+    return { error }
+  }
+
+  async function get(name: string): Promise<string | null> {
+    try {
+      const bytes = await outlastHang(disk.readFile(name))
+      return bytes === undefined ? null : Buffer.from(bytes).toString()
+    } catch (error) {
+      // A file that cannot be decrypted can still be replaced or removed.
+      if (error instanceof DiskError && error.kind === 'corrupt') return ''
+      throw error
+    }
+  }
+
+  async function put(name: string, text: string | null): Promise<void> {
+    if (isClosed) throw new DiskError('io', 'the data directory is closed')
+    await outlastHang(text === null ? disk.removeFile(name) : disk.writeFile(name, Buffer.from(text)))
+  }
+
+  /** A transaction must know the outcome of each operation, so only the requests stop waiting. */
+  async function outlastHang<T>(operation: Promise<T>): Promise<T> {
+    try {
+      return await operation
+    } catch (error) {
+      if (!(error instanceof DiskHung) || error.outcome === undefined) throw error
+      hang = { error, backlog: newBatch() }
+      running?.finish(hang)
+      for (const batch of queue) enqueue(batch)
+      queue.clear()
+      heartbeats.clear()
+      queue.add(hang.backlog)
+      return await outlastHang(error.outcome as Promise<T>)
+    } finally {
+      hang = undefined
+    }
   }
 
   return {
     async read() {
-      const [services, checks, states, configs] = await Promise.all(FOLDERS.map(readAll))
-      return { services: services!, checks: checks!, states: states!, configs: configs! }
+      const { files, renames } = await readFiles(disk, await journal.load(), log)
+      // Any transaction starts with the rollback.
+      const batch = newBatch(renames)
+      lastRegistration = batch.done
+      enqueue(batch)
+      return files
     },
-    save(folder, id, value, ticket) {
-      if (folder === 'checks/state') saveState(fileName(folder, id), value, ticket)
-      else enqueue(() => write(fileName(folder, id), value), ticket, true)
+    configure(services) {
+      journal.configured = new Set(services)
     },
-    forget(folder, id, ticket) {
-      const name = fileName(folder, id)
-      // A later state must be written after the removal.
-      states.delete(name)
-      enqueue(() => disk.removeFile(name), ticket)
+    store,
+    async written(ticket = -1) {
+      const batch = byTicket.get(ticket)
+      byTicket.delete(ticket)
+      if (batch === undefined) await lastRegistration
+      else if (isHeartbeat(batch)) await settledWithin(clock, STATE_WAIT_MS, batch.done)
+      else {
+        const failure = await batch.done
+        if (failure !== undefined) throw failure.error
+      }
     },
-    written,
-    settled: () => last,
+    async close() {
+      store([])
+      await lastRegistration
+      isClosed = true
+    },
   }
 }
 
-/**
- * Sorts shorter file names first. Consul before 1.10 named the files with a shorter digest; if an ID has two files, the
- * longer name is read last and wins. Source: Consul's agent/agent.go (loadServices, loadChecks).
- */
-export function oldestFirst(names: readonly string[]): string[] {
-  return [...names].sort((a, b) => a.length - b.length)
+function newBatch(definitions: Contents = new Map()): Batch {
+  let finish: Batch['finish'] = () => {}
+  const done = new Promise<Failure>((resolve) => {
+    finish = resolve
+  })
+  return { definitions, states: new Map(), done, finish }
 }
 
-/** @returns the canonical file name, or undefined if the value has no ID */
-export function canonicalName(folder: PersistFolder, stored: unknown): string | undefined {
-  const id = typeof stored === 'object' && stored !== null ? ID_OF[folder](stored as Stored) : undefined
-  return typeof id === 'string' && id !== '' ? fileName(folder, id) : undefined
+function isHeartbeat({ definitions, states }: Batch): boolean {
+  return definitions.size === 0 && states.size === 1 && !onlyRemoves(states)
 }
 
-/** IDs are arbitrary strings, so files are named by their digest. */
-function fileName(folder: PersistFolder, id: string): string {
-  return `${folder}/${createHash('sha256').update(id).digest('hex')}`
+/** A full backlog takes only the batches that add no definition to it, such as rollbacks. */
+function merge(backlog: Batch, { definitions, states }: Batch): void {
+  const isFull = backlog.definitions.size >= HUNG_FILES_MAX
+  if (isFull && [...definitions.keys()].some((name) => !backlog.definitions.has(name))) return
+  for (const [name, text] of definitions) backlog.definitions.set(name, text)
+  for (const [name, text] of states) backlog.states.set(name, text)
 }

@@ -92,7 +92,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   })
   const driver = new LocalDriver(core, deps)
   const { driven, central, files } = driver
-  disposables.defer(files.settled)
+  disposables.defer(files.close)
   disposables.defer(() => driver.stop())
 
   async function withDefaults(registration: LocalServiceRegistration): Promise<LocalServiceRegistration> {
@@ -106,6 +106,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
 
   async function load(newConfig: ReloadableConfig, others = core.services().map(({ service }) => service)) {
     const definitions = localDefinitions(newConfig, others)
+    files.configure(definitions.services.map(({ service }) => service.ID || service.Service))
     await driver.submit({ kind: 'load', definitions })
     await sidecarPorts.record(definitions.services.map(({ service }) => service))
   }

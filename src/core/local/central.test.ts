@@ -4,7 +4,7 @@ import { suite, test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
 import { NO_CONNECT, NO_PROXY, type NodeService, type Upstream } from '../../model/catalog/catalog.ts'
 import { type CentralDefaults, centralConfigRequest, mergedService } from '../../model/config-entries/central-config.ts'
-import { PLAIN, service } from './local.testing.ts'
+import { fileChanges, PLAIN, service } from './local.testing.ts'
 import { Local, type LocalEffect, type PersistedFiles } from './local.ts'
 
 const NO_DEFAULTS: CentralDefaults = {
@@ -139,12 +139,16 @@ suite('central configuration', () => {
   test('defaults are watched, applied when they change, and removed with their service', () => {
     const local = setUp()
     const kinds = (effects: LocalEffect[]) =>
-      effects.map((effect) => ('folder' in effect ? `${effect.kind} ${effect.folder}` : effect.kind))
+      effects.flatMap((effect) =>
+        effect.kind === 'store'
+          ? effect.changes.map(({ folder, value }) => `${value ? 'persist' : 'forget'} ${folder}`)
+          : effect.kind,
+      )
     const defaults = { ...NO_DEFAULTS, ProxyConfig: { protocol: 'http' } }
     assert.deepEqual(kinds(local.register(sidecar(), defaults)), [
       'persist services/configs',
-      'follow-defaults',
       'persist services',
+      'follow-defaults',
       'done',
     ])
     assert.deepEqual(local.config(), { protocol: 'http' })
@@ -156,8 +160,8 @@ suite('central configuration', () => {
     assert.deepEqual(local.config(), { other: 1 })
     assert.deepEqual(kinds(local.say({ kind: 'deregister-service', ticket: 2, id: 'web-proxy' })), [
       'forget services',
-      'unfollow-defaults',
       'forget services/configs',
+      'unfollow-defaults',
       'done',
     ])
     assert.deepEqual(kinds(local.say({ kind: 'central-defaults', id: 'web-proxy', defaults })), [])
@@ -166,8 +170,7 @@ suite('central configuration', () => {
   test('after a restart, persisted defaults apply until the servers send new ones', () => {
     const files: PersistedFiles = { services: [], checks: [], states: [], configs: [] }
     const effects = setUp().register(sidecar(), { ...NO_DEFAULTS, ProxyConfig: { protocol: 'http' } })
-    for (const effect of effects) {
-      if (effect.kind !== 'persist') continue
+    for (const effect of fileChanges(effects)) {
       const list = effect.folder === 'services' ? files.services : files.configs
       list.push(JSON.parse(JSON.stringify(effect.value)))
     }
@@ -193,8 +196,7 @@ suite('central configuration', () => {
     }
     const before = setUp()
     const given = { Mode: 'transparent', LocalServiceSocketPath: '/s', Upstreams: [upstream('a')] }
-    for (const effect of before.register({ ...sidecar(given), SocketPath: '/p' }, defaults)) {
-      if (effect.kind !== 'persist') continue
+    for (const effect of fileChanges(before.register({ ...sidecar(given), SocketPath: '/p' }, defaults))) {
       const list = effect.folder === 'services' ? files.services : files.configs
       list.push(JSON.parse(JSON.stringify(effect.value)))
     }
@@ -231,11 +233,9 @@ suite('central configuration', () => {
 
   test('files from earlier versions are loaded', () => {
     const first = setUp()
-    const services = first
-      .register(sidecar({ Upstreams: [upstream('a')] }), NO_DEFAULTS)
-      .flatMap((effect) =>
-        effect.kind === 'persist' && effect.folder === 'services' ? [JSON.parse(JSON.stringify(effect.value))] : [],
-      )
+    const services = fileChanges(first.register(sidecar({ Upstreams: [upstream('a')] }), NO_DEFAULTS)).flatMap(
+      (effect) => (effect.folder === 'services' ? [JSON.parse(JSON.stringify(effect.value))] : []),
+    )
     const Defaults = {
       ProxyConfig: { protocol: 'http' },
       UpstreamIDConfigs: [{ Upstream: { ID: 'a' }, Config: { protocol: 'grpc' } }],

@@ -45,9 +45,9 @@ export function updateExposedChecks(context: LocalContext, state: LocalState, ch
     if (before !== port) {
       entry.check = port === 0 ? check : { ...check, ExposedPort: port }
       state.touchCheck(id)
-      if (context.settings.durable && !entry.configured) {
+      if (!entry.configured) {
         const value = persistedCheck({ ...entry.check, Output: '' }, entry.run, entry.token)
-        context.emit({ kind: 'persist', folder: 'checks', id, value })
+        context.persist('checks', id, value)
       }
     }
     const address = port === 0 ? undefined : joinHostPort(host, port)

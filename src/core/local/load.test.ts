@@ -5,7 +5,7 @@ import { seededRandom } from '../../base/random.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import type { CheckSettings } from '../../model/catalog/check-settings.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
-import { checkRegistration, service as fixture, PLAIN, ttl } from './local.testing.ts'
+import { checkRegistration, fileChanges, service as fixture, PLAIN, ttl } from './local.testing.ts'
 import { Local, type LocalDefinitions, type LocalEffect, type LocalServiceRegistration } from './local.ts'
 
 function service(ID: string, more: Partial<NodeService> = {}): NodeService {
@@ -52,10 +52,7 @@ suite('configured definitions', () => {
     assert.deepEqual(local.services(), ['a:80', 'b:80'])
     assert.deepEqual(local.checks(), ['service:a=critical'])
     const effects = local.load({ services: [registration(service('b', { Port: 81 }))], checks: [check('own')] })
-    assert.deepEqual(
-      effects.map(({ kind }) => kind),
-      ['forget', 'done'],
-    )
+    assert.deepEqual(fileChanges(effects), [{ folder: 'checks/state', id: 'service:a' }])
     assert.deepEqual(local.services(), ['b:81'])
     assert.deepEqual(local.checks(), ['own=critical'])
   })
@@ -149,10 +146,7 @@ suite('configured definitions', () => {
     local.ask({ kind: 'register-service', registration: registration(service('api'), check('')) })
     local.ask({ kind: 'register-service', registration: registration(service('both')) })
     const effects = local.load({ services: [registration(service('both', { Port: 9 }))] })
-    assert.deepEqual(
-      effects.flatMap((effect) => (effect.kind === 'forget' ? `${effect.folder}/${effect.id}` : [])),
-      ['services/both'],
-    )
+    assert.deepEqual(fileChanges(effects), [{ folder: 'services', id: 'both' }])
     assert.deepEqual(local.services(), ['api:80', 'both:9'])
     local.load({})
     assert.deepEqual(local.services(), ['api:80'])
@@ -178,7 +172,7 @@ suite('configured definitions', () => {
     local.load({ services: [registration(service('a', { Port: 1 }))] })
     const files = { services: [{ Service: service('a', { Port: 2 }), Token: '' }], checks: [], states: [], configs: [] }
     const effects = local.step({ kind: 'restore', files, date: 0 })
-    assert.deepEqual(effects, [{ kind: 'forget', folder: 'services', id: 'a' }])
+    assert.deepEqual(fileChanges(effects), [{ folder: 'services', id: 'a' }])
     assert.deepEqual(local.services(), ['a:1'])
   })
 
@@ -196,7 +190,9 @@ suite('configured definitions', () => {
     local.load({ services: [registration(service('a'))] })
     const definitions = { kind: 'maintain', service: 'a', enable: true, reason: '', token: '' }
     assert.deepEqual(
-      local.ask(definitions).map((effect) => (effect.kind === 'persist' ? effect.id : effect.kind)),
+      local
+        .ask(definitions)
+        .flatMap((effect) => (effect.kind === 'store' ? effect.changes.map(({ id }) => id) : effect.kind)),
       ['_service_maintenance:a', 'done'],
     )
     assert.deepEqual(local.ask(definitions), [{ kind: 'done', ticket: 3 }])

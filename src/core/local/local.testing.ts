@@ -6,6 +6,7 @@ import { type CheckSettings, NO_CHECK_SETTINGS, type Probe } from '../../model/c
 import { type HealthCheck, NO_CHECK } from '../../model/catalog/health.ts'
 import type { Reply } from '../../model/rpc.ts'
 import {
+  type FileChange,
   Local,
   type LocalCall,
   type LocalCheckRegistration,
@@ -81,6 +82,9 @@ export function webProxy(proxy: Partial<NodeService['Proxy']> = {}): NodeService
   })
 }
 
+export const fileChanges = (effects: LocalEffect[]): FileChange[] =>
+  effects.flatMap((effect) => (effect.kind === 'store' ? effect.changes : []))
+
 /** A fake catalog for this node. */
 class Catalog {
   node: Node | null = null
@@ -129,7 +133,7 @@ function make(overrides: Partial<LocalSettings> = {}): Local {
 }
 
 /** Formats an effect as one line. */
-export function describeEffect(effect: LocalEffect): string {
+export function describeEffect(effect: Exclude<LocalEffect, { kind: 'store' }>): string {
   switch (effect.kind) {
     case 'probe':
       return `probe ${effect.attempt} ${effect.check}`
@@ -153,9 +157,6 @@ export function describeEffect(effect: LocalEffect): string {
       if ('CheckID' in args && args.CheckID) what.push(`check ${args.CheckID}`)
       return `call ${effect.method} ${what.join(', ')}`.trimEnd()
     }
-    case 'persist':
-    case 'forget':
-      return `${effect.kind} ${effect.folder} ${effect.id}`
     case 'done':
       return `done ${effect.ticket}`
     case 'answer':
@@ -197,13 +198,17 @@ export class Harness {
 
   collect(): void {
     for (const effect of this.local.take()) {
-      this.lines.push(describeEffect(effect))
+      if (effect.kind === 'store') for (const change of effect.changes) this.#store(change)
+      else this.lines.push(describeEffect(effect))
       if (effect.kind === 'call') this.calls.push(effect)
       if (effect.kind === 'probe') this.probes.set(effect.check, effect)
-      if (effect.kind === 'forget') this.files.delete(`${effect.folder} ${effect.id}`)
-      if (effect.kind === 'persist')
-        this.files.set(`${effect.folder} ${effect.id}`, JSON.parse(JSON.stringify(effect.value)))
     }
+  }
+
+  #store({ folder, id, value }: FileChange): void {
+    this.lines.push(`${value === undefined ? 'forget' : 'persist'} ${folder} ${id}`)
+    if (value === undefined) this.files.delete(`${folder} ${id}`)
+    else this.files.set(`${folder} ${id}`, JSON.parse(JSON.stringify(value)))
   }
 
   /** Responds to all RPCs, including those that the responses trigger. */

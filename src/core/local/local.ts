@@ -18,6 +18,7 @@ import { hasDefaultsFor } from './carry-over.ts'
 import { Checks, earliest } from './checks.ts'
 import { exposedChecksOf, updateExposedChecks } from './exposed.ts'
 import type {
+  FileChange,
   LocalContext,
   LocalDefinitions,
   LocalEffect,
@@ -39,6 +40,7 @@ export {
   isCentral,
 } from '../../model/config-entries/central-config.ts'
 export type {
+  FileChange,
   LocalCall,
   LocalCheckRegistration,
   LocalDefinitions,
@@ -74,6 +76,8 @@ export class Local implements Core<LocalInput, LocalEffect> {
   readonly #effects: LocalEffect[] = []
   /** Ticket of the request being handled. */
   #ticket: number | undefined
+  /** The changes of the `store` effect that is being filled. */
+  #changes: FileChange[] | undefined
   readonly #context: LocalContext
   readonly #state = new LocalState()
   readonly #checks: Checks
@@ -90,8 +94,8 @@ export class Local implements Core<LocalInput, LocalEffect> {
     this.#context = {
       settings: { ...settings, meta: withBuiltinMeta(settings.meta, settings.version) },
       emit: (effect) => this.#effects.push(effect),
-      persist: (folder, id, value) => this.#changeFile({ kind: 'persist', folder, id, value }),
-      forget: (folder, id) => this.#changeFile({ kind: 'forget', folder, id }),
+      persist: (folder, id, value) => this.#changeFile({ folder, id, value }),
+      forget: (folder, id) => this.#changeFile({ folder, id }),
       log: (level, message, fields = {}, part) =>
         this.#effects.push({ kind: 'log', part: part ?? '', level, message, fields }),
     }
@@ -107,8 +111,11 @@ export class Local implements Core<LocalInput, LocalEffect> {
   step(now: Instant, input: LocalInput | Tick): void {
     this.#now = now
     this.#ticket = undefined
+    this.#changes = undefined
     if ('ticket' in input && input.kind !== 'written') this.#request(now, input)
     else this.#handle(now, input)
+    // What follows is no part of the request, and must not fail with it.
+    this.#changes = undefined
     // At startup, ports are assigned only once those of the persisted checks are known.
     if (this.#restored || input.kind !== 'load') updateExposedChecks(this.#context, this.#state, this.#checks)
     for (const reaped of this.#checks.tick(now)) {
@@ -298,9 +305,13 @@ export class Local implements Core<LocalInput, LocalEffect> {
     this.#state.touched = true
   }
 
-  #changeFile(effect: LocalEffect & { kind: 'persist' | 'forget' }): void {
+  #changeFile(change: FileChange): void {
     if (!this.#context.settings.durable) return
-    this.#effects.push(this.#ticket === undefined ? effect : { ...effect, ticket: this.#ticket })
+    if (this.#changes === undefined) {
+      this.#changes = []
+      this.#effects.push({ kind: 'store', changes: this.#changes, ticket: this.#ticket })
+    }
+    this.#changes.push(change)
   }
 }
 

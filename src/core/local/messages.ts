@@ -48,7 +48,7 @@ export interface LocalSettings {
   tokens?: LocalTokens
   /** Why the servers cannot store a service at present, if so. */
   refusal?(service: NodeService): string | undefined
-  /** Whether registrations are persisted. If false, no `persist` or `forget` effects are emitted. */
+  /** Whether registrations are persisted. If false, no `store` effects are emitted. */
   durable: boolean
 }
 
@@ -171,11 +171,17 @@ export interface LocalCall<M extends SyncMethod = SyncMethod> {
 
 export type PersistFolder = 'services' | 'services/configs' | 'checks' | 'checks/state'
 
+export interface FileChange {
+  folder: PersistFolder
+  id: string
+  /** Without one, the file is removed. */
+  value?: unknown
+}
+
 export type LocalEffect =
   | LocalCall
-  /** Store a JSON value under this folder and ID, replacing any other. `ticket` is the request that caused it. */
-  | { kind: 'persist'; folder: PersistFolder; id: string; value: unknown; ticket?: number }
-  | { kind: 'forget'; folder: PersistFolder; id: string; ticket?: number }
+  /** Change these JSON files atomically. `ticket` is the request that caused it. */
+  | { kind: 'store'; changes: FileChange[]; ticket: number | undefined }
   /** Run a probe. Always report `probed` within its timeout, unless it is abandoned. */
   | { kind: 'probe'; attempt: number; check: string; probe: Probe }
   | { kind: 'abandon'; attempt: number }
@@ -187,7 +193,7 @@ export type LocalEffect =
    */
   | { kind: 'follow-defaults'; id: string; request: CentralConfigRequest }
   | { kind: 'unfollow-defaults'; id: string }
-  /** The request took effect. Report `written` once its `persist` and `forget` effects have completed. */
+  /** The request took effect. Report `written` once its `store` effect has completed. */
   | { kind: 'done'; ticket: number }
   /** Respond to the caller. With a refusal, the request has been undone. */
   | { kind: 'answer'; ticket: number; refusal: Refusal | undefined }

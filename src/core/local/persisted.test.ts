@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
 import { NO_PROXY } from '../../model/catalog/catalog.ts'
-import { checkRegistration, Harness, type RequestInput, ttl, unnamed, web } from './local.testing.ts'
+import { checkRegistration, fileChanges, Harness, type RequestInput, ttl, unnamed, web } from './local.testing.ts'
 import type { LocalInput } from './local.ts'
 import { persistedCheck, readCheck } from './persisted.ts'
 
@@ -31,8 +31,7 @@ suite('local: persistence', () => {
       { kind: 'update-check', id: 'service:web', status: 'passing', output: 'fine', date: 1_000_000 },
     ]
     for (const [ticket, input] of inputs.entries()) before.local.step(0, { ...input, ticket } as LocalInput)
-    for (const effect of before.local.take()) {
-      if (effect.kind !== 'persist') continue
+    for (const effect of fileChanges(before.local.take())) {
       const list = {
         services: files.services,
         checks: files.checks,

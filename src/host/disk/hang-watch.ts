@@ -28,8 +28,12 @@ export const SYSTEM_CLOCK: Clock = {
 
 /** The caller has stopped waiting. The operation may still take effect. */
 export class DiskHung extends DiskError {
-  constructor(path: string) {
+  /** Settles as the operation does, unless a later change of its file replaces it. Undefined if it was refused. */
+  readonly outcome: Promise<unknown> | undefined
+
+  constructor(path: string, outcome?: Promise<unknown>) {
     super('io', `the disk of "${path}" has not responded for ${HUNG_MS / 1000}s`)
+    this.outcome = outcome
   }
 }
 

@@ -61,10 +61,12 @@ export function watchDisk(disk: Disk, path: string, clock: Clock, log: Log): Wat
   }
 
   function giveUp(change: Change): void {
-    change.reject(new DiskHung(path))
-    change.reject = (error) => {
+    const { reject } = change
+    const outcome = new Promise<void>((resolve, reject) => Object.assign(change, { resolve, reject }))
+    outcome.catch((error: unknown) => {
       if (!(error instanceof DiskHung)) log.error('failed to write to the data directory', { error: messageOf(error) })
-    }
+    })
+    reject(new DiskHung(path, outcome))
   }
 
   function onHung(): void {
@@ -78,8 +80,10 @@ export function watchDisk(disk: Disk, path: string, clock: Clock, log: Log): Wat
   async function drain(): Promise<void> {
     for (running of queue) {
       queue.delete(running)
-      const { run, resolve } = running
-      await watch.track(run(), onHung).then(resolve, (error: unknown) => running?.reject(error))
+      await watch.track(running.run(), onHung).then(
+        () => running?.resolve(),
+        (error: unknown) => running?.reject(error),
+      )
       isHung = false
     }
     running = undefined
@@ -89,7 +93,7 @@ export function watchDisk(disk: Disk, path: string, clock: Clock, log: Log): Wat
   /** Reads bypass the queue: they succeed on a frozen file system, and from the page cache. */
   function read<T>(reading: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      watch.track(reading, () => hasDeadlines && reject(new DiskHung(path))).then(resolve, reject)
+      watch.track(reading, () => hasDeadlines && reject(new DiskHung(path, reading))).then(resolve, reject)
     })
   }
 

@@ -184,9 +184,12 @@ export class World {
 
   #perform(effect: LocalEffect): void {
     if (effect.kind === 'call') this.#network.push(() => this.#execute(effect))
-    else if (effect.kind === 'persist') this.#files.set(`${effect.folder} ${effect.id}`, effect.value)
-    else if (effect.kind === 'forget') this.#files.delete(`${effect.folder} ${effect.id}`)
-    else if (effect.kind === 'done') this.#disk.push(effect.ticket)
+    else if (effect.kind === 'store') {
+      for (const { folder, id, value } of effect.changes) {
+        if (value === undefined) this.#files.delete(`${folder} ${id}`)
+        else this.#files.set(`${folder} ${id}`, value)
+      }
+    } else if (effect.kind === 'done') this.#disk.push(effect.ticket)
     else if (effect.kind === 'refused' || effect.kind === 'answer') {
       this.trace.push(describeEffect(effect))
       const open = this.#open.get(effect.ticket)!
