@@ -159,8 +159,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   pools.onMember('lan', () => local.clusterChanged(members()))
   // Sync check results that could not be written while there was no leader.
   pools.onNewLeader(local.leaderChanged)
-  // A namesake may have overwritten the node.
-  pools.ownName.onKept(local.leaderChanged)
+  pools.onReadmitted(local.readmitted)
   // The node may have been removed from the catalog meanwhile.
   disposables.defer(onThaw(host, local.leaderChanged))
   onReload((fresh) => local.reload(fresh))

@@ -69,6 +69,7 @@ export interface PoolDeps {
   rejectionReason(candidates: readonly Candidate[]): string | undefined
   onMember(event: MemberEvent, member: SerfMember): void
   onUserEvent(name: string, payload: Uint8Array | null, time: number): void
+  onReadmitted?(): void
   onNameConflict?(state: ConflictState, other: GossipAddress): void
   /** Handles an incoming query. @param respond sends the response; call it once, before the query times out */
   onQuery?(name: string, payload: Uint8Array | null, respond: (payload: Uint8Array) => void): void
@@ -329,6 +330,8 @@ export class GossipPool {
           this.#logs.serf.error('serf: Failed to write keyring file', { error: messageOf(error) })
         })
         return
+      case 'readmitted':
+        return this.#deps.onReadmitted?.()
       case 'name-conflict':
         return this.#deps.onNameConflict?.(effect.state, effect.other)
       case 'query':

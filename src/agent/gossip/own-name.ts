@@ -8,7 +8,6 @@ export class OwnName {
   readonly #stopAgent: (failure: Error) => void
   #decision: PromiseWithResolvers<void> | undefined
   #wasKept = false
-  #onKept = () => {}
 
   constructor(name: string, stopAgent: (failure: Error) => void) {
     this.#name = name
@@ -23,10 +22,6 @@ export class OwnName {
     return this.#decision?.promise
   }
 
-  onKept(run: () => void): void {
-    this.#onKept = run
-  }
-
   onConflict(state: ConflictState, { host, port }: GossipAddress): void {
     switch (state) {
       case 'open':
@@ -36,7 +31,7 @@ export class OwnName {
         this.#wasKept = true
         this.#decision?.resolve()
         this.#decision = undefined
-        return this.#onKept()
+        return
       case 'lost': {
         const cause = `the node name "${this.#name}" belongs to the running agent at ${joinHostPort(host, port)}`
         return this.#stopAgent(new Error(`${cause}: set a unique node_name, or stop that agent`))

@@ -17,6 +17,7 @@ export function poolEvents(config: Pick<RuntimeConfig, 'server' | 'nodeName'>, w
   const listeners: Record<PoolName, OnMember[]> = { lan: [], wan: [] }
   let onUserEvent: OnUserEvent = () => false
   let onNewLeader = () => {}
+  let onReadmitted = () => {}
 
   function wanEvent(event: MemberEvent, member: SerfMember): void {
     if (event !== 'reap' && member.name !== wanName) logWanEvent(event, member.name)
@@ -58,12 +59,16 @@ export function poolEvents(config: Pick<RuntimeConfig, 'server' | 'nodeName'>, w
     onUserEvent(run: OnUserEvent): void {
       onUserEvent = run
     },
+    /** Subscribes to signs that the LAN has taken this agent for gone, so that the catalog may lack its node. */
+    onReadmitted(run: () => void): void {
+      onReadmitted = run
+    },
     /** Subscribes to announcements that another server became leader. */
     onNewLeader(run: () => void): void {
       onNewLeader = run
     },
   }
-  return { wanEvent, logWanEvent, lanEvent, userEvent, subscriptions }
+  return { wanEvent, logWanEvent, lanEvent, userEvent, readmitted: () => onReadmitted(), subscriptions }
 }
 
 export type PoolSubscriptions = ReturnType<typeof poolEvents>['subscriptions']

@@ -40,7 +40,7 @@ export interface Pools extends PoolSubscriptions {
   /** The pools themselves. A client agent has no WAN. */
   readonly lan: Pick<GossipPool, 'serf' | 'key' | KeyringAccess | 'ping' | 'reconnect'>
   readonly wan: Pick<GossipPool, 'serf' | KeyringAccess | 'ping' | 'receivePacket' | 'acceptStream'> | undefined
-  readonly ownName: Pick<OwnName, 'contested' | 'onKept'>
+  readonly ownName: Pick<OwnName, 'contested'>
   stats(pool: PoolName): Record<string, string>
   coordinate(): Coordinate
   /** Broadcasts a user event in the LAN. */
@@ -114,6 +114,7 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
     rejectionReason: lanAdmissionCheck({ nodeName, nodeId, datacenter, segment: '', address }),
     onMember: events.lanEvent,
     onUserEvent: events.userEvent,
+    onReadmitted: events.readmitted,
     onNameConflict: (state, other) => ownName.onConflict(state, other),
   })
   disposables.adopt(lan, stop)

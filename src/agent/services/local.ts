@@ -53,6 +53,7 @@ export interface RunningLocal {
   meta(): Record<string, string>
   counts(): { services: number; checks: number; ttls: number }
   leaderChanged(): void
+  readmitted(): void
   /** Sets the LAN member count, which scales the full sync interval. */
   clusterChanged(nodes: number): void
   /** Stops anti-entropy, so that the node is not registered again after the leader removes it. */
@@ -174,6 +175,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
       refusedUse = undefined
       driven.send({ kind: 'leader-changed' })
     },
+    readmitted: () => driven.send({ kind: 'readmitted' }),
     leaderChanged() {
       driven.send({ kind: 'leader-changed' })
       central.retryNow()

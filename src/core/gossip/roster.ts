@@ -162,6 +162,7 @@ export class Roster {
     this.#members.set(node.name, entry)
     this.#indexRole(entry)
     this.#options.notify('join', entry, '')
+    this.challengeIfLeaving(node.name)
   }
 
   nodeLeft(node: Node): void {
@@ -262,18 +263,23 @@ export class Roster {
   }
 
   /**
-   * An intent from before a member's return may reach only some nodes, by push/pull. The member must hear of it, or it
-   * would stay `leaving` there.
+   * A leave from before a member's return may reach only this node, by push/pull or from the buffer. The member must
+   * hear of it, or it would stay `leaving` here.
    */
+  challengeIfLeaving(name: string): void {
+    const entry = this.#members.get(name)
+    if (entry?.status === 'leaving' && name !== this.#options.self) this.#options.challenge(entry, entry.statusTime)
+  }
+
   #markLeaving(entry: Entry): void {
-    const { self, timers, config, challenge } = this.#options
-    const check = () => {
+    const { timers, config } = this.#options
+    const repeat = () => {
       if (entry.status !== 'leaving' || this.#members.get(entry.name) !== entry) return
-      challenge(entry, entry.statusTime)
-      timers.after(config.broadcastTimeoutMs, check)
+      this.challengeIfLeaving(entry.name)
+      timers.after(config.broadcastTimeoutMs, repeat)
     }
     entry.status = 'leaving'
-    if (entry.name !== self) timers.after(config.broadcastTimeoutMs, check)
+    timers.after(config.broadcastTimeoutMs, repeat)
   }
 
   #depart(entry: Entry, status: 'left' | 'failed'): void {

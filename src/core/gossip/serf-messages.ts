@@ -100,6 +100,8 @@ export type SerfEffect =
   | { kind: 'keys'; ticket: number; outcome: KeyOutcome }
   /** This node's keyring has changed. */
   | { kind: 'keys-changed' }
+  /** A member had this node as left or at another address, or did not know it. */
+  | { kind: 'readmitted' }
   /** The pool knows this node's name at another address. A node that has lost must shut down. */
   | { kind: 'name-conflict'; state: ConflictState; other: GossipAddress }
 

@@ -96,7 +96,7 @@ export class Pool implements Serf, Delegate {
       flaps: meters.flaps,
       decodeTags: (meta) => codec.decodeTags(meta),
       isAlive: () => this.#departures.isAlive,
-      refute: () => this.#broadcastJoin(),
+      refute: () => this.#reassert(),
       challenge: ({ name, addr: host, port }, LTime) =>
         this.#list.sendUser({ host, port, name }, codec.encodeSerf({ type: 'leave', LTime, Node: name, Prune: false })),
       notify: (kind, member, note) => this.#emitMemberEvent(kind, member, note),
@@ -135,7 +135,10 @@ export class Pool implements Serf, Delegate {
       queries: this.#queries,
       resolve: serf.resolveConflicts,
       log: (level, message) => this.#log(level, message),
-      report: (state, other) => this.#out.push({ kind: 'name-conflict', state, other }),
+      report: (state, other) => {
+        this.#out.push({ kind: 'name-conflict', state, other })
+        if (state === 'kept') this.#out.push({ kind: 'readmitted' })
+      },
     })
     this.#departures = new Departures({
       name: options.name,
@@ -175,9 +178,7 @@ export class Pool implements Serf, Delegate {
       queryClock: this.#queries.ring.clock,
       events: this.#events,
       roster: this.#roster,
-      onOwnIntent: () => {
-        if (this.#departures.isAlive) this.#broadcastJoin()
-      },
+      onDoubted: () => this.#reassert(),
       onEvent: (event) => this.#handleEvent(event),
       logError: (message) => this.#log('error', message),
     })
@@ -469,6 +470,13 @@ export class Pool implements Serf, Delegate {
     if (!this.#events.accept(event)) return false
     this.#out.push({ kind: 'user-event', name: event.Name, payload: event.Payload, time: event.LTime })
     return true
+  }
+
+  /** Overrides whatever intent the pool has about this node. */
+  #reassert(): void {
+    if (!this.#departures.isAlive) return
+    this.#broadcastJoin()
+    this.#out.push({ kind: 'readmitted' })
   }
 
   #broadcastJoin(): void {

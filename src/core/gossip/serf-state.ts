@@ -13,8 +13,8 @@ export interface SerfStateOptions {
   queryClock: LamportClock
   events: EventRing
   roster: Roster
-  /** The pool has a newer intent about this node, possibly a leave, which only a new join intent can override. */
-  onOwnIntent(): void
+  /** The pool may have a leave intent about this node, which only a new join intent can override. */
+  onDoubted(): void
   onEvent(event: Pick<UserEvent, 'LTime' | 'Name' | 'Payload'>): void
   logError(message: string): void
 }
@@ -39,7 +39,7 @@ export class SerfState {
   }
 
   *merge(state: Uint8Array, ignoresOldEvents: boolean): Slices<void> {
-    const { name, clock, queryClock, events, roster, onOwnIntent, onEvent } = this.#options
+    const { name, clock, queryClock, events, roster, onDoubted, onEvent } = this.#options
     const remote = this.#decode(state)
     if (remote === undefined) return
     if (remote.LTime > 0) clock.witness(remote.LTime - 1)
@@ -50,13 +50,17 @@ export class SerfState {
     const left = new Set(remote.LeftMembers)
     for (const Node of left) {
       if (slice.full()) yield
-      roster.leaveIntent({ LTime: (remote.StatusLTimes[Node] ?? 0) + 1, Node, Prune: false })
+      const isNew = roster.leaveIntent({ LTime: (remote.StatusLTimes[Node] ?? 0) + 1, Node, Prune: false })
+      if (isNew) roster.challengeIfLeaving(Node)
     }
-    for (const Node of Object.keys(remote.StatusLTimes)) {
+    const names = Object.keys(remote.StatusLTimes)
+    for (const Node of names) {
       if (slice.full()) yield
       if (left.has(Node) || !roster.joinIntent({ LTime: remote.StatusLTimes[Node]!, Node })) continue
-      if (Node === name) onOwnIntent()
+      if (Node === name) onDoubted()
     }
+    // The peer has erased this node, or has it as leaving. A peer that knows only itself has just started.
+    if (names.length > 1 && remote.StatusLTimes[name] === undefined) onDoubted()
     for (const slot of remote.Events) {
       for (const { Name, Payload } of slot?.Events ?? []) onEvent({ LTime: slot!.LTime, Name, Payload })
     }

@@ -239,6 +239,8 @@ export class Local implements Core<LocalInput, LocalEffect> {
         return this.#sync.start(now)
       case 'stop':
         return this.#sync.stop()
+      case 'readmitted':
+        return this.#sync.readmitted(now)
       case 'leader-changed':
         return this.#sync.leaderChanged(now)
       case 'tokens-changed':

@@ -137,6 +137,8 @@ export type LocalInput =
   | { kind: 'stop' }
   /** A new leader or server has appeared. */
   | { kind: 'leader-changed' }
+  /** The cluster may have taken this node for gone, or for another. */
+  | { kind: 'readmitted' }
   /** The agent's tokens changed, so denied syncs may now succeed. */
   | { kind: 'tokens-changed' }
   /** The cluster size, which scales the sync interval. */

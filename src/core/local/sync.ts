@@ -27,6 +27,7 @@ export class Sync {
   #lastCallId = 0
   #pendingCalls = 0
   #hasFailed = false
+  #needsLeaderRead = false
   #wroteAt: Instant = Number.NEGATIVE_INFINITY
   #nodes = 1
   #nextFull: Instant | null = null
@@ -56,6 +57,12 @@ export class Sync {
     // true. Repeated notifications do not postpone the sync.
     const staggers = this.#nodes > 1 && this.#deps.state.restoredChecks.size === 0
     this.#soonFull ??= now + (staggers ? this.#stagger(LEADER_STAGGER_MS) : 0)
+  }
+
+  /** The catalog may have lost or changed this node, and a server that was cut off with it does not know that yet. */
+  readmitted(now: Instant): void {
+    this.#needsLeaderRead = true
+    this.leaderChanged(now)
   }
 
   /** Triggers an immediate full sync. */
@@ -109,7 +116,8 @@ export class Sync {
     if (isScheduled) this.#soonFull = null
     if (full) this.#nextFull = now + settings.syncInterval + this.#stagger(settings.syncInterval)
     // A server that has just restarted may not have the last status of the restored checks yet.
-    const allowStale = state.restoredChecks.size === 0 && !answers.isWaiting && now - this.#wroteAt > RECENT_WRITE_MS
+    const mayLag = state.restoredChecks.size > 0 || this.#needsLeaderRead || now - this.#wroteAt <= RECENT_WRITE_MS
+    const allowStale = !mayLag && !answers.isWaiting
     // If the reads fail, the requests that wait now have had their attempt.
     answers.runPlanned()
     this.#run = new SyncRun(this.#deps, {
@@ -135,6 +143,7 @@ export class Sync {
     const { failure, refusal, postponed } = run.writes
     this.#run = null
     this.#hasFailed = failure !== null
+    if (full && failure === null && this.#soonFull === null) this.#needsLeaderRead = false
     run.end()
     if (failure === null) answers.serversResponded(now, true)
     answers.runEnded(failure === null ? postponed : undefined)
