@@ -81,7 +81,7 @@ test('a member refutes a leave that only one node has heard of', () => {
   const message = { type: 'pushPull' as const, Join: false, nodes: [], userState }
   sim.inject(first, { kind: 'stream-request', id: 0, from: last.address, message })
   assert.deepEqual(view(first).leaving, [last.name])
-  assertWholeWithin(6000)
+  assertWholeWithin(1000)
 })
 
 const PARTITIONS: Record<string, (index: number) => number> = {
@@ -112,3 +112,20 @@ test('a member that restarts while all others are down finds them when they are 
   for (const server of all.slice(1, 3)) sim.join(server, first)
   assertWholeWithin(3000)
 })
+
+for (const isOldAddressServed of [false, true]) {
+  test(`a member restarts at once at a new address, and the old one ${isOldAddressServed ? 'leads to it' : 'is silent'}`, () => {
+    const { sim, all, first } = pool(3)
+    const tags = { id: 'same' }
+    const mover = sim.add('mover', tags)
+    sim.join(mover, first)
+    sim.run(10_000)
+    sim.move(mover, '10.9.9.9', isOldAddressServed)
+    sim.restart(mover, undefined, tags)
+    sim.join(mover, first)
+    sim.run(20_000)
+    for (const { serf } of all)
+      assert.partialDeepStrictEqual(serf.member('mover'), { addr: '10.9.9.9', status: 'alive' })
+    assert.ok(!mover.effects.some((effect) => effect.kind === 'name-conflict' && effect.state === 'lost'))
+  })
+}

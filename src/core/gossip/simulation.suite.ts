@@ -14,7 +14,7 @@ import { type Clocks, GossipKeyring, makeSerf, type Serf, type SerfEffect, type 
 
 export interface SimMember {
   readonly name: string
-  readonly address: GossipAddress
+  address: GossipAddress
   serf: Serf
   /** Member events in order, e.g. `join b`, `failed c`. */
   readonly events: { at: number; text: string }[]
@@ -98,6 +98,13 @@ export class Simulation {
     member.serf = this.#make(member.name, member.address, tags, member.keyring, clocks)
     member.up = true
     this.#settle(member)
+  }
+
+  /** Gives a member the address for its next restart. */
+  move(member: SimMember, host: string, keepsOld: boolean): void {
+    if (!keepsOld) this.#byAddress.delete(keyOf(member.address))
+    member.address = { ...member.address, host }
+    this.#byAddress.set(keyOf(member.address), member)
   }
 
   #make(

@@ -1,0 +1,37 @@
+/** What applications see when a partition between the client agents and the servers heals, with default settings. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Datacenter, runIn } from './agents/datacenter.ts'
+import { bodyOf } from './agents/machine.ts'
+
+test('no lookup and no watch lacks an instance', () => {
+  const dc = new Datacenter(3, { shared: { retry_interval: '30s', connect: { enabled: false } } })
+  const clients = [dc.client, ...['c2', 'c3', 'c4'].map((name) => dc.add(name, {}))]
+  return runIn(dc, async () => {
+    // A DNS response has at most three addresses.
+    for (const at of clients.slice(1)) await dc.send('PUT /v1/agent/service/register', { Name: 'web' }, { at })
+    await dc.until('all instances', async () => (await dc.lookUp('web.service.consul')) === 3)
+    const counts = new Set<string>()
+    async function watch(index: string): Promise<void> {
+      const response = await dc.client.request(`/v1/health/service/web?passing&index=${index}`)
+      if (response.status === 200) counts.add(`watch ${JSON.parse(String(await bodyOf(response))).length}`)
+      await dc.sleep(50)
+      return watch(response.header('x-consul-index') ?? index)
+    }
+    async function lookUpFor(ms: number, pauseMs: number): Promise<void> {
+      for (const end = dc.world.now + ms; dc.world.now < end; await dc.sleep(pauseMs))
+        counts.add(`DNS ${await dc.lookUp('web.service.consul')}`)
+    }
+    void watch('0')
+    await lookUpFor(2000, 100)
+    dc.network.faults.add({ from: clients, to: dc.servers, loss: 1 }).add({ from: dc.servers, to: clients, loss: 1 })
+    await lookUpFor(50_000, 1000)
+    const atServer = () => dc.resolve('web.service.consul', dc.servers[0]!, 2000)
+    assert.deepEqual(await atServer(), [])
+    dc.network.faults.clear()
+    await lookUpFor(2000, 10)
+    assert.equal((await atServer())?.length, 3)
+    await lookUpFor(20_000, 100)
+    assert.deepEqual([...counts].sort(), ['DNS 3', 'watch 3'])
+  })
+})
