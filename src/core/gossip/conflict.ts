@@ -34,6 +34,7 @@ interface Rival {
   lastSeenAt: Instant
   /** Whether it leads to this very process, as after a change of the advertised address alone. */
   isSelf: boolean
+  isNamesake?: true
 }
 
 export class Conflicts {
@@ -43,6 +44,11 @@ export class Conflicts {
 
   constructor(options: ConflictsOptions) {
     this.#options = options
+  }
+
+  /** Whether the pool knows another running agent under this node's name. */
+  get isNameTaken(): boolean {
+    return this.#rival?.isNamesake === true && this.#options.list.isDisplaced
   }
 
   handle(known: Node, claim: Alive): void {
@@ -86,6 +92,7 @@ export class Conflicts {
 
   #onNamesake(rival: Rival): void {
     const { resolve, log } = this.#options
+    rival.isNamesake = true
     const conflict = `Node name conflicts with another node at ${textOf(rival.address)}`
     log('error', `serf: ${conflict}. Names must be unique! (Resolution enabled: ${resolve})`)
     if (resolve) this.#vote(rival)

@@ -90,6 +90,10 @@ export class Memberlist implements MemberlistContext {
     return this.#queue.size
   }
 
+  get isDisplaced(): boolean {
+    return this.#exchanges.isDisplaced
+  }
+
   get leaving(): boolean {
     return this.#leaving
   }

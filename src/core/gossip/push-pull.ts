@@ -32,12 +32,18 @@ export class PushPullExchanger {
   /** Oldest first. */
   readonly #merges: Slices<void>[] = []
   #sharedReply: PushPull | undefined
+  #isDisplaced = false
   #isRepeating = false
 
   constructor(list: MemberlistContext, claims: Claims, delegate: Delegate) {
     this.#list = list
     this.#claims = claims
     this.#delegate = delegate
+  }
+
+  /** Whether the last peer that this node asked had its name at another address. */
+  get isDisplaced(): boolean {
+    return this.#isDisplaced
   }
 
   start(): void {
@@ -74,8 +80,9 @@ export class PushPullExchanger {
   #repeatIfDisplaced(to: GossipTarget, reply: PushPull): void {
     const { name, address } = this.#list.options
     const own = reply.nodes.find(({ Name }) => Name === name)
-    const isDisplaced = own && own.State !== NODE_LEFT && !sameAddress(address, { host: own.Addr, port: own.Port })
-    if (!isDisplaced || this.#isRepeating) return
+    this.#isDisplaced =
+      own !== undefined && own.State !== NODE_LEFT && !sameAddress(address, { host: own.Addr, port: own.Port })
+    if (!this.#isDisplaced || this.#isRepeating) return
     this.#isRepeating = true
     this.#list.timers.after(DISPLACED_RETRY_MS, () => {
       this.#isRepeating = false

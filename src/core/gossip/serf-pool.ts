@@ -214,7 +214,9 @@ export class Pool implements Serf, Delegate {
         this.#reconnector.pingFailedServers()
         return
       case 'leave':
-        this.#departures.leave(() => this.#done(input.ticket))
+        // A leave goes by name, and would remove the other agent.
+        if (this.#conflicts.isNameTaken) this.#done(input.ticket)
+        else this.#departures.leave(() => this.#done(input.ticket))
         return
       case 'force-leave':
         this.#departures.force(input.name, input.prune, () => this.#done(input.ticket))

@@ -235,7 +235,10 @@ suite('serf', () => {
       now: sim.now,
     })
     sim.join(twin, all[0]!)
+    sim.run(1000)
+    sim.inject(twin, { kind: 'leave', ticket: sim.ticket() })
     sim.run(60_000)
+    assert.ok(!all[0]!.events.some(({ text }) => /^(leave|failed|update) n1/.test(text)))
     assert.ok(twin.effects.some((effect) => effect.kind === 'name-conflict' && effect.state === 'lost'))
     assert.ok(!all[1]!.effects.some((effect) => effect.kind === 'name-conflict' && effect.state === 'lost'))
     assert.equal(all[0]!.serf.member('n1')!.addr, all[1]!.address.host)
