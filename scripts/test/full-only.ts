@@ -8,6 +8,9 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/packages',
   'test/system/sim/mutants.test.ts',
 
+  // Real processes in real time. test/sim/walk.test.ts stays in the gate.
+  'test/system/walk',
+
   // Every duration at its extremes. test/repo/timers.test.ts stays in the gate.
   'test/system/sim/durations.test.ts',
   'test/e2e/http/durations.test.ts',

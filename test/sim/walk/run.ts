@@ -7,6 +7,9 @@ import { type Action, agentsOf } from './plan.ts'
 import { settle, waitUntil } from './settling.ts'
 import type { Finding, Walk } from './walk.ts'
 
+/** A cluster can look settled before the last step has done its harm. */
+const AFTERMATH_MS = 35_000
+
 export function run(walk: Walk): Promise<Finding | undefined> {
   play(walk).then(() => walk.end(), walk.onError)
   return walk.outcome
@@ -26,7 +29,7 @@ async function play(walk: Walk): Promise<void> {
   await formCluster(walk)
   for (const action of walk.plan.actions) if (!walk.isOver) await take(action)
   if (walk.model.isPartitioned) await take(['heal'])
-  await waitUntil(walk, walk.deadlines.settledAt)
+  await waitUntil(walk, Math.min(walk.deadlines.settledAt, walk.now + AFTERMATH_MS))
   await settle(walk)
 }
 

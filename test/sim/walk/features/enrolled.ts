@@ -20,8 +20,9 @@ export const ENROLLED: Feature = {
         return { server: server.address, token: JSON.parse(String(body)).Token }
       }
   },
-  async obstacle(walk, [step, id]) {
+  async obstacle(walk, [step, id, ...options]) {
     if (step === 'replace-servers') return 'enrolled servers are recovered from a backup of their files'
+    if (options.includes('new-name') && !options.includes('empty')) return 'a new name enrolls with an empty directory'
     const isStart = step === 'start' || step === 'upgrade'
     return isStart && (await findAgent(walk, id))?.isCutOff ? 'it needs the servers for its certificate' : undefined
   },

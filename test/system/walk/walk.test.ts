@@ -1,0 +1,41 @@
+/** The walk over operations (test/sim/walk) on real processes: plain, enrolled, and mixed with other versions. */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { drawPlan } from '../../sim/walk/draw.ts'
+import { formatPlan } from '../../sim/walk/plan.ts'
+import { REGRESSIONS } from '../../sim/walk/regressions.ts'
+import { namespacesUnavailable } from '../../support/namespaces.ts'
+import { previousReleaseMissing, RELEASE_0_4_0 } from '../../support/previous-release.ts'
+import { ROOT, runCommand } from '../../support/process.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
+
+const NO_RELEASE = previousReleaseMissing(RELEASE_0_4_0)
+const NO_NAMESPACES = namespacesUnavailable()
+
+function walks(title: string, plan: string, missing: string | false = false): void {
+  test(title, { skip: NO_NAMESPACES ?? missing, timeout: 900_000 }, async () => {
+    const program = ['--conditions=proconsul-source', join(ROOT, 'test/sim/walk/main.ts')]
+    const args = [...program, '--processes', '--steps', '--plan', plan]
+    const { code, stdout, stderr } = await runCommand(args, { command: process.execPath })
+    assert.equal(code, 0, stdout + stderr)
+  })
+}
+
+for (const [title, plan] of Object.entries(REGRESSIONS)) walks(title, plan)
+walks('a seed with encryption at rest', formatPlan(drawPlan(3, ['encryption'])))
+walks(
+  'enrolled agents move, are replaced and restart',
+  'enrolled: put c1 a; kill c2; start c2 new-address; wait 25; stop s2; start s2 new-name empty; wait 30; restart-servers stop 5',
+)
+walks(
+  'an upgraded agent returns to a cluster of 0.4.0, whose servers follow',
+  'all-previous: put c1 a; stop c2; wait 45; upgrade c2; wait 25; upgrade s1; wait 35; upgrade s2; wait 35; upgrade s3',
+  NO_RELEASE,
+)
+walks('an agent of 0.4.0 returns long after it has left', 'previous: stop c2; wait 45; start c2', NO_RELEASE)
+walks(
+  'an agent of Consul returns long after it has left, and is upgraded',
+  'consul: put c2 a; register c2 healthy; stop c2; wait 45; start c2; wait 25; upgrade s3; wait 35; upgrade c2',
+  NO_CONSUL_1_16,
+)
