@@ -44,6 +44,8 @@ export interface LogDisk {
    * is enough space.
    */
   lowSpace?(): string | undefined
+  /** Bytes available on the log's file system; undefined if it does not report them. */
+  freeBytes?(): Promise<number | undefined>
   /**
    * Runs `save`, which writes a snapshot on a full disk, with the log's reserved disk space released and preallocation
    * suspended.

@@ -117,6 +117,9 @@ export interface Replica {
   snapshotTaken(meta: SnapshotMeta, trailingLogs?: number): void
   /** Drops the entries that the newest snapshot covers, except for the last `trailingLogs` of the log. */
   compact(trailingLogs: number): void
+  /** Bounds the compacted entries that stay on disk for followers (core/raft/retention.ts). */
+  limitRetention(bytesMax: number): void
+  exceededLogBytes: Raft['exceededLogBytes']
   /** Does not close the log, which belongs to the caller. */
   stop(): void
 }
@@ -177,6 +180,8 @@ export function makeReplica(deps: ReplicaDeps): Replica {
       driver.driven.send({ kind: 'snapshot-taken', meta, ...(trailingLogs !== undefined && { trailingLogs }) })
     },
     compact: (trailingLogs) => driver.driven.send({ kind: 'compact', trailingLogs }),
+    limitRetention: (bytesMax) => driver.driven.send({ kind: 'limit-retention', bytesMax }),
+    exceededLogBytes: raft.exceededLogBytes,
     onReplaced: (listener) => void applier.replacedListeners.push(listener),
     onBarrier: (listener) => void applier.barrierListeners.push(listener),
     pause: () => applier.pause(),

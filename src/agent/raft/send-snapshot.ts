@@ -22,6 +22,8 @@ const TIMEOUT_FACTOR_MAX = 16
  */
 const INSTALL_BURST_BYTES = 512 * 1024
 const INSTALL_PAUSE_MS_MAX: Millis = 100
+/** Progress shows only when a whole write has left the buffer, which must happen within the timeout on a slow link. */
+const WRITE_BYTES_MAX = 64 * 1024
 
 /** @param work a counter that increases while the leader has other work */
 export async function* paced(
@@ -85,7 +87,7 @@ export function sendSnapshot(
     const pump = async () => {
       conn.write(RAFT_CONN_TYPE)
       let isBufferFull = !conn.write(encodeRequest(body))
-      for await (const chunk of chunks) {
+      for await (const chunk of inPieces(chunks)) {
         if (isBufferFull && conn.unsent > 0) {
           await new Promise<void>((done) => {
             onDrain = done
@@ -102,4 +104,10 @@ export function sendSnapshot(
       reject(error)
     })
   })
+}
+
+async function* inPieces(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  for await (const chunk of chunks) {
+    for (let at = 0; at < chunk.length; at += WRITE_BYTES_MAX) yield chunk.subarray(at, at + WRITE_BYTES_MAX)
+  }
 }

@@ -7,6 +7,7 @@
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { LogSize } from '../../core/raft/log.ts'
+import { retentionBound } from '../../core/raft/retained-log.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host, LogDisk, SnapshotDisk } from '../../host/host.ts'
 import { encodeState } from '../../wire/archive/snapshot.ts'
@@ -57,7 +58,7 @@ export interface SnapshotterDeps extends Pick<InstallDeps, 'isExact'> {
   host: Host
   store: Store
   replica: Replica
-  logDisk: Pick<LogDisk, 'withReserve'>
+  logDisk: Pick<LogDisk, 'withReserve' | 'freeBytes'>
   snapshots: SnapshotDisk
   retained: RetainedSnapshots
   chunks: ChunkAssembler
@@ -121,6 +122,7 @@ export function startSnapshotter(deps: SnapshotterDeps): () => Promise<void> {
     isCheckEarly = false
     pauseMs = 0
     recent.sample(host.now())
+    if (replica.isDiskFull()) replica.limitRetention(0)
     // A snapshot is needed only if the last one does not cover the excess.
     if (hasOldExcess()) replica.compact(trailingLogs() ?? Number.POSITIVE_INFINITY)
     if (!due()) return schedule()
@@ -186,15 +188,23 @@ async function takeSnapshot(deps: TakeSnapshotDeps, isFull: boolean): Promise<vo
   const id = snapshotId(meta, host.date())
   const pending = chunks.pending()
   const { rows } = store.snapshot()
+  const isExact = deps.isExact?.()
   const viewTakenAt = host.now()
   meters.captured.add(viewTakenAt - startedAt)
   log.info('starting snapshot up to', { index: meta.index })
+  let bytes = 0
+  function* state(): Generator<Uint8Array> {
+    for (const chunk of encodeState(rows, meta.index, pending, isExact)) {
+      bytes += chunk.length
+      yield chunk
+    }
+  }
   try {
-    const state = encodeState(rows, meta.index, pending, deps.isExact?.())
-    await snapshots.save(id, encodeMeta(meta, id), yieldingBetween(state, host))
+    await snapshots.save(id, encodeMeta(meta, id), yieldingBetween(state(), host))
   } finally {
     rows.release()
   }
+  replica.limitRetention(isFull ? 0 : retentionBound(bytes, await deps.logDisk.freeBytes?.()))
   // A newer snapshot may have been installed meanwhile.
   if (meta.index > retained.newest) {
     retained.previous = isFull ? meta.index : retained.newest

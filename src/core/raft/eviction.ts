@@ -5,6 +5,7 @@
  */
 import type { Entry } from './messages.ts'
 import type { Progress } from './progress.ts'
+import { sendableTermAt } from './retention.ts'
 import type { RaftState } from './state.ts'
 
 export function evictApplied({ log, logCache, appliedIndex, writes, leaderState }: RaftState): void {
@@ -23,10 +24,10 @@ export function startRead(raft: RaftState, peer: Progress): void {
   raft.effects.push({ kind: 'read', id, from: peer.next, to: raft.log.evictedIndex })
 }
 
-export function onRead({ leaderState, log }: RaftState, id: number, entries: Entry[]): void {
-  for (const peer of leaderState?.peers.values() ?? []) {
+export function onRead(raft: RaftState, id: number, entries: Entry[]): void {
+  for (const peer of raft.leaderState?.peers.values() ?? []) {
     if (peer.readBack?.state !== 'reading' || peer.readBack.id !== id) continue
-    const matchesLog = entries.length > 0 && entries.every(({ index, term }) => log.termAt(index) === term)
+    const matchesLog = entries.length > 0 && entries.every(({ index, term }) => sendableTermAt(raft, index) === term)
     peer.readBack = matchesLog ? { state: 'read', entries } : { state: 'failed' }
   }
 }

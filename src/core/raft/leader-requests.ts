@@ -202,6 +202,7 @@ export function onStateReplaced(raft: RaftState, ticket: number, ok: boolean): v
   assert(log.lastIndex < meta.index, 'the log grew during a snapshot restore')
   writes.replaced(log.firstIndex, meta.index)
   log.reset(meta.index, meta.term)
+  leaderState.retained = undefined
   configurations.reset(meta.configuration, meta.configurationIndex, Number.POSITIVE_INFINITY)
   raft.snapshot = meta
   raft.commitIndex = meta.index

@@ -7,6 +7,7 @@ import type { Index, Instant, Millis, ServerId } from '../../base/text/units.ts'
 import type { AppendRequest, Server, ServerChange, SnapshotMeta } from './messages.ts'
 import type { Progress } from './progress.ts'
 import { reachedByMajority } from './quorum.ts'
+import type { RetainedLog } from './retained-log.ts'
 import { Tickets } from './tickets.ts'
 
 /**
@@ -25,6 +26,8 @@ export class LeaderState {
   /** The highest index sent to any peer. */
   sentIndex: Index = 0
   readonly peers = new Map<ServerId, Progress>()
+  /** The compacted entries that followers still need. They end where the log begins. */
+  retained: RetainedLog | undefined
   /** The last append sent, reused for other followers at the same position. */
   lastAppend: AppendRequest | null = null
   readonly proposals = new Tickets()

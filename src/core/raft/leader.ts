@@ -11,6 +11,7 @@ import { LeaderState } from './leader-state.ts'
 import type { AppendReply, InstallReply } from './messages.ts'
 import type { Progress } from './progress.ts'
 import { sendHeartbeat, syncPeers } from './replication.ts'
+import { releaseRetained } from './retention.ts'
 import { NO_DATA, type RaftState, type Sent, type SentReplication } from './state.ts'
 
 /** Minimum interval between lease checks. */
@@ -43,6 +44,7 @@ export function tickLeader(raft: RaftState, leaderState: LeaderState): void {
   }
   if (raft.now >= leaderState.leaseCheckAt && !checkLease(raft, leaderState)) return
   raft.recordLeaderAge()
+  releaseRetained(raft)
   checkHandover(raft, leaderState)
   for (const peer of leaderState.peers.values()) {
     if (raft.now >= peer.heartbeatDueAt) sendHeartbeat(raft, leaderState, peer)

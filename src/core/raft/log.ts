@@ -101,6 +101,11 @@ export class RaftLog implements LogSize {
     return index === this.base ? this.baseTerm : this.terms[index - this.base - 1]
   }
 
+  /** The approximate size of an entry on disk or on the wire. */
+  bytesAt(index: Index): number {
+    return this.sizes[index - this.base - 1]! + ENTRY_OVERHEAD_BYTES
+  }
+
   /** Whether an entry with this index and term is incompatible with our log. */
   conflictsWith(index: Index, term: Term): boolean {
     const ours = this.termAt(index)

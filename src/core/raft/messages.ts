@@ -239,6 +239,8 @@ export type RaftInput =
   | { kind: 'snapshot-taken'; meta: SnapshotMeta; trailingLogs?: number }
   /** Compacts the log further, without a new snapshot. */
   | { kind: 'compact'; trailingLogs: number }
+  /** Sets the bound on the compacted entries that a leader keeps on disk for followers. */
+  | { kind: 'limit-retention'; bytesMax: number }
   /** The result of a `restore` effect. */
   | { kind: 'restored'; id: number; ok: boolean }
   /** All entries up to `index` have been applied. */

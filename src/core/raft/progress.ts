@@ -67,6 +67,12 @@ export class Progress {
   diverged = false
   /** The last read of evicted entries for this follower (eviction.ts). */
   readBack: ReadBack | undefined
+  /** When the follower last accepted an append or a snapshot. */
+  acceptedAt: Instant
+  /** Compacted entries stay on disk for this follower (retention.ts). */
+  retainsLog = false
+  /** The bound on those entries, if the follower has exceeded it and has not caught up since. */
+  exceededLogBytes: number | undefined
   /** A failure has been logged, and the follower has not responded since. */
   unreachable = false
   /** The last heartbeat got no response. */
@@ -81,6 +87,8 @@ export class Progress {
   /** The lag, in entries, at which throttling starts. */
   private readonly farBehind: number
   private failures = 0
+  /** The last index of the snapshot in flight. */
+  private installIndex: Index = 0
 
   /** @param appendEntriesMax the maximum number of entries per append */
   constructor(server: Server, next: Index, now: Instant, appendEntriesMax: number) {
@@ -88,6 +96,7 @@ export class Progress {
     this.next = next
     this.farBehind = FAR_BEHIND_APPENDS * appendEntriesMax
     this.contactAt = now
+    this.acceptedAt = now
     this.heartbeatAt = now
     this.idleAt = now
   }
@@ -109,6 +118,12 @@ export class Progress {
   /** The last index to replicate to the follower. */
   target(lastIndex: Index): Index {
     return this.removedAtIndex === null ? lastIndex : Math.min(this.removedAtIndex, lastIndex)
+  }
+
+  /** The follower needs the entries after this index, even if the appends in flight are lost. */
+  get continuesAfter(): Index {
+    if (this.mode === 'install') return this.installIndex
+    return this.mode === 'pipeline' ? Math.min(this.match, this.next - 1) : this.next - 1
   }
 
   private get isBusy(): boolean {
@@ -134,11 +149,13 @@ export class Progress {
     if (this.mode === 'pipeline') {
       if (lastIndex - upTo >= this.farBehind) this.pace.sending(now, this.next, lastIndex)
       this.next = upTo + 1
+      if (upTo === lastIndex) this.exceededLogBytes = undefined
     }
     this.idleAt = now + timing.commitTimeoutMs * (1 + random.float())
   }
 
-  sentInstall(): void {
+  sentInstall(index: Index): void {
+    this.installIndex = index
     this.mode = 'install'
     this.readBack = undefined
     this.resetInflight()
@@ -174,6 +191,7 @@ export class Progress {
     // A success proves what the follower has stored even if we have abandoned the request, so any epoch counts here.
     if (upTo > this.match) this.match = upTo
     if (this.next <= upTo) this.next = upTo + 1
+    this.acceptedAt = now
     this.resetBackoff()
     if (epoch !== this.epoch) return false
     if (this.mode !== 'install' && --this.inflightAppends === 0) this.pace.drained(now, upTo, lastIndex)

@@ -12,6 +12,7 @@
  * - leader-state.ts     the leader lease, and what it assumes
  * - leader-requests.ts  read confirmation, leadership transfer, and restores of user-supplied snapshots
  * - eviction.ts         which entries are on disk only
+ * - retention.ts        which compacted entries stay on disk for followers
  * - state-age.ts        the age of a follower's state
  * - raft.ts             compaction (`compact`) and abstaining (`abstain`)
  * - messages.ts         the vote floor after a lost log (`HardState.floor`), which agent/raft/lost-log.ts sets
@@ -21,7 +22,7 @@
 
 import { assert, unreachable } from '../../base/assert.ts'
 import type { Core } from '../../base/core.ts'
-import type { Index, Instant, Millis, Term } from '../../base/text/units.ts'
+import type { Index, Instant, Millis, ServerId, Term } from '../../base/text/units.ts'
 import { isCaughtUp } from './catch-up.ts'
 import { describeServers, validateConfiguration } from './configuration.ts'
 import {
@@ -69,6 +70,7 @@ import type {
 } from './messages.ts'
 import type { RaftOptions } from './options.ts'
 import { announceCommit, replicate } from './replication.ts'
+import { compactLog, releaseRetained } from './retention.ts'
 import { RaftState, type Sent } from './state.ts'
 import type { DelayReport } from './vitals.ts'
 
@@ -120,6 +122,8 @@ export interface Raft extends Core<RaftInput, RaftEffect> {
   /** @param index not before the applied one */
   entriesAfter(index: Index): Entry[]
   logSize(): LogSize
+  /** On a leader, the bound on retained entries if it has kept this follower from catching up. */
+  exceededLogBytes(peer: ServerId): number | undefined
 }
 
 export function makeRaft(options: RaftOptions): Raft {
@@ -138,6 +142,7 @@ export function makeRaft(options: RaftOptions): Raft {
     hasEntry: ({ index, term }) => raft.log.termAt(index) === term,
     entriesAfter: (index) => raft.log.slice(index + 1, raft.log.lastIndex),
     logSize: () => raft.log,
+    exceededLogBytes: (peer) => raft.leaderState?.peers.get(peer)?.exceededLogBytes,
   }
 }
 
@@ -201,6 +206,10 @@ function step(raft: RaftState, now: Instant, input: RaftInput): void {
       break
     case 'compact':
       compact(raft, input.trailingLogs)
+      break
+    case 'limit-retention':
+      raft.retainedBytesMax = input.bytesMax
+      releaseRetained(raft)
       break
     case 'restored':
       onSnapshotRestored(raft, input.id, input.ok)
@@ -405,8 +414,7 @@ function compact(raft: RaftState, trailingLogs: number): boolean {
   const to = Math.min(raft.snapshot.index, raft.log.lastIndex - trailing)
   if (to < from) return false
   raft.emitLog('info', 'compacting logs', { from, to })
-  raft.log.compactTo(to)
-  raft.writes.compacted(to)
+  compactLog(raft, to)
   return true
 }
 

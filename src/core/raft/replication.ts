@@ -9,6 +9,7 @@ import type { LeaderState } from './leader-state.ts'
 import { batchOf } from './log.ts'
 import type { AppendRequest, Entry, InstallRequest, LeaderStatus, SnapshotMeta } from './messages.ts'
 import { INFLIGHT_HEARTBEATS_MAX, Progress } from './progress.ts'
+import { sendableTermAt } from './retention.ts'
 import type { RaftState } from './state.ts'
 
 /**
@@ -51,7 +52,7 @@ export function replicate(raft: RaftState, leaderState: LeaderState, peer: Progr
       sendSnapshotCovering(raft, leaderState, peer, 0)
       return
     }
-    const prevTerm = log.termAt(peer.next - 1)
+    const prevTerm = sendableTermAt(raft, peer.next - 1)
     if (prevTerm === undefined) {
       assert(raft.snapshot !== null, 'the log is compacted but there is no snapshot')
       sendSnapshot(raft, leaderState, peer, raft.snapshot)
@@ -170,7 +171,7 @@ function sendSnapshotCovering(raft: RaftState, leaderState: LeaderState, peer: P
 
 /** For a follower that needs compacted or unreadable entries, or has diverged. */
 function sendSnapshot(raft: RaftState, leaderState: LeaderState, peer: Progress, snapshot: SnapshotMeta): void {
-  peer.sentInstall()
+  peer.sentInstall(snapshot.index)
   const body: InstallRequest = {
     type: 'install',
     term: raft.term,

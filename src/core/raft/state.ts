@@ -3,6 +3,7 @@
  * down. The roles are implemented in follower.ts, election.ts, leader.ts and leader-requests.ts. Effects accumulate
  * here until raft.ts returns them.
  */
+
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
 import type { Index, Instant, Millis, ServerId, Term } from '../../base/text/units.ts'
@@ -25,6 +26,7 @@ import type {
   SnapshotMeta,
 } from './messages.ts'
 import type { LogCache, RaftOptions } from './options.ts'
+import { RETAINED_BYTES_MIN } from './retained-log.ts'
 import { StateAge } from './state-age.ts'
 import { Vitals } from './vitals.ts'
 import { Writes } from './writes.ts'
@@ -78,6 +80,8 @@ export class RaftState {
   readonly random: Random
   readonly preVote: boolean
   readonly trailingLogs: number
+  /** The bound on the compacted entries that a leader keeps for followers (retention.ts). */
+  retainedBytesMax = RETAINED_BYTES_MIN
   readonly appendEntriesMax: number
   readonly logCache: LogCache | undefined
   readonly codec: ConfigurationCodec
@@ -335,6 +339,7 @@ export class RaftState {
     const { leaderState } = this
     if (leaderState === null) return
     this.recordLeaderAge()
+    if (leaderState.retained !== undefined && why !== 'shutdown') this.writes.compacted(this.log.firstIndex - 1)
     this.leaderState = null
     // Another leader may have been elected since the last contact with a quorum.
     this.lastContact = leaderState.contactAt(this.configurations.voters, this.now)

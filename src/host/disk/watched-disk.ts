@@ -98,12 +98,13 @@ export function watchDisk(disk: Disk, path: string, clock: Clock, log: Log): Wat
   }
 
   function watchLog(raftLog: LogDisk): LogDisk {
-    const { lowSpace, withReserve } = raftLog
+    const { lowSpace, freeBytes, withReserve } = raftLog
     return {
       load: (from) => raftLog.load(from),
       write: (batch) => watch.track(raftLog.write(batch)),
       ...(raftLog.read && { read: raftLog.read.bind(raftLog) }),
       ...(lowSpace && { lowSpace: lowSpace.bind(raftLog) }),
+      ...(freeBytes && { freeBytes: freeBytes.bind(raftLog) }),
       ...(withReserve && { withReserve: withReserve.bind(raftLog) }),
       close: () => raftLog.close(),
     }

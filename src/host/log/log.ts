@@ -91,6 +91,7 @@ export async function openLog(options: LogOptions): Promise<LogDisk> {
       read: (from, to) => log.read(from, to),
       write: (change) => log.write(change),
       lowSpace: () => log.lowSpace(),
+      freeBytes: async () => options.files.freeBytes?.(),
       withReserve: (run) => log.withReserve(run),
       close: () => log.close(),
     }
