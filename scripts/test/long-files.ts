@@ -24,6 +24,7 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/kv-history.test.ts',
   'test/sim/last-known.test.ts',
   'test/sim/fleet.test.ts',
+  'test/sim/catch-up.test.ts',
   'test/sim/peering.test.ts',
   'test/sim/acknowledgements.test.ts',
 

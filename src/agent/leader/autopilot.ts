@@ -61,7 +61,7 @@ export interface AutopilotDeps {
   nodeId: string
   host: Pick<Host, 'now' | 'date' | 'wake' | 'metrics'>
   store: Pick<Store, 'read'>
-  replica: Pick<Replica, 'status' | 'change' | 'role' | 'diskError' | 'transfer' | 'propose'>
+  replica: Pick<Replica, 'status' | 'change' | 'role' | 'diskError' | 'transfer' | 'propose' | 'exceededLogBytes'>
   pool: Pick<Pool, 'call'>
   /** This server's reply to `Status.RaftStats`. */
   ownStats(): ServerStats
@@ -231,7 +231,11 @@ export class Autopilot implements Duty {
     const samples = await sampleServers(this.#sampling())
     if (this.#generation !== ownGeneration) return
     this.#lastHealth = assess({
-      servers: samples.map((sample) => ({ ...sample, rejection: this.#deps.rejection(sample.peer.address) })),
+      servers: samples.map((sample) => ({
+        ...sample,
+        rejection: this.#deps.rejection(sample.peer.address),
+        exceededLogBytes: this.#deps.replica.exceededLogBytes(sample.peer.id),
+      })),
       leader: this.#deps.replica.role().leader?.address ?? '',
       criteria: { lastIndex, lastTerm, config: autopilotConfig },
       before: this.#lastHealth,

@@ -29,6 +29,7 @@ export interface ServerSample {
   /** Its response, if that had no stats. */
   error?: Error | undefined
   rejection?: Rejection | undefined
+  exceededLogBytes?: number | undefined
 }
 
 export interface HealthInputs {
@@ -55,7 +56,7 @@ export function assess({ servers, leader, criteria, before, now, date }: HealthI
   const mostHave = (delay: 'DiskMs' | 'CpuMs') =>
     2 * servers.filter(({ stats }) => stats?.Condition?.[delay]).length > servers.length
   const shared = { disk: mostHave('DiskMs'), cpu: mostHave('CpuMs') }
-  const listed = servers.map(({ peer, member, identity, stats, error, rejection }): ServerHealth => {
+  const listed = servers.map(({ peer, member, identity, stats, error, rejection, exceededLogBytes }): ServerHealth => {
     const last = before?.health.get(peer.id)
     const contact = stats === undefined ? undefined : parseGoDuration(stats.LastContact)
     const isAlive = identity?.alive === true
@@ -66,6 +67,7 @@ export function assess({ servers, leader, criteria, before, now, date }: HealthI
       isOutOfContact: contact === undefined || contact > criteria.config.LastContactThreshold,
       shared,
       rejection,
+      exceededLogBytes,
       before: before?.reply.Servers?.find(({ ID }) => ID === peer.id)?.Problem,
     })
     const healthy = Problem === undefined

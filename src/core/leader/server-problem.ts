@@ -18,6 +18,8 @@ export interface ProblemInputs {
   shared: { disk: boolean; cpu: boolean }
   /** Why the leader's connections to it fail, if a certificate is the cause. */
   rejection?: Rejection | undefined
+  /** The leader's bound on retained log entries, if that has kept it from catching up. */
+  exceededLogBytes?: number | undefined
   /** Its problem at the previous check. */
   before?: ServerProblem | undefined
 }
@@ -56,15 +58,18 @@ function reportedProblem({
   isHealthy,
   isOutOfContact,
   shared,
+  exceededLogBytes,
 }: ProblemInputs): ServerProblem | undefined {
   if (!isAlive) return { Kind: 'link', Detail: 'gossip does not report it as alive' }
   if (stats === undefined) return { Kind: 'link', Detail: 'it does not respond to the leader' }
-  if (stats instanceof Error) return { Kind: 'lag', Detail: stats.message }
+  const outrun = exceededLogBytes === undefined || isHealthy ? undefined : outrunProblem(exceededLogBytes)
+  if (stats instanceof Error) return outrun ?? { Kind: 'lag', Detail: stats.message }
   if (stats.DiskError) return { Kind: 'disk', Detail: stats.DiskError }
   const { DiskMs = 0, CpuMs = 0, Degraded = '', AgeMs = null } = stats.Condition ?? {}
   if (DiskMs >= HUNG_MS || (DiskMs > 0 && !shared.disk))
     return { Kind: 'disk', Detail: `a write to its disk takes ${duration(DiskMs)}` }
   if (CpuMs > 0 && !shared.cpu) return { Kind: 'cpu', Detail: `it waits ${duration(CpuMs)} for CPU time` }
+  if (outrun !== undefined) return outrun
   if (Degraded === 'link') return { Kind: 'link', Detail: 'it cannot reach the leader' }
   if (Degraded === 'lag') {
     const Detail = AgeMs === null ? 'it has not caught up since it started' : `its state is ${duration(AgeMs)} old`
@@ -74,4 +79,9 @@ function reportedProblem({
   return isOutOfContact
     ? { Kind: 'link', Detail: 'its last contact with the leader exceeds last_contact_threshold' }
     : { Kind: 'lag', Detail: "its log trails the leader's" }
+}
+
+function outrunProblem(bytesMax: number): ServerProblem {
+  const cause = `it cannot catch up within the ${Math.round(bytesMax / 2 ** 20)} MiB of log that the leader may keep for it`
+  return { Kind: 'lag', Detail: `${cause}: speed up its link or disk, write less, or free space on the leader's disk` }
 }
