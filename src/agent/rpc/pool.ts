@@ -92,6 +92,8 @@ export interface Pool extends ServerConnections {
   redial(address: string): void
   /** The state of the connection to a server; undefined if there is none. */
   link(address: string): Link | undefined
+  /** Whether the server is suspect, or has not been heard since a connection to it timed out. */
+  isSilent(address: string): boolean
   /**
    * Reports a server that has owed a response for so long that another should be tried: for urgent calls, and then for
    * all.
@@ -225,6 +227,7 @@ export function makePool(host: PoolHost, { idleMs, idleStreamsMax }: PoolLimits 
     watchedAt: (address) => connections.get(address)?.watchedAt(),
     evict: (address) => connections.get(address)?.evict(),
     link: (address) => connections.get(address)?.link(),
+    isSilent: (address) => connections.get(address)?.link().isSuspect || paths.to(address, 'rpc').hasTimedOut,
     onSuspect: (listener) => void suspectListeners.push(listener),
     onOldWatch(listener) {
       onOldWatch = listener

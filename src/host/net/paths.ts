@@ -46,6 +46,11 @@ export class PathTiming {
     return PROBE_MS + this.#roundTripMs + STALL_MS
   }
 
+  /** Whether a connection has timed out, and none has delivered anything since. */
+  get hasTimedOut(): boolean {
+    return this.#timeouts > 0
+  }
+
   /** The factor by which deadlines on this path are longer than on a good one. */
   slowness(now: Instant): number {
     return Math.min(Math.max(SILENCE_MS, SILENCE_MARGIN * this.#silence.at(now)), SILENCE_MS_MAX) / SILENCE_MS

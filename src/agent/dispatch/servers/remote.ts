@@ -10,7 +10,7 @@ import { callWithRetries, forwarded, type RetryDeps, type Route } from './retry.
 import type { Router } from './router.ts'
 
 export interface DatacenterCallDeps extends RetryDeps {
-  router: Pick<Router, 'responsive' | 'failed' | 'send' | 'whileQuorum'>
+  router: Pick<Router, 'responsive' | 'checkSilent' | 'failed' | 'send' | 'whileQuorum'>
   pool: Pick<Pool, 'call'>
 }
 
@@ -27,12 +27,25 @@ export function callDatacenter<M extends Method>(
   context: CallContext,
 ): Promise<Reply<M>> {
   const { router, pool } = deps
+  const isIdentified = context.writeId !== undefined || deps.writes?.accepts(method, args, context) === true
   /** The last error of a server that has responded, or else the last lost connection. */
   let lastError: unknown
   let isReachable = false
   const attemptsLeft = new Map<string, number>()
-  const untried = () =>
-    router.responsive(datacenter).find((each) => !each.failed && attemptsLeft.get(each.address) !== 0)
+
+  /**
+   * A write cannot be hedged, so a silent server would hold it for up to 10 s. During an election all the others fail
+   * too, but once one has responded, the write's sender does better to ask them again.
+   */
+  function untried(): ServerInfo | undefined {
+    const servers = router.responsive(datacenter).filter((each) => !each.failed)
+    const left = servers.filter((each) => attemptsLeft.get(each.address) !== 0)
+    if (!isIdentified) return left[0]
+    const responds = (server: ServerInfo) => !router.checkSilent(server)
+    const hasAlternative = lastError instanceof ConsulError && servers.some(responds)
+    return left.find(responds) ?? (hasAlternative ? undefined : left[0])
+  }
+
   const route: Route<M, ServerInfo> = {
     hop: 'datacenter',
     quorumAt: () => Number.NEGATIVE_INFINITY,

@@ -43,6 +43,8 @@ export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
   readonly monitor: ServerMonitor
   /** Like `of`, for the next call: a server that is silent at this moment comes after those that are not. */
   responsive(datacenter: string): readonly ServerInfo[]
+  /** Whether the server has stopped responding. It is then probed, since no call may come to notice its return. */
+  checkSilent(server: ServerInfo): boolean
   /**
    * Makes one attempt of a call. If the server goes silent, a read or a renewal is also sent to another. A server that
    * gossip has marked as failed must first respond to a probe, so that no write is sent to a frozen process.
@@ -174,6 +176,11 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     datacenters: servers.datacenters,
     monitor,
     rejoined: () => hold.ended(),
+    checkSilent({ address }) {
+      const isSilent = pool.isSilent(address)
+      if (isSilent) monitor.send({ kind: 'probe', address, toleratedMs: FAILED_PROBE_MS })
+      return isSilent
+    },
     async send(server, method, args, attempt) {
       if (server.failed) await requireResponse(server)
       const isHedged = !(args as QueryOptions).MinQueryIndex && traitsOf(method).retry === 'hedged'
