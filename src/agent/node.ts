@@ -28,6 +28,7 @@ import { type AgentInfo, describeSelf, infoSections, type RoleInfo } from './des
 import { lazyDiagnostician } from './diagnostics/open.ts'
 import type { FeatureGate } from './dispatch/feature-gate.ts'
 import { LockWatches } from './dispatch/reads/lock-watches.ts'
+import { AbandonedWrites } from './dispatch/writes/abandoned-writes.ts'
 import type { Enrollment } from './enrollment/open.ts'
 import { sendCoordinates } from './gossip/coordinates.ts'
 import type { Pools } from './gossip/pools.ts'
@@ -223,19 +224,24 @@ interface BackendComponents extends Pick<Common, 'cache' | 'leafCerts'>, Pick<Ba
 
 /** What the HTTP, DNS and xDS handlers see of the agent. */
 function makeBackend(
-  { host, registry, tokens }: NodeDeps,
+  { config, host, registry, tokens }: NodeDeps,
   { caller, snapshot, resolveToken, features }: Role,
   { self, cache, leafCerts, lockWatches, stopping }: BackendComponents,
 ): Backend {
   const calls = host.metrics.counter('client.rpc')
+  const abandoned = new AbandonedWrites(host, config.datacenter)
+  function send<M extends Method>(method: M, args: Args<M>, context?: CallContext): Promise<Reply<M>> {
+    if (method !== 'Agentless.Renew') return lockWatches.call(method, args, context)
+    return renewLease(caller, features, args as Args<'Agentless.Renew'>, context) as Promise<Reply<M>>
+  }
   return {
     cached: (method, args, context) => cache.get(method, args, context),
     peekCached: (method, args) => cache.peek(method, args),
     leaf: (request, context) => leafCerts.get(request, context?.signal),
     call<M extends Method>(method: M, args: Args<M>, context?: CallContext): Promise<Reply<M>> {
       calls.add(1)
-      if (method !== 'Agentless.Renew') return lockWatches.call(method, args, context)
-      return renewLease(caller, features, args as Args<'Agentless.Renew'>, context) as Promise<Reply<M>>
+      if (context?.client === undefined) return send(method, args, context)
+      return abandoned.run(method, args, context.client, () => send(method, args, context))
     },
     peek(method, args) {
       const found = caller.peek(method, args)

@@ -78,6 +78,9 @@ export interface HttpRequest {
   previousError?: string | undefined
   /** Calls `run` once if the client disconnects before the response is sent; in a microtask if it already has. */
   onAbort(run: () => void): void
+  readonly isAborted?: boolean
+  /** Likewise if an HTTP/1 client closes its side. It may have left, or may still read the response. */
+  onHalfClose?(run: () => void): void
 }
 
 export interface HttpResponse {

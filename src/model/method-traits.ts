@@ -22,7 +22,7 @@ export interface Traits<M extends Method = Method> {
   isUrgent(args: Args<M>): boolean
   /**
    * Whether the write takes something away: a permission, a lock or a registration. Such a write is urgent too, and
-   * continues when its client disconnects, as a process that is exiting does.
+   * continues even under overload when its client disconnects, as a process that is exiting does.
    */
   revokes(args: Args<M>): boolean
   /** Agents watch a server with this call. It has no token, and the server answers it from its memory. */
@@ -377,6 +377,11 @@ const BY_NAME = new Map<string, unknown>(Object.entries(TABLE))
 /** A name from the network may be that of no method. It gets the traits of a read that is not repeated. */
 export function traitsOf<M extends Method>(method: M): Traits<M> {
   return (BY_NAME.get(method) ?? LOCAL_READ) as Traits<M>
+}
+
+export function isWrite(method: Method): boolean {
+  const { rate, retry } = traitsOf(method)
+  return rate === 'write' || retry === 'identified'
 }
 
 /** Whether the method may be sent again without an identity, although the first copy may have run. */

@@ -93,13 +93,23 @@ export interface CallContext {
   isRemote?: boolean
   /** For a blocking query: learns until when the result with its `MinQueryIndex` has been current. */
   age?: WatchAge | undefined
-  /**
-   * For a call that goes on without its caller, and so whose `signal` is not aborted: aborted when the caller
-   * disconnects.
-   */
-  callerLeft?: CancelSignal
+  /** Set for a write that goes on when its client leaves. */
+  client?: WriteClient
   /** The identity that another hop has given this write. */
   writeId?: WriteId | undefined
+}
+
+/** The application that has sent a write to this agent. */
+export interface WriteClient {
+  readonly bodyBytes: number
+  /** That of the call. */
+  readonly signal: CancelSignal
+  /** Calls `run`, perhaps twice, if the client disconnects or half-closes. */
+  onLeft(run: () => void): void
+  /** Whether its token is known to have no right to the write. */
+  isFutile(): Promise<boolean>
+  /** Aborts `signal`. */
+  giveUp(): void
 }
 
 export interface Caller {

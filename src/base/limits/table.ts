@@ -193,6 +193,14 @@ export const RPC_STREAMS_MAX = limit(131_072, 'streams of such a connection', 'r
 export const WAIT_SECONDS_MAX = limit(10, 'seconds of waiting for [admission](#overload)', '429 or 503 (`overload`)')
 /** Above what the limits on connections let one client send. */
 export const WAITING_MAX = limit(65_536, 'requests in one of its queues', 'the same, for the oldest')
+/** They hold no connection, so nothing else bounds them. Their bodies take at most 32 MiB. */
+export const ABANDONED_WRITES_MAX = limit(
+  1_024,
+  'unfinished writes whose clients have left; each 32 KiB of a body counts as one more',
+  "the token's oldest is dropped, unless it is a revocation",
+)
+/** Each later write is compared with all of them. */
+export const ABANDONED_REVOCATIONS_MAX = limit(8_192, 'the same, with revocations', 'the newest is dropped')
 /** Each takes a stream to a server. Together with the blocking queries, they leave streams to other calls. */
 export const LOOKUPS_MAX = limit(16_384, 'unknown tokens that an agent is looking up', '429 (`overload`)')
 /**

@@ -264,8 +264,8 @@ export function writtenResources(method: Method): Resource[] {
   return required.flatMap((each) => (each.endsWith(':write') ? [each.split(':')[0] as Resource] : []))
 }
 
-/** Whether some revocation by this method could succeed with these permissions. */
-export function mayRevoke(method: Method, authorizer: Authorizer): boolean {
+/** Whether some write by this method could succeed with these permissions. */
+export function maySucceed(method: Method, authorizer: Authorizer): boolean {
   return method === 'ACL.Logout' ? authorizer.accessor !== ANONYMOUS_TOKEN_ID : mayWrite(method, authorizer)
 }
 

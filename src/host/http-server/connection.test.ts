@@ -20,6 +20,7 @@ function connection(bytesMax: number, handle: HttpHandler, now = () => 0) {
     handle,
     bodyBytesMax: () => bytesMax,
     connections: new Set(),
+    expendable: new Set(),
     transfers: manualTransfers('HTTP').transfers,
     headBytesMax: 1000,
     reportLimit() {},
@@ -39,6 +40,7 @@ function connection(bytesMax: number, handle: HttpHandler, now = () => 0) {
   const tick = () => new Promise<void>((done) => setImmediate(done))
   const conn = new HttpConnection(listener, socket as unknown as Socket)
   return {
+    socket: Object.assign(socket, { remoteAddress: '127.0.0.1' }),
     written: () => written,
     async send(text: string) {
       socket.push(text)
@@ -92,6 +94,17 @@ suite('request timeouts', () => {
     }
     assert.match(client.written(), /^HTTP\/1\.1 408 /)
   })
+})
+
+test('a complete write is handled although its connection is reset before its turn', async () => {
+  const bodies: string[] = []
+  const { socket, send } = connection(1000, ({ body }) => {
+    bodies.push(String(body))
+    return { status: 200, headers: [] }
+  })
+  socket.once('data', () => socket.destroy().emit('close', true))
+  await send(HEAD + 'x'.repeat(50))
+  assert.deepEqual(bodies, ['x'.repeat(50)])
 })
 
 test('slow pipelined requests yield to the event loop after a few', async () => {

@@ -42,6 +42,7 @@ const PIPELINED_BATCH_MAX = 50
 const READ_CHUNKS_MAX = 256
 /** The heap cost of a header's name or value, besides its text. */
 const HEADER_STRING_BYTES = 32
+const WRITE_METHOD = /^(?:PUT|POST|DELETE) /
 const CONTINUE = 'HTTP/1.1 100 Continue\r\n\r\n'
 
 export class HttpConnection implements ServerConnection, Batched, BodyOwner, RequestOwner {
@@ -58,10 +59,10 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
   /** The handler has the request, and the response is not fully sent. */
   #responding = false
   /**
-   * A chunked or large response is being sent. Its progress shows that the client is alive, so the half-close timeout
-   * does not apply.
+   * Set while a chunked or large response is being sent. The progress of a finite one shows that the client is alive,
+   * so the half-close timeout does not apply.
    */
-  #sending = false
+  #sending: 'finite' | 'live' | undefined
   #advancing = false
   /** Processing is suspended until the next event loop tick. */
   #yielding = false
@@ -83,14 +84,17 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
     this.#listener = listener
     this.activeAt = listener.sweeps
     this.socket = socket
-    this.#closer = new Closer(socket)
+    this.#closer = new Closer(socket, listener.expendable)
     listener.connections.add(this)
     readShared(socket, (buffer, length) => this.#onRead(buffer, length))
     socket.on('end', () => this.#guard(this.#halfClose))
     socket.on('drain', () => this.#guard(this.#drained))
     // The error itself does not matter: `close` follows.
     socket.on('error', () => {})
-    socket.on('close', () => this.#guard(this.#onClose))
+    socket.on('close', (hadError: boolean) => {
+      if (hadError) this.#guard(this.#handleUnreadWrite)
+      this.#guard(this.#onClose)
+    })
   }
 
   isIdle(): boolean {
@@ -344,7 +348,7 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
     }
     if (result instanceof Promise) {
       this.#closer.onWaiting()
-      if (this.#halfClosed) this.#closer.startHalfCloseTimer()
+      if (this.#halfClosed) this.#closer.onHalfClose(request)
       result.then(this.#settle, this.#onHandlerError)
     } else this.#reply(result)
   }
@@ -364,7 +368,7 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
   }
 
   #beginSending(heldBytes: number): void {
-    this.#sending = true
+    this.#sending = 'finite'
     this.#closer.cancelTimer()
     this.#held().holdResponse(heldBytes)
   }
@@ -382,7 +386,10 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
       return this.#finish()
     }
     const heldBytes = streamBytes(response)
-    if (!response.live) this.#beginSending(heldBytes)
+    if (response.live) {
+      this.#sending = 'live'
+      if (this.#halfClosed) this.#closer.closeSoon()
+    } else this.#beginSending(heldBytes)
     const onUnsent = (bytes: number) => this.#held().holdResponse(heldBytes + bytes)
     this.#finishAfter(sendChunks(this.socket, framing, response, chunks, onUnsent))
   }
@@ -402,7 +409,7 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
   #finish(): void {
     if (this.socket.destroyed) return
     this.#responding = false
-    this.#sending = false
+    this.#sending = undefined
     this.#request = undefined
     this.#transfers?.releaseRequest()
     // Before the socket is ended, after which it no longer reports this.
@@ -461,11 +468,9 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
     this.#halfClosed = true
     if (this.#incoming !== undefined) this.#onTruncatedBody(this.#incoming)
     if (!this.#responding) return this.advance()
-    if (this.#sending) return
-    this.#closer.startHalfCloseTimer()
-    // The client's next write may follow at once, and this one must be given up before that.
-    const request = this.#request
-    if (request?.method !== 'GET' && request?.chunks === undefined && this.#closer.hasClientLeft) request?.abort()
+    if (this.socket.destroyed) return
+    if (this.#sending === 'live') this.#closer.closeSoon()
+    else if (this.#sending === undefined) this.#closer.onHalfClose(this.#request!)
   }
 
   /**
@@ -474,6 +479,23 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
    */
   #onTruncatedBody({ mode }: IncomingBody): void {
     if (mode !== 'discard' || !this.#responding) this.destroy()
+  }
+
+  /**
+   * A client that closes with unread input, such as a TLS session ticket, resets the connection. The write that it sent
+   * before may still be waiting for its batch.
+   */
+  #handleUnreadWrite(): void {
+    const isWrite = WRITE_METHOD.test(this.#unread.bytes.toString('latin1', 0, 7))
+    // A connection that was reset before it was accepted has no address by which to authorize it.
+    if (!isWrite || this.#request !== undefined || this.#incoming !== undefined || !this.socket.remoteAddress) return
+    if (this.#readHead() && this.#incoming !== undefined) this.#readBody(this.#incoming)
+    const request = this.#request as Request | undefined
+    if (request === undefined || request.chunks !== undefined) return
+    this.#request = undefined
+    request.halfClose()
+    // The handler first decodes the body and makes its call.
+    setImmediate(() => this.#guard(() => request.abort()))
   }
 
   #onClose(): void {

@@ -30,6 +30,8 @@ const HEAD_BYTES_SLACK = 4096
 export interface Connections {
   /** @param rejection the response to send instead of serving the client */
   serve(socket: Socket, rejection?: string): void
+  /** Closes one half-closed connection of this address. @returns whether there was one */
+  makeRoomFor(client: string): boolean
   /** Closes the connections that are idle now, and also were at the previous call. */
   closeIdle(): void
   /** Closes each connection after its current response, or after the grace period. Resolves when all are closed. */
@@ -49,6 +51,7 @@ export async function openConnections(
     contain,
     bodyBytesMax,
     connections: new Set(),
+    expendable: new Set(),
     transfers,
     headBytesMax: (limits.headBytesMax ?? HEAD_BYTES_MAX) + HEAD_BYTES_SLACK,
     scheduler: threadScheduler,
@@ -72,6 +75,14 @@ export async function openConnections(
       if (serveHttps !== undefined) return serveHttps(listener, socket, secure!, rejection)
       const connection = new HttpConnection(listener, socket)
       if (rejection !== undefined) connection.rejectWith(rejection)
+    },
+    makeRoomFor(client) {
+      for (const socket of listener.expendable) {
+        if ((socket.remoteAddress ?? '') !== client) continue
+        socket.destroy()
+        return listener.expendable.delete(socket)
+      }
+      return false
     },
     closeIdle() {
       const idle = [...listener.connections].filter((connection) => connection.isIdle())

@@ -44,6 +44,7 @@ function listen(protocol: 'HTTP/1' | 'HTTP/2') {
     handle: ({ url }) => RESPONSES[url]!(),
     bodyBytesMax: bug,
     connections: new Set(),
+    expendable: new Set(),
     transfers: manualTransfers('HTTP').transfers,
     reportLimit: IGNORE_LIMITS,
     contain: (scope, error) => void contained.push(`${scope}: ${error}`),

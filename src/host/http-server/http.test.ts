@@ -322,10 +322,10 @@ suite('requests', () => {
     assert.deepEqual(events, ['subscribed', 'aborted'])
   })
 
-  test('a half-closed client gets its responses, unless they take too long', async () => {
+  test('a half-closed client gets its responses, except that of a blocking query', async () => {
     const aborted = Promise.withResolvers<void>()
     const listener = await listen(async (request) => {
-      if (request.url !== '/never') {
+      if (request.url !== '/never?index=1') {
         await new Promise((resolve) => setImmediate(resolve))
         return echo(request)
       }
@@ -337,9 +337,53 @@ suite('requests', () => {
     await c.closed
     assert.match(c.seen(), /X-Url: \/one[\s\S]*X-Url: \/two[\s\S]*GET:$/)
     const waits = await client(listener)
-    waits.socket.end(get('/never'))
+    waits.socket.end(get('/never?index=1'))
     await Promise.all([aborted.promise, waits.closed])
     assert.equal(waits.seen(), '')
+  })
+
+  /** Half-closes after each request. Resolves once a later blocking query has been closed for that. */
+  async function halfCloseAndWait(listener: Awaited<ReturnType<typeof listen>>, requests: string[]) {
+    const clients = []
+    for (const request of [...requests, get('/?index=1')]) {
+      const c = await client(listener)
+      c.socket.end(request)
+      clients.push(c)
+    }
+    await clients.pop()!.closed
+    return clients
+  }
+  const WRITE = 'PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nx'
+
+  test('a half-closed client gets a late response, and the handler learns of the half-close', async () => {
+    const resumed = Promise.withResolvers<void>()
+    const listener = await listen(async (request) => {
+      await Promise.all([resumed.promise, new Promise<void>((resolve) => request.onHalfClose!(resolve))])
+      return { status: 200, headers: [], body: `aborted: ${request.isAborted}` }
+    })
+    const clients = await halfCloseAndWait(listener, [WRITE, get('/')])
+    resumed.resolve()
+    for (const c of clients) {
+      await c.closed
+      assert.match(c.seen(), /aborted: false$/)
+    }
+  })
+
+  test('a half-closed connection makes room when its address is at the limit', async () => {
+    const limits = { connsPerClientMax: 2 }
+    const handle: HttpHandler = (request) => (request.url === '/new' ? echo(request) : new Promise(() => {}))
+    const listener = await listenHttp({ host: '127.0.0.1', port: 0 }, () => 100, handle, limits)
+    try {
+      const [halfClosed] = await halfCloseAndWait(listener, [WRITE])
+      limits.connsPerClientMax = 1
+      const c = await client(listener)
+      c.socket.end(get('/new'))
+      await c.closed
+      assert.match(c.seen(), /^HTTP\/1.1 200/)
+      await halfClosed!.closed
+    } finally {
+      await listener.close()
+    }
   })
 
   test('a write is aborted at once if its client closes long after sending it', async () => {

@@ -33,7 +33,7 @@ export async function listenHttp(
 ): Promise<Listener> {
   const { reportLimit = IGNORE_LIMITS } = limits
   const connections = await openConnections(bodyBytesMax, handle, limits)
-  const clients = limitClients(limits, reportLimit)
+  const clients = limitClients(limits, reportLimit, connections.makeRoomFor)
   const tuning = { noDelay: true, keepAlive: true, keepAliveInitialDelay: TCP_KEEPALIVE_DELAY_MS }
   const server = createServer({ allowHalfOpen: true, ...tuning }, (socket) => {
     if (shedConnection(socket, 'client', reportLimit)) return
@@ -60,14 +60,18 @@ const TOO_MANY = 'Your IP is issuing too many concurrent connections, please rat
 const TOO_MANY_RESPONSE = `HTTP/1.1 429 Too Many Requests\r\nContent-Type: text/plain\r\nContent-Length: ${TOO_MANY.length}\r\nConnection: close\r\n\r\n${TOO_MANY}`
 
 /** Counts the connections of each client address. The limit can change at runtime. */
-function limitClients(limits: Pick<HttpLimits, 'connsPerClientMax'>, reportLimit: ReportLimit) {
+function limitClients(
+  limits: Pick<HttpLimits, 'connsPerClientMax'>,
+  reportLimit: ReportLimit,
+  makeRoomFor: (client: string) => boolean,
+) {
   const open = new Map<string, number>()
   return {
     /** @returns the function to call when the connection closes; undefined if the client is at its limit */
     admit(client: string): (() => void) | undefined {
       const count = open.get(client) ?? 0
       const max = limits.connsPerClientMax ?? 0
-      if (max > 0 && count >= max) {
+      if (max > 0 && count >= max && !makeRoomFor(client)) {
         reportLimit(HTTP_LIMITS.connections, { client, max })
         return undefined
       }

@@ -53,6 +53,7 @@ async function connect(t: TestContext, handle: HttpHandler, limits = TRANSFER_LI
     },
     bodyBytesMax: (_, url) => (url === STREAMED ? Number.POSITIVE_INFINITY : BODY_BYTES_MAX),
     connections: new Set(),
+    expendable: new Set(),
     transfers,
     headBytesMax: 1000,
     reportLimit: ({ name }) => void reported.push(name),

@@ -101,6 +101,10 @@ export class Exchange implements HttpRequest, StreamHandler, ArrivingRequest {
     return this.#head.headers()
   }
 
+  get isAborted(): boolean {
+    return this.#aborted
+  }
+
   onAbort(run: () => void): void {
     if (this.#aborted) queueMicrotask(run)
     else if (this.#abortListeners === undefined) this.#abortListeners = [run]

@@ -1,4 +1,5 @@
 /** What a listener (connections.ts) and its HTTP/1 and HTTP/2 connections know of each other. */
+import type { Socket } from 'node:net'
 import type { Contain } from '../../base/containment.ts'
 import type { ReportLimit } from '../../base/limits/limits.ts'
 import type { Transfers } from '../../base/limits/transfers.ts'
@@ -29,6 +30,8 @@ export interface ListenerState {
   readonly handle: HttpHandler
   readonly bodyBytesMax: (method: string, url: string) => number
   readonly connections: Set<ServerConnection>
+  /** The half-closed connections whose clients may be gone, the oldest first. */
+  readonly expendable: Set<Socket>
   readonly transfers: Transfers
   readonly reportLimit: ReportLimit
   readonly contain: Contain

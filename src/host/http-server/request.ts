@@ -6,10 +6,11 @@ import type { Socket } from 'node:net'
 import { isNamed, type RequestHead } from '../../wire/http.ts'
 import type { Address, HttpRequest } from '../host.ts'
 import type { BodyStream } from './body-stream.ts'
+import { ClientEvents } from './client-events.ts'
 
 const NO_BODY = new Uint8Array(0)
 
-export class Request implements HttpRequest {
+export class Request extends ClientEvents implements HttpRequest {
   readonly method: string
   readonly url: string
   /** Minor version of HTTP/1.x. */
@@ -19,10 +20,9 @@ export class Request implements HttpRequest {
   chunks: BodyStream | undefined
   readonly #headers: readonly string[]
   readonly #socket: Socket
-  #aborted = false
-  #abortListeners: (() => void)[] | undefined
 
   constructor({ method, url, minor, headers }: RequestHead, socket: Socket) {
+    super()
     this.method = method
     this.url = url
     this.minor = minor
@@ -42,19 +42,5 @@ export class Request implements HttpRequest {
 
   headers(): readonly string[] {
     return this.#headers
-  }
-
-  onAbort(run: () => void): void {
-    if (this.#aborted) queueMicrotask(run)
-    else if (this.#abortListeners === undefined) this.#abortListeners = [run]
-    else this.#abortListeners.push(run)
-  }
-
-  /** Notifies the handler that the response is no longer needed. */
-  abort(): void {
-    const listeners = this.#abortListeners
-    this.#aborted = true
-    this.#abortListeners = undefined
-    for (const run of listeners ?? []) run()
   }
 }

@@ -71,6 +71,7 @@ function listen(handle: HttpHandler) {
     transfers,
     bodyBytesMax: () => MB,
     connections: new Set(),
+    expendable: new Set(),
     headBytesMax: MB,
     contain: (_, error) => assert.ifError(error),
     scheduler: new Scheduler({ ...NODE_LOOP, now: () => 0 }),

@@ -4,6 +4,7 @@
  */
 import { InFlightMap } from '../../base/data/in-flight.ts'
 import type { Address, HttpHandler, HttpRequest, HttpResponse } from '../host.ts'
+import { ClientEvents } from '../http-server/client-events.ts'
 import { asBuffer, type Channel, cloneable, type Handlers, type StreamId } from './channel.ts'
 
 /** A tuple, because it is cloned three times as fast as an object. */
@@ -26,6 +27,7 @@ export interface HttpRelayApi {
   httpRequest(request: RelayedRequest): RelayedResponse
   /** The client has disconnected, or a streamed response has ended. */
   httpClosed(id: number): void
+  httpHalfClosed(id: number): void
 }
 
 type Streams = Pick<Channel<object, object>, 'offerStream' | 'withdrawStream' | 'readStream'>
@@ -54,6 +56,7 @@ export function relayingHandler(channel: Streams & Calls): HttpHandler {
     ])
     let isOpen = true
     request.onAbort(() => isOpen && closed())
+    request.onHalfClose?.(() => isOpen && channel.notify('httpHalfClosed', id))
     try {
       const response = await relayed
       const { body } = response
@@ -105,13 +108,14 @@ export function serveRelayed(handle: HttpHandler, channel: () => Streams): Handl
         : finish(id, request, response)
     },
     httpClosed,
+    httpHalfClosed: (id) => open.get(id)?.halfClose(),
     close() {
       for (const id of open.keys()) httpClosed(id)
     },
   }
 }
 
-class Request implements HttpRequest {
+class Request extends ClientEvents implements HttpRequest {
   readonly method: string
   readonly url: string
   readonly remote: Address
@@ -119,10 +123,9 @@ class Request implements HttpRequest {
   readonly tooLarge: boolean
   readonly chunks: AsyncIterable<Uint8Array> | undefined
   readonly #headers: readonly string[]
-  /** Undefined once aborted. */
-  #abortListeners: (() => void)[] | undefined = []
 
   constructor([, method, url, headers, host, port, body]: RelayedRequest, streams: Streams) {
+    super()
     this.method = method
     this.url = url
     this.remote = { host, port }
@@ -142,16 +145,5 @@ class Request implements HttpRequest {
 
   headers(): readonly string[] {
     return this.#headers
-  }
-
-  onAbort(run: () => void): void {
-    if (this.#abortListeners === undefined) queueMicrotask(run)
-    else this.#abortListeners.push(run)
-  }
-
-  abort(): void {
-    const listeners = this.#abortListeners ?? []
-    this.#abortListeners = undefined
-    for (const run of listeners) run()
   }
 }

@@ -60,8 +60,8 @@ export function callWithRetries<M extends Method, Target extends { address: stri
   context: CallContext,
 ): Promise<Reply<M>> {
   const { writes } = deps
-  if (!writes?.accepts(method, args, context)) return new Attempts(deps, route, method, args, context).run()
-  return writes.run(args, context, (write) => new Attempts(deps, route, method, args, context, write).run())
+  const write = writes?.accepts(method, args, context) ? writes.begin() : undefined
+  return new Attempts(deps, route, method, args, context, write).run()
 }
 
 class Attempts<M extends Method, Target extends { address: string }> {

@@ -6,29 +6,22 @@
 
 import { messageOf } from '../../../base/message-of.ts'
 import { uuid } from '../../../base/random.ts'
-import type { Instant, Millis } from '../../../base/text/units.ts'
+import type { Instant } from '../../../base/text/units.ts'
 import type { Failure } from '../../../core/retry/rule.ts'
 import { type OpenWrite, WriteSender } from '../../../core/retry/sender.ts'
 import type { Host } from '../../../host/host.ts'
-import { settledWithin } from '../../../host/sleep.ts'
-import { ConsulError } from '../../../model/errors.ts'
 import { traitsOf } from '../../../model/method-traits.ts'
-import type { QueryOptions, ToDatacenter } from '../../../model/query.ts'
+import type { ToDatacenter } from '../../../model/query.ts'
 import type { CallContext, Method } from '../../../model/rpc.ts'
 import { idRefusalOf, type WriteId } from '../../../model/write-id.ts'
 import type { FeatureGate } from '../feature-gate.ts'
 
-/** How long a write waits for one that has outlasted its caller. That takes so long only without a leader. */
-const OUTLASTING_WAIT_MS: Millis = 16_000
-
 export class IdentifiedWrites {
-  readonly #host: Pick<Host, 'now' | 'wake' | 'random'>
+  readonly #host: Pick<Host, 'random'>
   readonly #features: Pick<FeatureGate, 'lacking'>
   #sender: WriteSender | undefined
-  /** By datacenter and token: resolves when the writes that have outlasted their callers have ended. */
-  readonly #outlasting = new Map<string, Promise<unknown>>()
 
-  constructor(host: Pick<Host, 'now' | 'wake' | 'random'>, features: Pick<FeatureGate, 'lacking'>) {
+  constructor(host: Pick<Host, 'random'>, features: Pick<FeatureGate, 'lacking'>) {
     this.#host = host
     this.#features = features
   }
@@ -39,34 +32,9 @@ export class IdentifiedWrites {
     return this.#features.lacking('exactly-once', (args as ToDatacenter).Datacenter) === undefined
   }
 
-  /**
-   * Runs the attempts of a write. A revocation goes on after its caller has left, and so cannot be given up. The later
-   * writes of that caller's token wait for it instead, or it might undo them.
-   */
-  run<R>(args: unknown, { callerLeft }: CallContext, attempts: (write: IdentifiedWrite) => Promise<R>): Promise<R> {
-    const begin = () => {
-      this.#sender ??= new WriteSender(uuid(this.#host.random))
-      return attempts(new IdentifiedWrite(this.#sender))
-    }
-    if (callerLeft === undefined && this.#outlasting.size === 0) return begin()
-    const { Datacenter = '', Token = '' } = args as QueryOptions & ToDatacenter
-    const key = `${Datacenter} ${Token}`
-    const earlier = this.#outlasting.get(key)
-    const reply = earlier === undefined ? begin() : this.#waitFor(earlier).then(begin)
-    if (callerLeft?.aborted) this.#addOutlasting(key, reply)
-    else callerLeft?.addEventListener('abort', () => this.#addOutlasting(key, reply))
-    return reply
-  }
-
-  async #waitFor(earlier: Promise<unknown>): Promise<void> {
-    if (!(await settledWithin(this.#host, OUTLASTING_WAIT_MS, earlier))) throw new ConsulError('no-leader')
-  }
-
-  #addOutlasting(key: string, reply: Promise<unknown>): void {
-    const ended: Promise<unknown> = Promise.allSettled([this.#outlasting.get(key), reply]).then(
-      () => this.#outlasting.get(key) === ended && this.#outlasting.delete(key),
-    )
-    this.#outlasting.set(key, ended)
+  begin(): IdentifiedWrite {
+    this.#sender ??= new WriteSender(uuid(this.#host.random))
+    return new IdentifiedWrite(this.#sender)
   }
 }
 

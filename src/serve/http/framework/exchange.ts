@@ -6,15 +6,15 @@
 import type { Activity } from '../../../base/metrics/activity.ts'
 import type { Nanos } from '../../../base/text/units.ts'
 import type { Authorizer } from '../../../core/acl/authorizer.ts'
-import { mayRevoke } from '../../../core/acl/required-permissions.ts'
+import { maySucceed } from '../../../core/acl/required-permissions.ts'
 import type { Host, HttpRequest, HttpResponse } from '../../../host/host.ts'
 import { DOWN_ACCESSOR, isAuthenticated } from '../../../model/acl/acl.ts'
 import { Cancellation } from '../../../model/cancellation.ts'
 import type { InstanceSelection } from '../../../model/catalog/selection.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import { traitsOf } from '../../../model/method-traits.ts'
+import { isWrite, traitsOf } from '../../../model/method-traits.ts'
 import type { QueryMeta, QueryOptions } from '../../../model/query.ts'
-import type { Args, CallContext, Method, Reply } from '../../../model/rpc.ts'
+import type { Args, CallContext, Method, Reply, WriteClient } from '../../../model/rpc.ts'
 import { COMPACT, type Depth, indentJson } from '../../../wire/json/json.ts'
 import type { Backend, RpcBackend } from '../../backend.ts'
 import type { DnsSettings } from '../../dns-reads.ts'
@@ -118,10 +118,12 @@ export class Exchange<B extends RpcBackend = Backend> {
     return this.context.backend
   }
 
-  /** Makes an RPC on behalf of this request. Except for a revocation, it is abandoned when the client disconnects. */
+  /** Makes an RPC on behalf of this request. Except for a write, it is canceled when the client disconnects. */
   call<M extends Method>(method: M, args: Args<M>): Promise<Reply<M>> {
-    if (!traitsOf(method).revokes(args)) return this.backend.call(method, args, contextOf(this))
-    const mayOutlast = (authorizer: Authorizer) => mayRevoke(method, authorizer)
+    // If the client has left already, its next write may have overtaken this one.
+    const outlasts = this.request.isAborted ? traitsOf(method).revokes(args) : isWrite(method)
+    if (!outlasts) return this.backend.call(method, args, contextOf(this))
+    const mayOutlast = (authorizer: Authorizer) => maySucceed(method, authorizer)
     return this.backend.call(method, args, lastingContextOf(this, (args as QueryOptions).Token ?? '', mayOutlast))
   }
 }
@@ -144,24 +146,45 @@ export function lastingContextOf(
   secret: string,
   mayOutlast: (authorizer: Authorizer) => boolean,
 ): CallContext {
-  const { request, backend, activity } = exchange
-  const signal = new Cancellation()
-  async function isFutile(): Promise<boolean> {
+  const client = new LastingClient(exchange, secret, mayOutlast)
+  exchange.request.onAbort(async () => (await client.isFutile()) && client.giveUp())
+  return { signal: client.signal, activity: exchange.activity, client }
+}
+
+class LastingClient implements WriteClient {
+  readonly signal = new Cancellation()
+  readonly #exchange: RpcExchange
+  readonly #secret: string
+  readonly #mayOutlast: (authorizer: Authorizer) => boolean
+
+  constructor(exchange: RpcExchange, secret: string, mayOutlast: (authorizer: Authorizer) => boolean) {
+    this.#exchange = exchange
+    this.#secret = secret
+    this.#mayOutlast = mayOutlast
+  }
+
+  get bodyBytes(): number {
+    return this.#exchange.request.body.length
+  }
+
+  onLeft(run: () => void): void {
+    this.#exchange.request.onAbort(run)
+    this.#exchange.request.onHalfClose?.(run)
+  }
+
+  async isFutile(): Promise<boolean> {
     try {
-      const authorizer = await backend.authorize(secret)
-      return authorizer.accessor !== DOWN_ACCESSOR && !mayOutlast(authorizer)
+      const authorizer = await this.#exchange.backend.authorize(this.#secret)
+      return authorizer.accessor !== DOWN_ACCESSOR && !this.#mayOutlast(authorizer)
     } catch (error) {
       return error instanceof ConsulError && error.code === 'acl-not-found'
     }
   }
-  const callerLeft = new Cancellation()
-  request.onAbort(async () => {
-    callerLeft.abort()
-    if (!(await isFutile())) return
-    exchange.disconnected = true
-    signal.abort()
-  })
-  return { signal, activity, callerLeft }
+
+  giveUp(): void {
+    this.#exchange.disconnected = true
+    this.signal.abort()
+  }
 }
 
 /** @param body JSON formatted for `exchange.depth` */

@@ -1,0 +1,198 @@
+/**
+ * Carries out the writes whose clients have stopped waiting, and sheds them under overload
+ * (docs/internals/overload.md#abandoned-writes).
+ *
+ * Invariant: a write starts only once each write that could overwrite it, and that was abandoned before it arrived, has
+ * ended or been given up. The leader fences off one that is given up (identified-writes.ts).
+ */
+import { ABANDONED_REVOCATIONS_MAX, ABANDONED_WRITES_MAX } from '../../../base/limits/table.ts'
+import type { Instant, Millis } from '../../../base/text/units.ts'
+import { overlaps, TOKEN_LOG, targetOf, type WriteTarget } from '../../../core/retry/write-target.ts'
+import type { Host } from '../../../host/host.ts'
+import { settledWithin } from '../../../host/sleep.ts'
+import { ConsulError, callerError, kindOf } from '../../../model/errors.ts'
+import { traitsOf } from '../../../model/method-traits.ts'
+import type { QueryOptions } from '../../../model/query.ts'
+import type { Args, Method, WriteClient } from '../../../model/rpc.ts'
+
+/** How long a write waits for abandoned ones. They take so long only without a leader. */
+const WAIT_MS_MAX: Millis = 16_000
+/** After this long, it gives up those of other tokens, so that one tenant's backlog does not become another's. */
+const OTHER_TOKEN_WAIT_MS: Millis = 2_000
+/** A log that has answered no write for this long is idle or paused. */
+const PAUSE_MS: Millis = 250
+/** A write that has waited this long, while its log answered others without a pause, is in a backlog. */
+const BACKLOG_MS: Millis = 500
+/** For this long, a refusal for overload speaks for its log. */
+const REFUSAL_MS: Millis = 2_000
+/** A write counts once more against the limit for each such part of its body. */
+const WEIGHT_BYTES = 32 << 10
+/** Callers choose the names of datacenters. */
+const LOGS_MAX = 256
+const NEVER = Number.NEGATIVE_INFINITY
+
+interface Write {
+  readonly target: WriteTarget
+  readonly token: string
+  readonly client: WriteClient
+  readonly revokes: boolean
+  /** Whether it also follows the revocations of other objects. A lease must not expire behind those. */
+  readonly followsRevocations: boolean
+  /** Undefined while it waits for abandoned writes. */
+  startedAt: Instant | undefined
+  hasEnded: boolean
+  abandoned: Abandoned | undefined
+}
+
+interface Abandoned {
+  readonly write: Write
+  /** Its place in the order of abandonment. */
+  readonly number: number
+  readonly released: PromiseWithResolvers<void>
+  /** Its share of the limit; 0 once it is given up or released. */
+  weight: number
+}
+
+/** How a log has lately answered this agent's writes. */
+interface Progress {
+  steadySince: Instant
+  answeredAt: Instant
+  refusedAt: Instant
+}
+
+export class AbandonedWrites {
+  readonly #host: Pick<Host, 'now' | 'wake'>
+  readonly #datacenter: string
+  /** The oldest first. */
+  readonly #abandoned: Abandoned[] = []
+  readonly #progress = new Map<string, Progress>()
+  #count = 0
+  #weight = 0
+
+  constructor(host: Pick<Host, 'now' | 'wake'>, datacenter: string) {
+    this.#host = host
+    this.#datacenter = datacenter
+  }
+
+  async run<M extends Method, R>(method: M, args: Args<M>, client: WriteClient, send: () => Promise<R>): Promise<R> {
+    const { revokes, retry } = traitsOf(method)
+    const target = targetOf(method, args, this.#datacenter)
+    const write: Write = {
+      target,
+      token: (args as QueryOptions).Token ?? '',
+      client,
+      revokes: revokes(args),
+      followsRevocations: retry === 'identified' && method !== 'Agentless.Renew' && target.log !== TOKEN_LOG,
+      startedAt: undefined,
+      hasEnded: false,
+      abandoned: undefined,
+    }
+    const count = this.#count
+    client.onLeft(() => this.#onLeft(write))
+    try {
+      if (this.#obstacleOf(write, count) !== undefined) await this.#waitForTurn(write, count)
+      write.startedAt = this.#host.now()
+      const reply = await send()
+      this.#onAnswered(target)
+      return reply
+    } catch (error) {
+      if (kindOf(error) === 'overloaded') this.#progressOf(target).refusedAt = this.#host.now()
+      throw error
+    } finally {
+      write.hasEnded = true
+      if (write.abandoned !== undefined) this.#release(write.abandoned)
+    }
+  }
+
+  /** The newest among the first `count` abandoned writes that must precede this one. It tends to end last. */
+  #obstacleOf(write: Write, count: number): Abandoned | undefined {
+    return this.#abandoned.findLast((earlier) => earlier.number < count && mustPrecede(earlier.write, write))
+  }
+
+  async #waitForTurn(write: Write, count: number): Promise<void> {
+    const host = this.#host
+    const arrivedAt = host.now()
+    const { signal } = write.client
+    const givenUp = new Promise<void>((resolve) => signal.addEventListener('abort', resolve))
+    for (let earlier = this.#obstacleOf(write, count); earlier; earlier = this.#obstacleOf(write, count)) {
+      const mayGiveUp = earlier.write.token !== write.token && earlier.weight > 0
+      const leftMs = arrivedAt + (mayGiveUp ? OTHER_TOKEN_WAIT_MS : WAIT_MS_MAX) - host.now()
+      const isReleased = await settledWithin(host, leftMs, Promise.race([earlier.released.promise, givenUp]))
+      if (signal.aborted) throw callerError('shutting-down')
+      if (isReleased) continue
+      if (!mayGiveUp) throw new ConsulError('no-leader')
+      for (const each of this.#abandoned)
+        if (each.number < count && each.write.token !== write.token && mustPrecede(each.write, write))
+          this.#giveUp(each)
+    }
+  }
+
+  #onLeft(write: Write): void {
+    if (write.hasEnded || write.abandoned !== undefined) return
+    const weight = 1 + Math.floor(write.client.bodyBytes / WEIGHT_BYTES)
+    const abandoned = { write, number: this.#count++, released: Promise.withResolvers<void>(), weight }
+    write.abandoned = abandoned
+    this.#abandoned.push(abandoned)
+    this.#weight += weight
+    if (write.revokes ? this.#weight > ABANDONED_REVOCATIONS_MAX : this.#isInBacklog(write))
+      return this.#giveUp(abandoned)
+    // A token sheds only its own writes, and keeps its newest values.
+    for (const each of this.#abandoned) {
+      if (this.#weight <= ABANDONED_WRITES_MAX) break
+      if (each.write.token === write.token && !each.write.revokes) this.#giveUp(each)
+    }
+    void write.client.isFutile().then((isFutile) => isFutile && this.#release(abandoned))
+  }
+
+  #isInBacklog({ target, startedAt }: Write): boolean {
+    const now = this.#host.now()
+    const { steadySince, answeredAt, refusedAt } = this.#progressOf(target)
+    if (startedAt === undefined || now - startedAt < BACKLOG_MS) return false
+    return now - refusedAt < REFUSAL_MS || (now - answeredAt <= PAUSE_MS && steadySince <= startedAt + PAUSE_MS)
+  }
+
+  #onAnswered(target: WriteTarget): void {
+    const now = this.#host.now()
+    const progress = this.#progressOf(target)
+    if (now - progress.answeredAt > PAUSE_MS) progress.steadySince = now
+    progress.answeredAt = now
+  }
+
+  #progressOf({ log }: WriteTarget): Progress {
+    let progress = this.#progress.get(log)
+    if (progress !== undefined) return progress
+    if (this.#progress.size >= LOGS_MAX) this.#progress.clear()
+    progress = { steadySince: NEVER, answeredAt: NEVER, refusedAt: NEVER }
+    this.#progress.set(log, progress)
+    return progress
+  }
+
+  #giveUp(abandoned: Abandoned): void {
+    if (abandoned.weight === 0) return
+    this.#uncount(abandoned)
+    abandoned.write.client.giveUp()
+    // The retry loop learns of it in a microtask, and only then do later writes carry the fence.
+    this.#host.wake(this.#host.now(), () => this.#release(abandoned))
+  }
+
+  #release(abandoned: Abandoned): void {
+    const at = this.#abandoned.indexOf(abandoned)
+    if (at < 0) return
+    this.#abandoned.splice(at, 1)
+    this.#uncount(abandoned)
+    abandoned.released.resolve()
+  }
+
+  #uncount(abandoned: Abandoned): void {
+    this.#weight -= abandoned.weight
+    abandoned.weight = 0
+  }
+}
+
+function mustPrecede(earlier: Write, later: Write): boolean {
+  if (!earlier.revokes) return overlaps(earlier.target, later.target)
+  // No other write may give up a revocation, so it must not hold up other tenants.
+  if (earlier.token !== later.token || earlier.target.log !== later.target.log) return false
+  // Its effects spread: a deregistration ends sessions, which deletes keys.
+  return later.followsRevocations || overlaps(earlier.target, later.target)
+}
