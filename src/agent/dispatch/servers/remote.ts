@@ -1,7 +1,8 @@
 /** The route of a call from a server to another datacenter. Source: Consul's agent/consul/rpc.go (forwardDC). */
 
+import type { Instant } from '../../../base/text/units.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
-import { SILENCE_MS_MAX } from '../../../host/net/paths.ts'
+import { SILENCE_MS, SILENCE_MS_MAX } from '../../../host/net/paths.ts'
 import { sleep } from '../../../host/sleep.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { Args, CallContext, Method, Reply } from '../../../model/rpc.ts'
@@ -32,6 +33,8 @@ export function callDatacenter<M extends Method>(
   let lastError: unknown
   let isReachable = false
   const attemptsLeft = new Map<string, number>()
+  /** A server that has just lost this write may still answer probes, as when only large packets vanish. */
+  const avoidedUntil = new Map<string, Instant>()
 
   /**
    * A write cannot be hedged, so a silent server would hold it for up to 10 s. During an election all the others fail
@@ -41,7 +44,8 @@ export function callDatacenter<M extends Method>(
     const servers = router.responsive(datacenter).filter((each) => !each.failed)
     const left = servers.filter((each) => attemptsLeft.get(each.address) !== 0)
     if (!isIdentified) return left[0]
-    const responds = (server: ServerInfo) => !router.checkSilent(server)
+    const responds = (server: ServerInfo) =>
+      !router.checkSilent(server) && deps.host.now() >= (avoidedUntil.get(server.address) ?? 0)
     const hasAlternative = lastError instanceof ConsulError && servers.some(responds)
     return left.find(responds) ?? (hasAlternative ? undefined : left[0])
   }
@@ -62,6 +66,7 @@ export function callDatacenter<M extends Method>(
       isReachable ||= failure !== 'unsent'
       const isLost = error instanceof ConnectionLost
       if (isLost || isRetryable) router.failed(server)
+      if (isLost && error.sent) avoidedUntil.set(server.address, deps.host.now() + SILENCE_MS)
       // After a long wait, the earlier failures of the other servers say nothing about them.
       if (tookMs > SILENCE_MS_MAX) attemptsLeft.clear()
       // A server whose connection broke gets one more attempt, since a new connection may work.
