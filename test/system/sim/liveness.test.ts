@@ -9,9 +9,10 @@ import { FALSE_ALARMS } from '../../sim/liveness/scenarios.ts'
 
 /**
  * All but two once failed: by the ages of a cached result and of a moved stream, a missing handover, a starved
- * follower, and a lock's read that was repeated.
+ * follower, a lock's read that was repeated, writes that stayed with a silent server of another datacenter (140, 304),
+ * and a follower's stalled connection to the leader (14, 41, 198).
  */
-const RANDOM_SEEDS = [1, 2, 119, 2020, 340, 6213, 46]
+const RANDOM_SEEDS = [1, 2, 119, 2020, 340, 6213, 46, 140, 304, 14, 41, 198]
 
 for (const [name, scenario] of Object.entries(FALSE_ALARMS)) {
   test(`no false alarm: ${name}`, async () => {

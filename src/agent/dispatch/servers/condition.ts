@@ -10,6 +10,7 @@ import { rejectionDetail } from '../../../core/leader/server-problem.ts'
 import type { Server } from '../../../core/raft/messages.ts'
 import { majority } from '../../../core/raft/quorum.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
+import { SILENCE_MS } from '../../../host/net/paths.ts'
 import { SilentConnection } from '../../../host/net/watchdog.ts'
 import { every } from '../../../host/sleep.ts'
 import type { Rejection, ServerCondition, ServerStats } from '../../../model/cluster/status.ts'
@@ -62,6 +63,14 @@ interface PeerReply {
   quorumAt: Instant
 }
 
+/** A probe of the leader that has no response yet. */
+interface OpenProbe {
+  readonly sentAt: Instant
+  readonly wasGoodPath: boolean
+  /** The connection has been silent meanwhile, which a leader that is only busy is not. */
+  hasStalled: boolean
+}
+
 export class Condition {
   /** Other servers have a leader that this one cannot reach, or it reaches no majority of them. */
   isCutOff = false
@@ -77,6 +86,7 @@ export class Condition {
   #followsSince: Instant
   /** When a connection to the present leader last went silent on an otherwise good path. */
   #brokenAt: Instant = NEVER
+  #openProbe: OpenProbe | undefined
   #warned: (keyof typeof WARNINGS)[] = []
 
   constructor(deps: ConditionDeps) {
@@ -88,6 +98,7 @@ export class Condition {
     replica.onRole(({ leading, leader }) => {
       if (led) this.#reachedAt = replica.quorumAt() ?? NEVER
       led = leading
+      this.#openProbe = undefined
       if (leader === null) return
       this.#followsSince = host.now()
       this.#brokenAt = NEVER
@@ -172,21 +183,44 @@ export class Condition {
   #poll(): void {
     const { host, id, replica, pool } = this.#deps
     const { leading, leader } = replica.role()
-    if (leader !== null && !leading) void this.#ask(leader.address)
+    const stalledAt = leader === null || leading ? Number.POSITIVE_INFINITY : this.#probeLeader(leader.address)
     const slowness = (leader && pool.link(leader.address)?.slowness) ?? 1
     const stepMs = LEADER_SILENCE_MS * slowness
     const lostAt = Math.max(this.#leaderReachedAt(), this.#followsSince)
     const voters = replica.status().configuration.servers.filter(({ suffrage }) => suffrage === 'voter')
     const others = voters.filter((voter) => voter.id !== id)
-    if (host.now() >= lostAt + stepMs) for (const { address } of others) void this.#ask(address)
+    if (host.now() >= Math.min(lostAt + stepMs, stalledAt + LEADER_SILENCE_MS))
+      for (const { address } of others) void this.#ask(address)
     const since = host.now() - 2 * stepMs
     const replies = others.flatMap(({ address }) => this.#replies.get(address) ?? []).filter(({ at }) => at > since)
     const isInMinority = others.length > 0 && replies.length + voters.length - others.length < majority(voters.length)
     const wasCutOff = this.isCutOff
     const othersHaveLeader = replies.some(({ quorumAt }) => quorumAt > Math.max(since, lostAt + stepMs))
-    this.isCutOff = lostAt <= since && (isInMinority || othersHaveLeader)
+    const isStalledAlone =
+      host.now() >= stalledAt + 2 * LEADER_SILENCE_MS &&
+      replies.some(({ quorumAt }) => quorumAt > Math.max(since, stalledAt + LEADER_SILENCE_MS))
+    this.isCutOff = isStalledAlone || (lostAt <= since && (isInMinority || othersHaveLeader))
     if (this.isCutOff && !wasCutOff) for (const listener of this.#cutOffListeners) listener()
     this.#logChanges()
+  }
+
+  /**
+   * Forwarded calls are stuck for as long as a probe is. Silence alone does not show that: the responses to earlier
+   * calls still arrive on a connection that is blocked toward the leader, and a lossy path has longer timeouts.
+   * @returns since when the connection is stalled; infinite if it is not
+   */
+  #probeLeader(address: string): Instant {
+    const now = this.#deps.host.now()
+    const link = this.#deps.pool.link(address)
+    const probe = this.#openProbe ?? { sentAt: now, wasGoodPath: link?.slowness === 1, hasStalled: false }
+    this.#openProbe = probe
+    void this.#ask(address).then(() => {
+      if (this.#openProbe === probe) this.#openProbe = undefined
+    })
+    probe.hasStalled ||= link?.isSuspect === true
+    if (!probe.hasStalled) return Number.POSITIVE_INFINITY
+    if (probe.wasGoodPath && now - probe.sentAt >= SILENCE_MS && this.#heardLeader() !== null) this.#brokenAt = now
+    return probe.sentAt
   }
 
   async #ask(address: string): Promise<void> {

@@ -133,7 +133,12 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
   // Within its datacenter, a server calls only the leader.
   const chosen = () => servers.datacenters().flatMap((each) => (area === 'wan' && each === datacenter ? [] : of(each)))
   const monitor = new ServerMonitor({ host, pool, all: chosen, of, responsive, failed, holdMs, log })
-  pool.onOldWatch((address) => monitor.send({ kind: 'probe', address, toleratedMs: REFRESH_INTERVAL_MS }))
+  pool.onOldWatch((address) => {
+    monitor.send({ kind: 'probe', address, toleratedMs: REFRESH_INTERVAL_MS })
+    // The watch of a lock may not have the time until the next poll.
+    const server = chosen().find((each) => each.address === address)
+    if (server !== undefined && monitor.statusOf(server)?.degraded === 'link') monitor.send({ kind: 'review', server })
+  })
   const isSuspect = ({ address }: ServerInfo) => pool.link(address)?.isSuspect === true
 
   function responsive(wanted: string): readonly ServerInfo[] {
