@@ -227,6 +227,8 @@ class LargePool {
       updated: () => {},
       conflict: () => {},
       pinged() {},
+      admitted() {},
+      isNameFree: () => false,
       ackPayload: () => null,
       acked: () => {},
       rejectionReason: noWork,

@@ -149,6 +149,8 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     disposables.adopt(healthMetricsDuty(agent, raft.store), stop),
     { start: local.leaderChanged, stop() {} },
   ]
+  // A server that is added to a running cluster hears of no election.
+  raft.replica.onRole(({ leader, leading }) => leader !== null && !leading && local.readmitted())
   const ownStats = () => rpc.condition.stats()
   const enrollment =
     agent.enrollment &&

@@ -90,7 +90,8 @@ export class Claims {
     } else if (!sameAddress(node.address, address)) {
       const reclaimMs = options.config.deadNodeReclaimMs
       const same = !isSelf && this.#delegate.sameAgent(node.meta, claim.Meta)
-      const reclaimed = node.state === 'dead' && (same || (reclaimMs > 0 && timers.now - node.since > reclaimMs))
+      const isLongDead = reclaimMs > 0 && timers.now - node.since > reclaimMs
+      const reclaimed = node.state === 'dead' && (same || isLongDead || this.#delegate.isNameFree(node.name))
       if (same && !reclaimed && node.state !== 'left') {
         if (node.pendingMove === undefined) {
           const change = `from ${textOf(node.address)} to ${textOf(address)}`

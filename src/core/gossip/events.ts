@@ -3,8 +3,19 @@
  * than the buffer is dropped, since it could be a duplicate. Source: docs/internals/serf.md.
  */
 import { LamportClock } from './lamport.ts'
-import type { UserEvent, UserEvents } from './messages.ts'
+import type { GossipCodec, UserEvent, UserEvents } from './messages.ts'
 import { sameBytes } from './nodes.ts'
+
+const HARD_EVENT_BYTES_MAX = 9 * 1024
+
+/** @returns Serf's error message if the event is too large */
+export function encodeUserEvent(event: UserEvent, codec: GossipCodec, bytesMax: number): Uint8Array | string {
+  const refusal = `user event exceeds configured limit of ${bytesMax} bytes`
+  const size = new TextEncoder().encode(event.Name).length + (event.Payload?.length ?? 0)
+  if (size > bytesMax) return `${refusal} before encoding`
+  const bytes = codec.encodeSerf(event)
+  return bytes.length > Math.min(bytesMax, HARD_EVENT_BYTES_MAX) ? `${refusal} after encoding` : bytes
+}
 
 export class EventRing {
   readonly clock = new LamportClock()

@@ -79,9 +79,11 @@ export class PushPullExchanger {
   /** A peer that has this node's name at another address accepts the new one only after the old one has failed. */
   #repeatIfDisplaced(to: GossipTarget, reply: PushPull): void {
     const { name, address } = this.#list.options
+    const wasDisplaced = this.#isDisplaced
     const own = reply.nodes.find(({ Name }) => Name === name)
     this.#isDisplaced =
       own !== undefined && own.State !== NODE_LEFT && !sameAddress(address, { host: own.Addr, port: own.Port })
+    if (wasDisplaced && !this.#isDisplaced) this.#delegate.admitted()
     if (!this.#isDisplaced || this.#isRepeating) return
     this.#isRepeating = true
     this.#list.timers.after(DISPLACED_RETRY_MS, () => {

@@ -16,7 +16,7 @@ import { Conflicts } from './conflict.ts'
 import { CoordinateTracker } from './coordinate-tracker.ts'
 import { Departures } from './departure.ts'
 import type { TransportEffect } from './effects.ts'
-import { EventRing } from './events.ts'
+import { EventRing, encodeUserEvent } from './events.ts'
 import { Joiner } from './joiner.ts'
 import { KeyManager } from './key-manager.ts'
 import { LamportClock } from './lamport.ts'
@@ -36,7 +36,6 @@ import { GossipTimers } from './timers.ts'
 
 /** Maximum size of memberlist's node metadata. */
 const META_BYTES_MAX = 512
-const HARD_EVENT_BYTES_MAX = 9 * 1024
 const CANDIDATES_PER_SLICE = 512
 
 export class Pool implements Serf, Delegate {
@@ -307,18 +306,11 @@ export class Pool implements Serf, Delegate {
 
   #fire(input: Extract<SerfInput, { kind: 'user-event' }>): void {
     const { ticket, name, payload, coalesce } = input
-    const { userEventBytesMax } = this.#options.serf
-    const refuse = (message: string) => this.#out.push({ kind: 'refused', ticket, message })
-    const size = new TextEncoder().encode(name).length + (payload?.length ?? 0)
-    if (size > userEventBytesMax) {
-      refuse(`user event exceeds configured limit of ${userEventBytesMax} bytes before encoding`)
-      return
-    }
     const LTime = this.#events.clock.time
     const message = { type: 'userEvent', LTime, Name: name, Payload: payload, CC: coalesce } as const
-    const bytes = this.#options.codec.encodeSerf(message)
-    if (bytes.length > Math.min(userEventBytesMax, HARD_EVENT_BYTES_MAX)) {
-      refuse(`user event exceeds configured limit of ${userEventBytesMax} bytes after encoding`)
+    const bytes = encodeUserEvent(message, this.#options.codec, this.#options.serf.userEventBytesMax)
+    if (typeof bytes === 'string') {
+      this.#out.push({ kind: 'refused', ticket, message: bytes })
       return
     }
     this.#events.clock.increment()
@@ -423,6 +415,14 @@ export class Pool implements Serf, Delegate {
 
   conflict(known: Node, claim: Alive): void {
     this.#conflicts.handle(known, claim)
+  }
+
+  isNameFree(name: string): boolean {
+    return (this.#roster.get(name)?.status ?? 'left') === 'left'
+  }
+
+  admitted(): void {
+    this.#reassert()
   }
 
   pinged(source: GossipTarget): void {

@@ -15,6 +15,8 @@ const RECENT_WRITE_MS = 10_000
 const RETRY_MS = 15_000
 /** Maximum random delay, so that not all nodes sync with a new leader at once. */
 const LEADER_STAGGER_MS = 3_000
+/** A readmitted node may be missing from discovery, so in a small cluster it hardly waits. */
+const STAGGER_MS_PER_NODE = 25
 /** Cluster size above which random sync delays grow: each doubling of the cluster adds one to their multiplier. */
 const SCALE_NODES = 128
 
@@ -62,7 +64,9 @@ export class Sync {
   /** The catalog may have lost or changed this node, and a server that was cut off with it does not know that yet. */
   readmitted(now: Instant): void {
     this.#needsLeaderRead = true
-    this.leaderChanged(now)
+    if (this.#phase === 'stopped') return
+    const delayMs = this.#stagger(Math.min(LEADER_STAGGER_MS, this.#nodes * STAGGER_MS_PER_NODE))
+    this.#soonFull = earliest(this.#soonFull, now + delayMs)
   }
 
   /** Triggers an immediate full sync. */
