@@ -18,7 +18,7 @@ async function restartedLeader(externalNodes = 0, retryIntervalMs = 30_000) {
   store.apply(1, { type: 'Register', body: { Node: 'client', Address: '10.0.0.1', Check } })
   for (let n = 0; n < externalNodes; n++)
     store.apply(2 + n, { type: 'Register', body: { Node: `external-${n}`, Address: '10.0.0.2' } })
-  const state = { now: 0, proposed: [] as string[], lookups: 0 }
+  const state = { now: 0, proposed: [] as string[], lookups: 0, members: [] as never[] }
   const timers = new Set<{ at: number; run(): void }>()
   const host = withScheduler({
     metrics: NO_METRICS,
@@ -38,7 +38,7 @@ async function restartedLeader(externalNodes = 0, retryIntervalMs = 30_000) {
     members: () => [],
     named() {
       state.lookups += 1
-      return []
+      return state.members
     },
     isPeer: () => false,
     async propose(command: Command) {
@@ -53,7 +53,7 @@ async function restartedLeader(externalNodes = 0, retryIntervalMs = 30_000) {
     for (const timer of [...timers]) if (timer.at <= state.now && timers.delete(timer)) timer.run()
     await tick()
   }
-  return { state, duty, timers, advance }
+  return { state, store, duty, timers, advance }
 }
 
 for (const [retryIntervalMs, graceMs] of [
@@ -81,6 +81,18 @@ test('a new term does not prolong the grace period', async () => {
   duty.start()
   await duty.all()
   assert.deepEqual(state.proposed, ['critical'])
+})
+
+test('a node that its agent registers again while it leaves is removed', async () => {
+  const { state, store, duty, advance } = await restartedLeader()
+  state.members = [{ name: 'client', status: 'left', tags: { dc: 'dc1', role: 'node' }, vsn: [] } as never]
+  duty.onMember('leave', state.members[0]!)
+  await advance(1000)
+  store.apply(store.applied + 1, { type: 'Register', body: { Node: 'client', Address: '10.0.0.1' } })
+  await advance(1000)
+  assert.deepEqual(state.proposed, ['Deregister'])
+  await advance(1000)
+  assert.deepEqual(state.proposed, ['Deregister', 'Deregister'])
 })
 
 test('no timer outlives the leadership', async () => {

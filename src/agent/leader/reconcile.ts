@@ -19,11 +19,13 @@ import {
 } from '../../core/leader/reconcile.ts'
 import { nodeById } from '../../core/store/catalog/catalog.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
+import { nodeKey } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { Command, Result } from '../../model/command.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { MemberEvent } from '../gossip/pool.ts'
+import { LateRegistrations } from './late-registrations.ts'
 import type { Duty } from './leadership.ts'
 
 const EVERY_MS = 60_000
@@ -59,6 +61,13 @@ export function reconcileDuty(deps: ReconcileDeps): CatalogDuty {
   const { config, host, store, members, named, isPeer, propose, log } = deps
   const graceMs = unknownGraceMs(config.gossip.lan.join.retryIntervalMs)
   const duration = host.metrics.sample('leader.reconcileMember')
+  const late = new LateRegistrations({
+    host,
+    isInCatalog: (name) => store.read((txn) => txn.get('nodes', nodeKey(name))) !== undefined,
+    reconcile(name) {
+      if (named(name).some(({ status }) => status === 'left')) logOnError(reconcileName(name))
+    },
+  })
   let leading = false
   let next: Cancel | undefined
   let cancelGrace: Cancel | undefined
@@ -150,12 +159,14 @@ export function reconcileDuty(deps: ReconcileDeps): CatalogDuty {
     stop() {
       leading = false
       next?.()
+      late.stop()
       cancelGrace?.()
     },
     onMember(event, member) {
       unknownSince.delete(member.name)
       if (!leading) return
       logOnError(reconcileName(member.name, event))
+      if (event === 'leave') late.onLeft(member.name)
       const successor = event === 'failed' ? otherName(member) : undefined
       if (successor !== undefined) logOnError(reconcileName(successor))
     },
