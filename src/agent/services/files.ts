@@ -61,6 +61,8 @@ export function localFiles(
   let lastRegistration: Promise<unknown> = Promise.resolve()
   /** While the disk hangs, requests fail at once. Their changes and rollbacks merge into one batch for its return. */
   let hang: { error: DiskHung; backlog: Batch } | undefined
+  /** The files that may exist, once they have been listed. No other needs to be read or removed. */
+  let existing: Set<string> | undefined
   let isClosed = false
 
   function store(changes: FileChange[], ticket?: number): void {
@@ -126,6 +128,7 @@ export function localFiles(
   }
 
   async function get(name: string): Promise<string | null> {
+    if (existing?.has(name) === false) return null
     try {
       const bytes = await outlastHang(disk.readFile(name))
       return bytes === undefined ? null : Buffer.from(bytes).toString()
@@ -138,7 +141,13 @@ export function localFiles(
 
   async function put(name: string, text: string | null): Promise<void> {
     if (isClosed) throw new DiskError('io', 'the data directory is closed')
-    await outlastHang(text === null ? disk.removeFile(name) : disk.writeFile(name, Buffer.from(text)))
+    if (text !== null) {
+      existing?.add(name)
+      await outlastHang(disk.writeFile(name, Buffer.from(text)))
+    } else if (existing?.has(name) !== false) {
+      await outlastHang(disk.removeFile(name))
+      existing?.delete(name)
+    }
   }
 
   /** A transaction must know the outcome of each operation, so only the requests stop waiting. */
@@ -161,7 +170,8 @@ export function localFiles(
 
   return {
     async read() {
-      const { files, renames } = await readFiles(disk, await journal.load(), log)
+      const { files, renames, listed } = await readFiles(disk, await journal.load(), log)
+      existing = listed
       // Any transaction starts with the rollback.
       const batch = newBatch(renames)
       lastRegistration = batch.done

@@ -15,11 +15,13 @@ export async function readFiles(
   disk: Pick<Disk, 'listFiles' | 'readFile'>,
   undo: Contents,
   log: Log,
-): Promise<{ files: PersistedFiles; renames: Contents }> {
+): Promise<{ files: PersistedFiles; renames: Contents; listed: Set<string> }> {
   const renames: Contents = new Map()
+  const listed = new Set<string>()
 
   async function readFolder(folder: PersistFolder): Promise<unknown[]> {
     const names = new Set((await disk.listFiles(folder)).map((name) => `${folder}/${name}`))
+    for (const name of names) listed.add(name)
     for (const name of undo.keys()) if (folderOf(name) === folder) names.add(name)
     names.delete(JOURNAL)
     const values = new Map<string, unknown>()
@@ -45,5 +47,5 @@ export async function readFiles(
   }
 
   const [services, checks, states, configs] = await Promise.all(FOLDERS.map(readFolder))
-  return { files: { services: services!, checks: checks!, states: states!, configs: configs! }, renames }
+  return { files: { services: services!, checks: checks!, states: states!, configs: configs! }, renames, listed }
 }
