@@ -88,6 +88,12 @@ test('a slow follower catches up from the log alone, even after a short outage',
   assert.equal(new Leader().grow().pass(5000, { isDown: true }).grow().pass(500).catchUp(), 0)
 })
 
+test('nothing is retained for a follower that has just gone down', () => {
+  const leader = new Leader().step({ kind: 'propose', ticket: 99, data: DATA })
+  for (const { id } of leader.sentTo('s3')) leader.step({ kind: 'lost', id })
+  assert.equal(leader.grow().onDisk.length, 2)
+})
+
 const RELEASES: Record<string, () => Leader> = {
   'the transfer fails': () => installing().pass(1000, { isDown: true }),
   'the follower dies': () => new Leader().grow().pass(STALLED_MS + 500, { isDown: true }),

@@ -62,7 +62,7 @@ function isCatchingUp(raft: RaftState, peer: Progress, index: Index): boolean {
   // The transport ends a transfer that makes no progress.
   if (peer.mode === 'install') return true
   // One that went down while it was current gets no more than the trailing entries.
-  if (peer.missedHeartbeat && !peer.retainsLog) return false
+  if ((peer.unreachable || peer.missedHeartbeat) && !peer.retainsLog) return false
   return !peer.diverged && raft.now - peer.acceptedAt < STALLED_MS
 }
 
