@@ -4,17 +4,14 @@
  * heartbeat neither fails with the disk nor waits long for it.
  */
 import type { Log } from '../../base/logging/log.ts'
-import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { FileChange, PersistedFiles } from '../../core/local/local.ts'
-import { DiskError } from '../../host/disk/error.ts'
-import { type Clock, DiskHung } from '../../host/disk/hang-watch.ts'
+import type { Clock, DiskHung } from '../../host/disk/hang-watch.ts'
 import { HUNG_FILES_MAX } from '../../host/disk/watched-disk.ts'
-import type { Disk } from '../../host/host.ts'
 import { settledWithin } from '../../host/sleep.ts'
 import { fileName } from './file-names.ts'
-import { type Contents, Journal, onlyRemoves } from './journal.ts'
-import { readFiles } from './read-files.ts'
+import { type Failure, fileWriter, type SmallFiles } from './file-writer.ts'
+import { type Contents, onlyRemoves } from './journal.ts'
 
 /** On a healthy disk, the state of a check is durable when its heartbeat is acknowledged. */
 export const STATE_WAIT_MS: Millis = 100
@@ -35,8 +32,6 @@ export interface LocalFiles {
   close(): Promise<void>
 }
 
-type Failure = { error: unknown } | undefined
-
 interface Batch {
   definitions: Contents
   states: Contents
@@ -44,26 +39,17 @@ interface Batch {
   finish(failure?: Failure): void
 }
 
-export function localFiles(
-  disk: Pick<Disk, 'listFiles' | 'readFile' | 'writeFile' | 'removeFile'>,
-  clock: Clock,
-  log: Log,
-): LocalFiles {
-  const journal = new Journal({ get, put })
+export function localFiles(disk: SmallFiles, clock: Clock, log: Log): LocalFiles {
+  const writer = fileWriter(disk, log, onHang)
   /** The batches that have not started, in order. */
   const queue = new Set<Batch>()
   /** Those of heartbeats, by file. A heartbeat replaces the value, which bounds the queue. */
   const heartbeats = new Map<string, Batch>()
   const byTicket = new Map<number, Batch>()
-  /** Removals that failed. Unlike a registration, a deregistration stays in effect, so they are tried again. */
-  const unremoved: Contents = new Map()
   let running: Batch | undefined
   let lastRegistration: Promise<unknown> = Promise.resolve()
   /** While the disk hangs, requests fail at once. Their changes and rollbacks merge into one batch for its return. */
   let hang: { error: DiskHung; backlog: Batch } | undefined
-  /** The files that may exist, once they have been listed. No other needs to be read or removed. */
-  let existing: Set<string> | undefined
-  let isClosed = false
 
   function store(changes: FileChange[], ticket?: number): void {
     let batch = newBatch()
@@ -105,82 +91,34 @@ export function localFiles(
   }
 
   async function write(batch: Batch): Promise<Failure> {
-    const failure = isHeartbeat(batch) ? undefined : await commit(batch.definitions).catch(report)
+    const failure = isHeartbeat(batch) ? undefined : await writer.commit(batch.definitions)
     if (failure !== undefined && !onlyRemoves(batch.definitions)) return failure
-    for (const [name, text] of batch.states) await put(name, text).catch(report)
+    await writer.putStates(batch.states)
     return failure
   }
 
-  async function commit(contents: Contents): Promise<undefined> {
-    if (unremoved.size > 0) await journal.commit(unremoved).then(() => unremoved.clear(), report)
-    if (onlyRemoves(contents) && unremoved.size < HUNG_FILES_MAX) {
-      for (const name of contents.keys()) unremoved.set(name, null)
-    }
-    await journal.commit(contents)
-    for (const name of contents.keys()) unremoved.delete(name)
-  }
-
-  function report(error: unknown): Failure {
-    // A hang is logged once, where it is detected.
-    if (!(error instanceof DiskHung) && !isClosed)
-      log.error('failed to write to the data directory', { error: messageOf(error) })
-    return { error }
-  }
-
-  async function get(name: string): Promise<string | null> {
-    if (existing?.has(name) === false) return null
-    try {
-      const bytes = await outlastHang(disk.readFile(name))
-      return bytes === undefined ? null : Buffer.from(bytes).toString()
-    } catch (error) {
-      // A file that cannot be decrypted can still be replaced or removed.
-      if (error instanceof DiskError && error.kind === 'corrupt') return ''
-      throw error
-    }
-  }
-
-  async function put(name: string, text: string | null): Promise<void> {
-    if (isClosed) throw new DiskError('io', 'the data directory is closed')
-    if (text !== null) {
-      existing?.add(name)
-      await outlastHang(disk.writeFile(name, Buffer.from(text)))
-    } else if (existing?.has(name) !== false) {
-      await outlastHang(disk.removeFile(name))
-      existing?.delete(name)
-    }
-  }
-
-  /** A transaction must know the outcome of each operation, so only the requests stop waiting. */
-  async function outlastHang<T>(operation: Promise<T>): Promise<T> {
-    try {
-      return await operation
-    } catch (error) {
-      if (!(error instanceof DiskHung) || error.outcome === undefined) throw error
-      hang = { error, backlog: newBatch() }
-      running?.finish(hang)
-      for (const batch of queue) enqueue(batch)
-      queue.clear()
-      heartbeats.clear()
-      queue.add(hang.backlog)
-      return await outlastHang(error.outcome as Promise<T>)
-    } finally {
+  function onHang(error: DiskHung): () => void {
+    hang = { error, backlog: newBatch() }
+    running?.finish(hang)
+    for (const batch of queue) enqueue(batch)
+    queue.clear()
+    heartbeats.clear()
+    queue.add(hang.backlog)
+    return () => {
       hang = undefined
     }
   }
 
   return {
     async read() {
-      const { files, renames, listed } = await readFiles(disk, await journal.load(), log)
-      existing = listed
+      const { files, renames } = await writer.read()
       // Any transaction starts with the rollback.
       const batch = newBatch(renames)
       lastRegistration = batch.done
       enqueue(batch)
       return files
     },
-    configure(services) {
-      journal.configured = new Set(services)
-    },
+    configure: writer.configure,
     store,
     async written(ticket = -1) {
       const batch = byTicket.get(ticket)
@@ -195,7 +133,7 @@ export function localFiles(
     async close() {
       store([])
       await lastRegistration
-      isClosed = true
+      writer.close()
     },
   }
 }
