@@ -26,7 +26,7 @@ export const READ_TIMEOUT_MS: Millis = 2000
 /** Outlasts any failover. */
 const WRITE_TIMEOUT_MS: Millis = 20_000
 
-export const seconds = (ms: Millis) => (ms / 1000).toFixed(1)
+export const seconds = (ms: number) => (ms / 1000).toFixed(1)
 
 export class Walk {
   readonly plan: Plan
