@@ -76,13 +76,4 @@ suite('servers whose addresses change', { timeout: 400_000 }, () => {
     for (const agent of agents) await until('nothing is lost', () => has(agent, 'second'))
     await settled()
   })
-
-  test('one, while the others keep running', async () => {
-    await agents[2]!.kill('SIGKILL')
-    ports = [ports[0]!, ports[1]!, await freePorts()]
-    agents[2] = await start(2)
-    await until('it receives new writes', async () => (await put(agents[0]!, 'fourth')) && has(agents[2]!, 'fourth'))
-    await settled()
-    assert.equal(agents.length, 3)
-  })
 })

@@ -1,4 +1,4 @@
-/** Short plans that have failed, by what each of them proves. */
+/** Short plans, most of which have once failed, by what each of them proves. */
 
 export const REGRESSIONS = {
   'a client agent returns long after it has left': 'stop c2; wait 45; start c2',
@@ -7,5 +7,12 @@ export const REGRESSIONS = {
   'a restore into new servers keeps the live nodes': 'replace-servers 8',
   'a crash leaves no service without its check': 'servers=1: crash-register c1 dead 1; start c1',
   'a client agent restarts at once at a new address': 'kill c2; start c2 new-address',
+  'a server restarts at once at a new address': 'clients=1: kill s3; start s3 new-address; put s1 a',
   'a renamed server outlasts the leader': 'clients=1: stop s2; start s2 new-name; wait 60; kill leader',
+  'an agent returns after it has left and was pruned': 'servers=1: stop c2; force-leave c2 prune; start c2',
+  'an agent returns while it is being pruned': 'servers=1: kill c2; force-leave c2 prune; start c2',
+  'old news of a leave does not harm an agent that has returned':
+    'seed=21 servers=1 clients=3: wait 33; stop c3; cut c1 c2; wait 57; start c3',
+  'a server that autopilot has removed in a partition syncs its services': 'clients=1: cut c1 s3; wait 44; heal',
+  'a server is replaced at once under its name': 'clients=1: stop leader; start former-leader new-address empty',
 }

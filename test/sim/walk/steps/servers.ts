@@ -80,8 +80,8 @@ async function restore(walk: Walk): Promise<string | undefined> {
   const { at, archive, stored } = model.saved
   for (const [agent, { createdAt }] of model.sessions) if (createdAt > at) model.sessions.delete(agent)
   // A restore is refused while autopilot changes the configuration, and is then repeated.
-deadlines.outage(0)
-model.stored = structuredClone(stored)
+  deadlines.outage(0)
+  model.stored = structuredClone(stored)
   deadlines.changed(BOUNDS_MS.restore)
   deadlines.reopen(at, BOUNDS_MS.restore)
   await walk.insist(walk.server, 'PUT /v1/snapshot', archive)
