@@ -110,10 +110,11 @@ const authMethods: Subject = {
     (c) => call('ACL.BindingRuleSet', { BindingRule: rule(c) }),
     (c) => {
       const [known, changed] = [c.earlier('ACL.BindingRuleSet'), rule(c)]
-      return c.pick([
-        call('ACL.BindingRuleSet', (replyOf) => ({ BindingRule: { ...changed, ID: replyOf(known).ID } })),
-        call('ACL.BindingRuleDelete', (replyOf) => ({ BindingRuleID: replyOf(known).ID })),
-      ])
+      return call('ACL.BindingRuleSet', (replyOf) => ({ BindingRule: { ...changed, ID: replyOf(known).ID } }))
+    },
+    (c) => {
+      const known = c.earlier('ACL.BindingRuleSet')
+      return call('ACL.BindingRuleDelete', (replyOf) => ({ BindingRuleID: replyOf(known).ID }))
     },
   ],
 }
