@@ -1,5 +1,4 @@
 /** Servers that restart with their data at new addresses, as containers do, remain one cluster. */
-import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
