@@ -45,8 +45,8 @@ export async function startAgent(walk: Walk, agent: Agent, { hasRetryJoin = true
   agent.isStarting = false
   agent.process = process
   void process.exited.then(() => agent.process === process && walk.fail('exit', `${agent.id} has exited by itself`))
-  agent.readyAt = deadlines.allow(BOUNDS_MS.start)
-  deadlines.changed(BOUNDS_MS.start)
+  agent.readyAt = deadlines.allow(BOUNDS_MS.start, agent.nameFreeAt)
+  deadlines.changed(BOUNDS_MS.start, agent.nameFreeAt)
   if (agent.role !== 'client') deadlines.allow(BOUNDS_MS.promotion)
 }
 
@@ -65,7 +65,12 @@ export async function endAgent(
   if (leaves) agent.peers = []
   agent.process = undefined
   model.sessions.delete(agent)
-  deadlines.changed(isAnnounced ? BOUNDS_MS.leave : deadlines.lose(1))
+  const boundMs = isAnnounced ? BOUNDS_MS.leave : deadlines.lose(1)
+  deadlines.changed(boundMs)
+  const { name, address, directory } = agent
+  // Autopilot frees the name of a failed server.
+  if (!isAnnounced && agent.role !== 'server')
+    agent.reservations.push({ name, address, directory, until: walk.now + boundMs + BOUNDS_MS.reclaim })
   await lastAct?.(process)
   ENDINGS[ending](process)
   const hasExited = await Promise.race([process.exited.then(() => true), driver.sleep(EXIT_MS)])

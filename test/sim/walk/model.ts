@@ -25,6 +25,8 @@ export class Agent {
   /** Has several entries after a crash, until the agent has shown which of them it stored. */
   api: Registration[] = ['none']
   isInMaintenance = false
+  /** Who it was when it failed, and until when gossip may keep the name for that node. */
+  readonly reservations: (Pick<Agent, 'name' | 'address' | 'directory'> & { until: Instant })[] = []
   /** From this time on, it must be a working member. */
   readyAt: Instant = 0
   /** The last partition that has cut it off from the majority. `until` includes the time to rejoin. */
@@ -36,6 +38,14 @@ export class Agent {
     this.name = id
     this.directory = id
     this.address = address
+  }
+
+  /** From this time on, no predecessor stands in its way. */
+  get nameFreeAt(): Instant {
+    const rivals = this.reservations.filter(
+      ({ name, address, directory }) => name === this.name && address !== this.address && directory !== this.directory,
+    )
+    return Math.max(0, ...rivals.map(({ until }) => until))
   }
 
   get isCutOff(): boolean {

@@ -8,6 +8,12 @@ const DRAIN = { ServiceName: 'web', ServiceID: 'web', Reason: 'walk', Duration: 
 
 export const DRAINS: Feature = {
   chance: 0.3,
+  async obstacle(walk, [step, id, ...options]) {
+    const isRename = step === 'start' && options.includes('new-name') && !options.includes('empty')
+    const agent = isRename ? await findAgent(walk, id) : undefined
+    const isDrained = agent && [walk.model, walk.model.saved].some((each) => each?.stored.drains.has(agent.name))
+    return isDrained ? 'whether its drain follows it depends on when its old node leaves the catalog' : undefined
+  },
   steps: {
     drain: {
       weight: 8,

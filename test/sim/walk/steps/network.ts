@@ -26,7 +26,8 @@ export const NETWORK_STEPS: Steps = {
       const cut = { since: Math.min(walk.now, ...recovering), until: Number.POSITIVE_INFINITY }
       deadlines.lose(agents.length)
       for (const agent of agents) {
-        agent.cut = cut
+        // The last partition may still divide this side.
+        agent.cut = recovering.length > 0 ? { ...cut } : cut
         model.sessions.delete(agent)
       }
       for (const agent of model.agents) agent.peers = []
