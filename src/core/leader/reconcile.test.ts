@@ -124,6 +124,16 @@ suite('a live member', () => {
     assert.deepEqual(ownOf(cluster), ['10.0.0.8', TaggedAddresses, NodeMeta])
   })
 
+  test('with a new address keeps the old one in no tagged address', () => {
+    const cluster = makeCluster()
+    const tagged = { lan: '10.0.0.7', lan_ipv4: '10.0.0.7', wan: '192.0.2.1' }
+    cluster.call('Catalog.Register', aRegistration({ Node: 'c1', ID, Address: '10.0.0.7', TaggedAddresses: tagged }))
+    settle(cluster, client({ addr: '10.0.0.8' }))
+    assert.deepEqual(ownOf(cluster)[1], { lan: '10.0.0.8', lan_ipv4: '10.0.0.8', wan: '192.0.2.1' })
+    settle(cluster, client({ addr: 'fd00::8' }))
+    assert.deepEqual(ownOf(cluster)[1], { lan: 'fd00::8', wan: '192.0.2.1' })
+  })
+
   test('with a new address keeps its other node data', () => {
     const cluster = makeCluster()
     cluster.call('Catalog.Register', aRegistration({ Node: 's1', ID: SERVER_ID, TaggedAddresses, NodeMeta }))

@@ -195,13 +195,24 @@ function hasDifferentId(node: Node, member: GossipMember): boolean {
  * since it was read.
  */
 function updateNodeOps(node: Node, member: GossipMember, service: NodeService | null, check: HealthCheck): TxnOp[] {
-  const updated: Node = { ...node, Node: member.name, ID: member.tags.id || node.ID, Address: member.addr }
+  const updated: Node = { ...movedTo(node, member.addr), Node: member.name, ID: member.tags.id || node.ID }
   // The catalog lets a new node ID take over a name only while the old node's serfHealth check is critical.
   const ops = hasDifferentId(node, member) ? [setCheck(serfCheck(member.name, 'critical', REPLACED_OUTPUT))] : []
   if (node.Node === member.name) ops.push(writeNode('cas', updated))
   else pushAll(ops, renameCaseOps(updated))
   if (service !== null) ops.push({ ...NO_TXN_OP, Service: { Verb: 'set', Node: member.name, Service: service } })
   return [...ops, setCheck(check)]
+}
+
+/** DNS prefers the tagged addresses, so those that repeat the old address must not wait for the agent's next sync. */
+function movedTo(node: Node, Address: string): Node {
+  if (!node.TaggedAddresses) return { ...node, Address }
+  const changesFamily = Address.includes(':') !== node.Address.includes(':')
+  const tagged = Object.entries(node.TaggedAddresses).flatMap(([tag, value]): [string, string][] => {
+    if (value !== node.Address) return [[tag, value]]
+    return changesFamily && tag.includes('_ipv') ? [] : [[tag, Address]]
+  })
+  return { ...node, Address, TaggedAddresses: Object.fromEntries(tagged) }
 }
 
 /**
