@@ -158,7 +158,7 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
       case 'review':
         return this.#review(now, input.server)
       case 'suspect':
-        if (this.#wasSuspect(now, input.server)) this.#effects.push({ kind: 'demote', server: input.server })
+        if (this.#wasSuspect(now, input.server)) this.#onSuspectAgain(now, input.server)
         this.#tracked(input.server.address).suspectAt = now
         return
       case 'searched':
@@ -262,6 +262,19 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
       quorumAt: Math.max(quorumAt, status.quorumAt),
       respondedAt: Math.max(respondedAt, status.sentAt),
     })
+  }
+
+  /** Its watches follow the calls, since a stream on a lossy path can stall for 10 s before it is replaced. */
+  #onSuspectAgain(now: Instant, server: ServerInfo): void {
+    this.#effects.push({ kind: 'demote', server })
+    const tracked = this.#tracked(server.address)
+    if (tracked.review.state === 'leaving' || !this.#topology.isWatched(server.address)) return
+    const candidates = this.#topology
+      .of(server.datacenter)
+      .filter((each) => !each.failed && !this.#wasSuspect(now, each) && this.#topology.isSteady(each.address))
+    if (candidates.length === 0) return
+    tracked.review = { state: 'leaving' }
+    this.#effects.push({ kind: 'search', server, reason: 'slow', candidates })
   }
 
   #mayReview(now: Instant, { review }: Tracked): boolean {
