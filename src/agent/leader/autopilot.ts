@@ -375,6 +375,8 @@ export function makeExpectBootstrap(deps: ExpectBootstrapDeps) {
       log.error(found.error, { member: describeMember(members().find(({ name }) => name === found.member)) })
       return
     }
+    // From here on the attempt is final. One that ends earlier must not hide a join of the same tick.
+    attempting = true
     const others = all.filter(({ id }) => id !== nodeId)
     await Promise.all(
       others.map(async (server) => {
@@ -395,11 +397,7 @@ export function makeExpectBootstrap(deps: ExpectBootstrapDeps) {
   return {
     /** Attempts to bootstrap. Call whenever members join or change. */
     recheck(): void {
-      if (finished || attempting) return
-      attempting = true
-      attempt().finally(() => {
-        attempting = false
-      })
+      if (!finished && !attempting) void attempt()
     },
     stop,
   }

@@ -166,3 +166,14 @@ suite('bootstrap_expect', () => {
     assert.equal(harness.bootstrapped.length, 0)
   })
 })
+
+test('the last server counts if it joins in the same tick as another member', async () => {
+  const harness = new Harness()
+  harness.peers.set('10.0.0.2:8300', []).set('10.0.0.3:8300', [])
+  const last = harness.members.pop()!
+  harness.bootstrap.recheck()
+  harness.members.push(last)
+  harness.bootstrap.recheck()
+  await harness.wait(0)
+  assert.equal(harness.bootstrapped.length, 1)
+})
