@@ -7,7 +7,7 @@ import type { Level } from '../../base/logging/log.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Memberlist } from './memberlist.ts'
 import type { Alive } from './messages.ts'
-import { type GossipAddress, type GossipTarget, type Node, sameAddress } from './nodes.ts'
+import { type GossipAddress, type GossipTarget, type Node, sameAddress, targetOf } from './nodes.ts'
 import { CONFLICT_QUERY, type Queries } from './queries.ts'
 import { suspicionMinMs } from './suspicion.ts'
 
@@ -55,9 +55,11 @@ export class Conflicts {
     const { list, log, report } = this.#options
     const address = { host: claim.Addr, port: claim.Port }
     if (known.name !== list.options.name) {
-      log(
-        'warn',
-        `serf: Name conflict for '${known.name}' both ${textOf(known.address)} and ${textOf(address)} are claiming`,
+      // If the known address is silent, the node is being replaced, which is no cause for an alarm.
+      const both = `both ${textOf(known.address)} and ${textOf(address)}`
+      list.ping(
+        targetOf(known),
+        (isAcked) => isAcked && log('warn', `serf: Name conflict for '${known.name}' ${both} are claiming`),
       )
       return
     }

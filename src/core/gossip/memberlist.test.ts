@@ -174,7 +174,8 @@ suite('messages about other nodes', () => {
   test('a new address conflicts with a live node, replaces one that left, and reclaims a dead one after a delay', () => {
     const moved = { Addr: '10.7.7.7' }
     const node = new Node(QUIET)
-    node.receive(alive('a'), alive('a', 9, moved))
+    const ping = node.receive(alive('a'), alive('a', 9, moved)).find((each) => each.type === 'ping')!
+    node.receive({ type: 'ackResp', SeqNo: ping.SeqNo, Payload: null })
     assert.equal(node.serf.member('a')!.addr, '10.0.1.97')
     assert.ok(node.logs.some((text) => /Name conflict for 'a'/.test(text)))
     node.receive(dead('a', 'z'))
@@ -214,7 +215,9 @@ suite('messages about other nodes', () => {
     )
     other.receive(dead('a', 'z', 9))
     assert.equal(other.status('a'), 'failed')
-    assert.ok(other.logs.some((text) => /Name conflict for 'a'/.test(text)))
+    // The old address is silent, so two agents do not run under that name.
+    other.advance(1000)
+    assert.ok(!other.logs.some((text) => /Name conflict for 'a'/.test(text)))
   })
 })
 
