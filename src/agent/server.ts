@@ -150,7 +150,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     { start: local.leaderChanged, stop() {} },
   ]
   // A server that is added to a running cluster hears of no election.
-  raft.replica.onRole(({ leader, leading }) => leader !== null && !leading && local.readmitted())
+  raft.replica.onRole((role) => role.leader !== null && !role.leading && local.readmitted())
   const ownStats = () => rpc.condition.stats()
   const enrollment =
     agent.enrollment &&

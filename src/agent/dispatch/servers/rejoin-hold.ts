@@ -4,22 +4,25 @@
  * would replace the last known answers, and the results of watches, with empty ones.
  */
 import type { Instant, Millis } from '../../../base/text/units.ts'
+import { isServer } from '../../../core/gossip/pools.ts'
+import { isGone, type MemberEventKind, type SerfMember } from '../../../core/gossip/roster.ts'
 import type { Host } from '../../../host/host.ts'
 import { sleep } from '../../../host/sleep.ts'
+import type { Pools } from '../../gossip/pools.ts'
 
 /** A few round trips, two gossip intervals and a commit. Calls go on afterwards even if gossip is still blocked. */
 const HOLD_MS: Millis = 750
 
 export class RejoinHold {
   readonly #host: Pick<Host, 'now' | 'wake'>
-  readonly #reconnect: () => void
+  readonly #lan: Pools['lan'] | undefined
   #isCutOff = false
   #endsAt: Instant | undefined
 
-  /** @param reconnect makes gossip contact the failed servers now */
-  constructor(host: Pick<Host, 'now' | 'wake'>, reconnect: () => void) {
+  /** @param lan undefined on a server, which holds no calls */
+  constructor(host: Pick<Host, 'now' | 'wake'>, lan: Pools['lan'] | undefined) {
     this.#host = host
-    this.#reconnect = reconnect
+    this.#lan = lan
   }
 
   get isActive(): boolean {
@@ -27,9 +30,14 @@ export class RejoinHold {
     return this.#endsAt !== undefined
   }
 
-  /** Gossip lists all servers as failed. */
-  onCutOff(): void {
-    this.#isCutOff = true
+  onMember(event: MemberEventKind, { tags }: SerfMember): void {
+    if (event === 'failed' && isServer(tags)) this.onFailure()
+    if (event === 'join' && isServer(tags)) this.onContact()
+  }
+
+  /** A server has not responded, by RPC or in gossip. */
+  onFailure(): void {
+    if (this.#lan?.serf.roster.servers().every(isGone)) this.#isCutOff = true
   }
 
   /** A server has responded, by RPC or in gossip. */
@@ -37,7 +45,7 @@ export class RejoinHold {
     if (!this.#isCutOff) return
     this.#isCutOff = false
     this.#endsAt = this.#host.now() + HOLD_MS
-    this.#reconnect()
+    this.#lan?.reconnect()
   }
 
   async ended(): Promise<void> {

@@ -10,8 +10,6 @@
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import type { Millis } from '../../../base/text/units.ts'
-import { isServer } from '../../../core/gossip/pools.ts'
-import { isGone } from '../../../core/gossip/roster.ts'
 import type { SerfMember } from '../../../core/gossip/serf.ts'
 import {
   makeServers,
@@ -96,13 +94,9 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
   })
   for (const member of pools[area]?.serf.members() ?? [])
     driven.send({ kind: 'member', event: 'join', member: addressed(member) })
-  const hold = new RejoinHold(host, () => pools.lan.reconnect())
-  const noteIfCutOff = () => {
-    if (area === 'lan' && pools.lan.serf.roster.servers().every(isGone)) hold.onCutOff()
-  }
+  const hold = new RejoinHold(host, area === 'lan' ? pools.lan : undefined)
   pools.onMember(area, (event, member) => {
-    if (event === 'failed' && isServer(member.tags)) noteIfCutOff()
-    if (event === 'join' && isServer(member.tags)) hold.onContact()
+    hold.onMember(event, member)
     driven.send({ kind: 'member', event, member: addressed(member) })
     driven.send({ kind: 'cluster-size', nodes: pools[area]?.serf.roster.upCount ?? 0 })
   })
@@ -148,17 +142,6 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     return known.toSorted((a, b) => rank(a) - rank(b))
   }
 
-  async function requireResponse({ address }: ServerInfo): Promise<void> {
-    const probe = monitor.probe(address)
-    const result = (await settledWithin(host, FAILED_PROBE_MS, probe)) ? await probe : undefined
-    if (result?.status === undefined) {
-      noteIfCutOff()
-      throw new ConnectionLost(result ? messageOf(result.error) : 'i/o timeout', false, { cause: result?.error })
-    }
-    hold.onContact()
-    await hold.ended()
-  }
-
   const hedging = new Hedging(responsive)
   pool.onSuspect((address, stage) => {
     // Before DNS turns to its last known answer.
@@ -187,7 +170,7 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
       return isSilent
     },
     async send(server, method, args, attempt) {
-      if (server.failed) await requireResponse(server)
+      if (server.failed) await requireResponse(host, monitor.probe(server.address), hold)
       const isHedged = !(args as QueryOptions).MinQueryIndex && traitsOf(method).retry === 'hedged'
       const reply = await (isHedged
         ? hedging.call(server, attempt, (args as QueryOptions).AllowStale)
@@ -207,4 +190,15 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
       monitor.stop()
     },
   }
+}
+
+/** Resolves when a call may go to a server that gossip has marked as failed. */
+async function requireResponse(host: RouterDeps['host'], probe: Promise<ProbeResult>, hold: RejoinHold): Promise<void> {
+  const result = (await settledWithin(host, FAILED_PROBE_MS, probe)) ? await probe : undefined
+  if (result?.status === undefined) {
+    hold.onFailure()
+    throw new ConnectionLost(result ? messageOf(result.error) : 'i/o timeout', false, { cause: result?.error })
+  }
+  hold.onContact()
+  await hold.ended()
 }
