@@ -6,6 +6,7 @@ export const LONG_FILES: readonly string[] = [
   // Files start in this order, so those that take longest come first.
   'test/e2e/storage/snapshot.test.ts',
   'test/sim/walk.test.ts',
+  'test/sim/walk-regressions.test.ts',
   'test/sim/liveness.test.ts',
   'test/sim/writes.test.ts',
   'test/sim/histories.test.ts',
@@ -173,6 +174,7 @@ export const LONG_FILES: readonly string[] = [
   'test/e2e/storage/data-formats.test.ts',
   'test/e2e/storage/encryption.test.ts',
   'test/e2e/storage/newer-snapshot.test.ts',
+  'test/sim/abandoned-writes.test.ts',
   'test/sim/agentless.test.ts',
   'test/sim/anti-entropy.test.ts',
   'test/sim/cached-tokens.test.ts',

@@ -36,6 +36,6 @@ walks(
 walks('an agent of 0.4.0 returns long after it has left', 'previous: stop c2; wait 45; start c2', NO_RELEASE)
 walks(
   'an agent of Consul returns long after it has left, and is upgraded',
-  'consul: put c2 a; register c2 healthy; wait 12; stop c2; wait 45; start c2; wait 25; upgrade s3; wait 35; upgrade c2',
+  'consul: put c2 a; register c2 healthy; wait 1; stop c2; wait 45; start c2; wait 25; upgrade s3; wait 35; upgrade c2',
   NO_CONSUL_1_16,
 )
