@@ -179,3 +179,10 @@ test('an unfinished rotation is found from the gossip tags, with the agents that
   assert.deepEqual(unfinished?.Evidence, ['the servers are at the step ca-add', 'web has not fetched the latest step'])
   assert.match(rotationOf('10.bb.idle', '5.aa.idle')!.Summary, /do not have the current CA/)
 })
+
+test('the former name of a renamed client agent is no failed node', () => {
+  const failed = { ...member('old', { id: '1' }), Status: 4 } as AgentMember
+  const isReported = (id: string) =>
+    findings({ members: [failed, member('new', { id })] }).some(({ Check }) => Check === 'failed-nodes')
+  assert.deepEqual([isReported('1'), isReported('2')], [false, true])
+})

@@ -222,7 +222,12 @@ export const sharedNodeIds: Check = function* ({ members = [] }) {
 }
 
 export const failedNodes: Check = function* ({ members = [] }, explained) {
-  const failed = members.filter((member) => hasFailed(member) && !isServer(member) && !explained.has(member.Name))
+  // The former name of a renamed agent stays listed as failed.
+  const liveIds = new Set(members.filter(isAlive).flatMap(({ Tags }) => Tags.id || []))
+  const failed = members.filter(
+    (member) =>
+      hasFailed(member) && !isServer(member) && !explained.has(member.Name) && !liveIds.has(member.Tags.id ?? ''),
+  )
   if (failed.length === 0) return
   yield {
     Severity: 'warning',
