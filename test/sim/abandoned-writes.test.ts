@@ -53,6 +53,21 @@ test("beyond the limit, a token's oldest abandoned writes are dropped", () =>
     assert.equal(await dc.send('GET /v1/kv/many/0'), '404')
   }))
 
+test('a write that is denied costs no abandoned write', () =>
+  runIn(new Datacenter(1, { shared }), async (dc) => {
+    await dc.json('PUT /v1/acl/policy', { Name: 'own', Rules: 'key "own" { policy = "write" }' })
+    await dc.json('PUT /v1/acl/token', { SecretID: OTHER, Policies: [{ Name: 'own' }] })
+    await dc.send('GET /v1/agent/services', '', { token: OTHER })
+    let denied: Promise<string>[] = []
+    await whileCut(dc, dc.servers[0]!, async () => {
+      await abandon(dc, dc.client, 'PUT /v1/kv/kept', 'value')
+      denied = [OTHER, 'anonymous'].map((token) => dc.send('DELETE /v1/kv/?recurse', '', { token }))
+      await dc.sleep(3800)
+    })
+    for (const response of await Promise.all(denied)) assert.match(response, /^403/)
+    assert.equal(await dc.send('GET /v1/kv/kept?raw'), '200 value')
+  }))
+
 test('an abandoned write overwrites no later one, whatever its token, and delays no other key', () =>
   runIn(new Datacenter(3, { shared }), async (dc) => {
     await dc.json('PUT /v1/acl/token', { SecretID: OTHER, Policies: [{ Name: 'global-management' }] })

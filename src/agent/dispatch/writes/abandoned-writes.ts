@@ -17,7 +17,10 @@ import type { Args, Method, WriteClient } from '../../../model/rpc.ts'
 
 /** How long a write waits for abandoned ones. They take so long only without a leader. */
 const WAIT_MS_MAX: Millis = 16_000
-/** After this long, it gives up those of other tokens, so that one tenant's backlog does not become another's. */
+/**
+ * After this long with a log that answers other writes, it gives up those of other tokens, so that one tenant's backlog
+ * does not become another's. It may yet be denied, so it must not cost the writes that only wait for a paused server.
+ */
 const OTHER_TOKEN_WAIT_MS: Millis = 2_000
 /** A log that has answered no write for this long is idle or paused. */
 const PAUSE_MS: Millis = 250
@@ -48,6 +51,7 @@ interface Abandoned {
   readonly write: Write
   /** Its place in the order of abandonment. */
   readonly number: number
+  readonly at: Instant
   readonly released: PromiseWithResolvers<void>
   /** Its share of the limit; 0 once it is given up or released. */
   weight: number
@@ -114,13 +118,17 @@ export class AbandonedWrites {
     const arrivedAt = host.now()
     const { signal } = write.client
     const givenUp = new Promise<void>((resolve) => signal.addEventListener('abort', resolve))
+    let maySucceed = false
+    void write.client.isFutile().then((isFutile) => {
+      maySucceed = !isFutile
+    })
+    let givesUpAt = Number.POSITIVE_INFINITY
     for (let earlier = this.#obstacleOf(write, count); earlier; earlier = this.#obstacleOf(write, count)) {
-      const mayGiveUp = earlier.write.token !== write.token && earlier.weight > 0
-      const leftMs = arrivedAt + (mayGiveUp ? OTHER_TOKEN_WAIT_MS : WAIT_MS_MAX) - host.now()
-      const isReleased = await settledWithin(host, leftMs, Promise.race([earlier.released.promise, givenUp]))
+      if (host.now() >= arrivedAt + WAIT_MS_MAX) throw new ConsulError('no-leader')
+      if (this.#isOvertaken(earlier)) givesUpAt = Math.min(givesUpAt, host.now() + OTHER_TOKEN_WAIT_MS)
+      await settledWithin(host, BACKLOG_MS, Promise.race([earlier.released.promise, givenUp]))
       if (signal.aborted) throw callerError('shutting-down')
-      if (isReleased) continue
-      if (!mayGiveUp) throw new ConsulError('no-leader')
+      if (!maySucceed || host.now() < givesUpAt) continue
       for (const each of this.#abandoned)
         if (each.number < count && each.write.token !== write.token && mustPrecede(each.write, write))
           this.#giveUp(each)
@@ -130,7 +138,13 @@ export class AbandonedWrites {
   #onLeft(write: Write): void {
     if (write.hasEnded || write.abandoned !== undefined) return
     const weight = 1 + Math.floor(write.client.bodyBytes / WEIGHT_BYTES)
-    const abandoned = { write, number: this.#count++, released: Promise.withResolvers<void>(), weight }
+    const abandoned = {
+      write,
+      number: this.#count++,
+      at: this.#host.now(),
+      released: Promise.withResolvers<void>(),
+      weight,
+    }
     write.abandoned = abandoned
     this.#abandoned.push(abandoned)
     this.#weight += weight
@@ -142,6 +156,11 @@ export class AbandonedWrites {
       if (each.write.token === write.token && !each.write.revokes) this.#giveUp(each)
     }
     void write.client.isFutile().then((isFutile) => isFutile && this.#release(abandoned))
+  }
+
+  #isOvertaken({ write, at }: Abandoned): boolean {
+    const { answeredAt, refusedAt } = this.#progressOf(write.target)
+    return Math.max(answeredAt, refusedAt) >= at + BACKLOG_MS
   }
 
   #isInBacklog({ target, startedAt }: Write): boolean {
