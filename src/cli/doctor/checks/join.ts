@@ -205,10 +205,11 @@ export const joinByLog: Check = function* (facts, explained) {
   }
 }
 
-/** Whether the agent knows no other server, not even a failed one. */
+/** Whether the agent knows no other server, not even a failed one, or the members refuse its name. */
 function isAlone({ leader, leaderError, members = [], agents: [own] }: Facts): boolean {
   const others = members.filter((member) => isServer(member) && member.Name !== own?.name)
-  if (own?.Config.Server) return !leader && others.length === 0
+  const hasNamesake = own?.report?.Log.some(({ Message }) => /name conflicts with another node/.test(Message)) === true
+  if (own?.Config.Server) return !leader && (others.length === 0 || hasNamesake)
   const hasLostConflict = own?.report?.Log.some(({ Message }) => /minority in name conflict/.test(Message))
   return (
     hasLostConflict ||
