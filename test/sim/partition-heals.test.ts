@@ -1,4 +1,4 @@
-/** What applications see when a partition between the client agents and the servers heals, with default settings. */
+/** What applications see when the client agents get their servers back, with default settings. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Datacenter, runIn } from './agents/datacenter.ts'
@@ -33,5 +33,24 @@ test('no lookup and no watch lacks an instance', () => {
     assert.equal((await atServer())?.length, 3)
     await lookUpFor(20_000, 100)
     assert.deepEqual([...counts].sort(), ['DNS 3', 'watch 3'])
+  })
+})
+
+test('the agents that died or left while all servers were down do not come back with them', () => {
+  const dc = new Datacenter(3, { shared: { retry_interval: '30s', connect: { enabled: false } } })
+  const [dead, departed] = [dc.add('dead', {}), dc.add('departed', {})]
+  return runIn(dc, async () => {
+    for (const at of [dc.client, dead, departed]) {
+      await dc.until('a server', async () => (await dc.send('GET /v1/status/leader', '', { at })).startsWith('200'))
+      await dc.send('PUT /v1/agent/service/register', { Name: 'web' }, { at })
+    }
+    await dc.until('all instances', async () => (await dc.lookUp('web.service.consul')) === 3)
+    for (const machine of [...dc.servers, dead]) machine.crash()
+    await departed.terminate()
+    await dc.sleep(90_000)
+    await Promise.all(dc.servers.map((server) => server.start()))
+    await dc.writable()
+    await dc.sleep(3000)
+    assert.deepEqual(await dc.resolve('web.service.consul', dc.client, 2000), [dc.client.ip])
   })
 })

@@ -105,6 +105,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
       store,
       members: pools.lanMembers,
       named: (name) => pools.lan.serf.roster.named(name),
+      reportedGoneAt: (name) => pools.lan.serf.roster.reportedGoneAt(name),
       isPeer: (id) => replica.status().configuration.servers.some((peer) => peer.id === id),
       propose,
       log,

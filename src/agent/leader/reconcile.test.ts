@@ -40,6 +40,7 @@ async function restartedLeader(externalNodes = 0, retryIntervalMs = 30_000) {
       state.lookups += 1
       return state.members
     },
+    reportedGoneAt: () => undefined,
     isPeer: () => false,
     async propose(command: Command) {
       state.proposed.push(command.type === 'Register' ? command.body.Check!.Status : command.type)
@@ -63,13 +64,13 @@ for (const [retryIntervalMs, graceMs] of [
 ] as const) {
   test(`with a retry_interval of ${retryIntervalMs} ms, an unknown node keeps its health, fails and is reaped`, async () => {
     const { state, advance } = await restartedLeader(0, retryIntervalMs)
-    await advance(graceMs - 1)
+    await advance(graceMs - 1000)
     assert.deepEqual(state.proposed, [])
-    await advance(1)
+    await advance(1000)
     assert.deepEqual(state.proposed, ['critical'])
-    await advance(graceMs - 1)
+    await advance(graceMs - 1000)
     assert.deepEqual(state.proposed, ['critical'])
-    await advance(1)
+    await advance(1000)
     assert.deepEqual(state.proposed, ['critical', 'Deregister'])
   })
 }

@@ -16,6 +16,7 @@ import {
   reconcileUnknown,
   unknownGraceMs,
   unknownMembers,
+  verdictOnUnknown,
 } from '../../core/leader/reconcile.ts'
 import { nodeById } from '../../core/store/catalog/catalog.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
@@ -29,6 +30,7 @@ import { LateRegistrations } from './late-registrations.ts'
 import type { Duty } from './leadership.ts'
 
 const EVERY_MS = 60_000
+const REVIEW_MS = 1000
 /** About two milliseconds of comparing members with the catalog. */
 const MEMBERS_PER_SLICE = 256
 
@@ -39,6 +41,8 @@ export interface ReconcileDeps {
   members(): SerfMember[]
   /** The members that are one node of the catalog, whose names ignore case. */
   named(name: string): SerfMember[]
+  /** See `Roster.reportedGoneAt`. */
+  reportedGoneAt(name: string): Instant | undefined
   /** Whether a node ID is in the Raft configuration. */
   isPeer(id: string): boolean
   propose(command: Command): Promise<{ result: Result }>
@@ -61,9 +65,11 @@ export function reconcileDuty(deps: ReconcileDeps): CatalogDuty {
   const { config, host, store, members, named, isPeer, propose, log } = deps
   const graceMs = unknownGraceMs(config.gossip.lan.join.retryIntervalMs)
   const duration = host.metrics.sample('leader.reconcileMember')
+  const isKnown = (name: string) => named(name).length > 0
+  const isInCatalog = (name: string) => store.read((txn) => txn.get('nodes', nodeKey(name))) !== undefined
   const late = new LateRegistrations({
     host,
-    isInCatalog: (name) => store.read((txn) => txn.get('nodes', nodeKey(name))) !== undefined,
+    isInCatalog,
     reconcile(name) {
       if (named(name).some(({ status }) => status === 'left')) logOnError(reconcileName(name))
     },
@@ -114,28 +120,29 @@ export function reconcileDuty(deps: ReconcileDeps): CatalogDuty {
       // A former name is alive until its failure is detected. Renaming the node back would remove its services.
       if (isDue && (same[0]!.status !== 'alive' || otherName(same[0]!) === undefined)) await reconcileName(name)
     }
-    await allUnknown()
+    await findUnknown()
+    await reviewUnknown()
   }
 
-  /** Reconciles the nodes that gossip does not know, and does so again when the next grace period ends. */
-  async function allUnknown(): Promise<void> {
+  async function findUnknown(): Promise<void> {
     const { rows } = store.snapshot()
-    const isKnown = (name: string) => named(name).length > 0
     const scan = unknownMembers(rows, isKnown)
     const unknown = await host.scheduler.run(scan, undefined, 'background').finally(() => rows.release())
-    const now = host.now()
-    const found = new Map(unknown.map((name) => [name, unknownSince.get(name) ?? now]))
-    unknownSince = found
-    let nextAt = Number.POSITIVE_INFINITY
+    unknownSince = new Map(unknown.map((name) => [name, unknownSince.get(name) ?? host.now()]))
+  }
+
+  /** Reconciles the nodes that gossip does not know, again and again until they have joined or are gone. */
+  async function reviewUnknown(): Promise<void> {
     let position = 0
-    for (const [name, since] of found) {
+    for (const [name, since] of unknownSince) {
       if (++position % MEMBERS_PER_SLICE === 0) await host.scheduler.turn('background')
-      const periods = Math.floor((now - since) / graceMs)
-      nextAt = Math.min(nextAt, since + (periods + 1) * graceMs)
-      await writeWithRetry((txn) => (isKnown(name) ? undefined : reconcileUnknown(txn, name, periods, isPeer, config)))
+      const verdict = verdictOnUnknown(host.now(), since, deps.reportedGoneAt(name), graceMs)
+      await writeWithRetry((txn) => (isKnown(name) ? undefined : reconcileUnknown(txn, name, verdict, isPeer, config)))
+      if (!isInCatalog(name)) unknownSince.delete(name)
     }
     cancelGrace?.()
-    if (leading && found.size > 0) cancelGrace = host.wake(nextAt, () => logOnError(allUnknown()))
+    if (leading && unknownSince.size > 0)
+      cancelGrace = host.wake(host.now() + REVIEW_MS, () => logOnError(reviewUnknown()))
   }
 
   /** Logs a failure; the next round retries. */

@@ -155,6 +155,11 @@ export class Memberlist implements MemberlistContext {
     this.#exchanges.exchange(to, true, done)
   }
 
+  /** A push/pull with a member, outside the schedule. */
+  exchange(to: GossipTarget): void {
+    this.#exchanges.exchange(to, false, () => {})
+  }
+
   handleStream(id: number, from: GossipAddress, message: StreamMessage): void {
     const respond = (response: StreamMessage | null) => this.#out.push({ kind: 'answer-stream', id, message: response })
     switch (message.type) {

@@ -20,6 +20,8 @@ const PINGS_PER_ROUND = 4
 const RECENT_FAILURE_MS: Millis = 60_000
 /** How many of the latest failures are remembered. Each join also brings the members that its peer knows. */
 const FAILURES_MAX = 256
+/** A server that has just started asks this many client agents, which know who has failed or left in its absence. */
+const WITNESSES = 2
 const CONCURRENT_JOINS_MAX = 2
 /** The pause between two joins of a member that responds, but stays lost. */
 const JOIN_PAUSE_MS: Millis = 5_000
@@ -48,6 +50,7 @@ export class Reconnector {
   readonly #waiting = new Map<string, NamedTarget>()
   readonly #contacted = new Set<string>()
   #joins = 0
+  #witnesses = 0
   #pingedAllAt: Instant = Number.NEGATIVE_INFINITY
   #pingTimer: TimerCallback | undefined
   #reconnectTimer: TimerCallback | undefined
@@ -67,6 +70,7 @@ export class Reconnector {
   /** The return of one member may be the end of a partition, so a server then looks for all the others. */
   onJoined(member: SerfMember): void {
     const { isServer, timers, list } = this.#options
+    if (isServer && member.tags.role === 'node' && this.#witnesses++ < WITNESSES) list.exchange(targetOf(member))
     const hasReturned = this.#failures.get(addressOf(member))?.target.name === member.name
     this.#failures.delete(addressOf(member))
     if (!isServer || !hasReturned || timers.now - this.#pingedAllAt < list.options.config.probeIntervalMs) return

@@ -13,6 +13,7 @@ test('the servers, and the members of a name, are those that a scan finds', () =
     config: {},
     flaps: { add() {} },
     decodeTags: (meta: Uint8Array) => ({ role: meta[0] === 1 ? 'consul' : 'node' }),
+    challenge() {},
     notify() {},
     warn() {},
   } as unknown as RosterOptions)

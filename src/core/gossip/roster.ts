@@ -58,6 +58,8 @@ interface Intent {
   type: 'join' | 'leave'
   time: number
   at: Instant
+  /** When a peer first listed the name among its members, but not among the live ones. */
+  reportedGoneAt?: Instant | undefined
 }
 
 /** A failed member that returns within this time counts as a flap. */
@@ -110,6 +112,17 @@ export class Roster {
   /** The members whose names equal this one but for case. */
   named(name: string): SerfMember[] {
     return (this.#spellings.get(fold(name)) ?? []).map((each) => this.#members.get(each)!)
+  }
+
+  /** Since when peers have had this name, which is no member here, as failed or left. */
+  reportedGoneAt(name: string): Instant | undefined {
+    return this.#intents.get(name)?.reportedGoneAt
+  }
+
+  /** Call for a peer's member after merging its state, which has made all its live ones members here. */
+  noteIfUnknown(name: string): void {
+    const intent = this.#intents.get(name)
+    if (intent !== undefined) intent.reportedGoneAt ??= this.#options.timers.now
   }
 
   count(status: MemberStatus): number {
@@ -319,7 +332,7 @@ export class Roster {
     const known = this.#intents.get(name)
     if (known !== undefined && known.time >= time) return false
     if (known === undefined && this.#intents.size >= INTENTS_MAX) return false
-    this.#intents.set(name, { type, time, at: this.#options.timers.now })
+    this.#intents.set(name, { type, time, at: this.#options.timers.now, reportedGoneAt: known?.reportedGoneAt })
     this.#scheduleReap()
     return true
   }

@@ -108,7 +108,7 @@ export type SerfEffect =
 export interface Serf extends Core<SerfInput, SerfEffect> {
   /** A copy of the whole list. What runs for each event or request uses `roster`. */
   members(): SerfMember[]
-  readonly roster: Pick<Roster, 'size' | 'upCount' | 'servers' | 'named'>
+  readonly roster: Pick<Roster, 'size' | 'upCount' | 'servers' | 'named' | 'reportedGoneAt'>
   member(name: string): SerfMember | undefined
   /** This node's network coordinate. */
   coordinate(): Coordinate

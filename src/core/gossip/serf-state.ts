@@ -56,8 +56,9 @@ export class SerfState {
     const names = Object.keys(remote.StatusLTimes)
     for (const Node of names) {
       if (slice.full()) yield
-      if (left.has(Node) || !roster.joinIntent({ LTime: remote.StatusLTimes[Node]!, Node })) continue
-      if (Node === name) onDoubted()
+      const isNew = !left.has(Node) && roster.joinIntent({ LTime: remote.StatusLTimes[Node]!, Node })
+      if (isNew && Node === name) onDoubted()
+      roster.noteIfUnknown(Node)
     }
     // The peer has erased this node, or has it as leaving. A peer that knows only itself has just started.
     if (names.length > 1 && remote.StatusLTimes[name] === undefined) onDoubted()

@@ -8,7 +8,7 @@
 
 import { pushAll } from '../../base/data/lists.ts'
 import { SliceCounter, type Slices } from '../../base/slices.ts'
-import type { Millis } from '../../base/text/units.ts'
+import type { Instant, Millis } from '../../base/text/units.ts'
 import { NO_SERVICE, type Node, type NodeService, type RegisterRequest } from '../../model/catalog/catalog.ts'
 import { type HealthCheck, NO_CHECK, SERF_HEALTH } from '../../model/catalog/health.ts'
 import { originOf } from '../../model/catalog/origin.ts'
@@ -24,6 +24,8 @@ const ALIVE_OUTPUT = 'Agent alive and reachable'
 const FAILED_OUTPUT = 'Agent not live or unreachable'
 const REPLACED_OUTPUT = 'Agent replaced by another of its name'
 const RENAMED_OUTPUT = 'Agent renamed'
+/** A live agent that another has taken for failed finds a restarted server within this time. */
+const REFUTATION_MS: Millis = 2_000
 const GRACE_MARGIN_MS: Millis = 30_000
 /** Other agents may have the default `retry_interval`, whatever this server has. */
 const GRACE_MS_MIN: Millis = 60_000
@@ -124,16 +126,29 @@ export function* unknownMembers(txn: ReadTxn, isKnown: (name: string) => boolean
   return names
 }
 
+type Verdict = 'wait' | 'failed' | 'reap'
+
 /**
- * Reconciles a node of the catalog that gossip does not know. After a restore, or a restart of all servers, its agent
- * may be healthy and about to join. It keeps its health for one grace period, and is critical for another.
- * @param periods how many grace periods have passed since the node was first found to be unknown
- * @param isPeer whether a node ID is in the Raft configuration
+ * Judges a node of the catalog that gossip does not know. After a restore, or a restart of all servers, its agent may be
+ * healthy and about to join. It keeps its health for one grace period, unless other members have seen it go, and is
+ * reaped after two.
  */
+export function verdictOnUnknown(
+  now: Instant,
+  since: Instant,
+  reportedGoneAt: Instant | undefined,
+  graceMs: Millis,
+): Verdict {
+  if (now - since >= 2 * graceMs) return 'reap'
+  const isKnownGone = reportedGoneAt !== undefined && now - reportedGoneAt >= REFUTATION_MS
+  return isKnownGone || now - since >= graceMs ? 'failed' : 'wait'
+}
+
+/** @param isPeer whether a node ID is in the Raft configuration */
 export function reconcileUnknown(
   txn: ReadTxn,
   name: string,
-  periods: number,
+  verdict: Verdict,
   isPeer: (id: string) => boolean,
   self: ReconcileSelf,
 ): Reconciliation | undefined {
@@ -141,8 +156,10 @@ export function reconcileUnknown(
   if (node === undefined) return undefined
   // Clients find the servers by this service, so those that a restore has replaced go at once.
   const isFormerServer = txn.get('services', serviceKey(name, CONSUL_SERVICE)) !== undefined && !isPeer(node.ID)
-  if (periods >= 2 || isFormerServer) return reapMember(txn, name, self)
-  return periods >= 1 ? failed(txn, { name: node.Node, addr: node.Address, tags: { id: node.ID } }, self) : undefined
+  if (verdict === 'reap' || isFormerServer) return reapMember(txn, name, self)
+  return verdict === 'failed'
+    ? failed(txn, { name: node.Node, addr: node.Address, tags: { id: node.ID } }, self)
+    : undefined
 }
 
 /** The grace period covers an agent's next `retry_join`, after it has noticed the failure and its last dial has ended. */
