@@ -13,6 +13,7 @@ import type { SerfMember } from '../../core/gossip/serf.ts'
 import {
   bootstrapPeers,
   cleanup,
+  contestedServers,
   lowestRaftVersion,
   type PeerChange,
   planJoin,
@@ -69,6 +70,8 @@ export interface AutopilotDeps {
   members(): SerfMember[]
   /** The failed members that `members` leaves out, because their servers were renamed. */
   formerNames(): string[]
+  /** Whether a member answers a gossip ping, which no other process at its address does. */
+  responds(member: SerfMember): Promise<boolean>
   forceLeave(name: string): Promise<void>
   log: Log
 }
@@ -124,7 +127,10 @@ export class Autopilot implements Duty {
   }
 
   onMember(event: MemberEvent, member: SerfMember): void {
-    if (this.#leading) this.#reconcile(member, event)
+    if (!this.#leading) return
+    this.#reconcile(member, event)
+    // Its rival may have been passed over, for a lost ping.
+    if (event === 'failed' && member.tags.role === 'consul') this.#reconcileAll()
   }
 
   /**
@@ -195,13 +201,24 @@ export class Autopilot implements Duty {
         if (member === undefined && changed.status === 'failed') await this.#recordFailures([server.id])
         await this.#applyChanges(planLeave(server, this.#peers(), this.#deps.nodeId), '', server.name)
       } else if (member.status === 'alive') {
-        const { changes, error } = planJoin(server, this.#servers(), this.#peers(), this.#deps.nodeId)
+        const silent = await this.#silentRivals()
+        if (silent.has(server.name) || !this.#leading) return
+        const servers = this.#servers().filter(({ name }) => !silent.has(name))
+        const { changes, error } = planJoin(server, servers, this.#peers(), this.#deps.nodeId)
         if (error !== undefined) this.#log.error(error)
         await this.#applyChanges(changes, 'adding server to the cluster', server.name)
         // The new server may replace a dead one.
         if (changes.length > 0) await this.#prune()
       }
     })
+  }
+
+  /** The names of the contested servers that do not respond. */
+  async #silentRivals(): Promise<Set<string>> {
+    const silent = new Set(contestedServers(this.#servers()).map(({ name }) => name))
+    const rivals = this.#deps.members().filter(({ name }) => silent.has(name))
+    await Promise.all(rivals.map(async (member) => (await this.#deps.responds(member)) && silent.delete(member.name)))
+    return silent
   }
 
   #reconcileAll(): void {
@@ -321,7 +338,10 @@ function describeMember(member: SerfMember | undefined): string {
 }
 
 export interface ExpectBootstrapDeps
-  extends Omit<AutopilotDeps, 'forceLeave' | 'formerNames' | 'store' | 'replica' | 'ownStats' | 'rejection'> {
+  extends Omit<
+    AutopilotDeps,
+    'forceLeave' | 'formerNames' | 'responds' | 'store' | 'replica' | 'ownStats' | 'rejection'
+  > {
   replica: Pick<Replica, 'status' | 'change' | 'role' | 'start'>
 }
 

@@ -46,6 +46,9 @@ import { replicationDuty } from './replication.ts'
 import { unusedVirtualIpsDuty } from './unused-virtual-ips.ts'
 import { makeUpgrade } from './upgrade.ts'
 
+/** Long enough for a second packet. */
+const PING_MS = 750
+
 export interface LeaderDeps {
   config: RuntimeConfig
   host: Host
@@ -149,6 +152,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
       rejection,
       members,
       formerNames,
+      responds: ({ name, addr, port }) => pools.lan.ping({ name, host: addr, port }, PING_MS),
       forceLeave,
       log,
     }),

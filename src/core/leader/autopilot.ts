@@ -78,6 +78,15 @@ export function lowestRaftVersion(servers: readonly ServerIdentity[]): number {
   )
 }
 
+/**
+ * The live servers that share an address or an ID with another. A server that was replaced or renamed stays alive in
+ * gossip for some seconds, and on its behalf its successor would be removed, or given the wrong address.
+ */
+export function contestedServers(servers: readonly ServerIdentity[]): ServerIdentity[] {
+  const live = servers.filter(({ alive }) => alive)
+  return live.filter((one) => live.some((other) => (one.id === other.id) !== (one.address === other.address)))
+}
+
 export interface JoinPlan {
   changes: PeerChange[]
   /** Why the server cannot join, for the log. */

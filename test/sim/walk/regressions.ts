@@ -14,5 +14,7 @@ export const REGRESSIONS = {
   'old news of a leave does not harm an agent that has returned':
     'seed=21 servers=1 clients=3: wait 33; stop c3; cut c1 c2; wait 57; start c3',
   'a server that autopilot has removed in a partition syncs its services': 'clients=1: cut c1 s3; wait 44; heal',
+  'new servers keep their votes at the addresses of the old ones':
+    'seed=1305 acl: save; wait 1; replace-servers 1 new-name; wait 31; leave s2; wait 1; save',
   'a server is replaced at once under its name': 'clients=1: stop leader; start former-leader new-address empty',
 }
