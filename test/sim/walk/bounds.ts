@@ -11,6 +11,8 @@ export const BOUNDS_MS = {
   failure: 20_000,
   /** When several members fail, probes slow down to one in 8 s, and an unconfirmed suspicion lasts for 24 s. */
   failures: 70_000,
+  /** The WAN probes every 5 s, and its unconfirmed suspicion lasts for three minutes. */
+  wanFailure: 200_000,
   /** Gossip keeps the name of a failed member from a node with another ID and address for this long. */
   reclaim: 30_000,
   /** The longest outage that the manual allows for the loss of a leader. */

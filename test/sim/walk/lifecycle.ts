@@ -48,6 +48,7 @@ export async function startAgent(walk: Walk, agent: Agent, { hasRetryJoin = true
   agent.readyAt = deadlines.allow(BOUNDS_MS.start, agent.nameFreeAt)
   deadlines.changed(BOUNDS_MS.start, agent.nameFreeAt)
   if (agent.role !== 'client') deadlines.allow(BOUNDS_MS.promotion)
+  deadlines.allow(BOUNDS_MS.start, agent.wanNameFreeAt)
 }
 
 /** @param lastAct may itself end the process */
@@ -71,6 +72,8 @@ export async function endAgent(
   // Autopilot frees the name of a failed server.
   if (!isAnnounced && agent.role !== 'server')
     agent.reservations.push({ name, address, directory, until: walk.now + boundMs + BOUNDS_MS.reclaim })
+  if (!isAnnounced && agent.role !== 'client' && model.agents.some(({ role }) => role === 'remote'))
+    agent.wanReservations.push({ name, address, directory, until: walk.now + BOUNDS_MS.wanFailure + BOUNDS_MS.reclaim })
   await lastAct?.(process)
   ENDINGS[ending](process)
   const hasExited = await Promise.race([process.exited.then(() => true), driver.sleep(EXIT_MS)])

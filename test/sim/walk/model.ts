@@ -27,6 +27,8 @@ export class Agent {
   isInMaintenance = false
   /** Who it was when it failed, and until when gossip may keep the name for that node. */
   readonly reservations: (Pick<Agent, 'name' | 'address' | 'directory'> & { until: Instant })[] = []
+  /** The same for the WAN, which notices a failure much later. */
+  readonly wanReservations: Agent['reservations'] = []
   /** From this time on, it must be a working member. */
   readyAt: Instant = 0
   /** The last partition that has cut it off from the majority. `until` includes the time to rejoin. */
@@ -42,7 +44,15 @@ export class Agent {
 
   /** From this time on, no predecessor stands in its way. */
   get nameFreeAt(): Instant {
-    const rivals = this.reservations.filter(
+    return this.#endOf(this.reservations)
+  }
+
+  get wanNameFreeAt(): Instant {
+    return this.#endOf(this.wanReservations)
+  }
+
+  #endOf(reservations: Agent['reservations']): Instant {
+    const rivals = reservations.filter(
       ({ name, address, directory }) => name === this.name && address !== this.address && directory !== this.directory,
     )
     return Math.max(0, ...rivals.map(({ until }) => until))
