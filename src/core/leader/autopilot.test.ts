@@ -126,6 +126,8 @@ test('dead servers are removed only if they are a minority', () => {
   const config = { CleanupDeadServers: true, MinQuorum: 0 }
   const failed = (...names: string[]) => new Set(names)
   assert.deepEqual(cleanup(three, failed('s3'), voters, 'id1', config), { forceLeave: ['s3'], changes: [] })
+  const renamed = [...three, server(3, { name: 'former' })]
+  assert.deepEqual(cleanup(renamed, failed('s3', 'former'), voters, 'id1', config).forceLeave, ['s3', 'former'])
   const both = cleanup(three, failed('s2', 's3'), voters, 'id1', config)
   assert.deepEqual([both.forceLeave, both.changes], [[], []])
   assert.match(both.error ?? '', /too many/)

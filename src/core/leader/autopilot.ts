@@ -221,7 +221,8 @@ export function cleanup(
     forceLeave: dead.filter(({ id }) => !isVoter(id)).map(({ name }) => name),
     changes: stale.filter(({ suffrage }) => suffrage !== 'voter').map(({ id }) => ({ kind: 'remove', id })),
   }
-  const removals = deadVoters.length + staleVoters.length
+  // A renamed server may have failed under both names.
+  const removals = new Set(deadVoters.map(({ id }) => id)).size + staleVoters.length
   if (removals === 0) return nonVoters
   const voters = peers.filter(({ suffrage }) => suffrage === 'voter').length
   if (removals > Math.floor((voters - 1) / 2)) {
