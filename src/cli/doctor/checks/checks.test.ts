@@ -186,3 +186,10 @@ test('the former name of a renamed client agent is no failed node', () => {
     findings({ members: [failed, member('new', { id })] }).some(({ Check }) => Check === 'failed-nodes')
   assert.deepEqual([isReported('1'), isReported('2')], [false, true])
 })
+
+test('a server that has no leader because another has its name is told of the conflict', () => {
+  const Message = 'serf: Node name conflicts with another node at 10.0.0.9:8301. Names must be unique!'
+  const agents = [server('s1', { Log: [{ Message, Fields: {} } as LoggedProblem] })]
+  const members = ['s1', 's2'].map((name) => member(name, { role: 'consul' }))
+  assert.equal(findings({ leader: '', agents, members })[0]?.Check, 'node-conflict')
+})
