@@ -39,6 +39,7 @@ export class Joiner {
   readonly #options: JoinerOptions
   #ignoreOldEvents = 0
   #previous: readonly PreviousAddress[] = []
+  #previousByName = new Map<string, NamedTarget>()
   #searchEndsAt: Instant = 0
 
   constructor(options: JoinerOptions) {
@@ -88,7 +89,14 @@ export class Joiner {
     const { name, timers } = this.#options
     this.#previous = previous.filter((each) => each.name !== name)
     this.#searchEndsAt = timers.now + SEARCH_MS
+    this.#previousByName = new Map(previous.map((each) => [each.name, { ...each.address, name: each.name }]))
+    timers.after(SEARCH_MS, () => this.#previousByName.clear())
     this.#rejoinFrom(0)
+  }
+
+  /** Where a node was before a recent restart. */
+  previous(name: string): NamedTarget | undefined {
+    return this.#previousByName.get(name)
   }
 
   /**

@@ -35,8 +35,8 @@ export interface ReconnectorOptions {
   config: SerfConfig
   list: Memberlist
   roster: Roster
-  /** The members from before a restart that are still worth looking for. */
-  missing(): NamedTarget[]
+  /** Knows the members from before a restart. */
+  joiner: { missing(): NamedTarget[]; previous(name: string): NamedTarget | undefined }
   /** Whether this node has not started to leave. */
   isAlive(): boolean
   log(level: Level, message: string): void
@@ -79,8 +79,11 @@ export class Reconnector {
   }
 
   onPing(source: GossipTarget): void {
-    const member = this.#options.roster.get(source.name ?? '')
-    if (member !== undefined && isGone(member) && sameAddress(source, targetOf(member))) this.#join(targetOf(member))
+    const { roster, joiner } = this.#options
+    const member = roster.get(source.name ?? '')
+    if (member !== undefined && !isGone(member)) return
+    const lost = member === undefined ? joiner.previous(source.name ?? '') : targetOf(member)
+    if (lost !== undefined && sameAddress(source, lost)) this.#join(lost)
   }
 
   pingFailedServers(): void {
@@ -101,7 +104,7 @@ export class Reconnector {
   #pingRound(): void {
     const { isServer, timers, random, list, roster } = this.#options
     const recent = this.#failedSince(timers.now - RECENT_FAILURE_MS)
-    const missing = this.#options.missing()
+    const missing = this.#options.joiner.missing()
     // In a large pool, a node that reaches nobody takes very long to see the servers fail. They have seen it fail, and
     // join it when its ping arrives.
     const reachesNobody = list.awareness.score >= list.options.config.awarenessMax - 1

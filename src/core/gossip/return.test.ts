@@ -129,3 +129,19 @@ for (const isOldAddressServed of [false, true]) {
     assert.ok(!mover.effects.some((effect) => effect.kind === 'name-conflict' && effect.state === 'lost'))
   })
 }
+
+test('servers that restart together join a member that has not noticed', () => {
+  const { sim, all, assertWholeWithin } = pool(4, { memberlist: { pushPullIntervalMs: 0 } })
+  const previous = all.map(({ name, address }) => ({ name, address, text: name }))
+  for (const server of all.slice(0, 3)) sim.restart(server, undefined, { role: 'consul' })
+  for (const server of all.slice(0, 3)) sim.inject(server, { kind: 'rejoin', previous })
+  assertWholeWithin(3000)
+})
+
+test('a member repeats its refutation to a node that still has an old leave', () => {
+  const { sim, first, last } = pool(4)
+  const body = gossipCodec.encodeSerf({ type: 'leave', LTime: 0, Node: last.name, Prune: false })
+  last.serf.step(sim.now, { kind: 'packet', from: first.address, messages: [{ type: 'user', body }] })
+  const reply = last.serf.take().find((effect) => effect.kind === 'send')!
+  assert.deepEqual([reply.to, gossipCodec.decodeSerf(reply.parts[0]!.subarray(1)).type], [first.address, 'join'])
+})

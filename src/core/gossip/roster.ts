@@ -125,6 +125,11 @@ export class Roster {
     if (intent !== undefined) intent.reportedGoneAt ??= this.#options.timers.now
   }
 
+  /** The Lamport time of the last intent about this node. */
+  get ownTime(): number {
+    return this.#members.get(this.#options.self)?.statusTime ?? 0
+  }
+
   count(status: MemberStatus): number {
     let count = 0
     for (const member of this.#members.values()) if (member.status === status) count += 1

@@ -163,7 +163,7 @@ export class Pool implements Serf, Delegate {
       isServer,
       random,
       config: serf,
-      missing: () => this.#joiner.missing(),
+      joiner: this.#joiner,
     })
     this.#state = this.#makeState()
     this.#list.start()
@@ -359,6 +359,11 @@ export class Pool implements Serf, Delegate {
     switch (message.type) {
       case 'leave':
         if (this.#roster.leaveIntent(message)) this.#broadcasts.enqueue('intent', body)
+        if (message.Node === this.#options.name && this.#departures.isAlive) {
+          // The sender may have missed the broadcast of the refutation.
+          const intent = { type: 'join', LTime: this.#roster.ownTime, Node: message.Node } as const
+          this.#list.sendUser(from, this.#options.codec.encodeSerf(intent))
+        }
         return
       case 'join':
         if (this.#roster.joinIntent(message)) this.#broadcasts.enqueue('intent', body)
