@@ -172,6 +172,10 @@ test('a cluster is rebuilt from a backup that is older than a gossip rotation', 
   const restore = () => cluster.command(second, 'snapshot', 'restore', token, snapshot)
   await cluster.until('the restore', async () => (await restore()).code === 0)
   await cluster.until('the client', async () => (await cluster.http(client, 'GET', '/v1/kv/kept')).status === 200)
+  // The catalog has its node from the snapshot, so only gossip shows that it is back.
+  await cluster.until('its join', async () =>
+    (await cluster.command(second, 'members', '-status=alive')).stdout.includes('web-1'),
+  )
   await cluster.registered(client)
   assert.deepEqual(client.keyring(), second.keyring())
 })
