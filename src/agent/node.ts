@@ -28,7 +28,7 @@ import { type AgentInfo, describeSelf, infoSections, type RoleInfo } from './des
 import { lazyDiagnostician } from './diagnostics/open.ts'
 import type { FeatureGate } from './dispatch/feature-gate.ts'
 import { LockWatches } from './dispatch/reads/lock-watches.ts'
-import { AbandonedWrites } from './dispatch/writes/abandoned-writes.ts'
+import { AbandonedWrites, withWriteClient } from './dispatch/writes/abandoned-writes.ts'
 import type { Enrollment } from './enrollment/open.ts'
 import { sendCoordinates } from './gossip/coordinates.ts'
 import type { Pools } from './gossip/pools.ts'
@@ -240,8 +240,9 @@ function makeBackend(
     leaf: (request, context) => leafCerts.get(request, context?.signal),
     call<M extends Method>(method: M, args: Args<M>, context?: CallContext): Promise<Reply<M>> {
       calls.add(1)
-      if (context?.client === undefined) return send(method, args, context)
-      return abandoned.run(method, args, context.client, () => send(method, args, context))
+      const own = context && withWriteClient(context)
+      if (own?.client === undefined) return send(method, args, own)
+      return abandoned.run(method, args, own.client, () => send(method, args, own))
     },
     peek(method, args) {
       const found = caller.peek(method, args)

@@ -95,6 +95,8 @@ export interface CallContext {
   age?: WatchAge | undefined
   /** Set for a write that goes on when its client leaves. */
   client?: WriteClient
+  /** A simpler form of `client`: aborted when the caller of a write that goes on disconnects. */
+  callerLeft?: CancelSignal
   /** The identity that another hop has given this write. */
   writeId?: WriteId | undefined
 }

@@ -10,10 +10,11 @@ import type { Instant, Millis } from '../../../base/text/units.ts'
 import { overlaps, TOKEN_LOG, targetOf, type WriteTarget } from '../../../core/retry/write-target.ts'
 import type { Host } from '../../../host/host.ts'
 import { settledWithin } from '../../../host/sleep.ts'
+import { Cancellation } from '../../../model/cancellation.ts'
 import { ConsulError, callerError, kindOf } from '../../../model/errors.ts'
 import { traitsOf } from '../../../model/method-traits.ts'
 import type { QueryOptions } from '../../../model/query.ts'
-import type { Args, Method, WriteClient } from '../../../model/rpc.ts'
+import type { Args, CallContext, Method, WriteClient } from '../../../model/rpc.ts'
 
 /** How long a write waits for abandoned ones. They take so long only without a leader. */
 const WAIT_MS_MAX: Millis = 16_000
@@ -206,6 +207,22 @@ export class AbandonedWrites {
     this.#weight -= abandoned.weight
     abandoned.weight = 0
   }
+}
+
+/** Turns the `callerLeft` of a program that embeds the agent into a `client`. */
+export function withWriteClient(context: CallContext): CallContext {
+  const { callerLeft } = context
+  if (callerLeft === undefined || context.client !== undefined) return context
+  const signal = new Cancellation()
+  signal.follow(context.signal)
+  const client: WriteClient = {
+    bodyBytes: 0,
+    signal,
+    onLeft: (run) => (callerLeft.aborted ? run() : callerLeft.addEventListener('abort', run)),
+    isFutile: async () => false,
+    giveUp: () => signal.abort(),
+  }
+  return { ...context, signal, client }
 }
 
 function mustPrecede(earlier: Write, later: Write): boolean {
