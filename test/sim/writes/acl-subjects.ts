@@ -98,16 +98,18 @@ const setMethod = (c: Choices) => {
 }
 const rule = (c: Choices) =>
   withDefaults(aclBindingRule, { AuthMethod: 'jwt', BindType: 'service', BindName: `service-${c.serial()}` })
+const setRule = (c: Choices) => call('ACL.BindingRuleSet', { BindingRule: rule(c) })
 
 const authMethods: Subject = {
   needsAcls: true,
-  setUp: [setMethod],
+  setUp: [setMethod, setRule],
   reads: [call('ACL.AuthMethodList', {}), call('ACL.BindingRuleList', {})],
   writes: [
     setMethod,
     setMethod,
     () => call('ACL.AuthMethodDelete', { AuthMethodName: 'jwt' }),
-    (c) => call('ACL.BindingRuleSet', { BindingRule: rule(c) }),
+    setRule,
+    setRule,
     (c) => {
       const [known, changed] = [c.earlier('ACL.BindingRuleSet'), rule(c)]
       return call('ACL.BindingRuleSet', (replyOf) => ({ BindingRule: { ...changed, ID: replyOf(known).ID } }))
