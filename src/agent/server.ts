@@ -24,6 +24,7 @@ import { openForwarding } from './dispatch/servers/forwarding.ts'
 import { makeWriteQueues } from './dispatch/writes/write-queue.ts'
 import type { Pools } from './gossip/pools.ts'
 import { openPools } from './gossip/pools.ts'
+import { announceIdentity, identityTags } from './gossip/server-identity.ts'
 import { grpcServices } from './grpc/open.ts'
 import { recordHistory, serveHistory } from './history/open.ts'
 import { healthMetricsDuty } from './leader/health-metrics.ts'
@@ -61,7 +62,8 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const federation = bound.config.connect.gatewayFederation
     ? (await import('./wan-federation/open.ts')).openFederation(bound, raft.store)
     : undefined
-  const pools = await openPools(bound, federation?.gossip)
+  const pools = await openPools({ ...bound, identityTags: identityTags(raft) }, federation?.gossip)
+  announceIdentity(raft, pools)
   pools.lanServers().forEach(raft.updatePeer)
   pools.onMember('lan', (_, member) => {
     if (member.tags.role !== 'consul') return

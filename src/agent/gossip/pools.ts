@@ -67,6 +67,8 @@ export interface PoolsDeps {
   disk: Disk
   /** Of an enrolled agent, which has its own tags. */
   enrollment?: { own: { tags: Record<string, string> } } | undefined
+  /** The tags with the IDs that the agent has at its start. */
+  identityTags?: Record<string, string>
   /** Called when the join retries are exhausted, or another agent has this node's name. */
   stopAgent(failure: Error): void
   disposables: Disposables
@@ -104,7 +106,12 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
         })
   if (wan !== undefined) disposables.adopt(wan, stop)
   const lanSelf = lanMember(identity(wan?.port ?? -1), CONSUL_API_VERSION)
-  const lanTags = { ...lanSelf.Tags, ...reconnectTags(gossip.advertisedReconnectMs), ...deps.enrollment?.own.tags }
+  const lanTags = {
+    ...lanSelf.Tags,
+    ...reconnectTags(gossip.advertisedReconnectMs),
+    ...deps.enrollment?.own.tags,
+    ...deps.identityTags,
+  }
   const address = { addr: lanSelf.Addr, port: lanSelf.Port }
   const ownName = new OwnName(nodeName, stopAgent)
   const lan = await openPool({
@@ -207,6 +214,7 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
 function tagSetter(lan: GossipPool, initial: Record<string, string>, log: Log): Pools['setTags'] {
   let tags = initial
   return (changed) => {
+    if (Object.entries(changed).every(([name, value]) => tags[name] === value)) return
     tags = { ...tags, ...changed }
     lan.setTags(tags).catch((error: unknown) => {
       log.warn('failed to update the gossip tags', { error: messageOf(error) })

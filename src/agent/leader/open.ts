@@ -34,6 +34,7 @@ import { leaderDuties } from './duties.ts'
 import { expiredTokensDuty } from './expired-tokens.ts'
 import { featureGatesDuty } from './feature-gates.ts'
 import { federationDuty } from './federation-state.ts'
+import { IdentityDuty } from './identity.ts'
 import { kvHistoryDuty } from './kv-history.ts'
 import type { Leadership } from './leadership.ts'
 import { type Duty, takeLeadership } from './leadership.ts'
@@ -61,7 +62,7 @@ export interface LeaderDeps {
 
 interface Components {
   enrollment?: { foundCluster(): Promise<string> } | undefined
-  raft: Pick<RaftState, 'id' | 'store' | 'replica'>
+  raft: Pick<RaftState, 'id' | 'store' | 'replica' | 'identity'>
   pools: Pools
   forwarding: { pool: Pool }
   dispatch: Dispatch
@@ -100,6 +101,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   const formerNames = () => failedFormerNames(pools.lan.serf.roster.servers())
   const hasHistoryPeer = () => hasPeerWithKvHistory(pools, config.nodeName)
 
+  const identity = adopt(new IdentityDuty({ datacenter: config.datacenter, host, raft, members, log }))
   const timers = adopt(leaderDuties(config, host, store, replica))
   const catalog = adopt(
     reconcileDuty({
@@ -170,18 +172,19 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
     kvHistory.serverChanged()
     listedServices.recheck()
     gates.recheck()
+    identity.recheck()
   })
   expectBootstrap.recheck()
 
   const duties: Duty[] = [timers, catalog, autopilot, replication, federation, aclInit, aclReplication, expired]
-  duties.push(peerings, virtualIps, ca, upgrade, apiGateways, kvHistory, listedServices, gates, drains)
+  duties.push(peerings, virtualIps, ca, upgrade, apiGateways, kvHistory, listedServices, gates, drains, identity)
   const leadership = takeLeadership({
     config,
     host,
     store,
     replica,
     dispatch,
-    prepare: [() => aclInit.prepare(), upgrade.prepare],
+    prepare: [() => identity.prepare(), () => aclInit.prepare(), upgrade.prepare],
     duties: duties.concat(components.duties, { start: pools.announceLeader, stop() {} }),
     reconcile: catalog.all,
     olderServer,

@@ -27,6 +27,7 @@ export interface Channel {
 export type LossCause = { unknownType: true } | { refused: true }
 
 export interface ChannelOwner {
+  identity?: { readonly clusterId: string } | undefined
   /** @param isLast no other response is due, so there is none to batch this one with */
   onResponse(id: number, body: RaftReply, tookMs: Millis, isLast: boolean): void
   lost(id: number, cause?: LossCause): void
@@ -96,7 +97,7 @@ export function makeChannel(
       waiting.push({ id, type: outgoing.type, sentAt: usedAt, after: body })
     } else waiting.push({ id, type: body.type, sentAt: usedAt })
     watchdog.onRequest()
-    const bytes = encoded ?? encodeRequest(outgoing)
+    const bytes = encoded ?? encodeRequest(outgoing, owner.identity?.clusterId)
     if (conn === undefined) unsent.push(bytes)
     else conn.write(bytes)
   }

@@ -14,6 +14,7 @@ import { SILENCE_MS_MAX } from '../../host/net/paths.ts'
 import { MsgpackError } from '../../wire/msgpack/msgpack.ts'
 import { encodeRefusal, encodeReply, RequestReader } from '../../wire/raft/raft.ts'
 import { rpcHandlerMeters } from '../telemetry/raft-meters.ts'
+import type { RaftIdentity } from './identity.ts'
 import type { Restore, SnapshotSink } from './install.ts'
 import { isPreVoteProbe, PRE_VOTE_SUPPORTED } from './pre-vote.ts'
 
@@ -50,6 +51,7 @@ export interface InboundDeps {
   host: Pick<Host, 'now' | 'metrics'>
   /** Creates the sink for a snapshot that the core has accepted. */
   sink(restore: Restore, size: number, drained: () => void): SnapshotSink
+  identity?: Pick<RaftIdentity, 'clusterId' | 'admits'> | undefined
   log: Log
 }
 
@@ -132,6 +134,8 @@ class InboundConnection implements ConnHandler {
     try {
       const received = this.#reader.push(chunk)
       for (const incoming of received) {
+        const isForeign = incoming.kind === 'request' && this.#shared.identity?.admits(incoming) === false
+        if (isForeign) return this.#conn.destroy()
         if (incoming.kind === 'request') this.#onRequest(incoming.body, received.length === 1)
         else if (incoming.kind === 'snapshot') this.#onSnapshotBytes(incoming.bytes, incoming.last)
         else this.#push({ bytes: encodeRefusal(incoming.error), received: true, connection: this })

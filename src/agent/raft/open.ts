@@ -32,6 +32,7 @@ import { findUnreadableEntry } from './apply.ts'
 import { type EntryMarks, loadEntryMarks } from './entry-marks.ts'
 import { ExactlyOnce } from './exactly-once.ts'
 import { limitGrowth } from './growth.ts'
+import { openIdentity, type RaftIdentity } from './identity.ts'
 import { makeSink, makeSource } from './install.ts'
 import { checkRejoinAge, startRecordingLastSeen } from './last-seen.ts'
 import { LogRoom } from './log-room.ts'
@@ -88,6 +89,7 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
   /** This server's Raft ID. */
   id: string
   replica: Replica
+  identity: RaftIdentity
   marks: EntryMarks
   exactlyOnce: Pick<ExactlyOnce, 'admit' | 'fence' | 'requireCurrent'>
   pendingWrites: Pick<PendingWrites, 'conflict'> & PendingTokenChanges
@@ -150,11 +152,13 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   const isExact = () => peers.loadExactSnapshots(raft.status(host.now()).configuration.servers)
   const installs = { host, store, snapshots, retained, chunks, restored, isExact }
   const source = makeSource(installs)
+  const identity = await openIdentity(agent, () => raft.status(host.now()))
   const transport = makeTransport({
     host: dialer,
     source,
     sink: (restore, size, drained) => makeSink(installs, restore, size, drained),
     addressOf: peers.addressOf,
+    identity,
     log: log.named('raft'),
   })
   const writeMemory: WriteMemory = new AppliedWrites(config.datacenter, saved.snapshot?.index ?? 0, host.now())
@@ -222,6 +226,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
     retained,
     chunks,
     replica: { ...limited, propose: exactlyOnce.propose },
+    identity,
     exactlyOnce,
     marks,
     pendingWrites,

@@ -53,7 +53,7 @@ export async function* paced(
 export function sendSnapshot(
   host: Pick<Host, 'now'>,
   conn: Conn,
-  body: InstallRequest,
+  body: InstallRequest & { clusterId: string | undefined },
   chunks: AsyncIterable<Uint8Array>,
   timeouts = 0,
 ): Promise<RaftReply> {
@@ -86,7 +86,7 @@ export function sendSnapshot(
     })
     const pump = async () => {
       conn.write(RAFT_CONN_TYPE)
-      let isBufferFull = !conn.write(encodeRequest(body))
+      let isBufferFull = !conn.write(encodeRequest(body, body.clusterId))
       for await (const chunk of inPieces(chunks)) {
         if (isBufferFull && conn.unsent > 0) {
           await new Promise<void>((done) => {

@@ -35,7 +35,7 @@ export interface TransportDeps extends InboundDeps {
   addressOf(id: ServerId): string | undefined
 }
 
-export function makeTransport({ host, source, sink, addressOf, log }: TransportDeps): Transport {
+export function makeTransport({ host, source, sink, addressOf, identity, log }: TransportDeps): Transport {
   let core: RaftHandle | undefined
   let stopped = false
   const channels = new Map<string, Channel>()
@@ -45,7 +45,7 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportD
   let lastEncoded: { body: RaftRequest; bytes: Uint8Array } | undefined
   /** Counts non-empty appends, to throttle snapshot transfers while the leader is busy. */
   let appends = 0
-  const inbound = makeInbound({ host, sink, log }, () => core!)
+  const inbound = makeInbound({ host, sink, identity, log }, () => core!)
   const meters = host.metrics.instrumentCache<PeerMeters>()
 
   /** By peer and kind of connection, since only appends wait for the peer's disk. */
@@ -75,6 +75,7 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportD
       const path = kind === 'heartbeat' ? paths.to(address, kind) : (appendPaths.get(peer) ?? new PathTiming())
       if (kind === 'append') appendPaths.set(peer, path)
       found = makeChannel(host, address, path, {
+        identity,
         onResponse(id, body, tookMs, isLast) {
           meter.responded(body, kind === 'heartbeat', tookMs)
           if (isLast) core?.stepNow({ kind: 'reply', id, body })
@@ -100,7 +101,8 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportD
       const chunks = paced(host, snapshot.chunks(), () => appends)
       const timeouts = installTimeouts.get(peer) ?? 0
       try {
-        const reply = await sendSnapshot(host, conn, { ...body, size: snapshot.size }, chunks, timeouts)
+        const request = { ...body, size: snapshot.size, clusterId: identity?.clusterId }
+        const reply = await sendSnapshot(host, conn, request, chunks, timeouts)
         installTimeouts.delete(peer)
         meterOf(peer).installed.add(host.now() - startedAt)
         if (!stopped) core?.step({ kind: 'reply', id, body: reply })
@@ -133,7 +135,7 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportD
             appends++
             meterOf(peer).entries.add(body.entries.length)
           }
-          if (lastEncoded?.body !== body) lastEncoded = { body, bytes: encodeRequest(body) }
+          if (lastEncoded?.body !== body) lastEncoded = { body, bytes: encodeRequest(body, identity?.clusterId) }
           channel(peer, address, 'append').send(id, body, lastEncoded.bytes)
           return
         case 'vote':

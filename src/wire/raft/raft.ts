@@ -131,8 +131,9 @@ const address: Codec<string> = {
 }
 
 const HEADER = { ProtocolVersion: int }
+const REQUEST_HEADER = { ...HEADER, ClusterID: sparse(text) }
 
-/** `Status`, `Report` and `Leading` are our extensions. Consul servers ignore unknown fields. */
+/** `ClusterID`, `Status`, `Report` and `Leading` are our extensions. Consul servers ignore unknown fields. */
 const leaderStatus = struct<LeaderStatus>({
   sentAt: int,
   quorumAt: pointer(int),
@@ -150,6 +151,7 @@ const followerReport = struct<FollowerReport>({
 })
 
 const appendRequest = struct<{
+  ClusterID: string
   ProtocolVersion: number
   Term: number
   Leader: string
@@ -159,7 +161,7 @@ const appendRequest = struct<{
   LeaderCommitIndex: number
   Status: LeaderStatus | undefined
 }>({
-  ...HEADER,
+  ...REQUEST_HEADER,
   Term: int,
   Leader: address,
   PrevLogEntry: int,
@@ -177,7 +179,7 @@ const appendReply = struct<{
   Report: FollowerReport | undefined
 }>({ ...HEADER, Term: int, LastLog: int, Success: bool, NoRetryBackoff: bool, Report: optional(followerReport) })
 const voteRequest = struct({
-  ...HEADER,
+  ...REQUEST_HEADER,
   Term: int,
   Candidate: address,
   LastLogIndex: int,
@@ -185,7 +187,7 @@ const voteRequest = struct({
   LeadershipTransfer: bool,
 })
 const voteReply = struct({ ...HEADER, Term: int, Peers: bytes, Granted: bool })
-const preVoteRequest = struct({ ...HEADER, Term: int, Candidate: address, LastLogIndex: int, LastLogTerm: int })
+const preVoteRequest = struct({ ...REQUEST_HEADER, Term: int, Candidate: address, LastLogIndex: int, LastLogTerm: int })
 const preVoteReply = struct<{ ProtocolVersion: number; Term: number; Granted: boolean; Leading: boolean | undefined }>({
   ...HEADER,
   Term: int,
@@ -193,7 +195,7 @@ const preVoteReply = struct<{ ProtocolVersion: number; Term: number; Granted: bo
   Leading: sparse(bool),
 })
 const installRequest = struct({
-  ...HEADER,
+  ...REQUEST_HEADER,
   SnapshotVersion: int,
   Term: int,
   Leader: address,
@@ -207,13 +209,15 @@ const installRequest = struct({
 const installReply = struct({ ...HEADER, Term: int, Success: bool })
 const headerOnly = struct(HEADER)
 /** `Term` is our extension. */
-const timeoutNow = struct({ ...HEADER, Term: int })
+const timeoutNow = struct({ ...REQUEST_HEADER, Term: int })
 
-export function encodeRequest(body: RaftRequest): Uint8Array {
+/** @param ClusterID the sender's, if it has one */
+export function encodeRequest(body: RaftRequest, ClusterID = ''): Uint8Array {
   switch (body.type) {
     case 'append':
       return encodeTyped(body.type, appendRequest, {
         ProtocolVersion: PROTOCOL,
+        ClusterID,
         Term: body.term,
         Leader: body.leader,
         PrevLogEntry: body.prevIndex,
@@ -225,6 +229,7 @@ export function encodeRequest(body: RaftRequest): Uint8Array {
     case 'vote':
       return encodeTyped(body.type, voteRequest, {
         ProtocolVersion: PROTOCOL,
+        ClusterID,
         Term: body.term,
         Candidate: body.candidate,
         LastLogIndex: body.lastIndex,
@@ -234,6 +239,7 @@ export function encodeRequest(body: RaftRequest): Uint8Array {
     case 'install':
       return encodeTyped(body.type, installRequest, {
         ProtocolVersion: PROTOCOL,
+        ClusterID,
         SnapshotVersion: SNAPSHOT_VERSION,
         Term: body.term,
         Leader: body.leader,
@@ -247,10 +253,11 @@ export function encodeRequest(body: RaftRequest): Uint8Array {
     case 'timeout-now':
       return body.term === null
         ? encodeTyped(body.type, headerOnly, { ProtocolVersion: PROTOCOL })
-        : encodeTyped(body.type, timeoutNow, { ProtocolVersion: PROTOCOL, Term: body.term })
+        : encodeTyped(body.type, timeoutNow, { ProtocolVersion: PROTOCOL, ClusterID, Term: body.term })
     case 'pre-vote':
       return encodeTyped(body.type, preVoteRequest, {
         ProtocolVersion: PROTOCOL,
+        ClusterID,
         Term: body.term,
         Candidate: body.candidate,
         LastLogIndex: body.lastIndex,
@@ -315,7 +322,7 @@ export function encodeRefusal(error: string): Uint8Array {
 }
 
 export type RaftIncoming =
-  | { kind: 'request'; body: RaftRequest }
+  | { kind: 'request'; body: RaftRequest; clusterId?: string }
   /** Respond with `encodeRefusal` and keep the connection open. */
   | { kind: 'refused'; error: string }
   /** Data of the most recently requested snapshot, as a view of the pushed chunk. */
@@ -368,7 +375,8 @@ export class RequestReader {
   }
 
   #read(type: WireType, r: Reader, incoming: RaftIncoming[]): void {
-    const { version, body } = readRequest(type, r)
+    const { header, body } = readRequest(type, r)
+    const { ProtocolVersion: version, ClusterID: clusterId } = header
     if (version < PROTOCOL_MIN || version > PROTOCOL) {
       // The snapshot data follows the request regardless, so the connection cannot be used for further requests.
       if (type === 'install')
@@ -376,14 +384,19 @@ export class RequestReader {
       incoming.push({ kind: 'refused', error: WRONG_PROTOCOL })
       return
     }
-    incoming.push({ kind: 'request', body })
+    incoming.push(clusterId ? { kind: 'request', body, clusterId } : { kind: 'request', body })
     if (body.type !== 'install') return
     this.#snapshot = body.size
     if (body.size === 0) incoming.push({ kind: 'snapshot', bytes: NO_DATA, last: true })
   }
 }
 
-function readRequest(type: WireType, r: Reader): { version: number; body: RaftRequest } {
+interface RequestHeader {
+  ProtocolVersion: number
+  ClusterID?: string
+}
+
+function readRequest(type: WireType, r: Reader): { header: RequestHeader; body: RaftRequest } {
   switch (type) {
     case 'append': {
       const m = appendRequest.read(r)
@@ -397,7 +410,7 @@ function readRequest(type: WireType, r: Reader): { version: number; body: RaftRe
         commit: m.LeaderCommitIndex,
       }
       if (m.Status !== undefined) body.status = m.Status
-      return { version: m.ProtocolVersion, body }
+      return { header: m, body }
     }
     case 'vote': {
       const m = voteRequest.read(r)
@@ -409,7 +422,7 @@ function readRequest(type: WireType, r: Reader): { version: number; body: RaftRe
         lastTerm: m.LastLogTerm,
         leadershipTransfer: m.LeadershipTransfer,
       }
-      return { version: m.ProtocolVersion, body }
+      return { header: m, body }
     }
     case 'install': {
       const m = installRequest.read(r)
@@ -426,11 +439,11 @@ function readRequest(type: WireType, r: Reader): { version: number; body: RaftRe
         configurationIndex: m.ConfigurationIndex,
         size: m.Size,
       }
-      return { version: m.ProtocolVersion, body }
+      return { header: m, body }
     }
     case 'timeout-now': {
       const m = timeoutNow.read(r)
-      return { version: m.ProtocolVersion, body: { type, term: m.Term === 0 ? null : m.Term } }
+      return { header: m, body: { type, term: m.Term === 0 ? null : m.Term } }
     }
     case 'pre-vote': {
       const m = preVoteRequest.read(r)
@@ -441,7 +454,7 @@ function readRequest(type: WireType, r: Reader): { version: number; body: RaftRe
         lastIndex: m.LastLogIndex,
         lastTerm: m.LastLogTerm,
       }
-      return { version: m.ProtocolVersion, body }
+      return { header: m, body }
     }
   }
 }
