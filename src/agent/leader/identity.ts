@@ -2,7 +2,7 @@
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
-import { recentOlderServer } from '../../core/gossip/older-server.ts'
+import { olderServer } from '../../core/gossip/older-server.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { serverOf } from '../../core/leader/autopilot.ts'
 import { decideIdentity } from '../../core/leader/identity.ts'
@@ -64,9 +64,8 @@ export class IdentityDuty implements Duty {
     const gossiped = new Map(members.map((member) => [serverOf(member, datacenter)?.id ?? '', member.tags]))
     const peers = raft.replica.status().configuration.servers.map(({ id }) => id)
     const ownId = raft.identity.clusterId
-    // Consul 1.8 would crash on the entry, and a peer that gossip has not found yet may run it.
-    const mayHaveOlderPeer = ownId === '' && peers.some((id) => !gossiped.has(id))
-    if (mayHaveOlderPeer || recentOlderServer(members) !== undefined) return
+    // Consul 1.8 would skip the entry, and lack the data ID after its migration.
+    if (olderServer(members) !== undefined) return
     const recorded = raft.store.read(recordedIdentity)
     const { id, record } = decideIdentity({ ownId, recorded, peers, gossiped }, () => drawId(host.random))
     const Value = JSON.stringify(record)

@@ -9,6 +9,7 @@ import { BOOTSTRAP_INDEX_KEY } from '../../core/store/acl/acl.ts'
 import type { ReadTxn, TableName, Tables } from '../../core/store/engine/rows.ts'
 import { configKey, fold, sessionKey, TABLE_NAMES } from '../../core/store/engine/tables.ts'
 import { SERIAL_KEY } from '../../core/store/mesh/connect-ca.ts'
+import { IDENTITY_KEY } from '../../model/cluster/identity.ts'
 import { WILDCARD } from '../../model/config-entries/config-entry.ts'
 import { FEATURE_LEVEL } from '../../model/features.ts'
 import { Writer } from '../../wire/msgpack/msgpack.ts'
@@ -57,6 +58,8 @@ const PARTS: { [T in TableName]?: Compared<T> } = {
     hasWildcard(row, txn)
       ? undefined
       : { ...row, Service: fold(row.Service.Name), ServiceKind: '', CreateIndex: 0, ModifyIndex: 0 },
+  // Consul 1.8 skips its log entries, and a later version may load it from a snapshot in the form for 1.8.
+  'system-metadata': (row) => (row.Key === IDENTITY_KEY ? undefined : row),
   // Consul keeps other indexes than we do. These two are not about reads: they decide the results of commands.
   index: (row) => (row.Key === BOOTSTRAP_INDEX_KEY || row.Key === SERIAL_KEY ? row : undefined),
 }

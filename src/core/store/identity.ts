@@ -6,3 +6,9 @@ import { systemMetadata } from './system-metadata.ts'
 export function recordedIdentity(txn: ReadTxn): IdentityRecord {
   return parseIdentity(systemMetadata(txn, IDENTITY_KEY))
 }
+
+/** Whether there is system metadata besides the identity, which alone is hidden from Consul 1.8. */
+export function hasOtherMetadata(txn: ReadTxn): boolean {
+  for (const { Key } of txn.prefix('system-metadata', '')) if (Key !== IDENTITY_KEY) return true
+  return false
+}

@@ -9,6 +9,7 @@ import { nodeOf } from '../../core/store/catalog/same.ts'
 import type { ReadTxn, TableName, Tables, WriteTxn } from '../../core/store/engine/rows.ts'
 import { setTableIndex } from '../../core/store/engine/table-indexes.ts'
 import { nodeKey, nodePrefix } from '../../core/store/engine/tables.ts'
+import { hasOtherMetadata } from '../../core/store/identity.ts'
 import { putSession } from '../../core/store/kv/session.ts'
 import { putConfigEntry } from '../../core/store/mesh/config-entry.ts'
 import { GATEWAY_INDEX_KEY } from '../../core/store/mesh/gateway-services.ts'
@@ -41,6 +42,7 @@ import { session } from '../structs/session.ts'
 import { systemMetadata } from '../structs/system-metadata.ts'
 import { freeVirtualIp, serviceVirtualIp } from '../structs/virtual-ip.ts'
 import { loadMappingBlock, mappingBlocks } from './gateway-mappings.ts'
+import { identityAsIndex, loadIdentityIndex } from './identity-index.ts'
 import { historyBlocks, loadHistoryBlock } from './kv-history.ts'
 
 /** State shared between the records of one restore. */
@@ -182,6 +184,7 @@ const tableIndexes: RecordKind = {
     const { Key, Value, KVHistory, GatewayMappings } = indexEntry.read(from)
     if (GatewayMappings && loadsMappings) return loadMappingBlock(txn, GatewayMappings)
     if (KVHistory) return loadHistoryBlock(txn.history(), KVHistory)
+    if (loadIdentityIndex(txn, Key, Value)) return
     const own = /^peer\.~:(.*)$/s.exec(Key)?.[1]
     if (own !== undefined) localIndexKeys.add(own)
     else if (localIndexKeys.has(Key)) return
@@ -214,6 +217,7 @@ const gatewayMappings: Section = {
 }
 
 function* ofAllClusters(rows: ReadTxn): Generator<Tables['index']> {
+  if (!hasOtherMetadata(rows)) yield* identityAsIndex(rows)
   const imported = new Map<string, number>()
   for (const { Key, Value } of rows.prefix('index', 'peer.')) {
     const name = /^peer\.[^:]*:((?:nodes|services|checks|service_kind\..*))$/.exec(Key)?.[1]
@@ -318,7 +322,13 @@ const FOLLOWING: readonly RecordKind[] = [
       if (State !== null) txn.put('federation-states', State)
     },
   ),
-  table(31, 'SystemMetadata', 'system-metadata', systemMetadata),
+  recordKind(
+    31,
+    'SystemMetadata',
+    systemMetadata,
+    (rows) => (hasOtherMetadata(rows) ? rows.prefix('system-metadata', '') : []),
+    (txn, row) => txn.put('system-metadata', row),
+  ),
   tableIndexes,
   // The remaining types are unknown to Consul 1.8.7.
   recordKind(

@@ -6,6 +6,7 @@
 
 import type { Slices } from '../../base/slices.ts'
 import type { NodeCoordinate } from '../../model/catalog/coordinate.ts'
+import { IDENTITY_KEY } from '../../model/cluster/identity.ts'
 import { COMMAND_NUMBERS, type Command, IGNORABLE } from '../../model/command.ts'
 import { decodeInSlices, MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
 import { type Codec, filled, list } from '../schema.ts'
@@ -134,7 +135,9 @@ export function encodeCommand(command: Command | OpaqueCommand): Uint8Array {
   } else if (command.type === 'KVRestore') {
     for (const piece of encodeRestore(command)) writer.append(piece)
   } else {
-    writer.byte(TYPE_BYTES[command.type])
+    // Consul 1.8 can join a cluster that has an identity, and would otherwise crash on it.
+    const isIdentity = command.type === 'SystemMetadata' && command.body.Entry?.Key === IDENTITY_KEY
+    writer.byte(TYPE_BYTES[command.type] | (isIdentity ? IGNORABLE : 0))
     const codec = BODIES[command.type] as Codec<unknown>
     codec.write(writer, command.body)
     if (command.stamp !== undefined) writeStamp(writer, command.stamp)

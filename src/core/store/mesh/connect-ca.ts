@@ -12,6 +12,7 @@ import type {
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { setTableIndex } from '../engine/table-indexes.ts'
 import { CA_CONFIG_KEY, exactKey } from '../engine/tables.ts'
+import { hasOtherMetadata } from '../identity.ts'
 import { readIndex } from '../read-indexes.ts'
 
 export const ROOTS_INDEX_KEY = 'connect-ca-roots'
@@ -89,8 +90,7 @@ function setConfigCas(txn: WriteTxn, index: Index, config: CaConfiguration, know
 export function expectedIndex(txn: ReadTxn): Index {
   const ModifyIndex = txn.get('ca-config', CA_CONFIG_KEY)?.ModifyIndex ?? 0
   if (ModifyIndex === 0 || ModifyIndex !== txn.tableIndex(ROOTS_INDEX_KEY)) return ModifyIndex
-  for (const _later of txn.prefix('system-metadata', '')) return ModifyIndex
-  return ModifyIndex + 1
+  return hasOtherMetadata(txn) ? ModifyIndex : ModifyIndex + 1
 }
 
 function setConfig(txn: WriteTxn, index: Index, config: CaConfiguration): void {
