@@ -115,6 +115,8 @@ class SharedNodes implements NodeTable {
 
   reap(): void {}
 
+  remove(): void {}
+
   pick(count: number, fits: (node: Node) => boolean): Node[] {
     const out: Node[] = []
     for (let tries = 0; tries < 50 && out.length < count; tries++) {

@@ -64,11 +64,12 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     : undefined
   const pools = await openPools({ ...bound, identityTags: identityTags(raft) }, federation?.gossip)
   announceIdentity(raft, pools)
+  raft.identity.onRefused = pools.reportOtherCluster
   pools.lanServers().forEach(raft.updatePeer)
   pools.onMember('lan', (_, member) => {
     if (member.tags.role !== 'consul') return
     // The end of a former name must not replace the server's address.
-    if (member.status === 'alive') raft.updatePeer(member)
+    if (member.status === 'alive' && member.foreign === undefined) raft.updatePeer(member)
     else pools.lanServers().forEach(raft.updatePeer)
   })
   const agent = withPorts(bound, pools.ports)

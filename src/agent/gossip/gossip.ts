@@ -6,6 +6,7 @@
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { labelled } from '../../base/metrics/metrics.ts'
+import { joinHostPort } from '../../base/net/host-port.ts'
 import { shuffle } from '../../base/random.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { type MemberlistConfig, SERF } from '../../core/gossip/config.ts'
@@ -27,8 +28,10 @@ import {
   type SerfInput,
   type SerfMember,
 } from '../../core/gossip/serf.ts'
+import type { SerfOptions } from '../../core/gossip/serf-messages.ts'
 import { type Driven, drive } from '../../host/drive.ts'
 import type { Cancel, Conn, Host, Listener, UdpPort } from '../../host/host.ts'
+import type { ClusterIdentity } from '../../model/cluster/identity.ts'
 import type { Member } from '../../serve/backend.ts'
 import { isKeySize, SEAL_BYTES, seal } from '../../wire/gossip/crypto.ts'
 import { decodePacket, encodeMessage, encodePacket } from '../../wire/gossip/gossip.ts'
@@ -37,6 +40,7 @@ import { poolMeters } from '../telemetry/pool-meters.ts'
 import { parseJoin, resolveJoin } from './addresses.ts'
 import { bindBoth } from './bind.ts'
 import type { PoolKeys } from './keyring.ts'
+import type { ReportOtherCluster } from './other-clusters.ts'
 import { Pings } from './pings.ts'
 import type { GossipTunnel, MemberEvent, PoolName, QueryResults } from './pool.ts'
 import type { SerfSnapshot } from './serf-snapshot.ts'
@@ -69,6 +73,9 @@ export interface PoolDeps {
   rejectionReason(candidates: readonly Candidate[]): string | undefined
   onMember(event: MemberEvent, member: SerfMember): void
   onUserEvent(name: string, payload: Uint8Array | null, time: number): void
+  client?: SerfOptions['client']
+  onIdentity?(identity: ClusterIdentity): void
+  onOtherCluster?: ReportOtherCluster
   onReadmitted?(): void
   onNameConflict?(state: ConflictState, other: GossipAddress): void
   /** Handles an incoming query. @param respond sends the response; call it once, before the query times out */
@@ -134,6 +141,7 @@ export class GossipPool {
       name: deps.name,
       address: { host: deps.advertise, port: this.port },
       tags: deps.tags,
+      client: deps.client,
       incarnation: firstIncarnation(host.date()),
       memberlist: deps.memberlist,
       // Losing a node name conflict would stop the server, so servers only log conflicts.
@@ -161,7 +169,7 @@ export class GossipPool {
     this.#measureQueues()
   }
 
-  get serf(): Pick<Serf, 'members' | 'roster' | 'member' | 'coordinate' | 'coordinateOf' | 'stats'> {
+  get serf(): Pick<Serf, 'members' | 'roster' | 'member' | 'coordinate' | 'coordinateOf' | 'stats' | 'isStranded'> {
     return this.#serf
   }
 
@@ -191,11 +199,17 @@ export class GossipPool {
    * @param addresses IP addresses or names, with optional ports; `MEMBER/` for a member behind the tunnel
    * @returns the number of nodes joined; rejects if there were none
    */
-  async join(addresses: readonly string[]): Promise<number> {
+  async join(addresses: readonly string[], isConfigured = false): Promise<number> {
     const found = await Promise.all(addresses.map((text) => this.#resolve(text)))
     const unresolved = found.flatMap(({ problem }) => problem ?? [])
     for (const problem of unresolved) this.#logs.memberlist.warn(`memberlist: ${problem}`)
-    return this.#submit({ kind: 'join', addresses: found.flatMap(({ at }) => at), unresolved, ignoreOldEvents: true })
+    return this.#submit({
+      kind: 'join',
+      addresses: found.flatMap(({ at }) => at),
+      unresolved,
+      ignoreOldEvents: true,
+      isConfigured,
+    })
   }
 
   /** Leaves gracefully, and keeps gossiping until that has propagated. */
@@ -332,6 +346,14 @@ export class GossipPool {
         return
       case 'readmitted':
         return this.#deps.onReadmitted?.()
+      case 'identity':
+        return this.#deps.onIdentity?.(effect.identity)
+      case 'changed-cluster':
+        return snapshot?.forgetPrevious((name) => this.#serf.member(name) === undefined)
+      case 'other-cluster': {
+        const { name, host: address, port } = effect.agent
+        return this.#deps.onOtherCluster?.(effect.clusterId, `${name} (${joinHostPort(address, port)})`)
+      }
       case 'name-conflict':
         return this.#deps.onNameConflict?.(effect.state, effect.other)
       case 'query':

@@ -47,13 +47,13 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: Join
   const stopping = new AbortController()
   const { signal } = stopping
 
-  async function join(addresses: readonly string[], pool: PoolName): Promise<number> {
+  async function join(addresses: readonly string[], pool: PoolName, isConfigured = true): Promise<number> {
     const area = pool.toUpperCase()
     host.log.info(`(${area}) joining`, { [`${pool}_addresses`]: `[${addresses.map(redactAddress).join(' ')}]` })
     const target = pool === 'lan' ? lan : wan
     try {
       if (target === undefined) throw new Error('Must be a server to join WAN cluster')
-      const joined = await target.join(addresses)
+      const joined = await target.join(addresses, isConfigured)
       host.log.info(`(${area}) joined`, { number_of_nodes: joined })
       if (pool === 'lan') host.ready?.()
       return joined
@@ -144,7 +144,7 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: Join
   }
 
   return {
-    join,
+    join: (addresses, pool) => join(addresses, pool, false),
     async atStart() {
       for (const pool of ['lan', 'wan'] as const) {
         // Lookups do not delay the start.

@@ -2,15 +2,18 @@
  * An agent's gossip pools: the LAN, with all agents of its datacenter, and on servers the WAN, with the servers of all
  * datacenters. Opens them from the configuration, and starts the joins. Their events go to pool-events.ts.
  */
+
 import { type Disposables, stop } from '../../base/disposables.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { joinHostPort } from '../../base/net/host-port.ts'
+import { clusterOf } from '../../core/gossip/boundary.ts'
 import { withoutFormerNames } from '../../core/gossip/former-names.ts'
 import { lanMember, wanMember } from '../../core/gossip/members.ts'
 import { isCutOff, lanAdmissionCheck, wanAdmissionCheck } from '../../core/gossip/pools.ts'
 import { reconnectTags } from '../../core/gossip/reconnect.ts'
 import type { KeyOutcome, KeyRequestParams, SerfMember } from '../../core/gossip/serf.ts'
+import { IdentityFile } from '../../host/disk/identity-file.ts'
 import type { Disk, Host } from '../../host/host.ts'
 import { onThaw } from '../../host/wall-steps.ts'
 import type { Coordinate } from '../../model/catalog/coordinate.ts'
@@ -23,6 +26,7 @@ import { makeFlood } from './flood.ts'
 import { type GossipPool, openPool } from './gossip.ts'
 import { makeJoins } from './joins.ts'
 import { loadKeyring } from './keyring.ts'
+import { otherClusterReporter, type ReportOtherCluster } from './other-clusters.ts'
 import { OwnName } from './own-name.ts'
 import type { GossipTunnel, PoolName } from './pool.ts'
 import { NEW_LEADER, type PoolSubscriptions, poolEvents } from './pool-events.ts'
@@ -41,6 +45,7 @@ export interface Pools extends PoolSubscriptions {
   readonly lan: Pick<GossipPool, 'serf' | 'key' | KeyringAccess | 'ping' | 'reconnect'>
   readonly wan: Pick<GossipPool, 'serf' | KeyringAccess | 'ping' | 'receivePacket' | 'acceptStream'> | undefined
   readonly ownName: Pick<OwnName, 'contested'>
+  reportOtherCluster: ReportOtherCluster
   stats(pool: PoolName): Record<string, string>
   coordinate(): Coordinate
   /** Broadcasts a user event in the LAN. */
@@ -67,7 +72,7 @@ export interface PoolsDeps {
   disk: Disk
   /** Of an enrolled agent, which has its own tags. */
   enrollment?: { own: { tags: Record<string, string> } } | undefined
-  /** The tags with the IDs that the agent has at its start. */
+  /** The tags with the IDs that a server has at its start. */
   identityTags?: Record<string, string>
   /** Called when the join retries are exhausted, or another agent has this node's name. */
   stopAgent(failure: Error): void
@@ -114,7 +119,10 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
   }
   const address = { addr: lanSelf.Addr, port: lanSelf.Port }
   const ownName = new OwnName(nodeName, stopAgent)
-  const lan = await openPool({
+  const reportOtherCluster = otherClusterReporter(host, () => clusterOf(lan.serf.member(nodeName)!))
+  const lan: GossipPool = await openPool({
+    ...(!server && (await loadClientIdentity(deps))),
+    onOtherCluster: reportOtherCluster,
     ...(await loadPoolOptions('lan', deps, log)),
     name: nodeName,
     tags: lanTags,
@@ -141,7 +149,8 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
       configs: { lan: gossip.lan.join, wan: wanTunnel === undefined ? gossip.wan.join : joinThroughGateways(config) },
       isCutOff(pool) {
         const expectsPeers = config.bootstrapExpect > 1
-        if (pool === 'lan') return isCutOff(lan.serf.roster.servers(), { name: nodeName, server, expectsPeers })
+        if (pool === 'lan')
+          return lan.serf.isStranded || isCutOff(lan.serf.roster.servers(), { name: nodeName, server, expectsPeers })
         return isCutOff(wan?.serf.members() ?? [], { name: wanSelf.Name, server, datacenter })
       },
       stopAgent,
@@ -170,6 +179,7 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
     lan,
     wan,
     ownName,
+    reportOtherCluster,
     stats: (pool) => (pool === 'lan' ? lan : wan)?.serf.stats() ?? {},
     coordinate: () => lan.serf.coordinate(),
     fire: (name, payload) => lan.fire(name, payload, false),
@@ -220,6 +230,14 @@ function tagSetter(lan: GossipPool, initial: Record<string, string>, log: Log): 
       log.warn('failed to update the gossip tags', { error: messageOf(error) })
     })
   }
+}
+
+/** The cluster to which a client agent belonged before its restart. */
+async function loadClientIdentity({ config, host, disk, disposables }: PoolsDeps) {
+  const file = disposables.adopt(new IdentityFile(host, disk, 'serf/identity.json'), stop)
+  const { atStart, retry } = config.gossip.lan.join
+  const client = { identity: await file.read(), hasJoinAddresses: atStart.length + retry.length > 0 }
+  return { client, onIdentity: file.write.bind(file) }
 }
 
 /** Loads a pool's configured options, keyring and snapshot. */

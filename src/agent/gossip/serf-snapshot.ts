@@ -27,6 +27,7 @@ export interface SerfSnapshot {
   readonly clocks: Clocks
   readonly previous: readonly PreviousNode[]
   onMember(event: MemberEvent, member: SerfMember): void
+  forgetPrevious(isGone: (name: string) => boolean): void
   /** Records the pool's current Lamport clocks. Called frequently. */
   onClocks(now: Clocks): void
   /** Resolves once the leave is on disk, or after `LEAVE_MS`. Nothing is recorded afterwards. */
@@ -107,6 +108,9 @@ export async function openSerfSnapshot(deps: SerfSnapshotDeps): Promise<SerfSnap
       const isFailedClient = event === 'failed' && member.tags.role !== 'consul'
       if (event === 'join') append(state.joined(member.name, joinHostPort(member.addr, member.port)))
       else if (event === 'leave' || event === 'reap' || isFailedClient) append(state.removed(member.name))
+    },
+    forgetPrevious(isGone) {
+      for (const { name } of previous) if (isGone(name)) append(state.removed(name))
     },
     onClocks(now) {
       append(state.advanceClocks(now))

@@ -22,7 +22,7 @@ export class Observer {
   revision = 0
   readonly #deps: ObserverDeps
   /** Those that gossip has reaped, or that an earlier process knew: a new member is not told who has failed. */
-  readonly #former = new Map<string, { departure: Departure; at: Instant }>()
+  readonly #former = new Map<string, { departure: Departure | undefined; at: Instant }>()
 
   constructor(deps: ObserverDeps) {
     this.#deps = deps
@@ -31,10 +31,11 @@ export class Observer {
   onMember(event: MemberEventKind, member: SerfMember): void {
     if (event !== 'update') this.revision += 1
     if (event === 'join') this.#former.delete(member.name)
-    if (event === 'reap') this.remember(member.name, departureOf(member) ?? 'left')
+    // Client agents follow a rebuilt cluster one by one, and their instances keep running meanwhile.
+    if (event === 'reap') this.remember(member.name, departureOf(member) ?? (member.foreign ? undefined : 'left'))
   }
 
-  remember(node: string, departure: Departure): void {
+  remember(node: string, departure: Departure | undefined): void {
     this.#former.delete(node)
     this.#former.set(node, { departure, at: this.#deps.host.now() })
     if (this.#former.size > FORMER_MEMBERS_MAX) this.#former.delete(this.#former.keys().next().value!)

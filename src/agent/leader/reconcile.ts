@@ -171,7 +171,8 @@ export function reconcileDuty(deps: ReconcileDeps): CatalogDuty {
     },
     onMember(event, member) {
       unknownSince.delete(member.name)
-      if (!leading) return
+      // After a recovery, such a member is about to follow. It gets the grace of an unknown node.
+      if (!leading || member.foreign === 'left-behind') return
       logOnError(reconcileName(member.name, event))
       if (event === 'leave') late.onLeft(member.name)
       const successor = event === 'failed' ? otherName(member) : undefined

@@ -215,6 +215,8 @@ export const DESCRIPTIONS = {
     'grpc.server.connection.count': 'Accepted gRPC connections.',
     'grpc.server.request.count': 'gRPC requests.',
     'grpc.server.stream.count': 'gRPC streams opened.',
+    'cluster.foreign_contact':
+      'Warnings about a refused agent of another cluster, by `cluster_id` and `other_cluster_id`; at most one in 10 s.',
     'limit.reached': 'Times that a limit on connections, streams, requests or resources was reached, by limit.',
     'memberlist.degraded.probe': 'Probes with an extended timeout because this agent is degraded.',
     'memberlist.degraded.timeout': 'Members declared dead with fewer confirmations than expected.',

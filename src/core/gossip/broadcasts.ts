@@ -40,11 +40,13 @@ export class Broadcasts {
     return this.#size
   }
 
+  cancel(subject: string): void {
+    const queued = this.#bySubject.get(subject)
+    if (queued !== undefined) this.#drop(queued)
+  }
+
   queue(broadcast: Broadcast): void {
-    if (broadcast.subject !== '') {
-      const older = this.#bySubject.get(broadcast.subject)
-      if (older !== undefined) this.#drop(older)
-    }
+    if (broadcast.subject !== '') this.cancel(broadcast.subject)
     const item = { ...broadcast, id: this.#nextId++, transmits: 0 }
     if (broadcast.subject !== '') this.#bySubject.set(broadcast.subject, item)
     this.#insert(item)

@@ -19,16 +19,13 @@ export class Claims {
   readonly #list: MemberlistContext
   readonly #delegate: Delegate
   #incarnation: number
+  /** How often this node has refuted a claim about itself. */
+  refutations = 0
 
   constructor(list: MemberlistContext, delegate: Delegate) {
     this.#list = list
     this.#delegate = delegate
     this.#incarnation = (list.options.incarnation ?? 1) - 1
-  }
-
-  /** This node's current incarnation number. */
-  get incarnation(): number {
-    return this.#incarnation
   }
 
   /** Broadcasts this node's alive message, at startup and when its tags change. */
@@ -58,6 +55,7 @@ export class Claims {
     if (vsn === null || vsn.length < 6 || vsn[0] === 0 || vsn[1] === 0 || vsn[0]! > vsn[1]!) return
     if (claim.Node === '' || claim.Addr === '') return
     if (!own) {
+      if (this.#isForeign(claim)) return
       const rejection = drain(this.#delegate.rejectionReason([{ ...claim, Name: claim.Node, State: NODE_ALIVE }]))
       if (rejection !== undefined) {
         this.#list.log('warn', `memberlist: ignoring alive message for '${claim.Node}': ${rejection}`)
@@ -139,6 +137,19 @@ export class Claims {
     if (!isSelf) this.#list.startPeriodicTasks()
     if (before.state === 'dead' || before.state === 'left') this.#delegate.joined(node)
     else if (!sameBytes(before.meta, node.meta)) this.#delegate.updated(node)
+  }
+
+  /** News of this node's own earlier process is refuted, whichever cluster that was in. */
+  #isForeign(claim: Alive): boolean {
+    const { name, address } = this.#list.options
+    const isOwnPlace = claim.Node === name && sameAddress(address, { host: claim.Addr, port: claim.Port })
+    return !isOwnPlace && this.#delegate.boundary?.admits(claim) === false
+  }
+
+  /** Removes a node without telling anybody. */
+  forget(node: Node): void {
+    this.#clearSuspicion(node)
+    this.#list.nodes.remove(node)
   }
 
   /**
@@ -278,6 +289,7 @@ export class Claims {
   #refute(self: Node, accused: number): void {
     this.#incarnation = Math.max(this.#incarnation, accused) + 1
     self.incarnation = this.#incarnation
+    this.refutations += 1
     this.#list.awareness.add(1)
     this.#list.broadcast({ ...this.#ownAlive(this.#incarnation), Meta: self.meta })
   }

@@ -58,6 +58,12 @@ export class EventRing {
     return true
   }
 
+  /** Forgets the events, and accepts none of them again. */
+  clear(): void {
+    this.#slots.fill(null)
+    if (this.latest > 0) this.ignoreBefore(this.latest + 1)
+  }
+
   slots(): readonly (UserEvents | null)[] {
     return this.#slots
   }

@@ -7,7 +7,8 @@ import { multiErrorText } from '../../base/go/multi-error.ts'
 import type { Level } from '../../base/logging/log.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Memberlist } from './memberlist.ts'
-import type { GossipTarget } from './nodes.ts'
+import type { Refusal } from './memberlist-context.ts'
+import { type GossipAddress, type GossipTarget, sameAddress } from './nodes.ts'
 import type { NamedTarget } from './reconnector.ts'
 import type { Roster } from './roster.ts'
 import type { PreviousAddress } from './serf-messages.ts'
@@ -35,6 +36,14 @@ export interface JoinRequest {
   ignoreOldEvents: boolean
 }
 
+/** How the addresses of a join have responded. */
+export interface JoinOutcome {
+  /** Without this node itself. */
+  accepted: number
+  unreachable: number
+  refusals: Refusal[]
+}
+
 export class Joiner {
   readonly #options: JoinerOptions
   #ignoreOldEvents = 0
@@ -54,11 +63,12 @@ export class Joiner {
   /** @param done receives the number of nodes joined and, if that is 0, the errors */
   join(
     { addresses, unresolved = [], ignoreOldEvents }: JoinRequest,
-    done: (joined: number, error: string) => void,
+    done: (joined: number, error: string, outcome: JoinOutcome) => void,
   ): void {
     const { list, isAlive, announce, log } = this.#options
+    const outcome: JoinOutcome = { accepted: 0, unreachable: unresolved.length, refusals: [] }
     if (!isAlive()) {
-      done(0, "Serf can't Join after Leave or Shutdown")
+      done(0, "Serf can't Join after Leave or Shutdown", outcome)
       return
     }
     let waiting = addresses.length
@@ -68,11 +78,14 @@ export class Joiner {
     const finish = () => {
       if (ignoreOldEvents) this.#ignoreOldEvents -= 1
       if (joined > 0) announce()
-      done(joined, joined > 0 || errors.length === 0 ? '' : multiErrorText(errors))
+      done(joined, joined > 0 || errors.length === 0 ? '' : multiErrorText(errors), outcome)
     }
     if (waiting === 0) finish()
     for (const to of addresses) {
-      list.join(to, (error) => {
+      list.join(to, (error, refusal) => {
+        if (refusal !== undefined) outcome.refusals.push(refusal)
+        else if (error !== '') outcome.unreachable += 1
+        else if (!sameAddress(to, list.options.address)) outcome.accepted += 1
         if (error === '') joined += 1
         else {
           log('debug', `memberlist: Failed to join ${to.host}: ${error}`)
@@ -92,6 +105,16 @@ export class Joiner {
     this.#previousByName = new Map(previous.map((each) => [each.name, { ...each.address, name: each.name }]))
     timers.after(SEARCH_MS, () => this.#previousByName.clear())
     this.#rejoinFrom(0)
+  }
+
+  /** The addresses from before a restart, until this node has found its pool again. */
+  remembered(): GossipAddress[] {
+    return this.#previous.map(({ address }) => address)
+  }
+
+  forgetPrevious(): void {
+    this.#previous = []
+    this.#previousByName.clear()
   }
 
   /** Where a node was before a recent restart. */

@@ -11,8 +11,37 @@ import type { MemberlistMeters } from './meters.ts'
 import type { GossipAddress, GossipTarget, Node, NodeTable } from './nodes.ts'
 import type { GossipTimers } from './timers.ts'
 
+/** Why a peer's state is not merged. */
+export interface Refusal {
+  clusterId: string
+  /** The live servers of that cluster. */
+  servers: (Required<GossipTarget> & { tags: Record<string, string> })[]
+  message: string
+}
+
+/** @param error "" on success */
+export type ExchangeDone = (error: string, refusal?: Refusal) => void
+/** @param clusterId that of the node which has responded, if it has one */
+export type PingDone = (isAcked: boolean, clusterId?: string) => void
+
+/** Tells this cluster's members from those of others (boundary.ts). */
+export interface Boundary {
+  /** "" while this node has none. */
+  readonly clusterId: string
+  /** What a peer of another cluster gets in place of the state, if not the state itself. */
+  readonly replyToForeign: NodeState[] | undefined
+  admits(claim: Alive): boolean
+  /** Whether this sender's packets and pings are dropped. */
+  shuns(sender: GossipAddress): boolean
+  /** A node has itself said which cluster it belongs to. */
+  onResponse(from: GossipTarget, clusterId: string): void
+  /** A state is of another cluster if its live servers are, or for lack of servers, its live client agents. */
+  refusal(nodes: readonly NodeState[], peer?: GossipTarget): Slices<Refusal | undefined>
+}
+
 /** Memberlist's callbacks, implemented by Serf. */
 export interface Delegate {
+  readonly boundary?: Boundary
   /** This node's encoded tags. */
   meta(): Uint8Array
   user(body: Uint8Array, from: GossipAddress): void

@@ -10,7 +10,14 @@ import { Awareness } from './awareness.ts'
 import { Broadcasts, retransmitLimit } from './broadcasts.ts'
 import { Claims } from './claims.ts'
 import type { LogEffect, TransportEffect } from './effects.ts'
-import type { Delegate, MemberlistContext, MemberlistOptions, StreamDone } from './memberlist-context.ts'
+import type {
+  Delegate,
+  ExchangeDone,
+  MemberlistContext,
+  MemberlistOptions,
+  PingDone,
+  StreamDone,
+} from './memberlist-context.ts'
 import type { Alive, Dead, PacketMessage, StreamMessage, Suspect } from './messages.ts'
 import { type MemberlistMeters, memberlistMeters } from './meters.ts'
 import {
@@ -99,6 +106,7 @@ export class Memberlist implements MemberlistContext {
   }
 
   receive(messages: readonly PacketMessage[], from: GossipAddress): void {
+    if (this.#delegate.boundary?.shuns(from)) return
     for (const message of messages) {
       switch (message.type) {
         case 'ping':
@@ -150,8 +158,14 @@ export class Memberlist implements MemberlistContext {
     this.claims.markDead(self, { Incarnation: self.incarnation, From: self.name }, done)
   }
 
-  /** @param done receives an error message, or "" on success */
-  join(to: GossipTarget, done: (error: string) => void): void {
+  /** Removes a node, and the news of it that is still to be sent. */
+  forget(name: string): void {
+    const node = this.nodes.get(name)
+    if (node !== undefined) this.claims.forget(node)
+    this.#queue.cancel(name)
+  }
+
+  join(to: GossipTarget, done: ExchangeDone): void {
     this.#exchanges.exchange(to, true, done)
   }
 
@@ -165,8 +179,8 @@ export class Memberlist implements MemberlistContext {
     switch (message.type) {
       case 'pushPull': {
         respond(this.#exchanges.replyTo(message))
-        this.#exchanges.merge(message, (error) => {
-          if (error === '') return
+        this.#exchanges.merge(message, (error, refusal) => {
+          if (error === '' || refusal !== undefined) return
           this.log('error', 'memberlist: Failed push/pull merge', { error, from: `${from.host}:${from.port}` })
         })
         return
@@ -177,7 +191,7 @@ export class Memberlist implements MemberlistContext {
           respond(null)
           return
         }
-        respond({ type: 'ackResp', SeqNo: message.SeqNo, Payload: null })
+        respond(this.#prober.ackOnStream(message, from))
         return
       case 'user':
         respond(null)
@@ -248,7 +262,7 @@ export class Memberlist implements MemberlistContext {
   }
 
   /** See `Prober.ping`. */
-  ping(to: GossipTarget, done: (isAcked: boolean) => void): void {
+  ping(to: GossipTarget, done: PingDone): void {
     this.#prober.ping(to, done)
   }
 

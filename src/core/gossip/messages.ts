@@ -37,6 +37,8 @@ export interface Ack {
   type: 'ackResp'
   SeqNo: number
   Payload: Uint8Array | null
+  /** Our extension, which other implementations ignore. */
+  ClusterID?: string
 }
 
 export interface Nack {

@@ -102,6 +102,14 @@ export class Nodes {
     this.#list[position] = node
   }
 
+  remove(node: Node): void {
+    this.#byName.delete(node.name)
+    if (!this.#tombstones.delete(node.name)) this.#list.splice(this.#list.indexOf(node), 1)
+    if (isUp(node)) this.#upCount -= 1
+    // A probe in flight must not raise a suspicion.
+    node.state = 'dead'
+  }
+
   setState(node: Node, state: Liveness, now: Instant): void {
     if (this.#tombstones.delete(node.name)) this.add(node)
     if (isUp(node)) this.#upCount -= 1

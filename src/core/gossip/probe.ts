@@ -4,13 +4,13 @@
  * against this node's own health (awareness.ts). Source: docs/internals/memberlist.md.
  */
 
-import type { Delegate, MemberlistContext } from './memberlist-context.ts'
+import type { Delegate, MemberlistContext, PingDone } from './memberlist-context.ts'
 import type { Ack, IndirectPing, Nack, Ping, Suspect } from './messages.ts'
 import { type GossipAddress, type GossipTarget, type Node, protocolMax, targetOf } from './nodes.ts'
 import type { TimerCallback } from './timers.ts'
 
 interface AckHandler {
-  ack(payload: Uint8Array | null): void
+  ack(ack: Ack): void
   nack(): void
 }
 
@@ -57,7 +57,7 @@ export class Prober {
         this.#handleIndirectPing(message, from)
         return
       case 'ackResp':
-        this.#ackHandlers.get(message.SeqNo)?.ack(message.Payload)
+        this.#ackHandlers.get(message.SeqNo)?.ack(message)
         return
       case 'nackResp':
         this.#ackHandlers.get(message.SeqNo)?.nack()
@@ -69,7 +69,7 @@ export class Prober {
   confirm(node: Node, done: (hasFailed: boolean) => void): void {
     if (this.#confirmations >= CONFIRMATIONS_MAX) return done(true)
     this.#confirmations += 1
-    const seqNo = this.#expectAck((isAcked) => {
+    const seqNo = this.#expectAck(targetOf(node), (isAcked) => {
       this.#confirmations -= 1
       done(!isAcked)
     })
@@ -78,23 +78,33 @@ export class Prober {
     this.#sendIndirectPings(node, seqNo)
   }
 
-  /** Pings any address once, without consequences for a node's state. It ends within the probe timeout. */
-  ping(to: GossipTarget, done: (isAcked: boolean) => void): void {
-    this.#list.sendAlone(to, this.#ping(to.name ?? '', this.#expectAck(done)))
+  /** Pings any address once, and suspects nobody if there is no ack. It ends within the probe timeout. */
+  ping(to: GossipTarget, done: PingDone): void {
+    this.#list.sendAlone(to, this.#ping(to.name ?? '', this.#expectAck(to, done)))
   }
 
   /** @returns the sequence number for the ping */
-  #expectAck(done: (isAcked: boolean) => void): number {
+  #expectAck(from: GossipTarget, done: PingDone): number {
     const { timers, options } = this.#list
     const seqNo = this.#nextSeqNo()
-    const finish = (isAcked: boolean) => {
+    const finish = (ack?: Ack) => {
       this.#ackHandlers.delete(seqNo)
       timers.cancel(timeout)
-      done(isAcked)
+      this.#noteCluster(from, ack)
+      done(ack !== undefined, ack?.ClusterID)
     }
-    const timeout = timers.after(options.config.probeTimeoutMs, () => finish(false))
-    this.#ackHandlers.set(seqNo, { ack: () => finish(true), nack: () => {} })
+    const timeout = timers.after(options.config.probeTimeoutMs, () => finish())
+    this.#ackHandlers.set(seqNo, { ack: finish, nack: () => {} })
     return seqNo
+  }
+
+  #noteCluster(from: GossipTarget, ack: Ack | undefined): void {
+    if (ack?.ClusterID !== undefined) this.#delegate.boundary?.onResponse(from, ack.ClusterID)
+  }
+
+  ackOnStream(ping: Ping, from: GossipAddress): Ack | null {
+    const { boundary } = this.#delegate
+    return boundary?.shuns(source(ping, from)) ? null : ackOf(ping, null, boundary?.clusterId)
   }
 
   #handlePing(ping: Ping, from: GossipAddress): void {
@@ -105,7 +115,7 @@ export class Prober {
     }
     const payload = this.#delegate.ackPayload()
     const sender = source(ping, from)
-    this.#list.send(sender, { type: 'ackResp', SeqNo: ping.SeqNo, Payload: payload })
+    this.#list.send(sender, ackOf(ping, payload, this.#delegate.boundary?.clusterId))
     this.#delegate.pinged(sender)
   }
 
@@ -123,12 +133,12 @@ export class Prober {
       : undefined
     const close = timers.after(options.config.probeIntervalMs, () => this.#finishIndirectPing(seqNo))
     this.#ackHandlers.set(seqNo, {
-      ack: () => {
+      ack: ({ ClusterID }) => {
         acked = true
         timers.cancel(nackTimer)
         timers.cancel(close)
         this.#finishIndirectPing(seqNo)
-        this.#list.send(replyTo, { type: 'ackResp', SeqNo: request.SeqNo, Payload: null })
+        this.#list.send(replyTo, ackOf(request, null, ClusterID))
       },
       nack: () => {},
     })
@@ -154,6 +164,7 @@ export class Prober {
     const seqNo = this.#nextSeqNo()
     const intervalMs = awareness.scale(config.probeIntervalMs)
     const sent = timers.now
+    const target = targetOf(node)
     let direct = true
     let nacks = 0
     let nacksExpected = 0
@@ -169,10 +180,11 @@ export class Prober {
       timers.cancel(end)
     }
     this.#ackHandlers.set(seqNo, {
-      ack: (payload) => {
+      ack: (ack) => {
         finish()
         awareness.add(-1)
-        if (direct) this.#delegate.acked(node, timers.now - sent, payload)
+        if (direct) this.#delegate.acked(node, timers.now - sent, ack.Payload)
+        this.#noteCluster(target, ack)
       },
       nack: () => {
         nacks += 1
@@ -184,7 +196,9 @@ export class Prober {
       if (!config.tcpPings || protocolMax(node) < 3) return
       const tcpMs = Math.max(1, sent + intervalMs - timers.now)
       this.#list.openStream(targetOf(node), this.#ping(node.name, seqNo), tcpMs, (reply) => {
-        if (reply?.type === 'ackResp' && reply.SeqNo === seqNo) tcpAcked = true
+        if (reply?.type !== 'ackResp' || reply.SeqNo !== seqNo) return
+        tcpAcked = true
+        this.#noteCluster(target, reply)
       })
     })
     const end: TimerCallback = timers.after(intervalMs, () => {
@@ -206,7 +220,7 @@ export class Prober {
 
     const ping = this.#ping(node.name, seqNo)
     if (node.state === 'alive') {
-      this.#list.send(targetOf(node), ping)
+      this.#list.send(target, ping)
       return
     }
     // Send the suspicion along with the ping, so that the node can refute it immediately.
@@ -249,6 +263,10 @@ export class Prober {
     this.#seqNo = (this.#seqNo + 1) >>> 0
     return this.#seqNo
   }
+}
+
+function ackOf({ SeqNo }: Ping | IndirectPing, Payload: Uint8Array | null, ClusterID: string | undefined): Ack {
+  return ClusterID ? { type: 'ackResp', SeqNo, Payload, ClusterID } : { type: 'ackResp', SeqNo, Payload }
 }
 
 function source({ SourceAddr, SourcePort, SourceNode }: Ping | IndirectPing, from: GossipAddress): GossipTarget {

@@ -5,7 +5,7 @@
 import { drain, SliceCounter, type Slices } from '../../base/slices.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { Claims } from './claims.ts'
-import type { Delegate, MemberlistContext } from './memberlist-context.ts'
+import type { Delegate, ExchangeDone, MemberlistContext } from './memberlist-context.ts'
 import { NODE_ALIVE, NODE_LEFT, NODE_SUSPECT, type NodeState, type PushPull } from './messages.ts'
 import { type GossipTarget, OUR_VSN, sameAddress, targetOf, wireState } from './nodes.ts'
 
@@ -51,9 +51,8 @@ export class PushPullExchanger {
     this.#schedule(random.float() * config.pushPullIntervalMs)
   }
 
-  /** @param done receives an error message, or "" on success */
-  exchange(to: GossipTarget, join: boolean, done: (error: string) => void): void {
-    const { incarnation } = this.#claims
+  exchange(to: GossipTarget, join: boolean, done: ExchangeDone): void {
+    const { refutations } = this.#claims
     const { timers, meters } = this.#list
     const startedAt = timers.now
     this.#list.openStream(to, this.#localState(join), this.#list.options.config.tcpTimeoutMs, (reply, error) => {
@@ -62,16 +61,17 @@ export class PushPullExchanger {
       else if (reply.type === 'err') done(`remote error: ${reply.Error}`)
       else if (reply.type !== 'pushPull') done(`received invalid message: ${reply.type}`)
       else {
-        this.merge({ ...reply, Join: join }, (mergeError) => {
+        const onMerged: ExchangeDone = (mergeError, refusal) => {
           // If the merge made this node refute its own death, the peer considers it dead and has ignored the alive
           // state just sent. The refutation goes by gossip, which the peer may miss, so exchange once more. HashiCorp's
           // memberlist has no second exchange: only the next node that it joins gets the refutation directly.
-          if (join && mergeError === '' && this.#claims.incarnation > incarnation && !this.#list.leaving) {
+          if (join && mergeError === '' && this.#claims.refutations > refutations && !this.#list.leaving) {
             this.exchange(to, false, () => {})
           }
           if (mergeError === '') this.#repeatIfDisplaced(to, reply)
-          done(mergeError)
-        })
+          done(mergeError, refusal)
+        }
+        this.merge({ ...reply, Join: join }, onMerged, to)
       }
     })
   }
@@ -93,6 +93,10 @@ export class PushPullExchanger {
   }
 
   replyTo({ Join, nodes }: PushPull): PushPull {
+    const { boundary } = this.#delegate
+    const introduction = boundary?.replyToForeign
+    if (introduction !== undefined && drain(boundary!.refusal(nodes)) !== undefined)
+      return { type: 'pushPull', Join, nodes: introduction, userState: new Uint8Array() }
     if (!Join || this.#list.nodes.size < SHARED_REPLY_NODES_MIN) {
       const state = this.#localState(Join)
       return { ...state, nodes: state.nodes.concat(this.#challenges(nodes)) }
@@ -122,10 +126,10 @@ export class PushPullExchanger {
 
   /**
    * Merges a small state at once, and a large one in steps.
-   * @param done receives an error message, or "" on success
+   * @param peer its sender, if this node has asked for it
    */
-  merge(remote: PushPull, done: (error: string) => void): void {
-    const steps = reporting(this.#merge(remote), done)
+  merge(remote: PushPull, done: ExchangeDone, peer?: GossipTarget): void {
+    const steps = this.#checkAndMerge(remote, done, peer)
     if (steps.next().done === true) return
     if (this.#merges.length >= MERGES_MAX) drain(steps)
     else if (this.#merges.push(steps) === 1) this.#continueMerges()
@@ -143,14 +147,23 @@ export class PushPullExchanger {
     return { type: 'pushPull', Join: join, nodes, userState: this.#delegate.localState(join) }
   }
 
-  /** @returns an error message, or "" on success */
-  *#merge(remote: PushPull): Slices<string> {
+  *#checkAndMerge(remote: PushPull, done: ExchangeDone, peer: GossipTarget | undefined): Slices<void> {
+    const { boundary } = this.#delegate
     const versionError = this.#verifyVersions(remote.nodes)
-    if (versionError !== '') return versionError
-    if (remote.Join) {
-      const rejection = yield* this.#delegate.rejectionReason(remote.nodes)
-      if (rejection !== undefined) return rejection
+    if (versionError !== '') return done(versionError)
+    const rejection = remote.Join ? yield* this.#delegate.rejectionReason(remote.nodes) : undefined
+    if (rejection !== undefined) return done(rejection)
+    const refusal = boundary && (yield* boundary.refusal(remote.nodes, peer))
+    if (refusal !== undefined) return done(refusal.message, refusal)
+    const clusterId = boundary?.clusterId
+    for (const _step of this.#merge(remote)) {
+      yield
+      if (clusterId && boundary.clusterId !== clusterId) return done('this agent has moved to another cluster')
     }
+    done('')
+  }
+
+  *#merge(remote: PushPull): Slices<void> {
     const slice = new SliceCounter()
     for (const node of remote.nodes) {
       const { Name: Node, Incarnation } = node
@@ -161,7 +174,6 @@ export class PushPullExchanger {
       else this.#claims.suspect({ type: 'suspect', Incarnation, Node, From: this.#list.options.name })
     }
     if (remote.userState.length > 0) yield* this.#delegate.mergeState(remote.userState, remote.Join)
-    return ''
   }
 
   #schedule(firstMs?: number): void {
@@ -205,8 +217,4 @@ export class PushPullExchanger {
     }
     return ''
   }
-}
-
-function* reporting<T>(work: Slices<T>, done: (result: T) => void): Slices<void> {
-  done(yield* work)
 }

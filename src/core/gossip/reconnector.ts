@@ -11,7 +11,7 @@ import type { Instant, Millis } from '../../base/text/units.ts'
 import type { SerfConfig } from './config.ts'
 import type { Memberlist } from './memberlist.ts'
 import { type GossipTarget, sameAddress } from './nodes.ts'
-import { isGone, type Roster, type SerfMember } from './roster.ts'
+import { isGone, type Roster, type SerfMember, targetOfMember } from './roster.ts'
 import type { GossipTimers, TimerCallback } from './timers.ts'
 
 /** Per probe interval: the pings of one member to other lost ones, and those of all members to the failed servers. */
@@ -61,7 +61,7 @@ export class Reconnector {
 
   onFailed(member: SerfMember): void {
     this.#failures.delete(addressOf(member))
-    this.#failures.set(addressOf(member), { target: targetOf(member), at: this.#options.timers.now })
+    this.#failures.set(addressOf(member), { target: targetOfMember(member), at: this.#options.timers.now })
     if (this.#failures.size > FAILURES_MAX) this.#failures.delete(this.#failures.keys().next().value!)
     this.schedulePings()
     this.#scheduleReconnect()
@@ -70,7 +70,7 @@ export class Reconnector {
   /** The return of one member may be the end of a partition, so a server then looks for all the others. */
   onJoined(member: SerfMember): void {
     const { isServer, timers, list } = this.#options
-    if (isServer && member.tags.role === 'node' && this.#witnesses++ < WITNESSES) list.exchange(targetOf(member))
+    if (isServer && member.tags.role === 'node' && this.#witnesses++ < WITNESSES) list.exchange(targetOfMember(member))
     const hasReturned = this.#failures.get(addressOf(member))?.target.name === member.name
     this.#failures.delete(addressOf(member))
     if (!isServer || !hasReturned || timers.now - this.#pingedAllAt < list.options.config.probeIntervalMs) return
@@ -82,7 +82,7 @@ export class Reconnector {
     const { roster, joiner } = this.#options
     const member = roster.get(source.name ?? '')
     if (member !== undefined && !isGone(member)) return
-    const lost = member === undefined ? joiner.previous(source.name ?? '') : targetOf(member)
+    const lost = member === undefined ? joiner.previous(source.name ?? '') : targetOfMember(member)
     if (lost !== undefined && sameAddress(source, lost)) this.#join(lost)
   }
 
@@ -108,7 +108,7 @@ export class Reconnector {
     // In a large pool, a node that reaches nobody takes very long to see the servers fail. They have seen it fail, and
     // join it when its ping arrives.
     const reachesNobody = list.awareness.score >= list.options.config.awarenessMax - 1
-    const servers = reachesNobody ? this.#otherServers().map(targetOf) : this.#failedServers()
+    const servers = reachesNobody ? this.#otherServers().map(targetOfMember) : this.#failedServers()
     if (recent.length + missing.length + servers.length === 0) return
     this.schedulePings()
     if (servers.length > 0 && (reachesNobody || random.float() < PINGS_PER_ROUND / roster.upCount))
@@ -131,7 +131,7 @@ export class Reconnector {
   #failedServers(): NamedTarget[] {
     const servers = this.#options.roster.servers()
     const taken = new Set(servers.filter((server) => !isGone(server)).map(addressOf))
-    return servers.filter((server) => server.status === 'failed' && !taken.has(addressOf(server))).map(targetOf)
+    return servers.filter((server) => server.status === 'failed' && !taken.has(addressOf(server))).map(targetOfMember)
   }
 
   #ping(target: NamedTarget): void {
@@ -169,7 +169,7 @@ export class Reconnector {
     this.#reconnectTimer = timers.after(config.reconnectIntervalMs, () => {
       this.#reconnectTimer = undefined
       const member = roster.pickFailed(random.float(), (bound) => random.int(bound))
-      if (member !== undefined && isAlive()) this.#reconnect(targetOf(member), () => {})
+      if (member !== undefined && isAlive()) this.#reconnect(targetOfMember(member), () => {})
       this.#scheduleReconnect()
     })
   }
@@ -178,10 +178,6 @@ export class Reconnector {
     this.#options.log('info', `serf: attempting reconnect to ${target.name} ${target.host}:${target.port}`)
     this.#options.list.join(target, done)
   }
-}
-
-function targetOf({ name, addr, port }: SerfMember): NamedTarget {
-  return { name, host: addr, port }
 }
 
 function addressOf({ addr, port }: SerfMember): string {

@@ -10,7 +10,7 @@ import type { Instant } from '../../base/text/units.ts'
 import type { SerfConfig } from './config.ts'
 import type { LamportClock } from './lamport.ts'
 import type { JoinIntent, LeaveIntent } from './messages.ts'
-import type { Node } from './nodes.ts'
+import type { GossipTarget, Node } from './nodes.ts'
 import { reconnectMs } from './reconnect.ts'
 import type { GossipTimers, TimerCallback } from './timers.ts'
 
@@ -25,6 +25,8 @@ export interface SerfMember {
   vsn: Uint8Array
   /** Set on a failed member that announced its own departure to memberlist, but whose leave intent never arrived. */
   missedLeaveIntent?: true
+  /** Set on a member that is reaped for being in another cluster: it has moved, or this agent has left it behind. */
+  foreign?: 'moved' | 'left-behind'
 }
 
 interface Entry extends SerfMember {
@@ -195,6 +197,12 @@ export class Roster {
     if (status === 'alive' && node.state === 'left') entry.missedLeaveIntent = true
     this.#depart(entry, status === 'leaving' ? 'left' : 'failed')
     this.#options.notify(status === 'leaving' ? 'leave' : 'failed', entry, '')
+  }
+
+  dropForeign(name: string, cause: SerfMember['foreign'] & {}): void {
+    const entry = this.#members.get(name)!
+    entry.foreign = cause
+    this.#erase(entry)
   }
 
   nodeUpdated(node: Node): void {
@@ -368,4 +376,8 @@ export class Roster {
 
 export function isGone({ status }: SerfMember): boolean {
   return status === 'left' || status === 'failed'
+}
+
+export function targetOfMember({ name, addr, port }: SerfMember): Required<GossipTarget> {
+  return { name, host: addr, port }
 }

@@ -35,6 +35,10 @@ export class SerfBroadcasts {
     return this.#queues[kind].size
   }
 
+  clear(): void {
+    for (const kind of KINDS) this.#queues[kind].clear()
+  }
+
   /** @param onSent called when the retransmit limit is reached or the message is pruned */
   enqueue(kind: BroadcastKind, bytes: Uint8Array, onSent?: () => void): void {
     const queue = this.#queues[kind]

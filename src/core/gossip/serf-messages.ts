@@ -1,16 +1,18 @@
 /** Types of a Serf pool's options, inputs and effects. */
+
 import type { Core } from '../../base/core.ts'
 import type { Metrics } from '../../base/metrics/metrics.ts'
 import type { Random } from '../../base/random.ts'
 import type { Instant } from '../../base/text/units.ts'
 import type { Coordinate } from '../../model/catalog/coordinate.ts'
+import type { ClusterIdentity } from '../../model/cluster/identity.ts'
 import type { MemberlistConfig, SerfConfig } from './config.ts'
 import type { ConflictState } from './conflict.ts'
 import type { TransportEffect } from './effects.ts'
 import type { KeyOutcome, KeyRequestParams } from './key-manager.ts'
 import type { GossipKeyring } from './keyring.ts'
 import type { GossipCodec, PacketMessage, Query, StreamMessage } from './messages.ts'
-import type { GossipAddress } from './nodes.ts'
+import type { GossipAddress, GossipTarget } from './nodes.ts'
 import type { QueryParams } from './queries.ts'
 import type { MemberEventKind, Roster, SerfMember } from './roster.ts'
 import type { BroadcastKind } from './serf-broadcasts.ts'
@@ -38,6 +40,8 @@ export interface SerfOptions {
   /** The advertised address. */
   address: GossipAddress
   tags: Record<string, string>
+  /** Set on a client agent, which chooses its cluster (cluster-choice.ts). A server's is among its tags. */
+  client?: { identity: ClusterIdentity; hasJoinAddresses: boolean } | undefined
   /** See `firstIncarnation`; 1 by default. */
   incarnation?: number
   memberlist: MemberlistConfig
@@ -73,6 +77,8 @@ export type SerfInput =
       addresses: readonly GossipAddress[]
       unresolved?: readonly string[]
       ignoreOldEvents: boolean
+      /** Whether the addresses are from the configuration. */
+      isConfigured?: boolean
     }
   /** Tries the nodes known before a restart in order until one responds. */
   | { kind: 'rejoin'; previous: readonly PreviousAddress[] }
@@ -102,6 +108,12 @@ export type SerfEffect =
   | { kind: 'keys-changed' }
   /** A member had this node as left or at another address, or did not know it. */
   | { kind: 'readmitted' }
+  /** A client agent must remember this across a restart. */
+  | { kind: 'identity'; identity: ClusterIdentity }
+  /** A client agent has left its cluster for another, and must not rejoin the members that it knew. */
+  | { kind: 'changed-cluster' }
+  /** A live agent of another cluster is in contact with this pool. */
+  | { kind: 'other-cluster'; clusterId: string; agent: Required<GossipTarget> }
   /** The pool knows this node's name at another address. A node that has lost must shut down. */
   | { kind: 'name-conflict'; state: ConflictState; other: GossipAddress }
 
@@ -110,6 +122,8 @@ export interface Serf extends Core<SerfInput, SerfEffect> {
   members(): SerfMember[]
   readonly roster: Pick<Roster, 'size' | 'upCount' | 'servers' | 'named' | 'reportedGoneAt'>
   member(name: string): SerfMember | undefined
+  /** See `ClusterChoice.isStranded`. */
+  readonly isStranded: boolean
   /** This node's network coordinate. */
   coordinate(): Coordinate
   /** The coordinate in another node's last ack. */

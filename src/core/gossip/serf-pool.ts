@@ -11,6 +11,7 @@ import { NO_METRICS } from '../../base/metrics/metrics.ts'
 import { SliceCounter, type Slices } from '../../base/slices.ts'
 import type { Instant } from '../../base/text/units.ts'
 import type { Coordinate } from '../../model/catalog/coordinate.ts'
+import { Affiliation } from './affiliation.ts'
 import { retransmitLimit } from './broadcasts.ts'
 import { Conflicts } from './conflict.ts'
 import { CoordinateTracker } from './coordinate-tracker.ts'
@@ -21,7 +22,7 @@ import { Joiner } from './joiner.ts'
 import { KeyManager } from './key-manager.ts'
 import { LamportClock } from './lamport.ts'
 import { Memberlist } from './memberlist.ts'
-import type { Delegate } from './memberlist-context.ts'
+import type { Boundary, Delegate } from './memberlist-context.ts'
 import { type Alive, NODE_DEAD, NODE_LEFT, type NodeState, type SerfMessage } from './messages.ts'
 import { type SerfMeters, serfMeters } from './meters.ts'
 import type { GossipAddress, GossipTarget, Node } from './nodes.ts'
@@ -56,6 +57,7 @@ export class Pool implements Serf, Delegate {
   readonly #coordinates: CoordinateTracker
   readonly #meters: SerfMeters
   readonly #state: SerfState
+  readonly #affiliation: Affiliation
   #tags: Record<string, string>
 
   constructor(options: SerfOptions) {
@@ -166,7 +168,23 @@ export class Pool implements Serf, Delegate {
       joiner: this.#joiner,
     })
     this.#state = this.#makeState()
+    this.#affiliation = this.#makeAffiliation()
     this.#list.start()
+  }
+
+  #makeAffiliation(): Affiliation {
+    return new Affiliation({
+      serf: this.#options,
+      list: this.#list,
+      roster: this.#roster,
+      joiner: this.#joiner,
+      discardNews: () => {
+        this.#broadcasts.clear()
+        this.#events.clear()
+      },
+      reassert: () => this.#reassert(),
+      emit: (effect) => this.#out.push(effect),
+    })
   }
 
   #makeState(): SerfState {
@@ -258,6 +276,10 @@ export class Pool implements Serf, Delegate {
     return this.#roster.get(name)
   }
 
+  get isStranded(): boolean {
+    return this.#affiliation.choice?.isStranded === true
+  }
+
   coordinate(): Coordinate {
     return this.#coordinates.own
   }
@@ -297,9 +319,12 @@ export class Pool implements Serf, Delegate {
 
   // ---- commands
 
-  #join({ ticket, ...request }: Extract<SerfInput, { kind: 'join' }>): void {
-    this.#joiner.join(request, (joined, message) => {
-      if (message === '') this.#out.push({ kind: 'done', ticket, joined })
+  #join(request: Extract<SerfInput, { kind: 'join' }>, isRepeated = false): void {
+    const { ticket, isConfigured = false } = request
+    this.#joiner.join(request, (joined, message, outcome) => {
+      const pauseMs = isRepeated ? undefined : this.#affiliation.afterJoin(outcome, isConfigured)
+      if (pauseMs !== undefined) this.#timers.after(pauseMs, () => this.#join(request, true))
+      else if (message === '') this.#out.push({ kind: 'done', ticket, joined })
       else this.#out.push({ kind: 'refused', ticket, message })
     })
   }
@@ -337,13 +362,18 @@ export class Pool implements Serf, Delegate {
     }
     this.#tags = tags
     this.#list.update()
+    this.#affiliation.onTags(tags)
     this.#done(ticket)
   }
 
   // ---- memberlist's delegate
 
   meta(): Uint8Array {
-    return this.#options.codec.encodeTags(this.#tags)
+    return this.#options.codec.encodeTags(this.#affiliation.withClusterTag(this.#tags))
+  }
+
+  get boundary(): Boundary {
+    return this.#affiliation.boundary
   }
 
   user(body: Uint8Array, from: GossipAddress): void {
@@ -509,6 +539,7 @@ export class Pool implements Serf, Delegate {
     if (event === 'join') this.#reconnector.onJoined(member)
     if (event === 'failed') this.#reconnector.onFailed(member)
     this.#out.push({ kind: 'member', event, member: { ...member } })
+    if (member.tags.role === 'consul') this.#affiliation.choice?.onServer(member)
   }
 
   #log(level: Level, message: string, fields: Record<string, string> = {}): void {

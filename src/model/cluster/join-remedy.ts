@@ -2,7 +2,13 @@
 
 const RESET = 'An agent reads encrypt only at its first start: also delete serf/*.keyring in its data_dir'
 
+export const OTHER_CLUSTER = 'belongs to another cluster'
+export const REFUSED_OTHER_CLUSTER = `refused an agent that ${OTHER_CLUSTER}`
+export const PARTING_REMEDY =
+  'let the retry_join of each agent name one cluster only, and give each cluster its own gossip key. To move a client agent, change its retry_join and restart it. To move a server, save a snapshot of it, and start it on an empty data_dir'
+
 const REMEDIES: readonly [reason: string, remedy: string][] = [
+  [OTHER_CLUSTER, `two clusters cannot be merged: ${PARTING_REMEDY}`],
   [
     'No installed keys could decrypt',
     `the gossip keys differ: stop the joining agent, and set its encrypt to the key that 'consul keyring -list' shows in the cluster. ${RESET}`,

@@ -15,7 +15,7 @@ import type {
   StreamError,
   Suspect,
 } from '../../core/gossip/messages.ts'
-import { bool, bytes, type Codec, int, struct, text } from '../schema.ts'
+import { bool, bytes, type Codec, int, sparse, struct, text } from '../schema.ts'
 
 /** Maximum length of a node name. Memberlist has no limit, but Consul's names are one or two DNS labels. */
 const NAME_BYTES_MAX = 512
@@ -105,7 +105,7 @@ export const indirectPing = struct<Body<IndirectPing>>({
   Target: address,
   ...SOURCE,
 })
-export const ack = struct<Body<Ack>>({ Payload: bytes, SeqNo: u32 })
+export const ack = struct<Body<Ack>>({ ClusterID: sparse(name), Payload: bytes, SeqNo: u32 })
 export const nack = struct<Body<Nack>>({ SeqNo: u32 })
 export const suspect = struct<Body<Suspect>>({ From: name, Incarnation: u32, Node: name })
 export const dead: Codec<Body<Dead>> = suspect

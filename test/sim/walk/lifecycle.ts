@@ -23,25 +23,30 @@ export function definitionOf(name: string, variant: keyof typeof CHECK_TARGETS):
   return { name, port: 80, tags: [variant], check: { tcp: CHECK_TARGETS[variant], interval: '5s', notes: variant } }
 }
 
-export async function startAgent(walk: Walk, agent: Agent, { hasRetryJoin = true } = {}): Promise<void> {
-  const { deadlines, driver } = walk
+/** Starts a process that the model does not know of. @param overrides replace the agent's usual settings */
+export function launchAgent(walk: Walk, agent: Agent, overrides: object): Promise<AgentProcess> {
   const isVerbose = walk.tracing.hasLogs ?? false
   const onLog = (line: string) => {
     if (isVerbose) walk.note(`    ${agent.id} ${line.replace(/^\d\S+ /, '').trimEnd()}`)
     if (loggedExceptions(line).length > 0) walk.onError(`${agent.id} logs ${line}`)
   }
   const { directory, version } = agent
-  // A real agent works before the walk learns that it has started.
-  agent.isStarting = true
-  deadlines.changed(BOUNDS_MS.start)
-  const process = await driver.start({
+  return walk.driver.start({
     directory,
     version,
-    settings: settingsOf(walk, agent, hasRetryJoin),
+    settings: { ...settingsOf(walk, agent), ...overrides },
     enrollment: walk.enrollmentOf?.(agent),
     isVerbose,
     onLog,
   })
+}
+
+export async function startAgent(walk: Walk, agent: Agent, { hasRetryJoin = true } = {}): Promise<void> {
+  const { deadlines } = walk
+  // A real agent works before the walk learns that it has started.
+  agent.isStarting = true
+  deadlines.changed(BOUNDS_MS.start)
+  const process = await launchAgent(walk, agent, hasRetryJoin ? {} : { retry_join: [] })
   agent.isStarting = false
   agent.process = process
   void process.exited.then(() => agent.process === process && walk.fail('exit', `${agent.id} has exited by itself`))
@@ -88,7 +93,7 @@ export function emptyDirectory({ model }: Walk, agent: Agent): void {
   agent.isInMaintenance = false
 }
 
-function settingsOf(walk: Walk, agent: Agent, hasRetryJoin: boolean): Launch['settings'] {
+function settingsOf(walk: Walk, agent: Agent): Launch['settings'] {
   const { model, plan } = walk
   const servers = model.agents.filter(
     (each) => each.role === 'server' && (each.process !== undefined || each.isFounder),
@@ -100,7 +105,7 @@ function settingsOf(walk: Walk, agent: Agent, hasRetryJoin: boolean): Launch['se
     bind_addr: agent.address,
     server: agent.role !== 'client',
     ...(expectsOthers && { bootstrap_expect: plan.servers }),
-    retry_join: hasRetryJoin ? servers.map(({ address }) => address) : [],
+    retry_join: servers.map(({ address }) => address),
     services: [definitionOf('web', 'healthy')],
   }
   const added: { proconsul?: object }[] = walk.settings.map((settingsFor) => settingsFor(agent))

@@ -103,7 +103,8 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
   for (const each of ['lan', 'wan'] as const) {
     pools.onMember(each, (event, member) => {
       // A server that is leaving responds to its calls before it exits.
-      if (event !== 'failed' || member.missedLeaveIntent) return
+      const hasFailed = event === 'failed' && !member.missedLeaveIntent
+      if (!hasFailed && member.foreign === undefined) return
       const server = serverInfo(addressed(member))
       // This datacenter's servers are judged by the LAN alone: their WAN ports may be blocked.
       if (server !== undefined && (each === 'lan' || server.datacenter !== datacenter)) pool.drop(server.address)

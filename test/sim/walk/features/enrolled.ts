@@ -5,7 +5,7 @@ import type { Feature } from './feature.ts'
 
 export const ENROLLED: Feature = {
   chance: 0,
-  excludes: ['acl', 'dc2'],
+  excludes: ['acl', 'dc2', 'neighbour'],
   prepare(walk) {
     const acl = { tokens: { agent_recovery: RECOVERY_TOKEN } }
     walk.settings.push(() => ({ bootstrap_expect: undefined, retry_join: undefined, acl }))

@@ -7,6 +7,7 @@ import { ENROLLED } from './enrolled.ts'
 import type { Feature } from './feature.ts'
 import { KV_HISTORY } from './kv-history.ts'
 import { LEASES } from './leases.ts'
+import { NEIGHBOUR } from './neighbour.ts'
 import { SECOND_DATACENTER } from './second-datacenter.ts'
 import { DEFAULT_DENY, ENCRYPTION } from './security.ts'
 import { startingOn } from './versions.ts'
@@ -22,6 +23,7 @@ export const FEATURES: Record<string, Feature> = {
   previous: startingOn('previous', /[24]$/),
   'all-previous': startingOn('previous', /./),
   consul: startingOn('consul', /s3|c[23]/),
+  neighbour: NEIGHBOUR,
 }
 
 export function featuresOf({ features }: Pick<Plan, 'features'>): Feature[] {

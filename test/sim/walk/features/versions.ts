@@ -24,7 +24,7 @@ const upgrade: Step = {
 export function startingOn(version: Version, ids: RegExp): Feature {
   return {
     chance: 0,
-    excludes: version === 'consul' ? ['drains', 'leases', 'kv-history'] : [],
+    excludes: version === 'consul' ? ['drains', 'leases', 'kv-history', 'neighbour'] : ['neighbour'],
     prepare({ model }) {
       for (const agent of model.agents) if (ids.test(agent.id)) agent.version = version
     },

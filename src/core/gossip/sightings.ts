@@ -1,0 +1,68 @@
+/** The other clusters of which an agent has heard, and the reports of those that really are in contact with it. */
+import type { Instant, Millis } from '../../base/text/units.ts'
+import type { Memberlist } from './memberlist.ts'
+import type { NamedTarget } from './reconnector.ts'
+import { type Roster, targetOfMember } from './roster.ts'
+
+const CLUSTERS_MAX = 16
+/** The time in which client agents follow a rebuilt cluster, which is not worth a warning. */
+const REPORT_DELAY_MS: Millis = 5_000
+const REPORT_INTERVAL_MS: Millis = 30_000
+
+export interface Sighting {
+  readonly clusterId: string
+  /** The agent that was last heard of. */
+  agent: NamedTarget
+  /** Whether one of this agent's own servers has responded since, so that this cluster has not replaced them. */
+  isRival: boolean
+  quietUntil: Instant
+}
+
+export interface SightingsOptions {
+  list: Memberlist
+  roster: Roster
+  ownId(): string
+  report(clusterId: string, agent: NamedTarget): void
+}
+
+export class Sightings {
+  readonly #options: SightingsOptions
+  /** The least recently seen comes first. */
+  readonly #byId = new Map<string, Sighting>()
+
+  constructor(options: SightingsOptions) {
+    this.#options = options
+  }
+
+  all(): Sighting[] {
+    return [...this.#byId.values()].filter(({ clusterId }) => clusterId !== this.#options.ownId())
+  }
+
+  isRival(clusterId: string): boolean {
+    return this.#byId.get(clusterId)?.isRival === true
+  }
+
+  add(clusterId: string, agent: NamedTarget): void {
+    const { list, roster, ownId } = this.#options
+    const { timers } = list
+    const sighting = this.#byId.get(clusterId) ?? { clusterId, agent, isRival: false, quietUntil: timers.now }
+    sighting.agent = agent
+    this.#byId.delete(clusterId)
+    this.#byId.set(clusterId, sighting)
+    if (this.#byId.size > CLUSTERS_MAX) this.#byId.delete(this.#byId.keys().next().value!)
+    if (timers.now < sighting.quietUntil) return
+    sighting.quietUntil = timers.now + REPORT_INTERVAL_MS
+    timers.after(REPORT_DELAY_MS, () => this.#confirm(sighting))
+    // The acks also expel the servers that have been rebuilt under their names.
+    for (const server of roster.servers().filter(({ status }) => status !== 'left')) {
+      list.ping(targetOfMember(server), (_, theirs) => {
+        if (theirs === ownId() && theirs !== clusterId) sighting.isRival = true
+      })
+    }
+  }
+
+  #confirm({ clusterId, agent }: Sighting): void {
+    const { list, ownId, report } = this.#options
+    if (clusterId !== ownId()) list.ping(agent, (_, theirs) => theirs === clusterId && report(clusterId, agent))
+  }
+}

@@ -1,0 +1,187 @@
+/** Two clusters with one datacenter name stay apart, and no rightful member is refused. The walk has further cases. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { REFUSED_OTHER_CLUSTER } from '../../src/model/cluster/join-remedy.ts'
+import { Datacenter, runIn } from './agents/datacenter.ts'
+import { Machine } from './agents/machine.ts'
+
+const SHARED = { acl: { enabled: false }, connect: { enabled: false }, retry_interval: '30s' }
+const ALONE = { server: true, bootstrap_expect: 1, retry_join: [] }
+
+class Clusters extends Datacenter {
+  constructor(size: number) {
+    super(size, { shared: { ...SHARED, retry_join: ['192.0.2.1'] } })
+  }
+
+  async start(name: string, settings: object): Promise<Machine> {
+    const machine = this.add(name, settings)
+    await machine.start()
+    return machine
+  }
+
+  /** Starts another cluster of one server, in a higher term. */
+  async startOther(name = 'other', settings = {}): Promise<Machine> {
+    const at = this.add(name, { ...ALONE, ...settings })
+    for (let i = 0; i < 4; i++) {
+      at.crash()
+      await at.start()
+      await this.until('a write', async () => (await this.send('PUT /v1/kv/other', '', { at })) === '200 true')
+    }
+    return at
+  }
+
+  /** Kills the agent, and starts it on its data directory with other settings. */
+  async restart(old: Machine, changed: object): Promise<Machine> {
+    old.crash()
+    const settings = { ...SHARED, node_name: old.name, bind_addr: old.ip, ports: { grpc_tls: -1 }, ...changed }
+    const machine = new Machine(this.network, 7000 + this.machines.length, settings, () => {}, old.disk)
+    this.machines.push(machine)
+    await machine.start()
+    return machine
+  }
+
+  async members(at: Machine): Promise<{ Name: string; Status: number; Tags: Record<string, string> }[]> {
+    return JSON.parse((await this.send('GET /v1/agent/members', '', { at })).slice(4))
+  }
+
+  async alive(at: Machine): Promise<string> {
+    return (await this.members(at))
+      .flatMap(({ Name, Status }) => (Status === 1 ? Name : []))
+      .sort()
+      .join(' ')
+  }
+
+  async idOf(at: Machine): Promise<string | undefined> {
+    return (await this.members(at)).find(({ Name }) => Name === at.name)?.Tags.proconsul_cluster
+  }
+
+  async assertKeys(machines: Machine[], key: string): Promise<void> {
+    for (const at of machines)
+      assert.equal(await this.send('GET /v1/kv/?keys&stale', '', { at }), `200 ["${key}"]`, at.name)
+  }
+}
+
+test('a moved client agent joins no clusters, and stays moved while its new servers are down', () =>
+  runIn(new Clusters(3), async (dc) => {
+    const other = await dc.startOther()
+    await dc.sleep(5000)
+    let moved = await dc.restart(dc.client, { retry_join: [other.ip] })
+    await dc.sleep(60_000)
+    await dc.assertKeys(dc.servers, 'writable')
+    await dc.assertKeys([other, moved], 'other')
+    assert.equal(await dc.alive(other), 'client other')
+    other.powerOff()
+    moved = await dc.restart(moved, { retry_join: [other.ip] })
+    await dc.sleep(60_000)
+    assert.equal(await dc.alive(dc.servers[0]!), 's1 s2 s3')
+    assert.equal(await dc.alive(moved), 'client')
+  }))
+
+test("a leader does not replicate to another cluster's server at the address of a peer, and both are named", () =>
+  runIn(new Clusters(3), async (dc) => {
+    const other = await dc.start('other', ALONE)
+    assert.equal(await dc.send('PUT /v1/kv/other', '', { at: other }), '200 true')
+    await dc.sleep(2000)
+    const warnings: unknown[] = []
+    dc.onLog = (at, { message, fields }) => {
+      if (at === other && message === REFUSED_OTHER_CLUSTER) warnings.push([fields.cluster_id, fields.other_cluster_id])
+    }
+    const leader = await dc.leader()
+    const lost = dc.servers.find((server) => server !== leader)!
+    lost.crash()
+    other.crash()
+    other.ip = lost.ip
+    await other.start()
+    await dc.sleep(30_000)
+    assert.equal(await dc.leader(), leader)
+    await dc.assertKeys([other], 'other')
+    await dc.assertKeys([leader, dc.client], 'writable')
+    assert.deepEqual(warnings[0], [await dc.idOf(other), await dc.idOf(leader)])
+  }))
+
+test('an empty server that joins both clusters ends up in one', () =>
+  runIn(new Clusters(1), async (dc) => {
+    const other = await dc.startOther()
+    const bridge = await dc.start('bridge', { server: true, retry_join: [dc.servers[0]!.ip, other.ip] })
+    await dc.sleep(60_000)
+    const isOurs = (await dc.idOf(bridge)) === (await dc.idOf(dc.client))
+    assert.deepEqual(
+      [await dc.alive(dc.client), await dc.alive(other)],
+      isOurs ? ['bridge client s1', 'other'] : ['client s1', 'bridge other'],
+    )
+    await dc.assertKeys([dc.client], 'writable')
+    await dc.assertKeys([other], 'other')
+    await dc.assertKeys([bridge], isOurs ? 'writable' : 'other')
+  }))
+
+test('client agents that have met another cluster do not defect to it during an outage', () =>
+  runIn(new Clusters(1), async (dc) => {
+    const [server] = dc.servers as [Machine]
+    const other = await dc.startOther()
+    const unconfigured = await dc.start('unconfigured', { retry_join: [] })
+    await dc.send(`PUT /v1/agent/join/${server.ip}`, '', { at: unconfigured })
+    assert.match(
+      await dc.send(`PUT /v1/agent/join/${other.ip}`, '', { at: unconfigured }),
+      /belongs to another cluster/,
+    )
+    await dc.restart(dc.client, { retry_join: [other.ip, server.ip] })
+    await dc.sleep(5000)
+    server.powerOff()
+    await dc.sleep(150_000)
+    assert.equal(await dc.alive(other), 'other')
+  }))
+
+for (const [place, isSameAddress] of [
+  ['at the old address', true],
+  ['that an operator joins to one of them', false],
+] as const)
+  test(`client agents without join addresses follow a rebuilt server ${place}`, () =>
+    runIn(new Clusters(1), async (dc) => {
+      const [lost] = dc.servers as [Machine]
+      const second = await dc.start('second', {})
+      await dc.sleep(2000)
+      const clients = [await dc.restart(dc.client, {}), await dc.restart(second, {})]
+      await dc.sleep(2000)
+      lost.powerOff()
+      await dc.sleep(60_000)
+      const rebuilt = await dc.startOther('rebuilt', isSameAddress ? { bind_addr: lost.ip } : {})
+      if (!isSameAddress) assert.equal(await dc.send(`PUT /v1/agent/join/${second.ip}`, '', { at: rebuilt }), '200')
+      await dc.until('both have followed', async () => (await dc.alive(rebuilt)) === 'client rebuilt second')
+      await dc.sleep(2000)
+      await dc.assertKeys(clients, 'other')
+    }))
+
+test('a server of the lost cluster that returns harms neither the rebuilt one nor its client agent', () =>
+  runIn(new Clusters(1), async (dc) => {
+    const [lost] = dc.servers as [Machine]
+    await dc.sleep(2000)
+    lost.crash()
+    const rebuilt = await dc.startOther('rebuilt', { bind_addr: lost.ip })
+    await dc.until('it has followed', async () => (await dc.alive(rebuilt)) === 'client rebuilt')
+    lost.ip = '192.0.2.99'
+    await lost.start()
+    await dc.sleep(60_000)
+    await dc.assertKeys([rebuilt, dc.client], 'other')
+    await dc.assertKeys([lost], 'writable')
+  }))
+
+test('servers that have lost their files find the same ID again', () =>
+  runIn(new Clusters(3), async (dc) => {
+    await dc.sleep(2000)
+    const id = await dc.idOf(dc.client)
+    assert.match(id!, /^[0-9a-f]{16}$/)
+    for (const server of dc.servers) {
+      server.crash()
+      server.onHost = (host) => {
+        const open = host.disk
+        host.disk = async (...args) => {
+          const disk = await open(...args)
+          assert.ok(await disk.readFile('raft/identity.json'))
+          await disk.removeFile('raft/identity.json')
+          return disk
+        }
+      }
+    }
+    for (const server of dc.servers) await server.start()
+    for (const server of dc.servers) await dc.until('the ID', async () => (await dc.idOf(server)) === id)
+  }))
