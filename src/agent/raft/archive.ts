@@ -1,4 +1,5 @@
 /** Archive helpers for the CLI: verifies and inspects snapshot archives, and builds tar files. */
+import type { ClusterIdentity } from '../../model/cluster/identity.ts'
 import { type ArchiveMeta, readArchive } from '../../wire/archive/archive.ts'
 import { decodeMeta } from '../../wire/archive/snapshot-meta.ts'
 import { StateCounter, type StateTally } from '../../wire/archive/tally.ts'
@@ -23,6 +24,7 @@ type KeysBy = ConstructorParameters<typeof StateCounter>[0]
 export interface Inspected extends ReturnType<UnknownFinder['finish']> {
   meta: ArchiveMeta
   tally: StateTally
+  identity: ClusterIdentity
 }
 
 /** Verifies an archive, counts its records, and finds the parts that this version does not know. */
@@ -33,7 +35,7 @@ export async function inspectArchive(archive: AsyncIterable<Uint8Array>, keysBy?
     counter.push(bytes)
     finder.push(bytes)
   })
-  return { meta, tally: counter.finish(), ...finder.finish() }
+  return { meta, tally: counter.finish(), ...finder.finish(), identity: finder.identity }
 }
 
 /** Returns the parts of an archive that this version preserves but does not interpret. */
@@ -57,7 +59,7 @@ export async function inspectState(
     counter.push(chunk)
     finder.push(chunk)
   }
-  return { meta: decodeMeta(meta), tally: counter.finish(), ...finder.finish() }
+  return { meta: decodeMeta(meta), tally: counter.finish(), ...finder.finish(), identity: finder.identity }
 }
 
 const NAME_BYTES_MAX = 100

@@ -25,7 +25,7 @@ const META_FILES = ['meta.json', 'meta']
 
 const inspect = command({
   usage: 'consul snapshot inspect [options] FILE',
-  about: `Shows a snapshot's metadata (ID, size, index, term, version) and the count and size of each record type.
+  about: `Shows a snapshot's metadata (ID, size, index, term, version) and the count and size of each record type, followed by the IDs of its cluster and its data, if it has them.
 
     $ consul snapshot inspect backup.snap
 
@@ -93,7 +93,7 @@ async function metaBeside(file: string): Promise<Uint8Array> {
 }
 
 /** Formats the tables as Consul does, with each line indented by one space. */
-function pretty({ meta, tally, unknown, error }: Inspected): string {
+function pretty({ meta, tally, unknown, error, identity }: Inspected): string {
   const head = [
     [' ID', meta.id],
     [' Size', String(meta.size)],
@@ -103,6 +103,14 @@ function pretty({ meta, tally, unknown, error }: Inspected): string {
   ]
   const parts = [tabbed(head), table('Type', tally.records, tally.bytes)]
   if (tally.keys.length > 0) parts.push(table('Key Name', tally.keys, tally.keyBytes))
+  // Scripts look for Consul's lines by their position, or by a word such as "ID".
+  if (identity.DataID !== '')
+    parts.push(
+      tabbed([
+        [' Cluster', identity.ClusterID || 'none'],
+        [' Data', identity.DataID],
+      ]),
+    )
   if (unknown.length > 0) parts.push(unknownTable(unknown))
   if (error !== undefined) parts.push(` This version cannot restore it: ${error}`)
   return parts.join('\n\n')
@@ -129,7 +137,7 @@ function sizeText(bytes: number): string {
   return `${(bytes / 1024 ** power).toFixed(1).replace(/\.0$/, '')}${UNITS[power]}`
 }
 
-function json({ meta: { id, size, index, term }, tally, unknown, error }: Inspected): string {
+function json({ meta: { id, size, index, term }, tally, unknown, error, identity }: Inspected): string {
   const toStats = (tallies: readonly Tally[]) =>
     tallies.map(({ name, bytes, count }) => ({ Name: name, Sum: bytes, Count: count }))
   const report = {
@@ -138,6 +146,7 @@ function json({ meta: { id, size, index, term }, tally, unknown, error }: Inspec
     StatsKV: tally.keys.length === 0 ? null : toStats(tally.keys),
     TotalSize: tally.bytes,
     TotalSizeKV: tally.keyBytes,
+    ...(identity.DataID !== '' && { ClusterID: identity.ClusterID, DataID: identity.DataID }),
     ...(unknown.length > 0 && {
       Unknown: unknown.map(({ record, what, count }) => ({ Type: record, What: what, Count: count })),
     }),

@@ -5,6 +5,8 @@ import { SliceCounter } from '../../base/slices.ts'
 import type { WriteTxn } from '../../core/store/engine/rows.ts'
 import { PackedEntries } from '../../core/store/kv/packed-entries.ts'
 import { History } from '../../core/store/kv-history/history.ts'
+import { IDENTITY_KEY, parseIdentity } from '../../model/cluster/identity.ts'
+import type { SystemMetadata } from '../../model/cluster/system-metadata.ts'
 import type { ConfigEntry } from '../../model/config-entries/config-entry.ts'
 import { describeUnknownFields } from '../../model/config-entries/unknown-fields.ts'
 import { SnapshotError, StateReader } from './snapshot.ts'
@@ -27,10 +29,14 @@ const discardingTxn: WriteTxn = {
 export class UnknownFinder {
   /** What follows from the unknown fields of config entries, one line each. */
   readonly consequences: string[] = []
+  identity = parseIdentity(undefined)
   readonly #reader = new StateReader({
     ...discardingTxn,
     put: (table, row) => {
       if (table === 'config-entries') pushAll(this.consequences, describeUnknownFields(row as ConfigEntry))
+      const isIdentity = table === 'system-metadata' && (row as SystemMetadata).Key === IDENTITY_KEY
+      // The form for Consul 1.8 comes later, and is the older if there are both.
+      if (isIdentity && this.identity.DataID === '') this.identity = parseIdentity((row as SystemMetadata).Value)
     },
   })
   #error: string | undefined

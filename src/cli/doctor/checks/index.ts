@@ -1,6 +1,7 @@
 /** The list of checks, and the order of their findings. */
 import type { Check, Facts } from '../facts.ts'
 import type { Finding, Severity } from '../finding.ts'
+import * as clusters from './clusters.ts'
 import * as datacenter from './datacenter.ts'
 import * as join from './join.ts'
 import * as links from './links.ts'
@@ -22,6 +23,7 @@ const CHECKS: readonly Check[] = [
   join.joinByConfiguration,
   join.issuedCertificate,
   startup.agentDown,
+  clusters.otherClusters,
   join.joinByLog,
   startup.callerToken,
   datacenter.sharedNodeIds,

@@ -23,6 +23,7 @@ export function formatStatus(status: Status, nowMs: number, paint: Paint): strin
     serversRow(status, nowMs),
     ...healthRows(status, nowMs),
     ...upkeepRows(status, nowMs),
+    clusterRow(status),
   ]
   const lines = rows.flatMap((row) => {
     if (row === undefined) return []
@@ -41,6 +42,10 @@ function fitted(text: string): string {
 
 function firstOf(lines: readonly string[], max: number): string[] {
   return lines.length <= max ? [...lines] : [...lines.slice(0, max - 1), `and ${lines.length - max + 1} more`]
+}
+
+function clusterRow({ ClusterID, DataID }: Status): Row | undefined {
+  return ClusterID ? ['Cluster', undefined, DataID ? `${ClusterID}, with the data ${DataID}` : ClusterID] : undefined
 }
 
 function leaderRow({ Leader, Unchecked }: Status): Row {

@@ -18,6 +18,7 @@ import { availabilityOfService, type InstanceHealth, severityOf } from '../../..
 import type { FailingCheck } from '../../../api/overview/failures.ts'
 import { causesOf, conditionOf } from '../../../api/overview/health.ts'
 import { drainCheckId, drainIdOf } from '../../../model/catalog/drain-check.ts'
+import { CLUSTER_TAG, DATA_TAG } from '../../../model/cluster/identity.ts'
 import { hasFailed, isAlive, isServer } from '../facts.ts'
 import type { Unchecked } from '../finding.ts'
 import { type NextExpiry, readNextExpiry } from './expiry.ts'
@@ -40,6 +41,9 @@ export interface Status {
   Status: Severity | 'unchecked'
   /** The leader's name, or its address if the token may not read the servers; "" if there is none. */
   Leader: string
+  /** Absent for another datacenter, and until the servers have them. */
+  ClusterID?: string
+  DataID?: string
   Servers?: {
     Status: Verdict
     Healthy: number
@@ -90,9 +94,7 @@ export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number
     readNextExpiry(consul, reads, { isLocal, hasLeader: leader !== '', nowMs }, stale),
     reads.attempt('backups', 'operator:read', consul.operator.backups(stale)),
     ofLeader('peerings', 'peering:read', () => consul.peering.list(options)),
-    isLocal && leader === ''
-      ? consul.agent.members({ ...options, filter: 'Tags.role == "consul"' }).catch(() => [])
-      : [],
+    isLocal ? consul.agent.members({ ...options, filter: 'Tags.role == "consul"' }).catch(() => []) : [],
   ])
   if (reads.unknownToken !== undefined) throw reads.unknownToken
   const asRead = <T>(value: T | undefined) => ({ value, missing: value === undefined, failure: undefined })
@@ -105,7 +107,8 @@ export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number
   const status = {
     Leader: autopilot?.Servers[autopilot.Leader]?.Name ?? leader,
     ...(autopilot && { Servers: { Status: serversVerdict, ...serversOf(autopilot), Different } }),
-    ...(members.some(isServer) && { Servers: serversByGossip(members) }),
+    ...identityOf(members),
+    ...(leader === '' && members.some(isServer) && { Servers: serversByGossip(members) }),
     ...(failing && failuresOf(failing)),
     ...(failing?.isWhole === false && { IsTruncated: true as const }),
     Certificate: certificate,
@@ -129,6 +132,12 @@ export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number
     ...(status.FailingPeerings ?? []).map(({ Status }) => Status),
   ])
   return { Status: verdict as Status['Status'], ...status, Unchecked: reads.unchecked }
+}
+
+function identityOf(servers: readonly AgentMember[]): Pick<Status, 'ClusterID' | 'DataID'> {
+  const announced = (tag: string) => servers.find((server) => isAlive(server) && server.Tags[tag])?.Tags[tag]
+  const [ClusterID, DataID] = [announced(CLUSTER_TAG), announced(DATA_TAG)]
+  return { ...(ClusterID && { ClusterID }), ...(DataID && { DataID }) }
 }
 
 /** Without a leader, nobody judges the servers' health. */
