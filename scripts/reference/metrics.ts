@@ -7,7 +7,7 @@ import { anchor, byName, code, codes, escaped, grouped, type Page, page, table }
 /** A metric is listed under the first subject that matches. */
 const SUBJECTS = (
   [
-    ['Cluster health', /^(autopilot|server|members|backup|replica|exception|limit|admission|version)\b/],
+    ['Cluster health', /^(autopilot|server|members|backup|cluster|replica|exception|limit|admission|version)\b/],
     [
       'Service health',
       /^(catalog\.service(s|\.node\.healthy)|health\.(omitted|\w+\.(instances|status))|service\.\w+)$/,

@@ -11,6 +11,9 @@ export const FULL_ONLY: readonly string[] = [
   // Real processes in real time. test/sim/walk.test.ts stays in the gate.
   'test/system/walk',
 
+  // test/sim/cluster-identity.test.ts stays in the gate.
+  'test/system/cluster/identity.test.ts',
+
   // Every duration at its extremes. test/repo/timers.test.ts stays in the gate.
   'test/system/sim/durations.test.ts',
   'test/e2e/http/durations.test.ts',

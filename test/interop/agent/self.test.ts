@@ -32,7 +32,13 @@ suite('agent self-description', { skip }, () => {
     assert.deepEqual(ours!.Meta, theirs!.Meta)
     assert.deepEqual(Object.keys(ours!.Coord!), Object.keys(theirs!.Coord!))
     // These gossip tags tell Proconsul's servers from Consul's.
-    const { proconsul: _, proconsul_ft: __, ...Tags } = ours!.Member!.Tags as Record<string, string>
+    const {
+      proconsul: _,
+      proconsul_ft: __,
+      proconsul_cluster: _cluster,
+      proconsul_data: _data,
+      ...Tags
+    } = ours!.Member!.Tags as Record<string, string>
     assert.deepEqual(kinds({ ...ours!.Member, Tags }), kinds(theirs!.Member))
     const stats = structuredClone(ours!.Stats!) as Record<string, Record<string, string>>
     const realStats = structuredClone(theirs!.Stats!) as Record<string, Record<string, string>>

@@ -47,8 +47,8 @@ export const IGNORED_FIELDS: readonly IgnoredField[] = [
   },
   {
     request: /\/agent\/members/,
-    reason: 'member tags name the implementation and its features',
-    is: (name) => ['build', 'proconsul', 'proconsul_ft', 'ft_si'].includes(name),
+    reason: 'member tags name the implementation, its features and its cluster',
+    is: (name) => ['build', 'proconsul', 'proconsul_ft', 'proconsul_cluster', 'proconsul_data', 'ft_si'].includes(name),
   },
   {
     request: /^GET \/v1\/internal\/ui\//,

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { AgentMember, AgentReport, LinkReport, LoggedProblem } from '../../../api/index.ts'
+import { REFUSED_OTHER_CLUSTER } from '../../../model/cluster/join-remedy.ts'
 import type { Examined, Facts } from '../facts.ts'
 import { formatReport, reportOf } from '../report.ts'
 import { formatStatus } from '../status/format.ts'
@@ -192,4 +193,15 @@ test('a server that has no leader because another has its name is told of the co
   const agents = [server('s1', { Log: [{ Message, Fields: {} } as LoggedProblem] })]
   const members = ['s1', 's2'].map((name) => member(name, { role: 'consul' }))
   assert.equal(findings({ leader: '', agents, members })[0]?.Check, 'node-conflict')
+})
+
+test('a contact with another cluster names both, until it has ended', () => {
+  const Fields = { cluster_id: 'ours', other_cluster_id: 'theirs', agent: 't1' }
+  const after = (ageMs: number) =>
+    findings({ agents: [server('s1', { Log: [{ ...logged(REFUSED_OTHER_CLUSTER, ageMs), Fields }] })] })
+  assert.deepEqual(
+    after(60_000).map(({ Summary }) => Summary),
+    ['This cluster, ours, is in contact with another one, theirs.'],
+  )
+  assert.deepEqual(after(180_000), [])
 })

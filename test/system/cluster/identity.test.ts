@@ -1,0 +1,104 @@
+/** A cluster's identity beside release 0.4.0, which knows none. */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { previousReleaseMissing, RELEASE_0_4_0, unpackPreviousRelease } from '../../support/previous-release.ts'
+import {
+  type AgentProcess,
+  CONSUL,
+  freePorts,
+  type Ports,
+  runCommand,
+  startAgentProcess,
+} from '../../support/process.ts'
+import { makeUntil } from '../../support/until.ts'
+
+const skip = previousReleaseMissing(RELEASE_0_4_0)
+const ALONE = ['-server', '-bootstrap-expect=1']
+
+function machines(t: TestContext) {
+  const folder = mkdtempSync(join(tmpdir(), 'proconsul-identity-'))
+  const agents: Record<string, AgentProcess> = {}
+  const ports: Record<string, Ports> = {}
+  t.after(async () => {
+    await Promise.all(Object.values(agents).map((agent) => agent.kill()))
+    rmSync(folder, { recursive: true, force: true })
+  })
+  const until = makeUntil(120_000, () =>
+    Object.values(agents)
+      .map((agent) => agent.output().slice(-3000))
+      .join('\n\n'),
+  )
+  const cli = (name: string, ...args: string[]) =>
+    runCommand(args, { env: { CONSUL_HTTP_ADDR: `127.0.0.1:${ports[name]!.http}` } })
+  const get = async (name: string, path: string) => JSON.parse((await agents[name]!.http('GET', path)).body)
+  return {
+    previous: unpackPreviousRelease(join(folder, 'previous'), RELEASE_0_4_0),
+    snapshot: join(folder, 'saved.snap'),
+    until,
+    cli,
+    get,
+    idOf: async (name: string) => (await get(name, '/v1/agent/self')).Member.Tags.proconsul_cluster,
+    joining: (name: string) => `-retry-join=127.0.0.1:${ports[name]!.serfLan}`,
+    put: (name: string, key: string) =>
+      until(`${name} has the key ${key}`, async () => {
+        await agents[name]!.http('PUT', `/v1/kv/${key}`, '')
+        return (await agents[name]!.http('GET', `/v1/kv/${key}?stale`)).status === 200
+      }),
+    async start(name: string, args: string[], command = CONSUL) {
+      await agents[name]?.kill()
+      ports[name] ??= await freePorts()
+      const own = [`-node=${name}`, '-bind=127.0.0.1', `-data-dir=${join(folder, name)}`]
+      agents[name] = await startAgentProcess([...own, ...args], { command, ports: ports[name], wait: false })
+    },
+  }
+}
+
+test('clusters that an older client agent has joined stay apart, and the commands name them', { skip }, async (t) => {
+  const { previous, snapshot, until, cli, get, idOf, joining, put, start } = machines(t)
+  for (const name of ['a', 'b']) {
+    await start(name, ALONE)
+    await put(name, name)
+  }
+  await start('bridge', [joining('a'), joining('b')], previous)
+  const [a, b] = [await idOf('a'), await idOf('b')]
+  const summary = `This cluster, ${a}, is in contact with another one, ${b}.`
+  await until('doctor names both', async () => (await cli('a', 'doctor', '-format=json')).stdout.includes(summary))
+  for (const name of ['a', 'b']) {
+    assert.deepEqual(await get(name, '/v1/kv/?keys'), [name])
+    assert.deepEqual((await get(name, '/v1/agent/members')).map(({ Name }) => Name).sort(), [name, 'bridge'])
+  }
+  const [, data] = new RegExp(`^Cluster +${a}, with the data (\\w{16})$`, 'm').exec((await cli('a', 'status')).stdout)!
+  await cli('a', 'snapshot', 'save', snapshot)
+  assert.match((await cli('a', 'snapshot', 'inspect', snapshot)).stdout, new RegExp(` Cluster +${a}\n Data +${data}\n`))
+})
+
+test('an upgrade gives a cluster its ID, which outlasts a rollback and a foreign restore', { skip }, async (t) => {
+  const { previous, snapshot, until, cli, idOf, joining, put, start } = machines(t)
+  const names = ['s1', 's2']
+  const server = ['-server', '-bootstrap-expect=2']
+  async function roll(command: string): Promise<void> {
+    for (const name of names) {
+      await start(name, server, command)
+      await put(name, crypto.randomUUID())
+    }
+  }
+  await start('foreign', ALONE)
+  await put('foreign', 'foreign')
+  await cli('foreign', 'snapshot', 'save', snapshot)
+  await start('s1', server, previous)
+  await until('s1 listens', async () => (await cli('s1', 'members')).code === 0)
+  await start('s2', [...server, joining('s1')], previous)
+  await start('client', [joining('s1')])
+  await put('client', 'first')
+  await roll(CONSUL)
+  await until('all have an ID', async () => (await Promise.all([...names, 'client'].map(idOf))).every(Boolean))
+  const id = await idOf('client')
+  await roll(previous)
+  await until('the restore', async () => (await cli('s1', 'snapshot', 'restore', snapshot)).code === 0)
+  await roll(CONSUL)
+  await put('client', 'last')
+  assert.deepEqual(await Promise.all([...names, 'client'].map(idOf)), [id, id, id])
+})
