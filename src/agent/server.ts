@@ -62,7 +62,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const federation = bound.config.connect.gatewayFederation
     ? (await import('./wan-federation/open.ts')).openFederation(bound, raft.store)
     : undefined
-  const pools = await openPools({ ...bound, identityTags: identityTags(raft) }, federation?.gossip)
+  const pools = await openPools(bound, federation?.gossip, identityTags(raft))
   announceIdentity(raft, pools)
   raft.identity.onRefused = pools.reportOtherCluster
   pools.lanServers().forEach(raft.updatePeer)

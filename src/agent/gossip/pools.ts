@@ -72,8 +72,6 @@ export interface PoolsDeps {
   disk: Disk
   /** Of an enrolled agent, which has its own tags. */
   enrollment?: { own: { tags: Record<string, string> } } | undefined
-  /** The tags with the IDs that a server has at its start. */
-  identityTags?: Record<string, string>
   /** Called when the join retries are exhausted, or another agent has this node's name. */
   stopAgent(failure: Error): void
   disposables: Disposables
@@ -81,9 +79,14 @@ export interface PoolsDeps {
 
 /**
  * @param wanTunnel set if the WAN is federated through mesh gateways
+ * @param identityTags with the IDs that a server has at its start
  * @throws an error with Consul's message if a port cannot be bound
  */
-export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Promise<Pools> {
+export async function openPools(
+  deps: PoolsDeps,
+  wanTunnel?: GossipTunnel,
+  identityTags: Record<string, string> = {},
+): Promise<Pools> {
   const { config, nodeId, host, stopAgent, disposables } = deps
   const { gossip, nodeName, datacenter, server } = config
   const log = host.log.named(config.server ? 'server' : 'client')
@@ -115,7 +118,7 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
     ...lanSelf.Tags,
     ...reconnectTags(gossip.advertisedReconnectMs),
     ...deps.enrollment?.own.tags,
-    ...deps.identityTags,
+    ...identityTags,
   }
   const address = { addr: lanSelf.Addr, port: lanSelf.Port }
   const ownName = new OwnName(nodeName, stopAgent)

@@ -136,7 +136,7 @@ export function encodeCommand(command: Command | OpaqueCommand): Uint8Array {
     for (const piece of encodeRestore(command)) writer.append(piece)
   } else {
     // Consul 1.8 can join a cluster that has an identity, and would otherwise crash on it.
-    const isIdentity = command.type === 'SystemMetadata' && command.body.Entry?.Key === IDENTITY_KEY
+    const isIdentity = command.type === 'SystemMetadata' && command.body?.Entry?.Key === IDENTITY_KEY
     writer.byte(TYPE_BYTES[command.type] | (isIdentity ? IGNORABLE : 0))
     const codec = BODIES[command.type] as Codec<unknown>
     codec.write(writer, command.body)

@@ -131,7 +131,7 @@ const address: Codec<string> = {
 }
 
 const HEADER = { ProtocolVersion: int }
-const REQUEST_HEADER = { ...HEADER, ClusterID: sparse(text) }
+const REQUEST_HEADER = { ...HEADER, ClusterID: sparse<string | undefined>(text) }
 
 /** `ClusterID`, `Status`, `Report` and `Leading` are our extensions. Consul servers ignore unknown fields. */
 const leaderStatus = struct<LeaderStatus>({
@@ -151,7 +151,7 @@ const followerReport = struct<FollowerReport>({
 })
 
 const appendRequest = struct<{
-  ClusterID: string
+  ClusterID: string | undefined
   ProtocolVersion: number
   Term: number
   Leader: string
@@ -211,8 +211,9 @@ const headerOnly = struct(HEADER)
 /** `Term` is our extension. */
 const timeoutNow = struct({ ...REQUEST_HEADER, Term: int })
 
-/** @param ClusterID the sender's, if it has one */
-export function encodeRequest(body: RaftRequest, ClusterID = ''): Uint8Array {
+/** @param clusterId the sender's, if it has one */
+export function encodeRequest(body: RaftRequest, clusterId?: string): Uint8Array {
+  const ClusterID = clusterId || undefined
   switch (body.type) {
     case 'append':
       return encodeTyped(body.type, appendRequest, {
@@ -393,7 +394,7 @@ export class RequestReader {
 
 interface RequestHeader {
   ProtocolVersion: number
-  ClusterID?: string
+  ClusterID?: string | undefined
 }
 
 function readRequest(type: WireType, r: Reader): { header: RequestHeader; body: RaftRequest } {
