@@ -138,7 +138,8 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
 
   function responsive(wanted: string): readonly ServerInfo[] {
     const known = of(wanted)
-    if (known.length < 2 || !isSuspect(known[0]!)) return known
+    // A hedged read goes further down the list, and no event would move it on from a server that is already suspect.
+    if (known.length < 2 || !known.some(isSuspect)) return known
     const rank = (server: ServerInfo) => (server.failed ? 2 : Number(isSuspect(server)))
     return known.toSorted((a, b) => rank(a) - rank(b))
   }
