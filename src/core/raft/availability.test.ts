@@ -51,6 +51,12 @@ suite('handover', () => {
     assert.equal(run(withHungDisk(), 3_500, both({})), 's2')
   })
 
+  test('hands over if it wins again right after losing its quorum', () => {
+    const script = new Script().leadAll()
+    while (script.status.role === 'leader') script.wait(10)
+    assert.equal(run(script.clearEffects().leadAll(), 1_000, both({ report: HEALTHY })), 's2')
+  })
+
   test('stays if no majority is better', () => {
     const slow = { report: { ...HEALTHY, diskMs: 6_000 } }
     assert.equal(run(withHungDisk(), 20_000, { s2: { report: HEALTHY } }), undefined)

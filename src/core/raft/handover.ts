@@ -27,6 +27,8 @@ const STUCK_MS: Millis = 7_000
 const HEALTHY_DISK_MS_MAX: Millis = 1_000
 /** A link flaps if it has cost the leader its quorum twice in this time. */
 const FLAPPING_MS: Millis = 60_000
+/** Covers the election that follows a loss of the quorum. */
+const REELECTION_MS: Millis = 15_000
 /** The pause after a transfer that has failed. */
 const RETRY_MS: Millis = 2_000
 /** For this long, a server that has handed over asks not to get leadership back. */
@@ -59,10 +61,23 @@ export function checkHandover(raft: RaftState, leaderState: LeaderState): void {
   if (cpuMs > 0)
     handOver(raft, leaderState, successor(raft, leaderState, hasBetterCpu), 'this server gets too little CPU time')
   // A leader with a flapping link tends to have the longest log, so it wins again whenever the link returns.
+  const isSteady = (peer: Progress) => isResponsive(raft, peer) && peer.report?.holdsOff === false
   if (now - raft.quorumLostAt[1] < FLAPPING_MS) {
-    const isSteady = (peer: Progress) => isResponsive(raft, peer) && peer.report?.holdsOff === false
     handOver(raft, leaderState, successor(raft, leaderState, isSteady), 'this server keeps losing its quorum')
+  } else if (hasSucceededItself(raft, leaderState)) {
+    // One loss does not prove that the bad link is ours, so it starts no hold-off.
+    const { holdOffUntil } = raft
+    handOver(raft, leaderState, successor(raft, leaderState, isSteady), 'this server has just lost its quorum')
+    raft.holdOffUntil = holdOffUntil
   }
+}
+
+/** Whether it has just lost its quorum, and won the next election. A second loss would add up to one long outage. */
+function hasSucceededItself(
+  { now, quorumLostAt, quorumLostInTerm, log }: RaftState,
+  { startIndex }: LeaderState,
+): boolean {
+  return now - quorumLostAt[0] < REELECTION_MS && log.termAt(startIndex - 1) === quorumLostInTerm
 }
 
 /**

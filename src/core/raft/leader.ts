@@ -73,6 +73,7 @@ function checkLease(raft: RaftState, leaderState: LeaderState): boolean {
   if (raft.now - contactAt > leaseMs) {
     raft.emitLog('warn', 'failed to contact quorum of nodes, stepping down', {})
     raft.leasesLost++
+    raft.quorumLostInTerm = raft.term
     raft.quorumLostAt = [raft.now, raft.quorumLostAt[0]]
     raft.becomeFollower(raft.term)
     return false

@@ -128,6 +128,8 @@ export class RaftState {
   readonly age = new StateAge()
   /** The last two times at which this server stepped down for lack of a quorum, which show a flapping link. */
   quorumLostAt: [last: Instant, before: Instant] = [Number.NEGATIVE_INFINITY, Number.NEGATIVE_INFINITY]
+  /** The term that it led until the last of them. */
+  quorumLostInTerm: Term = 0
   /** After handing leadership over, this server asks not to get it back before this time (handover.ts). */
   holdOffUntil: Instant = Number.NEGATIVE_INFINITY
 

@@ -10,9 +10,10 @@ import { FALSE_ALARMS } from '../../sim/liveness/scenarios.ts'
 /**
  * All but two once failed: by the ages of a cached result and of a moved stream, a missing handover, a starved
  * follower, a lock's read that was repeated, writes that stayed with a silent server of another datacenter (140, 304),
- * a follower's stalled connection to the leader (14, 41, 198), and a stream that stayed on a lossy path (51).
+ * a follower's stalled connection to the leader (14, 41, 198), a stream that stayed on a lossy path (51), a lossy leader
+ * that was elected again (83), and a read that was hedged to a silent server (220).
  */
-const RANDOM_SEEDS = [1, 2, 119, 2020, 340, 6213, 46, 140, 304, 14, 41, 198, 51]
+const RANDOM_SEEDS = [1, 2, 119, 2020, 340, 6213, 46, 140, 304, 14, 41, 198, 51, 83, 220]
 
 for (const [name, scenario] of Object.entries(FALSE_ALARMS)) {
   test(`no false alarm: ${name}`, async () => {
