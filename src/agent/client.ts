@@ -107,7 +107,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     knowsLeader: () => router.monitor.knowsLeader(datacenter),
     roleInfo: () => ({ kind: 'client', servers: router.of(datacenter).length }),
   })
-  backend.lastKnown = await openLastKnown(agent, { pools, views, direct, resolveToken, local: local.self })
+  backend.lastKnown = await openLastKnown(agent, { pools, views, direct, resolveToken, local: local.self, router })
   openChecker(agent, { caller: direct, token: tokens.forAgent })
   // Servers reset the feed of ACL changes when they restore a snapshot.
   watchChanges(({ Reset }) => Reset && cache.expire())
@@ -173,7 +173,7 @@ function startSources({ config, disposables }: NodeDeps, deps: SourcesDeps) {
     if (server === undefined) return
     const gone = event !== 'join' && event !== 'update'
     streams?.onServerEvent(server, gone)
-    if (!gone) void router.rejoined().then(() => watched.retry())
+    if (!gone) void router.rejoin.catalogUpdated().then(() => watched.retry())
   })
   return { sources, watched }
 }

@@ -44,6 +44,8 @@ export interface LastKnownDeps extends OutageDeps {
   datacenter: string
   recorder: Recorder
   observer: Pick<Observer, 'since'>
+  /** After a partition, the servers report this side as failed until a leader has recorded its return. */
+  rejoin?: { readonly isCatalogOutdated: boolean }
 }
 
 /** An answer, and the part of it that a read asks for. */
@@ -191,6 +193,10 @@ export class LastKnown implements LastKnownAnswers {
     const result = resultOf(reply)
     const outage = this.#outages.get(read.query.datacenter)
     if (cachedMs === undefined) outage?.onReply()
+    if (this.#deps.rejoin?.isCatalogOutdated && read.query.datacenter === this.#deps.datacenter) {
+      const known = options.waits ? undefined : this.#fallBack<M>(read, options, false)
+      if (known !== undefined) return known
+    }
     if (cachedMs === undefined) this.#dropIfPassedOver(read, result)
     const ageMs = result.LastContact / NANOS_PER_MS + (cachedMs ?? 0)
     if (ageMs > LEADERLESS_MS) this.#recorder.pull(read)

@@ -7,6 +7,7 @@ import type { ResolveToken } from '../acl/resolved-token.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import type { Reloads } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
+import type { Router } from '../dispatch/servers/router.ts'
 import type { Pools } from '../gossip/pools.ts'
 import type { Views } from '../views/views.ts'
 import { AnswerFile } from './file.ts'
@@ -26,6 +27,7 @@ interface AgentDeps {
 interface ClientDeps {
   pools: Pools
   views: Views
+  router: Pick<Router, 'rejoin'>
   /** Sends a call to a server. */
   direct: Pick<Caller, 'call'>
   resolveToken: ResolveToken
@@ -47,7 +49,11 @@ export async function openLastKnown(agent: AgentDeps, client: ClientDeps): Promi
   )
   disposables.adopt(recorder, stop)
   views.listen(recorder)
-  const lastKnown = disposables.adopt(new LastKnown({ host, datacenter, direct, recorder, observer, log }), stop)
+  const { rejoin } = client.router
+  const lastKnown = disposables.adopt(
+    new LastKnown({ host, datacenter, direct, recorder, observer, rejoin, log }),
+    stop,
+  )
   const file = new AnswerFile({ host, disk, datacenter, recorder, observer, collectViews: views.reportAll, log })
   await file.load()
   file.configure()

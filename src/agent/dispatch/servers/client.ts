@@ -15,7 +15,7 @@ import type { SnapshotCaller } from '../../../model/cluster/snapshot.ts'
 import { ConsulError, isAclError } from '../../../model/errors.ts'
 import { traitsOf } from '../../../model/method-traits.ts'
 import type { QueryOptions, ToDatacenter } from '../../../model/query.ts'
-import type { Args, CallContext, Caller, Method, Reply } from '../../../model/rpc.ts'
+import type { Args, CallContext, Caller, CancelSignal, Method, Reply } from '../../../model/rpc.ts'
 import type { OnReload } from '../../config/reload.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import { ConnectionLost, Evicted, type Pool } from '../../rpc/pool.ts'
@@ -25,8 +25,9 @@ import { rateReporter } from '../gate/rate-limit.ts'
 import { selectionWatcher } from '../reads/ignored-selection.ts'
 import { inDatacenter } from '../routing.ts'
 import { IdentifiedWrites } from '../writes/identified-writes.ts'
-import { isNoLeader, QUORUM_LOSS_MS, waitMsOf } from './hold.ts'
+import { isNoLeader, QUORUM_LOSS_MS, waitMsOf, withRemainingWait } from './hold.ts'
 import { LeaderRoute } from './leader-route.ts'
+import { catalogWaitMs } from './rejoin-hold.ts'
 import { callWithRetries, forwarded, type RetryDeps, type Route } from './retry.ts'
 import type { Router } from './router.ts'
 
@@ -41,7 +42,7 @@ export interface ClientDispatchDeps {
   pool: Pick<Pool, 'call' | 'link'>
   /** Takes the place of the pool for the reads that callers can share (rpc/shared-reads.ts). */
   sharedReads: Pick<Pool, 'call'>
-  router: Pick<Router, 'responsive' | 'failed' | 'send' | 'whileQuorum' | 'monitor'>
+  router: Pick<Router, 'responsive' | 'failed' | 'send' | 'whileQuorum' | 'monitor' | 'rejoin'>
   /** RPC rate limit. Every attempt counts. */
   limit: TokenBucket
   log: Log
@@ -125,7 +126,10 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
         timeoutMs = blockingTimeoutMs(request as QueryOptions, config) ?? ownMs
         const attempt = (to: ServerInfo) => {
           if (to !== server) checkRateLimit()
-          return transport.call(to.address, method, request, { signal, age, writeId, timeoutMs })
+          const send = (sent: Args<M>) => transport.call(to.address, method, sent, { signal, age, writeId, timeoutMs })
+          return router.rejoin.isCatalogOutdated
+            ? awaitCatalog(deps, method, request, { signal, age }).then(send)
+            : send(request)
         }
         return router.send(server, method, request, attempt)
       },
@@ -184,6 +188,19 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
       stopped = true
     },
   }
+}
+
+/** Holds a read of health after a partition. @returns its arguments, with the wait time that is left */
+async function awaitCatalog<M extends Method>(
+  { host, config, router }: ClientDispatchDeps,
+  method: M,
+  args: Args<M>,
+  { signal, age }: { signal: CancelSignal | undefined; age: CallContext['age'] },
+): Promise<Args<M>> {
+  const startedAt = host.now()
+  const waitMs = catalogWaitMs(method, args as QueryOptions, age, config)
+  if (waitMs > 0) await router.rejoin.catalogUpdated(waitMs, signal)
+  return withRemainingWait(args, host.now() - startedAt, config)
 }
 
 /** Unlike the leader's queues, those of any other server may have room. */

@@ -27,7 +27,8 @@ export function routerTo(
 }
 
 /** No hedging, no deadline, and no evidence of a leader. */
-export const PLAIN_ROUTING: Pick<Router, 'send' | 'whileQuorum' | 'monitor' | 'checkSilent'> = {
+export const PLAIN_ROUTING: Pick<Router, 'send' | 'whileQuorum' | 'monitor' | 'checkSilent' | 'rejoin'> = {
+  rejoin: { isCatalogOutdated: false, catalogUpdated: async () => {} },
   checkSilent: () => false,
   send: (server, _method, _args, attempt) => attempt(server),
   whileQuorum: (_datacenter, _args, context, run) => run(context),

@@ -59,8 +59,7 @@ export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
     context: CallContext,
     run: (context: CallContext) => Promise<R>,
   ): Promise<R>
-  /** Resolves once the servers may be used after a partition (rejoin-hold.ts); otherwise at once. */
-  rejoined(): Promise<void>
+  readonly rejoin: Pick<RejoinHold, 'isCatalogOutdated' | 'catalogUpdated'>
   stop(): void
 }
 
@@ -94,7 +93,10 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
   })
   for (const member of pools[area]?.serf.members() ?? [])
     driven.send({ kind: 'member', event: 'join', member: addressed(member) })
-  const hold = new RejoinHold(host, area === 'lan' ? pools.lan : undefined)
+  const hold = new RejoinHold(host, area === 'lan' ? pools.lan : undefined, async () => {
+    const [server] = responsive(datacenter)
+    return server && (await monitor.probe(server.address)).status
+  })
   pools.onMember(area, (event, member) => {
     hold.onMember(event, member)
     driven.send({ kind: 'member', event, member: addressed(member) })
@@ -113,8 +115,8 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
 
   function of(wanted: string): readonly ServerInfo[] {
     const known = servers.of(wanted)
-    // No stream goes to a failed server, and each call to one passes `requireResponse`.
-    if (hold.isActive) return known.map((server) => ({ ...server, failed: true }))
+    // Each call to a failed server passes `requireResponse`.
+    if (hold.isActive) return known.map(asFailed)
     // A server whose refutations cannot arrive may only seem to have failed.
     const isDoubtful = gateways !== undefined && known.at(-1)?.failed === true && gateways.isOneWay(wanted)
     return isDoubtful ? known.map((server) => ({ ...server, failed: false })) : known
@@ -160,12 +162,13 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
   })
 
   return {
-    of,
+    // No stream or view goes to a failed server.
+    of: (wanted) => (hold.isCatalogOutdated ? of(wanted).map(asFailed) : of(wanted)),
     responsive,
     failed,
     datacenters: servers.datacenters,
     monitor,
-    rejoined: () => hold.ended(),
+    rejoin: hold,
     checkSilent({ address }) {
       const isSilent = pool.isSilent(address)
       if (isSilent) monitor.send({ kind: 'probe', address, toleratedMs: FAILED_PROBE_MS })
@@ -188,11 +191,14 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
       return monitor.whileQuorum({ datacenter: via, needsLeader, isConsistent }, context, run)
     },
     stop() {
+      hold.release()
       driven.stop()
       monitor.stop()
     },
   }
 }
+
+const asFailed = (server: ServerInfo): ServerInfo => ({ ...server, failed: true })
 
 /** Resolves when a call may go to a server that gossip has marked as failed. */
 async function requireResponse(host: RouterDeps['host'], probe: Promise<ProbeResult>, hold: RejoinHold): Promise<void> {
