@@ -244,6 +244,7 @@ function makeBackend(
       if (own?.client === undefined) return send(method, args, own)
       return abandoned.run(method, args, own.client, () => send(method, args, own))
     },
+    writeOrder: abandoned,
     peek(method, args) {
       const found = caller.peek(method, args)
       // A miss falls back to `call`, which counts it.

@@ -114,6 +114,24 @@ export interface WriteClient {
   giveUp(): void
 }
 
+/** Orders the writes that cannot call at once, because their bodies are decoded in time slices. */
+export interface WriteOrder {
+  /** Whether a change of the agent's own services or checks may have to wait for an abandoned one. */
+  readonly hasAbandonedLocal: boolean
+  /**
+   * Gives a write its place as of now. The first call with this client takes it over.
+   * @param isLocal whether it changes the agent's own services or checks
+   */
+  reserve(client: WriteClient, token: string, isLocal: boolean): WriteReservation
+}
+
+export interface WriteReservation {
+  /** Set if a local write must wait before it starts. */
+  readonly turn: Promise<void> | undefined
+  /** Frees the place, unless a call has taken it over. */
+  release(): void
+}
+
 export interface Caller {
   /** Rejects with a `ConsulError`. */
   call<M extends Method>(method: M, args: Args<M>, context?: CallContext): Promise<Reply<M>>

@@ -23,7 +23,7 @@ import type { SnapshotCaller } from '../model/cluster/snapshot.ts'
 import type { TopQuery, TopReport } from '../model/cluster/top.ts'
 import type { IssuedCert } from '../model/mesh/connect-ca.ts'
 import type { PortRange } from '../model/mesh/sidecar.ts'
-import type { Args, CallContext, Caller, Method, Reply } from '../model/rpc.ts'
+import type { Args, CallContext, Caller, Method, Reply, WriteOrder } from '../model/rpc.ts'
 import type { LastKnownAnswers } from './last-known.ts'
 
 export type { Member }
@@ -204,6 +204,7 @@ export interface RpcBackend extends Caller {
   random: Random
   log: Log
   registry: Metrics
+  writeOrder?: WriteOrder
   /** Where requests are charged. */
   callers?: Callers | undefined
   /** Reads through the agent cache. Rejects like `call`. */

@@ -137,3 +137,25 @@ test('abandoned writes to a silent primary datacenter delay no local write', () 
     assert.match(await dc.send('GET /v1/config/service-intentions/db'), /^200/)
   })
 })
+
+test('a write whose client leaves while its large body is decoded is carried out, before later writes', () =>
+  runIn(new Datacenter(1, { shared }), async (dc) => {
+    const leaveAtOnce = (url: string, content: object) => {
+      const body = ' '.repeat(100_000) + JSON.stringify(content)
+      return dc.client.request(url, { method: 'PUT', body, headers: { 'x-consul-token': ROOT }, leavesAtOnce: true })
+    }
+    const set = (Key: string) => ({ KV: { Verb: 'set', Key, Value: btoa('old') } })
+    await Promise.all([
+      leaveAtOnce('/v1/txn', [set('kept'), set('replaced')]),
+      leaveAtOnce('/v1/config', { Kind: 'service-defaults', Name: 'kept' }),
+      leaveAtOnce('/v1/catalog/register', ['malformed']),
+      leaveAtOnce('/v1/agent/service/register', { Name: 'kept' }),
+      leaveAtOnce('/v1/agent/service/register', { Name: 'removed' }),
+      dc.json('PUT /v1/kv/replaced', 'new'),
+      dc.send('PUT /v1/agent/service/deregister/removed'),
+    ])
+    assert.equal(await dc.send('GET /v1/kv/kept?raw'), '200 old')
+    assert.equal(await dc.send('GET /v1/kv/replaced?raw'), '200 new')
+    assert.match(await dc.send('GET /v1/config/service-defaults/kept'), /^200/)
+    assert.deepEqual(Object.keys(await dc.json<object>('GET /v1/agent/services')), ['kept'])
+  }))

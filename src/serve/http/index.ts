@@ -55,6 +55,7 @@ import {
   parseQuery,
   pathOf,
 } from './framework/params.ts'
+import { needsReservation, withReservation } from './framework/reserved-writes.ts'
 import { makeRouter, READ_METHODS, routeOfWrite } from './framework/router.ts'
 import { Slicer } from './framework/slicer.ts'
 import { eventStream, wantsEvents } from './framework/sse.ts'
@@ -390,6 +391,11 @@ class HttpApi<B extends RpcBackend> {
       throw new HttpError(403, 'Access is restricted')
     }
     if (exchange.request.tooLarge) this.#refuseOversizedBody(exchange.request, route)
+    if (needsReservation(exchange, route)) return withReservation(exchange, route, () => this.#admit(exchange, route))
+    return this.#admit(exchange, route)
+  }
+
+  #admit(exchange: Exchange<B>, route: Route): Responding {
     if (!this.#localRequests.mustWait(exchange, route)) return this.#invoke(exchange, route)
     return this.#localRequests.wait(exchange).then(() => this.#invoke(exchange, route))
   }

@@ -32,6 +32,8 @@ export interface Request {
   body?: string | Uint8Array
   /** After this long, the client disconnects. */
   timeoutMs?: Millis
+  /** The client disconnects as soon as its request has arrived. */
+  leavesAtOnce?: boolean
 }
 
 export interface Response {
@@ -189,7 +191,10 @@ export class Machine {
     }
   }
 
-  async request(url: string, { method = 'GET', headers = {}, body = '', timeoutMs }: Request = {}): Promise<Response> {
+  async request(
+    url: string,
+    { method = 'GET', headers = {}, body = '', timeoutMs, leavesAtOnce }: Request = {},
+  ): Promise<Response> {
     await new Promise<void>((done) => this.#network.world.after(1, done))
     const { isAlive, onExit, run } = this.process
     const unlessExited = <T>(result: T | Promise<T>) =>
@@ -213,7 +218,7 @@ export class Machine {
         chunks: url.startsWith('/v1/snapshot') ? each([bytes]) : undefined,
         tooLarge: false,
         remote: { host: '127.0.0.1', port: 1 },
-        onAbort: (abort) => void (timeoutMs && world.at(abortAt, () => run(abort))),
+        onAbort: (abort) => (leavesAtOnce ? abort() : void (timeoutMs && world.at(abortAt, () => run(abort)))),
       }),
     )
     const { status, headers: pairs, body: content }: HttpResponse = response ?? { status: 0, headers: [] }

@@ -14,7 +14,7 @@ import { Cancellation } from '../../../model/cancellation.ts'
 import { ConsulError, callerError, kindOf } from '../../../model/errors.ts'
 import { traitsOf } from '../../../model/method-traits.ts'
 import type { QueryOptions } from '../../../model/query.ts'
-import type { Args, CallContext, Method, WriteClient } from '../../../model/rpc.ts'
+import type { Args, CallContext, Method, WriteClient, WriteOrder, WriteReservation } from '../../../model/rpc.ts'
 
 /** How long a write waits for abandoned ones. They take so long only without a leader. */
 const WAIT_MS_MAX: Millis = 16_000
@@ -34,26 +34,35 @@ const WEIGHT_BYTES = 32 << 10
 /** Callers choose the names of datacenters. */
 const LOGS_MAX = 256
 const NEVER = Number.NEGATIVE_INFINITY
+/** The target of a write whose body is still being decoded. It could overwrite anything. */
+const UNDECODED: WriteTarget = { log: '/undecoded', path: '' }
+/** The agent's own services and checks. */
+const LOCAL: WriteTarget = { log: '/local', path: '' }
 
 interface Write {
-  readonly target: WriteTarget
+  target: WriteTarget
+  /** How many writes had been abandoned when it arrived. */
+  readonly count: number
   readonly token: string
   readonly client: WriteClient
-  readonly revokes: boolean
+  revokes: boolean
   /** Whether it also follows the revocations of other objects. A lease must not expire behind those. */
-  readonly followsRevocations: boolean
+  followsRevocations: boolean
   /** Undefined while it waits for abandoned writes. */
   startedAt: Instant | undefined
   hasEnded: boolean
   abandoned: Abandoned | undefined
 }
 
+type Effects = Pick<Write, 'target' | 'revokes' | 'followsRevocations'>
+
 interface Abandoned {
   readonly write: Write
   /** Its place in the order of abandonment. */
   readonly number: number
   readonly at: Instant
-  readonly released: PromiseWithResolvers<void>
+  /** Also resolved, and replaced, when its target becomes known. */
+  released: PromiseWithResolvers<void>
   /** Its share of the limit; 0 once it is given up or released. */
   weight: number
 }
@@ -65,12 +74,13 @@ interface Progress {
   refusedAt: Instant
 }
 
-export class AbandonedWrites {
+export class AbandonedWrites implements WriteOrder {
   readonly #host: Pick<Host, 'now' | 'wake'>
   readonly #datacenter: string
   /** The oldest first. */
   readonly #abandoned: Abandoned[] = []
   readonly #progress = new Map<string, Progress>()
+  readonly #reserved = new WeakMap<WriteClient, Write>()
   #count = 0
   #weight = 0
 
@@ -79,23 +89,32 @@ export class AbandonedWrites {
     this.#datacenter = datacenter
   }
 
+  get hasAbandonedLocal(): boolean {
+    return this.#abandoned.some(({ write }) => write.target === LOCAL)
+  }
+
+  reserve(client: WriteClient, token: string, isLocal: boolean): WriteReservation {
+    const write = this.#begin(client, token, {
+      target: isLocal ? LOCAL : UNDECODED,
+      revokes: false,
+      followsRevocations: false,
+    })
+    this.#reserved.set(client, write)
+    return {
+      turn: isLocal && this.#obstacleOf(write) !== undefined ? this.#waitForTurn(write) : undefined,
+      release: () => void (this.#reserved.delete(client) && this.#end(write)),
+    }
+  }
+
   async run<M extends Method, R>(method: M, args: Args<M>, client: WriteClient, send: () => Promise<R>): Promise<R> {
     const { revokes, retry } = traitsOf(method)
     const target = targetOf(method, args, this.#datacenter)
-    const write: Write = {
-      target,
-      token: (args as QueryOptions).Token ?? '',
-      client,
-      revokes: revokes(args),
-      followsRevocations: retry === 'identified' && method !== 'Agentless.Renew' && target.log !== TOKEN_LOG,
-      startedAt: undefined,
-      hasEnded: false,
-      abandoned: undefined,
-    }
-    const count = this.#count
-    client.onLeft(() => this.#onLeft(write))
+    const followsRevocations = retry === 'identified' && method !== 'Agentless.Renew' && target.log !== TOKEN_LOG
+    const effects = { target, revokes: revokes(args), followsRevocations }
+    const write = this.#takeOver(client, effects) ?? this.#begin(client, (args as QueryOptions).Token ?? '', effects)
     try {
-      if (this.#obstacleOf(write, count) !== undefined) await this.#waitForTurn(write, count)
+      if (client.signal.aborted) throw callerError('shutting-down')
+      if (this.#obstacleOf(write) !== undefined) await this.#waitForTurn(write)
       write.startedAt = this.#host.now()
       const reply = await send()
       this.#onAnswered(target)
@@ -104,17 +123,47 @@ export class AbandonedWrites {
       if (kindOf(error) === 'overloaded') this.#progressOf(target).refusedAt = this.#host.now()
       throw error
     } finally {
-      write.hasEnded = true
-      if (write.abandoned !== undefined) this.#release(write.abandoned)
+      this.#end(write)
     }
   }
 
-  /** The newest among the first `count` abandoned writes that must precede this one. It tends to end last. */
-  #obstacleOf(write: Write, count: number): Abandoned | undefined {
-    return this.#abandoned.findLast((earlier) => earlier.number < count && mustPrecede(earlier.write, write))
+  #begin(client: WriteClient, token: string, effects: Effects): Write {
+    const count = this.#count
+    const write: Write = {
+      token,
+      client,
+      count,
+      startedAt: undefined,
+      hasEnded: false,
+      abandoned: undefined,
+      ...effects,
+    }
+    client.onLeft(() => this.#onLeft(write))
+    return write
   }
 
-  async #waitForTurn(write: Write, count: number): Promise<void> {
+  #takeOver(client: WriteClient, effects: Effects): Write | undefined {
+    const write = this.#reserved.get(client)
+    if (write === undefined) return undefined
+    this.#reserved.delete(client)
+    if (write.abandoned !== undefined) {
+      write.abandoned.released.resolve()
+      write.abandoned.released = Promise.withResolvers()
+    }
+    return Object.assign(write, effects)
+  }
+
+  #end(write: Write): void {
+    write.hasEnded = true
+    if (write.abandoned !== undefined) this.#release(write.abandoned)
+  }
+
+  /** The newest abandoned write that must precede this one. It tends to end last. */
+  #obstacleOf(write: Write): Abandoned | undefined {
+    return this.#abandoned.findLast((earlier) => earlier.number < write.count && mustPrecede(earlier.write, write))
+  }
+
+  async #waitForTurn(write: Write): Promise<void> {
     const host = this.#host
     const arrivedAt = host.now()
     const { signal } = write.client
@@ -124,15 +173,18 @@ export class AbandonedWrites {
       maySucceed = !isFutile
     })
     let givesUpAt = Number.POSITIVE_INFINITY
-    for (let earlier = this.#obstacleOf(write, count); earlier; earlier = this.#obstacleOf(write, count)) {
+    for (let earlier = this.#obstacleOf(write); earlier; earlier = this.#obstacleOf(write)) {
       if (host.now() >= arrivedAt + WAIT_MS_MAX) throw new ConsulError('no-leader')
       if (this.#isOvertaken(earlier)) givesUpAt = Math.min(givesUpAt, host.now() + OTHER_TOKEN_WAIT_MS)
       await settledWithin(host, BACKLOG_MS, Promise.race([earlier.released.promise, givenUp]))
       if (signal.aborted) throw callerError('shutting-down')
-      if (!maySucceed || host.now() < givesUpAt) continue
-      for (const each of this.#abandoned)
-        if (each.number < count && each.write.token !== write.token && mustPrecede(each.write, write))
+      if (!maySucceed || host.now() < arrivedAt + BACKLOG_MS) continue
+      for (const each of this.#abandoned) {
+        // One that has not left this agent is not waiting for a paused server.
+        const isDue = this.#reserved.has(each.write.client) || host.now() >= givesUpAt
+        if (isDue && each.number < write.count && each.write.token !== write.token && mustPrecede(each.write, write))
           this.#giveUp(each)
+      }
     }
   }
 
@@ -226,6 +278,7 @@ export function withWriteClient(context: CallContext): CallContext {
 }
 
 function mustPrecede(earlier: Write, later: Write): boolean {
+  if (earlier.target === UNDECODED) return later.target !== LOCAL && later.target.path !== undefined
   if (!earlier.revokes) return overlaps(earlier.target, later.target)
   // No other write may give up a revocation, so it must not hold up other tenants.
   if (earlier.token !== later.token || earlier.target.log !== later.target.log) return false

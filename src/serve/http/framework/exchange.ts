@@ -95,6 +95,8 @@ export class Exchange<B extends RpcBackend = Backend> {
   missOnFailure = false
   /** Set when the client is known to have disconnected, so the response is never delivered. */
   disconnected = false
+  /** Set while a write that has not made its call yet has a place among the writes (reserved-writes.ts). */
+  reserved: { context: CallContext; release(): void } | undefined
 
   constructor(
     context: HttpContext<B>,
@@ -120,6 +122,10 @@ export class Exchange<B extends RpcBackend = Backend> {
 
   /** Makes an RPC on behalf of this request. Except for a write, it is canceled when the client disconnects. */
   call<M extends Method>(method: M, args: Args<M>): Promise<Reply<M>> {
+    const { reserved } = this
+    this.reserved = undefined
+    if (reserved !== undefined && isWrite(method)) return this.backend.call(method, args, reserved.context)
+    reserved?.release()
     // If the client has left already, its next write may have overtaken this one.
     const outlasts = this.request.isAborted ? traitsOf(method).revokes(args) : isWrite(method)
     if (!outlasts) return this.backend.call(method, args, contextOf(this))

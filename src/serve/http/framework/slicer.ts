@@ -1,5 +1,6 @@
 /**
- * Runs the long work of a request, such as decoding a large body, in time slices. It ends when the client disconnects.
+ * Runs the long work of a request, such as decoding a large body, in time slices. It ends when the client disconnects,
+ * unless the request is a write that goes on (reserved-writes.ts).
  */
 import type { ReportLimit } from '../../../base/limits/limits.ts'
 import { type Activity, startActivity } from '../../../base/metrics/activity.ts'
@@ -8,6 +9,7 @@ import { Admission } from '../../../host/admission.ts'
 import type { HttpRequest } from '../../../host/host.ts'
 import { refusal } from '../../../host/overloaded.ts'
 import { Cancellation } from '../../../model/cancellation.ts'
+import type { CallContext } from '../../../model/rpc.ts'
 import type { Backend, RpcBackend } from '../../backend.ts'
 import { HttpError } from './errors.ts'
 
@@ -15,12 +17,13 @@ export type { Slices }
 
 /** Largest body that is processed at once: about two milliseconds of work; and the same while requests wait. */
 const SYNC_BYTES_MAX = 64 << 10
-const BUSY_SYNC_BYTES_MAX = 4 << 10
+export const BUSY_SYNC_BYTES_MAX = 4 << 10
 
 interface Client {
   request: HttpRequest
   backend: Pick<Backend, 'scheduler'>
   activity?: Activity | undefined
+  reserved?: { context: CallContext } | undefined
 }
 
 /** Processes large bodies one at a time, because a decoded body takes many times the memory of its text. */
@@ -62,9 +65,10 @@ export function runSlices<T>(client: Client, slices: Slices<T>): T | Promise<T> 
   return whileConnected(client, (signal) => scheduler.turn('requests').then(() => scheduler.run(slices, signal)))
 }
 
-async function whileConnected<T>({ request }: Client, run: (signal: Cancellation) => Promise<T>): Promise<T> {
+async function whileConnected<T>({ request, reserved }: Client, run: (signal: Cancellation) => Promise<T>): Promise<T> {
   const connection = new Cancellation()
-  request.onAbort(() => connection.abort())
+  if (reserved === undefined) request.onAbort(() => connection.abort())
+  else connection.follow(reserved.context.signal)
   try {
     return await run(connection)
   } catch (error) {
