@@ -113,6 +113,8 @@ export interface Disk {
   listFiles(folder: string): Promise<string[]>
   /** The same files, for a component that orders and watches its own changes, and must not hold up those of others. */
   unqueued?: Pick<Disk, 'readFile' | 'writeFile' | 'removeFile' | 'listFiles'>
+  /** Writes a snapshot archive atomically and durably, with mode 0600. With encryption, it is an encrypted backup. */
+  writeArchive(name: string, archive: AsyncIterable<Uint8Array>): Promise<void>
   openLog(): Promise<LogDisk>
   openSnapshots(): Promise<SnapshotDisk>
   /** Reloads the key file. Rejects, and changes nothing, if the file is unusable. */

@@ -10,6 +10,7 @@ import type { Millis } from '../../base/text/units.ts'
 import { requirePermission } from '../../core/acl/denied.ts'
 import type { SerfMember } from '../../core/gossip/roster.ts'
 import { serverInfo } from '../../core/gossip/servers.ts'
+import type { Disk } from '../../host/host.ts'
 import { diskUsage, fileDescriptors } from '../../host/process/usage.ts'
 import type {
   AgentReport,
@@ -18,6 +19,7 @@ import type {
   OwnCertificate,
   ServerReport,
 } from '../../model/cluster/diagnostics.ts'
+import { SET_ASIDE_FOLDER, setAsideName, setAsideNumbers } from '../../model/cluster/set-aside.ts'
 import { kindOf } from '../../model/errors.ts'
 import type { Pool } from '../rpc/pool.ts'
 import type { ExpiryMonitor } from '../tls/expiry.ts'
@@ -31,6 +33,7 @@ const REPORT_MS: Millis = PROBE_MS + 3_000
 const BRIEF_REPORT_MS: Millis = 500
 
 export interface DiagnosticsDeps extends LinksDeps, Omit<TokensDeps, 'host'> {
+  disk: Pick<Disk, 'listFiles'>
   registry: Pick<Registry, 'gaugeValue'>
   problems: Pick<RecentProblems, 'list'>
   /** Calls one server, whether or not there is a leader. */
@@ -52,9 +55,9 @@ export function makeDiagnostician(deps: DiagnosticsDeps): Diagnostician {
 
   async function report({ Token = '', Brief, From }: DiagnoseRequest): Promise<AgentReport> {
     const viewer = await authorize(Token)
-    const [tokens, Links, Disk] = Brief
-      ? [NO_TOKENS, [], undefined]
-      : await Promise.all([examineTokens(deps, viewer), testLinks(From), diskOf(deps)])
+    const [tokens, Links, Disk, SetAside] = Brief
+      ? [NO_TOKENS, [], undefined, []]
+      : await Promise.all([examineTokens(deps, viewer), testLinks(From), diskOf(deps), setAsideOf(deps)])
     const Files = fileDescriptors()
     return {
       Node: config.nodeName,
@@ -62,6 +65,7 @@ export function makeDiagnostician(deps: DiagnosticsDeps): Diagnostician {
       ...tokens,
       Certificates: certificatesOf(deps),
       ...(Disk && { Disk }),
+      ...(SetAside.length > 0 && { SetAside }),
       ...memoryOf(deps),
       ...(Files && { Files }),
       Links,
@@ -126,6 +130,11 @@ async function diskOf({ config: { dataDir: Path }, host }: DiagnosticsDeps): Pro
     (usage) => ({ Path, ...usage, Error: '' }),
     (error: unknown) => ({ Path, UsedPercent: 0, AvailableBytes: 0, Error: messageOf(error) }),
   )
+}
+
+async function setAsideOf({ config, host, disk }: DiagnosticsDeps): Promise<string[]> {
+  const names = await within(host, disk.listFiles(SET_ASIDE_FOLDER)).catch(() => [])
+  return setAsideNumbers(names).map((number) => `${config.dataDir}/${SET_ASIDE_FOLDER}/${setAsideName(number)}`)
 }
 
 function memoryOf({ registry }: DiagnosticsDeps): Pick<AgentReport, 'Memory'> {

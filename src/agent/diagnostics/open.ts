@@ -5,7 +5,7 @@ import type { DiagnosticsDeps } from './diagnostics.ts'
 type From<Key extends keyof DiagnosticsDeps> = Pick<DiagnosticsDeps, Key>
 
 export function lazyDiagnostician(
-  agent: From<'config' | 'host' | 'tls' | 'tokens' | 'registry' | 'problems' | 'expiry'>,
+  agent: From<'config' | 'disk' | 'host' | 'tls' | 'tokens' | 'registry' | 'problems' | 'expiry'>,
   { pools, caller, servers, resolveToken }: From<'pools' | 'caller' | 'servers' | 'resolveToken'>,
   { services, describe }: From<'services' | 'describe'>,
 ): Diagnostician {
@@ -19,6 +19,7 @@ export function lazyDiagnostician(
     problems,
     expiry,
     pools,
+    disk: agent.disk,
     caller,
     servers,
     resolveToken,

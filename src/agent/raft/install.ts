@@ -9,6 +9,7 @@
 import type { Instrument } from '../../base/metrics/metrics.ts'
 import type { Index } from '../../base/text/units.ts'
 import type { RaftEffect, SnapshotMeta } from '../../core/raft/messages.ts'
+import { recordedIdentity } from '../../core/store/identity.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host, SnapshotDisk } from '../../host/host.ts'
 import { encodeState, StateReader } from '../../wire/archive/snapshot.ts'
@@ -47,6 +48,8 @@ export interface InstallDeps {
   isExact?(): boolean
   /** Records how long it takes to restore a leader's snapshot. */
   restored?: Instrument
+  /** Awaited before a leader's snapshot is stored, with its data ID. A rejection keeps the state (set-aside.ts). */
+  beforeInstall?(restore: Omit<Restore, 'kind' | 'id'>, dataId: string): Promise<void>
 }
 
 interface SnapshotOwner {
@@ -145,11 +148,12 @@ export interface SnapshotSink {
 }
 
 export function makeSink(
-  { host, store, snapshots, retained, chunks, restored }: InstallDeps,
-  { meta, alone }: Pick<Restore, 'meta' | 'alone'>,
+  { host, store, snapshots, retained, chunks, restored, beforeInstall }: InstallDeps,
+  restore: Omit<Restore, 'kind' | 'id'>,
   size: number,
   drained: () => void,
 ): SnapshotSink {
+  const { meta, alone } = restore
   const id = snapshotId(meta, host.date())
   const replacement = store.replace()
   const reader = new StateReader(replacement.txn, meta.index)
@@ -167,6 +171,7 @@ export function makeSink(
     },
     async finish() {
       const { pending } = reader.finish()
+      await beforeInstall?.(restore, recordedIdentity(replacement.txn).DataID)
       pipe.end()
       await saving
       if (abandoned) throw new Error('abandoned')

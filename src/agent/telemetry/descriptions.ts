@@ -340,11 +340,13 @@ export const SERVER_DESCRIPTIONS = {
     'consul.peering.healthy': 'Deprecated: use peering.healthy.',
     'raft.commitNumLogs': 'Entries in the last committed batch, on the leader.',
     'raft.leader.dispatchNumLogs': 'Entries in the last batch that the leader wrote to disk.',
+    'raft.set_aside.files': "Files in `set-aside` in the data directory: states that conflicted with a leader's.",
     'raft.peers': 'Servers in the cluster, on the leader.',
     'workers.running': 'Read worker threads, including those that only serve their remaining connections.',
     'workers.serving': 'Read workers that take new connections.',
   },
   counter: {
+    'raft.set_aside.failed': "Failed attempts to set aside a state that conflicts with the leader's.",
     'raft.barrier': 'Raft barriers issued by a new leader.',
     'raft.replication.appendEntries.logs': 'Entries sent to a follower.',
     'raft.restore': 'User snapshots restored.',

@@ -10,6 +10,7 @@
 import type { Index } from '../../base/text/units.ts'
 import { noteLeaderCommit } from './catch-up.ts'
 import { validateConfiguration } from './configuration.ts'
+import { conflictOfAppend, contradictsCommitted } from './conflicts.ts'
 import { leaseProtectedUntil, mayCampaign } from './election.ts'
 import { endsBefore } from './log.ts'
 import {
@@ -188,6 +189,9 @@ function appendEntries(raft: RaftState, entries: Entry[]): string | undefined {
     return `failed to decode configuration: ${error instanceof Error ? error.message : String(error)}`
   }
   const from = entries[firstNew]!.index
+  const conflict = conflictOfAppend(raft, from, configurations.values().next().value)
+  if (conflict !== undefined && raft.mayOverwrite?.(conflict) === false)
+    return 'it conflicts with the local state, which has not been set aside yet'
   if (from <= log.lastIndex) {
     raft.emitLog('warn', 'clearing log suffix', { from, to: log.lastIndex })
     raft.truncate(from)
@@ -226,7 +230,9 @@ export function onInstall(raft: RaftState, id: number, request: InstallRequest):
     return
   }
   raft.restoring = { id, meta: { index, term, configuration, configurationIndex }, diverged }
-  raft.effects.push({ kind: 'restore', id, meta: raft.restoring.meta, alone: diverged })
+  const { meta } = raft.restoring
+  const conflicts = !diverged && contradictsCommitted(raft, meta)
+  raft.effects.push({ kind: 'restore', id, meta, alone: diverged, ...(conflicts && { conflicts }) })
 }
 
 /**

@@ -27,6 +27,11 @@ export interface Entry {
   extensions: Uint8Array | null
 }
 
+/**
+ * `certain`: the two histories differ in a committed entry. `possible`: they do if the leader is of another cluster.
+ */
+export type Conflict = 'certain' | 'possible'
+
 export type Suffrage = 'voter' | 'nonvoter' | 'staging'
 export interface Server {
   id: ServerId
@@ -310,9 +315,10 @@ export type RaftEffect =
   | { kind: 'role'; role: Role; term: Term; leader: Server | null }
   /**
    * Replace the state with the snapshot of request `id`, then report `restored`. If `alone` is set, all existing
-   * snapshots, even newer ones, belong to a diverged history and must not survive a restart.
+   * snapshots, even newer ones, belong to a diverged history and must not survive a restart. `conflicts` is set if the
+   * snapshot contradicts committed state although no append has.
    */
-  | { kind: 'restore'; id: number; meta: SnapshotMeta; alone: boolean }
+  | { kind: 'restore'; id: number; meta: SnapshotMeta; alone: boolean; conflicts?: true }
   /**
    * Store the ticket's user-supplied snapshot with `meta`, replace the state with it, then report `replaced`. Nothing
    * is appended meanwhile. The ticket is `resolved` once a quorum has the snapshot, or `refused`. If it is refused

@@ -124,6 +124,10 @@ export class RaftState {
    */
   replacing: number | null = null
 
+  readonly mayOverwrite: RaftOptions['mayOverwrite']
+  /** The end of the log when this process started. */
+  readonly loadedIndex: Index
+
   readonly vitals = new Vitals()
   readonly age = new StateAge()
   /** The last two times at which this server stepped down for lack of a quorum, which show a flapping link. */
@@ -169,6 +173,7 @@ export class RaftState {
     this.trailingLogs = options.trailingLogs
     this.appendEntriesMax = options.appendEntriesMax
     this.logCache = options.logCache
+    this.mayOverwrite = options.mayOverwrite
     this.codec = options.codec
     this.now = options.now
     this.electionDeadline = options.now
@@ -183,6 +188,7 @@ export class RaftState {
     const usable = usableEntries(snapshot, entries)
     this.snapshot = snapshot
     this.log = logFrom(snapshot, usable)
+    this.loadedIndex = this.log.lastIndex
     this.writes = new Writes(this.log.lastIndex)
     // Finish dropping the old log if we crashed right after storing a snapshot.
     if (snapshot !== null && usable.length === 0) {

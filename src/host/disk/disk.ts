@@ -9,6 +9,7 @@
  *   history/                        a server's history of the catalog (agent/history)
  *   raft/log/                       the Raft log (log/log.ts)
  *   raft/snapshots/NAME/            state snapshots (snapshots.ts)
+ *   set-aside/                      states that conflicted with a leader's (agent/raft/set-aside.ts)
  *
  * The Raft log and snapshot layouts are our own. The directory of a HashiCorp Consul server is rejected without being
  * modified; `consul migrate data` converts it (consul-data). Client agents have no Raft data, so they can use a
@@ -90,6 +91,10 @@ export async function openDisk(
       appendFile: files.append,
       removeFile: files.remove,
       listFiles: files.list,
+      async writeArchive(name, archive) {
+        const { writeArchiveFile } = await import('./archives.ts')
+        await writeArchiveFile(join(path, name), archive, encryption.masterKey())
+      },
       async openLog() {
         await makeDataFolder(raft)
         await upgradeLayout()

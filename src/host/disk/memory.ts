@@ -14,6 +14,11 @@ export function memoryDisk(): Disk {
       all.set(bytes, before.length)
       files.set(name, all)
     },
+    async writeArchive(name, archive) {
+      const chunks: Uint8Array[] = []
+      for await (const chunk of archive) chunks.push(chunk)
+      files.set(name, Buffer.concat(chunks))
+    },
     removeFile: async (name) => void files.delete(name),
     listFiles: async (folder) =>
       [...files.keys()]

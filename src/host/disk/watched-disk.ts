@@ -116,6 +116,7 @@ export function watchDisk(disk: Disk, path: string, clock: Clock, log: Log): Wat
     writeFile: (name, bytes) => change(name, true, async () => disk.writeFile(name, bytes)),
     appendFile: (name, bytes) => change(name, false, async () => disk.appendFile(name, bytes)),
     removeFile: (name) => change(name, true, async () => disk.removeFile(name)),
+    writeArchive: (name, archive) => disk.writeArchive(name, archive),
     unqueued: disk,
     openLog: async () => watchLog(await disk.openLog()),
     openSnapshots: () => disk.openSnapshots(),

@@ -28,6 +28,8 @@ export interface EncryptionDeps {
 export interface Encryption {
   files: SealedFiles
   sealing: Sealing
+  /** The key that encrypts the directory now, if any. */
+  masterKey(): MasterKey | undefined
   /**
    * Call after converting the Raft log and snapshots. If encryption is disabled and everything is now plaintext,
    * removes the data keys.
@@ -49,6 +51,7 @@ export async function openEncryption(deps: EncryptionDeps): Promise<Encryption> 
   const cipher = before && unwrapKeys(before, masterKeys, `data directory "${path}"`, config.keyFile)
   const sealing: Sealing = { cipher, enabled }
   const files = sealFiles(deps.files, sealing, log)
+  let current = enabled ? masterKeys[0] : undefined
   if (enabled) await useMasterKey(masterKeys[0]!)
   // Without a cipher, nothing is encrypted and nothing needs to be.
   const filesSettled = sealing.cipher === undefined || (await files.refresh())
@@ -71,6 +74,7 @@ export async function openEncryption(deps: EncryptionDeps): Promise<Encryption> 
   return {
     files,
     sealing,
+    masterKey: () => current,
     async settled(all) {
       if (enabled || layout.encryption === undefined) return
       if (!all || !filesSettled) {
@@ -87,6 +91,7 @@ export async function openEncryption(deps: EncryptionDeps): Promise<Encryption> 
       if (!enabled || reloaded.keyFile === '' || !reloaded.enabled) return
       const [master] = await readKeyFile(reloaded.keyFile)
       await useMasterKey(master!)
+      current = master
       await files.refresh()
     },
   }

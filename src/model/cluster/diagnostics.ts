@@ -77,6 +77,8 @@ export interface AgentReport {
   Certificates: OwnCertificate[]
   /** The file system of the data directory. Absent in dev mode. `Error` is set if it cannot be examined. */
   Disk?: { Path: string; UsedPercent: number; AvailableBytes: number; Error: string }
+  /** The paths of the states that a server has set aside, the oldest first. Absent if there are none. */
+  SetAside?: string[]
   Memory?: { UsedPercent: number; LimitBytes: number }
   /** File descriptors; absent unless the system reports them. */
   Files?: { Open: number; Max: number }

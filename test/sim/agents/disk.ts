@@ -15,9 +15,11 @@ export class DataDirectory {
   writeMs: Millis = 0
   /** The bandwidth of the log. */
   bytesPerMs = Number.POSITIVE_INFINITY
+  /** The disk has room for the log, but not for an archive. */
+  refusesArchives = false
   readonly #world: World
   readonly #raft: SimDisk
-  readonly #smallFiles = memoryDisk()
+  readonly smallFiles = memoryDisk()
   readonly #written = new Set<string>()
   #busyUntil: Instant = 0
 
@@ -33,7 +35,7 @@ export class DataDirectory {
 
   /** The size of each file. */
   async fileSizes(): Promise<number[]> {
-    const small = await Promise.all([...this.#written].map((name) => this.#smallFiles.readFile(name)))
+    const small = await Promise.all([...this.#written].map((name) => this.smallFiles.readFile(name)))
     return [
       ...small.map((bytes) => bytes?.length ?? 0),
       ...[...this.#raft.logFiles.files.values()].map(({ stored }) => stored.length),
@@ -47,7 +49,7 @@ export class DataDirectory {
 
   mount(process: SimProcess): Disk {
     const raft = this.#raft.mount()
-    const files = this.#smallFiles
+    const files = this.smallFiles
     const delayed =
       <A extends unknown[], R>(write: (...args: A) => Promise<R>) =>
       (...args: A) =>
@@ -65,6 +67,10 @@ export class DataDirectory {
       removeFile: delayed((name: string) => {
         this.#written.delete(name)
         return files.removeFile(name)
+      }),
+      writeArchive: delayed(async (...args: Parameters<Disk['writeArchive']>) => {
+        if (this.refusesArchives) throw new Error('no space left on device')
+        await files.writeArchive(...args)
       }),
       openLog: async () => {
         const log = await raft.openLog()

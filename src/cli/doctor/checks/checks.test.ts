@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { AgentMember, AgentReport, LinkReport, LoggedProblem } from '../../../api/index.ts'
 import { REFUSED_OTHER_CLUSTER } from '../../../model/cluster/join-remedy.ts'
+import { SET_ASIDE_FAILED } from '../../../model/cluster/set-aside.ts'
 import type { Examined, Facts } from '../facts.ts'
 import { formatReport, reportOf } from '../report.ts'
 import { formatStatus } from '../status/format.ts'
@@ -204,4 +205,11 @@ test('a contact with another cluster names both, until it has ended', () => {
     ['This cluster, ours, is in contact with another one, theirs.'],
   )
   assert.deepEqual(after(180_000), [])
+})
+
+test('a state that was set aside is named by its file, and one that cannot be is critical', () => {
+  const SetAside = ['/data/set-aside/consul-1.snap']
+  const agents = [server('s1', { SetAside }), server('s2', { Log: [logged(SET_ASIDE_FAILED, 0)] })]
+  const [failed, saved] = findings({ agents }).filter(({ Check }) => Check === 'set-aside')
+  assert.deepEqual([failed?.Severity, saved?.Severity, saved?.Evidence], ['critical', 'warning', SetAside])
 })

@@ -179,6 +179,7 @@ export const AGENT_SCHEMAS = {
         object({ File: string, NotBefore: string, NotAfter: string, LimitedBy: map(string) }, ['LimitedBy']),
       ),
       Disk: object({ Path: string, UsedPercent: number, AvailableBytes: number, Error: string }),
+      SetAside: list(string),
       Memory: object({ UsedPercent: number, LimitBytes: number }),
       Files: object({ Open: integer, Max: number }),
       Links: list(ref('LinkReport')),
@@ -186,7 +187,7 @@ export const AGENT_SCHEMAS = {
         object({ Level: string, Logger: string, Message: string, Fields: map(string), Count: integer, AgeMs: number }),
       ),
     },
-    ['Disk', 'Memory', 'Files'],
+    ['Disk', 'SetAside', 'Memory', 'Files'],
   ),
   TokenState: object({
     Source: string,
