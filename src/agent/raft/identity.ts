@@ -26,6 +26,8 @@ export class RaftIdentity {
   #clusterId: string
   readonly #file: Pick<IdentityFile, 'write'>
   readonly #status: () => Status
+  /** Whether the last request of a leader that was admitted had this cluster's ID. */
+  leaderSendsId = false
   onKept: () => void = () => {}
   onRefused: (clusterId: string, sender: string) => void = () => {}
 
@@ -49,7 +51,13 @@ export class RaftIdentity {
   }
 
   /** Whether a peer's request may reach the Raft core. A server without an ID learns it from its leader here. */
-  admits({ body, clusterId }: { body: RaftRequest; clusterId?: string }): boolean {
+  admits(request: { body: RaftRequest; clusterId?: string }): boolean {
+    if (!this.#compare(request)) return false
+    if ('leader' in request.body) this.leaderSendsId = request.clusterId === this.#clusterId && this.#clusterId !== ''
+    return true
+  }
+
+  #compare({ body, clusterId }: { body: RaftRequest; clusterId?: string }): boolean {
     if (clusterId === undefined || clusterId === this.#clusterId || parseId(clusterId) === '') return true
     if (this.#clusterId !== '') {
       this.onRefused(clusterId, senderOf(body))

@@ -43,6 +43,7 @@ import { trackPendingWrites } from './pending-writes.ts'
 import { isRecovery, recover } from './recovery.ts'
 import type { WriteMemory } from './remembered-writes.ts'
 import { makeReplica, type Replica } from './replica.ts'
+import { SetAside } from './set-aside.ts'
 import { type SnapshotSettings, startSnapshotter } from './snapshotter.ts'
 import { withStamps } from './stamps.ts'
 import { makeTransport, type Transport } from './transport.ts'
@@ -141,6 +142,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
     trailingLogs: config.raftTrailingLogs,
     appendEntriesMax: APPEND_ENTRIES_MAX,
     logCache: opened.logDisk.read && LOG_CACHE,
+    mayOverwrite: (conflict): boolean => setAside.mayOverwrite(conflict),
     codec: CONFIGURATION_CODEC,
     saved,
     now: host.now(),
@@ -153,10 +155,12 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   const installs = { host, store, snapshots, retained, chunks, restored, isExact }
   const source = makeSource(installs)
   const identity = await openIdentity(agent, () => raft.status(host.now()))
+  const setAside = new SetAside({ ...agent, id: self.id, raft, store, chunks, identity, idsAt: peers.idsAt })
+  const beforeInstall = disposables.adopt(setAside, stop).beforeInstall.bind(setAside)
   const transport = makeTransport({
     host: dialer,
     source,
-    sink: (restore, size, drained) => makeSink(installs, restore, size, drained),
+    sink: (restore, size, drained) => makeSink({ ...installs, beforeInstall }, restore, size, drained),
     addressOf: peers.addressOf,
     identity,
     log: log.named('raft'),
@@ -243,6 +247,7 @@ function gossipedPeers(datacenter: string) {
   const peers = new Map<ServerId, { address: string; isExact: boolean }>()
   return {
     addressOf: (id: ServerId) => peers.get(id)?.address,
+    idsAt: (address: string) => [...peers.keys()].filter((id) => peers.get(id)!.address === address),
     loadExactSnapshots: (servers: readonly Server[]) => servers.every(({ id }) => peers.get(id)?.isExact ?? true),
     update(member: SerfMember) {
       const server = serverOf(member, datacenter)

@@ -9,6 +9,7 @@ import * as log from './log.ts'
 import * as resources from './resources.ts'
 import * as security from './security.ts'
 import * as servers from './servers.ts'
+import { setAsideStates } from './set-aside.ts'
 import * as startup from './startup.ts'
 import * as tokens from './tokens.ts'
 
@@ -32,6 +33,7 @@ const CHECKS: readonly Check[] = [
   resources.disks,
   resources.fileDescriptors,
   servers.movedServers,
+  setAsideStates,
   log.stalledServers,
   links.serversDown,
   links.advertisedAddress,
