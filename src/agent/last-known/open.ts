@@ -7,11 +7,10 @@ import type { ResolveToken } from '../acl/resolved-token.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import type { Reloads } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import type { Router } from '../dispatch/servers/router.ts'
 import type { Pools } from '../gossip/pools.ts'
 import type { Views } from '../views/views.ts'
 import { AnswerFile } from './file.ts'
-import { LastKnown } from './last-known.ts'
+import { LastKnown, type LastKnownDeps } from './last-known.ts'
 import { Observer } from './observer.ts'
 import { Recorder } from './recorder.ts'
 
@@ -27,7 +26,7 @@ interface AgentDeps {
 interface ClientDeps {
   pools: Pools
   views: Views
-  router: Pick<Router, 'rejoin'>
+  router: Required<Pick<LastKnownDeps, 'rejoin'>>
   /** Sends a call to a server. */
   direct: Pick<Caller, 'call'>
   resolveToken: ResolveToken
