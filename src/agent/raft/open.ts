@@ -155,7 +155,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   const installs = { host, store, snapshots, retained, chunks, restored, isExact }
   const source = makeSource(installs)
   const identity = await openIdentity(agent, () => raft.status(host.now()))
-  const setAside = new SetAside({ ...agent, id: self.id, raft, store, chunks, identity, idsAt: peers.idsAt })
+  const setAside = new SetAside({ host, disk, config, id: self.id, raft, store, chunks, identity, idsAt: peers.idsAt })
   const beforeInstall = disposables.adopt(setAside, stop).beforeInstall.bind(setAside)
   const transport = makeTransport({
     host: dialer,
