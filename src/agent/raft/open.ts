@@ -142,7 +142,6 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
     trailingLogs: config.raftTrailingLogs,
     appendEntriesMax: APPEND_ENTRIES_MAX,
     logCache: opened.logDisk.read && LOG_CACHE,
-    mayOverwrite: (conflict): boolean => setAside.mayOverwrite(conflict),
     codec: CONFIGURATION_CODEC,
     saved,
     now: host.now(),
@@ -152,15 +151,16 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   const { logDisk, snapshots, retained, chunks } = opened
   const peers = gossipedPeers(config.datacenter)
   const isExact = () => peers.loadExactSnapshots(raft.status(host.now()).configuration.servers)
-  const installs = { host, store, snapshots, retained, chunks, restored, isExact }
-  const source = makeSource(installs)
   const identity = await openIdentity(agent, () => raft.status(host.now()))
   const setAside = new SetAside({ host, disk, config, id: self.id, raft, store, chunks, identity, idsAt: peers.idsAt })
   const beforeInstall = disposables.adopt(setAside, stop).beforeInstall.bind(setAside)
+  raft.guardOverwrites((conflict) => setAside.mayOverwrite(conflict))
+  const installs = { host, store, snapshots, retained, chunks, restored, isExact, beforeInstall }
+  const source = makeSource(installs)
   const transport = makeTransport({
     host: dialer,
     source,
-    sink: (restore, size, drained) => makeSink({ ...installs, beforeInstall }, restore, size, drained),
+    sink: (restore, size, drained) => makeSink(installs, restore, size, drained),
     addressOf: peers.addressOf,
     identity,
     log: log.named('raft'),

@@ -190,7 +190,7 @@ function appendEntries(raft: RaftState, entries: Entry[]): string | undefined {
   }
   const from = entries[firstNew]!.index
   const conflict = conflictOfAppend(raft, from, configurations.values().next().value)
-  if (conflict !== undefined && raft.mayOverwrite?.(conflict) === false)
+  if (conflict !== undefined && !raft.mayOverwrite(conflict))
     return 'it conflicts with the local state, which has not been set aside yet'
   if (from <= log.lastIndex) {
     raft.emitLog('warn', 'clearing log suffix', { from, to: log.lastIndex })

@@ -1,7 +1,7 @@
 /** Options for creating a Raft core. */
 import type { Random } from '../../base/random.ts'
 import type { Instant, ServerId } from '../../base/text/units.ts'
-import type { ConfigurationCodec, Conflict, Entry, HardState, RaftTiming, SnapshotMeta } from './messages.ts'
+import type { ConfigurationCodec, Entry, HardState, RaftTiming, SnapshotMeta } from './messages.ts'
 
 /** The state loaded from disk at startup. */
 export interface PersistedState {
@@ -31,8 +31,6 @@ export interface RaftOptions {
   appendEntriesMax: number
   /** Absent if the driver cannot read entries back. All of them then stay in memory. */
   logCache?: LogCache | undefined
-  /** Asked before a leader's entries overwrite what may be committed. If it says no, the append is rejected. */
-  mayOverwrite?: ((conflict: Conflict) => boolean) | undefined
   codec: ConfigurationCodec
   saved: PersistedState
   now: Instant

@@ -121,6 +121,8 @@ export interface Raft extends Core<RaftInput, RaftEffect> {
   hasEntry(entry: LogEnd): boolean
   /** @param index not before the applied one */
   entriesAfter(index: Index): Entry[]
+  /** Sets who is asked before a leader's entries overwrite what may be committed. On `false`, they are rejected. */
+  guardOverwrites(mayOverwrite: RaftState['mayOverwrite']): void
   logSize(): LogSize
   /** On a leader, the bound on retained entries if it has kept this follower from catching up. */
   exceededLogBytes(peer: ServerId): number | undefined
@@ -141,6 +143,9 @@ export function makeRaft(options: RaftOptions): Raft {
     isCaughtUp: () => isCaughtUp(raft),
     hasEntry: ({ index, term }) => raft.log.termAt(index) === term,
     entriesAfter: (index) => raft.log.slice(index + 1, raft.log.lastIndex),
+    guardOverwrites(mayOverwrite) {
+      raft.mayOverwrite = mayOverwrite
+    },
     logSize: () => raft.log,
     exceededLogBytes: (peer) => raft.leaderState?.peers.get(peer)?.exceededLogBytes,
   }

@@ -13,6 +13,7 @@ import { endsBefore, RaftLog } from './log.ts'
 import type {
   Configuration,
   ConfigurationCodec,
+  Conflict,
   Entry,
   EntryType,
   LogEnd,
@@ -124,7 +125,8 @@ export class RaftState {
    */
   replacing: number | null = null
 
-  readonly mayOverwrite: RaftOptions['mayOverwrite']
+  /** See `Raft.guardOverwrites`. */
+  mayOverwrite: (conflict: Conflict) => boolean = () => true
   /** The end of the log when this process started. */
   readonly loadedIndex: Index
 
@@ -173,7 +175,6 @@ export class RaftState {
     this.trailingLogs = options.trailingLogs
     this.appendEntriesMax = options.appendEntriesMax
     this.logCache = options.logCache
-    this.mayOverwrite = options.mayOverwrite
     this.codec = options.codec
     this.now = options.now
     this.electionDeadline = options.now
