@@ -17,6 +17,13 @@ import type { AclToken } from '../../model/acl/acl.ts'
 import { EMPTY_TOKEN } from '../../model/acl/empty-token.ts'
 import { policyHash, tokenHash } from '../../model/acl/hash.ts'
 import type { NodeClaim } from '../../model/cluster/enrollment.ts'
+import {
+  ENROLLED_NODE_PREFIX,
+  JOIN_TOKEN_PREFIX,
+  NODE_TOKEN_KINDS,
+  type NodeTokenKind,
+  nodeTokenAccessor,
+} from '../../model/cluster/enrollment-rows.ts'
 import type { SystemMetadata } from '../../model/cluster/system-metadata.ts'
 import type { Command } from '../../model/command.ts'
 import { ConsulError, refused } from '../../model/errors.ts'
@@ -24,10 +31,7 @@ import type { CallContext } from '../../model/rpc.ts'
 import { timeOf } from '../../model/time.ts'
 import type { Pools } from '../gossip/pools.ts'
 import type { RaftState } from '../raft/open.ts'
-import { NODE_TOKEN_KINDS, type NodeTokenKind, nodeTokenAccessor, nodeTokenSecret } from './secrets.ts'
-
-const TOKENS = 'proconsul-join-token/'
-const NODES = 'proconsul-enrolled-node/'
+import { nodeTokenSecret } from './secrets.ts'
 
 /** An ordinary policy instead of the template `builtin/dns`, which Consul 1.16.4 lacks. */
 const DNS_POLICY = {
@@ -50,7 +54,7 @@ export interface RegistryDeps {
 /** @returns the node record that a change has written, if any */
 export function recordIn({ table, after }: Change): NodeRecord | undefined {
   const row = table === 'system-metadata' ? (after as SystemMetadata | undefined) : undefined
-  return row?.Key.startsWith(NODES) ? (JSON.parse(row.Value) as NodeRecord) : undefined
+  return row?.Key.startsWith(ENROLLED_NODE_PREFIX) ? (JSON.parse(row.Value) as NodeRecord) : undefined
 }
 
 /** The work of parsing one record, in the units of a time slice. */
@@ -59,7 +63,7 @@ const RECORD_UNITS = 4
 export function* scanRecords(txn: ReadTxn, isWanted: (record: NodeRecord) => boolean): Slices<NodeRecord[]> {
   const records: NodeRecord[] = []
   const slice = new SliceCounter()
-  for (const { Value } of txn.prefix('system-metadata', NODES)) {
+  for (const { Value } of txn.prefix('system-metadata', ENROLLED_NODE_PREFIX)) {
     const record = JSON.parse(Value) as NodeRecord
     if (isWanted(record)) records.push(record)
     if (slice.full(RECORD_UNITS)) yield
@@ -79,19 +83,19 @@ export class Registry {
   }
 
   token(id: string): StoredJoinToken | undefined {
-    return this.#get(TOKENS + id)
+    return this.#get(JOIN_TOKEN_PREFIX + id)
   }
 
   tokens(): StoredJoinToken[] {
-    return this.#list(TOKENS)
+    return this.#list(JOIN_TOKEN_PREFIX)
   }
 
   node(name: string): NodeRecord | undefined {
-    return this.#get(NODES + name.toLowerCase())
+    return this.#get(ENROLLED_NODE_PREFIX + name.toLowerCase())
   }
 
   nodes(): NodeRecord[] {
-    return this.#list(NODES)
+    return this.#list(ENROLLED_NODE_PREFIX)
   }
 
   hasAclToken(kind: NodeTokenKind, node: string): boolean {
@@ -118,19 +122,19 @@ export class Registry {
   }
 
   putToken(token: StoredJoinToken): Promise<void> {
-    return this.#set(TOKENS + token.ID, token)
+    return this.#set(JOIN_TOKEN_PREFIX + token.ID, token)
   }
 
   deleteToken(id: string): Promise<void> {
-    return this.#set(TOKENS + id, undefined)
+    return this.#set(JOIN_TOKEN_PREFIX + id, undefined)
   }
 
   putNode(record: NodeRecord): Promise<void> {
-    return this.#set(NODES + record.Node.toLowerCase(), record)
+    return this.#set(ENROLLED_NODE_PREFIX + record.Node.toLowerCase(), record)
   }
 
   deleteNode(name: string): Promise<void> {
-    return this.#set(NODES + name.toLowerCase(), undefined)
+    return this.#set(ENROLLED_NODE_PREFIX + name.toLowerCase(), undefined)
   }
 
   /** Replaces the ACL tokens of the node's name with those that its credential yields. */

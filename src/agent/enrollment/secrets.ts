@@ -3,6 +3,7 @@ import { createHash, createHmac, timingSafeEqual, X509Certificate } from 'node:c
 import { formatUuid, type Random } from '../../base/random.ts'
 import type { WallMs } from '../../base/text/units.ts'
 import type { NodeClaim, NodeRole, Voucher } from '../../model/cluster/enrollment.ts'
+import type { NodeTokenKind } from '../../model/cluster/enrollment-rows.ts'
 
 export const randomHex = (random: Pick<Random, 'bytes'>, bytes: number): string =>
   Buffer.from(random.bytes(bytes)).toString('hex')
@@ -58,9 +59,6 @@ export function vouchedAt(caKeys: readonly string[], claim: NodeClaim): WallMs |
   return caKeys.some(isSigner) ? JoinedAt : undefined
 }
 
-export const NODE_TOKEN_KINDS = ['agent', 'dns'] as const
-export type NodeTokenKind = (typeof NODE_TOKEN_KINDS)[number]
-
 const uuidOf = (hex: string) => formatUuid(Buffer.from(hex, 'hex').subarray(0, 16))
 
 /**
@@ -68,7 +66,3 @@ const uuidOf = (hex: string) => formatUuid(Buffer.from(hex, 'hex').subarray(0, 1
  */
 export const nodeTokenSecret = (kind: NodeTokenKind, { Node, Credential }: Identity): string =>
   uuidOf(hmac(Credential, kind, Node))
-
-/** It follows from the name, so a removal also finds the tokens of a join that failed halfway. */
-export const nodeTokenAccessor = (kind: NodeTokenKind, node: string): string =>
-  uuidOf(hashOf(`enrollment ${kind} ${node.toLowerCase()}`))

@@ -68,6 +68,7 @@ export class StateCounter {
   readonly #scanner = new ValueScanner(RECORD_BYTES_MAX)
   readonly #keysBy: { depth: number; prefix: string } | undefined
   readonly #onRecord: OnRecord | undefined
+  readonly #wanted: ReadonlySet<number | 'header'> | undefined
   readonly #records = new Map<string, Tally>()
   readonly #keys = new Map<string, Tally>()
   /** Type of the current record, or undefined before its type byte. The header's size is added to the first record. */
@@ -76,8 +77,12 @@ export class StateCounter {
   /** The bytes of the current record, if it must be decoded. */
   #parts: Uint8Array[] = []
 
-  /** @param keysBy groups the keys that start with `prefix` by their first `depth` path segments */
-  constructor(keysBy?: { depth: number; prefix: string }, onRecord?: OnRecord) {
+  /**
+   * @param keysBy groups the keys that start with `prefix` by their first `depth` path segments
+   * @param wanted the types that `onRecord` gets; by default, all
+   */
+  constructor(keysBy?: { depth: number; prefix: string }, onRecord?: OnRecord, wanted?: ReadonlySet<number>) {
+    this.#wanted = wanted
     this.#keysBy = keysBy
     this.#onRecord = onRecord
   }
@@ -93,7 +98,7 @@ export class StateCounter {
       const found = this.#guard(() => this.#scanner.push(chunk, at))
       const end = found < 0 ? chunk.length : found
       this.#size += end - at
-      if (this.#onRecord !== undefined || (this.#keysBy !== undefined && this.#type === KVS))
+      if (this.#reports(this.#type) || (this.#keysBy !== undefined && this.#type === KVS))
         this.#parts.push(chunk.slice(at, end))
       if (found >= 0) this.#count(this.#type)
       at = end
@@ -114,9 +119,13 @@ export class StateCounter {
     }
   }
 
+  #reports(type: number | 'header'): boolean {
+    return this.#onRecord !== undefined && (this.#wanted?.has(type) ?? true)
+  }
+
   #count(type: number | 'header'): void {
     this.#type = undefined
-    if (this.#onRecord !== undefined) this.#guard(() => this.#onRecord?.(type, Buffer.concat(this.#parts.splice(0))))
+    if (this.#reports(type)) this.#guard(() => this.#onRecord?.(type, Buffer.concat(this.#parts.splice(0))))
     if (type === 'header') return
     add(this.#records, recordName(type), this.#size)
     if (this.#parts.length > 0) this.#countKey(this.#keysBy!)

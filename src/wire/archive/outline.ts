@@ -1,0 +1,37 @@
+/** Reads the outline of a snapshot: the few rows that say whose it is. All other records are skipped undecoded. */
+import { memoryRows } from '../../core/store/engine/memory.ts'
+import type { ReadTxn } from '../../core/store/engine/rows.ts'
+import { Reader } from '../msgpack/msgpack.ts'
+import { type ArchiveMeta, readArchive } from './archive.ts'
+import { type LoadContext, RECORD_KINDS } from './records.ts'
+import { SnapshotError } from './snapshot.ts'
+import { StateCounter } from './tally.ts'
+
+const NAMES = ['SystemMetadata', 'ConnectCA', 'ConnectCAConfig', 'FederationState', 'Peering']
+const KINDS = new Map(RECORD_KINDS.filter(({ name }) => NAMES.includes(name)).map((kind) => [kind.type, kind]))
+
+export interface Outline {
+  meta: ArchiveMeta
+  /** If this version cannot decode a record, only the rows before it. The archive may still be good for another. */
+  rows: ReadTxn
+}
+
+/** Verifies the archive, and throws as `readArchive` does. */
+export async function readOutline(archive: AsyncIterable<Uint8Array>): Promise<Outline> {
+  const { txn } = memoryRows().replace()
+  const to: LoadContext = { txn, node: '', localIndexKeys: new Set(), loadsMappings: false }
+  let records: StateCounter | undefined = new StateCounter(
+    undefined,
+    (type, bytes) => KINDS.get(Number(type))?.read(new Reader(bytes), to),
+    new Set(KINDS.keys()),
+  )
+  const meta = await readArchive(archive, (bytes) => {
+    try {
+      records?.push(bytes)
+    } catch (error) {
+      if (!(error instanceof SnapshotError)) throw error
+      records = undefined
+    }
+  })
+  return { meta, rows: txn }
+}
