@@ -1,6 +1,6 @@
 /** Opens a snapshot file, which may be an encrypted backup. */
 import { createReadStream } from 'node:fs'
-import { decryptBackup, ENVELOPE_HEAD_BYTES, isEncryptedBackup, keyIdOf } from '../host/backup/envelope.ts'
+import { decryptBackup, isEncryptedBackup, keyIdOf, withHead } from '../host/backup/envelope.ts'
 import { readKeyFile } from '../host/encryption/key-file.ts'
 import { stringFlag } from './flag-kinds.ts'
 
@@ -18,19 +18,10 @@ export async function openSnapshotFile(
   required = false,
 ): Promise<AsyncIterable<Uint8Array>> {
   const keys = keyFile ? await readKeyFile(keyFile) : undefined
-  const chunks: AsyncIterator<Uint8Array> = createReadStream(path)[Symbol.asyncIterator]()
-  let head = Buffer.alloc(0)
-  while (head.length < ENVELOPE_HEAD_BYTES) {
-    const { done, value } = await chunks.next()
-    if (done) break
-    head = Buffer.concat([head, value])
-  }
-  async function* file(): AsyncGenerator<Uint8Array> {
-    if (head.length > 0) yield head
-    yield* { [Symbol.asyncIterator]: () => chunks }
-  }
-  if (!isEncryptedBackup(head) && !required) return file()
-  if (keys !== undefined) return decryptBackup(keys, file())
-  await chunks.return?.()
+  const file = createReadStream(path)
+  const { head, whole } = await withHead(file)
+  if (!isEncryptedBackup(head) && !required) return whole
+  if (keys !== undefined) return decryptBackup(keys, whole)
+  file.destroy()
   throw new Error(`the backup is encrypted with the key whose ID is ${keyIdOf(head)}: pass -encryption-key-file`)
 }

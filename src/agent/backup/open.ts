@@ -14,7 +14,6 @@ import {
   SNAPSHOT_LOCK_KEY,
 } from '../../model/cluster/backup.ts'
 import { noArchive, type SnapshotCaller } from '../../model/cluster/snapshot.ts'
-import { readArchive } from '../../wire/archive/archive.ts'
 import { SERVER_CHECK_ID } from '../config/blocks/backup.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -60,7 +59,6 @@ export async function openServerBackups(
     host,
     log: host.log.named('snapshot'),
     nodeName: config.nodeName,
-    verifyArchive: readArchive,
     stored: () => parseBackupRecord(storedText()),
     save: (record) => write('upsert', JSON.stringify(record)),
     updateCheck: (status, output) => local.self.updateCheck(SERVER_CHECK_ID, status, output),

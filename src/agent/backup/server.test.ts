@@ -8,7 +8,6 @@ import { test } from 'node:test'
 import { silentLog } from '../../base/logging/log.ts'
 import { nodeHost } from '../../host/node.ts'
 import type { BackupRecord } from '../../model/cluster/backup.ts'
-import { readArchive } from '../../wire/archive/archive.ts'
 import { runServerBackups } from './server.ts'
 import { anArchive, chunksOf, settingsOf } from './take.testing.ts'
 
@@ -22,7 +21,6 @@ test('a new destination is tried at once, and so is its correction; a new interv
     host: { ...nodeHost(silentLog), now: () => 0, date: () => 1_767_225_600_000, wake: () => () => {} },
     log: silentLog,
     nodeName: 'leader',
-    verifyArchive: readArchive,
     stored: () => stored,
     async save(record) {
       stored = record

@@ -18,7 +18,7 @@ const REPORT_MS: Millis = 30_000
 /** How long a shutdown waits for a cancelled backup to remove its partial file. A dead network mount never lets it. */
 const STOP_WAIT_MS: Millis = 5_000
 
-export interface ServerBackupDeps extends Pick<BackupDeps, 'log' | 'snapshot' | 'verifyArchive'> {
+export interface ServerBackupDeps extends Pick<BackupDeps, 'log' | 'snapshot'> {
   host: Host
   nodeName: string
   stored(): BackupRecord | undefined

@@ -27,6 +27,19 @@ function folderWith(t: TestContext, ...names: string[]): string {
 const list = (folder: string) => fs.readdirSync(folder).sort()
 const inFolder = (path: string, retain = 1) => ({ local_storage: { path }, snapshot: { retain } })
 
+let clock = 1_767_225_600_000
+/** Takes each backup as a new process does. @returns their names */
+async function inTurn(block: Parameters<typeof backupsFor>[0], archives: Buffer[]): Promise<string[]> {
+  const host = { ...nodeHost(silentLog), date: () => ++clock }
+  const names: string[] = []
+  for (const each of archives) {
+    const { saved, errors } = await backupsFor(block, each, { host })()
+    assert.deepEqual(errors, [])
+    names.push(basename(saved!.Locations[0]!))
+  }
+  return names
+}
+
 test('a backup is the archive, in a private file in a folder that is created', async (t) => {
   const path = join(folderWith(t), 'a', 'b')
   const { saved, errors } = await backupsFor(inFolder(path), archive)()
@@ -48,6 +61,38 @@ test('the retention keeps the newest backups, and everything that is not a backu
   const names: string[] = []
   for (let i = 0; i < 3; i++) names.push(basename((await take()).saved!.Locations[0]!))
   assert.deepEqual(list(path), [...foreign, ...others, ...names.slice(1)].sort())
+})
+
+for (const isEncrypted of [false, true]) {
+  test(`${isEncrypted ? 'encrypted' : 'plain'} backups of other data are neither deleted nor counted`, async (t) => {
+    const [path, key_file] = [folderWith(t), join(folderWith(t), 'key')]
+    fs.writeFileSync(key_file, randomBytes(32).toString('base64'))
+    const block = { ...inFolder(path, 2), ...(isEncrypted && { encryption: { key_file } }) }
+    const [real, empty] = [await anArchive(), await anArchive(1, 'e'.repeat(16))]
+    const names = await inTurn(block, [real, real, empty, empty, empty])
+    assert.deepEqual(list(path), names.toSpliced(2, 1))
+    const restored = await inTurn(block, [real])
+    assert.deepEqual(list(path), [names[1], names[3], names[4], ...restored])
+  })
+}
+
+test('a backup is kept for as long as the key file lacks its key', async (t) => {
+  const [path, key_file] = [folderWith(t), join(folderWith(t), 'key')]
+  const [first, second] = [randomBytes(32).toString('base64'), randomBytes(32).toString('base64')]
+  const counts: number[] = []
+  for (const keys of [first, second, `${second}\n${first}`]) {
+    fs.writeFileSync(key_file, keys)
+    await inTurn({ ...inFolder(path), encryption: { key_file } }, [await anArchive()])
+    counts.push(list(path).length)
+  }
+  assert.deepEqual(counts, [1, 2, 1])
+})
+
+test('of the backups without a data ID, an upgraded cluster deletes only its own', async (t) => {
+  const path = folderWith(t)
+  const ofConsul = fs.readFileSync(new URL('../../wire/archive/testdata/snapshot-1.16.4.tar.gz', import.meta.url))
+  const names = await inTurn(inFolder(path), [ofConsul, ofConsul, await anArchive(1, ''), await anArchive()])
+  assert.deepEqual(list(path), [names[1], names[3]])
 })
 
 test('writers that start in the same millisecond neither share a name nor delete the newest backup', async (t) => {

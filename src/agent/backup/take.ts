@@ -6,16 +6,19 @@ import { systemErrorMessage } from '../../base/errno.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Index, type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
-import { BACKUP_NAME_PREFIX, backupName, expiredBackups, nextBackupId } from '../../core/backup/names.ts'
+import { backupName, nextBackupId } from '../../core/backup/names.ts'
+import type { Origin } from '../../core/backup/origin.ts'
 import type { Outcome } from '../../core/backup/schedule.ts'
 import type { AwsDeps } from '../../host/aws/types.ts'
-import { type Chunks, type Destination, UnverifiedError } from '../../host/backup/destination.ts'
+import { type BackupFile, type Chunks, type Destination, UnverifiedError } from '../../host/backup/destination.ts'
 import { decryptBackup, encryptBackup } from '../../host/backup/envelope.ts'
 import { type FolderDestination, openFolder } from '../../host/backup/folder.ts'
 import { openS3 } from '../../host/backup/s3.ts'
 import { scratchFolder, writeScratch } from '../../host/backup/scratch.ts'
 import { type MasterKey, readKeyFile } from '../../host/encryption/key-file.ts'
 import type { BackupSettings } from '../config/blocks/backup.ts'
+import { noteOf, readOrigin } from './origin.ts'
+import { type NewBackup, Retention } from './retention.ts'
 
 /** Maximum wait for the next bytes of a snapshot. Consul compresses a whole snapshot before it sends any of it. */
 const SNAPSHOT_IDLE_MS: Millis = 600_000
@@ -26,8 +29,6 @@ export interface BackupDeps extends Pick<AwsDeps, 'host' | 'env'> {
   /** Cancels the backup in progress, and everything after it. */
   signal: AbortSignal
   snapshot(signal: AbortSignal): Promise<{ index: Index; archive: Chunks }>
-  /** Reads an archive to its end, and rejects unless its checksums match. */
-  verifyArchive(archive: Chunks): Promise<unknown>
 }
 
 /** Never rejects: errors are logged, and listed in the outcome. */
@@ -39,6 +40,8 @@ class SourceError extends Error {}
 interface Content {
   chunks: Chunks
   verify(written: Chunks): Promise<void>
+  /** Only after `verify`. */
+  verified(): NewBackup
 }
 
 export function openBackups(deps: BackupDeps): TakeBackup {
@@ -46,6 +49,7 @@ export function openBackups(deps: BackupDeps): TakeBackup {
   const destinations = settings.destinations.map((each) =>
     each.kind === 'folder' ? openFolder(each.path, signal) : openS3(each, deps),
   )
+  const retentions = new Map(destinations.map((each) => [each, new Retention(each, deps)]))
 
   return async ({ previousId, prune }) => {
     const [Time, startedAt] = [host.date(), host.now()]
@@ -59,7 +63,7 @@ export function openBackups(deps: BackupDeps): TakeBackup {
       if (!signal.aborted) log.error('Snapshot failed', { id: ID, error: text })
     }
 
-    async function storeIn(destination: Destination, store: () => Promise<string>): Promise<void> {
+    async function storeIn(destination: Destination, content: Content, store: () => Promise<string>): Promise<void> {
       try {
         result.locations.push(await store())
         result.stored = true
@@ -68,16 +72,18 @@ export function openBackups(deps: BackupDeps): TakeBackup {
         return fail(`cannot save to ${destination.label}`, error)
       }
       if (!prune) return
-      await deleteExpired(destination, name).catch((error: unknown) =>
-        fail(`cannot delete old backups in ${destination.label}`, error),
-      )
+      await retentions
+        .get(destination)!
+        .deleteExpired(content.verified(), settings.retain)
+        .catch((error: unknown) => fail(`cannot delete old backups in ${destination.label}`, error))
     }
 
-    async function storeAll({ chunks, verify }: Content): Promise<void> {
+    async function storeAll(content: Content): Promise<void> {
+      const { chunks, verify } = content
       const [first] = destinations
       // A single folder needs no scratch file, and so only half the space.
       if (destinations.length === 1 && isFolder(first)) {
-        return storeIn(first, async () => {
+        return storeIn(first, content, async () => {
           const { location, size } = await first.write(name, chunks, verify)
           result.size = size
           return location
@@ -87,7 +93,8 @@ export function openBackups(deps: BackupDeps): TakeBackup {
       try {
         const file = await writeScratch(folder, chunks, verify, signal)
         result.size = file.size
-        await Promise.all(destinations.map((each) => storeIn(each, () => each.store(name, file))))
+        const copyTo = (each: Destination) => storeCopy(each, retentions.get(each)!, content.verified(), file)
+        await Promise.all(destinations.map((each) => storeIn(each, content, () => copyTo(each))))
         await file.close()
       } catch (error) {
         fail(`cannot write a scratch file in ${folder}`, error)
@@ -96,11 +103,11 @@ export function openBackups(deps: BackupDeps): TakeBackup {
 
     try {
       // Read each time, so that a new key takes effect without a reload.
-      const [key] = settings.keyFile === '' ? [] : await readKeyFile(settings.keyFile)
+      const keys = settings.keyFile === '' ? [] : await readKeyFile(settings.keyFile)
       const archive = snapshotChunks(deps, (index) => {
         result.index = index
       })
-      await storeAll(contentOf(archive, key, deps))
+      await storeAll(contentOf(name, archive, keys))
     } catch (error) {
       fail('cannot encrypt the backup', error)
     }
@@ -110,36 +117,31 @@ export function openBackups(deps: BackupDeps): TakeBackup {
     const [DurationMs, Encrypted] = [Math.round(host.now() - startedAt), settings.keyFile !== '']
     return { saved: { Time, ID, Index, Bytes, DurationMs, Encrypted, Locations }, stored, errors }
   }
+}
 
-  /** A file that cannot be deleted does not keep the others. */
-  async function deleteExpired(destination: Destination, verified: string): Promise<void> {
-    if (!destination.rotates || settings.retain === 0) return
-    let failure: unknown
-    for (const name of expiredBackups(await destination.list(BACKUP_NAME_PREFIX), settings.retain, verified)) {
-      signal.throwIfAborted()
-      try {
-        await destination.remove(name)
-        log.debug('Deleted old snapshot', { name, from: destination.label })
-      } catch (error) {
-        if (failure !== undefined && isUnreachable(error)) throw error
-        failure ??= error
-      }
-    }
-    if (failure !== undefined) throw failure
-  }
+/** A static name that holds a backup of other data keeps it. The copy goes beside it, and does not count as good. */
+async function storeCopy(to: Destination, retention: Retention, backup: NewBackup, file: BackupFile): Promise<string> {
+  const { staticName } = to
+  const note = noteOf(backup.origin)
+  if (staticName === '') return to.store(backup.name, file, note)
+  if (!(await retention.wouldOverwriteOther(backup))) return to.store(staticName, file, note)
+  const location = await to.store(`${staticName}.${backup.origin.dataId || 'new'}`, file, note)
+  throw new UnverifiedError(
+    `it holds a backup of another cluster or encryption key: restore, move or delete that. This backup is in ${location}`,
+  )
 }
 
 const isFolder = (destination: Destination | undefined): destination is FolderDestination =>
   destination !== undefined && 'write' in destination
 
-/** Each further request would wait for its timeouts too. */
-const isUnreachable = (error: unknown) => error instanceof Error && 'kind' in error && error.kind === 'network'
-
-function contentOf(archive: Chunks, key: MasterKey | undefined, { verifyArchive }: BackupDeps): Content {
+function contentOf(name: string, archive: Chunks, keys: readonly MasterKey[]): Content {
+  const [key] = keys
+  let origin: Origin
   return {
     chunks: key === undefined ? archive : encryptBackup(key, archive),
+    verified: () => ({ name, origin, keys }),
     async verify(written) {
-      await verifyArchive(key === undefined ? written : decryptBackup([key], written)).catch((error: unknown) => {
+      origin = await readOrigin(key === undefined ? written : decryptBackup([key], written)).catch((error: unknown) => {
         throw new Error(`verification failed: ${systemErrorMessage(error)}`)
       })
     },

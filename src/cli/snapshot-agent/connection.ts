@@ -1,7 +1,6 @@
 /** The snapshot agent's connection to its Consul agent: the client, with a token from a login if one is configured. */
 import { readFile } from 'node:fs/promises'
 import { type BackupDeps, openBackups, type TakeBackup } from '../../agent/backup/take.ts'
-import { verifyArchive } from '../../agent/raft/archive.ts'
 import type { Consul } from '../../api/index.ts'
 import { openError } from '../../base/errno.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -67,5 +66,5 @@ export function backupsOf(deps: SnapshotAgentDeps, consul: Consul, signal: Abort
   const { backup: settings, stale, client } = deps.config
   const snapshot: BackupDeps['snapshot'] = (request) =>
     consul.snapshot.save({ stale, datacenter: client.datacenter, signal: request })
-  return openBackups({ ...deps, settings, signal, snapshot, verifyArchive })
+  return openBackups({ ...deps, settings, signal, snapshot })
 }

@@ -13,13 +13,18 @@ export interface BackupFile {
 export interface Destination {
   /** The folder, or the bucket and prefix, for messages. */
   readonly label: string
-  /** False if every backup overwrites the previous one. */
-  readonly rotates: boolean
+  /** The one name under which every backup overwrites the previous one; "" if each has its own. */
+  readonly staticName: string
   /**
    * Stores a copy atomically, and reads it back. Leaves nothing behind if it rejects, unless with `UnverifiedError`.
+   * @param note a short text in base64url, for a destination with `noteOf`
    * @returns its location
    */
-  store(name: string, file: BackupFile): Promise<string>
+  store(name: string, file: BackupFile, note?: string): Promise<string>
+  /** Where reading a file is expensive: the note that it was stored with, if any. */
+  noteOf?(name: string): Promise<string | undefined>
+  /** @returns the result of `use`, or undefined if the file does not exist */
+  read<T>(name: string, use: (file: Chunks) => Promise<T>): Promise<T | undefined>
   /** The names of files that start with the prefix. */
   list(prefix: string): Promise<string[]>
   remove(name: string): Promise<void>

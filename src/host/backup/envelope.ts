@@ -23,6 +23,22 @@ export async function* encryptBackup(key: MasterKey, archive: Chunks): AsyncGene
 /** @param head the first bytes of a file */
 export const isEncryptedBackup = (head: Uint8Array) => MAGIC.equals(head.subarray(0, MAGIC.length))
 
+/** Reads enough of a file to tell whether it is encrypted, and with which key. `whole` starts with those bytes again. */
+export async function withHead(file: Chunks): Promise<{ head: Uint8Array; whole: Chunks }> {
+  const chunks = file[Symbol.asyncIterator]()
+  let head = Buffer.alloc(0)
+  while (head.length < ENVELOPE_HEAD_BYTES) {
+    const { done, value } = await chunks.next()
+    if (done) break
+    head = Buffer.concat([head, value])
+  }
+  async function* whole(): Chunks {
+    if (head.length > 0) yield head
+    yield* { [Symbol.asyncIterator]: () => chunks }
+  }
+  return { head, whole: whole() }
+}
+
 /** @throws Error if the header is not valid */
 export function keyIdOf(bytes: Uint8Array): string {
   const head = Buffer.from(bytes.subarray(0, ENVELOPE_HEAD_BYTES))

@@ -67,7 +67,7 @@ export function openFolder(path: string, signal: AbortSignal): FolderDestination
 
   return {
     label: folder,
-    rotates: true,
+    staticName: '',
     write,
     async store(name, file) {
       const { location } = await write(name, file.read(), async (written) => {
@@ -77,12 +77,21 @@ export function openFolder(path: string, signal: AbortSignal): FolderDestination
       })
       return location
     },
+    read: (name, use) => readIfPresent(join(folder, name), use, signal),
     async list(prefix) {
       const entries = await readdir(folder, { withFileTypes: true })
       return entries.filter((entry) => entry.isFile() && entry.name.startsWith(prefix)).map(({ name }) => name)
     },
     remove: (name) => rm(join(folder, name), { force: true }),
   }
+}
+
+async function readIfPresent<T>(path: string, use: (file: Chunks) => Promise<T>, signal: AbortSignal) {
+  const file = await open(path).catch((error: unknown) => {
+    if (codeOf(error) !== 'ENOENT') throw error
+    return undefined
+  })
+  return file && use(readChunks(file, signal)).finally(() => file.close())
 }
 
 async function createFolder(folder: string): Promise<void> {

@@ -13,7 +13,14 @@ import { withRetries } from '../aws/transport.ts'
 import type { Aws, AwsDeps, AwsOptions } from '../aws/types.ts'
 import { type Xml, xmlList, xmlText } from '../aws/xml.ts'
 import { type Transfer, transfer } from '../http-client/transfer.ts'
-import { type BackupFile, COPY_DIFFERS, type Destination, type S3Settings, UnverifiedError } from './destination.ts'
+import {
+  type BackupFile,
+  type Chunks,
+  COPY_DIFFERS,
+  type Destination,
+  type S3Settings,
+  UnverifiedError,
+} from './destination.ts'
 import { s3Target } from './s3-address.ts'
 
 /** S3's limit for a single PUT. */
@@ -25,6 +32,9 @@ const PAGE_KEYS = 50
 const PAGES_MAX = 2_000
 /** Maximum size of a listing or an error response. */
 const DOCUMENT_BYTES_MAX = 1 << 20
+const NOTE_HEADER = 'x-amz-meta-proconsul-origin'
+/** An object is read in ranges of this size, so that a slow reader holds neither more memory nor a connection. */
+const RANGE_BYTES = 8 << 20
 const EMPTY_SHA256 = createHash('sha256').digest('hex')
 
 export interface S3Deps extends AwsDeps {
@@ -40,17 +50,18 @@ interface S3Request {
   query?: Record<string, string>
   headers?: Record<string, string>
   file?: BackupFile
+  onResponse?: Transfer['onResponse']
   /** Called for each attempt. Returns the receiver of a successful response's body, which is then not parsed. */
   receiver?(): (chunk: Uint8Array) => void
 }
 
-export function openS3(settings: S3Settings, deps: S3Deps): Destination {
-  const { bucket, prefix, staticName, serverSideEncryption, kmsKey } = settings
+type Send = (request: S3Request) => Promise<Xml>
+
+function sender(settings: S3Settings, deps: S3Deps): Send {
   const { signal, idleMs = IDLE_MS } = deps
-  const folder = prefix === '' ? '' : `${prefix}/`
   let client: Aws | undefined
 
-  async function attempt({ action, method, key, query, headers, file, receiver }: S3Request): Promise<Xml> {
+  async function attempt({ action, method, key, query, headers, file, receiver, onResponse }: S3Request): Promise<Xml> {
     client ??= await openAws(deps, awsOptions(settings, deps))
     const { url, ...target } = s3Target(await client.endpoint('s3'), settings, key, query)
     const payloadHash = file?.sha256.toString('hex') ?? EMPTY_SHA256
@@ -59,15 +70,17 @@ export function openS3(settings: S3Settings, deps: S3Deps): Destination {
     const document: Uint8Array[] = []
     let size = 0
     const onBody = (chunk: Uint8Array, status: number) => {
-      if (receive !== undefined && status === 200) return receive(chunk)
+      if (receive !== undefined && (status === 200 || status === 206)) return receive(chunk)
       size += chunk.length
       if (size > DOCUMENT_BYTES_MAX) throw new Error(`response body exceeds ${DOCUMENT_BYTES_MAX} bytes`)
       document.push(Buffer.from(chunk))
     }
     const body = file && { size: file.size, chunks: file.read() }
-    const status = await transfer({ method, url, headers: signed, body, onBody, idleMs, signal }).catch((error) => {
-      throw new AwsError('network', `${action} failed: ${messageOf(error)}`)
-    })
+    const status = await transfer({ method, url, headers: signed, body, onBody, onResponse, idleMs, signal }).catch(
+      (error) => {
+        throw new AwsError('network', `${action} failed: ${messageOf(error)}`)
+      },
+    )
     return client.decodeRestResponse(action, status, Buffer.concat(document)).catch((error: AwsError) => {
       // An error response may quote the request.
       const token = signed['x-amz-security-token']
@@ -75,7 +88,13 @@ export function openS3(settings: S3Settings, deps: S3Deps): Destination {
     })
   }
 
-  const send = (request: S3Request) => withRetries(deps, RETRIES_MAX, () => attempt(request))
+  return (request) => withRetries(deps, RETRIES_MAX, () => attempt(request))
+}
+
+export function openS3(settings: S3Settings, deps: S3Deps): Destination {
+  const { bucket, prefix, staticName, serverSideEncryption, kmsKey } = settings
+  const folder = prefix === '' || staticName !== '' ? '' : `${prefix}/`
+  const send = sender(settings, deps)
   const removeKey = async (key: string) => void (await send({ action: 'DeleteObject', method: 'DELETE', key }))
 
   async function readsBackAs(key: string, file: BackupFile): Promise<boolean> {
@@ -95,14 +114,20 @@ export function openS3(settings: S3Settings, deps: S3Deps): Destination {
 
   return {
     label: `s3://${bucket}/${staticName || folder}`,
-    rotates: staticName === '',
-    async store(name, file) {
+    staticName,
+    noteOf: async (name) => (await headOf(send, folder + name))?.note,
+    async read(name, use) {
+      const head = await headOf(send, folder + name)
+      return head && use(rangesOf(send, folder + name, head.size))
+    },
+    async store(name, file, note) {
       if (file.size > OBJECT_BYTES_MAX) throw new Error(`the backup has ${file.size} bytes, and S3 accepts 5 GiB`)
-      const key = staticName || folder + name
+      const key = folder + name
       const headers = {
         'content-type': 'application/octet-stream',
         // Buckets with Object Lock require it.
         'content-md5': file.md5.toString('base64'),
+        ...(note && { [NOTE_HEADER]: note }),
         ...(serverSideEncryption && { 'x-amz-server-side-encryption': serverSideEncryption }),
         ...(kmsKey && { 'x-amz-server-side-encryption-aws-kms-key-id': kmsKey }),
       }
@@ -136,6 +161,44 @@ export function openS3(settings: S3Settings, deps: S3Deps): Destination {
       throw new Error(`ListObjectsV2 failed: more than ${PAGES_MAX} pages`)
     },
     remove: (name) => removeKey(folder + name),
+  }
+}
+
+/** @returns undefined if the object does not exist */
+async function headOf(send: Send, key: string): Promise<{ size: number; note: string | undefined } | undefined> {
+  const head = { size: Number.NaN, note: undefined as string | undefined }
+  const onResponse: Transfer['onResponse'] = (response) => {
+    head.size = Number(response.header('content-length'))
+    head.note = response.header(NOTE_HEADER)
+  }
+  try {
+    await send({ action: 'HeadObject', method: 'HEAD', key, onResponse })
+  } catch (error) {
+    if (error instanceof AwsError && error.status === 404) return undefined
+    throw error
+  }
+  if (!Number.isSafeInteger(head.size)) throw new Error('HeadObject failed: the response has no Content-Length')
+  return head
+}
+
+async function* rangesOf(send: Send, key: string, size: number): Chunks {
+  for (let start = 0; start < size; start += RANGE_BYTES) {
+    const length = Math.min(RANGE_BYTES, size - start)
+    let chunks: Uint8Array[] = []
+    let received = 0
+    const receiver = () => {
+      chunks = []
+      received = 0
+      return (chunk: Uint8Array) => {
+        received += chunk.length
+        if (received > length) throw new Error('the response is larger than the requested range')
+        chunks.push(Buffer.from(chunk))
+      }
+    }
+    const headers = { range: `bytes=${start}-${start + length - 1}` }
+    await send({ action: 'GetObject', method: 'GET', key, headers, receiver })
+    if (received < length) throw new Error('GetObject failed: the response is smaller than the requested range')
+    yield* chunks
   }
 }
 

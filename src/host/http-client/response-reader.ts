@@ -229,6 +229,7 @@ export class ResponseReader implements ResponseHead {
 /** The headers that callers see. */
 export const EXPOSED_HEADERS = ['age', 'cache-control', 'location', 'retry-after'] as const
 const RETAINED_HEADERS = [
+  'x-amz-meta-proconsul-origin',
   ...EXPOSED_HEADERS,
   'content-encoding',
   'content-length',

@@ -71,5 +71,5 @@ function announcedSize(method: string, response: ResponseHead | undefined): numb
 
 function toResponseHead(headers: IncomingHttpHeaders & { ':status'?: number }): ResponseHead {
   const status = headers[':status'] ?? 0
-  return { status, reason: `${status} ${STATUS_CODES[status] ?? ''}`, header: (name) => headers[name] }
+  return { status, reason: `${status} ${STATUS_CODES[status] ?? ''}`, header: (name) => headers[name]?.toString() }
 }

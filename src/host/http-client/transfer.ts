@@ -8,19 +8,21 @@ import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import { exchange } from './exchange.ts'
 import { headerLists } from './request.ts'
 import { describeRequestError } from './request-error.ts'
-import type { ResponseReader } from './response-reader.ts'
+import type { ResponseHead, ResponseReader } from './response-reader.ts'
 import { type HttpUrl, parseUrl } from './url.ts'
 
 /** How long an upload waits for `100 Continue`, or for a refusal, which the body could otherwise cut off. */
 const CONTINUE_MS: Millis = 1_000
 
 export interface Transfer {
-  method: 'GET' | 'PUT' | 'DELETE'
+  method: 'GET' | 'HEAD' | 'PUT' | 'DELETE'
   url: string
   headers: Record<string, string>
   body?: { size: number; chunks: AsyncIterable<Uint8Array> } | undefined
   /** Receives the response's body, in chunks that are valid only during the call. Throwing ends the transfer. */
   onBody(chunk: Uint8Array, status: number): void
+  /** Called once the response is complete. */
+  onResponse?: ((response: ResponseHead) => void) | undefined
   /** Maximum time without a chunk sent or received. */
   idleMs: Millis
   signal: AbortSignal
@@ -52,7 +54,7 @@ interface Monitor {
 async function send(transfer: Transfer, url: HttpUrl, signal: AbortSignal, monitor: Monitor): Promise<number> {
   const { method, body, onBody, idleMs } = transfer
   const given = { 'Accept-Encoding': 'identity', ...transfer.headers, ...(body && { Expect: '100-continue' }) }
-  const { status } = await exchange(
+  const head = await exchange(
     { method, url, headers: headerLists(given), body: '' },
     {
       tls: { skipVerify: false, serverName: '' },
@@ -71,7 +73,8 @@ async function send(transfer: Transfer, url: HttpUrl, signal: AbortSignal, monit
       },
     },
   )
-  return status
+  transfer.onResponse?.(head)
+  return head.status
 }
 
 async function upload(socket: Duplex, chunks: AsyncIterable<Uint8Array>, reader: ResponseReader, monitor: Monitor) {

@@ -59,7 +59,8 @@ suite('backups to S3', { skip: NO_MINIO }, () => {
   }
   const refuse = (outgoing: ServerResponse, status: number, code: string) =>
     outgoing.writeHead(status).end(`<Error><Code>${code}</Code><Message>no</Message></Error>`)
-  const isDownload = ({ method, url }: IncomingMessage) => method === 'GET' && url!.endsWith('.snap')
+  const isDownload = ({ method, url }: IncomingMessage) =>
+    method === 'GET' && url!.endsWith('.snap') && !url!.endsWith(OLD)
 
   test('the retention pages through the bucket, and deletes only backups directly under its prefix', async () => {
     const prefix = 'dc 1/ü+%41=(x)'
@@ -87,6 +88,38 @@ suite('backups to S3', { skip: NO_MINIO }, () => {
       const { headers } = await minio.request('HEAD', bucket, 'latest.snap')
       assert.equal(headers.get('x-amz-server-side-encryption'), kind)
     }
+  })
+
+  test('backups of other data stay, and only those without metadata are downloaded to find that out', async (t) => {
+    const ranges: unknown[] = []
+    const proxy = await through(t, ({ headers }) => void (headers.range && ranges.push(headers.range)))
+    const { bucket, block, take, keys } = await setUp(proxy)
+    await take()
+    await minio.request('PUT', bucket, OLD, await anArchive(9 << 20))
+    const real = await keys()
+    ranges.length = 0
+    const ofEmpty = backupsFor(block, await anArchive(1, 'e'.repeat(16)), { env: minio.env })
+    await ofEmpty()
+    const { saved, errors } = await ofEmpty()
+    assert.deepEqual([errors, ranges.length], [[], 2])
+    assert.deepEqual(await keys(), [...real, `consul-snapshot/consul-${saved!.ID}.snap`])
+  })
+
+  test('a backup whose download fails is kept', async (t) => {
+    const deny: Fault = ({ headers }, outgoing) => headers.range && refuse(outgoing, 403, 'InvalidObjectState')
+    const { take, keys } = await setUp(await through(t, deny))
+    assert.match((await take()).errors[0]!, /cannot read consul-.*InvalidObjectState/)
+    assert.equal((await keys())[0], OLD)
+  })
+
+  test('a static name keeps a backup of other data', async () => {
+    const { bucket, block, take, keys } = await setUp({ s3_static_snapshot_name: 'latest.snap' })
+    await take()
+    const id = 'e'.repeat(16)
+    const { errors } = await backupsFor(block, await anArchive(1, id), { env: minio.env })()
+    assert.match(errors[0]!, /holds a backup of another cluster/)
+    assert.deepEqual(await keys(), [OLD, 'latest.snap', `latest.snap.${id}`])
+    assert.ok((await minio.request('GET', bucket, 'latest.snap')).bytes.equals(archive))
   })
 
   test('HTTPS needs a certificate that the system trusts', async (t) => {
