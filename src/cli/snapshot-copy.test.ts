@@ -1,0 +1,56 @@
+/** What `consul snapshot restore` sends and says, with and without `-copy`, for a peered cluster of Consul's. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { Readable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
+import { test } from 'node:test'
+import type { Consul } from '../api/index.ts'
+import { describeTakeover } from '../core/store/copy.ts'
+import { memoryRows } from '../core/store/engine/memory.ts'
+import { readArchive } from '../wire/archive/archive.ts'
+import { StateReader } from '../wire/archive/snapshot.ts'
+import { archiveToRestore } from './snapshot-copy.ts'
+
+const PEERED = readFileSync(new URL('../wire/archive/testdata/snapshot-peered.tar.gz', import.meta.url))
+
+async function restore(file: Buffer, { copy = false, id = 'another' }) {
+  const lines: string[] = []
+  const consul = { agent: { members: async () => [{ Tags: { role: 'consul', id } }] } } as unknown as Consul
+  const chunks = Readable.from([file.subarray(0, 100), file.subarray(100)])
+  const sent = await buffer(await archiveToRestore({ err: (line) => void lines.push(line) }, consul, { copy }, chunks))
+  return { sent, said: lines.join('\n') }
+}
+
+async function load(file: Buffer) {
+  const { txn } = memoryRows().replace()
+  const reader = new StateReader(txn)
+  return { txn, meta: await readArchive(Readable.from([file]), (bytes) => reader.push(bytes)) }
+}
+
+test("only another cluster's snapshot gets a warning, and it is sent unchanged", async () => {
+  const { sent, said } = await restore(PEERED, {})
+  assert.ok(sent.equals(PEERED))
+  assert.match(said, /^Warning: the snapshot is from another cluster.*peerings with .*mesh CA .*-copy/s)
+  const { id } = (await load(PEERED)).meta.configuration.servers[0]!
+  assert.equal((await restore(PEERED, { id })).said, '')
+})
+
+test('a copy has the data, and nothing to take over', async () => {
+  const { sent, said } = await restore(PEERED, { copy: true })
+  const [original, copy] = [await load(PEERED), await load(sent)]
+  assert.deepEqual([said, describeTakeover(copy.txn), copy.meta.id], ['', [], original.meta.id])
+  for (const table of ['kvs', 'services', 'acl-tokens', 'config-entries'] as const) {
+    assert.deepEqual([...copy.txn.prefix(table, '')], [...original.txn.prefix(table, '')])
+  }
+  for (const table of ['peering-secrets', 'ca-provider-state', 'ca-roots'] as const) {
+    assert.notDeepEqual([...original.txn.prefix(table, '')], [], table)
+    assert.deepEqual([...copy.txn.prefix(table, '')], [])
+  }
+})
+
+test('a damaged file is left to the servers, but never becomes a copy', async () => {
+  for (const file of [PEERED.subarray(0, -20), Buffer.alloc(1 << 20, 1)]) {
+    assert.deepEqual(await restore(file, {}), { sent: file, said: '' })
+    await assert.rejects(restore(file, { copy: true }), /failed to decompress/)
+  }
+})
