@@ -13,6 +13,7 @@ import { stringFlag } from '../flag-kinds.ts'
 import { HTTP_FLAGS } from '../http-flags.ts'
 import { showBytes } from '../kv/display.ts'
 import { counting, withProgress } from '../progress.ts'
+import { archiveToRestore, COPY_FLAG } from '../snapshot-copy.ts'
 import { KEY_FILE_FLAG, openSnapshotFile } from '../snapshot-file.ts'
 
 const save = command({
@@ -132,11 +133,11 @@ const restore = command({
   about: `Replaces the entire state of a datacenter with a snapshot. This is intended for disaster recovery, and is not designed to tolerate server failures while it runs.
 
 A snapshot from a newer version may contain data that this version does not understand. Such data is preserved and included in later snapshots, but has no effect. The command lists it on standard error before restoring; use "consul snapshot inspect" to see it in advance.`,
-  flags: [...HTTP_FLAGS, KEY_FILE_FLAG],
+  flags: [...HTTP_FLAGS, KEY_FILE_FLAG, COPY_FLAG],
   async run(io, flags, args) {
     const file = oneFile(io, args)
     if (file === undefined) return 1
-    return withAgent(io, flags, 'Error restoring snapshot', async ({ snapshot }) => {
+    return withAgent(io, flags, 'Error restoring snapshot', async (consul) => {
       if (!(await canRead(io, file))) return 1
       const found = await stat(file)
       let state = 'Reading'
@@ -155,7 +156,8 @@ A snapshot from a newer version may contain data that this version does not unde
         async () => {
           // A pipe can be read only once.
           if (found.isFile()) await warnUnknownRecords(io, await read('Reading'))
-          await snapshot.restore(await read('Sending', 'Restoring: waiting for the servers'))
+          const archive = await read('Sending', 'Restoring: waiting for the servers')
+          await consul.snapshot.restore(await archiveToRestore(io, consul, flags, archive))
         },
       )
       io.out('Restored snapshot')
