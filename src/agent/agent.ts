@@ -122,7 +122,6 @@ export async function startAgentOn(
     if (bootstrap !== undefined) {
       config = bootstrap.config
       hideSecrets(config)
-      await tokens.configure(config.acl)
     }
     const reloads = makeReloads(host.log, bootstrap?.reread ?? options.reread)
     const { onReload, onReread } = reloads

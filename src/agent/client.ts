@@ -107,7 +107,8 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     knowsLeader: () => router.monitor.knowsLeader(datacenter),
     roleInfo: () => ({ kind: 'client', servers: router.of(datacenter).length }),
   })
-  backend.lastKnown = await openLastKnown(agent, { pools, views, direct, resolveToken, local: local.self, router })
+  const answering = { pools, views, direct, resolveToken, watchChanges, router, local: local.self }
+  backend.lastKnown = await openLastKnown(agent, answering)
   openChecker(agent, { caller: direct, token: tokens.forAgent })
   // Servers reset the feed of ACL changes when they restore a snapshot.
   watchChanges(({ Reset }) => Reset && cache.expire())
@@ -121,9 +122,12 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   if (bootstrap?.certificate !== undefined) {
     const { startCertificateRenewal } = await import('./auto-config/renewal.ts')
     const servers = () => router.of(datacenter).map(({ address }) => address)
-    const initial = bootstrap.certificate
-    const renewal = { config, host, leaves: leafCerts, cache, tokens, bootstrap, initial, servers }
-    disposables.adopt(startCertificateRenewal({ ...renewal, onReconnect: local.leaderChanged }), stop)
+    const ping = () => direct.call('Status.Ping', {})
+    const renewal = { config, host, leaves: leafCerts, cache, tokens, tls, bootstrap, servers, ping }
+    disposables.adopt(
+      startCertificateRenewal({ ...renewal, initial: bootstrap.certificate, onReconnect: local.leaderChanged }),
+      stop,
+    )
   }
 
   return {

@@ -11,6 +11,7 @@ import { createHash } from 'node:crypto'
 import { pushAll } from '../../base/data/lists.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Change } from '../../core/store/engine/rows.ts'
+import { recordedIdentity } from '../../core/store/identity.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../model/acl/acl.ts'
@@ -111,7 +112,8 @@ export function makeChangeFeed(host: Pick<Host, 'now' | 'wake' | 'scheduler'>, s
         })
       }
       if (signal?.aborted) throw new ConsulError('shutting-down')
-      return changesAfter(after)
+      const DataID = after === 0 ? store.read(recordedIdentity).DataID : ''
+      return { ...changesAfter(after), ...(DataID && { DataID }) }
     },
 
     relay({ Reset, Changed }) {

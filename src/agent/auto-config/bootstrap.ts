@@ -35,7 +35,7 @@ export interface BootstrapDeps {
   host: DiscoverDeps['host'] & Pick<Host, 'dial' | 'lookup'>
   disk: Pick<Disk, 'readFile' | 'writeFile'>
   tls: Pick<AgentTls, 'secureBootstrap' | 'updateAutoTls' | 'reload'>
-  tokens: Pick<AgentTokens, 'forAgent'>
+  tokens: Pick<AgentTokens, 'forAgent' | 'configure'>
   signer: CertSigner
   expiry: Pick<ExpiryMonitor, 'watchIssued'>
   /** The RPC addresses of servers to try before those in the configuration. */
@@ -50,6 +50,12 @@ export interface AgentCertificate {
   roots: IndexedCaRoots
 }
 
+/** A response of the servers that has not taken effect yet. */
+export interface Offer {
+  certificate: AgentCertificate | undefined
+  accept(): Promise<unknown>
+}
+
 export interface Bootstrap {
   /** The configuration, including the settings from the servers. */
   config: RuntimeConfig
@@ -58,6 +64,8 @@ export interface Bootstrap {
   certificate: AgentCertificate | undefined
   /** Bootstraps again after the certificate has expired. The servers known through gossip are tried first. */
   rebootstrap(known: readonly string[], signal: AbortSignal): Promise<AgentCertificate | undefined>
+  /** Like `rebootstrap`, but asks each server only once. @returns undefined if none responds */
+  offer(known: readonly string[], signal: AbortSignal): Promise<Offer | undefined>
   /** Applies and persists a renewed certificate or new roots. */
   renewed(certified: AgentCertificate): Promise<void>
 }
@@ -78,27 +86,39 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
     if (certified !== undefined) expiry.watchIssued(certified.issued.CertPEM)
   }
 
-  async function autoEncrypt(known: readonly string[], signal: AbortSignal): Promise<AgentCertificate> {
-    const { request: CSR, privateKey } = await makeCsr(signer, config, client)
-    const { datacenter: Datacenter } = config
-    const args = async () => ({ Datacenter, CSR, Token: tokens.forAgent() })
-    const signed = await callWithRetry(search(known, signal), 'AutoEncrypt.Sign', args)
-    const certified = { issued: { ...signed.IssuedCert, PrivateKeyPEM: privateKey }, roots: signed.ConnectCARoots }
-    await adopt(certified, {
-      caPems: signed.ManualCARoots ?? [],
-      verifyServerHostname: signed.VerifyServerHostname,
-    })
-    return certified
+  async function autoEncrypt(from: Search, { request: CSR, privateKey }: Csr): Promise<Offer | undefined> {
+    const args = { Datacenter: config.datacenter, CSR, Token: tokens.forAgent() }
+    const signed = await tryServers(from, 'AutoEncrypt.Sign', args)
+    if (signed === undefined) return undefined
+    const certificate = { issued: { ...signed.IssuedCert, PrivateKeyPEM: privateKey }, roots: signed.ConnectCARoots }
+    const extra = { caPems: signed.ManualCARoots ?? [], verifyServerHostname: signed.VerifyServerHostname }
+    return { certificate, accept: () => adopt(certificate, extra) }
   }
 
-  async function autoConfig(known: readonly string[], signal: AbortSignal): Promise<AutoConfigResponse> {
-    const { request: CSR, privateKey } = await makeCsr(signer, config, client)
+  async function autoConfig(from: Search, { request: CSR, privateKey }: Csr): Promise<Offer | undefined> {
     const { datacenter: Datacenter, nodeName: Node } = config
-    const extra = { Segment: '', Partition: '', ConsulToken: '' }
-    const args = async () => ({ Datacenter, Node, ...extra, JWT: await introToken(client, log), CSR })
-    const reply = await callWithRetry(search(known, signal), 'AutoConfig.InitialConfiguration', args)
-    const { Certificate } = reply
-    return { ...reply, Certificate: Certificate && { ...Certificate, PrivateKeyPEM: privateKey } }
+    const args = {
+      Datacenter,
+      Node,
+      Segment: '',
+      Partition: '',
+      ConsulToken: '',
+      JWT: await introToken(client, log),
+      CSR,
+    }
+    const reply = await tryServers(from, 'AutoConfig.InitialConfiguration', args)
+    if (reply === undefined) return undefined
+    const received = { ...reply, Certificate: reply.Certificate && { ...reply.Certificate, PrivateKeyPEM: privateKey } }
+    return { certificate: certificateIn(received), accept: () => applyResponse(received) }
+  }
+
+  const request = client.by === 'auto_encrypt' ? autoEncrypt : autoConfig
+
+  async function obtain(from: Search): Promise<AgentCertificate | undefined> {
+    const csr = await makeCsr(signer, config, client)
+    const offer = await withRetry(from, () => request(from, csr))
+    await offer.accept()
+    return offer.certificate
   }
 
   const reread = () => deps.reread(response?.Config ? settingsOf(response.Config) : {})
@@ -107,8 +127,10 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
     response = received
     config = await reread()
     await tls.reload(config)
-    const { Certificate: issued, CARoots: roots, Config, ExtraCACertificates } = received
-    const certified = issued && roots ? { issued, roots } : undefined
+    host.log.secrets.hide(config.acl.tokens.agent)
+    await tokens.configure(config.acl)
+    const { Config, ExtraCACertificates } = received
+    const certified = certificateIn(received)
     await adopt(certified, {
       caPems: ExtraCACertificates ?? [],
       verifyServerHostname: Config?.TLS?.VerifyServerHostname ?? false,
@@ -119,14 +141,14 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
 
   async function begin(): Promise<AgentCertificate | undefined> {
     if (client.by === 'auto_encrypt') {
-      const certified = await autoEncrypt(deps.knownServers ?? [], signal)
+      const certified = await obtain(search(deps.knownServers ?? [], signal))
       log.info('automatically upgraded to TLS')
       return certified
     }
     const persisted = await loadAutoConfig(disk)
     if (persisted === undefined) log.info('retrieving initial agent auto configuration remotely')
     else log.info('read persisted configuration')
-    return applyResponse(persisted ?? (await autoConfig([], signal)))
+    return persisted === undefined ? obtain(search([], signal)) : applyResponse(persisted)
   }
 
   const certificate = await begin()
@@ -136,8 +158,9 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
     certificate,
     async rebootstrap(known, signal) {
       log.warn("agent's client certificate has expired")
-      return client.by === 'auto_encrypt' ? autoEncrypt(known, signal) : applyResponse(await autoConfig(known, signal))
+      return obtain(search(known, signal))
     },
+    offer: async (known, signal) => request(search(known, signal), await makeCsr(signer, config, client)),
     async renewed({ issued, roots }) {
       await adopt({ issued, roots })
       if (response === undefined) return
@@ -155,16 +178,17 @@ interface Search extends Pick<BootstrapDeps, 'host' | 'tls' | 'config'> {
   signal: AbortSignal
 }
 
-/** @param args called for each attempt */
-async function callWithRetry<M extends BootstrapMethod>(
-  search: Search,
-  method: M,
-  args: () => Promise<Args<M>>,
-): Promise<Reply<M>> {
+type Csr = Awaited<ReturnType<typeof makeCsr>>
+
+function certificateIn({ Certificate: issued, CARoots: roots }: AutoConfigResponse): AgentCertificate | undefined {
+  return issued && roots ? { issued, roots } : undefined
+}
+
+async function withRetry(search: Search, attempt: () => Promise<Offer | undefined>): Promise<Offer> {
   const { host, client, log, signal } = search
   for (let failures = 1; ; failures++) {
     try {
-      const reply = await tryServers(search, method, await args())
+      const reply = await attempt()
       if (reply !== undefined) return reply
       const what = client.by === 'auto_config' ? 'No server' : 'No servers'
       if (!signal.aborted) log.error(`${what} successfully responded to the ${client.by.replace('_', '-')} request`)

@@ -29,7 +29,10 @@ async function setup() {
     host: { ...host, log: silentLog },
     config: { datacenter: 'dc1', nodeName: 'n', autoConfig: { client: { names: [] } } } as never,
     tokens: { forAgent: () => token, onChange: (run) => (onTokenChange = run as () => void) },
+    tls: { onRejected() {} },
+    ping: async () => {},
     bootstrap: {
+      offer: async () => undefined,
       async renewed(certified) {
         applied.push(certified)
       },

@@ -19,20 +19,23 @@ import type { AgentCache } from '../cache.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { LeafCerts } from '../leaf-certs.ts'
 import { watchQuery } from '../live/watch.ts'
+import type { AgentTls } from '../tls/tls.ts'
 import type { AgentCertificate, Bootstrap } from './bootstrap.ts'
+import { CertificateReplacement, type ReplacementDeps } from './replacement.ts'
 
 /** Grace period after expiry, for clock skew and for a renewal that is about to complete. */
 const LEEWAY_MS: Millis = 10_000
 const SERVERS_POLL_MS: Millis = 1_000
 const BACKOFF: BackoffPolicy = { firstMs: 1_000, maxMs: 60_000 }
 
-export interface RenewalDeps {
+export interface RenewalDeps extends Pick<ReplacementDeps, 'ping'> {
   config: Pick<RuntimeConfig, 'datacenter' | 'nodeName' | 'autoConfig'>
-  host: Pick<Host, 'now' | 'date' | 'wake' | 'log' | 'wallSteps'>
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'log' | 'wallSteps' | 'random'>
+  tls: Pick<AgentTls, 'onRejected'>
   leaves: Pick<LeafCerts, 'get' | 'put'>
   cache: Pick<AgentCache, 'get'>
   tokens: Pick<AgentTokens, 'forAgent' | 'onChange'>
-  bootstrap: Pick<Bootstrap, 'rebootstrap' | 'renewed'>
+  bootstrap: Pick<Bootstrap, 'rebootstrap' | 'renewed' | 'offer'>
   initial: AgentCertificate
   /** The servers known through gossip, as `host:port`. */
   servers(): string[]
@@ -51,10 +54,24 @@ export function startCertificateRenewal(deps: RenewalDeps): { stop(): void } {
     waits.abort()
     waits = new AbortController()
   }
+  /** The token for which the cache of leaf certificates has the current one. */
+  let token: string | undefined
+  const replacement = new CertificateReplacement({ ...deps, onReplaced, signal: stopped.signal, log }, current)
+  deps.tls.onRejected(() => replacement.onRejected())
+
+  function onReplaced(certificate = current): void {
+    current = certificate
+    token = undefined
+    replacement.update(current)
+    cancelWaits()
+    deps.onReconnect()
+  }
 
   async function changed(next: Partial<AgentCertificate>): Promise<void> {
     current = { ...current, ...next }
-    await bootstrap.renewed(current)
+    replacement.update(current)
+    // Roots without its issuer are not saved, so that a restart still shows where the certificate is from.
+    if (next.issued !== undefined || !replacement.isIssuerGone) await bootstrap.renewed(current)
   }
 
   /** Waits until gossip has found a server, which happens soon after startup. */
@@ -98,7 +115,6 @@ export function startCertificateRenewal(deps: RenewalDeps): { stop(): void } {
   }
 
   async function renewLoop(): Promise<void> {
-    let token: string | undefined
     await waitForServers()
     for (let failures = 0; !stopped.signal.aborted; ) {
       try {
@@ -107,7 +123,7 @@ export function startCertificateRenewal(deps: RenewalDeps): { stop(): void } {
           // Seed the cache for the new token: the certificate belongs to the agent, whichever token requested it.
           await leaves.put(leafRequest(token, 0), current.issued)
         }
-        const issued = await next(token)
+        const issued = await next(tokens.forAgent())
         failures = 0
         if (issued === undefined || issued.CertPEM === current.issued.CertPEM) continue
         log.debug('leaf certificate watch fired - updating TLS certificate')
@@ -123,10 +139,7 @@ export function startCertificateRenewal(deps: RenewalDeps): { stop(): void } {
     }
   }
 
-  async function rebootstrap(): Promise<void> {
-    current = (await bootstrap.rebootstrap(servers(), stopped.signal)) ?? current
-    deps.onReconnect()
-  }
+  const rebootstrap = () => bootstrap.rebootstrap(servers(), stopped.signal).then(onReplaced)
 
   tokens.onChange(cancelWaits)
   void renewLoop()

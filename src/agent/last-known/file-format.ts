@@ -17,6 +17,8 @@ export interface SavedAnswer {
   /** The hash of its token, and when that expires; 0 for never. */
   Token: string
   Expires: WallMs
+  /** Of the state that accepted the token; "" if it is unknown. */
+  DataID: string
   Method: string
   Datacenter: string
   IsRemote: boolean
@@ -46,6 +48,7 @@ const saved = struct<Saved>({
     struct<SavedAnswer>({
       Token: text,
       Expires: int,
+      DataID: text,
       Method: text,
       Datacenter: text,
       IsRemote: bool,

@@ -29,7 +29,7 @@ const BYTES_PER_MS = 100
 /** Without a change, the file is rewritten when it overstates an age by this part of `max_age`. */
 const AGE_STEP = 1 / 24
 /** The size of a saved answer, besides its key and reply. */
-const ENTRY_BYTES = 160
+const ENTRY_BYTES = 184
 
 export interface AnswerFileDeps {
   host: Pick<Host, 'now' | 'date' | 'wake' | 'scheduler'>
@@ -98,6 +98,11 @@ export class AnswerFile {
     return enabled && persist
   }
 
+  #revision(): number {
+    const { answers, grants } = this.#deps.recorder
+    return answers.revision + grants.revision
+  }
+
   #tick(): void {
     const { host, recorder, observer } = this.#deps
     const [at, last] = [host.now(), this.#last]
@@ -105,7 +110,7 @@ export class AnswerFile {
     if (this.#saving !== undefined || (!isUrgent && at < last.at + WRITE_GAP_MS)) return
     recorder.applyDeletions()
     if (!isUrgent && recorder.answers.deletions === last.deletions && at < last.at + last.bytes / BYTES_PER_MS) return
-    const revisions = recorder.answers.revision + observer.revision
+    const revisions = this.#revision() + observer.revision
     if (revisions === this.#checked.revisions && at - this.#checked.at < WRITE_GAP_MS) return
     this.#checked = { at, revisions }
     this.#enqueue(() => this.#save(recorder.config.maxAgeMs * AGE_STEP))
@@ -131,7 +136,7 @@ export class AnswerFile {
     if (!this.#isOn) return
     collectViews()
     recorder.applyDeletions()
-    const { revision, deletions } = recorder.answers
+    const [revision, { deletions }] = [this.#revision(), recorder.answers]
     const { revocations } = recorder.grants
     // A token that no server has resolved yet has an unknown expiry.
     const all = recorder.answers.all()
@@ -185,6 +190,7 @@ export class AnswerFile {
       Answers.push({
         Token: grant.digest,
         Expires: Number.isFinite(grant.expires) ? Math.floor(grant.expires!) : 0,
+        DataID: grant.dataId,
         Method: query.method,
         Datacenter: query.datacenter,
         IsRemote: query.isRemote,
@@ -214,7 +220,7 @@ export class AnswerFile {
       const ageMs = host.date() - freshDate
       if (ageMs > recorder.config.maxAgeMs || host.date() >= expires) continue
       const { Datacenter: datacenter, IsRemote: isRemote, Subject: subject, Variant: variant } = saved
-      const grant = recorder.grants.restore(saved.Token, expires)
+      const grant = recorder.grants.restore(saved.Token, expires, saved.DataID)
       const answer = recorder.answers.put(
         grant,
         { method, datacenter, isRemote, subject, variant },
@@ -228,6 +234,6 @@ export class AnswerFile {
     }
     for (const [node, departure] of Object.entries(Departures ?? {}))
       observer.remember(node, departure === 'left' ? 'left' : 'failed')
-    this.#written = { revision: recorder.answers.revision, departures: JSON.stringify(Departures ?? {}) }
+    this.#written = { revision: this.#revision(), departures: JSON.stringify(Departures ?? {}) }
   }
 }

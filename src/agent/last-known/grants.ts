@@ -11,6 +11,7 @@ import type { Cancel, Host } from '../../host/host.ts'
 import { expiryOf, isDownPolicy, type ResolveToken, tokenOfAuthorizer } from '../acl/resolved-token.ts'
 import type { DownPolicy } from '../config/blocks/acl.ts'
 import { watchToken } from '../live/token.ts'
+import { isUnknownToken, Refusals, type RefusalsDeps, type TiedToken } from './refusals.ts'
 
 /** An answer, as its token sees it. */
 export interface Granted {
@@ -18,7 +19,7 @@ export interface Granted {
   drop(): void
 }
 
-export interface Grant {
+export interface Grant extends TiedToken {
   readonly digest: string
   readonly answers: Set<Granted>
   /** Undefined for a token from the file, until a request presents it. */
@@ -33,7 +34,7 @@ export interface Grant {
   unwatch?: Cancel
 }
 
-export interface GrantsDeps {
+export interface GrantsDeps extends RefusalsDeps {
   host: Pick<Host, 'now' | 'date' | 'wake' | 'random'>
   resolveToken: ResolveToken
   downPolicy: DownPolicy
@@ -46,12 +47,20 @@ const NEVER = Number.NEGATIVE_INFINITY
 export class Grants {
   /** Counts the answers that their tokens have lost. */
   revocations = 0
+  /** Counts the changes of the tokens' data IDs. */
+  revision = 0
+  readonly refusals: Refusals<Grant>
   readonly #deps: GrantsDeps
   readonly #byDigest = new Map<string, Grant>()
   readonly #bySecret = new Map<string, Grant>()
 
   constructor(deps: GrantsDeps) {
     this.#deps = deps
+    this.refusals = new Refusals(deps, {
+      all: () => this.#bySecret.values(),
+      revoke: (grant) => this.revoke(grant),
+      onRetied: () => this.revision++,
+    })
   }
 
   /** @returns undefined if the token has no answers */
@@ -75,8 +84,8 @@ export class Grants {
   }
 
   /** The same for a token from the file. */
-  restore(digest: string, expires: WallMs): Grant {
-    return this.#byDigest.get(digest) ?? Object.assign(this.#add(digest), { expires, rules: 'unknown' })
+  restore(digest: string, expires: WallMs, dataId: string): Grant {
+    return this.#byDigest.get(digest) ?? Object.assign(this.#add(digest), { expires, dataId, rules: 'unknown' })
   }
 
   /** Forgets a token that has no answers. */
@@ -92,9 +101,21 @@ export class Grants {
     for (const answer of [...grant.answers]) answer.drop()
   }
 
+  /** Call after `ACL not found`, and before `isForeign`. */
+  async judgeRefusal(secret: string): Promise<void> {
+    const grant = this.find(secret)
+    if (grant !== undefined) await this.refusals.isForeign(grant)
+  }
+
+  /** Whether the servers refuse the token only because they have other data. */
+  isForeign(secret: string): boolean {
+    return this.find(secret)?.isForeign === true
+  }
+
   /** Whether the token's answers may be served while no server responds. */
   permits(grant: Grant): boolean {
     const { host, downPolicy, resolveToken } = this.#deps
+    if (grant.judgement !== undefined) return false
     if (grant.expires === undefined) return downPolicy === 'allow'
     if (host.date() >= grant.expires) {
       this.revoke(grant)
@@ -114,7 +135,8 @@ export class Grants {
       const { answers } = others.reduce((oldest, each) => (each.usedAt < oldest.usedAt ? each : oldest))
       for (const answer of [...answers]) answer.drop()
     }
-    const grant = { digest, answers: new Set<Granted>(), changedAt: NEVER, usedAt: this.#deps.host.now() }
+    const { dataId } = this.refusals
+    const grant = { digest, dataId, answers: new Set<Granted>(), changedAt: NEVER, usedAt: this.#deps.host.now() }
     this.#byDigest.set(digest, grant)
     return grant
   }
@@ -125,13 +147,19 @@ export class Grants {
     this.#bySecret.set(grant.secret, grant)
     grant.unwatch = watchToken(host, resolveToken, grant.secret, {
       resolved: (authorizer, provisional) => provisional || this.#onResolved(grant, authorizer),
-      refused: () => this.revoke(grant),
+      refused: (error) => void this.#onRefused(grant, error),
       suspended() {},
       unavailable() {},
     })
   }
 
+  async #onRefused(grant: Grant, error: unknown): Promise<void> {
+    const isForeign = isUnknownToken(error) && this.refusals.isForeign(grant)
+    if (isForeign === false || !(await isForeign)) this.revoke(grant)
+  }
+
   #onResolved(grant: Grant, authorizer: Authorizer): void {
+    this.refusals.onAccepted(grant)
     const token = tokenOfAuthorizer(authorizer)
     // ACLs are disabled, or the down policy allows everything. What was known of the token still holds.
     if (token === undefined) {

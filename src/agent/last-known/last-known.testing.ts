@@ -117,7 +117,13 @@ export class Fleet {
     const local = { services: () => [], checks: () => [] }
     const observer = new Observer({ ...shared, roster: { size: 1, named: () => [] }, local })
     const recorder = new Recorder(
-      { ...shared, downPolicy: 'extend-cache', dnsToken: () => '', viewed: views.latest },
+      {
+        ...shared,
+        downPolicy: 'extend-cache',
+        dnsToken: () => '',
+        serversReportDataId: () => false,
+        viewed: views.latest,
+      },
       { enabled: true, maxAgeMs: 24 * 3_600_000, http: false, persist: false },
     )
     const lastKnown = new LastKnown({ ...shared, recorder, observer })

@@ -29,6 +29,7 @@ import {
   withSurvivors,
 } from './queries.ts'
 import type { Read, Recorder } from './recorder.ts'
+import { isUnknownToken } from './refusals.ts'
 import { Targets } from './targets.ts'
 
 /** A reply without a leader that is older than this no longer follows failures by itself. DNS counts it as stale. */
@@ -146,6 +147,11 @@ export class LastKnown implements LastKnownAnswers {
           }),
         (error: unknown) =>
           settle(() => {
+            if (isUnknownToken(error) && this.#recorder.grants.isForeign(read.token)) {
+              const answered = options.waits || onEnded ? undefined : this.#fallBack<M>(read, options, false)
+              if (answered === undefined) throw error
+              return answered
+            }
             if (isVerdict(error)) {
               this.#outages.get(read.query.datacenter)?.onReply()
               this.#recorder.onVerdict(read, error.code)
@@ -175,7 +181,8 @@ export class LastKnown implements LastKnownAnswers {
   async #fetch<M extends Method>(read: Read, fetching: Promise<Fetched<M>>, signal: CancelSignal): Promise<Fetched<M>> {
     const denies = await fetching.then(
       ({ reply }) => reply === '' && isEmpty(read.query, resultOf(reply)),
-      (error: unknown) => {
+      async (error: unknown) => {
+        if (isUnknownToken(error)) await this.#recorder.grants.judgeRefusal(read.token)
         if (this.#outages.get(read.query.datacenter)?.explains(error)) throw new ConsulError('datacenter-unreachable')
         return isVerdict(error) && !isAclError(error.code)
       },

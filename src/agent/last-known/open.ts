@@ -1,8 +1,10 @@
 /** Assembles the last known answers of a client agent, between its views, its gossip pool and its data directory. */
 import { type Disposables, stop } from '../../base/disposables.ts'
 import type { Disk, Host } from '../../host/host.ts'
+import { FEATURE_TAG, IDENTITY_LEVEL } from '../../model/features.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { Self } from '../../serve/backend.ts'
+import type { WatchChanges } from '../acl/remote-resolver.ts'
 import type { ResolveToken } from '../acl/resolved-token.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import type { Reloads } from '../config/reload.ts'
@@ -30,6 +32,7 @@ interface ClientDeps {
   /** Sends a call to a server. */
   direct: Pick<Caller, 'call'>
   resolveToken: ResolveToken
+  watchChanges: WatchChanges
   local: Pick<Self, 'services' | 'checks'>
 }
 
@@ -42,11 +45,18 @@ export async function openLastKnown(agent: AgentDeps, client: ClientDeps): Promi
   pools.onMember('lan', (event, member) => observer.onMember(event, member))
   const { downPolicy } = config.acl
   const dnsToken = () => tokens.get('dns') || tokens.get('default')
+  const serversReportDataId = () =>
+    config.acl.enabled &&
+    pools.lanServers().every(({ status, tags }) => status !== 'alive' || Number(tags[FEATURE_TAG]) >= IDENTITY_LEVEL)
   const recorder = new Recorder(
-    { host, datacenter, resolveToken, downPolicy, dnsToken, viewed: views.latest, log },
+    { host, datacenter, resolveToken, downPolicy, dnsToken, direct, serversReportDataId, viewed: views.latest, log },
     config.lastKnown,
   )
   disposables.adopt(recorder, stop)
+  // A restore resets the feed. An ID that a leader draws later shows only in the servers' tags.
+  const review = () => recorder.grants.refusals.review()
+  client.watchChanges(({ Reset }) => Reset && review())
+  pools.onMember('lan', (_, { tags }) => tags.role === 'consul' && review())
   views.listen(recorder)
   const { rejoin } = client.router
   const lastKnown = disposables.adopt(

@@ -71,6 +71,7 @@ export class Recorder implements ViewsListener {
   stop(): void {
     this.configure({ ...this.config, enabled: false })
     this.answers.stop()
+    this.grants.refusals.stop()
   }
 
   /** Takes the result of a view, which may have followed changes since its last read. */

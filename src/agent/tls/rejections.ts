@@ -19,12 +19,18 @@ const REASON_LENGTH_MAX = 512
 const CERTIFICATE_ALERT = /^remote error: tls: .*certificate/
 
 export class Rejections {
+  #onOwn = (): void => {}
   readonly #now: () => Instant
   /** By address, oldest first. */
   readonly #failures = new Map<string, { error: Error; since: Instant; at: Instant }>()
 
   constructor(now: () => Instant) {
     this.#now = now
+  }
+
+  /** @param onOwn called when a server may have rejected this agent's certificate */
+  listen(onOwn: () => void): void {
+    this.#onOwn = onOwn
   }
 
   /** @param error why an outbound connection has failed */
@@ -37,6 +43,7 @@ export class Rejections {
     this.#failures.delete(address)
     this.#failures.set(address, { error, since, at })
     if (this.#failures.size > ADDRESSES_MAX) this.#failures.delete(this.#failures.keys().next().value!)
+    if (!(error instanceof CertificateError)) this.#onOwn()
   }
 
   /** @param ownError why this agent would reject its own certificate. A server that rejects it does not say why. */

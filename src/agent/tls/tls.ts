@@ -87,6 +87,8 @@ export interface AgentTls {
   closeUntrustedLinks(): void
   /** Why this server's connections to another one in its datacenter have just failed, if a certificate is the cause. */
   rejection(address: string): Rejection | undefined
+  /** Sets the listener for connections that a server has closed, perhaps because of this agent's certificate. */
+  onRejected(listener: () => void): void
   /** The agent's certificate and trusted CAs, for connections to anything but Consul servers. */
   credentials(): ProbeCredentials
   /** The settings sent to client agents that get their certificates from this server. */
@@ -224,6 +226,7 @@ export async function openTls(
     },
     closeUntrustedLinks: () => links?.closeUntrusted(current.rpc.options.ca),
     rejection: (address) => rejections.at(address, () => ownError(current.rpc, serverName(initial.datacenter))),
+    onRejected: (listener) => rejections.listen(listener),
     credentials: () => current.credentials,
     clientSettings() {
       const { options, verifyServerHostname } = config.tls.internalRpc

@@ -271,6 +271,8 @@ export interface AclChanges {
   Reset: boolean
   /** Digests of the IDs of the changed tokens, policies and roles. */
   Changed: string[] | null
+  /** Of the responding server's state, in the reply to index 0. */
+  DataID?: string
 }
 
 /** What tokens and roles have in common. */

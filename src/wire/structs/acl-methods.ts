@@ -13,7 +13,20 @@ import type {
   AclReplicationStatus,
 } from '../../model/acl/methods.ts'
 import { time } from '../go-time.ts'
-import { bool, type Codec, filled, int, list, map, pointer, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
+import {
+  bool,
+  type Codec,
+  filled,
+  int,
+  list,
+  map,
+  pointer,
+  sparse,
+  struct,
+  text,
+  textOf,
+  WRITE_REQUEST,
+} from '../schema.ts'
 import { aclAuthMethod, aclBindingRule, aclPolicy, aclRole, aclToken } from './acl.ts'
 import { closedCodecOf, extendedStruct } from './fields.ts'
 import { QUERY_META, QUERY_OPTIONS, querySource, TO_DATACENTER } from './query.ts'
@@ -103,7 +116,7 @@ export const ACL_METHOD_CODECS: Codecs = {
   'ACL.RoleResolve': { args: roleBatch, reply: roles },
   'ACL.WatchChanges': {
     args: struct({ ...READ_FIELDS, After: int }),
-    reply: struct({ Index: int, Reset: bool, Changed: list(text) }),
+    reply: struct({ Index: int, Reset: bool, Changed: list(text), DataID: sparse(text) }),
   },
   'ACL.BindingRuleRead': {
     args: struct({ ...READ_FIELDS, BindingRuleID: text }),
