@@ -45,7 +45,13 @@ export async function startMinio() {
   const aws = await openAws({ host: nodeHost(silentLog), env }, { ...KEYS, region: 'us-east-1' })
 
   /** @throws Error unless the response is a success */
-  async function request(method: string, bucket: string, key = '', body?: string | Buffer, query?: Record<string, string>) {
+  async function request(
+    method: string,
+    bucket: string,
+    key = '',
+    body?: string | Buffer,
+    query?: Record<string, string>,
+  ) {
     const target = s3Target(new URL(url), { bucket, pathStyle: true }, key, query)
     const hash = createHash('sha256').update(body ?? '')
     const headers = await aws.signRest('s3', method, target, { 'x-amz-content-sha256': hash.digest('hex') })

@@ -32,6 +32,7 @@ const PAGE_KEYS = 50
 const PAGES_MAX = 2_000
 /** Maximum size of a listing or an error response. */
 const DOCUMENT_BYTES_MAX = 1 << 20
+const PARTIAL_CONTENT = 206
 const NOTE_HEADER = 'x-amz-meta-proconsul-origin'
 /** An object is read in ranges of this size, so that a slow reader holds neither more memory nor a connection. */
 const RANGE_BYTES = 8 << 20
@@ -70,7 +71,7 @@ function sender(settings: S3Settings, deps: S3Deps): Send {
     const document: Uint8Array[] = []
     let size = 0
     const onBody = (chunk: Uint8Array, status: number) => {
-      if (receive !== undefined && (status === 200 || status === 206)) return receive(chunk)
+      if (receive !== undefined && (status === 200 || status === PARTIAL_CONTENT)) return receive(chunk)
       size += chunk.length
       if (size > DOCUMENT_BYTES_MAX) throw new Error(`response body exceeds ${DOCUMENT_BYTES_MAX} bytes`)
       document.push(Buffer.from(chunk))
@@ -81,7 +82,8 @@ function sender(settings: S3Settings, deps: S3Deps): Send {
         throw new AwsError('network', `${action} failed: ${messageOf(error)}`)
       },
     )
-    return client.decodeRestResponse(action, status, Buffer.concat(document)).catch((error: AwsError) => {
+    const outcome = status === PARTIAL_CONTENT ? 200 : status
+    return client.decodeRestResponse(action, outcome, Buffer.concat(document)).catch((error: AwsError) => {
       // An error response may quote the request.
       const token = signed['x-amz-security-token']
       throw token === undefined ? error : new AwsError(error.kind, withoutSecret(error.message, token), error)

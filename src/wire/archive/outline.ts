@@ -1,13 +1,14 @@
 /** Reads the outline of a snapshot: the few rows that say whose it is. All other records are skipped undecoded. */
 import { memoryRows } from '../../core/store/engine/memory.ts'
-import type { ReadTxn } from '../../core/store/engine/rows.ts'
+import type { ReadTxn, Tables } from '../../core/store/engine/rows.ts'
 import { Reader } from '../msgpack/msgpack.ts'
 import { type ArchiveMeta, readArchive } from './archive.ts'
-import { type LoadContext, RECORD_KINDS } from './records.ts'
+import { loadIdentityIndex } from './identity-index.ts'
+import { type LoadContext, RECORD_KINDS, type RecordKind } from './records.ts'
 import { SnapshotError } from './snapshot.ts'
 import { StateCounter } from './tally.ts'
 
-const NAMES = ['SystemMetadata', 'ConnectCA', 'ConnectCAConfig', 'FederationState', 'Peering']
+const NAMES = ['Index', 'SystemMetadata', 'ConnectCA', 'ConnectCAConfig', 'FederationState', 'Peering']
 const KINDS = new Map(RECORD_KINDS.filter(({ name }) => NAMES.includes(name)).map((kind) => [kind.type, kind]))
 
 export interface Outline {
@@ -22,7 +23,7 @@ export async function readOutline(archive: AsyncIterable<Uint8Array>): Promise<O
   const to: LoadContext = { txn, node: '', localIndexKeys: new Set(), loadsMappings: false }
   let records: StateCounter | undefined = new StateCounter(
     undefined,
-    (type, bytes) => KINDS.get(Number(type))?.read(new Reader(bytes), to),
+    (type, bytes) => load(KINDS.get(Number(type))!, new Reader(bytes), to),
     new Set(KINDS.keys()),
   )
   const meta = await readArchive(archive, (bytes) => {
@@ -34,4 +35,11 @@ export async function readOutline(archive: AsyncIterable<Uint8Array>): Promise<O
     }
   })
   return { meta, rows: txn }
+}
+
+/** Of the indexes, which also carry the whole KV history, only the one that may hold the identity is kept. */
+function load(kind: RecordKind, from: Reader, to: LoadContext): void {
+  if (kind.name !== 'Index') return kind.read(from, to)
+  const { Key, Value } = kind.decode(from) as Tables['index']
+  loadIdentityIndex(to.txn, Key, Value)
 }
