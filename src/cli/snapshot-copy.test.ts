@@ -5,8 +5,10 @@ import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { test } from 'node:test'
 import type { Consul } from '../api/index.ts'
-import { describeTakeover } from '../core/store/copy.ts'
+import { describeTakeover, turnIntoCopy } from '../core/store/copy.ts'
 import { memoryRows } from '../core/store/engine/memory.ts'
+import { writableCatalogOf } from '../core/store/peering/imported.ts'
+import { sampleNode, sampleService } from '../core/store/testing/samples.ts'
 import { readArchive } from '../wire/archive/archive.ts'
 import { StateReader } from '../wire/archive/snapshot.ts'
 import { archiveToRestore } from './snapshot-copy.ts'
@@ -46,6 +48,17 @@ test('a copy has the data, and nothing to take over', async () => {
     assert.notDeepEqual([...original.txn.prefix(table, '')], [], table)
     assert.deepEqual([...copy.txn.prefix(table, '')], [])
   }
+})
+
+test('a copy has no imported services', () => {
+  const { txn } = memoryRows().replace()
+  const [imported, { Node, Service }] = [writableCatalogOf(txn, 'peer'), sampleService('n', 'db')]
+  imported.put('nodes', sampleNode('n', { PeerName: 'peer' }))
+  imported.put('services', { Node, Service: { ...Service, PeerName: 'peer' } })
+  const count = () => [...imported.prefix('nodes', ''), ...imported.by('services-by-name', '')].length
+  assert.equal(count(), 2)
+  turnIntoCopy(txn)
+  assert.equal(count(), 0)
 })
 
 test('a damaged file is left to the servers, but never becomes a copy', async () => {
