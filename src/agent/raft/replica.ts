@@ -78,6 +78,8 @@ export interface Replica {
   role(): RoleChange
   /** Starts from the state on disk. For a new cluster, `first` becomes the first log entry. */
   start(first: Configuration | null): void
+  /** Starts a new cluster from a stored snapshot. The log must be empty. @param commit replaces the state */
+  startFrom(meta: SnapshotMeta, commit: () => void): void
   /** Calls the listener immediately with the current role, and then on each change. */
   onRole(listener: (change: RoleChange) => void): void
   /** How much of the log the newest snapshot does not cover. */
@@ -195,6 +197,7 @@ export function makeReplica(deps: ReplicaDeps): Replica {
     skip: (entry) => applier.skip(entry),
     fastForward: (meta, commit) => applier.fastForward(meta, commit),
     start: (first) => driver.start(first),
+    startFrom: (meta, commit) => driver.startFrom(meta, commit),
     stop: () => driver.stop(),
   }
 }
@@ -234,6 +237,12 @@ class RaftDriver {
     this.applier.start()
     if (first === null) this.driven.flush()
     else this.driven.sendNow({ kind: 'bootstrap', configuration: first })
+  }
+
+  startFrom(meta: SnapshotMeta, commit: () => void): void {
+    if (this.#stopped) return
+    this.applier.replace(meta, commit)
+    this.driven.sendNow({ kind: 'bootstrap-from', meta })
   }
 
   stop(): void {

@@ -265,6 +265,8 @@ export type RaftInput =
   | { kind: 'skip'; entry: LogEnd }
   /** Writes the initial configuration of a new cluster as entry 1. Fails if the server has any state. */
   | { kind: 'bootstrap'; configuration: Configuration }
+  /** Starts a new cluster from a snapshot that is stored and has replaced the state. The log must be empty. */
+  | { kind: 'bootstrap-from'; meta: SnapshotMeta }
   | { kind: 'shutdown' }
 
 export type ServerChange =

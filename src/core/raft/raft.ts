@@ -23,8 +23,9 @@
 import { assert, unreachable } from '../../base/assert.ts'
 import type { Core } from '../../base/core.ts'
 import type { Index, Instant, Millis, ServerId, Term } from '../../base/text/units.ts'
+import { bootstrap, bootstrapFrom } from './bootstrap.ts'
 import { isCaughtUp } from './catch-up.ts'
-import { describeServers, validateConfiguration } from './configuration.ts'
+import { describeServers } from './configuration.ts'
 import {
   electionWakeAt,
   mayCampaign,
@@ -228,6 +229,8 @@ function step(raft: RaftState, now: Instant, input: RaftInput): void {
     case 'skip':
       raft.log.skip(input.entry)
       break
+    case 'bootstrap-from':
+      return bootstrapFrom(raft, input.meta)
     case 'bootstrap':
       return
     case 'shutdown':
@@ -342,21 +345,6 @@ function open(raft: RaftState): void {
   raft.emitLog('info', 'initial configuration', { index: latestIndex, servers: describeServers(latest.servers) })
   raft.emitLog('info', 'entering follower state', { follower: raft.describe(), leader: '' })
   raft.emitRole()
-}
-
-function bootstrap(raft: RaftState, configuration: Configuration): void {
-  const error =
-    raft.log.lastIndex > 0 || raft.term > 0
-      ? 'bootstrap only works on new clusters'
-      : validateConfiguration(configuration)
-  if (error !== undefined) {
-    raft.emitLog('error', 'failed to bootstrap', { error })
-    return
-  }
-  raft.term = 1
-  raft.saveHardState()
-  raft.configurations.append(raft.append('configuration', raft.codec.encode(configuration), null), configuration)
-  raft.resetElectionTimer()
 }
 
 function shutdown(raft: RaftState): void {
