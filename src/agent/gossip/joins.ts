@@ -37,6 +37,8 @@ export interface Joins {
    * @throws ConsulError if there were none
    */
   join(addresses: readonly string[], pool: PoolName): Promise<number>
+  /** Makes one attempt at configured LAN addresses, with their lookups. A failure is only logged. */
+  tryJoin(addresses: readonly string[]): Promise<unknown>
   /** Awaits one attempt at the `start_join` addresses, then keeps retrying in the background. */
   atStart(): Promise<void>
   stop(): void
@@ -145,6 +147,7 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: Join
 
   return {
     join: (addresses, pool) => join(addresses, pool, false),
+    tryJoin: (addresses) => discoverAndJoin(addresses, 'lan').catch(() => {}),
     async atStart() {
       for (const pool of ['lan', 'wan'] as const) {
         // Lookups do not delay the start.

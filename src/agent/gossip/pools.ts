@@ -24,7 +24,7 @@ import { CONSUL_API_VERSION } from '../version.ts'
 import { withinCidrs } from './cidrs.ts'
 import { makeFlood } from './flood.ts'
 import { type GossipPool, openPool } from './gossip.ts'
-import { makeJoins } from './joins.ts'
+import { type Joins, makeJoins } from './joins.ts'
 import { loadKeyring } from './keyring.ts'
 import { otherClusterReporter, type ReportOtherCluster } from './other-clusters.ts'
 import { OwnName } from './own-name.ts'
@@ -59,6 +59,7 @@ export interface Pools extends PoolSubscriptions {
   setBuildSuffix(suffix: string | null): void
   /** Makes one attempt at the `start_join` addresses and keeps retrying in the background. */
   joinAtStart(): Promise<void>
+  tryJoin: Joins['tryJoin']
   /** Changes or lists the keys of all members of a pool. */
   keys(pool: PoolName, params: KeyRequestParams): Promise<KeyOutcome>
   leave(): Promise<void>
@@ -217,6 +218,7 @@ export async function openPools(
       })
     },
     joinAtStart: joins.atStart,
+    tryJoin: joins.tryJoin,
     keys: (pool, params) => (pool === 'wan' && wan !== undefined ? wan : lan).keys(params),
     async leave() {
       await Promise.all([wan?.leave(), lan.leave()])
