@@ -34,6 +34,7 @@ import type { NodeDeps, RunningNode } from './node.ts'
 import { runCommon, withPorts } from './node.ts'
 import { openPeeringControl } from './peering/control.ts'
 import { openPeeringStreams } from './peering/streams.ts'
+import { startFounding } from './raft/founding.ts'
 import { handOverBeforeStop, leaveRaft } from './raft/leave.ts'
 import { openRaft } from './raft/open.ts'
 import { openReplicas } from './replicas/open.ts'
@@ -196,8 +197,9 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const subscriptions = servePort(agent, { port, raft, pools, forwarding, acls, features, rpc, snapshots, services })
   const workers = openReadWorkers(agent, { raft, backend, dispatch, restoredAt })
   disposables.defer(() => workers?.stop())
+  startFounding(agent, { raft, pools, pool: forwarding.pool })
   // The call waits for this server's election, and so for its own ACL token, without which its first sync would fail.
-  if (agent.enrollment?.isOnlyServer())
+  if (agent.enrollment?.isOnlyServer() && raft.replica.status().lastIndex > 0)
     await dispatch.call('Operator.EnrolledNodes', { Token: internalToken }).catch(() => {})
 
   return {

@@ -31,6 +31,8 @@ export interface NodeState {
   /** On a server: copies from the replicated state (saved-records.ts). */
   ServerRecords?: NodeRecord[]
   RemovedHashes?: string[]
+  /** Identifies the file that lets a first server found its cluster (permit.ts); "" once the server has had a leader. */
+  Permit?: string
   /** Set once the node has learned that it was removed. */
   IsRemoved?: true
 }

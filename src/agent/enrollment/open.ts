@@ -2,6 +2,7 @@
  * Assembles the enrollment of an agent that `consul cluster init` or `join` has set up (docs/reference/enrollment.md).
  * Other agents never load it.
  */
+
 import { join } from 'node:path'
 import { type Disposables, stop } from '../../base/disposables.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -10,9 +11,11 @@ import type { Host } from '../../host/host.ts'
 import { settledWithin, sleep } from '../../host/sleep.ts'
 import type { Auditor } from '../../serve/http/framework/audit.ts'
 import type { EnrollmentConfig } from '../config/blocks/enrollment.ts'
+import type { FoundingEnrollment } from '../raft/founding-settings.ts'
 import { expiryOf } from './certificate.ts'
 import { EnrollmentFolder, MANAGEMENT_TOKEN_FILE, type NodeState, STATE_FILE } from './folder.ts'
 import { OwnState, type OwnStateDeps } from './own-state.ts'
+import { openPermit } from './permit.ts'
 import { Refresher, type RefresherDeps, type RunningParts } from './refresher.ts'
 
 /** How long the start waits to hear from a server whether this node has been removed. */
@@ -28,16 +31,12 @@ export interface EnrollmentDeps extends Pick<OwnStateDeps, 'config' | 'expiry' |
   disposables: Disposables
 }
 
-export interface Enrollment {
+export interface Enrollment extends FoundingEnrollment {
   readonly own: OwnState
   /** Set once the audit log is open. */
   audit?: Auditor | undefined
   /** The RPC addresses of the servers as last seen. */
   servers(): string[]
-  /**
-   * Whether this server may start a cluster if its data directory is empty. With a peer, that would be a second one.
-   */
-  isOnlyServer(): boolean
   /** The secret of a new cluster's first ACL token. */
   managementToken(): Promise<string>
   attach(parts: RunningParts): void
@@ -72,10 +71,7 @@ export async function openEnrollment(deps: EnrollmentDeps, settings: EnrollmentC
   return {
     own,
     servers: () => refresher.servers().map(({ RPC }) => RPC),
-    isOnlyServer() {
-      const { Servers } = own.current
-      return config.bootstrapExpect === 0 && Servers.length === 1 && Servers[0]!.Node === config.nodeName
-    },
+    ...(await openPermit({ config, folder, own, log })),
     async managementToken() {
       const secret = await folder.managementToken(host.random)
       host.log.secrets.hide(secret)

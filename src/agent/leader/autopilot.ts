@@ -4,14 +4,11 @@
  * core/leader/autopilot.ts; this file queries the servers and applies one change at a time.
  */
 
-import { formatGoDuration } from '../../base/go/duration.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
-import { type BackoffPolicy, backoffMs } from '../../base/time/backoff.ts'
+import type { Millis } from '../../base/text/units.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import {
-  bootstrapPeers,
   cleanup,
   contestedServers,
   lowestRaftVersion,
@@ -25,8 +22,7 @@ import {
 import { assess, type ClusterHealth, type HealthSummary } from '../../core/leader/health.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import { every, sleep } from '../../host/sleep.ts'
-import { Cancellation } from '../../model/cancellation.ts'
+import { every } from '../../host/sleep.ts'
 import type { AutopilotConfig } from '../../model/cluster/autopilot.ts'
 import type { OperatorHealthReply } from '../../model/cluster/operator.ts'
 import type { Rejection, ServerStats } from '../../model/cluster/status.ts'
@@ -50,15 +46,9 @@ const DISK_MS: Millis = 1_000
 const RECONCILE_MS: Millis = 60_000
 /** Servers with an older Raft protocol do not report their stats. */
 const RAFT_VERSION_FOR_HEALTH = 3
-/**
- * Attempts and backoff when asking a server for its peers before bootstrapping (Consul: `maybeBootstrap` of
- * agent/consul/server_serf.go).
- */
-const PEERS_TRIES = 6
-const PEERS_BACKOFF: BackoffPolicy = { firstMs: 1_000, maxMs: Number.POSITIVE_INFINITY }
 
 export interface AutopilotDeps {
-  config: Pick<RuntimeConfig, 'datacenter' | 'bootstrapExpect'>
+  config: Pick<RuntimeConfig, 'datacenter'>
   nodeId: string
   host: Pick<Host, 'now' | 'date' | 'wake' | 'metrics'>
   store: Pick<Store, 'read'>
@@ -324,101 +314,5 @@ export class Autopilot implements Duty {
 
   #settings(): AutopilotConfig | undefined {
     return this.#deps.store.read((txn) => txn.get('autopilot', 'config'))
-  }
-}
-
-/** Formats a member as Go prints it. */
-function describeMember(member: SerfMember | undefined): string {
-  if (member === undefined) return ''
-  const { name, addr, port, tags, status, vsn } = member
-  const pairs = Object.keys(tags)
-    .sort()
-    .map((tag) => `${tag}:${tags[tag]}`)
-  return `{${name} ${addr} ${port} map[${pairs.join(' ')}] ${status} ${vsn.join(' ')}}`
-}
-
-export interface ExpectBootstrapDeps
-  extends Omit<
-    AutopilotDeps,
-    'forceLeave' | 'formerNames' | 'responds' | 'store' | 'replica' | 'ownStats' | 'rejection'
-  > {
-  replica: Pick<Replica, 'status' | 'change' | 'role' | 'start'>
-}
-
-/**
- * Implements `bootstrap_expect`: bootstraps the cluster once the expected number of servers has joined and none of them
- * has peers. Each server does so independently, which is safe because the first entry is identical. A server that does
- * not respond after several retries is assumed to have no peers, since it may be gone permanently.
- */
-export function makeExpectBootstrap(deps: ExpectBootstrapDeps) {
-  const { config, nodeId, host, replica, pool, members, log } = deps
-  let finished = config.bootstrapExpect < 2
-  let attempting = false
-  const stopped = new Cancellation()
-  const hasRaftData = () => replica.status().lastIndex > 0
-
-  /** @returns whether the server has Raft peers; false if it never responds */
-  async function inCluster({ name, address }: ServerIdentity): Promise<boolean> {
-    for (let tries = 0; tries < PEERS_TRIES && !finished; tries++) {
-      try {
-        const request = { Datacenter: config.datacenter }
-        const peers = await pool.call(address, 'Status.Peers', request, { timeoutMs: HEALTH_MS })
-        return peers.length > 0
-      } catch (error) {
-        const pauseMs = backoffMs(PEERS_BACKOFF, tries + 1)
-        log.error('Failed to confirm peer status for server (will retry).', {
-          server: name,
-          retry_interval: formatGoDuration(pauseMs * NANOS_PER_MS),
-          error: messageOf(error),
-        })
-        await sleep(host, pauseMs, stopped)
-      }
-    }
-    return false
-  }
-
-  function stop(): void {
-    finished = true
-    stopped.abort()
-  }
-
-  async function attempt(): Promise<void> {
-    if (hasRaftData()) {
-      log.info('Raft data found, disabling bootstrap mode')
-      finished = true
-      return
-    }
-    const all = members().flatMap((member) => serverOf(member, config.datacenter) ?? [])
-    const found = bootstrapPeers(all, config.bootstrapExpect)
-    if (found === undefined) return
-    if ('error' in found) {
-      log.error(found.error, { member: describeMember(members().find(({ name }) => name === found.member)) })
-      return
-    }
-    // From here on the attempt is final. One that ends earlier must not hide a join of the same tick.
-    attempting = true
-    const others = all.filter(({ id }) => id !== nodeId)
-    await Promise.all(
-      others.map(async (server) => {
-        if (!(await inCluster(server)) || finished) return
-        log.info('Existing Raft peers reported by server, disabling bootstrap mode', { server: server.name })
-        stop()
-      }),
-    )
-    if (finished) return
-    finished = true
-    if (hasRaftData()) return
-    log.info('Found expected number of peers, attempting bootstrap', {
-      peers: found.map(({ address }) => address).join(','),
-    })
-    replica.start({ servers: found })
-  }
-
-  return {
-    /** Attempts to bootstrap. Call whenever members join or change. */
-    recheck(): void {
-      if (!finished && !attempting) void attempt()
-    },
-    stop,
   }
 }

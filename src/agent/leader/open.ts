@@ -28,7 +28,7 @@ import type { Pool } from '../rpc/pool.ts'
 import { AclInitDuty } from './acl.ts'
 import { aclReplicationDuty } from './acl-replication.ts'
 import { apiGatewayDuty } from './api-gateways.ts'
-import { Autopilot, type AutopilotDeps, makeExpectBootstrap } from './autopilot.ts'
+import { Autopilot, type AutopilotDeps } from './autopilot.ts'
 import { drainsDuty } from './drains.ts'
 import { leaderDuties } from './duties.ts'
 import { expiredTokensDuty } from './expired-tokens.ts'
@@ -159,12 +159,10 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
       log,
     }),
   )
-  const expectBootstrap = adopt(makeExpectBootstrap({ config, nodeId, host, replica, pool, members, log }))
   pools.onMember('wan', () => aclInit.recheck())
   pools.onMember('lan', (event, member) => {
     catalog.onMember(event, member)
     autopilot.onMember(event, member)
-    expectBootstrap.recheck()
     aclInit.recheck()
     upgrade.recheck()
     apiGateways.recheck()
@@ -174,7 +172,6 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
     gates.recheck()
     identity.recheck()
   })
-  expectBootstrap.recheck()
 
   const duties: Duty[] = [timers, catalog, autopilot, replication, federation, aclInit, aclReplication, expired]
   duties.push(peerings, virtualIps, ca, upgrade, apiGateways, kvHistory, listedServices, gates, drains, identity)

@@ -4,6 +4,7 @@
  * Together they must cover every index up to the end of the log. A server that started with a gap would apply later
  * entries to a state that lacks earlier ones, and so diverge without noticing. It refuses to start instead (`hasGap`).
  */
+
 import type { Log } from '../../base/logging/log.ts'
 import type { Instrument } from '../../base/metrics/metrics.ts'
 import type { Index, Instant, WallMs } from '../../base/text/units.ts'
@@ -13,6 +14,7 @@ import type { Store } from '../../core/store/store.ts'
 import { REPLACE_DATA_DIR } from '../../host/disk/error.ts'
 import type { Disk, LogDisk, SnapshotDisk } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
+import { decodeSeedMeta, type SeedMeta } from '../../wire/archive/seed-meta.ts'
 import { readState } from '../../wire/archive/snapshot.ts'
 import { decodeMeta, timeOfSnapshotId } from '../../wire/archive/snapshot-meta.ts'
 import { ChunkAssembler } from '../../wire/raft/chunking.ts'
@@ -23,6 +25,8 @@ export interface OpenedState {
   saved: PersistedState
   /** When the loaded snapshot was taken, if its ID tells. */
   snapshotTakenAt?: WallMs | undefined
+  /** Set if the newest snapshot is a seed, which is not loaded (seed.ts). */
+  seed?: SeedMeta | undefined
   logDisk: LogDisk
   snapshots: SnapshotDisk
   retained: RetainedSnapshots
@@ -58,7 +62,9 @@ export async function openState(
 ): Promise<OpenedState> {
   const chunks = new ChunkAssembler()
   const snapshots = await disk.openSnapshots()
-  const found = await snapshots.open()
+  const newest = await snapshots.open()
+  const seed = newest === null ? undefined : decodeSeedMeta(newest.meta)
+  const found = seed === undefined ? newest : null
   const snapshot = found && metaOf(found)
   const retained = { newest: snapshot?.index ?? 0, previous: 0 }
   const openedLog = await disk.openLog()
@@ -85,7 +91,7 @@ export async function openState(
     meter?.restored.add(meter.now() - startedAt)
   }
   const snapshotTakenAt = found === null ? undefined : timeOfSnapshotId(decodeMeta(found.meta).id)
-  return { store, saved, snapshotTakenAt, logDisk, snapshots, retained, chunks }
+  return { store, saved, seed, snapshotTakenAt, logDisk, snapshots, retained, chunks }
 }
 
 /**

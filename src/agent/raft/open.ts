@@ -31,6 +31,7 @@ import { releaseUnusedMemory } from '../telemetry/unused-memory.ts'
 import { findUnreadableEntry } from './apply.ts'
 import { type EntryMarks, loadEntryMarks } from './entry-marks.ts'
 import { ExactlyOnce } from './exactly-once.ts'
+import { type FoundingEnrollment, foundsAtOnce } from './founding-settings.ts'
 import { limitGrowth } from './growth.ts'
 import { openIdentity, type RaftIdentity } from './identity.ts'
 import { makeSink, makeSource } from './install.ts'
@@ -43,6 +44,7 @@ import { trackPendingWrites } from './pending-writes.ts'
 import { isRecovery, recover } from './recovery.ts'
 import type { WriteMemory } from './remembered-writes.ts'
 import { makeReplica, type Replica } from './replica.ts'
+import { openSeed, type Seed } from './seed.ts'
 import { SetAside } from './set-aside.ts'
 import { type SnapshotSettings, startSnapshotter } from './snapshotter.ts'
 import { withStamps } from './stamps.ts'
@@ -82,7 +84,7 @@ export interface RaftDeps {
   disk: Disk
   reloads: Pick<Reloads, 'onReload'>
   /** Of an enrolled server, which needs no `bootstrap` in its configuration to start a cluster. */
-  enrollment?: { isOnlyServer(): boolean } | undefined
+  enrollment?: FoundingEnrollment | undefined
   disposables: Disposables
 }
 
@@ -91,6 +93,7 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
   id: string
   replica: Replica
   identity: RaftIdentity
+  seed: Seed
   marks: EntryMarks
   exactlyOnce: Pick<ExactlyOnce, 'admit' | 'fence' | 'requireCurrent'>
   pendingWrites: Pick<PendingWrites, 'conflict'> & PendingTokenChanges
@@ -106,7 +109,7 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
 
 /**
  * @param dialer connects to the other servers
- * @param cluster the initial servers of a new cluster. Defaults to this server alone if it may bootstrap.
+ * @param cluster the initial servers of a new cluster. By default founding.ts decides.
  */
 export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]): Promise<RaftState> {
   const { config, nodeId, host, disk, reloads, disposables } = agent
@@ -126,7 +129,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   const opened = await openState(store, disk, log, {
     meter: { now: host.now, restored },
     accepted: !config.dev && (await isRecovery(disk)),
-    self: { id: self.id, bootstraps: bootstrapsAlone(agent) },
+    self: { id: self.id, bootstraps: config.dev || config.bootstrap || agent.enrollment?.isOnlyServer() === true },
   })
   disposables.adopt(opened.logDisk, close)
   await removeOldRows(disk)
@@ -191,8 +194,9 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   const servers = replica.status().configuration.servers.length
   const lastSeen = { host, disk, dataDir: config.dataDir, ageMaxMs: config.serverRejoinAgeMax, servers, log }
   if (!config.dev) await checkRejoinAge(lastSeen)
-  const isNew = saved.snapshot === null && saved.entries.length === 0
-  const initialServers = cluster ?? (bootstrapsAlone(agent) ? [self] : undefined)
+  const seed = await openSeed({ ...installs, disk, replica, address, dataDir: config.dataDir, log }, opened.seed)
+  const isNew = replica.status().lastIndex === 0 && seed.id === ''
+  const initialServers = cluster ?? (foundsAtOnce(agent) ? [self] : undefined)
   replica.start(isNew && initialServers !== undefined ? { servers: initialServers } : null)
   if (!config.dev) disposables.defer(startRecordingLastSeen(lastSeen))
   const snapshotSettings: SnapshotSettings = snapshotSettingsOf(config)
@@ -236,7 +240,8 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
     pendingWrites,
     lockDelays,
     logRoom: watchGrowth(host, memory, rows, replica, raft.logSize()),
-    accept: transport.accept,
+    seed,
+    accept: seed.guard(transport.accept),
     isExact,
     updatePeer: peers.update,
   }
@@ -289,9 +294,4 @@ function timingOf({ dev, raftMultiplier }: RuntimeConfig): RaftTiming {
     leaderLeaseTimeoutMs: TIMING.leaderLeaseTimeoutMs * raftMultiplier,
     commitTimeoutMs: TIMING.commitTimeoutMs,
   }
-}
-
-/** Whether this server may bootstrap a single-server cluster. */
-function bootstrapsAlone({ config, enrollment }: RaftDeps): boolean {
-  return config.dev || config.bootstrap || config.bootstrapExpect === 1 || enrollment?.isOnlyServer() === true
 }

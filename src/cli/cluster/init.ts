@@ -1,8 +1,10 @@
 /** `consul cluster init`: sets up the first server of a secured cluster, or lets a running cluster adopt enrollment. */
+
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { MANAGEMENT_TOKEN_FILE, type NodeState } from '../../agent/enrollment/folder.ts'
+import { createPermit } from '../../agent/enrollment/permit.ts'
 import { makeVoucher, randomHex } from '../../agent/enrollment/secrets.ts'
 import { joinHostPort } from '../../base/net/host-port.ts'
 import { certificateBlocks } from '../../base/text/pem.ts'
@@ -61,6 +63,7 @@ With -adopt, it sets up one server of a running, secured cluster to renew its ce
         earlier ?? firstState(host, claim, adopted ?? (await newAuthority(host)), adopt ? undefined : config)
       const isNewCluster = !adopt && !machine.hasServerData() && state.Servers.length === 1
       if (isNewCluster) await machine.folder.managementToken(host.random)
+      if (isNewCluster) state.Permit ??= await createPermit(machine.folder)
       reportFiles(io, await machine.write(state))
       return adopt ? AFTER_ADOPTION : nextSteps(join(machine.folder.path, MANAGEMENT_TOKEN_FILE))
     })

@@ -241,8 +241,7 @@ export function cleanup(
 }
 
 /**
- * Decides whether the expected servers have joined, so that the cluster can bootstrap. One that has failed since still
- * counts, as the others can form a quorum without it.
+ * Decides whether the expected servers have joined, so that the cluster can bootstrap.
  * @param expect this server's `bootstrap_expect`, above 1
  * @returns the initial peers, undefined while some are missing, or a conflict with Consul's message
  */

@@ -16,6 +16,8 @@ export interface ServerStats {
   Condition?: ServerCondition | undefined
   /** Proconsul only, after 0.3.0. */
   WatchAges?: WatchAges | undefined
+  /** Proconsul only, after 0.4.0: the seed that the server holds, or from which its cluster was founded. */
+  Seed?: string | undefined
 }
 
 /** Why connections to a server fail over a certificate: the dialed peer's, or the dialing agent's own. */

@@ -37,5 +37,8 @@ export const MISSING_SERVERS = 'proconsul-missing-servers'
 /** Holds the latest comparison of the servers' states, as JSON. */
 export const REPLICA_COMPARISON = 'proconsul-replica-comparison'
 
+/** The ID of the seed from which the cluster was founded (agent/raft/seed.ts). */
+export const FOUNDING_SEED = 'proconsul-seed'
+
 /** Starts the key of each drain, whose value is JSON (core/store/catalog/drain-records.ts). */
 export const DRAIN_PREFIX = 'proconsul-drain:'

@@ -279,6 +279,7 @@ const serverStats = struct<ServerStats>({
   LastTerm: int,
   CertificateError: sparse(text),
   DiskError: sparse(text),
+  Seed: sparse(text),
   Condition: optional(serverCondition),
   WatchAges: optional(struct<WatchAges>({ WatchesMs: list(int), StreamsMs: list(int), StreamIndexes: list(int) })),
 })

@@ -8,7 +8,6 @@ import { datacenterMaps, datacentersByDistance } from '../../../core/gossip/serv
 import { coordinateUpdate } from '../../../core/methods/catalog/coordinate.ts'
 import { requirePermission } from '../../../core/methods/errors.ts'
 import { renewal } from '../../../core/methods/kv/session.ts'
-import type { Server } from '../../../core/raft/messages.ts'
 import type { Disk, Host } from '../../../host/host.ts'
 import type { AclReplicationStatus } from '../../../model/acl/methods.ts'
 import type { NodeCoordinate } from '../../../model/catalog/coordinate.ts'
@@ -128,8 +127,8 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
     'Operator.Top': (args) => clusterTop(topDeps, args),
     'Status.Ping': () => ({}),
     'Status.Leader': () => replica.role().leader?.address ?? '',
-    'Status.Peers': () => replica.status().configuration.servers.map(({ address }: Server) => address),
-    'Status.RaftStats': () => rpc.condition.stats(),
+    'Status.Peers': () => raft.seed.reportedPeers(),
+    'Status.RaftStats': () => raft.seed.addTo(rpc.condition.stats()),
     async 'Internal.EventFire'({ Name, Payload, Token }) {
       requirePermission(await authorize(Token), 'event', 'write', Name)
       await fireUserEvent(pools, Name, Payload ?? new Uint8Array(0))

@@ -1,0 +1,37 @@
+/** What a server's configuration and enrollment say about founding a cluster. */
+import { joinHostPort } from '../../base/net/host-port.ts'
+import type { RuntimeConfig } from '../config/runtime.ts'
+
+export interface FoundingEnrollment {
+  /** This is the first start after `consul cluster init`. */
+  readonly hasPermit: boolean
+  /** Never rejects. */
+  spendPermit(): Promise<void>
+  /** Whether it neither knows nor expects another server. */
+  isOnlyServer(): boolean
+  /** Their gossip addresses as last seen. */
+  otherServers(): string[]
+}
+
+export interface FoundingSettings {
+  config: RuntimeConfig
+  enrollment?: FoundingEnrollment | undefined
+}
+
+/** The number of servers with which this one may found a cluster, including itself; 0 if it may only join one. */
+export function expectedServers({ config, enrollment }: FoundingSettings): number {
+  return config.bootstrap || enrollment?.hasPermit ? 1 : config.bootstrapExpect
+}
+
+/** The addresses at which a cluster may exist already. */
+export function searchAddresses({ config, enrollment }: FoundingSettings): string[] {
+  const { advertiseAddr, ports, gossip } = config
+  const own = [advertiseAddr, joinHostPort(advertiseAddr, ports.serfLan)]
+  const all = new Set([...gossip.lan.join.atStart, ...gossip.lan.join.retry, ...(enrollment?.otherServers() ?? [])])
+  return [...all].filter((address) => !own.includes(address))
+}
+
+/** Whether an empty server has nobody to ask, and so need not wait for gossip to start. */
+export function foundsAtOnce(settings: FoundingSettings): boolean {
+  return settings.config.dev || (expectedServers(settings) === 1 && searchAddresses(settings).length === 0)
+}
