@@ -6,6 +6,7 @@
 import dnsPacket, { type DecodedPacket, type Packet } from 'dns-packet'
 import { type Agent, startAgentOn } from '../../../src/agent/agent.ts'
 import { loadConfig } from '../../../src/agent/config/build.ts'
+import { prepareSeed } from '../../../src/agent/raft/prepare-seed.ts'
 import { type LogRecord, makeLog } from '../../../src/base/logging/log.ts'
 import { NO_METRICS } from '../../../src/base/metrics/metrics.ts'
 import { type Random, seededRandom } from '../../../src/base/random.ts'
@@ -80,6 +81,12 @@ export class Machine {
     this.disk = disk ?? new DataDirectory(network.world, this.#random)
     this.process = new SimProcess(network.world)
     this.process.exit()
+  }
+
+  /** Does what `consul snapshot restore -data-dir` does. */
+  async prepare(archive: Uint8Array, { isCopy = false } = {}): Promise<void> {
+    const seed = await prepareSeed(each([archive]), { isCopy, gzip: SYNCHRONOUS_GZIP })
+    await seed.writeTo(this.disk.mount(new SimProcess(this.#network.world)))
   }
 
   async start(): Promise<void> {

@@ -13,6 +13,8 @@ export class Deadlines {
   availableAt: Instant = 0
   /** Until this time, the servers' state is being replaced, and no answer is wrong. */
   restoredAt: Instant = 0
+  /** A recovery is under way, in which a name that has resolved must keep resolving, also without servers. */
+  isRecovering = false
   healthy = new Map<string, Instance>()
   /** The last change of each instance that has ever been healthy. */
   readonly #changes = new Map<string, { dueAt: Instant; boundMs: Millis; agent: Agent | undefined }>()

@@ -15,6 +15,8 @@ export type Enrollment = () => Promise<{ server: string; token: string } | undef
 export interface Launch {
   /** Names the data directory, which is empty at its first use. */
   directory: string
+  /** The directory is first prepared from it, as by `consul snapshot restore -data-dir`. */
+  snapshot?: Uint8Array | undefined
   version: Version
   settings: { node_name: string; bind_addr: string; [key: string]: unknown }
   enrollment: Enrollment | undefined

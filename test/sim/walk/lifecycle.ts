@@ -24,7 +24,7 @@ export function definitionOf(name: string, variant: keyof typeof CHECK_TARGETS):
 }
 
 /** Starts a process that the model does not know of. @param overrides replace the agent's usual settings */
-export function launchAgent(walk: Walk, agent: Agent, overrides: object): Promise<AgentProcess> {
+export function launchAgent(walk: Walk, agent: Agent, overrides: object, snapshot?: Uint8Array): Promise<AgentProcess> {
   const isVerbose = walk.tracing.hasLogs ?? false
   const onLog = (line: string) => {
     if (isVerbose) walk.note(`    ${agent.id} ${line.replace(/^\d\S+ /, '').trimEnd()}`)
@@ -33,6 +33,7 @@ export function launchAgent(walk: Walk, agent: Agent, overrides: object): Promis
   const { directory, version } = agent
   return walk.driver.start({
     directory,
+    snapshot,
     version,
     settings: { ...settingsOf(walk, agent), ...overrides },
     enrollment: walk.enrollmentOf?.(agent),
@@ -41,12 +42,20 @@ export function launchAgent(walk: Walk, agent: Agent, overrides: object): Promis
   })
 }
 
-export async function startAgent(walk: Walk, agent: Agent, { hasRetryJoin = true } = {}): Promise<void> {
+interface StartOptions extends Pick<Launch, 'snapshot'> {
+  hasRetryJoin?: boolean
+}
+
+export async function startAgent(
+  walk: Walk,
+  agent: Agent,
+  { hasRetryJoin = true, snapshot }: StartOptions = {},
+): Promise<void> {
   const { deadlines } = walk
   // A real agent works before the walk learns that it has started.
   agent.isStarting = true
   deadlines.changed(BOUNDS_MS.start)
-  const process = await launchAgent(walk, agent, hasRetryJoin ? {} : { retry_join: [] })
+  const process = await launchAgent(walk, agent, hasRetryJoin ? {} : { retry_join: [] }, snapshot)
   agent.isStarting = false
   agent.process = process
   void process.exited.then(() => agent.process === process && walk.fail('exit', `${agent.id} has exited by itself`))

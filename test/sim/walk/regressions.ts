@@ -5,6 +5,7 @@ export const REGRESSIONS = {
   'a server returns long after it has left': 'leave s2; wait 45; start s2',
   'services stay in discovery when a partition heals': 'clients=4: cut c1 c2 c3 c4; wait 50; heal',
   'a restore into new servers keeps the live nodes': 'replace-servers 8',
+  'no lookup fails and no watch is emptied during a recovery': 'acl: put c1 a; recover-servers 8 last',
   'a crash leaves no service without its check': 'servers=1: crash-register c1 dead 1; start c1',
   'a client agent restarts at once at a new address': 'kill c2; start c2 new-address',
   'a server restarts at once at a new address': 'clients=1: kill s3; start s3 new-address; put s1 a',

@@ -74,12 +74,13 @@ class SimulatedDriver implements Driver {
     for (const each of sleepers) each.wake()
   }
 
-  async start({ directory, version, settings, enrollment, isVerbose, onLog }: Launch): Promise<AgentProcess> {
+  async start({ directory, snapshot, version, settings, enrollment, isVerbose, onLog }: Launch): Promise<AgentProcess> {
     if (version !== 'current' || enrollment) throw new Error('other versions and enrollment need real processes')
     const log = (record: LogRecord) => (isVerbose || record.level === 'error') && onLog(textLine(record, 0))
     const all = { ...SETTINGS, ...settings }
     const machine = new Machine(this.#links, this.#nextSeed++, all, log, this.#disks.get(directory))
     this.#disks.set(directory, machine.disk)
+    if (snapshot !== undefined) await machine.prepare(snapshot)
     const agent = new SimulatedAgent(machine, this)
     await agent.start()
     this.running.add(machine)

@@ -55,7 +55,7 @@ class ProcessDriver implements Driver {
     return new Promise((done) => sleep(Math.max(ms, 0)).then(() => this.#isClosed || done()))
   }
 
-  async start({ directory, version, settings, enrollment, isVerbose, onLog }: Launch): Promise<AgentProcess> {
+  async start({ directory, snapshot, version, settings, enrollment, isVerbose, onLog }: Launch): Promise<AgentProcess> {
     const address = settings.bind_addr
     const dataDir = join(this.#root, 'data', directory)
     const configDir = join(this.#root, 'config', settings.node_name)
@@ -65,6 +65,11 @@ class ProcessDriver implements Driver {
     const own = { data_dir: dataDir, client_addr: '0.0.0.0', log_level: isVerbose ? 'debug' : 'info' }
     writeFileSync(join(configDir, 'agent.json'), JSON.stringify({ ...settings, ...own }))
     if (enrollment !== undefined) await this.#enroll(address, configDir, enrollment)
+    if (snapshot !== undefined) {
+      const file = join(this.#root, 'backup.snap')
+      writeFileSync(file, snapshot)
+      await this.#command(address, ['snapshot', 'restore', `-data-dir=${dataDir}`, file])
+    }
     if (version === 'consul' && settings.server) this.#ofConsul.add(dataDir)
     else if (this.#ofConsul.delete(dataDir)) {
       renameSync(dataDir, `${dataDir}.before`)

@@ -41,13 +41,16 @@ function readCatalog(walk: Walk, service: string): void {
 
 function lookUp(walk: Walk, service: string, agent: Agent): void {
   const answers = new Answers(walk, service, 'DNS')
+  let knownAt: AgentProcess | undefined
   walk.repeat(POLL_MS, async () => {
     const { process } = agent
     const askedAt = walk.now
     const response = await process?.resolve(`${service}.service.consul`, READ_TIMEOUT_MS)
     if (process === undefined || agent.process !== process) return
     const code = response && response.flags! & RCODE_MASK
-    const mustAnswer = !agent.isCutOff && askedAt > Math.max(agent.readyAt, walk.deadlines.availableAt)
+    const hasServers = !agent.isCutOff && askedAt > Math.max(agent.readyAt, walk.deadlines.availableAt)
+    const mustAnswer = hasServers || (walk.deadlines.isRecovering && knownAt === process)
+    knownAt = response?.answers?.length ? process : undefined
     if (code === NOERROR || code === NXDOMAIN)
       answers.judge(
         agent,

@@ -1,6 +1,7 @@
 /**
  * Steps on all servers: `restart-servers ENDING SECONDS`, `save`, `restore`, and `replace-servers SECONDS [new-name]`,
  * which loses them all and restores a fresh snapshot into new ones at their addresses.
+ * `recover-servers SECONDS first|last|all [new-name]` instead prepares the data directories of those of the new ones.
  */
 import { BOUNDS_MS } from '../bounds.ts'
 import { type Ending, emptyDirectory, endAgent, startAgent } from '../lifecycle.ts'
@@ -30,18 +31,56 @@ export const SERVER_STEPS: Steps = {
       await save(walk)
       await cycleServers(walk, 'power-off', Number(seconds), (servers) => {
         deadlines.restoredAt = Number.POSITIVE_INFINITY
-        // A server that is stopped belongs to the old cluster too.
-        for (const agent of model.agents) if (agent.role === 'server') emptyDirectory(walk, agent)
-        for (const agent of servers) {
-          agent.isFounder = true
-          if (newName) agent.name = model.unique(agent.id)
-        }
+        loseDisks(walk, servers, newName !== undefined)
       })
       return restore(walk)
     },
   },
+  'recover-servers': {
+    weight: 3,
+    draw: (sketch) =>
+      sketch.isPartitioned
+        ? undefined
+        : [sketch.pause(), sketch.pick(['first', 'last', 'all']), ...sketch.some({ 'new-name': 0.5 })],
+    take: recover,
+  },
   save: { weight: 3, draw: () => [], take: save },
   restore: { weight: 6, draw: (sketch) => (sketch.taken.includes('save') ? [] : undefined), take: restore },
+}
+
+/** Unlike a restore, it excuses no answer. */
+async function recover(walk: Walk, [seconds, which, newName]: string[]): Promise<string | undefined> {
+  const { model, plan, deadlines } = walk
+  const servers = model.reachable('server')
+  if (model.isPartitioned) return 'the network is partitioned'
+  if (servers.length !== plan.servers) return 'the number of servers is not bootstrap_expect'
+  const prepared = which === 'all' ? servers : [servers.at(which === 'first' ? 0 : -1)!]
+  if (prepared.some(({ version }) => version !== 'current')) return 'older versions cannot be prepared'
+  await settle(walk)
+  await save(walk)
+  const snapshotOf = (agent: Agent) => (prepared.includes(agent) ? model.saved!.archive : undefined)
+  deadlines.isRecovering = true
+  await cycleServers(
+    walk,
+    'power-off',
+    Number(seconds),
+    () => loseDisks(walk, servers, newName !== undefined),
+    snapshotOf,
+  )
+  // The snapshot has the nodes of the lost servers.
+  deadlines.allow(BOUNDS_MS.restore)
+  await settle(walk)
+  deadlines.isRecovering = false
+  return undefined
+}
+
+function loseDisks(walk: Walk, servers: Agent[], hasNewNames: boolean): void {
+  // A server that is stopped belongs to the old cluster too.
+  for (const agent of walk.model.agents) if (agent.role === 'server') emptyDirectory(walk, agent)
+  for (const agent of servers) {
+    agent.isFounder = true
+    if (hasNewNames) agent.name = walk.model.unique(agent.id)
+  }
 }
 
 async function cycleServers(
@@ -49,6 +88,7 @@ async function cycleServers(
   ending: Ending,
   seconds: number,
   change?: (servers: Agent[]) => void,
+  snapshotOf?: (agent: Agent) => Uint8Array | undefined,
 ): Promise<void> {
   const { model, deadlines, driver } = walk
   const servers = model.reachable('server')
@@ -59,7 +99,7 @@ async function cycleServers(
   change?.(servers)
   for (const agent of servers) {
     deadlines.outage(BOUNDS_MS.election)
-    await startAgent(walk, agent)
+    await startAgent(walk, agent, { snapshot: snapshotOf?.(agent) })
   }
   deadlines.reopen(since, BOUNDS_MS.rejoin)
   for (const agent of model.reachable('client')) {
