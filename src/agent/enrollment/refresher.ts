@@ -20,7 +20,7 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Pools } from '../gossip/pools.ts'
 import type { AgentTls } from '../tls/tls.ts'
 import type { OwnState } from './own-state.ts'
-import { addressesOf, type CallDeps, callServer, joinThrough } from './servers.ts'
+import { addressesOf, type CallDeps, callServer, joinTargets, joinThrough } from './servers.ts'
 
 const INTERVAL_MS = { server: 60_000, client: 3_600_000 }
 const BACKOFF = {
@@ -35,7 +35,7 @@ const SPREAD_MS_PER_MEMBER: Millis = 5
 const FAILURES_PER_WARNING = 6
 
 export interface RefresherDeps {
-  config: Pick<RuntimeConfig, 'server' | 'nodeName' | 'datacenter' | 'bindAddr'>
+  config: Pick<RuntimeConfig, 'server' | 'nodeName' | 'datacenter' | 'bindAddr' | 'gossip' | 'ports'>
   host: Pick<Host, 'now' | 'wake' | 'dial' | 'random'>
   tls: Pick<AgentTls, 'secureBootstrap'>
   own: OwnState
@@ -97,6 +97,7 @@ export class Refresher {
     const { config, host, own } = this.#deps
     const members = this.#parts?.pools.lanServers() ?? []
     const all = new Map([...own.current.Servers, ...addressesOf(members)].map((server) => [server.Node, server]))
+    if (config.server && all.size === 1) for (const server of joinTargets(config)) all.set(server.Node, server)
     const rankOf = ({ Node }: ServerAddresses) => {
       const member = members.find(({ name }) => name === Node)
       if (Node === config.nodeName) return 3

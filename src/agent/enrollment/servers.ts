@@ -8,6 +8,9 @@ import { untilAborted } from '../../host/net/dial.ts'
 import type { EnrollmentMethods, Grant, JoinRequest, ServerAddresses } from '../../model/cluster/enrollment.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
+import { isDiscovery } from '../config/blocks/auto-join.ts'
+import type { RuntimeConfig } from '../config/runtime.ts'
+import { parseJoin } from '../gossip/addresses.ts'
 import { ConnectionLost, parseHostPort } from '../rpc/pool.ts'
 import { type BootstrapCallDeps, bootstrapCall } from '../tls/bootstrap-call.ts'
 
@@ -27,6 +30,17 @@ export function addressesOf(servers: readonly SerfMember[]): ServerAddresses[] {
       return { Node: member.name, RPC, Gossip: joinHostPort(member.addr, member.port) }
     })
     .sort((a, b) => (a.Node < b.Node ? -1 : 1))
+}
+
+/**
+ * The join addresses, assuming that servers with this one's ports listen there. An early backup of the first server
+ * knows no other, and cannot gossip until it has fetched a key that was rotated since.
+ */
+export function joinTargets({ gossip, ports }: Pick<RuntimeConfig, 'gossip' | 'ports'>): ServerAddresses[] {
+  const { atStart, retry } = gossip.lan.join
+  return [...atStart, ...retry]
+    .filter((address) => !isDiscovery(address))
+    .map((Gossip) => ({ Node: Gossip, Gossip, RPC: joinHostPort(parseJoin(Gossip, 0).host, ports.server) }))
 }
 
 /** Rejects with `ConsulError` for an error response, and with `ConnectionLost` if there is none in time. */
