@@ -12,6 +12,7 @@ import { memoryDisk } from '../host/disk/memory.ts'
 import type { Disk, LogDisk, ReceivedState, SnapshotDisk } from '../host/host.ts'
 import { openLog } from '../host/log/log.ts'
 import { applyBody, EMPTY_WAL_STATE, type WalState } from '../host/log/manifest.ts'
+import { decodeSeedMeta } from '../wire/archive/seed-meta.ts'
 import { decodeMeta } from '../wire/archive/snapshot-meta.ts'
 import { SimLogFiles } from './log-files.ts'
 import type { World } from './world.ts'
@@ -224,7 +225,8 @@ export class SimDisk {
     if (this.newestSnapshotCorrupt) this.snapshots.shift()
     this.newestSnapshotCorrupt = false
     this.snapshots.push(snapshot)
-    const metas = new Map(this.snapshots.map((each) => [each, decodeMeta(each.meta)]))
+    const positionOf = ({ meta }: Snapshot) => (decodeSeedMeta(meta) ? { term: 0, index: 0 } : decodeMeta(meta))
+    const metas = new Map(this.snapshots.map((each) => [each, positionOf(each)]))
     this.snapshots.sort((a, b) => {
       const [left, right] = [metas.get(a)!, metas.get(b)!]
       return right.term - left.term || right.index - left.index

@@ -3,7 +3,6 @@ import { createHash } from 'node:crypto'
 import { describeTakeover, turnIntoCopy } from '../../core/store/copy.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
 import { recordedIdentity } from '../../core/store/identity.ts'
-import { makeStore } from '../../core/store/store.ts'
 import { setSystemMetadata } from '../../core/store/system-metadata.ts'
 import type { Disk, Host } from '../../host/host.ts'
 import { IDENTITY_KEY, type IdentityRecord } from '../../model/cluster/identity.ts'
@@ -33,7 +32,7 @@ export async function prepareSeed(
   archive: AsyncIterable<Uint8Array>,
   { isCopy = false, gzip }: { isCopy?: boolean | undefined; gzip?: Host['gzip'] } = {},
 ): Promise<PreparedSeed> {
-  const { txn } = makeStore(memoryRows()).replace()
+  const { txn } = memoryRows().replace()
   const reader = new StateReader(txn, Number.POSITIVE_INFINITY)
   const hash = createHash('sha256')
   const onState = (bytes: Uint8Array) => {

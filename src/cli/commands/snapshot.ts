@@ -6,9 +6,10 @@ import { dirname, extname } from 'node:path'
 import type { Consul } from '../../api/index.ts'
 import { openError, systemErrorMessage } from '../../base/errno.ts'
 import { quoteGo } from '../../base/go/flags.ts'
+import { messageOf } from '../../base/message-of.ts'
 import { rename, rm, syncFolder } from '../../host/process/platform/files.ts'
 import { withAgent } from '../client.ts'
-import { command, group, type Io } from '../command.ts'
+import { command, fail, group, type Io } from '../command.ts'
 import { stringFlag } from '../flag-kinds.ts'
 import { HTTP_FLAGS } from '../http-flags.ts'
 import { showBytes } from '../kv/display.ts'
@@ -74,10 +75,7 @@ async function writeVerified(
   let size = 0
   const { verifyArchive } = await import('../../agent/raft/archive.ts')
   const unverified = `${file}.unverified`
-  const fail = (what: string, error: unknown) => {
-    io.err(`Error ${what}: ${systemErrorMessage(error)}`)
-    return 1
-  }
+  const failAt = (what: string, error: unknown) => fail(io, `Error ${what}: ${systemErrorMessage(error)}`)
   try {
     try {
       await writeDurably(
@@ -88,18 +86,18 @@ async function writeVerified(
         }),
       )
     } catch (error) {
-      return fail('writing unverified snapshot file', openError(error, unverified))
+      return failAt('writing unverified snapshot file', openError(error, unverified))
     }
     try {
       await verifyArchive(counting(createReadStream(unverified), (bytes) => report(`Verifying: ${share(bytes, size)}`)))
     } catch (error) {
-      return fail('verifying snapshot file', error)
+      return failAt('verifying snapshot file', error)
     }
     try {
       await rename(unverified, file)
       await syncFolder(dirname(file))
     } catch (error) {
-      return fail(`renaming ${quoteGo(unverified)} to ${quoteGo(file)}`, error)
+      return failAt(`renaming ${quoteGo(unverified)} to ${quoteGo(file)}`, error)
     }
   } finally {
     await rm(unverified, { force: true })
@@ -132,39 +130,80 @@ const restore = command({
   usage: 'consul snapshot restore [options] FILE',
   about: `Replaces the entire state of a datacenter with a snapshot. This is intended for disaster recovery, and is not designed to tolerate server failures while it runs.
 
+After the loss of all servers, use -data-dir instead. It prepares a server that starts a new cluster with the snapshot's state, and that the others join, so that no agent ever sees an empty cluster. It overwrites nothing, and needs no ACL token.
+
+    $ consul snapshot restore -data-dir=/opt/consul backup.snap
+
 A snapshot from a newer version may contain data that this version does not understand. Such data is preserved and included in later snapshots, but has no effect. The command lists it on standard error before restoring; use "consul snapshot inspect" to see it in advance.`,
-  flags: [...HTTP_FLAGS, KEY_FILE_FLAG, COPY_FLAG],
+  flags: [
+    ...HTTP_FLAGS,
+    KEY_FILE_FLAG,
+    COPY_FLAG,
+    stringFlag('data-dir', 'Prepare this empty data directory of a server, instead of contacting an agent.'),
+  ],
   async run(io, flags, args) {
     const file = oneFile(io, args)
     if (file === undefined) return 1
+    const { 'data-dir': dataDir, 'encryption-key-file': keyFile } = flags
+    if (dataDir !== undefined) return restoreIntoDirectory(io, { file, keyFile }, dataDir, flags.copy)
     return withAgent(io, flags, 'Error restoring snapshot', async (consul) => {
       if (!(await canRead(io, file))) return 1
-      const found = await stat(file)
-      let state = 'Reading'
-      async function read(step: string, last = step): Promise<AsyncIterable<Uint8Array>> {
-        const archive = await openSnapshotFile(file!, flags['encryption-key-file'])
-        return (async function* () {
-          yield* counting(archive, (bytes) => {
-            state = `${step}: ${share(bytes, found.size)}`
-          })
-          state = last
-        })()
-      }
-      await withProgress(
-        io,
-        () => state,
-        async () => {
-          // A pipe can be read only once.
-          if (found.isFile()) await warnUnknownRecords(io, await read('Reading'))
-          const archive = await read('Sending', 'Restoring: waiting for the servers')
-          await consul.snapshot.restore(await archiveToRestore(io, consul, flags, archive))
-        },
+      await withArchive(io, { file, keyFile }, ['Sending', 'Restoring: waiting for the servers'], async (archive) =>
+        consul.snapshot.restore(await archiveToRestore(io, consul, flags, archive)),
       )
       io.out('Restored snapshot')
       return 0
     })
   },
 })
+
+interface Backup {
+  file: string
+  keyFile: string | undefined
+}
+
+async function restoreIntoDirectory(io: Io, backup: Backup, dataDir: string, isCopy = false): Promise<number> {
+  // An unset shell variable must not turn this into a restore of the running cluster.
+  if (dataDir === '') return fail(io, '-data-dir must name a directory')
+  if (!(await canRead(io, backup.file))) return 1
+  const { prepareDataDir, reportPrepared } = await import('../snapshot-prepare.ts')
+  try {
+    const prepare = (archive: AsyncIterable<Uint8Array>) => prepareDataDir(dataDir, archive, isCopy)
+    reportPrepared(io, dataDir, await withArchive(io, backup, ['Loading', 'Writing'], prepare))
+    return 0
+  } catch (error) {
+    return fail(io, `Error restoring snapshot: ${messageOf(error)}`)
+  }
+}
+
+/** @param steps the progress to show while `use` reads the archive, and afterwards */
+async function withArchive<T>(
+  io: Io,
+  { file, keyFile }: Backup,
+  steps: [string, string],
+  use: (archive: AsyncIterable<Uint8Array>) => Promise<T>,
+): Promise<T> {
+  const found = await stat(file)
+  let state = 'Reading'
+  async function read(step: string, last = step): Promise<AsyncIterable<Uint8Array>> {
+    const archive = await openSnapshotFile(file, keyFile)
+    return (async function* () {
+      yield* counting(archive, (bytes) => {
+        state = `${step}: ${share(bytes, found.size)}`
+      })
+      state = last
+    })()
+  }
+  return withProgress(
+    io,
+    () => state,
+    async () => {
+      // A pipe can be read only once.
+      if (found.isFile()) await warnUnknownRecords(io, await read('Reading'))
+      return use(await read(...steps))
+    },
+  )
+}
 
 const decrypt = command({
   usage: 'consul snapshot decrypt [options] BACKUP FILE',

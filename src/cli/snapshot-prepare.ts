@@ -1,0 +1,46 @@
+/** `consul snapshot restore -data-dir`: prepares a server's data directory, and contacts no agent. */
+import { statSync } from 'node:fs'
+import { dirname, resolve } from 'node:path'
+import { type PreparedSeed, prepareSeed } from '../agent/raft/prepare-seed.ts'
+import { silentLog } from '../base/logging/log.ts'
+import { NO_HARD_STATE } from '../core/raft/messages.ts'
+import { makeData, type Owner } from '../host/disk/new-data.ts'
+import type { Io } from './command.ts'
+
+/** @throws Error if the archive is bad or the directory is not empty; nothing is left behind then */
+export async function prepareDataDir(
+  dataDir: string,
+  archive: AsyncIterable<Uint8Array>,
+  isCopy: boolean,
+): Promise<PreparedSeed> {
+  const seed = await prepareSeed(archive, { isCopy })
+  const path = resolve(dataDir)
+  const data = await makeData(path, nearestOwner(path), silentLog)
+  try {
+    await seed.writeTo({ writeFile: data.files.write, openSnapshots: data.openSnapshots })
+    await data.writeLog({ hardState: NO_HARD_STATE, first: 1, entries: [] })
+    await data.finish()
+  } catch (error) {
+    await data.discard()
+    throw error
+  }
+  return seed
+}
+
+export function reportPrepared(io: Io, dataDir: string, { id, takeover }: PreparedSeed): void {
+  if (takeover.length > 0) {
+    io.err('The new cluster takes over from the one that saved the snapshot:')
+    for (const part of takeover) io.err(`  - ${part}`)
+    io.err('A recovery needs that. If the original stays in use, empty the directory, and prepare it with -copy.')
+  }
+  io.out(`Prepared ${dataDir} from the snapshot (seed ${id})`)
+  if (process.getuid?.() === 0 && statSync(dataDir).uid === 0)
+    io.out(`The files belong to root. If the agent runs as another user, run: chown -R USER: ${dataDir}`)
+  io.out('Start this server with its usual configuration, and then the others with empty data directories.')
+  io.out('With bootstrap_expect, the cluster starts once that many servers have joined.')
+}
+
+function nearestOwner(path: string): Owner {
+  const isRoot = dirname(path) === path
+  return statSync(path, { throwIfNoEntry: isRoot }) ?? nearestOwner(dirname(path))
+}
