@@ -3,7 +3,11 @@ import { boolean, duration, float, integer, object, objectList, string, uint, ui
 
 export const SERVER_KEYS = [
   boolean('server', 'Runs the agent as a server.', { default: false, devDefault: true }),
-  boolean('bootstrap', 'Lets this server elect itself and start a single-server cluster.', { default: false }),
+  boolean(
+    'bootstrap',
+    'Lets this server elect itself and start a single-server cluster, unless its join addresses lead to an existing one. It looks there for 15 s at most.',
+    { default: false },
+  ),
   integer(
     'bootstrap_expect',
     'Number of servers to wait for before bootstrapping the cluster; 1 is the same as `bootstrap`.',
