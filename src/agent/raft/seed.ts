@@ -14,9 +14,9 @@ import { refused } from '../../model/errors.ts'
 import type { SeedMeta } from '../../wire/archive/seed-meta.ts'
 import { readState } from '../../wire/archive/snapshot.ts'
 import { decodeMeta, encodeMeta, snapshotId } from '../../wire/archive/snapshot-meta.ts'
-import { lastLostIndex } from '../dispatch/reads/restore-index.ts'
 import type { InstallDeps } from './install.ts'
 import type { Replica } from './replica.ts'
+import { lastLostIndex } from './restore-index.ts'
 import type { Transport } from './transport.ts'
 
 /** Tells a directory whose seed is damaged from an empty one. */

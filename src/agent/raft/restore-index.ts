@@ -3,10 +3,10 @@
  * written more since, and its clients still hold those indexes. If new servers used them again, a blocking query or a
  * change feed would take an index of the lost cluster for one of theirs. So the log skips them.
  */
-import type { Index, WallMs } from '../../../base/text/units.ts'
-import type { SnapshotMeta } from '../../../core/raft/messages.ts'
-import type { ArchiveMeta } from '../../../wire/archive/archive.ts'
-import { timeOfSnapshotId } from '../../../wire/archive/snapshot-meta.ts'
+import type { Index, WallMs } from '../../base/text/units.ts'
+import type { SnapshotMeta } from '../../core/raft/messages.ts'
+import type { ArchiveMeta } from '../../wire/archive/archive.ts'
+import { timeOfSnapshotId } from '../../wire/archive/snapshot-meta.ts'
 
 /** The gap grows with the snapshot's age, so a second restore of it also skips the indexes used after the first. */
 const SKIPPED_PER_MS = 10

@@ -2,28 +2,23 @@
  * Runs while a server's log is empty: looks for other servers, asks them what they have, and founds a cluster or leaves
  * that to another. The decision is in core/leader/founding.ts.
  */
-import { type Disposables, stop } from '../../base/disposables.ts'
-import type { Log } from '../../base/logging/log.ts'
-import { messageOf } from '../../base/message-of.ts'
-import type { Instant, Millis } from '../../base/text/units.ts'
-import type { SerfMember } from '../../core/gossip/serf.ts'
-import { contestedServers, type ServerIdentity, serverOf } from '../../core/leader/autopilot.ts'
-import {
-  decideFounding,
-  type FoundingDecision,
-  type SurveyedServer,
-  type WaitReason,
-} from '../../core/leader/founding.ts'
-import type { Server } from '../../core/raft/messages.ts'
-import type { Host } from '../../host/host.ts'
-import { sleep } from '../../host/sleep.ts'
-import { Cancellation } from '../../model/cancellation.ts'
-import { CLUSTER_TAG } from '../../model/cluster/identity.ts'
-import { refused } from '../../model/errors.ts'
-import type { Pools } from '../gossip/pools.ts'
-import type { Pool } from '../rpc/pool.ts'
-import { expectedServers, type FoundingSettings, searchAddresses } from './founding-settings.ts'
-import type { RaftState } from './open.ts'
+import { type Disposables, stop } from '../base/disposables.ts'
+import type { Log } from '../base/logging/log.ts'
+import { messageOf } from '../base/message-of.ts'
+import type { Instant, Millis } from '../base/text/units.ts'
+import type { SerfMember } from '../core/gossip/serf.ts'
+import { contestedServers, type ServerIdentity, serverOf } from '../core/leader/autopilot.ts'
+import { decideFounding, type FoundingDecision, type SurveyedServer, type WaitReason } from '../core/leader/founding.ts'
+import type { Server } from '../core/raft/messages.ts'
+import type { Host } from '../host/host.ts'
+import { sleep } from '../host/sleep.ts'
+import { Cancellation } from '../model/cancellation.ts'
+import { CLUSTER_TAG } from '../model/cluster/identity.ts'
+import { refused } from '../model/errors.ts'
+import type { Pools } from './gossip/pools.ts'
+import { expectedServers, type FoundingSettings, searchAddresses } from './raft/founding-settings.ts'
+import type { RaftState } from './raft/open.ts'
+import type { Pool } from './rpc/pool.ts'
 
 /** The pause between two surveys, and between two attempts at the join addresses. */
 const RETRY_MS: Millis = 1_000

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { serverOf } from '../../../wire/raft/log.ts'
+import { serverOf } from '../../wire/raft/log.ts'
 import { lastLostIndex } from './restore-index.ts'
 
 const SAVED_AT = 1_795_000_000_000
