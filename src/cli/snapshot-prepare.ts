@@ -1,5 +1,5 @@
 /** `consul snapshot restore -data-dir`: prepares a server's data directory, and contacts no agent. */
-import { statSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { type PreparedSeed, prepareSeed } from '../agent/raft/prepare-seed.ts'
 import { silentLog } from '../base/logging/log.ts'
@@ -41,6 +41,5 @@ export function reportPrepared(io: Io, dataDir: string, { id, takeover }: Prepar
 }
 
 function nearestOwner(path: string): Owner {
-  const isRoot = dirname(path) === path
-  return statSync(path, { throwIfNoEntry: isRoot }) ?? nearestOwner(dirname(path))
+  return existsSync(path) || dirname(path) === path ? statSync(path) : nearestOwner(dirname(path))
 }

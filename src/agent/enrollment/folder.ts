@@ -69,6 +69,16 @@ export class EnrollmentFolder {
     return (await this.read(name))?.trim() ?? ''
   }
 
+  /** The file's inode and creation time, which tell it from its copies. */
+  async identify(name: string): Promise<string> {
+    const { ino, birthtimeNs } = await fs.stat(join(this.path, name), { bigint: true })
+    return `${ino}-${birthtimeNs}`
+  }
+
+  remove(name: string): Promise<void> {
+    return fs.rm(join(this.path, name), { force: true })
+  }
+
   /** The secret of the first ACL token of a new cluster. */
   managementToken(random: Random): Promise<string> {
     return this.secret(MANAGEMENT_TOKEN_FILE, () => uuid(random))

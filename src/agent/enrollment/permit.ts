@@ -3,8 +3,6 @@
  * bytes as the original, and the data directory may not be mounted while `consul cluster init` runs. So the permit is a
  * file's inode and creation time, which survive a rename, a mount and a change of owner, but not a copy.
  */
-import { rm, stat } from 'node:fs/promises'
-import { join } from 'node:path'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -18,12 +16,7 @@ const TEXT = 'This file lets the server start a new cluster once. A copy of it h
 /** @returns the value of `NodeState.Permit` */
 export async function createPermit(folder: EnrollmentFolder): Promise<string> {
   await folder.secret(FILE, () => TEXT)
-  return identifyFile(folder)
-}
-
-async function identifyFile({ path }: EnrollmentFolder): Promise<string> {
-  const { ino, birthtimeNs } = await stat(join(path, FILE), { bigint: true })
-  return `${ino}-${birthtimeNs}`
+  return folder.identify(FILE)
 }
 
 export interface PermitDeps {
@@ -36,7 +29,7 @@ export interface PermitDeps {
 export async function openPermit({ config, folder, own, log }: PermitDeps): Promise<FoundingEnrollment> {
   const { Permit } = own.current
   // 0.4.0 wrote no permit.
-  const isValid = Permit === undefined || Permit === (await identifyFile(folder).catch(() => undefined))
+  const isValid = Permit === undefined || Permit === (await folder.identify(FILE).catch(() => undefined))
   const otherServers = () => own.current.Servers.flatMap(({ Node, Gossip }) => (Node === config.nodeName ? [] : Gossip))
   const isOnlyServer = () =>
     config.bootstrapExpect === 0 && own.current.Servers.length === 1 && otherServers().length === 0
@@ -46,8 +39,8 @@ export async function openPermit({ config, folder, own, log }: PermitDeps): Prom
     hasPermit: isValid && isOnlyServer(),
     async spendPermit() {
       if (own.current.Permit === '') return
-      await Promise.all([own.update({ Permit: '' }), rm(join(folder.path, FILE), { force: true })]).catch(
-        (error: unknown) => log.warn('failed to record that the cluster has started', { error: messageOf(error) }),
+      await Promise.all([own.update({ Permit: '' }), folder.remove(FILE)]).catch((error: unknown) =>
+        log.warn('failed to record that the cluster has started', { error: messageOf(error) }),
       )
     },
   }

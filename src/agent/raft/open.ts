@@ -109,7 +109,7 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
 
 /**
  * @param dialer connects to the other servers
- * @param cluster the initial servers of a new cluster. By default founding.ts decides.
+ * @param cluster the initial servers of a new cluster. By default agent/founding.ts decides.
  */
 export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]): Promise<RaftState> {
   const { config, nodeId, host, disk, reloads, disposables } = agent
@@ -194,7 +194,8 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   const servers = replica.status().configuration.servers.length
   const lastSeen = { host, disk, dataDir: config.dataDir, ageMaxMs: config.serverRejoinAgeMax, servers, log }
   if (!config.dev) await checkRejoinAge(lastSeen)
-  const seed = await openSeed({ ...installs, disk, replica, address, dataDir: config.dataDir, log }, opened.seed)
+  const seedDeps = { host, store, snapshots, retained, chunks, disk, replica, address, dataDir: config.dataDir, log }
+  const seed = await openSeed(seedDeps, opened.seed)
   const isNew = replica.status().lastIndex === 0 && seed.id === ''
   const initialServers = cluster ?? (foundsAtOnce(agent) ? [self] : undefined)
   replica.start(isNew && initialServers !== undefined ? { servers: initialServers } : null)

@@ -200,7 +200,7 @@ async function withArchive<T>(
     async () => {
       // A pipe can be read only once.
       if (found.isFile()) await warnUnknownRecords(io, await read('Reading'))
-      return use(await read(...steps))
+      return use(await read(steps[0], steps[1]))
     },
   )
 }
