@@ -1,9 +1,8 @@
 /** `consul snapshot restore -data-dir`: prepares a server's data directory, and contacts no agent. */
 import { existsSync, statSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
-import { type PreparedSeed, prepareSeed } from '../agent/raft/prepare-seed.ts'
+import { EMPTY_LOG, type PreparedSeed, prepareSeed } from '../agent/raft/prepare-seed.ts'
 import { silentLog } from '../base/logging/log.ts'
-import { NO_HARD_STATE } from '../core/raft/messages.ts'
 import { makeData, type Owner } from '../host/disk/new-data.ts'
 import type { Io } from './command.ts'
 
@@ -18,7 +17,7 @@ export async function prepareDataDir(
   const data = await makeData(path, nearestOwner(path), silentLog)
   try {
     await seed.writeTo({ writeFile: data.files.write, openSnapshots: data.openSnapshots })
-    await data.writeLog({ hardState: NO_HARD_STATE, first: 1, entries: [] })
+    await data.writeLog(EMPTY_LOG)
     await data.finish()
   } catch (error) {
     await data.discard()

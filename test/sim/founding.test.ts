@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CLUSTER_TAG, DATA_TAG } from '../../src/model/cluster/identity.ts'
+import { sampled } from '../support/gate.ts'
 import { Datacenter, ROOT, runIn } from './agents/datacenter.ts'
 import { bodyOf, type Machine } from './agents/machine.ts'
 
@@ -53,97 +54,106 @@ class Site extends Datacenter {
 
 const startAll = (machines: Machine[]) => Promise.all(machines.map((each) => each.start()))
 
-test('a wiped server in bootstrap mode joins its living cluster', () =>
-  runIn(new Site(3), async (site) => {
-    await site.saveWith('a')
-    // The followers learn of the commit.
-    await site.sleep(1000)
-    site.servers[0]!.crash()
-    const wiped = site.successor(site.servers[0]!, { bootstrap: true })
-    await wiped.start()
-    await site.serves('a', wiped)
-  }))
+const SCENARIOS = {
+  'a wiped server in bootstrap mode joins its living cluster': () =>
+    runIn(new Site(3), async (site) => {
+      await site.saveWith('a')
+      // The followers learn of the commit.
+      await site.sleep(1000)
+      site.servers[0]!.crash()
+      const wiped = site.successor(site.servers[0]!, { bootstrap: true })
+      await wiped.start()
+      await site.serves('a', wiped)
+    }),
 
-test('a server in bootstrap mode founds a cluster although its join addresses are silent', () =>
-  runIn(new Site(1), async (site) => {
-    for (const machine of site.machines) machine.powerOff()
-    const at = site.add('new', { server: true, bootstrap: true })
-    await at.start()
-    await site.sleep(17_000)
-    assert.equal(await site.send('PUT /v1/kv/a', '', { at }), '200 true')
-  }))
+  'a server in bootstrap mode founds a cluster although its join addresses are silent': () =>
+    runIn(new Site(1), async (site) => {
+      for (const machine of site.machines) machine.powerOff()
+      const at = site.add('new', { server: true, bootstrap: true })
+      await at.start()
+      await site.sleep(17_000)
+      assert.equal(await site.send('PUT /v1/kv/a', '', { at }), '200 true')
+    }),
 
-test('bootstrap_expect counts no lost server that a client agent still gossips', () =>
-  runIn(new Site(3), async (site) => {
-    site.loseServers()
-    const fresh = ['n1', 'n2', 'n3'].map((name) => site.add(name, { server: true, bootstrap_expect: 3 }))
-    await startAll(fresh.slice(0, 2))
-    await site.assertNoCluster(...fresh.slice(0, 2))
-    await fresh[2]!.start()
-    await site.until('a write', async () => (await site.send('PUT /v1/kv/a', '', { at: fresh[0]! })) === '200 true')
-    assert.deepEqual(
-      await fresh[0]!.call('Status.Peers', {}),
-      fresh.map(({ ip }) => `${ip}:8300`),
-    )
-  }))
+  'bootstrap_expect counts no lost server that a client agent still gossips': () =>
+    runIn(new Site(3), async (site) => {
+      site.loseServers()
+      const fresh = ['n1', 'n2', 'n3'].map((name) => site.add(name, { server: true, bootstrap_expect: 3 }))
+      await startAll(fresh.slice(0, 2))
+      await site.assertNoCluster(...fresh.slice(0, 2))
+      await fresh[2]!.start()
+      await site.until('a write', async () => (await site.send('PUT /v1/kv/a', '', { at: fresh[0]! })) === '200 true')
+      assert.deepEqual(
+        await fresh[0]!.call('Status.Peers', {}),
+        fresh.map(({ ip }) => `${ip}:8300`),
+      )
+    }),
 
-test('servers prepared from one file give one new cluster with the old data, also with the old node IDs', () =>
-  runIn(new Site(3), async (site) => {
-    const archive = await site.saveWith('a')
-    const before = await Promise.all(site.servers.map((each) => site.tagsOf(each)))
-    const lostIndex = await site.indexOfWrite()
-    site.loseServers()
-    const fresh = site.servers.map((each, i) => site.successor(each, { bootstrap_expect: 3, node_id: before[i]!.id }))
-    for (const server of fresh) await server.prepare(archive)
-    await startAll(fresh)
-    await site.serves('a', ...fresh)
-    assert.ok((await site.indexOfWrite()) > lostIndex + 1000)
-    await site.sleep(5000)
-    for (const server of fresh) server.crash()
-    await startAll(fresh)
-    await site.serves('a', ...fresh)
-    const after = await Promise.all(fresh.map((each) => site.tagsOf(each)))
-    assert.equal(new Set(after.map((tags) => tags[CLUSTER_TAG] ?? assert.fail('no cluster ID'))).size, 1)
-    assert.notEqual(after[0]![CLUSTER_TAG], before[0]![CLUSTER_TAG])
-    assert.equal(after[0]![DATA_TAG], before[0]![DATA_TAG])
-  }))
+  'servers prepared from one file give one new cluster with the old data, also with the old node IDs': () =>
+    runIn(new Site(3), async (site) => {
+      const archive = await site.saveWith('a')
+      const before = await Promise.all(site.servers.map((each) => site.tagsOf(each)))
+      const lostIndex = await site.indexOfWrite()
+      site.loseServers()
+      const fresh = site.servers.map((each, i) => site.successor(each, { bootstrap_expect: 3, node_id: before[i]!.id }))
+      for (const server of fresh) await server.prepare(archive)
+      await startAll(fresh)
+      await site.serves('a', ...fresh)
+      assert.ok((await site.indexOfWrite()) > lostIndex + 1000)
+      await site.sleep(5000)
+      for (const server of fresh) server.crash()
+      await startAll(fresh)
+      await site.serves('a', ...fresh)
+      const after = await Promise.all(fresh.map((each) => site.tagsOf(each)))
+      assert.equal(new Set(after.map((tags) => tags[CLUSTER_TAG] ?? assert.fail('no cluster ID'))).size, 1)
+      assert.notEqual(after[0]![CLUSTER_TAG], before[0]![CLUSTER_TAG])
+      assert.equal(after[0]![DATA_TAG], before[0]![DATA_TAG])
+    }),
 
-test('servers prepared from different files serve nothing, and empty ones found nothing beside them', () =>
-  runIn(new Site(1), async (site) => {
-    const [older, newer] = [await site.saveWith('a'), await site.saveWith('b')]
-    site.loseServers()
-    const add = (name: string) => site.add(name, { server: true, bootstrap_expect: 3 })
-    const [wrong, right, empty] = [add('wrong'), add('right'), ['e1', 'e2', 'e3'].map(add)]
-    await wrong.prepare(older)
-    await right.prepare(newer)
-    await startAll([wrong, right, ...empty])
-    await site.assertNoCluster(wrong, right, ...empty)
-    assert.match(site.errors.join('\n'), /^right .*prepared from another snapshot.*servers=wrong/m)
-    wrong.crash()
-    await site.serves('b', right, ...empty)
-    // Its seed survives the refusal.
-    for (const _ of [1, 2]) {
-      await wrong.start()
-      await assert.rejects(wrong.ended!, /already has a cluster with other data/)
+  'servers prepared from different files serve nothing, and empty ones found nothing beside them': () =>
+    runIn(new Site(1), async (site) => {
+      const [older, newer] = [await site.saveWith('a'), await site.saveWith('b')]
+      site.loseServers()
+      const add = (name: string) => site.add(name, { server: true, bootstrap_expect: 3 })
+      const [wrong, right, empty] = [add('wrong'), add('right'), ['e1', 'e2', 'e3'].map(add)]
+      await wrong.prepare(older)
+      await right.prepare(newer)
+      await startAll([wrong, right, ...empty])
+      await site.assertNoCluster(wrong, right, ...empty)
+      assert.match(site.errors.join('\n'), /^right .*prepared from another snapshot.*servers=wrong/m)
       wrong.crash()
-    }
-  }))
+      await site.serves('b', right, ...empty)
+      // Its seed survives the refusal.
+      for (const _ of [1, 2]) {
+        await wrong.start()
+        await assert.rejects(wrong.ended!, /already has a cluster with other data/)
+        wrong.crash()
+      }
+    }),
 
-test('a founder that crashes during its first start still has the state, and a copy has a new data ID', () =>
-  runIn(new Site(1), async (site) => {
-    const archive = await site.saveWith('a')
-    const before = await site.tagsOf(site.servers[0]!)
-    for (const machine of site.machines) machine.crash()
-    for (const crashAfterMs of [0, 100, 200, 300, 400, 500]) {
-      const server = site.successor(site.servers[0]!, { retry_join: [] })
-      await server.prepare(archive, { isCopy: true })
-      server.disk.writeMs = 100
-      await server.start()
-      await site.sleep(crashAfterMs)
-      server.crash()
-      await server.start()
-      await site.serves('a', server)
-      assert.notEqual((await site.tagsOf(server))[DATA_TAG], before[DATA_TAG])
-      server.crash()
-    }
-  }))
+  'a founder that crashes during its first start still has the state, and a copy has a new data ID': () =>
+    runIn(new Site(1), async (site) => {
+      const archive = await site.saveWith('a')
+      const before = await site.tagsOf(site.servers[0]!)
+      for (const machine of site.machines) machine.crash()
+      for (const crashAfterMs of [0, 100, 200, 300, 400, 500]) {
+        const server = site.successor(site.servers[0]!, { retry_join: [] })
+        await server.prepare(archive, { isCopy: true })
+        server.disk.writeMs = 100
+        await server.start()
+        await site.sleep(crashAfterMs)
+        server.crash()
+        await server.start()
+        await site.serves('a', server)
+        assert.notEqual((await site.tagsOf(server))[DATA_TAG], before[DATA_TAG])
+        server.crash()
+      }
+    }),
+}
+
+const IN_GATE = [
+  'a wiped server in bootstrap mode joins its living cluster',
+  'servers prepared from one file give one new cluster with the old data, also with the old node IDs',
+] as const
+
+for (const [name, scenario] of sampled(SCENARIOS, IN_GATE)) test(name, scenario)

@@ -1,5 +1,6 @@
 /** Turns a snapshot archive into a seed (seed.ts), for `consul snapshot restore -data-dir`. */
 import { createHash } from 'node:crypto'
+import { NO_HARD_STATE } from '../../core/raft/messages.ts'
 import { describeTakeover, turnIntoCopy } from '../../core/store/copy.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
 import { recordedIdentity } from '../../core/store/identity.ts'
@@ -15,6 +16,9 @@ import { SEED_MARKER } from './seed.ts'
 /** Sorts before the name of every snapshot, so that the first one supersedes it. */
 const SEED_NAME = '0-0-0'
 const ID_CHARS = 16
+
+/** The log of a prepared directory. */
+export const EMPTY_LOG = { hardState: NO_HARD_STATE, first: 1, entries: [] }
 
 export interface PreparedSeed {
   id: string
