@@ -131,7 +131,7 @@ const address: Codec<string> = {
 }
 
 const HEADER = { ProtocolVersion: int }
-const REQUEST_HEADER = { ...HEADER, ClusterID: sparse<string | undefined>(text) }
+const REQUEST_HEADER = { ...HEADER, ClusterID: sparse(text) }
 
 /** `ClusterID`, `Status`, `Report` and `Leading` are our extensions. Consul servers ignore unknown fields. */
 const leaderStatus = struct<LeaderStatus>({
@@ -151,7 +151,7 @@ const followerReport = struct<FollowerReport>({
 })
 
 const appendRequest = struct<{
-  ClusterID: string | undefined
+  ClusterID: string
   ProtocolVersion: number
   Term: number
   Leader: string
@@ -213,7 +213,8 @@ const timeoutNow = struct({ ...REQUEST_HEADER, Term: int })
 
 /** @param clusterId the sender's, if it has one */
 export function encodeRequest(body: RaftRequest, clusterId?: string): Uint8Array {
-  const ClusterID = clusterId || undefined
+  // A sparse field is left out only if it is undefined.
+  const ClusterID = (clusterId || undefined) as string
   switch (body.type) {
     case 'append':
       return encodeTyped(body.type, appendRequest, {
@@ -394,7 +395,7 @@ export class RequestReader {
 
 interface RequestHeader {
   ProtocolVersion: number
-  ClusterID?: string | undefined
+  ClusterID?: string
 }
 
 function readRequest(type: WireType, r: Reader): { header: RequestHeader; body: RaftRequest } {

@@ -68,7 +68,10 @@ test('clusters that an older client agent has joined stay apart, and the command
   await until('doctor names both', async () => (await cli('a', 'doctor', '-format=json')).stdout.includes(summary))
   for (const name of ['a', 'b']) {
     assert.deepEqual(await get(name, '/v1/kv/?keys'), [name])
-    assert.deepEqual((await get(name, '/v1/agent/members')).map(({ Name }) => Name).sort(), [name, 'bridge'])
+    assert.deepEqual((await get(name, '/v1/agent/members')).map(({ Name }: { Name: string }) => Name).sort(), [
+      name,
+      'bridge',
+    ])
   }
   const [, data] = new RegExp(`^Cluster +${a}, with the data (\\w{16})$`, 'm').exec((await cli('a', 'status')).stdout)!
   await cli('a', 'snapshot', 'save', snapshot)
