@@ -185,3 +185,17 @@ test('servers that have lost their files find the same ID again', () =>
     for (const server of dc.servers) await server.start()
     for (const server of dc.servers) await dc.until('the ID', async () => (await dc.idOf(server)) === id)
   }))
+
+test('a cluster does not pull in a stranger at the address of a failed member', () =>
+  runIn(new Clusters(1), async (dc) => {
+    dc.client.crash()
+    await dc.sleep(60_000)
+    const stranger = await dc.start('stranger', {
+      server: true,
+      bootstrap_expect: 3,
+      retry_join: [],
+      bind_addr: dc.client.ip,
+    })
+    await dc.sleep(90_000)
+    assert.equal(await dc.alive(stranger), 'stranger')
+  }))

@@ -42,7 +42,7 @@ export class RaftIdentity {
     return this.#clusterId
   }
 
-  /** @param clusterId must have been committed */
+  /** @param clusterId must have been committed, unless this server alone has begun the log */
   keep(clusterId: string): void {
     if (this.#clusterId !== '' || clusterId === '') return
     this.#clusterId = clusterId

@@ -194,7 +194,8 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   const servers = replica.status().configuration.servers.length
   const lastSeen = { host, disk, dataDir: config.dataDir, ageMaxMs: config.serverRejoinAgeMax, servers, log }
   if (!config.dev) await checkRejoinAge(lastSeen)
-  const seedDeps = { host, store, snapshots, retained, chunks, disk, replica, address, dataDir: config.dataDir, log }
+  const { dataDir } = config
+  const seedDeps = { host, store, snapshots, retained, chunks, disk, replica, identity, address, dataDir, log }
   const seed = await openSeed(seedDeps, opened.seed)
   const isNew = replica.status().lastIndex === 0 && seed.id === ''
   const initialServers = cluster ?? (foundsAtOnce(agent) ? [self] : undefined)

@@ -7,13 +7,15 @@ import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Server, SnapshotMeta } from '../../core/raft/messages.ts'
 import { systemMetadata } from '../../core/store/system-metadata.ts'
-import type { Disk } from '../../host/host.ts'
+import type { Disk, Host } from '../../host/host.ts'
+import { drawId } from '../../model/cluster/identity.ts'
 import type { ServerStats } from '../../model/cluster/status.ts'
 import { FOUNDING_SEED } from '../../model/cluster/system-metadata.ts'
 import { refused } from '../../model/errors.ts'
 import type { SeedMeta } from '../../wire/archive/seed-meta.ts'
 import { readState } from '../../wire/archive/snapshot.ts'
 import { decodeMeta, encodeMeta, snapshotId } from '../../wire/archive/snapshot-meta.ts'
+import type { RaftIdentity } from './identity.ts'
 import type { InstallDeps } from './install.ts'
 import type { Replica } from './replica.ts'
 import { lastLostIndex } from './restore-index.ts'
@@ -22,7 +24,9 @@ import type { Transport } from './transport.ts'
 /** Tells a directory whose seed is damaged from an empty one. */
 export const SEED_MARKER = 'raft/seed'
 
-export interface SeedDeps extends Pick<InstallDeps, 'host' | 'store' | 'snapshots' | 'retained' | 'chunks'> {
+export interface SeedDeps extends Pick<InstallDeps, 'store' | 'snapshots' | 'retained' | 'chunks'> {
+  host: Pick<Host, 'date' | 'random'>
+  identity: Pick<RaftIdentity, 'keep'>
   disk: Pick<Disk, 'readFile' | 'removeFile'>
   replica: Pick<Replica, 'status' | 'startFrom' | 'onReplaced'>
   /** This server's Raft address. */
@@ -109,6 +113,8 @@ export class Seed {
       chunks.restore(pending)
       retained.newest = index
     })
+    // No other server can lead first, and until the election any cluster's leader could overwrite a log without an ID.
+    this.#deps.identity.keep(drawId(host.random))
   }
 }
 

@@ -266,6 +266,10 @@ export class Memberlist implements MemberlistContext {
     this.#prober.ping(to, done)
   }
 
+  pingOnStream(to: GossipTarget, done: PingDone): void {
+    this.#prober.pingOnStream(to, done)
+  }
+
   /** Removes the other nodes that died or left a while ago. */
   reapOld(): void {
     const { now } = this.timers

@@ -83,6 +83,16 @@ export class Prober {
     this.#list.sendAlone(to, this.#ping(to.name ?? '', this.#expectAck(to, done)))
   }
 
+  /** Like `ping`, over TCP. */
+  pingOnStream(to: GossipTarget, done: PingDone): void {
+    const ping = this.#ping(to.name ?? '', this.#nextSeqNo())
+    this.#list.openStream(to, ping, this.#list.options.config.tcpTimeoutMs, (reply) => {
+      const ack = reply?.type === 'ackResp' ? reply : undefined
+      this.#noteCluster(to, ack)
+      done(ack !== undefined, ack?.ClusterID)
+    })
+  }
+
   /** @returns the sequence number for the ping */
   #expectAck(from: GossipTarget, done: PingDone): number {
     const { timers, options } = this.#list

@@ -8,6 +8,7 @@ import type { Level } from '../../base/logging/log.ts'
 import { joinHostPort } from '../../base/net/host-port.ts'
 import { type Random, shuffle } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
+import { CLUSTER_TAG } from '../../model/cluster/identity.ts'
 import type { SerfConfig } from './config.ts'
 import type { Memberlist } from './memberlist.ts'
 import { type GossipTarget, sameAddress } from './nodes.ts'
@@ -169,9 +170,20 @@ export class Reconnector {
     this.#reconnectTimer = timers.after(config.reconnectIntervalMs, () => {
       this.#reconnectTimer = undefined
       const member = roster.pickFailed(random.float(), (bound) => random.int(bound))
-      if (member !== undefined && isAlive()) this.#reconnect(targetOfMember(member), () => {})
+      if (member !== undefined && isAlive()) this.#reconnectIfSame(targetOfMember(member))
       this.#scheduleReconnect()
     })
+  }
+
+  /**
+   * The address may have passed to a new agent of another cluster, which would admit this one for lack of an ID. Only
+   * an agent without servers joins whoever is there, since that may be their successor.
+   */
+  #reconnectIfSame(target: NamedTarget): void {
+    const { roster, list, isAlive } = this.#options
+    const hasCluster = roster.servers().some((server) => !isGone(server) && CLUSTER_TAG in server.tags)
+    if (hasCluster) list.pingOnStream(target, (isAcked) => isAcked && isAlive() && this.#reconnect(target, () => {}))
+    else this.#reconnect(target, () => {})
   }
 
   #reconnect(target: NamedTarget, done: () => void): void {
