@@ -9,6 +9,8 @@ import { makeObserver } from './observer.ts'
 interface AgentOptions extends Pick<ConnectOptions, 'keepAlive'> {
   /** The command only searches the lists that it reads, so ACL filtering matters only if it fails. */
   looksUp?: boolean
+  /** No filtered result can explain a failure of the command. */
+  ignoresFiltering?: boolean
 }
 
 /**
@@ -24,7 +26,7 @@ export async function withAgent(
   errorPrefix: string,
   action: (consul: Consul, warnIfFiltered: () => Promise<void>) => Promise<number>,
   connectErrorPrefix = 'Error connecting to Consul agent',
-  { keepAlive, looksUp = false }: AgentOptions = {},
+  { keepAlive, looksUp = false, ignoresFiltering = false }: AgentOptions = {},
 ): Promise<number> {
   const observer = makeObserver(io)
   let consul: Consul
@@ -42,7 +44,8 @@ export async function withAgent(
     io.err(errorPrefix === '' ? reason : `${errorPrefix}: ${reason}`)
   }
   if (code !== 0) observer.reportFailure()
-  if (code !== 0 || !(looksUp || observer.hasWritten())) await warnIfFiltered()
+  const mayLackResults = code !== 0 || !(looksUp || observer.hasWritten())
+  if (mayLackResults && !ignoresFiltering) await warnIfFiltered()
   return code
 }
 

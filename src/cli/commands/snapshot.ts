@@ -146,14 +146,15 @@ A snapshot from a newer version may contain data that this version does not unde
     if (file === undefined) return 1
     const { 'data-dir': dataDir, 'encryption-key-file': keyFile } = flags
     if (dataDir !== undefined) return restoreIntoDirectory(io, { file, keyFile }, dataDir, flags.copy)
-    return withAgent(io, flags, 'Error restoring snapshot', async (consul) => {
+    const send = async (consul: Consul) => {
       if (!(await canRead(io, file))) return 1
       await withArchive(io, { file, keyFile }, ['Sending', 'Restoring: waiting for the servers'], async (archive) =>
         consul.snapshot.restore(await archiveToRestore(io, consul, flags, archive)),
       )
       io.out('Restored snapshot')
       return 0
-    })
+    }
+    return withAgent(io, flags, 'Error restoring snapshot', send, undefined, { ignoresFiltering: true })
   },
 })
 

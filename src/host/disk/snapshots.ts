@@ -324,7 +324,9 @@ async function removeFallbacks(folder: string, log: Log, onlyIfNewest?: string):
   try {
     await verify(join(folder, newest))
     for (const name of others) await rm(join(folder, name), { recursive: true, force: true })
-    log.warn('removed the older snapshot to free space for the next', { path: folder })
+    // A prepared state has index 0, and is no fallback.
+    if (others.some((name) => indexOf(name) !== 0))
+      log.warn('removed the older snapshot to free space for the next', { path: folder })
   } catch (error) {
     log.warn('keeping the older snapshot', { path: folder, error: messageOf(error) })
   }

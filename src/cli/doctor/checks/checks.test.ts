@@ -197,14 +197,17 @@ test('a server that has no leader because another has its name is told of the co
 })
 
 test('a contact with another cluster names both, until it has ended', () => {
-  const Fields = { cluster_id: 'ours', other_cluster_id: 'theirs', agent: 't1' }
-  const after = (ageMs: number) =>
-    findings({ agents: [server('s1', { Log: [{ ...logged(REFUSED_OTHER_CLUSTER, ageMs), Fields }] })] })
+  const Fields = { cluster_id: 'ours', other_cluster_id: 'theirs', agent: 't1 (10.0.0.9:8301)' }
+  const after = (ageMs: number, members: AgentMember[] = []) =>
+    findings({ members, agents: [server('s1', { Log: [{ ...logged(REFUSED_OTHER_CLUSTER, ageMs), Fields }] })] })
   assert.deepEqual(
     after(60_000).map(({ Summary }) => Summary),
     ['This cluster, ours, is in contact with another one, theirs.'],
   )
   assert.deepEqual(after(180_000), [])
+  assert.deepEqual(after(0, [member('s1', { proconsul_cluster: 'theirs' })]), [])
+  assert.deepEqual(after(0, [{ ...member('t1', { proconsul_cluster: 'ours' }), Addr: '10.0.0.9', Port: 8301 }]), [])
+  assert.match(after(0, [member('old', {})])[0]!.Evidence[1]!, /perhaps in both: old$/)
 })
 
 test('a state that was set aside is named by its file, and one that cannot be is critical', () => {
