@@ -50,7 +50,6 @@ for (const fault of ['crash', 'powerOff'] as const) {
       await dc.put('agent/check/fail/service:web', '', client)
       assert.equal(await dc.text(client, 'web.service'), `${ips(a, b, c)} stale`)
       await b.terminate()
-      // The gossip of a leave may go only to the dead servers. The client then learns of it from a push/pull exchange.
       await dc.gets(client, 'leaver.service', 'SERVFAIL')
       a.powerOff()
       await dc.gets(client, 'web.service', `${c.ip} stale`)

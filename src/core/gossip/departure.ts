@@ -7,8 +7,12 @@ import type { SerfConfig } from './config.ts'
 import type { LamportClock } from './lamport.ts'
 import type { Memberlist } from './memberlist.ts'
 import type { LeaveIntent } from './messages.ts'
+import { isUp, targetOf } from './nodes.ts'
 import type { Roster } from './roster.ts'
 import type { GossipTimers } from './timers.ts'
+
+/** So many members get a leave intent directly. In a small pool, all its gossip may go to members that have just died. */
+const WITNESSES = 8
 
 export interface DeparturesOptions {
   name: string
@@ -48,6 +52,9 @@ export class Departures {
       done()
     }
     const intent = this.#applyIntent(name, false)
+    const bytes = list.options.codec.encodeSerf(intent)
+    for (const node of list.nodes.pick(WITNESSES, (each) => each.name !== name && isUp(each)))
+      list.sendUser(targetOf(node), bytes)
     const leaveMemberlist = () =>
       list.leave(
         this.#withTimeout('timeout waiting for leave broadcast', () => {
