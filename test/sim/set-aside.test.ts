@@ -33,7 +33,8 @@ class Takeover extends Datacenter {
     await this.json('PUT /v1/kv/precious', 'value')
     await this.sleep(1000)
     this.servers[1]!.crash()
-    await this.sleep(4000)
+    // For a while after the loss of its leader, it refuses strangers.
+    await this.sleep(20_000)
     const { raft } = JSON.parse((await this.send('GET /v1/agent/self', '', { at: this.victim })).slice(4)).Stats
     return [Number(raft.last_log_index), Number(raft.last_log_term)]
   }
@@ -150,4 +151,12 @@ test('neither an uncommitted entry that is lost in a crash nor a restore sets an
       [...messages].filter((message) => message.includes('set aside')),
       [],
     )
+  }))
+
+test('a server that has a leader refuses a stranger, and so has nothing to set aside', () =>
+  runIn(new Takeover(), async (dc) => {
+    await dc.sleep(1000)
+    await dc.install(1000)
+    assert.equal(await dc.followsLeader(), false)
+    assert.deepEqual(await dc.files(), [])
   }))

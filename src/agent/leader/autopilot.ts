@@ -7,6 +7,7 @@
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
+import { hasFeatureLevel } from '../../core/gossip/feature-support.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import {
   cleanup,
@@ -24,11 +25,14 @@ import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { every } from '../../host/sleep.ts'
 import type { AutopilotConfig } from '../../model/cluster/autopilot.ts'
+import { CLUSTER_TAG, DATA_TAG, NO_ID } from '../../model/cluster/identity.ts'
 import type { OperatorHealthReply } from '../../model/cluster/operator.ts'
 import type { Rejection, ServerStats } from '../../model/cluster/status.ts'
 import { ConsulError } from '../../model/errors.ts'
+import { IDENTITY_LEVEL } from '../../model/features.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { MemberEvent } from '../gossip/pool.ts'
+import type { RaftIdentity } from '../raft/identity.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Pool } from '../rpc/pool.ts'
 import { handOverIfUnreachable, handOverOnDiskError } from './autopilot-handover.ts'
@@ -53,6 +57,7 @@ export interface AutopilotDeps {
   host: Pick<Host, 'now' | 'date' | 'wake' | 'metrics'>
   store: Pick<Store, 'read'>
   replica: Pick<Replica, 'status' | 'change' | 'role' | 'diskError' | 'transfer' | 'propose' | 'exceededLogBytes'>
+  identity: Pick<RaftIdentity, 'clusterId' | 'isStranger' | 'onRefused'>
   pool: Pick<Pool, 'call'>
   /** This server's reply to `Status.RaftStats`. */
   ownStats(): ServerStats
@@ -196,11 +201,24 @@ export class Autopilot implements Duty {
         const servers = this.#servers().filter(({ name }) => !silent.has(name))
         const { changes, error } = planJoin(server, servers, this.#peers(), this.#deps.nodeId)
         if (error !== undefined) this.#log.error(error)
+        if (changes.length > 0 && (await this.#followsStranger(member, server))) return
         await this.#applyChanges(changes, 'adding server to the cluster', server.name)
         // The new server may replace a dead one.
         if (changes.length > 0) await this.#prune()
       }
     })
+  }
+
+  /** Whether a server without a cluster ID has the leader of another cluster. The next reconciliation asks again. */
+  async #followsStranger(member: SerfMember, { name, address }: ServerIdentity): Promise<boolean> {
+    const { identity, pool, config } = this.#deps
+    const mayHaveLog = !hasFeatureLevel(member, IDENTITY_LEVEL) || DATA_TAG in member.tags
+    if (identity.clusterId === '' || CLUSTER_TAG in member.tags || !mayHaveLog) return false
+    const request = { Datacenter: config.datacenter }
+    const leader = await pool.call(address, 'Status.Leader', request, { timeoutMs: HEALTH_MS }).catch(() => '')
+    if (leader === '' || !identity.isStranger(leader)) return false
+    identity.onRefused(NO_ID, `${name} (${address})`)
+    return true
   }
 
   /** The names of the contested servers that do not respond. */

@@ -151,6 +151,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
       replica,
       pool,
       ownStats,
+      identity: raft.identity,
       rejection,
       members,
       formerNames,

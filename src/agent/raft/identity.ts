@@ -4,7 +4,7 @@ import type { RaftRequest } from '../../core/raft/messages.ts'
 import type { RaftStatus } from '../../core/raft/raft.ts'
 import { IdentityFile } from '../../host/disk/identity-file.ts'
 import type { Disk, Host } from '../../host/host.ts'
-import { parseId } from '../../model/cluster/identity.ts'
+import { NO_ID, parseId } from '../../model/cluster/identity.ts'
 
 const FILE = 'raft/identity.json'
 
@@ -28,6 +28,8 @@ export class RaftIdentity {
   readonly #status: () => Status
   /** Whether the last request of a leader that was admitted had this cluster's ID. */
   leaderSendsId = false
+  /** Whether a server at this address cannot be of this cluster (strangers.ts). */
+  isStranger: (address: string) => boolean = () => false
   onKept: () => void = () => {}
   onRefused: (clusterId: string, sender: string) => void = () => {}
 
@@ -58,7 +60,12 @@ export class RaftIdentity {
   }
 
   #compare({ body, clusterId }: { body: RaftRequest; clusterId?: string }): boolean {
-    if (clusterId === undefined || clusterId === this.#clusterId || parseId(clusterId) === '') return true
+    if (clusterId === this.#clusterId) return true
+    if (clusterId === undefined || parseId(clusterId) === '') {
+      const isIntruder = this.#clusterId !== '' && senderOf(body) !== '' && this.isStranger(senderOf(body))
+      if (isIntruder) this.onRefused(NO_ID, senderOf(body))
+      return !isIntruder
+    }
     if (this.#clusterId !== '') {
       this.onRefused(clusterId, senderOf(body))
       return false

@@ -48,6 +48,7 @@ import { openSeed, type Seed } from './seed.ts'
 import { SetAside } from './set-aside.ts'
 import { type SnapshotSettings, startSnapshotter } from './snapshotter.ts'
 import { withStamps } from './stamps.ts'
+import { strangerCheck } from './strangers.ts'
 import { makeTransport, type Transport } from './transport.ts'
 
 /** Consul's base timeouts, before `raft_multiplier`. */
@@ -155,6 +156,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   const peers = gossipedPeers(config.datacenter)
   const isExact = () => peers.loadExactSnapshots(raft.status(host.now()).configuration.servers)
   const identity = await openIdentity(agent, () => raft.status(host.now()))
+  identity.isStranger = strangerCheck(host, raft, peers.addressOf)
   const setAside = new SetAside({ host, disk, config, id: self.id, raft, store, chunks, identity, idsAt: peers.idsAt })
   const beforeInstall = disposables.adopt(setAside, stop).beforeInstall.bind(setAside)
   raft.guardOverwrites((conflict) => setAside.mayOverwrite(conflict))

@@ -23,6 +23,9 @@ export const CLUSTER_TAG = 'proconsul_cluster'
 /** The LAN gossip tag with the data ID of a server's state. */
 export const DATA_TAG = 'proconsul_data'
 
+/** Stands for a missing ID in reports. */
+export const NO_ID = 'unidentified'
+
 const ID_BYTES = 8
 const ID = /^[0-9a-f]{16}$/
 

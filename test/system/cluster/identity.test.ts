@@ -105,3 +105,19 @@ test('an upgrade gives a cluster its ID, which outlasts a rollback and a foreign
   await put('client', 'last')
   assert.deepEqual(await Promise.all([...names, 'client'].map(idOf)), [id, id, id])
 })
+
+test('a cluster with an ID and one without keep their data when they are joined', { skip }, async (t) => {
+  const { previous, until, cli, get, joining, put, start } = machines(t)
+  for (const [name, command] of [
+    ['ours', CONSUL],
+    ['old', previous],
+  ] as const) {
+    await start(name, ALONE, command)
+    await put(name, name)
+  }
+  // Two servers in bootstrap mode would not add each other anyway.
+  await start('old', ['-server', joining('ours')], previous)
+  await until('doctor reports it', async () => (await cli('ours', 'doctor')).stdout.includes('unidentified'))
+  for (const name of ['ours', 'old']) assert.deepEqual(await get(name, '/v1/kv/?keys'), [name])
+  assert.equal((await get('ours', '/v1/status/peers')).length, 1)
+})
