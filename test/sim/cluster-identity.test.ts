@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { REFUSED_OTHER_CLUSTER } from '../../src/model/cluster/join-remedy.ts'
 import { Datacenter, runIn } from './agents/datacenter.ts'
-import { Machine } from './agents/machine.ts'
+import { bodyOf, Machine } from './agents/machine.ts'
 
 const SHARED = { acl: { enabled: false }, connect: { enabled: false }, retry_interval: '30s' }
 const ALONE = { server: true, bootstrap_expect: 1, retry_join: [] }
@@ -198,4 +198,22 @@ test('a cluster does not pull in a stranger at the address of a failed member', 
     })
     await dc.sleep(90_000)
     assert.equal(await dc.alive(stranger), 'stranger')
+  }))
+
+test('a client agent does not go back to the servers from before a recovery', () =>
+  runIn(new Clusters(1), async (dc) => {
+    const [lost] = dc.servers as [Machine]
+    const spare = '192.0.2.99'
+    const client = await dc.restart(dc.client, { retry_join: [lost.ip, spare] })
+    await dc.sleep(15_000)
+    const body = await bodyOf(await lost.request('/v1/snapshot'))
+    lost.crash()
+    const rebuilt = await dc.startOther('rebuilt', { bind_addr: spare })
+    assert.equal((await rebuilt.request('/v1/snapshot', { method: 'PUT', body })).status, 200)
+    await dc.until('it has followed', async () => (await dc.alive(rebuilt)) === 'client rebuilt')
+    const id = await dc.idOf(rebuilt)
+    rebuilt.crash()
+    await lost.start()
+    await dc.sleep(90_000)
+    assert.equal(await dc.idOf(client), id)
   }))

@@ -187,7 +187,7 @@ export class Refresher {
       const isJoined = pools.lanServers().some((member) => member.name === Node && isAlive(member))
       // A failure is logged there, and the next server may work.
       if (Node !== config.nodeName && !isJoined && this.#isCutOff())
-        await pools.self.join(Gossip, 'lan').catch(() => {})
+        await pools.join([Gossip], 'lan', 'memory').catch(() => {})
     }
   }
 

@@ -28,7 +28,7 @@ import {
   type SerfInput,
   type SerfMember,
 } from '../../core/gossip/serf.ts'
-import type { SerfOptions } from '../../core/gossip/serf-messages.ts'
+import type { JoinOrigin, SerfOptions } from '../../core/gossip/serf-messages.ts'
 import { type Driven, drive } from '../../host/drive.ts'
 import type { Cancel, Conn, Host, Listener, UdpPort } from '../../host/host.ts'
 import type { ClusterIdentity } from '../../model/cluster/identity.ts'
@@ -199,7 +199,7 @@ export class GossipPool {
    * @param addresses IP addresses or names, with optional ports; `MEMBER/` for a member behind the tunnel
    * @returns the number of nodes joined; rejects if there were none
    */
-  async join(addresses: readonly string[], isConfigured = false): Promise<number> {
+  async join(addresses: readonly string[], origin?: JoinOrigin): Promise<number> {
     const found = await Promise.all(addresses.map((text) => this.#resolve(text)))
     const unresolved = found.flatMap(({ problem }) => problem ?? [])
     for (const problem of unresolved) this.#logs.memberlist.warn(`memberlist: ${problem}`)
@@ -208,7 +208,7 @@ export class GossipPool {
       addresses: found.flatMap(({ at }) => at),
       unresolved,
       ignoreOldEvents: true,
-      isConfigured,
+      origin,
     })
   }
 

@@ -5,6 +5,7 @@
 import { formatGoDuration } from '../../base/go/duration.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { NANOS_PER_MS } from '../../base/text/units.ts'
+import type { JoinOrigin } from '../../core/gossip/serf-messages.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { joinRemedy } from '../../model/cluster/join-remedy.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -36,7 +37,7 @@ export interface Joins {
    * @returns the number of nodes joined
    * @throws ConsulError if there were none
    */
-  join(addresses: readonly string[], pool: PoolName): Promise<number>
+  join(addresses: readonly string[], pool: PoolName, origin?: JoinOrigin): Promise<number>
   /** Makes one attempt at configured LAN addresses, with their lookups. A failure is only logged. */
   tryJoin(addresses: readonly string[]): Promise<unknown>
   /** Awaits one attempt at the `start_join` addresses, then keeps retrying in the background. */
@@ -49,13 +50,17 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: Join
   const stopping = new AbortController()
   const { signal } = stopping
 
-  async function join(addresses: readonly string[], pool: PoolName, isConfigured = true): Promise<number> {
+  async function join(
+    addresses: readonly string[],
+    pool: PoolName,
+    origin: JoinOrigin = 'configuration',
+  ): Promise<number> {
     const area = pool.toUpperCase()
     host.log.info(`(${area}) joining`, { [`${pool}_addresses`]: `[${addresses.map(redactAddress).join(' ')}]` })
     const target = pool === 'lan' ? lan : wan
     try {
       if (target === undefined) throw new Error('Must be a server to join WAN cluster')
-      const joined = await target.join(addresses, isConfigured)
+      const joined = await target.join(addresses, origin)
       host.log.info(`(${area}) joined`, { number_of_nodes: joined })
       if (pool === 'lan') host.ready?.()
       return joined
@@ -146,7 +151,7 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: Join
   }
 
   return {
-    join: (addresses, pool) => join(addresses, pool, false),
+    join,
     tryJoin: (addresses) => discoverAndJoin(addresses, 'lan').catch(() => {}),
     async atStart() {
       for (const pool of ['lan', 'wan'] as const) {

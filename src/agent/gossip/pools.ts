@@ -42,7 +42,7 @@ export interface Pools extends PoolSubscriptions {
   /** The servers among them, without their former names. The cost does not grow with the number of client agents. */
   lanServers(): SerfMember[]
   /** The pools themselves. A client agent has no WAN. */
-  readonly lan: Pick<GossipPool, 'serf' | 'key' | KeyringAccess | 'ping' | 'reconnect'>
+  readonly lan: Pick<GossipPool, 'serf' | 'key' | KeyringAccess | 'ping' | 'reconnect' | 'join'>
   readonly wan: Pick<GossipPool, 'serf' | KeyringAccess | 'ping' | 'receivePacket' | 'acceptStream'> | undefined
   readonly ownName: Pick<OwnName, 'contested'>
   reportOtherCluster: ReportOtherCluster
@@ -60,6 +60,7 @@ export interface Pools extends PoolSubscriptions {
   /** Makes one attempt at the `start_join` addresses and keeps retrying in the background. */
   joinAtStart(): Promise<void>
   tryJoin: Joins['tryJoin']
+  join: Joins['join']
   /** Changes or lists the keys of all members of a pool. */
   keys(pool: PoolName, params: KeyRequestParams): Promise<KeyOutcome>
   leave(): Promise<void>
@@ -167,7 +168,7 @@ export async function openPools(
     onThaw(host, () => {
       const others = lan.serf.roster.servers().filter(({ name, status }) => name !== nodeName && status === 'alive')
       const addresses = others.map(({ addr, port }) => joinHostPort(addr, port))
-      if (addresses.length > 0) joins.join(addresses, 'lan').catch(() => {})
+      if (addresses.length > 0) joins.join(addresses, 'lan', 'memory').catch(() => {})
     }),
   )
 
@@ -192,7 +193,7 @@ export async function openPools(
         if (pool === 'wan' && wanTunnel !== undefined) {
           throw new ConsulError('refused', 'WAN join is disabled when wan federation via mesh gateways is enabled')
         }
-        await joins.join([address], pool)
+        await joins.join([address], pool, 'operator')
       },
       async forceLeave(name, prune, pool) {
         host.log.info('Force leaving node', pool === undefined ? { node: name } : { node: name, area: pool })
@@ -219,6 +220,7 @@ export async function openPools(
     },
     joinAtStart: joins.atStart,
     tryJoin: joins.tryJoin,
+    join: joins.join,
     keys: (pool, params) => (pool === 'wan' && wan !== undefined ? wan : lan).keys(params),
     async leave() {
       await Promise.all([wan?.leave(), lan.leave()])

@@ -1,5 +1,5 @@
 /** What a client agent knows without the servers: the members of its gossip pool, and its own services and checks. */
-import type { Instant } from '../../base/text/units.ts'
+import type { Instant, Millis } from '../../base/text/units.ts'
 import type { MemberEventKind, Roster, SerfMember } from '../../core/gossip/roster.ts'
 import type { Departure, Observations } from '../../core/live/survivors.ts'
 import type { Host } from '../../host/host.ts'
@@ -7,6 +7,8 @@ import type { Self } from '../../serve/backend.ts'
 
 /** Maximum number of remembered nodes that are no longer members. The oldest goes first. */
 const FORMER_MEMBERS_MAX = 10_000
+/** The time in which all client agents follow a rebuilt cluster. */
+const FOLLOWING_MS: Millis = 120_000
 
 export interface ObserverDeps {
   host: Pick<Host, 'now'>
@@ -52,6 +54,9 @@ export class Observer {
         if (member !== undefined) return departureOf(member)
         const former = this.#former.get(node)
         if (former !== undefined && former.at >= freshAt) return former.departure
+        // The new servers may have confirmed the result before that member has followed.
+        if (former !== undefined && former.departure === undefined && former.at + FOLLOWING_MS >= freshAt)
+          return undefined
         // A join brings the whole list of live members. Before one, the agent knows nothing.
         return hadAgent && roster.size > 1 ? 'failed' : undefined
       },

@@ -6,7 +6,7 @@ import { ClusterChoice } from './cluster-choice.ts'
 import type { Joiner, JoinOutcome } from './joiner.ts'
 import type { Memberlist } from './memberlist.ts'
 import { isGone, type Roster, targetOfMember } from './roster.ts'
-import type { SerfEffect, SerfOptions } from './serf-messages.ts'
+import type { JoinOrigin, SerfEffect, SerfOptions } from './serf-messages.ts'
 import { Sightings } from './sightings.ts'
 
 /** A few round trips. */
@@ -68,8 +68,8 @@ export class Affiliation {
   }
 
   /** @returns the pause after which a refused join is worth repeating, if it is */
-  afterJoin(outcome: JoinOutcome, isConfigured: boolean): Millis | undefined {
-    if (this.choice?.afterJoin(outcome, isConfigured)) return 0
+  afterJoin(outcome: JoinOutcome, origin: JoinOrigin): Millis | undefined {
+    if (this.choice?.afterJoin(outcome, origin)) return 0
     // A client agent that has lost its servers may follow this cluster, now that it has heard of it.
     const mayFollow = outcome.accepted === 0 && outcome.refusals.some(({ servers }) => servers.length === 0)
     return mayFollow ? FOLLOWING_MS : undefined

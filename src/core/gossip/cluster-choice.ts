@@ -10,6 +10,7 @@ import type { Memberlist } from './memberlist.ts'
 import type { Refusal } from './memberlist-context.ts'
 import { type GossipAddress, type GossipTarget, sameAddress } from './nodes.ts'
 import { isGone, type Roster, type SerfMember, targetOfMember } from './roster.ts'
+import type { JoinOrigin } from './serf-messages.ts'
 import type { Sightings } from './sightings.ts'
 
 /** How often an agent without servers asks another cluster whether it is their successor. */
@@ -39,6 +40,7 @@ export class ClusterChoice {
   readonly #searchEndsAt: Instant
   #hasJoinedAsConfigured = false
   #isInquiring = false
+  #formerId = ''
 
   constructor(options: ChoiceOptions) {
     this.#options = options
@@ -62,10 +64,11 @@ export class ClusterChoice {
   }
 
   /**
-   * Call after joining the addresses that the configuration or an operator has named.
+   * Call after joining a list of addresses.
    * @returns whether the agent is now in the cluster that refused it, so that the join must be repeated
    */
-  afterJoin({ accepted, unreachable, refusals }: JoinOutcome, isConfigured: boolean): boolean {
+  afterJoin({ accepted, unreachable, refusals }: JoinOutcome, origin: JoinOrigin): boolean {
+    const isConfigured = origin === 'configuration'
     const isFirst = isConfigured && !this.#hasJoinedAsConfigured
     if (isConfigured && accepted > 0) this.#hasJoinedAsConfigured = true
     if (refusals.some(({ clusterId }) => clusterId === this.#identity.ClusterID)) return true
@@ -73,9 +76,9 @@ export class ClusterChoice {
     if (other === undefined) return false
     const hasOwnServer = this.#hasOwnServer()
     if (hasOwnServer && !(isFirst && accepted === 0)) return false
-    // A list that names both clusters must not turn a partition into a move.
-    const mayNameBoth = isConfigured && !isFirst && unreachable > 0 && this.#options.sightings.isRival(other.clusterId)
-    if (mayNameBoth && !this.#hasSameData(other)) return false
+    // A list that names both clusters must not turn an outage into a move.
+    const isDeliberate = origin === 'operator' || isFirst || (isConfigured && unreachable === 0)
+    if (!isDeliberate && this.#isRival(other.clusterId)) return false
     if (isConfigured) this.#hasJoinedAsConfigured = true
     this.#change(other, hasOwnServer || (isFirst && !this.#hasOwnAddress(other)))
     return true
@@ -92,8 +95,8 @@ export class ClusterChoice {
     })
     const isSearching = this.#serverAddresses.size === 0 && list.timers.now < this.#searchEndsAt
     if (isSearching) return
-    for (const { agent, isRival } of sightings.all())
-      if (!isRival || this.#serverAddresses.has(addressText(agent))) this.#inquire(agent)
+    for (const { agent, clusterId } of sightings.all())
+      if (!this.#isRival(clusterId) || this.#serverAddresses.has(addressText(agent))) this.#inquire(agent)
   }
 
   /** Only a server's own reply counts, since other agents go on listing servers that have just died. */
@@ -109,9 +112,15 @@ export class ClusterChoice {
   }
 
   #isSuccessor(other: Refusal): boolean {
-    const { sightings, hasJoinAddresses } = this.#options
-    if (sightings.isRival(other.clusterId)) return this.#hasSameData(other) && this.#hasOwnAddress(other)
-    return !hasJoinAddresses || this.#hasSameData(other) || this.#hasOwnAddress(other)
+    if (!this.#isRival(other.clusterId))
+      return !this.#options.hasJoinAddresses || this.#hasSameData(other) || this.#hasOwnAddress(other)
+    const theirs = new Set(other.servers.map(addressText))
+    return this.#serverAddresses.size > 0 && [...this.#serverAddresses].every((address) => theirs.has(address))
+  }
+
+  /** The servers from before a recovery may return, with the same data ID. */
+  #isRival(clusterId: string): boolean {
+    return clusterId === this.#formerId || this.#options.sightings.isRival(clusterId)
   }
 
   #hasSameData({ servers }: Refusal): boolean {
@@ -134,6 +143,7 @@ export class ClusterChoice {
     const message = isMove ? 'moving to the cluster that the join addresses name' : 'following a rebuilt cluster'
     list.log('info', message, { from: this.#identity.ClusterID, to: clusterId })
     this.#serverAddresses.clear()
+    this.#formerId = this.#identity.ClusterID
     enter(clusterId, isMove)
     this.#save({ ClusterID: clusterId, DataID: '' })
   }

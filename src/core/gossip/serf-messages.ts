@@ -35,6 +35,9 @@ export interface PreviousAddress {
   address: GossipAddress
 }
 
+/** Who has named the addresses of a join. `memory` means that the agent has known servers there. */
+export type JoinOrigin = 'configuration' | 'operator' | 'memory'
+
 export interface SerfOptions {
   name: string
   /** The advertised address. */
@@ -77,8 +80,8 @@ export type SerfInput =
       addresses: readonly GossipAddress[]
       unresolved?: readonly string[]
       ignoreOldEvents: boolean
-      /** Whether the addresses are from the configuration. */
-      isConfigured?: boolean
+      /** `operator` by default. */
+      origin?: JoinOrigin | undefined
     }
   /** Tries the nodes known before a restart in order until one responds. */
   | { kind: 'rejoin'; previous: readonly PreviousAddress[] }

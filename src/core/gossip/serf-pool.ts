@@ -320,9 +320,9 @@ export class Pool implements Serf, Delegate {
   // ---- commands
 
   #join(request: Extract<SerfInput, { kind: 'join' }>, isRepeated = false): void {
-    const { ticket, isConfigured = false } = request
+    const { ticket, origin = 'operator' } = request
     this.#joiner.join(request, (joined, message, outcome) => {
-      const pauseMs = isRepeated ? undefined : this.#affiliation.afterJoin(outcome, isConfigured)
+      const pauseMs = isRepeated ? undefined : this.#affiliation.afterJoin(outcome, origin)
       if (pauseMs !== undefined) this.#timers.after(pauseMs, () => this.#join(request, true))
       else if (message === '') this.#out.push({ kind: 'done', ticket, joined })
       else this.#out.push({ kind: 'refused', ticket, message })
