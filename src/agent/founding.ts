@@ -15,6 +15,7 @@ import { sleep } from '../host/sleep.ts'
 import { Cancellation } from '../model/cancellation.ts'
 import { CLUSTER_TAG } from '../model/cluster/identity.ts'
 import { refused } from '../model/errors.ts'
+import { isDiscovery } from './config/blocks/auto-join.ts'
 import type { Pools } from './gossip/pools.ts'
 import { expectedServers, type FoundingSettings, searchAddresses } from './raft/founding-settings.ts'
 import type { RaftState } from './raft/open.ts'
@@ -96,6 +97,7 @@ class Founding {
     if (isPrepared) this.#log.info('the data directory was prepared from a snapshot', { seed: raft.seed.id })
     const overdueAt = host.now() + SEARCH_MS_MAX
     if (expected === 1) void this.#search()
+    else if (isPrepared) void this.#announceSeed()
     for (let wasStable = false; this.#isPending(); wasStable = !this.#view.aborted) {
       this.#view = new Cancellation()
       const servers = await this.#survey()
@@ -132,6 +134,15 @@ class Founding {
     }
     this.#isSearching = false
     this.#view.abort()
+  }
+
+  /** Empty servers that lack this one's address would found a cluster before the next configured retry. */
+  async #announceSeed(): Promise<void> {
+    const { host, pools } = this.#deps
+    const addresses = searchAddresses(this.#deps).filter((address) => !isDiscovery(address))
+    while (addresses.length > 0 && this.#isPending() && this.#liveServers().length === 1) {
+      await Promise.all([pools.lan.join(addresses).catch(() => {}), sleep(host, RETRY_MS, this.#stopped)])
+    }
   }
 
   #liveServers(): LiveServer[] {

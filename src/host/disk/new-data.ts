@@ -46,7 +46,10 @@ export async function makeData(path: string, owner: Owner, log: Log): Promise<Ne
   const found = await namesIn(path, what)
   if (found !== undefined && found.length > 0) {
     const examples = found.length > 3 ? `${found.slice(0, 3).join(', ')} and more` : found.join(', ')
-    throw new DiskError('foreign', `${what} is not empty: it holds ${examples}`)
+    throw new DiskError(
+      'foreign',
+      `${what} is not empty: it holds ${examples}. Move that away, or choose another directory`,
+    )
   }
   const created = await makeFolders(path, FOLDER_MODE).catch((error: unknown) => {
     throw diskError(what, error)

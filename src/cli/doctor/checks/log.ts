@@ -13,6 +13,13 @@ const HANDSHAKE_LOG_MS = 90_000
 /** By a record's message: the check, what fails, the remedy, and the page of the manual. */
 const FAILURES: readonly [message: RegExp, check: string, what: string, remedy: string, manual: string][] = [
   [
+    /not starting a cluster(:|, because)/,
+    'bootstrap',
+    'has an empty Raft log, and may not start a cluster',
+    'Prepare all servers from one snapshot, join a running cluster with -retry-join, or start an empty one with -bootstrap.',
+    'guides/backups.md#disaster-recovery',
+  ],
+  [
     /failed to write the raft log|failed to take snapshot|failed to write to the data directory/,
     'disk',
     'cannot write to its data directory',
