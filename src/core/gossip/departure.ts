@@ -3,16 +3,20 @@
  * time out. Source: docs/internals/serf.md.
  */
 
+import { shuffle } from '../../base/random.ts'
 import type { SerfConfig } from './config.ts'
 import type { LamportClock } from './lamport.ts'
 import type { Memberlist } from './memberlist.ts'
 import type { LeaveIntent } from './messages.ts'
-import { isUp, targetOf } from './nodes.ts'
+import { isUp } from './nodes.ts'
 import type { Roster } from './roster.ts'
 import type { GossipTimers } from './timers.ts'
 
-/** So many members get a leave intent directly. In a small pool, all its gossip may go to members that have just died. */
-const WITNESSES = 8
+/**
+ * So many members are told of a leave directly. A small pool repeats a message only four times, which can miss a member,
+ * or reach only those that have just died.
+ */
+const WITNESSES = 10
 
 export interface DeparturesOptions {
   name: string
@@ -52,16 +56,20 @@ export class Departures {
       done()
     }
     const intent = this.#applyIntent(name, false)
-    const bytes = list.options.codec.encodeSerf(intent)
-    for (const node of list.nodes.pick(WITNESSES, (each) => each.name !== name && isUp(each)))
-      list.sendUser(targetOf(node), bytes)
-    const leaveMemberlist = () =>
+    const others = list.nodes.all().filter((node) => node.name !== name && isUp(node))
+    const witnesses = shuffle(others, list.options.random).slice(0, WITNESSES)
+    const announcement = { type: 'user', body: list.options.codec.encodeSerf(intent) } as const
+    for (const node of witnesses) list.sendTo(node, [announcement])
+    const leaveMemberlist = () => {
+      const dead = { type: 'dead', Incarnation: list.nodes.get(name)!.incarnation, Node: name, From: name } as const
+      for (const node of witnesses) list.sendTo(node, [announcement, dead])
       list.leave(
         this.#withTimeout('timeout waiting for leave broadcast', () => {
           if (hadOthers) timers.after(config.leavePropagateMs, finish)
           else finish()
         }),
       )
+    }
     if (hadOthers) broadcast(intent, this.#withTimeout('timeout while waiting for graceful leave', leaveMemberlist))
     else leaveMemberlist()
   }
