@@ -17,7 +17,7 @@ import type { Duty } from './leadership.ts'
 const RECHECK_MS: Millis = 10_000
 
 export interface IdentityDeps {
-  datacenter: string
+  config: { datacenter: string; dev: boolean }
   host: Pick<Host, 'now' | 'wake' | 'random'>
   raft: Pick<RaftState, 'store' | 'replica' | 'identity'>
   /** The servers in the LAN pool. */
@@ -59,15 +59,17 @@ export class IdentityDuty implements Duty {
   }
 
   async #record(): Promise<void> {
-    const { datacenter, host, raft } = this.#deps
+    const { config, host, raft } = this.#deps
     const members = this.#deps.members()
-    const gossiped = new Map(members.map((member) => [serverOf(member, datacenter)?.id ?? '', member.tags]))
+    const gossiped = new Map(members.map((member) => [serverOf(member, config.datacenter)?.id ?? '', member.tags]))
     const peers = raft.replica.status().configuration.servers.map(({ id }) => id)
     const ownId = raft.identity.clusterId
     // Consul 1.8 would skip the entry, and lack the data ID after its migration.
     if (olderServer(members) !== undefined) return
     const recorded = raft.store.read(recordedIdentity)
-    const { id, record } = decideIdentity({ ownId, recorded, peers, gossiped }, () => drawId(host.random))
+    const { id, record } = decideIdentity({ ownId, isDev: config.dev, recorded, peers, gossiped }, () =>
+      drawId(host.random),
+    )
     const Value = JSON.stringify(record)
     if (Value !== JSON.stringify(recorded)) {
       const Entry = { Key: IDENTITY_KEY, Value, CreateIndex: 0, ModifyIndex: 0 }

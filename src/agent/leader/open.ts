@@ -101,7 +101,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   const formerNames = () => failedFormerNames(pools.lan.serf.roster.servers())
   const hasHistoryPeer = () => hasPeerWithKvHistory(pools, config.nodeName)
 
-  const identity = adopt(new IdentityDuty({ datacenter: config.datacenter, host, raft, members, log }))
+  const identity = adopt(new IdentityDuty({ config, host, raft, members, log }))
   const timers = adopt(leaderDuties(config, host, store, replica))
   const catalog = adopt(
     reconcileDuty({

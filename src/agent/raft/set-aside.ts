@@ -30,7 +30,7 @@ const RECOUNT_MS: Millis = 60_000
 export interface SetAsideDeps extends WholeStateDeps {
   host: WholeStateDeps['host'] & Pick<Host, 'wake' | 'metrics' | 'log'>
   disk: Pick<Disk, 'writeArchive' | 'listFiles' | 'removeFile'>
-  config: { dataDir: string }
+  config: { dataDir: string; dev: boolean }
   id: ServerId
   identity: Pick<RaftIdentity, 'clusterId' | 'leaderSendsId'>
   /** The IDs of the servers that gossip has seen at this address. */
@@ -89,6 +89,8 @@ export class SetAside {
   }
 
   #mustSave(hasConflict: boolean): boolean {
+    // Dev mode has no disk to save to.
+    if (this.#deps.config.dev) return false
     const { term, lastIndex, lastTerm } = this.#status()
     // The first entry is only a list of servers.
     if (hasConflict && lastIndex > 1) this.#conflictTerm = term

@@ -9,6 +9,8 @@ import { hasFeatureLevel } from '../gossip/feature-support.ts'
 export interface IdentityFacts {
   /** The cluster ID beside the leader's log. */
   ownId: string
+  /** Each dev agent starts a cluster, and people join them into one, so they get no cluster ID. */
+  isDev?: boolean
   recorded: IdentityRecord
   /** The IDs in the Raft configuration. */
   peers: readonly string[]
@@ -22,7 +24,7 @@ export interface IdentityFacts {
  */
 export function decideIdentity(facts: IdentityFacts, draw: () => string): { record: IdentityRecord; id: string } {
   const { ownId, recorded, peers } = facts
-  const id = ownId || findClusterId(facts, draw)
+  const id = ownId || (facts.isDev ? '' : findClusterId(facts, draw))
   const DataID = recorded.DataID || draw()
   return { id, record: id === '' ? { ...recorded, DataID } : { ClusterID: id, DataID, Servers: peers.toSorted() } }
 }

@@ -45,7 +45,8 @@ function firstOf(lines: readonly string[], max: number): string[] {
 }
 
 function clusterRow({ ClusterID, DataID }: Status): Row | undefined {
-  return ClusterID ? ['Cluster', undefined, DataID ? `${ClusterID}, with the data ${DataID}` : ClusterID] : undefined
+  if (!ClusterID && !DataID) return undefined
+  return ['Cluster', undefined, (ClusterID ?? 'no ID') + (DataID ? `, with the data ${DataID}` : '')]
 }
 
 function leaderRow({ Leader, Unchecked }: Status): Row {
