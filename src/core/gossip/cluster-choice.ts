@@ -84,6 +84,21 @@ export class ClusterChoice {
     return true
   }
 
+  /**
+   * Moves without waiting for the silent ones among the configured addresses, if none of them is in the old pool. The
+   * agent would answer from its old cluster meanwhile.
+   */
+  onRefusal(configured: readonly GossipAddress[], from: GossipTarget, other: Refusal): void {
+    const { list, roster, remembered } = this.#options
+    if (this.#hasJoinedAsConfigured || other.servers.length === 0) return
+    const oldPool = new Set([...remembered(), ...roster.all().map(targetOfMember)].map(addressText))
+    oldPool.delete(addressText(list.options.address))
+    if (oldPool.size === 0 || configured.some((address) => oldPool.has(addressText(address)))) return
+    this.#hasJoinedAsConfigured = true
+    this.#change(other, true)
+    list.join(from, () => {})
+  }
+
   /** Looks for a successor for as long as the agent is stranded. */
   review(): void {
     const { list, sightings } = this.#options

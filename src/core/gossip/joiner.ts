@@ -34,6 +34,8 @@ export interface JoinRequest {
   /** Errors of the addresses that could not be resolved. */
   unresolved?: readonly string[]
   ignoreOldEvents: boolean
+  /** Called at once for each address that leads to another cluster, unless one has accepted this node. */
+  onRefusal?(from: GossipTarget, refusal: Refusal): void
 }
 
 /** How the addresses of a join have responded. */
@@ -62,7 +64,7 @@ export class Joiner {
 
   /** @param done receives the number of nodes joined and, if that is 0, the errors */
   join(
-    { addresses, unresolved = [], ignoreOldEvents }: JoinRequest,
+    { addresses, unresolved = [], ignoreOldEvents, onRefusal }: JoinRequest,
     done: (joined: number, error: string, outcome: JoinOutcome) => void,
   ): void {
     const { list, isAlive, announce, log } = this.#options
@@ -83,6 +85,7 @@ export class Joiner {
     if (waiting === 0) finish()
     for (const to of addresses) {
       list.join(to, (error, refusal) => {
+        if (refusal !== undefined && outcome.accepted === 0) onRefusal?.(to, refusal)
         if (refusal !== undefined) outcome.refusals.push(refusal)
         else if (error !== '') outcome.unreachable += 1
         else if (!sameAddress(to, list.options.address)) outcome.accepted += 1

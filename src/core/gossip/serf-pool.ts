@@ -22,7 +22,7 @@ import { Joiner } from './joiner.ts'
 import { KeyManager } from './key-manager.ts'
 import { LamportClock } from './lamport.ts'
 import { Memberlist } from './memberlist.ts'
-import type { Boundary, Delegate } from './memberlist-context.ts'
+import type { Boundary, Delegate, Refusal } from './memberlist-context.ts'
 import { type Alive, NODE_DEAD, NODE_LEFT, type NodeState, type SerfMessage } from './messages.ts'
 import { type SerfMeters, serfMeters } from './meters.ts'
 import type { GossipAddress, GossipTarget, Node } from './nodes.ts'
@@ -321,7 +321,9 @@ export class Pool implements Serf, Delegate {
 
   #join(request: Extract<SerfInput, { kind: 'join' }>, isRepeated = false): void {
     const { ticket, origin = 'operator' } = request
-    this.#joiner.join(request, (joined, message, outcome) => {
+    const choice = origin === 'configuration' ? this.#affiliation.choice : undefined
+    const onRefusal = (from: GossipTarget, other: Refusal) => choice?.onRefusal(request.addresses, from, other)
+    this.#joiner.join({ ...request, onRefusal }, (joined, message, outcome) => {
       const pauseMs = isRepeated ? undefined : this.#affiliation.afterJoin(outcome, origin)
       if (pauseMs !== undefined) this.#timers.after(pauseMs, () => this.#join(request, true))
       else if (message === '') this.#out.push({ kind: 'done', ticket, joined })

@@ -17,5 +17,6 @@ export const REGRESSIONS = {
   'a server that autopilot has removed in a partition syncs its services': 'clients=1: cut c1 s3; wait 44; heal',
   'new servers keep their votes at the addresses of the old ones':
     'seed=1305 acl: save; wait 1; replace-servers 1 new-name; wait 31; leave s2; wait 1; save',
+  'a moved client agent does not wait for a silent join address': 'clients=1 neighbour: power-off s3; visit c1 kill 1',
   'a server is replaced at once under its name': 'clients=1: stop leader; start former-leader new-address empty',
 }
