@@ -48,7 +48,8 @@ export interface Delegate {
   /** Returns the Serf messages to piggyback, without the type byte that marks them as memberlist user messages. */
   broadcasts(cost: number, budget: number): Uint8Array[]
   localState(join: boolean): Uint8Array
-  mergeState(state: Uint8Array, join: boolean): Slices<void>
+  /** @param refused the peer's live members that were not admitted */
+  mergeState(state: Uint8Array, join: boolean, refused: ReadonlySet<string>): Slices<void>
   joined(node: Node): void
   left(node: Node): void
   updated(node: Node): void

@@ -165,6 +165,7 @@ export class PushPullExchanger {
 
   *#merge(remote: PushPull): Slices<void> {
     const slice = new SliceCounter()
+    const refused = new Set<string>()
     for (const node of remote.nodes) {
       const { Name: Node, Incarnation } = node
       if (slice.full(this.#list.nodes.get(Node) === undefined ? NEW_NODE_UNITS : 1)) yield
@@ -172,8 +173,9 @@ export class PushPullExchanger {
       else if (node.State === NODE_LEFT) this.#claims.dead({ type: 'dead', Incarnation, Node, From: Node })
       // A remote dead state only raises a suspicion, so that the node can still refute it.
       else this.#claims.suspect({ type: 'suspect', Incarnation, Node, From: this.#list.options.name })
+      if (node.State === NODE_ALIVE && this.#list.nodes.get(Node) === undefined) refused.add(Node)
     }
-    if (remote.userState.length > 0) yield* this.#delegate.mergeState(remote.userState, remote.Join)
+    if (remote.userState.length > 0) yield* this.#delegate.mergeState(remote.userState, remote.Join, refused)
   }
 
   #schedule(firstMs?: number): void {

@@ -434,8 +434,8 @@ export class Pool implements Serf, Delegate {
     return this.#state.encode()
   }
 
-  mergeState(state: Uint8Array, join: boolean): Slices<void> {
-    return this.#state.merge(state, join && this.#joiner.ignoresOldEvents)
+  mergeState(state: Uint8Array, join: boolean, refused: ReadonlySet<string>): Slices<void> {
+    return this.#state.merge(state, join && this.#joiner.ignoresOldEvents, refused)
   }
 
   joined(node: Node): void {

@@ -38,7 +38,7 @@ export class SerfState {
     })
   }
 
-  *merge(state: Uint8Array, ignoresOldEvents: boolean): Slices<void> {
+  *merge(state: Uint8Array, ignoresOldEvents: boolean, refused: ReadonlySet<string>): Slices<void> {
     const { name, clock, queryClock, events, roster, onDoubted, onEvent } = this.#options
     const remote = this.#decode(state)
     if (remote === undefined) return
@@ -58,7 +58,7 @@ export class SerfState {
       if (slice.full()) yield
       const isNew = !left.has(Node) && roster.joinIntent({ LTime: remote.StatusLTimes[Node]!, Node })
       if (isNew && Node === name) onDoubted()
-      roster.noteIfUnknown(Node)
+      if (!refused.has(Node)) roster.noteIfUnknown(Node)
     }
     // The peer has erased this node, or has it as leaving. A peer that knows only itself has just started.
     if (names.length > 1 && remote.StatusLTimes[name] === undefined) onDoubted()

@@ -18,5 +18,7 @@ export const REGRESSIONS = {
   'new servers keep their votes at the addresses of the old ones':
     'seed=1305 acl: save; wait 1; replace-servers 1 new-name; wait 31; leave s2; wait 1; save',
   'a moved client agent does not wait for a silent join address': 'clients=1 neighbour: power-off s3; visit c1 kill 1',
+  'a client agent that has yet to follow a recovery does not count as failed':
+    'seed=5038 dc2 leases: restart-servers power-off 17; wait 1; stop c1; start c1 new-name; wait 3; lease; wait 5; maintenance s2; recover-servers 8 all',
   'a server is replaced at once under its name': 'clients=1: stop leader; start former-leader new-address empty',
 }
