@@ -20,7 +20,7 @@ export const WAIT_MS: Millis = 500
 /** Servers that are far away or busy get this multiple of the time that their last read took, if that is longer. */
 const LATENCY_FACTOR = 3
 /** No read waits longer for servers that answer no probe. The more impatient resolvers give up after 2 s. */
-const WAIT_MS_MAX: Millis = 2_000
+const WAIT_MS_MAX: Millis = 1_900
 /**
  * A read is slow after this time, or once it takes clearly longer than the last. The rest of the wait is the probe's.
  */
