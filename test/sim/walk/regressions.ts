@@ -21,6 +21,6 @@ export const REGRESSIONS = {
   'a client agent that has yet to follow a recovery does not count as failed':
     'seed=5038 dc2 leases: restart-servers power-off 17; wait 1; stop c1; start c1 new-name; wait 3; lease; wait 5; maintenance s2; recover-servers 8 all',
   'a slow read before an outage does not make DNS miss its 2 s':
-    'servers=1 clients=1: cut c1; wait 4; heal; wait 2; recover-servers 5 last',
+    'seed=6054 servers=1 leases neighbour: cut c1 c2; wait 4; heal; wait 2; recover-servers 5 last',
   'a server is replaced at once under its name': 'clients=1: stop leader; start former-leader new-address empty',
 }
