@@ -19,17 +19,18 @@ const TROUBLES: Trouble<Cluster>[] = [
     cure: (cluster) => cluster.finishSetup(),
   },
   {
-    title: 'a second server with bootstrap = true has formed its own cluster',
+    title: 'a second server with bootstrap = true is not added to the cluster',
     source: `${ISSUES}/454`,
     async cause(cluster) {
       const start = `sed -i 's/^bootstrap_expect.*/bootstrap = true/' ${SERVER_FILE}; ${START}`
-      await Promise.all(['server-1', 'server-3'].map((server) => cluster.sh(server, start)))
+      await cluster.sh('server-1', start)
       await bootstrapAcls(cluster, 'server-1')
+      await cluster.sh('server-3', start)
       await cluster.shows('server-1', 'consul members', /server-3/)
     },
     symptom: [
       'ssh server-3 curl -s 127.0.0.1:8500/v1/status/leader; curl -s 127.0.0.1:8500/v1/status/leader',
-      /\.13:.*\.11:/s,
+      /"".*\.11:/s,
     ],
     on: 'server-1',
     args: [CONFIG_DIR],
