@@ -5,7 +5,7 @@ export const SERVER_KEYS = [
   boolean('server', 'Runs the agent as a server.', { default: false, devDefault: true }),
   boolean(
     'bootstrap',
-    'Lets this server elect itself and start a single-server cluster, unless its join addresses lead to an existing one. It looks there for 15 s at most.',
+    'Lets this server start a single-server cluster, unless its join addresses lead to an existing one.',
     { default: false },
   ),
   integer(
