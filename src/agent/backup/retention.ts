@@ -20,7 +20,7 @@ export interface NewBackup {
   keys: readonly MasterKey[]
 }
 
-/** Nothing can restore a `damaged` file, so it expires whoever wrote it. A `locked` one needs another key. */
+/** A `damaged` file cannot be restored, and expires whatever its origin. A `locked` one needs another key. */
 type Found = Origin | 'damaged' | 'locked' | 'missing'
 
 export class Retention {

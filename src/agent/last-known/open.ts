@@ -1,7 +1,8 @@
 /** Assembles the last known answers of a client agent, between its views, its gossip pool and its data directory. */
 import { type Disposables, stop } from '../../base/disposables.ts'
+import { hasFeatureLevel } from '../../core/gossip/feature-support.ts'
 import type { Disk, Host } from '../../host/host.ts'
-import { FEATURE_TAG, IDENTITY_LEVEL } from '../../model/features.ts'
+import { IDENTITY_LEVEL } from '../../model/features.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { Self } from '../../serve/backend.ts'
 import type { WatchChanges } from '../acl/remote-resolver.ts'
@@ -47,7 +48,7 @@ export async function openLastKnown(agent: AgentDeps, client: ClientDeps): Promi
   const dnsToken = () => tokens.get('dns') || tokens.get('default')
   const serversReportDataId = () =>
     config.acl.enabled &&
-    pools.lanServers().every(({ status, tags }) => status !== 'alive' || Number(tags[FEATURE_TAG]) >= IDENTITY_LEVEL)
+    pools.lanServers().every(({ status, tags }) => status !== 'alive' || hasFeatureLevel({ tags }, IDENTITY_LEVEL))
   const recorder = new Recorder(
     { host, datacenter, resolveToken, downPolicy, dnsToken, direct, serversReportDataId, viewed: views.latest, log },
     config.lastKnown,

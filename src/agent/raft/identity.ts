@@ -72,7 +72,7 @@ export class RaftIdentity {
     }
     if ('leader' in body && body.leader !== '') {
       const { lastIndex, leader } = this.#status()
-      // A leader has an ID here only if it is in this server's Raft configuration.
+      // The leader has a Raft ID here only if it is in this server's Raft configuration.
       const isOwnLeader = leader?.address === body.leader && leader.id !== ''
       if (lastIndex === 0 || isOwnLeader) this.keep(clusterId)
     }

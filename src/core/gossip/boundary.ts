@@ -3,7 +3,6 @@
  * without a cluster ID is never foreign, and an agent without one admits everybody.
  * Source: docs/internals/cluster-identity.md.
  */
-import { joinHostPort } from '../../base/net/host-port.ts'
 import { SliceCounter, type Slices } from '../../base/slices.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { CLUSTER_TAG, idsDiffer, parseId } from '../../model/cluster/identity.ts'
@@ -11,7 +10,7 @@ import { OTHER_CLUSTER } from '../../model/cluster/join-remedy.ts'
 import type { Memberlist } from './memberlist.ts'
 import type { Boundary, Refusal } from './memberlist-context.ts'
 import { type Alive, NODE_ALIVE, NODE_LEFT, NODE_SUSPECT, type NodeState } from './messages.ts'
-import { type GossipAddress, type GossipTarget, isUp, sameAddress, sameBytes, wireState } from './nodes.ts'
+import { addressText, type GossipAddress, type GossipTarget, isUp, sameAddress, sameBytes, wireState } from './nodes.ts'
 import type { NamedTarget } from './reconnector.ts'
 import { isGone, type Roster, type SerfMember, targetOfMember } from './roster.ts'
 
@@ -171,8 +170,4 @@ export class ClusterBoundary implements Boundary {
     const isKnown = node !== undefined && isUp(node) && sameBytes(node.meta, meta)
     return (isKnown && roster.get(name)?.tags) || list.options.codec.decodeTags(meta)
   }
-}
-
-export function addressText({ host, port }: GossipAddress): string {
-  return joinHostPort(host, port)
 }

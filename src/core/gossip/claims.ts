@@ -4,12 +4,11 @@
  *
  * Source: SWIM (Das, Gupta, Motivala 2002), Lifeguard (2018), docs/internals/memberlist.md.
  */
-import { joinHostPort } from '../../base/net/host-port.ts'
 import { drain } from '../../base/slices.ts'
 import type { Delegate, MemberlistContext } from './memberlist-context.ts'
 import type { Alive, Dead, Suspect } from './messages.ts'
 import { NODE_ALIVE } from './messages.ts'
-import { type GossipAddress, isUp, LIVENESS, type Node, OUR_VSN, sameAddress, sameBytes } from './nodes.ts'
+import { addressText, isUp, LIVENESS, type Node, OUR_VSN, sameAddress, sameBytes } from './nodes.ts'
 import { Suspicion, suspicionMinMs } from './suspicion.ts'
 
 /** How long a pending address change stays valid. A live agent repeats it with each push/pull, every 30 s on a LAN. */
@@ -92,7 +91,7 @@ export class Claims {
       const reclaimed = node.state === 'dead' && (same || isLongDead || this.#delegate.isNameFree(node.name))
       if (same && !reclaimed && node.state !== 'left') {
         if (node.pendingMove === undefined) {
-          const change = `from ${textOf(node.address)} to ${textOf(address)}`
+          const change = `from ${addressText(node.address)} to ${addressText(address)}`
           this.#list.log(
             'info',
             `memberlist: ${node.name} changed its address ${change}; waiting for the old address to fail`,
@@ -105,7 +104,7 @@ export class Claims {
       if (node.state !== 'left' && !reclaimed) {
         this.#list.log(
           'error',
-          `memberlist: Conflicting address for ${node.name}. Mine: ${textOf(node.address)} Theirs: ${textOf(address)} Old state: ${LIVENESS.indexOf(node.state)}`,
+          `memberlist: Conflicting address for ${node.name}. Mine: ${addressText(node.address)} Theirs: ${addressText(address)} Old state: ${LIVENESS.indexOf(node.state)}`,
         )
         this.#delegate.conflict(node, claim)
         return
@@ -113,7 +112,7 @@ export class Claims {
       moves = true
       this.#list.log(
         'info',
-        `memberlist: Updating address for left or failed node ${node.name} from ${textOf(node.address)} to ${textOf(address)}`,
+        `memberlist: Updating address for left or failed node ${node.name} from ${addressText(node.address)} to ${addressText(address)}`,
       )
     }
     if (!isSelf && !moves && claim.Incarnation <= node.incarnation) return
@@ -123,7 +122,7 @@ export class Claims {
     if (isSelf && !own) {
       if (claim.Incarnation === node.incarnation && sameBytes(claim.Meta, node.meta) && sameBytes(vsn, node.vsn)) return
       this.#refute(node, claim.Incarnation)
-      this.#list.log('warn', `memberlist: Refuting an alive message for '${node.name}' (${textOf(address)})`)
+      this.#list.log('warn', `memberlist: Refuting an alive message for '${node.name}' (${addressText(address)})`)
       return
     }
     node.incarnation = claim.Incarnation
@@ -306,8 +305,4 @@ export class Claims {
       Vsn: OUR_VSN,
     }
   }
-}
-
-function textOf({ host, port }: GossipAddress): string {
-  return joinHostPort(host, port)
 }

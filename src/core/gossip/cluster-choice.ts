@@ -4,11 +4,11 @@
  */
 import type { Instant, Millis } from '../../base/text/units.ts'
 import { type ClusterIdentity, DATA_TAG, parseId } from '../../model/cluster/identity.ts'
-import { addressText, clusterOf } from './boundary.ts'
+import { clusterOf } from './boundary.ts'
 import type { JoinOutcome } from './joiner.ts'
 import type { Memberlist } from './memberlist.ts'
 import type { Refusal } from './memberlist-context.ts'
-import { type GossipAddress, type GossipTarget, sameAddress } from './nodes.ts'
+import { addressText, type GossipAddress, type GossipTarget, sameAddress } from './nodes.ts'
 import { isGone, type Roster, type SerfMember, targetOfMember } from './roster.ts'
 import type { JoinOrigin } from './serf-messages.ts'
 import type { Sightings } from './sightings.ts'

@@ -13,7 +13,7 @@ import type { Roster } from './roster.ts'
 import type { GossipTimers } from './timers.ts'
 
 /**
- * So many members are told of a leave directly. A small pool repeats a message only four times, which can miss a member,
+ * So many members receive a leave directly. A small pool repeats a message only four times, which can miss a member,
  * or reach only those that have just died.
  */
 const WITNESSES = 10

@@ -1,4 +1,5 @@
 /** Memberlist's node table, with random selection. State transitions are in claims.ts. */
+import { joinHostPort } from '../../base/net/host-port.ts'
 import type { Random } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Alive, NodeState, Vsn } from './messages.ts'
@@ -169,6 +170,10 @@ export class Nodes {
       list[j] = swapped
     }
   }
+}
+
+export function addressText({ host, port }: GossipAddress): string {
+  return joinHostPort(host, port)
 }
 
 export function sameAddress(a: GossipAddress, b: GossipAddress): boolean {

@@ -177,7 +177,7 @@ export class Reconnector {
 
   /**
    * The address may have passed to a new agent of another cluster, which would admit this one for lack of an ID. Only
-   * an agent without servers joins whoever is there, since that may be their successor.
+   * an agent without servers joins any agent at that address, since that may be their successor.
    */
   #reconnectIfSame(target: NamedTarget): void {
     const { roster, list, isAlive } = this.#options
