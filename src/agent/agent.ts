@@ -3,6 +3,7 @@
  * the `Agent` returned here. Consul's own semantics are implemented in lower layers.
  */
 
+import { CarryOver } from '../base/carry-over.ts'
 import { close, Disposables, stop as stopPart } from '../base/disposables.ts'
 import { keepRecentProblems } from '../base/logging/recent-problems.ts'
 import { limitRepeatedErrors } from '../base/logging/repeated-errors.ts'
@@ -84,6 +85,8 @@ export interface StartOptions {
   reloaded?(config: RuntimeConfig): void
   /** Cancels a startup that is waiting for servers, such as that of a client agent without a certificate. */
   signal?: AbortSignal
+  /** Holds the state of the previous program after a restart, and collects the state for the next one. */
+  carryOver?: CarryOver
 }
 
 /** @throws an error naming the address, file or setting that prevents startup; all resources are released first */
@@ -97,6 +100,7 @@ export async function startAgentOn(
   }
   let config = initialConfig
   hideSecrets(config)
+  const { carryOver = new CarryOver() } = options
   const lifecycle = makeLifecycle(config, baseHost)
   const { disposables, ended, stop } = lifecycle
   try {
@@ -120,7 +124,7 @@ export async function startAgentOn(
     const host = { ...baseHost, log, metrics: registry, callers, paths: new Paths() }
     options.identified?.(nodeId, await hasGossipKey(config, disk))
     const stopAgent = (failure?: Error) => void stop(failure).catch(() => {})
-    const credentials = await openCredentials({ config, host, disk, stopAgent, disposables }, options)
+    const credentials = await openCredentials({ config, host, disk, carryOver, stopAgent, disposables }, options)
     const { tls, tokens, signer, expiry, enrollment, bootstrap } = credentials
     if (bootstrap !== undefined) {
       config = bootstrap.config
@@ -149,6 +153,7 @@ export async function startAgentOn(
       signer,
       stopAgent,
       reloads,
+      carryOver,
       configFiles,
       registry,
       callers,
@@ -207,7 +212,7 @@ async function openCredentials(
     disk,
     stopAgent,
     disposables,
-  }: Pick<NodeDeps, 'config' | 'host' | 'disk' | 'stopAgent' | 'disposables'>,
+  }: Pick<NodeDeps, 'config' | 'host' | 'disk' | 'carryOver' | 'stopAgent' | 'disposables'>,
   options: StartOptions,
 ) {
   const tls = await openTls(config, makeHandshakeLog(host), () => host.now())

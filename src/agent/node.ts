@@ -4,6 +4,7 @@
  */
 
 import { arch, cpus } from 'node:os'
+import type { CarryOver } from '../base/carry-over.ts'
 import { type Disposables, stop } from '../base/disposables.ts'
 import type { RecentProblems } from '../base/logging/recent-problems.ts'
 import type { RecentCallers } from '../base/metrics/callers.ts'
@@ -51,6 +52,7 @@ import { xdsMethods } from './xds/methods.ts'
 
 /** Dependencies for starting a server or client agent. */
 export interface NodeDeps {
+  carryOver: CarryOver
   config: RuntimeConfig
   nodeId: string
   host: Host
