@@ -14,7 +14,7 @@ import { type HealthCheck, NO_DEFINITION } from '../../model/catalog/health.ts'
 import { REAP_AFTER_MS_MIN } from '../../model/catalog/registration-defaults.ts'
 import { type Aliases, makeAliases } from './aliases.ts'
 import type { LocalContext } from './messages.ts'
-import { makeProbes, type Probes } from './probes.ts'
+import { Probes } from './probes.ts'
 import type { LocalState } from './state.ts'
 
 /** Interval of the scan for critical services. Source: agent/config/default.go. */
@@ -37,7 +37,7 @@ export class Checks {
     this.#state = state
     this.#random = random
     const update = this.update.bind(this)
-    this.probes = makeProbes(context, random, update)
+    this.probes = new Probes(context, random, update)
     this.aliases = makeAliases(context, state, update)
   }
 

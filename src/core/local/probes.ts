@@ -30,44 +30,93 @@ interface Schedule {
   attempt: number
 }
 
-export interface Probes {
-  /** Starts running a check if it is an interval check, replacing any previous schedule. */
-  start(now: Instant, id: string, run: CheckSettings): void
-  stop(id: string): void
-  /** Changes the target of a running check, and keeps its schedule and counters. */
-  retarget(id: string, run: CheckSettings): void
-  /** Call when a check was given its status from before the restart: from now on its thresholds apply. */
-  resume(id: string): void
-  /** Handles the result of an attempt. */
-  probed(now: Instant, attempt: number, result: ProbeResult): void
-  tick(now: Instant): void
-  wakeAt(): Instant | null
-}
+/** Sets a check's status and output; `provisional` if they count only because no status is known. */
+type Update = (now: Instant, id: string, status: string, output: string, provisional?: boolean) => void
 
-/** @param update sets a check's status and output; `provisional` if they count only because no status is known */
-export function makeProbes(
-  context: LocalContext,
-  random: Random,
-  update: (now: Instant, id: string, status: string, output: string, provisional?: boolean) => void,
-): Probes {
-  const { settings, emit, log } = context
-  const schedules = new Map<string, Schedule>()
-  const due = new Deadlines<string>()
-  const inFlight = new Map<number, string>()
-  let nextAttempt = 1
+export class Probes {
+  readonly #context: LocalContext
+  readonly #random: Random
+  readonly #update: Update
+  readonly #schedules = new Map<string, Schedule>()
+  readonly #due = new Deadlines<string>()
+  readonly #inFlight = new Map<number, string>()
+  #nextAttempt = 1
 
-  function stop(id: string): void {
-    const schedule = schedules.get(id)
-    if (schedule === undefined) return
-    schedules.delete(id)
-    due.delete(id)
-    if (schedule.attempt === 0) return
-    inFlight.delete(schedule.attempt)
-    emit({ kind: 'abandon', attempt: schedule.attempt })
+  constructor(context: LocalContext, random: Random, update: Update) {
+    this.#context = context
+    this.#random = random
+    this.#update = update
   }
 
-  function applyResult(now: Instant, id: string, schedule: Schedule, { status, output, final }: ProbeResult): void {
-    if (final) return update(now, id, status, output)
+  /** Starts running a check if it is an interval check, replacing any previous schedule. */
+  start(now: Instant, id: string, run: CheckSettings): void {
+    this.stop(id)
+    const probe = probeOf(run, this.#outputMax(run))
+    if (probe === undefined) return
+    let interval = run.Interval / NANOS_PER_MS
+    if (interval < INTERVAL_MS_MIN) {
+      this.#context.log('warn', 'check has interval below minimum', { check: id, minimum_interval: '1s' })
+      interval = INTERVAL_MS_MIN
+    }
+    // Start both counters at their thresholds, so that the first result takes effect.
+    const counters = { successes: run.SuccessBeforePassing, failures: run.FailuresBeforeCritical }
+    this.#schedules.set(id, { probe, interval, run, ...counters, streak: { failing: false, length: 0 }, attempt: 0 })
+    this.#due.set(id, now + this.#random.float() * interval)
+  }
+
+  stop(id: string): void {
+    const schedule = this.#schedules.get(id)
+    if (schedule === undefined) return
+    this.#schedules.delete(id)
+    this.#due.delete(id)
+    if (schedule.attempt === 0) return
+    this.#inFlight.delete(schedule.attempt)
+    this.#context.emit({ kind: 'abandon', attempt: schedule.attempt })
+  }
+
+  /** Changes the target of a running check, and keeps its schedule and counters. */
+  retarget(id: string, run: CheckSettings): void {
+    const schedule = this.#schedules.get(id)
+    if (schedule !== undefined) schedule.probe = probeOf(run, this.#outputMax(run)) ?? schedule.probe
+  }
+
+  /** Call when a check was given its status from before the restart: from now on its thresholds apply. */
+  resume(id: string): void {
+    const schedule = this.#schedules.get(id)
+    if (schedule === undefined) return
+    const { failing, length } = schedule.streak
+    schedule.successes = failing ? 0 : length
+    schedule.failures = failing ? length : 0
+  }
+
+  /** Handles the result of an attempt. */
+  probed(now: Instant, attempt: number, result: ProbeResult): void {
+    const id = this.#inFlight.get(attempt)
+    const schedule = id === undefined ? undefined : this.#schedules.get(id)
+    // The attempt was abandoned just as it finished.
+    if (id === undefined || schedule === undefined) return
+    this.#inFlight.delete(attempt)
+    schedule.attempt = 0
+    this.#due.set(id, now + schedule.interval)
+    this.#applyResult(now, id, schedule, result)
+  }
+
+  tick(now: Instant): void {
+    for (let id = this.#due.takeDue(now); id !== undefined; id = this.#due.takeDue(now)) {
+      const schedule = this.#schedules.get(id)!
+      schedule.attempt = this.#nextAttempt++
+      this.#inFlight.set(schedule.attempt, id)
+      this.#context.emit({ kind: 'probe', attempt: schedule.attempt, check: id, probe: schedule.probe })
+    }
+  }
+
+  wakeAt(): Instant | null {
+    return this.#due.next()
+  }
+
+  #applyResult(now: Instant, id: string, schedule: Schedule, { status, output, final }: ProbeResult): void {
+    const { log } = this.#context
+    if (final) return this.#update(now, id, status, output)
     const { run, streak } = schedule
     const failing = status === 'critical'
     const length = streak.failing === failing ? streak.length + 1 : 1
@@ -77,7 +126,7 @@ export function makeProbes(
       schedule.failures = 0
       if (schedule.successes >= run.SuccessBeforePassing) {
         log('debug', 'Check status updated', { check: id, status })
-        return update(now, id, status, output, length < run.SuccessBeforePassing)
+        return this.#update(now, id, status, output, length < run.SuccessBeforePassing)
       }
       log('warn', 'Check passed but has not reached success threshold', {
         check: id,
@@ -91,11 +140,11 @@ export function makeProbes(
     schedule.successes = 0
     if (schedule.failures >= run.FailuresBeforeCritical) {
       log('warn', 'Check is now critical', { check: id })
-      return update(now, id, status, output, length < run.FailuresBeforeCritical)
+      return this.#update(now, id, status, output, length < run.FailuresBeforeCritical)
     }
     if (run.FailuresBeforeWarning > 0 && schedule.failures >= run.FailuresBeforeWarning) {
       log('warn', 'Check is now warning', { check: id })
-      return update(now, id, 'warning', output)
+      return this.#update(now, id, 'warning', output)
     }
     log('warn', 'Check failed but has not reached warning/failure threshold', {
       check: id,
@@ -106,56 +155,9 @@ export function makeProbes(
     })
   }
 
-  function outputMax({ OutputMaxSize }: CheckSettings): number {
+  #outputMax({ OutputMaxSize }: CheckSettings): number {
+    const { settings } = this.#context
     return OutputMaxSize > 0 ? Math.min(OutputMaxSize, settings.checkOutputMaxSize) : settings.checkOutputMaxSize
-  }
-
-  return {
-    start(now, id, run) {
-      stop(id)
-      const probe = probeOf(run, outputMax(run))
-      if (probe === undefined) return
-      let interval = run.Interval / NANOS_PER_MS
-      if (interval < INTERVAL_MS_MIN) {
-        log('warn', 'check has interval below minimum', { check: id, minimum_interval: '1s' })
-        interval = INTERVAL_MS_MIN
-      }
-      // Start both counters at their thresholds, so that the first result takes effect.
-      const counters = { successes: run.SuccessBeforePassing, failures: run.FailuresBeforeCritical }
-      schedules.set(id, { probe, interval, run, ...counters, streak: { failing: false, length: 0 }, attempt: 0 })
-      due.set(id, now + random.float() * interval)
-    },
-    stop,
-    retarget(id, run) {
-      const schedule = schedules.get(id)
-      if (schedule !== undefined) schedule.probe = probeOf(run, outputMax(run)) ?? schedule.probe
-    },
-    resume(id) {
-      const schedule = schedules.get(id)
-      if (schedule === undefined) return
-      const { failing, length } = schedule.streak
-      schedule.successes = failing ? 0 : length
-      schedule.failures = failing ? length : 0
-    },
-    probed(now, attempt, result) {
-      const id = inFlight.get(attempt)
-      const schedule = id === undefined ? undefined : schedules.get(id)
-      // The attempt was abandoned just as it finished.
-      if (id === undefined || schedule === undefined) return
-      inFlight.delete(attempt)
-      schedule.attempt = 0
-      due.set(id, now + schedule.interval)
-      applyResult(now, id, schedule, result)
-    },
-    tick(now) {
-      for (let id = due.takeDue(now); id !== undefined; id = due.takeDue(now)) {
-        const schedule = schedules.get(id)!
-        schedule.attempt = nextAttempt++
-        inFlight.set(schedule.attempt, id)
-        emit({ kind: 'probe', attempt: schedule.attempt, check: id, probe: schedule.probe })
-      }
-    },
-    wakeAt: () => due.next(),
   }
 }
 
