@@ -147,6 +147,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   const stopping = new AbortController()
   const local = await runLocal({
     config,
+    carryOver: agent.carryOver,
     version: CONSUL_API_VERSION,
     nodeId,
     host: checksHost(host, config.tls, agent.tls, onReload),

@@ -4,6 +4,7 @@ import { NANOS_PER_MS } from '../../base/text/units.ts'
 import { uuidError } from '../../base/uuid.ts'
 import { POLICIES } from '../../core/live/policies.ts'
 import type { LocalEffect, LocalInput } from '../../core/local/local.ts'
+import { isShuttingDown } from '../../model/errors.ts'
 import type { Caller, CancelSignal } from '../../model/rpc.ts'
 import { type Watch, type WatchHost, watchQuery } from '../live/watch.ts'
 
@@ -37,6 +38,8 @@ export function watchAlias(
       const exists = found?.Services?.some(({ ID }) => ID === service) ?? false
       report({ kind: 'alias-answer', request, health: { checks: found?.Checks ?? [], exists } })
     },
-    onError: (error) => report({ kind: 'alias-failed', request, message: messageOf(error) }),
+    onError(error) {
+      if (!isShuttingDown(error)) report({ kind: 'alias-failed', request, message: messageOf(error) })
+    },
   })
 }

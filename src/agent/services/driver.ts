@@ -2,6 +2,7 @@
 
 import { containment, guarded } from '../../base/containment.ts'
 import { messageOf } from '../../base/message-of.ts'
+import type { LocalHandover } from '../../core/local/handover-format.ts'
 import type { Local, LocalCall, LocalEffect, LocalInput } from '../../core/local/local.ts'
 import { type Driven, drive } from '../../host/drive.ts'
 import { guardedCore } from '../../host/guards.ts'
@@ -38,6 +39,7 @@ export class LocalDriver {
   readonly driven: Driven<LocalInput>
   readonly central: ReturnType<typeof followCentral>
   readonly files: ReturnType<typeof localFiles>
+  readonly #core: Local
   readonly #deps: LocalDriverDeps
   readonly #onException: (error: unknown) => void
   readonly #pending = new Map<number, { resolve(): void; reject(error: Error): void }>()
@@ -50,6 +52,7 @@ export class LocalDriver {
 
   constructor(core: Local, deps: LocalDriverDeps) {
     const { host, disk, dispatch, stopping } = deps
+    this.#core = core
     this.#deps = deps
     this.central = followCentral({
       host,
@@ -95,6 +98,12 @@ export class LocalDriver {
       signal.addEventListener('abort', over)
       if (signal.aborted || stopping.aborted) over()
     })
+  }
+
+  /** Stops first, since the next program would undo any result that was synced after its state was taken. */
+  handOver(): LocalHandover {
+    this.stop()
+    return this.#core.handover(this.#deps.host.now())
   }
 
   stop(): void {

@@ -3,6 +3,7 @@
  * and the data directory. driver.ts performs its effects.
  */
 
+import type { CarryOver } from '../../base/carry-over.ts'
 import { deepEqual } from '../../base/data/deep-equal.ts'
 import type { Disposables } from '../../base/disposables.ts'
 import { quoteGo } from '../../base/go/quote.ts'
@@ -67,6 +68,7 @@ export interface RunningLocal {
 
 export interface LocalDeps extends LocalDriverDeps {
   config: RuntimeConfig
+  carryOver: CarryOver
   /** Consul version reported to the catalog. */
   version: string
   nodeId: string
@@ -123,11 +125,12 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
     }
   })
   const restored = await files.read()
+  const handover = deps.carryOver.keep('local', () => driver.handOver())
   const outage = await hadOutage(host, disk)
   const sidecarPorts = await openSidecarPorts(disk, host.log)
   // The persisted services are restored after the configured ones, but already hold their ports.
   const loaded = load(config, [...sidecarPorts.previous, ...persistedServices(restored)])
-  driven.send({ kind: 'restore', date: host.date(), files: restored, outage })
+  driven.send({ kind: 'restore', date: host.date(), files: restored, outage, handover })
   driven.send({ kind: 'cluster-size', nodes: deps.members() })
   await loaded
   if (config.dataDir !== '') disposables.defer(recordLastRun(host, disk, () => core.checks().length > 0))

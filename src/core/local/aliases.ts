@@ -14,6 +14,8 @@ import type { LocalState } from './state.ts'
 /** A local alias is re-evaluated at this interval even without a change. */
 const REFRESH_MS = 60_000
 const IMMEDIATELY: Instant = 0
+/** The time that an agent gets to find its servers again after a restart in place. */
+const REJOIN_MS = 10_000
 
 interface Alias {
   /** "" for the local node. */
@@ -23,6 +25,8 @@ interface Alias {
   /** ID of the watch on the servers; 0 for none. */
   request: number
   failures: number
+  /** Until then, a failed query does not make the check critical. */
+  graceUntil?: Instant
 }
 
 export interface Aliases {
@@ -32,6 +36,8 @@ export interface Aliases {
   changed(service: string): void
   /** Call when a check was given its status from before the restart: failures until now do not count. */
   resume(now: Instant, id: string): void
+  /** Call after a restart in place: the check keeps its status while the agent rejoins. */
+  awaitServers(now: Instant, id: string): void
   onResponse(now: Instant, requestId: number, health: NodeHealth): void
   failed(now: Instant, requestId: number, message: string): void
   tick(now: Instant): void
@@ -95,6 +101,10 @@ export function makeAliases(
       const alias = aliases.get(id)
       if (alias !== undefined) start(now, id, alias)
     },
+    awaitServers(now, id) {
+      const alias = aliases.get(id)
+      if (alias !== undefined) alias.graceUntil = now + REJOIN_MS
+    },
     onResponse(now, requestId, { checks, exists }) {
       const id = idByRequest.get(requestId)
       if (id === undefined) return
@@ -104,7 +114,9 @@ export function makeAliases(
     },
     failed(now, requestId, message) {
       const id = idByRequest.get(requestId)
-      if (id !== undefined && ++aliases.get(id)!.failures > 1)
+      if (id === undefined) return
+      const alias = aliases.get(id)!
+      if (++alias.failures > 1 && now >= (alias.graceUntil ?? now))
         update(now, id, 'critical', `Failure checking aliased node or service: ${message}`, true)
     },
     tick(now) {

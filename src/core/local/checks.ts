@@ -13,12 +13,15 @@ import { type CheckSettings, checkType } from '../../model/catalog/check-setting
 import { type HealthCheck, NO_DEFINITION } from '../../model/catalog/health.ts'
 import { REAP_AFTER_MS_MIN } from '../../model/catalog/registration-defaults.ts'
 import { type Aliases, makeAliases } from './aliases.ts'
+import type { CheckTimers } from './handover-format.ts'
 import type { LocalContext } from './messages.ts'
 import { Probes } from './probes.ts'
 import type { LocalState } from './state.ts'
 
 /** Interval of the scan for critical services. Source: agent/config/default.go. */
 const REAP_INTERVAL_MS = 30_000
+/** After a restart in place, a TTL lasts at least this long: its update may be waiting in a socket's backlog. */
+const TTL_GRACE_MS = 1_000
 
 export class Checks {
   readonly probes: Probes
@@ -78,6 +81,27 @@ export class Checks {
     }
     // Local aliases must follow before anything is synced.
     this.aliases.tick(now)
+  }
+
+  timersOf(now: Instant, id: string): CheckTimers {
+    const remaining = (at: Instant | undefined) => (at === undefined ? undefined : Math.max(1, at - now))
+    return {
+      expiresInMs: this.#ttlChecks.has(id) ? (remaining(this.#expiries.at(id)) ?? 0) : undefined,
+      syncsInMs: remaining(this.#deferred.at(id)),
+      probe: this.probes.progressOf(now, id),
+    }
+  }
+
+  /** Gives a started check the timers of the previous program, unless its definition now asks for shorter ones. */
+  continueTimers(now: Instant, id: string, { expiresInMs, syncsInMs, probe }: CheckTimers): void {
+    const fullTtlAt = this.#expiries.at(id)
+    if (expiresInMs === 0) this.#expiries.delete(id)
+    else if (expiresInMs !== undefined && fullTtlAt !== undefined)
+      this.#expiries.set(id, Math.min(fullTtlAt, now + Math.max(expiresInMs, TTL_GRACE_MS)))
+    if (syncsInMs === undefined) this.#deferred.delete(id)
+    else this.#deferred.set(id, now + syncsInMs)
+    if (probe !== undefined) this.probes.continueFrom(now, id, probe)
+    this.aliases.awaitServers(now, id)
   }
 
   /** Starts a check that has been added to the state. */

@@ -17,6 +17,8 @@ import { Answers } from './answers.ts'
 import { hasDefaultsFor } from './carry-over.ts'
 import { Checks, earliest } from './checks.ts'
 import { exposedChecksOf, updateExposedChecks } from './exposed.ts'
+import { saveHandover } from './handover.ts'
+import type { LocalHandover } from './handover-format.ts'
 import type {
   FileChange,
   LocalContext,
@@ -178,6 +180,11 @@ export class Local implements Core<LocalInput, LocalEffect> {
   /** Number of TTL checks. */
   ttls(): number {
     return this.#checks.ttls()
+  }
+
+  /** The state that the next program needs after a restart in place. */
+  handover(now: Instant): LocalHandover {
+    return saveHandover({ settings: this.#context.settings, state: this.#state, checks: this.#checks, now })
   }
 
   #request(now: Instant, request: LocalRequest): void {

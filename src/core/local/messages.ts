@@ -11,6 +11,7 @@ import type { CentralConfigRequest, CentralDefaults } from '../../model/config-e
 import type { ErrorCode, ErrorKind } from '../../model/errors.ts'
 import type { PortRange } from '../../model/mesh/sidecar.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
+import type { LocalHandover } from './handover-format.ts'
 
 /** The agent's token, and the fallback tokens for services and checks that have none. */
 export interface LocalTokens {
@@ -128,9 +129,9 @@ export type LocalInput =
   | { kind: 'written'; ticket: number; ok: boolean }
   /**
    * Restores the persisted registrations. Precedes `start`. After an `outage`, the statuses in the catalog are too old
-   * to be kept.
+   * to be kept. A restart in place has a `handover`.
    */
-  | { kind: 'restore'; files: PersistedFiles; date: WallMs; outage?: boolean }
+  | { kind: 'restore'; files: PersistedFiles; date: WallMs; outage?: boolean; handover?: LocalHandover | undefined }
   /** Starts anti-entropy. */
   | { kind: 'start' }
   /** Stops anti-entropy because the node is leaving. */

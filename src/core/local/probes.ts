@@ -9,6 +9,7 @@ import type { Random } from '../../base/random.ts'
 import { type Instant, type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import { Deadlines } from '../../base/time/deadlines.ts'
 import { type CheckSettings, checkType, type Probe, type ProbeResult } from '../../model/catalog/check-settings.ts'
+import type { ProbeProgress } from './handover-format.ts'
 import type { LocalContext } from './messages.ts'
 
 /** Minimum interval, so that checks cannot overload the machine. */
@@ -87,6 +88,21 @@ export class Probes {
     const { failing, length } = schedule.streak
     schedule.successes = failing ? 0 : length
     schedule.failures = failing ? length : 0
+  }
+
+  progressOf(now: Instant, id: string): ProbeProgress | undefined {
+    const schedule = this.#schedules.get(id)
+    if (schedule === undefined) return undefined
+    const { successes, failures, streak } = schedule
+    return { dueInMs: (this.#due.at(id) ?? now) - now, successes, failures, streak }
+  }
+
+  /** Continues the schedule of the previous program. */
+  continueFrom(now: Instant, id: string, { dueInMs, successes, failures, streak }: ProbeProgress): void {
+    const schedule = this.#schedules.get(id)
+    if (schedule === undefined) return
+    Object.assign(schedule, { successes, failures, streak })
+    if (schedule.attempt === 0 && dueInMs <= schedule.interval) this.#due.set(id, now + dueInMs)
   }
 
   /** Handles the result of an attempt. */

@@ -7,7 +7,8 @@ import type { Instant, WallMs } from '../../base/text/units.ts'
 import { ofService } from '../../model/catalog/registration-defaults.ts'
 import { isResumable } from './carry-over.ts'
 import { type Checks, catalogCheck } from './checks.ts'
-import type { LocalContext, PersistedFiles } from './messages.ts'
+import { applyHandover } from './handover.ts'
+import type { LocalContext, LocalInput } from './messages.ts'
 import { readCheck, readDefaults, readService, readState } from './persisted.ts'
 import type { Registry } from './registry.ts'
 import type { LocalState } from './state.ts'
@@ -19,13 +20,17 @@ interface RestoreContext extends LocalContext {
   now: Instant
 }
 
-export function restoreFiles(context: RestoreContext, { files, date }: { files: PersistedFiles; date: WallMs }): void {
+export function restoreFiles(
+  context: RestoreContext,
+  { files, date, handover }: LocalInput & { kind: 'restore' },
+): void {
   const { state } = context
   for (const raw of files.services) restoreService(context, raw)
   for (const raw of files.configs) restoreDefaults(context, raw)
   for (const raw of files.checks) restoreCheck(context, raw)
   for (const id of state.checks.keys()) if (isResumable(state.check(id)?.run)) state.restoredChecks.add(id)
   for (const raw of files.states) restoreState(context, raw, date)
+  if (handover !== undefined) applyHandover(context, handover)
 }
 
 function restoreService({ state, registry, log, forget }: RestoreContext, raw: unknown): void {
