@@ -210,13 +210,14 @@ async function openCredentials(
     config,
     host,
     disk,
+    carryOver,
     stopAgent,
     disposables,
   }: Pick<NodeDeps, 'config' | 'host' | 'disk' | 'carryOver' | 'stopAgent' | 'disposables'>,
   options: StartOptions,
 ) {
   const tls = await openTls(config, makeHandshakeLog(host), () => host.now())
-  const tokens = await openTokens(config.acl, disk, host.log)
+  const tokens = await openTokens(config.acl, disk, host.log, carryOver)
   const signer = disposables.adopt(host.certSigner?.() ?? makeCertSigner(), stopPart)
   const expiry = watchExpiry(host, host.log, config.telemetry.certificate)
   disposables.defer(expiry.stop)

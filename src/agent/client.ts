@@ -71,7 +71,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   const aclLog = log.named('acl')
   const aclListeners: AclChangeListener[] = []
   const watchChanges = (listener: AclChangeListener) => void aclListeners.push(listener)
-  const resolveToken = clientResolver({ host, config, tokens, caller: dispatch.ungated, watchChanges, log: aclLog })
+  const resolveToken = clientResolver({ ...agent, host, caller: dispatch.ungated, watchChanges, log: aclLog })
   if (config.acl.enabled) {
     disposables.defer(
       watchAclChanges({ host, datacenter, area: 'lan', pool, pools, router, log: aclLog }, (changes) => {

@@ -26,13 +26,14 @@ import type { Caller } from '../../model/rpc.ts'
 import type { AclConfig } from '../config/blocks/acl.ts'
 import { changeDigest } from './change-feed.ts'
 import { type CompileQueue, compileQueue } from './compile-queue.ts'
+import { applyChanges, type InheritedToken, type InheritedTokens, type TokenRows } from './inherited-tokens.ts'
 import { expiryOf, type ResolvedToken, RevocableToken, UNRESTRICTED } from './resolved-token.ts'
 import { type CacheEntry, TtlCache } from './ttl-cache.ts'
 
 /** Maximum number of entries in each cache (tokens, policies, roles). */
 const CACHE_SIZE_MAX = 10_240
 /** The heap cost of a resolved token, besides its row. */
-const RESOLVED_BYTES = 1024
+const RESOLVED_BYTES = 1536
 /** How long a client agent skips token resolution after a server reports that ACLs are disabled. */
 const DISABLED_MS: Millis = 30_000
 /** Maximum number of attempts: a token may change between the request for it and those for its roles and policies. */
@@ -79,6 +80,7 @@ export interface LocalAcls {
 
 interface CachedToken {
   resolved: RevocableToken
+  rows: TokenRows
   /** The entry is served without an RPC until this time; 0 after a reported change. */
   until: Instant
   expires: WallMs
@@ -92,10 +94,10 @@ interface CachedToken {
 
 /** A token as resolved by the servers, with the time until which it may be cached. */
 interface Resolution {
-  token: AclToken
+  rows: TokenRows
   authorizer: Authorizer
   until: Instant
-  sources: string[]
+  sources: readonly string[]
   /** It was compiled in time slices. */
   isLarge: boolean
   /** Whether one of its roles or policies has since changed in the server's own state. */
@@ -139,6 +141,9 @@ export class RemoteResolver {
   readonly #resolveTime: Instrument
   readonly #reportLimit: ReportLimit
   #disabledUntil: Instant = 0
+  #inherited: InheritedTokens = new Map()
+  /** The inherited tokens that are being compiled in time slices. */
+  readonly #adopting = new Map<string, Promise<ResolvedToken>>()
 
   constructor(deps: RemoteResolverDeps) {
     const { host, datacenter, compile, local, acl } = deps
@@ -161,6 +166,8 @@ export class RemoteResolver {
     const { host, acl } = this.#deps
     if (host.now() < this.#disabledUntil) return UNRESTRICTED
     const before = this.#resolvedTokens.get(secret)
+    const inherited = before === undefined ? this.#inherited.get(secret) : undefined
+    if (inherited !== undefined) return this.#adopting.get(secret) ?? this.#adopt(secret, inherited)
     const unexpired = before !== undefined && host.date() < before.expires
     if (unexpired && host.now() < before.until) {
       this.#hits.add(1)
@@ -180,7 +187,50 @@ export class RemoteResolver {
   /** See `ResolveToken`. */
   readonly lookupTurns = (secret: string): Admission | undefined => {
     const isKnown = this.#resolvedTokens.get(secret) !== undefined || this.#deps.host.now() < this.#disabledUntil
-    return isKnown || this.#inFlight.has(secret) ? undefined : this.#lookupTurns
+    return isKnown || this.#inherited.has(secret) || this.#inFlight.has(secret) ? undefined : this.#lookupTurns
+  }
+
+  /** The cached tokens, for the next program's `inherit`. */
+  handOver(): InheritedTokens {
+    const { host } = this.#deps
+    const tokens = [...this.#inherited]
+    for (const [secret, { rows, sources, until, outdated }] of this.#resolvedTokens.entries())
+      if (!outdated) tokens.push([secret, { ...rows, sources, freshUntil: until && host.date() + until - host.now() }])
+    return new Map(tokens.slice(-CACHE_SIZE_MAX))
+  }
+
+  inherit(tokens: InheritedTokens = new Map()): void {
+    this.#inherited = tokens
+  }
+
+  /** Moves an inherited token into the cache, and then resolves it like any other. */
+  #adopt(secret: string, inherited: InheritedToken): ResolvedToken | Promise<ResolvedToken> {
+    const { host, acl, hide } = this.#deps
+    const finish = (authorizer?: Authorizer) => {
+      this.#adopting.delete(secret)
+      if (this.#inherited.delete(secret) && authorizer !== undefined) {
+        const { freshUntil, sources, ...rows } = inherited
+        const until = freshUntil && host.now() + Math.max(0, Math.min(freshUntil - host.date(), acl.tokenTtl))
+        this.#cacheResolution(secret, { rows, authorizer, until, sources })
+        hide(secret)
+      }
+      return this.resolve(secret)
+    }
+    let compiled: ReturnType<CompileQueue> | undefined
+    try {
+      compiled = this.#compile(inherited)
+    } catch {
+      // Another version has accepted these rules. The lookup that follows reports the error.
+    }
+    if (!(compiled instanceof Promise)) return finish(compiled)
+    const pending = compiled.then(finish, () => finish())
+    pending.catch(() => {})
+    this.#adopting.set(secret, pending)
+    return pending
+  }
+
+  #compile({ token, roles, policies }: TokenRows): ReturnType<CompileQueue> {
+    return this.#queue(token, { policy: (id) => policies.get(id), role: (id) => roles.get(id) })
   }
 
   /** Servers that hang count as down, unless they have reported a change that may concern the token. */
@@ -199,7 +249,9 @@ export class RemoteResolver {
     return isUsable && host.date() < entry.expires ? entry.resolved : refresh
   }
 
-  #onChanges({ Reset, Changed }: AclChanges): void {
+  #onChanges(changes: AclChanges): void {
+    const { Reset, Changed } = changes
+    applyChanges(this.#inherited, changes)
     this.#generation += 1
     if (Reset) {
       this.#resetGeneration = this.#generation
@@ -308,15 +360,15 @@ export class RemoteResolver {
         const policy = await this.#rows(this.#policies, policyIds, attempt, async (PolicyIDs) => {
           return (await caller.call('ACL.PolicyResolve', { ...from, PolicyIDs })).Policies
         })
-        const directory = { policy: (id: string) => policy.all.get(id), role: (id: string) => role.all.get(id) }
-        const compiled = this.#queue(token, directory)
+        const rows = { token, roles: role.all, policies: policy.all }
+        const compiled = this.#compile(rows)
         const isLarge = compiled instanceof Promise
         // Subscribers must not go on with the old permissions for as long as it takes to compile the new ones.
         if (isLarge && this.#resolvedTokens.get(secret)?.outdated) this.#evict(secret)
         const authorizer = await compiled
         if (host.date() >= expiryOf(token)) throw new ConsulError('acl-not-found')
         return {
-          token,
+          rows,
           authorizer,
           until: Math.min(until, role.until, policy.until),
           sources: [digest, ...[...roleIds, ...policyIds].map(changeDigest)],
@@ -331,15 +383,17 @@ export class RemoteResolver {
   }
 
   /** Caches a resolution. An unchanged token keeps its object, so that its subscribers are not woken. */
-  #cacheResolution(secret: string, { token, authorizer, until, sources }: Resolution): ResolvedToken {
+  #cacheResolution(secret: string, resolution: Omit<Resolution, 'isLarge' | 'localChanged'>): ResolvedToken {
+    const { rows, authorizer, until, sources } = resolution
+    const { token } = rows
     const before = this.#resolvedTokens.get(secret)
     if (before !== undefined && isUnchanged(before.resolved, token, authorizer)) {
-      Object.assign(before, { until, sources, outdated: false })
+      Object.assign(before, { rows, until, sources, outdated: false })
       return before.resolved
     }
     const expires = expiryOf(token)
     const resolved = new RevocableToken(authorizer, token, this.#whileWatched(secret, expires))
-    const entry = { resolved, until, expires, sources, outdated: false }
+    const entry = { resolved, rows, until, expires, sources, outdated: false }
     this.#resolvedTokens.set(secret, entry, RESOLVED_BYTES + sizeOf(token))
     before?.resolved.revoke()
     return resolved

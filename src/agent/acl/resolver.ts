@@ -3,6 +3,7 @@
  * other servers.
  */
 
+import type { CarryOver } from '../../base/carry-over.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { secretsEqual } from '../../base/logging/secrets.ts'
 import { type Compile, makeCompiler } from '../../core/acl/compile.ts'
@@ -42,12 +43,13 @@ function redactor({ secrets }: Log): (secret: string) => void {
 }
 
 /** Token resolver of a client agent. */
-export function clientResolver(deps: ResolverDeps): ResolveToken {
+export function clientResolver(deps: ResolverDeps & { carryOver: CarryOver }): ResolveToken {
   const { acl, datacenter } = deps.config
   if (!acl.enabled) return () => UNRESTRICTED
   const compile = makeCompiler(acl.defaultPolicy, (message) => deps.log.warn(message))
   const hide = redactor(deps.log)
   const remote = new RemoteResolver({ ...deps, acl, datacenter, sourceDatacenter: datacenter, compile, hide })
+  remote.inherit(deps.carryOver.keep('resolved-tokens', () => remote.handOver()))
   return withAgentTokens(deps, remote.resolve, remote.lookupTurns)
 }
 

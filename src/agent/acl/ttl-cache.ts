@@ -1,6 +1,7 @@
 /** A bounded map whose entries expire. */
 import { BoundedCache } from '../../base/cache/bounded-cache.ts'
 import { sizeOf } from '../../base/cache/heap-size.ts'
+import { deepEqual } from '../../base/data/deep-equal.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Host } from '../../host/host.ts'
 
@@ -26,8 +27,13 @@ export class TtlCache<V> {
     return entry !== undefined && this.#host.now() < entry.until ? entry : undefined
   }
 
+  /** An unchanged value keeps its object, so that those who retain it share one copy. */
   set(key: string, value: V, ttl: Millis): CacheEntry<V> {
-    const entry = { value, until: this.#host.now() + ttl }
+    const before = this.#entries.get(key)
+    const entry = {
+      value: before && deepEqual(before.value, value) ? before.value : value,
+      until: this.#host.now() + ttl,
+    }
     this.#entries.set(key, entry, sizeOf(entry))
     return entry
   }

@@ -35,7 +35,7 @@ export interface BootstrapDeps {
   host: DiscoverDeps['host'] & Pick<Host, 'dial' | 'lookup'>
   disk: Pick<Disk, 'readFile' | 'writeFile'>
   tls: Pick<AgentTls, 'secureBootstrap' | 'updateAutoTls' | 'reload'>
-  tokens: Pick<AgentTokens, 'forAgent' | 'configure'>
+  tokens: Pick<AgentTokens, 'forAgent' | 'completeConfig'>
   signer: CertSigner
   expiry: Pick<ExpiryMonitor, 'watchIssued'>
   /** Yields the RPC addresses of an enrolled agent's servers, among them those of the configuration. */
@@ -140,7 +140,7 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
     config = await reread()
     await tls.reload(config)
     host.log.secrets.hide(config.acl.tokens.agent)
-    await tokens.configure(config.acl)
+    await tokens.completeConfig(config.acl)
     const { Config, ExtraCACertificates } = received
     const certified = certificateIn(received)
     await adopt(certified, {

@@ -6,7 +6,7 @@
 import { ANSWER_FILE_BYTES_MAX } from '../../base/limits/table.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { SliceCounter, type Slices } from '../../base/slices.ts'
+import { drain, SliceCounter, type Slices } from '../../base/slices.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { Cancel, Disk, Host } from '../../host/host.ts'
 import { every, settledWithin } from '../../host/sleep.ts'
@@ -57,18 +57,29 @@ export class AnswerFile {
     this.#deps = deps
   }
 
-  /** Call before the listeners open. A file that is read too late is ignored: lookups may have outdated it. */
-  async load(): Promise<void> {
-    const { host, disk, log } = this.#deps
-    if (!this.#isWanted()) return
+  /**
+   * Call before the listeners open. A file that is read too late is ignored: lookups may have outdated it.
+   * @param handed the result of the previous program's `handOver`, which replaces the file
+   */
+  async load(handed?: Uint8Array): Promise<void> {
+    const { host, disk, recorder, log } = this.#deps
+    if (handed === undefined ? !this.#isWanted() : !recorder.config.enabled) return
     try {
-      const reading = disk.readFile(FILE)
+      const reading = handed === undefined ? disk.readFile(FILE) : Promise.resolve(handed)
       if (!(await settledWithin(host, DEADLINE_MS, reading))) throw new Error('the disk does not respond')
       const file = await reading
       if (file !== undefined) await host.scheduler.run(this.#restore(file), undefined, 'background')
+      // The file may be older.
+      if (handed !== undefined) this.#written.revision = -1
     } catch (error) {
       log.warn('ignoring the file of last known answers', { file: FILE, error: messageOf(error) })
     }
+  }
+
+  /** The file's content for a restart in place, also if the file is disabled or cannot be written. */
+  handOver(): Uint8Array {
+    const answers = this.#collect()
+    return drain(this.#encode(answers, drain(this.#departures(answers))))
   }
 
   /** Applies the settings. A file that is no longer maintained is removed, since it would miss revocations. */
@@ -132,15 +143,11 @@ export class AnswerFile {
 
   /** @param ageStepMs by how much the file may overstate an age */
   async #save(ageStepMs: Millis): Promise<void> {
-    const { host, disk, recorder, collectViews } = this.#deps
+    const { host, disk, recorder } = this.#deps
     if (!this.#isOn) return
-    collectViews()
-    recorder.applyDeletions()
+    const answers = this.#collect()
     const [revision, { deletions }] = [this.#revision(), recorder.answers]
     const { revocations } = recorder.grants
-    // A token that no server has resolved yet has an unknown expiry.
-    const all = recorder.answers.all()
-    const answers = all.filter(({ grant }) => grant.expires !== undefined)
     const Departures = await host.scheduler.run(this.#departures(answers), undefined, 'background')
     const departures = JSON.stringify(Departures)
     const isChanged = revision !== this.#written.revision || departures !== this.#written.departures
@@ -152,6 +159,14 @@ export class AnswerFile {
     await disk.writeFile(FILE, file)
     this.#written = { revision, departures }
     this.#hasFailed = false
+  }
+
+  #collect(): Answer[] {
+    const { recorder, collectViews } = this.#deps
+    collectViews()
+    recorder.applyDeletions()
+    // A token that no server has resolved yet has an unknown expiry.
+    return recorder.answers.all().filter(({ grant }) => grant.expires !== undefined)
   }
 
   *#departures(answers: readonly Answer[]): Slices<Record<string, string>> {

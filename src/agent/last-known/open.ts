@@ -1,4 +1,5 @@
 /** Assembles the last known answers of a client agent, between its views, its gossip pool and its data directory. */
+import type { CarryOver } from '../../base/carry-over.ts'
 import { type Disposables, stop } from '../../base/disposables.ts'
 import { hasFeatureLevel } from '../../core/gossip/feature-support.ts'
 import type { Disk, Host } from '../../host/host.ts'
@@ -18,6 +19,7 @@ import { Observer } from './observer.ts'
 import { Recorder } from './recorder.ts'
 
 interface AgentDeps {
+  carryOver: CarryOver
   config: RuntimeConfig
   host: Host
   disk: Disk
@@ -65,7 +67,7 @@ export async function openLastKnown(agent: AgentDeps, client: ClientDeps): Promi
     stop,
   )
   const file = new AnswerFile({ host, disk, datacenter, recorder, observer, collectViews: views.reportAll, log })
-  await file.load()
+  await file.load(agent.carryOver.keep('last-known-answers', () => file.handOver()))
   file.configure()
   disposables.defer(() => file.stop())
   reloads.onReload((fresh) => {
