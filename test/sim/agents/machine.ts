@@ -7,6 +7,7 @@ import dnsPacket, { type DecodedPacket, type Packet } from 'dns-packet'
 import { type Agent, startAgentOn } from '../../../src/agent/agent.ts'
 import { loadConfig } from '../../../src/agent/config/build.ts'
 import { prepareSeed } from '../../../src/agent/raft/prepare-seed.ts'
+import { CarryOver } from '../../../src/base/carry-over.ts'
 import { type LogRecord, makeLog } from '../../../src/base/logging/log.ts'
 import { NO_METRICS } from '../../../src/base/metrics/metrics.ts'
 import { type Random, seededRandom } from '../../../src/base/random.ts'
@@ -59,7 +60,7 @@ export class Machine {
   readonly #network: IpNetwork
   readonly #random: Random
   readonly #log: (record: LogRecord) => void
-  #running: { agent: Agent; terminate(): Promise<unknown> } | undefined
+  #running: { agent: Agent; carryOver: CarryOver; terminate(): Promise<unknown> } | undefined
   #http: HttpHandler | undefined
   #scheduler: Scheduler | undefined
   #suspendedAt = 0
@@ -89,7 +90,7 @@ export class Machine {
     await seed.writeTo(this.disk.mount(new SimProcess(this.#network.world)))
   }
 
-  async start(): Promise<void> {
+  async start(carryOver = new CarryOver()): Promise<void> {
     this.#network.poweredOff.delete(this.ip)
     this.process = new SimProcess(this.#network.world)
     const settings = { ...this.#settings, bind_addr: this.ip, client_addr: this.ip }
@@ -97,7 +98,7 @@ export class Machine {
     const host = this.#hostOf(this.process)
     this.onHost?.(host)
     this.#scheduler = host.scheduler
-    const agent = await startAgentOn(config, host)
+    const agent = await startAgentOn(config, host, { carryOver })
     const terminate = () => {
       let signal = () => {}
       return runLifecycle({
@@ -112,7 +113,7 @@ export class Machine {
         after: (ms, run) => host.wake(host.now() + ms, run),
       })
     }
-    this.#running = { agent, terminate }
+    this.#running = { agent, carryOver, terminate }
   }
 
   /** Settles when the running agent has shut down, also by its own decision. */
@@ -124,6 +125,14 @@ export class Machine {
   async stop(): Promise<void> {
     await this.#running?.agent.stop()
     this.crash()
+  }
+
+  /** Stops the agent, and starts one that gets its state in memory. @param changes to the configuration */
+  async handOver(changes: object = {}): Promise<void> {
+    const state = structuredClone(this.#running!.carryOver.save())
+    await this.stop()
+    Object.assign(this.#settings, changes)
+    await this.start(new CarryOver(state))
   }
 
   /** Sends SIGTERM, which the command's own code handles. Resolves when the process has exited. */
