@@ -11,6 +11,9 @@ export const FULL_ONLY: readonly string[] = [
   // Real processes in real time. test/sim/walk.test.ts stays in the gate.
   'test/system/walk',
 
+  // test/e2e/agent/restart-in-place.test.ts stays in the gate.
+  'test/system/restart',
+
   // test/sim/cluster-identity.test.ts stays in the gate.
   'test/system/cluster/identity.test.ts',
 

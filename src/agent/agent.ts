@@ -29,6 +29,7 @@ import { bindGrpcPorts } from './grpc/ports.ts'
 import { openDns, openHttp } from './listeners.ts'
 import type { NodeDeps, RunningNode } from './node.ts'
 import { findNodeId } from './node-id.ts'
+import { type Restarter, Restarts } from './restart/restarts.ts'
 import { recordCallers } from './telemetry/callers.ts'
 import { logStalls } from './telemetry/stalls.ts'
 import { startTelemetry } from './telemetry/telemetry.ts'
@@ -87,6 +88,8 @@ export interface StartOptions {
   signal?: AbortSignal
   /** Holds the state of the previous program after a restart, and collects the state for the next one. */
   carryOver?: CarryOver
+  /** If absent, the agent refuses to restart. */
+  restarter?: Restarter
 }
 
 /** @throws an error naming the address, file or setting that prevents startup; all resources are released first */
@@ -142,6 +145,8 @@ export async function startAgentOn(
     const grpc = await bindGrpcPorts({ config, host, tls, disposables })
     config = { ...config, ports: { ...config.ports, ...grpc.ports } }
     const configFiles = options.inspect && { read: options.inspect, given: () => bootstrap?.given(), applied: config }
+    const running = () => ({ nodeId, given: bootstrap?.given() })
+    const restarts = new Restarts({ host, carryOver, restarter: options.restarter, running, stopAgent })
     const node = await lifecycle.startNode({
       config,
       grpc,
@@ -154,6 +159,7 @@ export async function startAgentOn(
       stopAgent,
       reloads,
       carryOver,
+      restarts,
       configFiles,
       registry,
       callers,
@@ -164,9 +170,16 @@ export async function startAgentOn(
       enrollment,
     })
     const { backend, workers } = node
-    const dns = await openDns(config, host, { backend, workers, grpc }, disposables, onReload)
+    const dns = await openDns(config, host, { backend, workers, restarts, carryOver, grpc }, disposables, onReload)
     const audit = await openAudit({ sinks: config.audit, host, backend, disposables, onReload })
-    const http = await openHttp(config, host, { backend, workers, audit, dns }, tls, disposables, onReload)
+    const http = await openHttp(
+      config,
+      host,
+      { backend, workers, restarts, carryOver, audit, dns },
+      tls,
+      disposables,
+      onReload,
+    )
     grpc.open(audit)
     if (enrollment !== undefined) Object.assign(enrollment, { audit, isAuditReady: true })
     onReload((fresh) => telemetry.reload(fresh.telemetry))
@@ -178,6 +191,7 @@ export async function startAgentOn(
     disk.enforceDeadlines()
     node.opened()
     await node.joinAtStart()
+    restarts.enable(node.restartRole)
     let ready: Promise<void> | undefined
     return {
       nodeName: config.nodeName,
@@ -222,12 +236,12 @@ async function openCredentials(
   const expiry = watchExpiry(host, host.log, config.telemetry.certificate)
   disposables.defer(expiry.stop)
   expiry.configure(config)
-  const enrollmentDeps = { config, host, disk, tls, tokens, expiry, signer, stopAgent, disposables }
+  const enrollmentDeps = { config, host, disk, tls, tokens, expiry, signer, carryOver, stopAgent, disposables }
   const enrollment =
     config.enrollment &&
     (await (await import('./enrollment/open.ts')).openEnrollment(enrollmentDeps, config.enrollment))
   const bootstrap = await bootstrapFromServers(
-    { config, host, disk, tls, tokens, signer, expiry, finder: enrollment?.search },
+    { config, host, disk, tls, tokens, signer, expiry, carryOver, finder: enrollment?.search },
     options,
   )
   return { tls, tokens, signer, expiry, enrollment, bootstrap }
@@ -250,6 +264,7 @@ function makeLifecycle(config: RuntimeConfig, host: Host) {
   const kind = config.server ? 'server' : 'client'
   const disposables = new Disposables()
   let nodeStarted = false
+  let restarts: Restarts | undefined
   let node: RunningNode | undefined
   let stopping: Promise<void> | undefined
   let finish: (failure?: unknown) => void = () => {}
@@ -273,6 +288,7 @@ function makeLifecycle(config: RuntimeConfig, host: Host) {
 
   async function shutdown(failure?: Error): Promise<void> {
     log.info('Requesting shutdown')
+    restarts?.disable()
     try {
       const handover = failure === undefined ? node?.handOver?.() : undefined
       if (handover !== undefined) await handover
@@ -293,6 +309,7 @@ function makeLifecycle(config: RuntimeConfig, host: Host) {
     /** Imports on demand, so that a client agent never loads server code. */
     async startNode(deps: NodeDeps): Promise<RunningNode> {
       nodeStarted = true
+      restarts = deps.restarts
       const start = config.server
         ? (await import('./server.ts')).startServer
         : (await import('./client.ts')).startClient

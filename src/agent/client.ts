@@ -24,6 +24,7 @@ import { type Router, runRouter } from './dispatch/servers/router.ts'
 import { openPools, type Pools } from './gossip/pools.ts'
 import { openLastKnown } from './last-known/open.ts'
 import { type NodeDeps, type RunningNode, runCommon, withPorts } from './node.ts'
+import { clientRestartRole } from './restart/client-role.ts'
 import { withGrpcMethods } from './rpc/grpc-calls.ts'
 import { makePeers } from './rpc/peers.ts'
 import { CLIENT_POOL, makePool, type Pool } from './rpc/pool.ts'
@@ -130,8 +131,11 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     )
   }
 
+  await pools.resume()
+
   return {
     backend,
+    restartRole: clientRestartRole(agent, direct),
     opened: local.start,
     joinAtStart: pools.joinAtStart,
     leave,

@@ -5,6 +5,7 @@
  */
 import { BoundedCache } from '../base/cache/bounded-cache.ts'
 import { sizeOf } from '../base/cache/heap-size.ts'
+import type { CarryOver } from '../base/carry-over.ts'
 import type { Instant, Millis, WallMs } from '../base/text/units.ts'
 import { NANOS_PER_MS } from '../base/text/units.ts'
 import { type MeshId, meshIdText } from '../core/mesh/ids.ts'
@@ -65,9 +66,11 @@ export interface LeafCertsDeps {
   cache: Pick<AgentCache, 'get'>
   signer: CertSigner
   observer: LeafObserver
+  carryOver?: CarryOver
 }
 
-export function makeLeafCerts({ datacenter, host, caller, cache, signer, observer }: LeafCertsDeps): LeafCerts {
+export function makeLeafCerts(deps: LeafCertsDeps): LeafCerts {
+  const { datacenter, host, caller, cache, signer, observer } = deps
   const evicted = (entry: Entry) => observer.evicted(entry, entry.service)
   /** Only the entries that have a certificate, so that a refused request leaves nothing behind. */
   const entries = new BoundedCache<Entry>({ entriesMax: ENTRIES_MAX }, { isInUse, onEvict: evicted })
@@ -75,6 +78,7 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
   const pending = new Map<string, Entry>()
   let sweepAt: Instant = 0
   const ended = new AbortController()
+  keepOverRestart(deps, entries)
 
   function touch(request: LeafRequest): Entry {
     const signedIn = request.datacenter || datacenter
@@ -234,6 +238,18 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
       ended.abort()
       entries.clear()
     },
+  }
+}
+
+/** A proxy that got a new certificate would drain its connections. */
+function keepOverRestart({ host, observer, carryOver }: LeafCertsDeps, entries: BoundedCache<Entry>): void {
+  const save = () => Array.from(entries.entries(), ([, { renewing, waiters, usedAt, ...saved }]) => saved)
+  for (const saved of carryOver?.keep('leaf-certificates', save) ?? []) {
+    // The agent's own comes with its bootstrap.
+    if (saved.service === undefined) continue
+    const entry: Entry = { ...saved, usedAt: host.now(), renewing: undefined, waiters: new Set() }
+    entries.set(entry.key, entry, sizeOf(entry.issued))
+    observer.issued(entry, entry.service, { notAfter: entry.notAfter, renewAt: entry.renewAt }, false)
   }
 }
 

@@ -7,6 +7,7 @@ import type { Dns, DnsOptions } from '../serve/dns.ts'
 import type { HttpOptions } from '../serve/http/index.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { withinCidrs } from './gossip/cidrs.ts'
+import type { PendingQueries } from './restart/pending-queries.ts'
 
 export function httpOptionsOf(config: RuntimeConfig): HttpOptions {
   return {
@@ -75,11 +76,11 @@ function zoneOf(config: RuntimeConfig, { tokens }: RpcBackend): Zone {
 }
 
 /** @param before called for each packet */
-export function udpReceiver(dns: Dns, before?: () => void): UdpReceiver {
+export function udpReceiver(dns: Dns, pending: PendingQueries, before?: () => void): UdpReceiver {
   return (bytes, from, port) => {
     before?.()
     const answer = dns.udp(bytes, from.host, '', from.port)
-    if (answer instanceof Promise) answer.then((late) => late && port.send(late, from))
+    if (answer instanceof Promise) pending.add(bytes, from, port, answer)
     else if (answer !== undefined) port.send(answer, from)
   }
 }

@@ -32,8 +32,9 @@ import type { OnReload } from './config/reload.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import type { GrpcPorts } from './grpc/ports.ts'
 import { dnsOptionsOf, httpOptionsOf, selectionOf, udpReceiver } from './listener-options.ts'
-import type { RunningNode } from './node.ts'
+import type { NodeDeps, RunningNode } from './node.ts'
 import { makeRecursors } from './recursors.ts'
+import { PendingQueries } from './restart/pending-queries.ts'
 import type { AgentTls } from './tls/tls.ts'
 import { PROCONSUL_VERSION } from './version.ts'
 
@@ -44,7 +45,7 @@ const DNS_CONNECTIONS: Limit = {
 
 type Dns = ReturnType<typeof makeDns>
 
-type Served = Pick<RunningNode, 'backend' | 'workers'>
+type Served = Pick<RunningNode, 'backend' | 'workers'> & Pick<NodeDeps, 'restarts' | 'carryOver'>
 
 export interface HttpListeners {
   http: Listener[]
@@ -54,7 +55,14 @@ export interface HttpListeners {
 export async function openHttp(
   config: RuntimeConfig,
   host: Host,
-  { backend, workers, audit, dns }: Served & { audit: Auditor | undefined; dns: readonly Listener[] },
+  {
+    backend,
+    workers,
+    restarts,
+    carryOver,
+    audit,
+    dns,
+  }: Served & { audit: Auditor | undefined; dns: readonly Listener[] },
   tls: Pick<AgentTls, 'https'>,
   disposables: Disposables,
   onReload: OnReload,
@@ -81,6 +89,7 @@ export async function openHttp(
   }
   const secured = {
     ...limits,
+    expectsReconnects: carryOver.isRestart,
     secure: { server: tls.https, handshakeMs: config.tls.httpsHandshakeMs },
     ...(workers && { handOver: workers.handOver('HTTPS') }),
   }
@@ -103,6 +112,7 @@ export async function openHttp(
       host.log.info('Stopping server', { protocol, ...logFields })
       return listener.close()
     })
+    restarts.add(listener)
     host.log.info(`Started ${protocol} server`, logFields)
     return listener
   }
@@ -160,7 +170,7 @@ function uiOf(config: RuntimeConfig, host: Host, onReload: OnReload): WebUi | un
 export async function openDns(
   config: RuntimeConfig,
   host: Host,
-  { backend, workers, grpc }: Served & { grpc: Pick<GrpcPorts, 'add'> },
+  { backend, workers, restarts, carryOver, grpc }: Served & { grpc: Pick<GrpcPorts, 'add'> },
   disposables: Disposables,
   onReload: OnReload,
 ): Promise<Listener[]> {
@@ -189,8 +199,9 @@ export async function openDns(
   grpc.add(async () => (await import('./grpc/dns.ts')).dnsMethods(dns))
   if (ports.dns < 0) return []
   const limits = { connectionsLimit: DNS_CONNECTIONS, reportLimit }
-  const receive = udpReceiver(dns, workers?.countQuery)
   const listeners: UdpPort[] = []
+  const pending = new PendingQueries(listeners)
+  const receive = udpReceiver(dns, pending, workers?.countQuery)
   for (const address of withoutCovered(config.addresses.dns)) {
     const { udp, tcp } = await openUdpAndTcp(host, { host: address, port: config.ports.dns }, dns, receive, limits)
     const boundAddress = joinHostPort(udp.address.host, udp.address.port)
@@ -204,7 +215,10 @@ export async function openDns(
     opened('udp', udp)
     opened('tcp', tcp)
     listeners.push(udp)
+    restarts.add(tcp, 'dns')
   }
+  restarts.add(pending, 'dns')
+  pending.restore(carryOver.keep('dns-queries', () => pending.save()) ?? [], receive)
   workers?.serveDns(listeners, recursors.forward, reportDenial)
   return listeners
 }

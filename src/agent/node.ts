@@ -36,6 +36,7 @@ import type { Pools } from './gossip/pools.ts'
 import { makeUserEvents } from './gossip/user-events.ts'
 import type { GrpcPorts } from './grpc/ports.ts'
 import { type LeafCerts, makeLeafCerts } from './leaf-certs.ts'
+import type { RestartRole, Restarts } from './restart/restarts.ts'
 import type { Pool } from './rpc/pool.ts'
 import { type RunningLocal, runLocal } from './services/local.ts'
 import { makeRemoteExec } from './services/remote-exec.ts'
@@ -52,7 +53,6 @@ import { xdsMethods } from './xds/methods.ts'
 
 /** Dependencies for starting a server or client agent. */
 export interface NodeDeps {
-  carryOver: CarryOver
   config: RuntimeConfig
   nodeId: string
   host: Host
@@ -69,6 +69,8 @@ export interface NodeDeps {
   /** Shuts the agent down, for example after a `leave` over HTTP. */
   stopAgent(failure?: Error): void
   reloads: Reloads
+  restarts: Restarts
+  carryOver: CarryOver
   configFiles?: ConfigFiles | undefined
   /** Set on a client agent that gets its certificate from the servers. */
   bootstrap?: Bootstrap
@@ -89,6 +91,7 @@ export interface RunningNode {
   backend: Backend
   /** Only on a server that can use them. */
   workers?: ReadWorkers | undefined
+  restartRole: RestartRole
   /** Call once the listeners are open. */
   opened(): void
   /** Joins the addresses in the configuration. Call after `opened`. */
@@ -138,7 +141,7 @@ export interface Common {
 }
 
 export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
-  const { config, nodeId, host, disk, tokens, signer, registry, disposables } = agent
+  const { config, nodeId, host, disk, tokens, signer, registry, carryOver, disposables } = agent
   const { onReload } = agent.reloads
   const { pools, caller, resolveToken, features, clusterSize } = role
   const { datacenter } = config
@@ -169,7 +172,10 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   disposables.defer(onThaw(host, local.leaderChanged))
   onReload((fresh) => local.reload(fresh))
   const exec = disposables.adopt(makeRemoteExec({ config, host, caller, token: tokens.forAgent }), stop)
-  const events = disposables.adopt(makeUserEvents({ config, host, caller, services: local.self.services, exec }), stop)
+  const events = disposables.adopt(
+    makeUserEvents({ config, host, caller, services: local.self.services, exec, carryOver }),
+    stop,
+  )
   pools.onUserEvent(events.receive)
   if (config.gossip.coordinates) {
     disposables.defer(
@@ -194,18 +200,22 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   onReload((fresh) => cache.limit(fresh.cacheLimit))
   const observer = trackLeafExpiry({ host, config: config.telemetry.certificate, registry, datacenter })
   disposables.adopt(observer, stop)
-  const leafCerts = disposables.adopt(makeLeafCerts({ datacenter, host, caller, cache, signer, observer }), stop)
+  const leafCerts = disposables.adopt(
+    makeLeafCerts({ datacenter, host, caller, cache, signer, observer, carryOver }),
+    stop,
+  )
 
   async function leave(): Promise<void> {
     const kind = config.server ? 'server' : 'client'
     host.log.named(kind).info(`${kind} starting leave`)
+    agent.restarts.disable()
     local.leaving()
     const leaveGossip = () => pools.leave().then(local.flush)
     await (role.leaveCluster?.(leaveGossip) ?? leaveGossip())
   }
 
   const self = makeSelf(agent, role, { local, events, cache, leafExpiry: observer, leave })
-  const lockWatches = disposables.adopt(new LockWatches(host, caller), stop)
+  const lockWatches = disposables.adopt(new LockWatches(host, caller, carryOver), stop)
   const backend = makeBackend(agent, role, { self, cache, leafCerts, lockWatches, stopping: stopping.signal })
   let { xdsUpdatesPerSecond } = config
   onReload((fresh) => {
@@ -331,6 +341,7 @@ function makeSelf(agent: NodeDeps, role: Role, components: Components): Self {
     ...local.self,
     ...events.self,
     reload: () => reloads.reload(),
+    restarts: agent.restarts,
     async leave() {
       await leave()
       // Let the response go out before its listener closes.

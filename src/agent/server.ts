@@ -38,6 +38,7 @@ import { openPeeringStreams } from './peering/streams.ts'
 import { handOverBeforeStop, leaveRaft } from './raft/leave.ts'
 import { openRaft } from './raft/open.ts'
 import { openReplicas } from './replicas/open.ts'
+import { serverRestartRole } from './restart/server-role.ts'
 import { startMonitors } from './server-monitors.ts'
 import { bindPort, servePort } from './server-port.ts'
 import { peersHost } from './tls/dial.ts'
@@ -192,6 +193,8 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   )
   openChecker(agent, { caller: dispatch, token: () => serverManagementToken(raft.store) })
   startMonitors(agent, { raft, pools, dispatch, leader, internalToken })
+  const restartRole = serverRestartRole(agent, { raft, pools, pool: forwarding.pool, rpc })
+  await pools.resume()
 
   // Remote callers are let in last, so that at shutdown they are shut out before the components that serve them stop.
   const services = grpcServices(agent, { raft, pools, rpc, resolveToken })
@@ -199,6 +202,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const subscriptions = servePort(agent, { port, raft, pools, forwarding, acls, features, rpc, snapshots, services })
   const workers = openReadWorkers(agent, { raft, backend, dispatch, restoredAt })
   disposables.defer(() => workers?.stop())
+  agent.restarts.add(workers)
   startFounding(agent, { raft, pools, pool: forwarding.pool })
   // The call waits for this server's election, and so for its own ACL token, without which its first sync would fail.
   if (agent.enrollment?.isOnlyServer() && raft.replica.status().lastIndex > 0)
@@ -207,6 +211,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   return {
     backend,
     workers,
+    restartRole,
     opened() {
       local.start()
       workers?.start()

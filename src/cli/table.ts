@@ -69,6 +69,7 @@ const operatorTop = () => import('./commands/operator-top.ts')
 const operatorUsage = () => import('./commands/operator-usage.ts')
 const peering = () => import('./commands/peering.ts')
 const reload = () => import('./commands/reload.ts')
+const restart = () => import('./commands/restart.ts')
 const rtt = () => import('./commands/rtt.ts')
 const services = () => import('./commands/services.ts')
 const servicesExport = () => import('./commands/services-export.ts')
@@ -251,6 +252,7 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'peering list': { synopsis: 'Lists the peerings', module: peering },
   'peering read': { synopsis: 'Shows a peering', module: peering },
   reload: { synopsis: 'Triggers the agent to reload configuration files', module: reload },
+  restart: { synopsis: 'Restarts or upgrades the agent without downtime', module: restart },
   rtt: { synopsis: 'Estimates network round trip time between nodes', module: rtt },
   services: { synopsis: 'Interact with services', module: services },
   'services deregister': { synopsis: 'Remove services from the agent', module: services },

@@ -34,7 +34,17 @@ export interface Address {
   port: number
 }
 
-export interface Listener {
+/** Work that a restart must not interrupt (docs/internals/restart.md). */
+export interface Drainable {
+  /** Prepares for `drain` without delaying any request. It is polled. @returns what it still waits for */
+  prepare?(): string | undefined | Promise<string | undefined>
+  /** Undoes `prepare`. */
+  cancel?(): void
+  /** Finishes the work in flight, within a deadline of its own, and leaves further work to the next program. */
+  drain?(): Promise<void>
+}
+
+export interface Listener extends Drainable {
   readonly address: Address
   /** Stops accepting and closes open connections. Resolves when all are closed. */
   close(): Promise<void>
@@ -185,6 +195,8 @@ export interface HttpLimits extends HttpTimeouts {
   socket?: SocketPermissions
   /** Maximum concurrent connections per client address; further ones get a 429. Unlimited if absent or 0. */
   connsPerClientMax?: number
+  /** Raises that maximum for the first seconds, because a restart has closed the clients' connections. */
+  expectsReconnects?: boolean
   /** Maximum size of the request line and headers. Defaults to 1 MiB. */
   headBytesMax?: number
   /** The budgets for requests and for unread responses. By default they follow the memory limit. */

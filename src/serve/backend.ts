@@ -19,11 +19,12 @@ import type { CertificateReport } from '../model/cluster/certificates.ts'
 import type { Diagnostician } from '../model/cluster/diagnostics.ts'
 import type { UserEvent } from '../model/cluster/event.ts'
 import type { Member } from '../model/cluster/member.ts'
+import type { RestartRequest, RestartStatus } from '../model/cluster/restart.ts'
 import type { SnapshotCaller } from '../model/cluster/snapshot.ts'
 import type { TopQuery, TopReport } from '../model/cluster/top.ts'
 import type { IssuedCert } from '../model/mesh/connect-ca.ts'
 import type { PortRange } from '../model/mesh/sidecar.ts'
-import type { Args, CallContext, Caller, Method, Reply, WriteOrder } from '../model/rpc.ts'
+import type { Args, CallContext, Caller, CancelSignal, Method, Reply, WriteOrder } from '../model/rpc.ts'
 import type { LastKnownAnswers } from './last-known.ts'
 
 export type { Member }
@@ -117,6 +118,11 @@ export interface Self {
   maintain(request: { service: string; enable: boolean; reason: string; token: string }): Promise<void>
   /** Reloads the configuration and applies the reloadable settings. If it is invalid, throws and changes nothing. */
   reload(): Promise<void>
+  restarts: {
+    status(): Promise<RestartStatus>
+    /** Resolves with the status before the restart, when that is certain to follow. Otherwise nothing changes. */
+    restart(request: RestartRequest, caller?: CancelSignal): Promise<RestartStatus>
+  }
   leave(): Promise<void>
   /** Joins the agents at the address. Throws `ConsulError` if none responds. */
   join(address: string, pool: 'lan' | 'wan'): Promise<void>

@@ -107,6 +107,7 @@ const MAY_IMPORT: Record<string, string[]> = {
     'agent/acl',
     'agent/dispatch',
   ],
+  'agent/restart': [...AGENT_BASE, 'agent/version.ts', 'agent/rpc', 'agent/raft', 'agent/gossip', 'agent/dispatch'],
   'agent/history': [...AGENT_BASE, 'agent/raft', 'agent/acl', 'agent/dispatch'],
   'agent/agentless': [...AGENT_BASE, 'agent/raft', 'agent/gossip', 'agent/acl', 'agent/dispatch', 'agent/leader'],
   'agent/enrollment': [

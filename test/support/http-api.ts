@@ -271,6 +271,7 @@ function makeSelf(dev: boolean, advance: (ms: number) => Promise<void>): Self {
     sidecarPorts: { min: 21000, max: 21255 },
     maintain: (request) => ask({ kind: 'maintain', ...request }),
     reload: async () => {},
+    restarts: { status: async () => RESTART_STATUS, restart: async () => RESTART_STATUS },
     leave: async () => {},
     join: async () => {},
     forceLeave: async () => {},
@@ -297,3 +298,5 @@ export function headerOf({ headers }: { headers: string[] }, name: string): stri
   const at = headers.findIndex((header, i) => i % 2 === 0 && header === name)
   return at < 0 ? undefined : headers[at + 1]
 }
+
+const RESTART_STATUS = { Restarts: 0, ProcessID: '', Version: '', WaitingFor: '', Problem: '' }

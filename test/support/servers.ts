@@ -10,8 +10,10 @@ import { openTokens } from '../../src/agent/acl/tokens.ts'
 import { loadConfig } from '../../src/agent/config/build.ts'
 import { makeReloads } from '../../src/agent/config/reload.ts'
 import type { RunningNode } from '../../src/agent/node.ts'
+import { Restarts } from '../../src/agent/restart/restarts.ts'
 import { startServer } from '../../src/agent/server.ts'
 import { openTls } from '../../src/agent/tls/tls.ts'
+import { CarryOver } from '../../src/base/carry-over.ts'
 import { close, Disposables } from '../../src/base/disposables.ts'
 import { type LogRecord, makeLog } from '../../src/base/logging/log.ts'
 import { RecentCallers } from '../../src/base/metrics/callers.ts'
@@ -174,7 +176,11 @@ function makeMember(
       const held = disposables.adopt(await host.disk(disk ? dataDir : ''), close)
       const tokens = await openTokens(config.acl, held, host.log)
       const tls = await openTls(config)
+      const carryOver = new CarryOver()
+      const identity = () => ({ nodeId: id, given: undefined })
       running = await startServer({
+        carryOver,
+        restarts: new Restarts({ host, carryOver, restarter: undefined, running: identity, stopAgent() {} }),
         expiry: { current: () => [] },
         problems: { list: () => [], stop() {} },
         grpc: { add() {}, acceptPeers() {} },

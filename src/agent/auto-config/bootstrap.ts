@@ -5,6 +5,8 @@
  */
 
 import { promises as fs } from 'node:fs'
+import type { CarryOver } from '../../base/carry-over.ts'
+import { deepEqual } from '../../base/data/deep-equal.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { joinHostPort } from '../../base/net/host-port.ts'
@@ -37,6 +39,7 @@ export interface BootstrapDeps {
   tls: Pick<AgentTls, 'secureBootstrap' | 'updateAutoTls' | 'reload'>
   tokens: Pick<AgentTokens, 'forAgent' | 'completeConfig'>
   signer: CertSigner
+  carryOver?: CarryOver
   expiry: Pick<ExpiryMonitor, 'watchIssued'>
   /** Yields the RPC addresses of an enrolled agent's servers, among them those of the configuration. */
   finder?: { addresses(signal: AbortSignal): AsyncIterable<string> } | undefined
@@ -81,6 +84,9 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
   /** Set only with `auto_config`. */
   let response: AutoConfigResponse | undefined
 
+  let adopted: Adopted | undefined
+  const carried = deps.carryOver?.keep('agent-certificate', () => adopted)
+
   const search = (known: readonly string[], signal: AbortSignal) => ({
     host,
     tls,
@@ -94,7 +100,9 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
 
   async function adopt(certified: AgentCertificate | undefined, extra: Partial<AutoTlsMaterial> = {}): Promise<void> {
     await tls.updateAutoTls({ ...(certified && credentialsOf(certified)), ...extra })
-    if (certified !== undefined) expiry.watchIssued(certified.issued.CertPEM)
+    if (certified === undefined) return
+    expiry.watchIssued(certified.issued.CertPEM)
+    adopted = { certificate: certified, extra: { ...adopted?.extra, ...extra }, names: client.names }
   }
 
   async function autoEncrypt(from: Search, { request: CSR, privateKey }: Csr): Promise<Offer | undefined> {
@@ -152,6 +160,12 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
   }
 
   async function begin(): Promise<AgentCertificate | undefined> {
+    if (client.by === 'auto_encrypt' && carried !== undefined && deepEqual(carried.names, client.names)) {
+      // An enrolled agent has set its current CAs, and those that came with the certificate may be retired.
+      const { caPems, ...withoutCas } = carried.extra
+      await adopt(carried.certificate, config.enrollment ? withoutCas : carried.extra)
+      return carried.certificate
+    }
     if (client.by === 'auto_encrypt') {
       const certified = await obtain(search([], signal))
       log.info('automatically upgraded to TLS')
@@ -181,6 +195,12 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
       await persistAutoConfig(disk, response)
     },
   }
+}
+
+/** What is in effect, and goes to the next program at a restart. */
+interface Adopted extends Pick<AutoConfigClient, 'names'> {
+  certificate: AgentCertificate
+  extra: Partial<AutoTlsMaterial>
 }
 
 /** One search for a server that responds. */

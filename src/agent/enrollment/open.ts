@@ -4,6 +4,7 @@
  */
 
 import { join } from 'node:path'
+import type { CarryOver } from '../../base/carry-over.ts'
 import { type Disposables, stop } from '../../base/disposables.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
@@ -27,6 +28,7 @@ const CA_WARNING_MS: Millis = 365 * DAY_MS
 
 export interface EnrollmentDeps extends Pick<OwnStateDeps, 'config' | 'expiry' | 'signer' | 'tokens'> {
   host: Host
+  carryOver: Pick<CarryOver, 'isRestart'>
   disk: SearchDeps['disk']
   tls: OwnStateDeps['tls'] & RefresherDeps['tls']
   stopAgent(failure: Error): void
@@ -67,7 +69,7 @@ export async function openEnrollment(deps: EnrollmentDeps, settings: EnrollmentC
   }
   const search = new ServerSearch({ ...deps, own })
   const refresher = disposables.adopt(new Refresher({ config, host, tls, own, search, onRemoved, log }), stop)
-  await settledWithin(host, FIRST_REFRESH_MS, refresher.attempted)
+  if (!deps.carryOver.isRestart) await settledWithin(host, FIRST_REFRESH_MS, refresher.attempted)
   isStarting = false
   if (removal !== undefined) await removal.then(() => Promise.reject(removed))
   if (config.server) await keepCertificate(deps, settings, own)
@@ -88,6 +90,11 @@ export async function openEnrollment(deps: EnrollmentDeps, settings: EnrollmentC
     refreshSoon: () => refresher.refreshSoon(),
     refreshAfterRestore: () => refresher.refreshAfterRestore(),
   }
+}
+
+/** Rejects if `openEnrollment` would not accept the folder. */
+export async function checkEnrollment(config: EnrollmentDeps['config'], settings: EnrollmentConfig): Promise<void> {
+  await readOwnState(new EnrollmentFolder(settings.directory), config)
 }
 
 async function readOwnState(folder: EnrollmentFolder, config: EnrollmentDeps['config']): Promise<NodeState> {

@@ -3,6 +3,7 @@
  * host, and settles pending requests. The protocol is in core/gossip, and the caller supplies the admission rules.
  */
 
+import type { CarryOver } from '../../base/carry-over.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { labelled } from '../../base/metrics/metrics.ts'
@@ -14,6 +15,7 @@ import type { ConflictState } from '../../core/gossip/conflict.ts'
 import { firstIncarnation } from '../../core/gossip/incarnation.ts'
 import { base64 } from '../../core/gossip/keyring.ts'
 import { poolMember } from '../../core/gossip/members.ts'
+import type { PushPull } from '../../core/gossip/messages.ts'
 import type { GossipTarget } from '../../core/gossip/nodes.ts'
 import {
   type Candidate,
@@ -64,6 +66,7 @@ export interface PoolDeps {
   keyring: PoolKeys
   /** Persists the pool's members across restarts. */
   snapshot?: SerfSnapshot | undefined
+  carryOver?: CarryOver | undefined
   reconnectTimeoutMs?: Millis
   tunnel?: GossipTunnel | undefined
   /** Whether a member may have this address. By default all are allowed. */
@@ -111,6 +114,8 @@ export class GossipPool {
   readonly #waiting = new Map<number, Waiter>()
   readonly #keyRequests = new Map<number, (outcome: KeyOutcome) => void>()
   #pings: Pings | undefined
+  /** After a restart, until `resume`: the previous program's members, and the streams that have arrived. */
+  #held: { state: PushPull; streams: Conn[] } | undefined
   #nextId = 1
   #stopped = false
   #cancelQueues: Cancel = () => {}
@@ -167,6 +172,21 @@ export class GossipPool {
     this.#driven = drive(this.#serf, { ...host, wake }, (effect) => this.#perform(effect))
     this.#driven.flush()
     this.#measureQueues()
+    const state = deps.carryOver?.keep(`gossip-${pool}`, () => this.#serf.save())
+    if (state === undefined) return
+    this.#held = { state, streams: [] }
+    sockets.udp.pause?.()
+  }
+
+  /** See `Pools.resume`. */
+  async resume(): Promise<void> {
+    if (this.#held === undefined) return
+    const { state, streams } = this.#held
+    await this.#submit({ kind: 'restore', state })
+    this.#held = undefined
+    this.#sockets.udp.resume?.()
+    for (const conn of streams) this.acceptStream(conn)
+    this.rejoin()
   }
 
   get serf(): Pick<Serf, 'members' | 'roster' | 'member' | 'coordinate' | 'coordinateOf' | 'stats' | 'isStranded'> {
@@ -249,7 +269,7 @@ export class GossipPool {
   /** Tries the members known before a restart until one responds. */
   rejoin(): void {
     const previous = this.#deps.snapshot?.previous ?? []
-    if (previous.length === 0) return
+    if (previous.length === 0 || this.#held !== undefined) return
     const known = previous.map(({ name, address }) => ({ name, text: address, address: parseJoin(address, this.port) }))
     this.#driven.send({ kind: 'rejoin', previous: shuffle(known, this.#deps.host.random) })
   }
@@ -285,7 +305,8 @@ export class GossipPool {
 
   /** Like `receivePacket`, for a stream. */
   acceptStream(conn: Conn): void {
-    this.#streams.accept(conn)
+    if (this.#held === undefined) this.#streams.accept(conn)
+    else this.#held.streams.push(conn)
   }
 
   async stop(): Promise<void> {

@@ -3,6 +3,7 @@
  * datacenters. Opens them from the configuration, and starts the joins. Their events go to pool-events.ts.
  */
 
+import type { CarryOver } from '../../base/carry-over.ts'
 import { type Disposables, stop } from '../../base/disposables.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -57,6 +58,8 @@ export interface Pools extends PoolSubscriptions {
   setTags(tags: Record<string, string>): void
   /** Appends a suffix to this agent's `build` tag, visible in member lists; null removes it. */
   setBuildSuffix(suffix: string | null): void
+  /** After a restart, restores the members and reads what has arrived meanwhile. Call it once all have subscribed. */
+  resume(): Promise<void>
   /** Makes one attempt at the `start_join` addresses and keeps retrying in the background. */
   joinAtStart(): Promise<void>
   tryJoin: Joins['tryJoin']
@@ -72,6 +75,7 @@ export interface PoolsDeps {
   nodeId: string
   host: Host
   disk: Disk
+  carryOver?: CarryOver
   /** Of an enrolled agent, which has its own tags, and may know a newer gossip key than its configuration. */
   enrollment?: { own: { tags: Record<string, string>; gossipKey: Uint8Array | undefined } } | undefined
   /** Called when the join retries are exhausted, or another agent has this node's name. */
@@ -218,6 +222,7 @@ export async function openPools(
         log.warn('failed to broadcast new leader event', { error: error.message })
       })
     },
+    resume: () => lan.resume().then(() => wan?.resume()),
     joinAtStart: joins.atStart,
     tryJoin: joins.tryJoin,
     join: joins.join,
@@ -248,13 +253,14 @@ async function loadClientIdentity({ config, host, disk, disposables }: PoolsDeps
 }
 
 /** Loads a pool's configured options, keyring and snapshot. */
-async function loadPoolOptions(pool: PoolName, { config, host, disk, enrollment }: PoolsDeps, log: Log) {
+async function loadPoolOptions(pool: PoolName, { config, host, disk, enrollment, carryOver }: PoolsDeps, log: Log) {
   const gossip = { ...config.gossip, key: enrollment?.own.gossipKey ?? config.gossip.key }
   const { rejoinAfterLeave, verifyIncoming, verifyOutgoing } = config.gossip
   const { bindAddr, memberlist, reconnectTimeoutMs, allowedCidrs } = config.gossip[pool]
   return {
     host,
     pool,
+    carryOver,
     role: config.server ? ('server' as const) : ('client' as const),
     bind: { host: bindAddr, port: pool === 'lan' ? config.ports.serfLan : config.ports.serfWan },
     advertise: pool === 'lan' ? config.advertiseAddr : config.advertiseAddrWan,

@@ -3,6 +3,7 @@
  * queries on new ones. Source: Consul's agent/user_event.go, event_endpoint.go.
  */
 
+import type { CarryOver } from '../../base/carry-over.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { uuid } from '../../base/random.ts'
 import { compileBudgetError, MatchMeter } from '../../base/regexp/budget.ts'
@@ -26,6 +27,7 @@ type EventRequest = Pick<UserEvent, 'Name' | 'Payload' | 'NodeFilter' | 'Service
 export interface UserEventsDeps {
   config: Pick<RuntimeConfig, 'nodeName' | 'datacenter' | 'disableRemoteExec'>
   host: Host
+  carryOver?: CarryOver
   /** Events are broadcast by the datacenter's servers. */
   caller: Pick<Caller, 'call'>
   services(): readonly LocalService[]
@@ -53,7 +55,7 @@ export async function fireUserEvent(pools: Pick<Pools, 'fire'>, name: string, pa
 export function makeUserEvents(deps: UserEventsDeps): UserEvents {
   const { host, config, caller } = deps
   const { log } = host
-  const recent: UserEvent[] = []
+  const recent: UserEvent[] = deps.carryOver?.keep('user-events', () => recent) ?? []
   const waiting = new Set<() => void>()
 
   function record(event: UserEvent): void {

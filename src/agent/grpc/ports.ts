@@ -17,7 +17,7 @@ import { joinHostPort, socketPath } from '../../base/net/host-port.ts'
 import { Admission, HANDSHAKES } from '../../host/admission.ts'
 import type { Cancel, Conn, ConnHandler, Host, Listener } from '../../host/host.ts'
 import { withListenError } from '../../host/net/listen-error.ts'
-import { isWildcard, withoutCovered } from '../../host/net/wildcard.ts'
+import { overlap, withoutCovered } from '../../host/net/wildcard.ts'
 import { lazyModule } from '../../host/process/descriptors.ts'
 import type { GrpcMethod, GrpcMethods } from '../../serve/grpc/call.ts'
 import { lazyGrpcServer } from '../../serve/grpc/lazy-server.ts'
@@ -249,7 +249,6 @@ function isOwnListener({ ports, addresses, bindAddr, gossip, server }: RuntimeCo
     [[bindAddr], server ? ports.server : -1],
   ]
   if (socketPath(host) !== undefined) return others.some(([hosts, other]) => other >= 0 && hosts.includes(host))
-  const overlaps = (other: string) =>
-    socketPath(other) === undefined && (other === host || isWildcard(other) || isWildcard(host))
+  const overlaps = (other: string) => socketPath(other) === undefined && overlap(other, host)
   return port > 0 && others.some(([hosts, other]) => other === port && hosts.some(overlaps))
 }

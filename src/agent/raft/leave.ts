@@ -72,7 +72,7 @@ export function handOverBeforeStop(deps: HandoverDeps & { drain(): void }): Prom
   })
 }
 
-function hasOtherVoter({ id, replica }: LeaveDeps['raft']): boolean {
+export function hasOtherVoter({ id, replica }: LeaveDeps['raft']): boolean {
   return replica.status().configuration.servers.some((server) => server.id !== id && server.suffrage === 'voter')
 }
 

@@ -214,7 +214,19 @@ async function followDrains(deps: LocalDeps, core: Local): Promise<OwnDrains> {
   return drains
 }
 
-function localOptions({ config, nodeId, version, tokens, host }: LocalDeps): LocalOptions {
+/** @throws Error if a start would refuse the configured services and checks */
+export function checkDefinitions(config: RuntimeConfig, host: LocalDeps['host']): void {
+  const tokens = { forAgent: () => '', get: () => '' }
+  const core = new Local(localOptions({ config, nodeId: '', version: '', tokens, host }))
+  core.step(host.now(), { kind: 'load', ticket: 0, definitions: localDefinitions(config, []) })
+  for (const effect of core.take()) if (effect.kind === 'refused') throw new Error(effect.message)
+}
+
+type OptionsDeps = Pick<LocalDeps, 'config' | 'nodeId' | 'version' | 'host'> & {
+  tokens: Pick<AgentTokens, 'forAgent' | 'get'>
+}
+
+function localOptions({ config, nodeId, version, tokens, host }: OptionsDeps): LocalOptions {
   return {
     nodeId,
     nodeName: config.nodeName,

@@ -6,6 +6,7 @@ import type { Registry } from '../../base/metrics/metrics.ts'
 import { mergeMetrics } from '../../base/metrics/worker-metrics.ts'
 import type { Index } from '../../base/text/units.ts'
 import type { Host, HttpHandler } from '../../host/host.ts'
+import { keepConnection } from '../../host/net/kept-sockets.ts'
 import type { Subscriber } from '../../host/workers/broadcast.ts'
 import { Channel, cloneable } from '../../host/workers/channel.ts'
 import { serveRelayed } from '../../host/workers/http-relay.ts'
@@ -177,6 +178,23 @@ export class WorkerHandle {
       .call('stop', null)
       .then(this.#merge, () => {})
       .then(() => this.terminate())
+  }
+
+  /** With `cancel` and `drain`, the steps of `Drainable`. The worker is retired, so the main thread takes new work. */
+  async prepare(): Promise<string | undefined> {
+    if (this.phase === 'starting') this.stop()
+    if (this.phase === 'stopping') return undefined
+    if (this.phase === 'serving') this.setRetired(true)
+    return this.#channel.call('prepare', null).catch(() => undefined)
+  }
+
+  cancel(): void {
+    if (this.phase === 'retired') this.#channel.notify('cancel', null)
+  }
+
+  async drain(): Promise<void> {
+    if (this.phase !== 'retired') return
+    for (const connection of await this.#channel.call('drain', null)) keepConnection(connection)
   }
 
   /** Ends the thread at once, which resets its connections. */

@@ -6,7 +6,7 @@
 import { messageOf } from '../../base/message-of.ts'
 import type { OpenWatches } from '../../base/metrics/callers.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
-import type { Cancel, HttpHandler, HttpLimits, Threads, UdpPort } from '../../host/host.ts'
+import type { Cancel, Drainable, HttpHandler, HttpLimits, Threads, UdpPort } from '../../host/host.ts'
 import { LIBC_REQUIREMENT } from '../../host/net/libc.ts'
 import type { Memory } from '../../host/process/memory.ts'
 import type { DnsOptions } from '../../serve/dns.ts'
@@ -54,7 +54,7 @@ export function openReadWorkers(deps: ReadWorkersDeps, server: Components): Read
 }
 
 /** What the listeners need to share their work. */
-export class ReadWorkers {
+export class ReadWorkers implements Drainable {
   readonly #deps: RunningDeps
   readonly #meter: ReadMeter
   readonly #scaling = new Scaling()
@@ -72,6 +72,7 @@ export class ReadWorkers {
   #lacksMemory = false
   #stopping: Promise<void> | undefined
   #started = false
+  #isRestarting = false
   #toShed = 0
   #idle = { cores: 0, ms: 0, readAt: Number.NEGATIVE_INFINITY }
   #cores = { count: 0, readAt: Number.NEGATIVE_INFINITY }
@@ -133,6 +134,20 @@ export class ReadWorkers {
     if (this.#current.readWorkers.min > 0) this.#schedule()
   }
 
+  async prepare(): Promise<string | undefined> {
+    this.#isRestarting = true
+    return this.#pool?.prepare()
+  }
+
+  cancel(): void {
+    this.#isRestarting = false
+    this.#pool?.cancel()
+  }
+
+  async drain(): Promise<void> {
+    await this.#pool?.drain()
+  }
+
   /** Ends the workers' blocking queries and connections. Idempotent. */
   stop(): Promise<void> {
     this.#cancelPoll?.()
@@ -170,7 +185,7 @@ export class ReadWorkers {
     const { min, max = Math.max(min, this.#defaultMax(now)) } = this.#current.readWorkers
     const wanted = this.#scaling.step(now, load, { min, max: this.#current.rateLimited ? 0 : max })
     const isActive = wanted > 0 || (this.#pool?.size ?? 0) > 0
-    if (isActive) this.#resize(wanted, max)
+    if (isActive && !this.#isRestarting) this.#resize(wanted, max)
     this.#toShed = (this.#pool?.serving ?? 0) > 0 ? SHED_PER_POLL_MAX : 0
     if (isActive || readMs > 0) this.#schedule()
   }

@@ -74,6 +74,7 @@ export class Pool {
       this.#feed.publish({ kind: 'entries', packed }, packed.length)
     },
   }
+  #isRestarting = false
 
   constructor(deps: PoolDeps) {
     const { host, raft } = deps
@@ -163,6 +164,22 @@ export class Pool {
     return (await Promise.all(responsive.map((each) => each.openWatches()))).flat()
   }
 
+  async prepare(): Promise<string | undefined> {
+    this.#isRestarting = true
+    const obstacles = [...this.#workers].map((worker) => worker.prepare())
+    this.#updateAvailable()
+    return (await Promise.all(obstacles)).find(Boolean)
+  }
+
+  cancel(): void {
+    this.#isRestarting = false
+    for (const worker of this.#workers) worker.cancel()
+  }
+
+  async drain(): Promise<void> {
+    await Promise.all([...this.#workers].map((worker) => worker.drain()))
+  }
+
   async stop(): Promise<void> {
     for (const worker of this.#workers) worker.stop()
     this.#updateAvailable()
@@ -238,7 +255,7 @@ export class Pool {
     if (worker.missedReports >= HUNG_AFTER_POLLS) return worker.terminate(new Error('it does not respond'))
     if (worker.feed.backlogBytes() > BACKLOG_BYTES_MAX) return worker.terminate(new Error('it lags behind the log'))
     worker.poll()
-    if (worker.phase === 'retired' && worker.connections === 0) worker.stop()
+    if (worker.phase === 'retired' && worker.connections === 0 && !this.#isRestarting) worker.stop()
   }
 
   #inPhase(...phases: Phase[]): WorkerHandle[] {

@@ -6,6 +6,7 @@ import type { OpenWatches } from '../../base/metrics/callers.ts'
 import type { CallerUsage } from '../../base/metrics/usage-table.ts'
 import type { MetricsDelta } from '../../base/metrics/worker-metrics.ts'
 import type { Index, Millis } from '../../base/text/units.ts'
+import type { KeptConnection } from '../../host/net/kept-sockets.ts'
 import type { Subscription } from '../../host/workers/broadcast.ts'
 import type { ChannelPort, StreamId } from '../../host/workers/channel.ts'
 import type { HttpRelayApi } from '../../host/workers/http-relay.ts'
@@ -99,6 +100,10 @@ export interface WorkerApi {
    * requests.
    */
   setRetired(retired: boolean): void
+  /** The steps of `Drainable`, for a retired worker. */
+  prepare(_: null): string | undefined
+  cancel(_: null): void
+  drain(_: null): KeptConnection[]
   /** Ends blocking queries and closes all connections, after a grace period for the requests in flight. */
   stop(_: null): Report
 }

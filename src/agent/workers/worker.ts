@@ -24,6 +24,7 @@ import { type DnsOptions, makeDns } from '../../serve/dns.ts'
 import { onceEach } from '../../serve/dns-log.ts'
 import { bodyBytesMax, makeWorkerHttpHandler } from '../../serve/http/index.ts'
 import { dnsOptionsOf, httpOptionsOf, selectionOf, udpReceiver } from '../listener-options.ts'
+import { PendingQueries } from '../restart/pending-queries.ts'
 import { makeHandshakeLog } from '../tls/handshake-log.ts'
 import type { HandedOver, MainApi, Report, WorkerApi, WorkerData } from './protocol.ts'
 import { closeAfter, isLocalRead, isMovable, ReadMeter } from './requests.ts'
@@ -66,6 +67,7 @@ export async function runWorker(data: WorkerData): Promise<void> {
   const takeBusyMs = busyMeter()
   const reportLimit = limitReporter(host)
   const udpPorts: UdpPort[] = []
+  const pending = new PendingQueries(udpPorts)
   const opened = Promise.withResolvers<void>()
   let toShed = 0
   /** Undefined unless retired: the time of the last request, or of the last look for idle connections. */
@@ -96,6 +98,14 @@ export async function runWorker(data: WorkerData): Promise<void> {
       // The sockets stay open for the answers that are still being prepared.
       for (const port of udpPorts) retired ? port.pause?.() : port.resume?.()
     },
+    async prepare() {
+      const obstacles = await Promise.all([http.prepare(), https?.prepare(), pending.prepare()])
+      return obstacles.find(Boolean)
+    },
+    cancel() {
+      for (const each of [http, https, pending]) each?.cancel()
+    },
+    drain: async () => (await Promise.all([http.drain(), https?.drain() ?? []])).flat(),
     async stop() {
       state.stop()
       await Promise.all([http, https, ...udpPorts].map((each) => each?.close()))
@@ -114,7 +124,7 @@ export async function runWorker(data: WorkerData): Promise<void> {
     reportDenial: onceEach((denial) => channel.notify('dnsDenial', denial)),
   }
   state.onReload((reloaded) => Object.assign(dnsOptions, dnsOptionsOf({ ...config, ...reloaded }, backend)))
-  const receiveUdp = udpReceiver(makeDns(backend, dnsOptions), () => {
+  const receiveUdp = udpReceiver(makeDns(backend, dnsOptions), pending, () => {
     meter.query()
     // Settings and the DNS token are read before the state is.
     catchUp()

@@ -8,6 +8,7 @@ import type { CheckStatus, HealthCheck } from '../../model/catalog/health.ts'
 import type { ServiceSettings } from '../../model/catalog/service.ts'
 import type { CertificateReport } from '../../model/cluster/certificates.ts'
 import type { Diagnostics } from '../../model/cluster/diagnostics.ts'
+import { RESTART_CHECK_MS, RESTART_PATH, RESTART_TIMEOUT_MS, type RestartStatus } from '../../model/cluster/restart.ts'
 import type { TopReport } from '../../model/cluster/top.ts'
 import type { Covers } from '../../model/field-tables.ts'
 import type { ConnectProxyConfig, Upstream } from '../../model/mesh/proxy.ts'
@@ -265,9 +266,18 @@ export interface Agent {
   setToken(kind: AgentTokenKind, token: string, options?: RequestOptions): Promise<void>
   /** Reloads the agent's configuration. */
   reload(options?: RequestOptions): Promise<void>
+  /**
+   * Proconsul only: makes the agent run the installed version and configuration. Resolves just before that, with the
+   * earlier status. Rejects unless a restart is safe within `safeWithinMs` (2 minutes), or forced.
+   */
+  restart(options?: RequestOptions & { force?: boolean; safeWithinMs?: number }): Promise<RestartStatus>
+  /** Proconsul only: how often the agent has restarted, and whether it is healthy. */
+  restartStatus(options?: RequestOptions): Promise<RestartStatus>
   /** Makes the agent leave the cluster and exit. */
   leave(options?: RequestOptions): Promise<void>
 }
+
+const RESTART_SLACK_MS = 10_000
 
 export function makeAgent(caller: Caller): Agent {
   const read = async <T>(path: string, options?: RequestOptions, parameters = {}): Promise<T> =>
@@ -365,6 +375,12 @@ export function makeAgent(caller: Caller): Agent {
     },
     setToken: (kind, token, options) => put(`/v1/agent/token/${kind}`, options, { Token: token }),
     reload: (options) => put('/v1/agent/reload', options),
+    async restart({ force, safeWithinMs = RESTART_TIMEOUT_MS, ...options } = {}) {
+      const parameters = { force, timeout: `${safeWithinMs}ms` }
+      const timed = { timeoutMs: safeWithinMs + RESTART_CHECK_MS + RESTART_SLACK_MS, ...options }
+      return decodeJson<RestartStatus>(expectOk(await caller.send('PUT', RESTART_PATH, timed, parameters)))
+    },
+    restartStatus: (options) => read(RESTART_PATH, options),
     leave: (options) => put('/v1/agent/leave', options),
   }
 }

@@ -176,6 +176,8 @@ const RETRY_MS = 5_000
 const RETRY_MS_MAX = 180_000
 
 export interface WatchRun {
+  /** Continues an earlier run, whose last change had this index, and this value as `writePlain` encodes it. */
+  after?: { index: string; encoded: string } | undefined
   signal: AbortSignal
   /** Called on each change. The next query starts after it resolves. */
   changed(index: string, value: Plain): Promise<void>
@@ -187,8 +189,8 @@ export interface WatchRun {
 /** Runs until the signal aborts. */
 export async function runWatch(caller: Caller, plan: WatchPlan, run: WatchRun): Promise<void> {
   const { signal } = run
-  let waitIndex = ''
-  let last: string | undefined
+  let waitIndex = run.after?.index ?? ''
+  let last = run.after?.encoded
   for (let failures = 0; !signal.aborted; ) {
     try {
       const found = await fetchView(caller, plan, waitIndex, signal)

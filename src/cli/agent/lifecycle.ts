@@ -29,6 +29,8 @@ export interface LifecycleDeps {
   start(): Promise<RunningAgent>
   /** Cancels a startup that is waiting for other agents. `start` may still succeed. */
   cancelStart(): void
+  /** Whether the process goes on with another program. */
+  isRestarting?(): boolean
   /** Called once the agent is running. */
   onRunning(): void
   /** Registers a handler for all later signals. */
@@ -50,7 +52,7 @@ const LEAVE_MS_MAX = 15_000
 export async function runLifecycle(lifecycle: LifecycleDeps): Promise<number> {
   const signals = signalQueue(lifecycle)
   const code = await runUntilExit(lifecycle, signals)
-  lifecycle.log.info('Exit code', { code })
+  if (!lifecycle.isRestarting?.()) lifecycle.log.info('Exit code', { code })
   return code
 }
 

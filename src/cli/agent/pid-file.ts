@@ -15,6 +15,7 @@ export async function withPidFile(
   path: string,
   host: Pick<Host, 'now' | 'wake'>,
   start: () => Promise<RunningAgent>,
+  isRestarting = () => false,
 ): Promise<RunningAgent> {
   if (path === '') return start()
   const remove = () => settledWithin(host, FLUSH_MS, removeIfOurs(path))
@@ -30,7 +31,7 @@ export async function withPidFile(
     throw error
   }
   const { ended, leave, reload, stop } = agent
-  return { ended, leave, reload, stop: () => stop().finally(remove) }
+  return { ended, leave, reload, stop: () => stop().finally(() => (isRestarting() ? undefined : remove())) }
 }
 
 async function writePid(path: string): Promise<void> {

@@ -57,10 +57,16 @@ export interface SyslogOptions {
   sockets?: readonly string[]
 }
 
+/** @throws Error if the facility is unknown */
+export function facilityNumber(name: string): number {
+  const facility = FACILITIES[name.toUpperCase()]
+  if (facility === undefined) throw new Error(`invalid syslog facility: ${name}`)
+  return facility
+}
+
 /** @throws Error if the facility is unknown, or the system has no syslog */
 export function openSyslog(options: SyslogOptions): Syslog {
-  const facility = FACILITIES[options.facility.toUpperCase()]
-  if (facility === undefined) throw new Error(`invalid syslog facility: ${options.facility}`)
+  const facility = facilityNumber(options.facility)
   if (isWindows) throw new Error('syslog is not supported on Windows: use log_file')
   const { sockets = SOCKETS, onError, clock } = options
   const sender = openUnixSender(sockets)

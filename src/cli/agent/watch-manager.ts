@@ -1,10 +1,12 @@
 /** Starts, reloads and stops the watches in the agent's configuration. Their code is loaded only if there are any. */
 
+import type { CarryOver } from '../../base/carry-over.ts'
 import type { Log } from '../../base/logging/log.ts'
+import type { Drainable } from '../../host/host.ts'
 import type { ListenerConfig, OwnApi } from './own-api.ts'
 import type { ConfiguredWatch, RunningWatches } from './watches.ts'
 
-export interface WatchManager {
+export interface WatchManager extends Drainable {
   /**
    * Compiles the watches that the next `start` or `reload` activates.
    * @throws Error for the first invalid watch
@@ -20,6 +22,7 @@ export function makeWatchManager(
   initial: ListenerConfig,
   env: Readonly<Record<string, string | undefined>>,
   log: Log,
+  carryOver?: CarryOver,
 ): WatchManager {
   const { ports } = initial
   let { tls } = initial
@@ -27,6 +30,7 @@ export function makeWatchManager(
   let compiled: ConfiguredWatch[] = []
   let open: ((address: string) => { api: OwnApi; watches: RunningWatches }) | undefined
   let running: ReturnType<NonNullable<typeof open>> | undefined
+  const positions = carryOver?.keep('watches', () => running?.watches.positions())
 
   function run(): void {
     if (address === undefined) return
@@ -49,7 +53,7 @@ export function makeWatchManager(
       const token = readToken({}, env)
       open = (at) => {
         const api = ownApi(at, { ports, tls }, token)
-        return { api, watches: runWatches(api.consul, log.named('watch')) }
+        return { api, watches: runWatches(api.consul, log.named('watch'), positions) }
       }
     },
     start(at) {
@@ -61,6 +65,8 @@ export function makeWatchManager(
       running?.api.reload(fresh)
       run()
     },
+    prepare: () => running?.watches.prepare?.(),
+    cancel: () => running?.watches.cancel?.(),
     stop: () => running?.watches.replace([]),
   }
 }

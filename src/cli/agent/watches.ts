@@ -6,11 +6,13 @@
 
 import { type Consul, type Plain, parseWatch, type WatchPlan, writePlain } from '../../api/index.ts'
 import { pause } from '../../api/transport/retry.ts'
+import type { WatchRun } from '../../api/watching/watch.ts'
 import { parseGoDuration } from '../../base/go/duration.ts'
 import { canonicalHeaderName } from '../../base/go/header.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withoutPassword } from '../../base/text/without-password.ts'
+import type { Drainable } from '../../host/host.ts'
 import { send } from '../../host/http-client/client.ts'
 import { authorizationOf, parseUrl } from '../../host/http-client/url.ts'
 import type { Command } from '../../host/process/platform/commands.ts'
@@ -28,7 +30,11 @@ export interface ConfiguredWatch {
   definition: string
 }
 
-export interface RunningWatches {
+/** The last change that a watch's handler has got. */
+export type WatchPosition = Pick<ConfiguredWatch, 'definition'> & Pick<WatchRun, 'after'>
+
+export interface RunningWatches extends Drainable {
+  positions(): WatchPosition[]
   /** Stops removed watches and starts new ones. Unchanged watches keep running and do not fire again. */
   replace(watches: readonly ConfiguredWatch[]): void
 }
@@ -114,38 +120,74 @@ function readRequest(given: Plain | undefined): Handler {
   }
 }
 
-/** @param consul a client of the agent's own API */
-export function runWatches(consul: Consul, log: Log): RunningWatches {
-  let running: { definition: string; stop: AbortController }[] = []
+interface RunningWatch extends WatchPosition {
+  stop: AbortController
+}
+
+/** Runs the handlers, except while a restart is being prepared. */
+class Handlers {
+  running = 0
+  paused: PromiseWithResolvers<void> | undefined
+
+  async run(handler: () => Promise<void>): Promise<void> {
+    while (this.paused !== undefined) await this.paused.promise
+    this.running += 1
+    await handler().finally(() => this.running--)
+  }
+}
+
+/**
+ * @param consul a client of the agent's own API
+ * @param positions those of the previous program, after a restart
+ */
+export function runWatches(consul: Consul, log: Log, positions: WatchPosition[] = []): RunningWatches {
+  const handlers = new Handlers()
+  let running: RunningWatch[] = []
   return {
     replace(watches) {
       const before = running
+      const previous = positions.splice(0)
       running = watches.map((watch) => {
-        const same = before.findIndex(({ definition }) => definition === watch.definition)
-        return same < 0
-          ? { definition: watch.definition, stop: runWatch(consul, watch, log) }
-          : before.splice(same, 1)[0]!
+        const isSame = ({ definition }: WatchPosition) => definition === watch.definition
+        const same = before.findIndex(isSame)
+        if (same >= 0) return before.splice(same, 1)[0]!
+        const own = { definition: watch.definition, after: previous.find(isSame)?.after, stop: new AbortController() }
+        runWatch(consul, watch, own, handlers, log)
+        return own
       })
       for (const { stop } of before) stop.abort()
+    },
+    positions: () => running.map(({ definition, after }) => ({ definition, after })),
+    prepare() {
+      handlers.paused ??= Promise.withResolvers()
+      return handlers.running > 0 ? "a watch's handler has not finished" : undefined
+    },
+    cancel() {
+      handlers.paused?.resolve()
+      handlers.paused = undefined
     },
   }
 }
 
-function runWatch(consul: Consul, { plan, handler }: ConfiguredWatch, log: Log): AbortController {
-  const stop = new AbortController()
-  const { signal } = stop
+function runWatch(consul: Consul, watch: ConfiguredWatch, own: RunningWatch, handlers: Handlers, log: Log): void {
+  const { plan, handler } = watch
+  const { signal } = own.stop
   const run = consul.watch(plan, {
     signal,
+    after: own.after,
     changed: (index, value) =>
-      handler.kind === 'program'
-        ? runProgram(handler, index, value, log, signal)
-        : sendRequest(handler, index, value, log, signal),
+      handlers.run(async () => {
+        if (signal.aborted) return
+        const encoded = writePlain(value)
+        own.after = { index, encoded }
+        if (handler.kind === 'program') await runProgram(handler, index, encoded, log, signal)
+        else await sendRequest(handler, index, encoded, log, signal)
+      }),
     failed: (error, retryMs) =>
       log.error('Watch errored', { type: plan.type, error: messageOf(error), retry: `${retryMs / 1000}s` }),
     pause,
   })
   run.catch((error: unknown) => log.error('Failed to run watch', { error: messageOf(error) }))
-  return stop
 }
 
 /**
@@ -155,7 +197,7 @@ function runWatch(consul: Consul, { plan, handler }: ConfiguredWatch, log: Log):
 async function runProgram(
   { command, shown }: Handler & { kind: 'program' },
   index: string,
-  value: Plain,
+  encoded: string,
   log: Log,
   signal: AbortSignal,
 ): Promise<void> {
@@ -164,7 +206,7 @@ async function runProgram(
   const failed = (error: string) => log.error('Failed to run watch handler', { watch_handler: shown, error })
   const run = async () => {
     try {
-      const { ended } = await runChild(command, { env, input: `${writePlain(value)}\n` }, output.add)
+      const { ended } = await runChild(command, { env, input: `${encoded}\n` }, output.add)
       const failure = exitError(await ended)
       if (failure !== undefined) failed(failure)
       log.debug('watch handler output', { watch_handler: shown, output: output.text() })
@@ -190,7 +232,7 @@ function untilAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
 async function sendRequest(
   { url, method, headers, timeoutMs, verify }: Handler & { kind: 'request' },
   index: string,
-  value: Plain,
+  encoded: string,
   log: Log,
   signal: AbortSignal,
 ): Promise<void> {
@@ -198,7 +240,7 @@ async function sendRequest(
   const output = makeTail()
   try {
     const { status } = await send(
-      { method, url, headers: requestHeaders(url, headers, index), body: `${writePlain(value)}\n` },
+      { method, url, headers: requestHeaders(url, headers, index), body: `${encoded}\n` },
       {
         tls: { skipVerify: !verify, serverName: '' },
         timeoutMs,

@@ -11,21 +11,24 @@ import type { ConfigDisk } from '../../agent/config/input/files.ts'
 import { AGENT_FLAGS } from '../../agent/config/input/flags.ts'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { CONSUL_API_VERSION } from '../../agent/version.ts'
+import { CarryOver } from '../../base/carry-over.ts'
 import { type Level, type Log, makeLog } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Interval } from '../../base/metrics/metrics.ts'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import { makeWallClock } from '../../base/time/wall-clock.ts'
 import type { Host } from '../../host/host.ts'
+import { closeUntakenSockets } from '../../host/net/kept-sockets.ts'
 import { nodeHost } from '../../host/node.ts'
 import { skipThreadPoolAtExit } from '../../host/process/exit.ts'
 import { isWindows } from '../../host/process/platform/os.ts'
-import { onSignals } from '../../host/process/platform/signals.ts'
+import { onSignals, STOP_SIGNALS } from '../../host/process/platform/signals.ts'
 import { type RunningAgent, runLifecycle } from '../agent/lifecycle.ts'
 import { type LogFile, openLogFile } from '../agent/log-file.ts'
 import { type AgentOutput, type BannerInfo, makeAgentOutput, uiUrlOf } from '../agent/output.ts'
 import { isOutput, makeOutputFolders } from '../agent/output-paths.ts'
 import { withPidFile } from '../agent/pid-file.ts'
+import { CHECK_FLAG, ProcessRestarter } from '../agent/restarter.ts'
 import { KEY_REMEDIES, startRemedy } from '../agent/start-remedies.ts'
 import { openSyslog, type Syslog } from '../agent/syslog.ts'
 import { makeWatchManager } from '../agent/watch-manager.ts'
@@ -42,7 +45,29 @@ To try it out, with all state in memory:
   run,
 }
 
+function loadAgentConfig(io: Io, args: string[], host: Host, given?: Record<string, unknown>, disk?: ConfigDisk) {
+  const introToken = io.env.CONSUL_INTRO_TOKEN
+  return loadConfig({
+    args,
+    hostname: host.hostname(),
+    interfaces: host.interfaces(),
+    ...(introToken !== undefined && { introToken }),
+    ...(given && { given }),
+    ...(disk && { disk }),
+  })
+}
+
 async function run(io: Io, argv: string[]): Promise<number> {
+  if (argv[0] === CHECK_FLAG) {
+    const { runCheck } = await import('../agent/restart-check.ts')
+    return runCheck(io, (host, given) => loadAgentConfig(io, argv.slice(1), host, given).config)
+  }
+  if (io.env.PROCONSUL_HANDOVER_FD === undefined) return runAgent(io, argv, new CarryOver())
+  const { receiveHandover } = await import('../../host/process/handover.ts')
+  return runAgent(io, argv, new CarryOver(receiveHandover(process.env)))
+}
+
+async function runAgent(io: Io, argv: string[], carryOver: CarryOver): Promise<number> {
   if (isWindows) await (await import('../../host/process/platform/service-control.ts')).runAsService()
   let latestMetrics: (() => Interval) | undefined
   let baseHost = nodeHost(
@@ -67,16 +92,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
     ...(io.env.NOTIFY_SOCKET && { ready: () => void notifyReady(io.env.NOTIFY_SOCKET, baseHost.log) }),
   }
   let loaded: LoadedConfig
-  const introToken = io.env.CONSUL_INTRO_TOKEN
-  const load = (given?: Record<string, unknown>, disk?: ConfigDisk) =>
-    loadConfig({
-      args: argv,
-      hostname: host.hostname(),
-      interfaces: host.interfaces(),
-      ...(introToken !== undefined && { introToken }),
-      ...(given && { given }),
-      ...(disk && { disk }),
-    })
+  const load = (given?: Record<string, unknown>, disk?: ConfigDisk) => loadAgentConfig(io, argv, host, given, disk)
   const starting = new AbortController()
   try {
     loaded = load()
@@ -85,6 +101,9 @@ async function run(io: Io, argv: string[]): Promise<number> {
   }
   const { config, warnings } = loaded
   let level = config.logLevel
+  const watches = makeWatchManager(config, io.env, host.log, carryOver)
+  const restarter = new ProcessRestarter(config, argv, watches)
+  const isRestarting = () => restarter.isRestarting
   const logWriters = await openLogWriters(config, io, host.log, () => countDrop())
   if (logWriters === undefined) return 1
   const output = makeAgentOutput({
@@ -103,6 +122,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
   for (const warning of warnings) host.log.warn(warning)
   onSignals(['SIGUSR1'], () => void showMetrics(io, latestMetrics))
   onSignals(['SIGHUP'], logWriters.reopen)
+  onSignals(STOP_SIGNALS, () => restarter.cancel())
   if (process.pid === 1) (await import('../../host/process/reap.ts')).reapIfPid1()
   let remedy: string | undefined
   return runLifecycle({
@@ -115,7 +135,6 @@ async function run(io: Io, argv: string[]): Promise<number> {
         showBanner(output, config, { nodeId, gossipEncrypted }, debugConfig(config, nodeId))
         bannerShown = true
       }
-      const watches = makeWatchManager(config, io.env, host.log)
       const loadAsync = asyncLoader(host, config.dataDir)
       const inspect = (given?: Record<string, unknown>) => loadAsync((disk) => load(given, disk))
       const reread = async (given?: Record<string, unknown>) => {
@@ -135,7 +154,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
       try {
         const { startAgentOn } = await import('../../agent/agent.ts')
         await watches.compile(config)
-        return await withPidFile(config.pidFile, host, async () => {
+        const start = async (): Promise<RunningAgent> => {
           const measuring = (read: () => Interval) => {
             latestMetrics = read
           }
@@ -145,8 +164,11 @@ async function run(io: Io, argv: string[]): Promise<number> {
             reread,
             inspect,
             reloaded,
+            carryOver,
+            restarter,
             signal: starting.signal,
           })
+          closeUntakenSockets()
           watches.start(agent.http)
           const stopAutoReload = config.autoReload ? await startAutoReload(agent, config, () => loaded, host) : () => {}
           return {
@@ -159,7 +181,8 @@ async function run(io: Io, argv: string[]): Promise<number> {
               return agent.stop()
             },
           }
-        })
+        }
+        return await withPidFile(config.pidFile, host, start, isRestarting)
       } catch (error) {
         // The log is buffered until the banner is printed, so print the error directly.
         if (!bannerShown) io.err(`==> ${messageOf(error)}`)
@@ -167,6 +190,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
         throw error
       }
     },
+    isRestarting,
     cancelStart: () => starting.abort(),
     onRunning() {
       host.log.info('Consul agent running!')
@@ -180,6 +204,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
     await Promise.all([logWriters.flush(), io.flush?.()])
     // A write counts as pending until its callback has returned.
     await new Promise((resolve) => setImmediate(resolve))
+    restarter.exec()
     skipThreadPoolAtExit()
   })
 }

@@ -18,7 +18,15 @@ import type {
   PingDone,
   StreamDone,
 } from './memberlist-context.ts'
-import type { Alive, Dead, PacketMessage, StreamMessage, Suspect } from './messages.ts'
+import {
+  type Alive,
+  type Dead,
+  NODE_ALIVE,
+  type PacketMessage,
+  type PushPull,
+  type StreamMessage,
+  type Suspect,
+} from './messages.ts'
 import { type MemberlistMeters, memberlistMeters } from './meters.ts'
 import {
   type GossipAddress,
@@ -30,6 +38,7 @@ import {
   type NodeTable,
   protocolMax,
   targetOf,
+  wireState,
 } from './nodes.ts'
 import { Prober } from './probe.ts'
 import { PushPullExchanger } from './push-pull.ts'
@@ -167,6 +176,24 @@ export class Memberlist implements MemberlistContext {
 
   join(to: GossipTarget, done: ExchangeDone): void {
     this.#exchanges.exchange(to, true, done)
+  }
+
+  /** A suspect node is saved as alive, since a merge adds no other. */
+  save(): PushPull {
+    const nodes = this.nodes
+      .all()
+      .filter(isUp)
+      .map((node) => ({ ...wireState(node), State: NODE_ALIVE }))
+    return { type: 'pushPull', Join: false, nodes, userState: this.#delegate.localState(false) }
+  }
+
+  restore(state: PushPull, done: () => void): void {
+    this.#exchanges.merge(state, () => {
+      // The others know all this, and two of them supply what has happened meanwhile.
+      for (const { Name } of state.nodes) if (Name !== this.options.name) this.#queue.cancel(Name)
+      for (const node of this.nodes.pick(2, ({ name }) => name !== this.options.name)) this.exchange(targetOf(node))
+      done()
+    })
   }
 
   /** A push/pull with a member, outside the schedule. */

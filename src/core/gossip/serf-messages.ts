@@ -11,7 +11,7 @@ import type { ConflictState } from './conflict.ts'
 import type { TransportEffect } from './effects.ts'
 import type { KeyOutcome, KeyRequestParams } from './key-manager.ts'
 import type { GossipKeyring } from './keyring.ts'
-import type { GossipCodec, PacketMessage, Query, StreamMessage } from './messages.ts'
+import type { GossipCodec, PacketMessage, PushPull, Query, StreamMessage } from './messages.ts'
 import type { GossipAddress, GossipTarget } from './nodes.ts'
 import type { QueryParams } from './queries.ts'
 import type { MemberEventKind, Roster, SerfMember } from './roster.ts'
@@ -85,6 +85,8 @@ export type SerfInput =
     }
   /** Tries the nodes known before a restart in order until one responds. */
   | { kind: 'rejoin'; previous: readonly PreviousAddress[] }
+  /** Continues with the result of `save`. */
+  | { kind: 'restore'; ticket: number; state: PushPull }
   /** Contacts the failed servers now. */
   | { kind: 'reconnect' }
   | { kind: 'leave'; ticket: number }
@@ -134,6 +136,8 @@ export interface Serf extends Core<SerfInput, SerfEffect> {
   stats(): Record<string, string>
   /** The last Lamport times handled, to be saved across a restart. */
   clocks(): Clocks
+  /** The members and recent events, for the next program of a restart. */
+  save(): PushPull
   /** Length of a broadcast queue. */
   queued(kind: BroadcastKind | 'broadcast'): number
   /** Lifeguard's local health score; 0 is healthy. See awareness.ts. */

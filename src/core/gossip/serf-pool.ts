@@ -23,7 +23,7 @@ import { KeyManager } from './key-manager.ts'
 import { LamportClock } from './lamport.ts'
 import { Memberlist } from './memberlist.ts'
 import type { Boundary, Delegate, Refusal } from './memberlist-context.ts'
-import { type Alive, NODE_DEAD, NODE_LEFT, type NodeState, type SerfMessage } from './messages.ts'
+import { type Alive, NODE_DEAD, NODE_LEFT, type NodeState, type PushPull, type SerfMessage } from './messages.ts'
 import { type SerfMeters, serfMeters } from './meters.ts'
 import type { GossipAddress, GossipTarget, Node } from './nodes.ts'
 import { Queries, type QueryParams } from './queries.ts'
@@ -227,6 +227,9 @@ export class Pool implements Serf, Delegate {
         this.#joiner.rejoin(input.previous)
         this.#reconnector.schedulePings()
         return
+      case 'restore':
+        this.#list.restore(input.state, () => this.#done(input.ticket))
+        return
       case 'reconnect':
         this.#reconnector.pingFailedServers()
         return
@@ -286,6 +289,10 @@ export class Pool implements Serf, Delegate {
 
   coordinateOf(name: string): Coordinate | undefined {
     return this.#coordinates.of(name)
+  }
+
+  save(): PushPull {
+    return this.#list.save()
   }
 
   clocks(): Clocks {

@@ -20,14 +20,17 @@ import { constants } from 'node:fs'
 import { access, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Log } from '../../base/logging/log.ts'
+import { unwrapKeys } from '../encryption/data-keys.ts'
 import { openEncryption } from '../encryption/encryption.ts'
 import { readKeyFile } from '../encryption/key-file.ts'
+import { sealFiles } from '../encryption/sealed-files.ts'
 import type { Disk, DiskEncryption, LogDisk } from '../host.ts'
 import { diskUsage } from '../process/usage.ts'
 import { DiskError, diskError, hasCode } from './error.ts'
 import { makeFoldersDurably, openFiles } from './files.ts'
 import { LAYOUT, LAYOUT_FILE, LAYOUT_FILES_ONLY, type Layout, readLayout, writeLayout } from './layout.ts'
 import { lockDirectory } from './lock.ts'
+import { memoryDisk } from './memory.ts'
 
 export { DiskError, type DiskErrorKind } from './error.ts'
 export { memoryDisk } from './memory.ts'
@@ -118,6 +121,19 @@ export async function openDisk(
     lock.release()
     throw diskError(`data directory "${path}"`, error)
   }
+}
+
+/**
+ * Verifies that `openDisk` could open a directory that another process has locked.
+ * @returns its files; writes are discarded
+ */
+export async function checkDisk(path: string, log: Log, { keyFile }: DiskEncryption): Promise<Disk> {
+  const masterKeys = keyFile === '' ? [] : await readKeyFile(keyFile)
+  await prepare(path)
+  const wrapped = (await readLayout(path))?.encryption
+  const cipher = wrapped && unwrapKeys(wrapped, masterKeys, `data directory "${path}"`, keyFile)
+  const files = sealFiles(openFiles(path), { cipher, enabled: false }, log)
+  return { ...memoryDisk(), readFile: files.read, listFiles: files.list }
 }
 
 /** Ensures that the directory exists, is writable, and does not belong to a Consul server. */

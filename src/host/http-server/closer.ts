@@ -5,6 +5,7 @@
 import type { Socket } from 'node:net'
 import type { Millis } from '../../base/text/units.ts'
 import { clearTimeout, setTimeout, type Timer } from '../../base/time/timers.ts'
+import { isBlockingQuery } from './blocking.ts'
 import type { Request } from './request.ts'
 
 /**
@@ -19,7 +20,6 @@ const DISCARD_BYTES_MAX = 16 << 20
 const HALF_CLOSED_MS: Millis = 500
 /** How long it gets otherwise. This outlasts a failover. */
 const HALF_CLOSED_MS_MAX: Millis = 20_000
-const BLOCKING_QUERY = /[?&](?:index|hash)=/
 /** A client that half-closes does so right after its request. One that closes later than this has timed out. */
 const HALF_CLOSE_DELAY_MS_MAX: Millis = 200
 /** How long a client gets to read the final response before the connection is destroyed. */
@@ -69,7 +69,7 @@ export class Closer {
   onHalfClose(request: Request): void {
     const hasTimedOut = request.chunks === undefined && performance.now() - this.#handledAt > HALF_CLOSE_DELAY_MS_MAX
     const isRead = request.method === 'GET'
-    if (isRead && (hasTimedOut || BLOCKING_QUERY.test(request.url))) return this.closeSoon()
+    if (isRead && (hasTimedOut || isBlockingQuery(request))) return this.closeSoon()
     this.cancelTimer()
     this.#timer = setTimeout(() => {
       this.#destroyAfter(HALF_CLOSED_MS_MAX)

@@ -28,6 +28,8 @@ function connection(bytesMax: number, handle: HttpHandler, now = () => 0) {
     scheduler: new Scheduler({ ...NODE_LOOP, now }),
     sweeps: 1,
     closing: false,
+    refusesKeepAlive: false,
+    holdsRequests: false,
   }
   let written = ''
   const socket = new Duplex({

@@ -14,12 +14,13 @@ import type { BodyChunks, HttpResponse } from '../host.ts'
 import { ReadBuffer } from '../net/read-buffer.ts'
 import { readShared } from '../net/shared-read.ts'
 import { advanceInBatch, type Batched } from './batch.ts'
+import { encodeRead, isBlockingQuery, repeatWithoutWait } from './blocking.ts'
 import { BodyStream } from './body-stream.ts'
 import { Closer } from './closer.ts'
 import { firstLineError, HeadReader } from './head-reader.ts'
 import { type BodyOwner, IncomingBody } from './incoming-body.ts'
 import { HTTP_LIMITS } from './limits.ts'
-import type { ListenerState, ServerConnection } from './listener-state.ts'
+import type { Drain, ListenerState, ServerConnection } from './listener-state.ts'
 import { Request } from './request.ts'
 import {
   type Framing,
@@ -42,6 +43,8 @@ const PIPELINED_BATCH_MAX = 50
 const READ_CHUNKS_MAX = 256
 /** The heap cost of a header's name or value, besides its text. */
 const HEADER_STRING_BYTES = 32
+/** How long a restart waits for the response to a read, or for a connection's first request. */
+const DRAIN_PATIENCE_MS = 200
 const WRITE_METHOD = /^(?:PUT|POST|DELETE) /
 const CONTINUE = 'HTTP/1.1 100 Continue\r\n\r\n'
 
@@ -77,6 +80,11 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
   #ending = false
   /** Undefined until the connection first holds more than a small request or response. */
   #transfers: SocketTransfers | undefined
+  /** It has been kept alive after a response. */
+  #isReused = false
+  /** During a drain: since when it awaits its first request, and whether its blocking query runs a second time. */
+  #unusedSinceMs: number | undefined
+  #isRepeated = false
   readonly #settle = (response: HttpResponse) => this.#guard(this.#reply, response)
   readonly #onHandlerError = () => this.#settle(internalError())
 
@@ -125,6 +133,33 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
     this.#report('requestTimeout')
     if (this.#responding) this.destroy()
     else this.#reject(REQUEST_TIMEOUT)
+  }
+
+  finiteRequests(): Request[] {
+    return this.#request === undefined || this.#sending === 'live' ? [] : [this.#request]
+  }
+
+  mayLoseNextRequest(): boolean {
+    return this.#listener.refusesKeepAlive && this.#isReused && this.isIdle()
+  }
+
+  drain({ elapsedMs, keep }: Drain): void {
+    const request = this.#request
+    if (this.#sending === 'live') return request?.abort()
+    if (this.#sending !== undefined || this.#incoming !== undefined || this.socket.writableLength > 0) return
+    if (this.#ending || this.socket.destroyed) return
+    const isSlowRead = request?.method === 'GET' && elapsedMs > DRAIN_PATIENCE_MS
+    if (this.#listener.holdsRequests && (request === undefined || isSlowRead)) {
+      while (this.socket.readableLength > 0) this.socket.read()
+      keep(this.socket, Buffer.concat([...(request ? [encodeRead(request)] : []), this.#unread.bytes]))
+    } else if (request === undefined) {
+      // A client that has just connected is about to send a request.
+      this.#unusedSinceMs ??= elapsedMs
+      if (this.#isReused || elapsedMs - this.#unusedSinceMs > DRAIN_PATIENCE_MS) this.closeWhenIdle()
+    } else if (isBlockingQuery(request) && !this.#isRepeated) {
+      this.#isRepeated = true
+      repeatWithoutWait(this.#listener.handle, request).then(this.#settle, this.#onHandlerError)
+    }
   }
 
   /** Sends `response` and closes without parsing any input. */
@@ -186,7 +221,7 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
     while (!this.#ending && !this.socket.destroyed) {
       if (this.#incoming !== undefined) {
         if (!this.#readBody(this.#incoming)) break
-      } else if (this.#responding || this.#needsDrain || !this.#readHead()) break
+      } else if (this.#responding || this.#needsDrain || this.#listener.holdsRequests || !this.#readHead()) break
       else if (!corked && this.#unread.bytes.length > 0) {
         // Pipelined requests: coalesce their responses.
         corked = true
@@ -355,8 +390,8 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
 
   #reply(response: HttpResponse): void {
     const request = this.#request
-    if (request === undefined || this.socket.destroyed) return
-    if (response.close || this.#listener.closing) this.#persistent = false
+    if (request === undefined || this.#sending !== undefined || this.socket.destroyed) return
+    if (response.close || this.#listener.closing || this.#listener.refusesKeepAlive) this.#persistent = false
     const { body } = response
     if (typeof body === 'object' && !(body instanceof Uint8Array)) this.#replyInChunks(request, response, body)
     else {
@@ -431,6 +466,7 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
     if (over) return this.#closer.lingers || this.#unread.bytes.length > 0 ? this.#end() : this.#close()
     if (this.#unread.bytes.length > 0) this.#since = this.#listener.sweeps
     else this.#since = 0
+    this.#isReused = true
     this.activeAt = this.#listener.sweeps
   }
 

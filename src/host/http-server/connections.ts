@@ -8,11 +8,13 @@ import { IGNORE_LIMITS } from '../../base/limits/limits.ts'
 import { makeTransfers } from '../../base/limits/transfers.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
-import type { HttpHandler, HttpLimits, HttpTimeouts } from '../host.ts'
+import type { Address, Drainable, HttpHandler, HttpLimits, HttpTimeouts } from '../host.ts'
+import type { KeptConnection } from '../net/kept-sockets.ts'
 import { afterUnref } from '../net/timer.ts'
 import { threadScheduler } from '../scheduler.ts'
 import { HttpConnection } from './connection.ts'
 import { delayingReads } from './delayed-reads.ts'
+import { DrainPreparation, drainConnections } from './drain.ts'
 import type { ListenerState } from './listener-state.ts'
 
 /** Default timeouts for receiving the headers, and for the entire request or an unread response. */
@@ -27,13 +29,15 @@ const HEAD_BYTES_MAX = 1 << 20
 /** Extra bytes that Go's server allows on top of the header size limit. */
 const HEAD_BYTES_SLACK = 4096
 
-export interface Connections {
+export interface Connections extends Required<Pick<Drainable, 'prepare' | 'cancel'>> {
   /** @param rejection the response to send instead of serving the client */
   serve(socket: Socket, rejection?: string): void
   /** Closes one half-closed connection of this address. @returns whether there was one */
   makeRoomFor(client: string): boolean
   /** Closes the connections that are idle now, and also were at the previous call. */
   closeIdle(): void
+  /** See `Drainable`. @returns the connections for the next program */
+  drain(listener?: Address): Promise<KeptConnection[]>
   /** Closes each connection after its current response, or after the grace period. Resolves when all are closed. */
   close(): Promise<void>
 }
@@ -57,10 +61,13 @@ export async function openConnections(
     scheduler: threadScheduler,
     sweeps: 1,
     closing: false,
+    refusesKeepAlive: false,
+    holdsRequests: false,
   }
   const { serveHttps } = secure === undefined ? {} : await import('./https.ts')
   let sweep: NodeJS.Timeout | undefined
   let open = 0
+  let preparation: DrainPreparation | undefined
   let wasIdle = new WeakSet<object>()
   let onEmpty = () => {}
   const onClose = () => {
@@ -88,6 +95,20 @@ export async function openConnections(
       const idle = [...listener.connections].filter((connection) => connection.isIdle())
       for (const connection of idle) if (wasIdle.has(connection)) connection.closeWhenIdle()
       wasIdle = new WeakSet(idle)
+    },
+    prepare() {
+      listener.refusesKeepAlive = secure !== undefined
+      preparation ??= new DrainPreparation(listener)
+      return preparation.obstacle()
+    },
+    cancel() {
+      listener.refusesKeepAlive = false
+      preparation = undefined
+    },
+    drain(address) {
+      listener.refusesKeepAlive = secure !== undefined
+      listener.holdsRequests = secure === undefined
+      return drainConnections(listener, address)
     },
     async close() {
       listener.closing = true

@@ -52,6 +52,8 @@ function listen(protocol: 'HTTP/1' | 'HTTP/2') {
     scheduler: new Scheduler({ ...NODE_LOOP, now: () => 0 }),
     sweeps: 1,
     closing: false,
+    refusesKeepAlive: false,
+    holdsRequests: false,
   }
   function request(url: string) {
     let received = ''

@@ -14,12 +14,16 @@ import type { Millis } from '../../base/text/units.ts'
 import type { Address, HttpHandler, HttpLimits, Listener } from '../host.ts'
 import { acceptInBatches } from '../net/accept-batches.ts'
 import { bindServer } from '../net/bind.ts'
+import { keepConnection } from '../net/kept-sockets.ts'
 import { shedConnection } from '../process/descriptors.ts'
 import { openConnections } from './connections.ts'
 import { HTTP_LIMITS } from './limits.ts'
 
 /** TCP keepalive detects dead peers. There is no idle timeout, because clients pool their connections. */
 const TCP_KEEPALIVE_DELAY_MS: Millis = 15_000
+/** When Go's client has lost an HTTP/2 connection, it dials once for each request, and then closes all but one. */
+const RECONNECTS_MAX = 4096
+const RECONNECTS_MS: Millis = 15_000
 
 /**
  * @param bodyBytesMax returns the body size limit for a request that has a body; with Infinity the body is streamed
@@ -39,19 +43,26 @@ export async function listenHttp(
     if (shedConnection(socket, 'client', reportLimit)) return
     const release = clients.admit(socket.remoteAddress ?? '')
     if (release === undefined) return connections.serve(socket, TOO_MANY_RESPONSE)
-    if (path === undefined && limits.handOver?.(socket, release)) return
+    if (path === undefined && socket.readableLength === 0 && limits.handOver?.(socket, release)) return
     socket.once('close', release)
     connections.serve(socket)
   })
 
   const stopBatches = acceptInBatches(server)
   const path = socketPath(bind.host)
+  const bound = await bindServer(server, bind, limits.socket)
   return {
-    address: await bindServer(server, bind, limits.socket),
+    address: bound.address,
+    prepare: connections.prepare,
+    cancel: connections.cancel,
+    async drain() {
+      bound.stopServing()
+      for (const connection of await connections.drain(bound.address)) keepConnection(connection)
+    },
     async close() {
       if (!server.listening) return
       stopBatches()
-      await Promise.all([new Promise((resolve) => server.close(resolve)), connections.close()])
+      await Promise.all([bound.close(), connections.close()])
     },
   }
 }
@@ -61,17 +72,19 @@ const TOO_MANY_RESPONSE = `HTTP/1.1 429 Too Many Requests\r\nContent-Type: text/
 
 /** Counts the connections of each client address. The limit can change at runtime. */
 function limitClients(
-  limits: Pick<HttpLimits, 'connsPerClientMax'>,
+  limits: Pick<HttpLimits, 'connsPerClientMax' | 'expectsReconnects'>,
   reportLimit: ReportLimit,
   makeRoomFor: (client: string) => boolean,
 ) {
   const open = new Map<string, number>()
+  const reconnectsUntil = limits.expectsReconnects ? performance.now() + RECONNECTS_MS : 0
   return {
     /** @returns the function to call when the connection closes; undefined if the client is at its limit */
     admit(client: string): (() => void) | undefined {
       const count = open.get(client) ?? 0
       const max = limits.connsPerClientMax ?? 0
-      if (max > 0 && count >= max && !makeRoomFor(client)) {
+      const isReconnect = count >= max && count < max + RECONNECTS_MAX && performance.now() < reconnectsUntil
+      if (max > 0 && count >= max && !isReconnect && !makeRoomFor(client)) {
         reportLimit(HTTP_LIMITS.connections, { client, max })
         return undefined
       }

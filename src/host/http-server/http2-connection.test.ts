@@ -61,6 +61,8 @@ async function connect(t: TestContext, handle: HttpHandler, limits = TRANSFER_LI
     scheduler: new Scheduler({ ...NODE_LOOP, now: () => clock.now }),
     sweeps: 1,
     closing: false,
+    refusesKeepAlive: false,
+    holdsRequests: false,
   }
   const parser = new ServerFrames()
   /** The frames of each write. */

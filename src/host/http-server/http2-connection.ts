@@ -20,7 +20,7 @@ import { closeWithPeer } from '../http2/session.ts'
 import { readShared } from '../net/shared-read.ts'
 import { Exchange, type ExchangeOwner, WINDOW_BYTES } from './http2-exchange.ts'
 import { HTTP_LIMITS } from './limits.ts'
-import type { ListenerState, ServerConnection } from './listener-state.ts'
+import type { Drain, ListenerState, ServerConnection } from './listener-state.ts'
 
 /**
  * Maximum running handlers per connection. Only a client whose streams are reset faster than their handlers finish
@@ -39,6 +39,8 @@ const WRITE_BYTES_MAX = 224 << 10
 const FRAMES_PER_TICK_MAX = 100
 /** How long a graceful close waits for the client to acknowledge it. Later requests are refused, and safe to retry. */
 const SHUTDOWN_ACK_MS: Millis = 2_000
+/** The same at a restart, when other clients are waiting. */
+const DRAIN_ACK_MS: Millis = 200
 /** How long a client gets to read the GOAWAY after a connection error. */
 const ERROR_LINGER_MS: Millis = 500
 
@@ -130,6 +132,19 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
 
   destroy(): void {
     this.#socket.destroy()
+  }
+
+  finiteRequests(): Exchange[] {
+    return [...this.session.streams.values()].flatMap(({ handler }) => (handler?.isLive === false ? [handler] : []))
+  }
+
+  drain({ elapsedMs }: Drain): void {
+    for (const { handler } of this.session.streams.values()) handler?.finishEarly()
+    this.closeWhenIdle()
+    // A client that reads only during its requests neither acknowledges the GOAWAY nor closes its side.
+    if (elapsedMs < DRAIN_ACK_MS) return
+    this.#stopAccepting()
+    if (this.#socket.writableFinished) this.destroy()
   }
 
   fail(error: unknown): void {

@@ -13,6 +13,7 @@ import { type RequestHead, responseFields } from '../../wire/http2/messages.ts'
 import { FIRST_CREDIT_BYTES, type ServerSession } from '../../wire/http2/session.ts'
 import type { Stream, StreamHandler } from '../../wire/http2/stream.ts'
 import type { Address, BodyChunks, HttpRequest, HttpResponse } from '../host.ts'
+import { isBlockingQuery, repeatWithoutWait } from './blocking.ts'
 import { BodyStream } from './body-stream.ts'
 import { HTTP_LIMITS } from './limits.ts'
 import type { ListenerState } from './listener-state.ts'
@@ -65,6 +66,8 @@ export class Exchange implements HttpRequest, StreamHandler, ArrivingRequest {
   readonly #head: RequestHead
   #incoming: Incoming | undefined
   #dispatched = false
+  #response: 'none' | 'finite' | 'live' = 'none'
+  #isRepeated = false
   #aborted = false
   #abortListeners: (() => void)[] | undefined
   /** Resumes a streamed response. */
@@ -190,6 +193,18 @@ export class Exchange implements HttpRequest, StreamHandler, ArrivingRequest {
     this.#updateBackpressure()
   }
 
+  get isLive(): boolean {
+    return this.#response === 'live'
+  }
+
+  /** Ends a live stream or a blocking query in the normal way, before a restart. */
+  finishEarly(): void {
+    if (this.isLive) return this.#abort()
+    if (!this.#dispatched || this.#response !== 'none' || this.#isRepeated || !isBlockingQuery(this)) return
+    this.#isRepeated = true
+    this.#await(repeatWithoutWait(this.#owner.listener.handle, this))
+  }
+
   /** Cancels the stream if its request body is late, or the client has stopped reading its response. */
   expire(requestSweeps: number, responseSweeps: number): void {
     const { listener, session } = this.#owner
@@ -260,15 +275,18 @@ export class Exchange implements HttpRequest, StreamHandler, ArrivingRequest {
 
   #dispatch(): void {
     this.#dispatched = true
-    const owner = this.#owner
     let result: HttpResponse | Promise<HttpResponse>
     try {
-      result = owner.listener.handle(this)
+      result = this.#owner.listener.handle(this)
     } catch {
       result = internalError()
     }
-    if (!(result instanceof Promise)) return this.#reply(result)
-    owner.runningHandlers += 1
+    if (result instanceof Promise) this.#await(result)
+    else this.#reply(result)
+  }
+
+  #await(result: Promise<HttpResponse>): void {
+    this.#owner.runningHandlers += 1
     result.then(
       (response) => this.#settle(response),
       () => this.#settle(internalError()),
@@ -287,7 +305,8 @@ export class Exchange implements HttpRequest, StreamHandler, ArrivingRequest {
   #reply(response: HttpResponse): void {
     const { status, headers, body = NO_BODY, close } = response
     const stream = this.#stream
-    if (stream.closed) return
+    if (stream.closed || this.#response !== 'none') return
+    this.#response = response.live ? 'live' : 'finite'
     const owner = this.#owner
     const { session } = owner
     const date = httpDate(Date.now())

@@ -21,6 +21,8 @@ const PLAIN_HTTP = /^(?:GET \/|HEAD |POST |PUT \/|OPTIO)/
 const PLAINTEXT_RESPONSE = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n'
 /** Handshake timeout for a client over its connection limit, which only gets a 429. */
 const REJECT_TIMEOUT_MS = 500
+/** How long a restart waits for a handshake. */
+const DRAIN_HANDSHAKE_MS = 2_000
 
 /** Those of this thread. A connection waits until its handshake timeout at most. */
 const handshakes = new Admission({ now: NODE_LOOP.now, wake, scheduler: threadScheduler }, HANDSHAKES)
@@ -44,6 +46,10 @@ export function serveHttps(
     closeWhenIdle: () => void socket.destroy(),
     destroy: () => void socket.destroy(),
     expire() {},
+    drain({ elapsedMs, keep }) {
+      if (socket.bytesRead === 0) keep(socket, new Uint8Array(0))
+      else if (elapsedMs > DRAIN_HANDSHAKE_MS) socket.destroy()
+    },
     activeAt: listener.sweeps,
   }
   listener.connections.add(pending)

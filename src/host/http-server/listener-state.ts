@@ -3,7 +3,8 @@ import type { Socket } from 'node:net'
 import type { Contain } from '../../base/containment.ts'
 import type { ReportLimit } from '../../base/limits/limits.ts'
 import type { Transfers } from '../../base/limits/transfers.ts'
-import type { HttpHandler } from '../host.ts'
+import type { Millis } from '../../base/text/units.ts'
+import type { HttpHandler, HttpRequest } from '../host.ts'
 import type { Scheduler } from '../scheduler.ts'
 
 /** A connection, as seen by its listener. */
@@ -23,6 +24,18 @@ export interface ServerConnection {
    * @param responseSweeps timeout for a response without progress, in sweeps
    */
   expire(headerSweeps: number, requestSweeps: number, responseSweeps: number): void
+  /** The requests in flight, except for live streams. */
+  finiteRequests?(): HttpRequest[]
+  /** Whether a restart would close it while its client may be about to send a request. */
+  mayLoseNextRequest?(): boolean
+  /** Takes the next step of a restart's drain. It is polled until the connection has closed. */
+  drain(drain: Drain): void
+}
+
+export interface Drain {
+  elapsedMs: Millis
+  /** Passes a connection to the next program, with the input that has not been served. */
+  keep(socket: Socket, unread: Uint8Array): void
 }
 
 /** State shared by all connections of a listener. */
@@ -42,4 +55,8 @@ export interface ListenerState {
   sweeps: number
   /** The listener is closing: each connection closes after its next response. */
   closing: boolean
+  /** Before a restart, each HTTP/1 connection with TLS closes after its next response. */
+  refusesKeepAlive: boolean
+  /** During a restart, a plaintext connection leaves its further requests to the next program. */
+  holdsRequests: boolean
 }

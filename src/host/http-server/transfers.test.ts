@@ -77,6 +77,8 @@ function listen(handle: HttpHandler) {
     scheduler: new Scheduler({ ...NODE_LOOP, now: () => 0 }),
     sweeps: 1,
     closing: false,
+    refusesKeepAlive: false,
+    holdsRequests: false,
   }
   return {
     reported,

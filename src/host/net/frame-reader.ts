@@ -9,12 +9,12 @@ import { ByteCollector } from '../../base/bytes/byte-collector.ts'
 export function makeFrameReader(
   onMessage: (message: Uint8Array) => boolean,
   onPartial: (bytes: number, dueBytes: number) => void = () => {},
-): (chunk: Uint8Array) => Uint8Array | undefined {
+): { (chunk: Uint8Array): Uint8Array | undefined; isInMessage(): boolean } {
   /** First byte of an incomplete length prefix, or -1. */
   let lengthHigh = -1
   let partial: ByteCollector | undefined
   let dueBytes = 0
-  return (chunk) => {
+  function read(chunk: Uint8Array): Uint8Array | undefined {
     let at = 0
     while (at < chunk.length) {
       let message: Uint8Array | undefined
@@ -45,4 +45,6 @@ export function makeFrameReader(
     }
     return undefined
   }
+  read.isInMessage = () => lengthHigh !== -1 || partial !== undefined
+  return read
 }

@@ -3,7 +3,6 @@
  * crash the process or use unbounded resources. The handler interprets the messages.
  */
 
-import { once } from 'node:events'
 import { createServer, type Socket } from 'node:net'
 import { IGNORE_LIMITS } from '../../base/limits/limits.ts'
 import type { ArrivingRequest } from '../../base/limits/request-budget.ts'
@@ -11,11 +10,14 @@ import { DNS_CONNECTIONS_MAX } from '../../base/limits/table.ts'
 import { type Transfer, UNCOUNTED_BYTES_MAX } from '../../base/limits/transfer-budget.ts'
 import { makeTransfers, type Transfers } from '../../base/limits/transfers.ts'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
+import { threadClock } from '../clock.ts'
 import type { Address, Listener, MessageHandler, StreamLimits } from '../host.ts'
 import { shedConnection } from '../process/descriptors.ts'
+import { sleep } from '../sleep.ts'
 import { acceptInBatches } from './accept-batches.ts'
 import { bindServer } from './bind.ts'
 import { makeFrameReader } from './frame-reader.ts'
+import { detachConnection, keepConnection } from './kept-sockets.ts'
 import { limitConnections } from './stream.ts'
 import { afterUnref } from './timer.ts'
 
@@ -26,6 +28,9 @@ const IN_FLIGHT_MAX = 64
 /** Maximum unsent answer bytes per connection; reading pauses beyond it. */
 const UNSENT_BYTES_MAX = 128 * 1024
 const LENGTH_BYTES = 2
+/** How long a restart waits for clients to read their answers, and to finish a query. */
+const DRAIN_MS_MAX = 300
+const DRAIN_POLL_MS = 2
 
 /** Serves messages with a 16-bit length prefix. They can be pipelined, and answers are sent as they become ready. */
 export async function listenMessages(
@@ -34,30 +39,37 @@ export async function listenMessages(
   idleMs = IDLE_MS,
   limits: StreamLimits = {},
 ): Promise<Listener> {
-  const sockets = new Set<Socket>()
+  const sockets = new Map<Socket, () => void>()
   const transfers = makeTransfers('DNS', limits.reportLimit ?? IGNORE_LIMITS, afterUnref, limits.transfers)
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
     if (shedConnection(socket, 'client', limits.reportLimit)) return
-    sockets.add(socket)
     socket.on('close', () => sockets.delete(socket))
-    serve(socket, handle, idleMs, transfers)
+    sockets.set(socket, serve(socket, handle, idleMs, transfers))
   })
   limitConnections(server, { connectionsMax: DNS_CONNECTIONS_MAX, ...limits })
   const stopBatches = acceptInBatches(server)
+  const bound = await bindServer(server, bind)
   return {
-    address: await bindServer(server, bind),
+    address: bound.address,
+    async drain() {
+      bound.stopServing()
+      for (const until = threadClock.now() + DRAIN_MS_MAX; sockets.size > 0 && threadClock.now() < until; ) {
+        for (const drain of sockets.values()) drain()
+        await sleep(threadClock, DRAIN_POLL_MS)
+      }
+    },
     async close() {
       if (!server.listening) return
-      const closed = once(server, 'close')
       stopBatches()
-      server.close()
-      for (const socket of sockets) socket.destroy()
+      const closed = bound.close()
+      for (const socket of sockets.keys()) socket.destroy()
       await closed
     },
   }
 }
 
-function serve(socket: Socket, handle: MessageHandler, idleMs: number, { requests, responses }: Transfers): void {
+/** @returns a function that passes the connection and its unanswered queries to the next program, if it can now */
+function serve(socket: Socket, handle: MessageHandler, idleMs: number, { requests, responses }: Transfers): () => void {
   const from: Address = { host: socket.remoteAddress ?? '', port: socket.remotePort ?? 0 }
   let partial = { bytes: 0, dueBytes: 0 }
   const read = makeFrameReader(onMessage, (bytes, dueBytes) => {
@@ -75,15 +87,15 @@ function serve(socket: Socket, handle: MessageHandler, idleMs: number, { request
   let inFlightBytes = 0
   /** Received bytes that are held back until the client reads its answers. */
   let rest: Uint8Array | undefined
-  let inFlight = 0
+  const inFlight = new Set<Uint8Array>()
   let ended = false
   let mustWait = false
   const timer = setTimeout(() => {
-    if (inFlight > 0 || mustWait) timer.refresh()
+    if (inFlight.size > 0 || mustWait) timer.refresh()
     else socket.destroy()
   }, idleMs)
 
-  const isFull = () => inFlight >= IN_FLIGHT_MAX || socket.writableLength > UNSENT_BYTES_MAX
+  const isFull = () => inFlight.size >= IN_FLIGHT_MAX || socket.writableLength > UNSENT_BYTES_MAX
 
   function shed(): boolean {
     socket.destroy()
@@ -106,11 +118,11 @@ function serve(socket: Socket, handle: MessageHandler, idleMs: number, { request
     if (partial.bytes > 0) partial = { bytes: 0, dueBytes: 0 }
     const answer = handle(message, from)
     if (answer instanceof Promise) {
-      inFlight += 1
+      inFlight.add(message)
       inFlightBytes += message.length
       answer.then(
         (bytes) => {
-          inFlight -= 1
+          inFlight.delete(message)
           inFlightBytes -= message.length
           send(bytes)
           proceed()
@@ -122,11 +134,7 @@ function serve(socket: Socket, handle: MessageHandler, idleMs: number, { request
   }
 
   function send(answer: Uint8Array | undefined): void {
-    if (answer === undefined || !socket.writable) return
-    const framed = Buffer.allocUnsafe(LENGTH_BYTES + answer.length)
-    framed.writeUInt16BE(answer.length)
-    framed.set(answer, LENGTH_BYTES)
-    socket.write(framed)
+    if (answer !== undefined && socket.writable) socket.write(frame(answer))
   }
 
   /** Resumes, pauses or ends the connection, depending on the outstanding answers. */
@@ -145,7 +153,7 @@ function serve(socket: Socket, handle: MessageHandler, idleMs: number, { request
     updateBudgets()
     if (rest !== undefined || isFull() || mustWait) socket.pause()
     else if (!ended) socket.resume()
-    else if (inFlight === 0) socket.end()
+    else if (inFlight.size === 0) socket.end()
   }
 
   socket.on('data', (chunk: Buffer) => {
@@ -162,4 +170,17 @@ function serve(socket: Socket, handle: MessageHandler, idleMs: number, { request
     clearTimeout(timer)
     updateBudgets()
   })
+  return () => {
+    if (socket.destroyed || socket.writableLength > 0 || read.isInMessage()) return
+    const buffered: Uint8Array | null = socket.removeAllListeners('data').read(socket.readableLength)
+    const unread = [...[...inFlight].map(frame), rest, buffered].filter((bytes) => bytes != null)
+    keepConnection(detachConnection(socket, Buffer.concat(unread)))
+  }
+}
+
+function frame(message: Uint8Array): Buffer {
+  const framed = Buffer.allocUnsafe(LENGTH_BYTES + message.length)
+  framed.writeUInt16BE(message.length)
+  framed.set(message, LENGTH_BYTES)
+  return framed
 }

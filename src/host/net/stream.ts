@@ -3,7 +3,6 @@
  * side can half-close. A connection is destroyed at its deadline, on an error, or on request.
  */
 
-import { once } from 'node:events'
 import { connect, createServer, isIP, type Server, type Socket } from 'node:net'
 import { clearTimeout, setTimeout, type Timer } from '../../base/time/timers.ts'
 import { threadClock } from '../clock.ts'
@@ -43,13 +42,13 @@ export async function listenStream(
     onConnection(conn)
   })
   const stopBatches = acceptInBatches(server)
+  const bound = await bindServer(server, bind, limits.socket)
   return {
-    address: await bindServer(server, bind, limits.socket),
+    address: bound.address,
     async close() {
       if (!server.listening) return
-      const closed = once(server, 'close')
       stopBatches()
-      server.close()
+      const closed = bound.close()
       for (const conn of conns) conn.destroy()
       await closed
     },

@@ -7,6 +7,7 @@ import type { Socket } from 'node:dgram'
 import { readFileSync } from 'node:fs'
 import { attempt } from '../../base/attempt.ts'
 import type { Address, UdpOptions, UdpPort } from '../host.ts'
+import { registerListener, takeListener } from './kept-sockets.ts'
 import { loadLibc } from './libc.ts'
 import { receiveDestinations, UdpBatch } from './udp-batch.ts'
 import { listenPerAddress } from './udp-per-address.ts'
@@ -34,15 +35,33 @@ const descriptors = new WeakMap<UdpPort, UdpDescriptor>()
 
 /** Resolves when bound. Rejects with the system error (EADDRINUSE, EACCES, EADDRNOTAVAIL). */
 export async function listenUdp(bind: Address, receive: UdpReceiver, options: UdpOptions = {}): Promise<UdpPort> {
-  const open = (host: string) => bindSocket(host, { address: host, port: bind.port })
-  const socket = await (bind.host === ANY_IPV4 && isIpv6Only() ? open(ANY_IPV4) : bindDualStack(bind.host, open))
+  const socket = await openSocket(bind)
   enlargeBuffers(socket)
-  if (!options.replies || !isWildcard(bind.host)) return portOf(socket, bind.host, receive)
+  if (!options.replies || !isWildcard(bind.host)) return registered(socket, bind, portOf(socket, bind.host, receive))
   const readiness = await takeOverReading(socket)
-  if (readiness !== undefined) return portOf(socket, bind.host, receive, readiness)
+  if (readiness !== undefined) return registered(socket, bind, portOf(socket, bind.host, receive, readiness))
   const { port } = socket.address()
   await closeSocket(socket)
   return listenPerAddress({ host: bind.host, port }, (at) => listenUdp(at, receive))
+}
+
+/** After a restart, this is the previous program's socket, with the packets that have arrived meanwhile. */
+function openSocket(bind: Address): Promise<Socket> {
+  const kept = takeListener('udp', bind)
+  if (kept !== undefined) return bindSocket(kept.bound.host, { fd: kept.fd, exclusive: true })
+  const open = (host: string) => bindSocket(host, { address: host, port: bind.port })
+  return bind.host === ANY_IPV4 && isIpv6Only() ? open(ANY_IPV4) : bindDualStack(bind.host, open)
+}
+
+function registered(socket: Socket, requested: Address, udp: UdpPort): UdpPort {
+  const { address: host, port } = socket.address()
+  const listener = { fd: handleOf(socket)?.fd ?? -1, network: 'udp', requested, bound: { host, port } } as const
+  const unregister = registerListener(listener, () => {
+    udp.pause?.()
+    delete udp.resume
+  })
+  socket.once('close', unregister)
+  return udp
 }
 
 /** Serves a bound socket, with the option `replies`. The port owns the descriptor, unless this rejects. */

@@ -14,6 +14,11 @@ export function isWildcard(host: string): boolean {
   return host === ANY_IPV4 || host === ANY_IPV6
 }
 
+/** Whether listeners on these addresses conflict if they have the same port. */
+export function overlap(a: string, b: string): boolean {
+  return a === b || isWildcard(a) || isWildcard(b)
+}
+
 /**
  * Binds a wildcard to both families, or else to IPv4 alone: on a host without IPv6, and for `0.0.0.0` also if another
  * program has the port on an IPv6 address. Any other address is bound as it is.

@@ -3,7 +3,7 @@
  * health checks and outbound connections need them, and libuv drops connections without any event once none is left.
  */
 import { closeSync, openSync, readFileSync } from 'node:fs'
-import type { Socket } from 'node:net'
+import type { Server, Socket } from 'node:net'
 import { devNull } from 'node:os'
 import type { Limit, ReportLimit } from '../../base/limits/limits.ts'
 import type { Millis } from '../../base/text/units.ts'
@@ -43,7 +43,7 @@ export function isReserved(fd: number, kind: Peer): boolean {
   return fd >= max - Math.min(RESERVE_MAX, Math.max(RESERVE_MIN, max / 16)) * DENIED_SHARES[kind]
 }
 
-export function descriptorOfSocket(socket: Socket): number | undefined {
+export function descriptorOfSocket(socket: Socket | Server): number | undefined {
   return (socket as { _handle?: { fd?: number } })._handle?.fd
 }
 

@@ -2,17 +2,15 @@
  * Corrects V8's heap limit. The launcher and the executable set it to a share of the memory that libuv sees, which may
  * not be what the kernel enforces (capacity.ts). It cannot change once V8 runs, so the process replaces itself.
  */
-import { constants, totalmem } from 'node:os'
+import { totalmem } from 'node:os'
 import { memoryLimitBytes } from './capacity.ts'
-import { loadFfi } from './ffi.ts'
-import { inheritanceVariables, keepInheritanceAcrossExec } from './inheritance.ts'
+import { execWithInheritance } from './inheritance.ts'
 
 /** As in bin/consul. */
 const PERCENT = 75
 const PERCENTAGE = '--max-old-space-size-percentage='
 const SIZE = '--max-old-space-size='
 const MB = 2 ** 20
-const SIG_IGN = 1n
 
 /** Does not return if the limit is wrong. Call it before the process has changed its environment or opened anything. */
 export function correctHeapLimit(): void {
@@ -33,16 +31,5 @@ export function correctHeapLimit(): void {
     : [...execArgv.map((flag) => (flag === given ? wanted : flag)), argv[1]!]
   // Node.js before 22.15 lacks it.
   if (process.execve === undefined) return
-  ignoreMetricsSignal()
-  keepInheritanceAcrossExec()
-  process.execve(execPath, [process.argv0, ...start, ...argv.slice(2)], { ...env, ...inheritanceVariables() })
-}
-
-/**
- * execve resets a handled signal, which would end the process until Node.js has started again. An ignored one stays.
- */
-function ignoreMetricsSignal(): void {
-  const signatures = { signal: { arguments: ['int32', 'uint64'], return: 'void' } }
-  const libc = loadFfi()?.dlopen<{ signal(signal: number, handler: bigint): void }>(null, signatures)
-  libc?.functions.signal(constants.signals.SIGUSR1, SIG_IGN)
+  execWithInheritance(execPath, [process.argv0, ...start, ...argv.slice(2)], env)
 }

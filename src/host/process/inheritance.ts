@@ -53,7 +53,7 @@ export function recordInheritance(env: NodeJS.ProcessEnv, startsPrograms: boolea
 }
 
 /** The variables that tell another run of `consul` in this process which signals were ignored. */
-export function inheritanceVariables(): Record<string, string> {
+function inheritanceVariables(): Record<string, string> {
   return { [MASK_VARIABLE]: String(inheritance().ignoredSignals.reduce((mask, signal) => mask | bitOf(signal), 0)) }
 }
 
@@ -73,6 +73,22 @@ export function keepInheritanceAcrossExec(): void {
   }).functions
   for (const fd of descriptors) libc?.fcntl(fd, F_SETFD, 0)
   for (const signal of ignoredSignals) libc?.signal(SIGNAL_NUMBERS[signal], SIG_IGN)
+}
+
+/** Replaces this program with another run of `consul`, which inherits the same. Needs Node.js 22.15. */
+export function execWithInheritance(program: string, argv: string[], env: NodeJS.ProcessEnv): void {
+  // execve resets a handled signal, which would end the process until Node.js has started again. An ignored one stays.
+  const signatures = { signal: { arguments: ['int32', 'uint64'], return: 'void' } }
+  const libc = loadFfi()?.dlopen<{ signal(signal: number, handler: bigint): void }>(null, signatures)
+  libc?.functions.signal(process.getBuiltinModule('node:os').constants.signals.SIGUSR1, SIG_IGN)
+  keepInheritanceAcrossExec()
+  process.execve?.(program, argv, { ...env, ...inheritanceVariables() })
+}
+
+/** Keeps inherited descriptors from the programs that this process starts. */
+export function withholdInherited(own: ReadonlySet<number>): void {
+  const record = inheritance()
+  Reflect.set(globalThis, RECORD, { ...record, descriptors: record.descriptors.filter((fd) => !own.has(fd)) })
 }
 
 function findIgnoredSignals(mask: string | undefined): IgnorableSignal[] {

@@ -18,6 +18,8 @@ export interface ServerStats {
   WatchAges?: WatchAges | undefined
   /** Proconsul only, after 0.4.0: the seed that the server holds, or from which its cluster was founded. */
   Seed?: string | undefined
+  /** Proconsul only, after 0.4.0: it claims the turn to restart, or has not recovered from its restart. */
+  Restarting?: boolean | undefined
 }
 
 /** Why connections to a server fail over a certificate: the dialed peer's, or the dialing agent's own. */

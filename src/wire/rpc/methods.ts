@@ -280,6 +280,7 @@ const serverStats = struct<ServerStats>({
   CertificateError: sparse(text),
   DiskError: sparse(text),
   Seed: sparse(text),
+  Restarting: sparse(bool),
   Condition: optional(serverCondition),
   WatchAges: optional(struct<WatchAges>({ WatchesMs: list(int), StreamsMs: list(int), StreamIndexes: list(int) })),
 })

@@ -40,6 +40,8 @@ export const NOT_COVERED: Record<string, string> = {
   'GET /v1/connect/ca/roots': 'each agent has its own CA',
   'GET /v1/snapshot': 'the archives differ; covered by restoring each in the other agent',
   'PUT /v1/catalog/renew/': "is Proconsul's own",
+  'GET /v1/agent/restart': "is Proconsul's own",
+  'PUT /v1/agent/restart': "is Proconsul's own",
   'GET /v1/agent/diagnostics': "is Proconsul's own",
   'GET /v1/catalog/monitors': "is Proconsul's own",
   'DELETE /v1/operator/autopilot/missing/': "is Proconsul's own",

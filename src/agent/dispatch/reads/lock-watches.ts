@@ -8,6 +8,8 @@
  * request before it. After a late error the agent repeats the read itself, and at last fails it with a status that the
  * client does not retry. Source: Consul's api/lock.go, semaphore.go.
  */
+
+import type { CarryOver } from '../../../base/carry-over.ts'
 import { InFlightSet } from '../../../base/data/in-flight.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import type { Instant, Millis } from '../../../base/text/units.ts'
@@ -60,15 +62,17 @@ export class LockWatches {
   readonly #host: Pick<Host, 'now' | 'wake'>
   readonly #caller: Pick<Caller, 'call'>
   readonly #startedAt: Instant
+  readonly #ageAtStartMs: Millis
   readonly #reads = new InFlightSet<Read>()
   /** By `nameOf`, in the order in which they were left. */
   readonly #inherited = new Map<string, { freshAt: Instant; until: Instant }>()
   #timer: { at: Instant; cancel: Cancel } | undefined
 
-  constructor(host: Pick<Host, 'now' | 'wake'>, caller: Pick<Caller, 'call'>) {
+  constructor(host: Pick<Host, 'now' | 'wake'>, caller: Pick<Caller, 'call'>, carryOver?: CarryOver) {
     this.#host = host
     this.#caller = caller
     this.#startedAt = host.now()
+    this.#ageAtStartMs = RESTART_AGE_MS + (carryOver?.keep('lock-age', () => this.#excessAgeMs()) ?? 0)
   }
 
   call<M extends Method>(method: M, args: Args<M>, context: CallContext | undefined): Promise<Reply<M>> {
@@ -156,7 +160,16 @@ export class LockWatches {
   #inherit(name: string, now: Instant): Instant | undefined {
     const left = this.#inherited.get(name)
     if (left !== undefined && now < left.until) return left.freshAt
-    return now < this.#startedAt + NEXT_REQUEST_MS ? this.#startedAt - RESTART_AGE_MS : undefined
+    return now < this.#startedAt + NEXT_REQUEST_MS ? this.#startedAt - this.#ageAtStartMs : undefined
+  }
+
+  /** By how much the oldest result is overdue. A restart must not make it look younger. */
+  #excessAgeMs(): Millis {
+    const now = this.#host.now()
+    let oldest = now
+    for (const { age } of this.#reads) oldest = Math.min(oldest, age.freshAt())
+    for (const { freshAt, until } of this.#inherited.values()) if (now < until) oldest = Math.min(oldest, freshAt)
+    return Math.max(0, now - oldest - NEXT_REQUEST_MS)
   }
 
   #leave(name: string, freshAt: Instant): void {

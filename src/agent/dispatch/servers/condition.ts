@@ -74,6 +74,8 @@ interface OpenProbe {
 export class Condition {
   /** Other servers have a leader that this one cannot reach, or it reaches no majority of them. */
   isCutOff = false
+  /** See `ServerStats.Restarting`. */
+  isRestarting = false
   readonly stop: Cancel
   readonly #deps: ConditionDeps
   readonly #startedAt: Instant
@@ -126,7 +128,14 @@ export class Condition {
     const contact =
       lastContact === null ? 'never' : formatGoDuration(Math.round((host.now() - lastContact) * NANOS_PER_MS))
     const LastContact = role === 'leader' ? '0' : contact
-    const stats = { LastContact, LastIndex, LastTerm, DiskError: replica.diskError(), Condition: this.#condition() }
+    const stats: ServerStats = {
+      LastContact,
+      LastIndex,
+      LastTerm,
+      DiskError: replica.diskError(),
+      Condition: this.#condition(),
+    }
+    if (this.isRestarting) stats.Restarting = true
     const rejection = leader && this.#deps.rejection(leader.address)
     return rejection ? { ...stats, CertificateError: rejectionDetail(rejection, 'follower') } : stats
   }

@@ -63,6 +63,24 @@ export const AGENT_ENDPOINTS: readonly Endpoint[] = [
     permission: requires('agent:write'),
   }),
   {
+    path: '/v1/agent/restart',
+    handler: async (exchange) => (await import('./restart.ts')).restart(exchange),
+    bodyLimit: SMALL_BODY,
+    methods: {
+      GET: {
+        summary: 'Read how often the agent has restarted, and whether it is healthy',
+        permission: requires('agent:read'),
+        response: 'RestartStatus',
+      },
+      PUT: {
+        summary: 'Restart the agent with the installed version and configuration',
+        permission: requires('agent:write'),
+        parameters: ['force', 'timeout'],
+        response: 'RestartStatus',
+      },
+    },
+  },
+  {
     path: '/v1/agent/monitor',
     handler: monitor,
     streaming: true,

@@ -42,6 +42,8 @@ export const PARAMETERS = {
   wan: parameter('Use the WAN gossip pool instead of the LAN pool; give a non-empty value'),
   segment: parameter('Network segment; only _all is supported'),
   prune: present('Also remove the member from the member list'),
+  force: parameter('Restart even if the cluster cannot spare the agent, or requests have not finished', boolean),
+  timeout: parameter('How long to wait until a restart is safe; defaults to 2m', goDuration),
   global: present('Include all datacenters'),
   kind: parameter('Service kind: ingress-gateway, api-gateway, or empty for a regular service'),
   note: parameter('Output to store with the check'),

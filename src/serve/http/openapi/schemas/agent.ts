@@ -152,6 +152,7 @@ export const AGENT_SCHEMAS = {
     CollectionTime: integer,
     Errors: listOrNull(anything),
   }),
+  RestartStatus: object({ Restarts: integer, ProcessID: string, Version: string, WaitingFor: string, Problem: string }),
   AgentVersion: object({ SHA: string, BuildDate: string, HumanVersion: string, FIPS: string }),
   Metrics: object({
     Timestamp: string,
