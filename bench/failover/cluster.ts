@@ -24,6 +24,8 @@ const REQUEST_TIMEOUT_MS = 10_000
 export interface Agent extends Host {
   name: string
   process: Launched
+  /** Starts it again after its exit. */
+  relaunch(): void
   /** The paths of its disks. */
   data: string
   logs: string
@@ -149,12 +151,22 @@ async function startAgent(
   }
   const file = join(home, 'agent.json')
   writeFileSync(file, JSON.stringify(config))
-  const process = launchAgent([...TIED, ...network.within(host, command)], [`-config-file=${file}`])
+  const launch = () => launchAgent([...TIED, ...network.within(host, command)], [`-config-file=${file}`])
+  const agent: Agent = {
+    ...host,
+    ...paths,
+    name,
+    process: launch(),
+    relaunch() {
+      agent.process = launch()
+    },
+  }
   disposables.defer(async () => {
+    const { process } = agent
     await process.kill()
     if (logFolder === undefined) return
     mkdirSync(logFolder, { recursive: true })
     writeFileSync(join(logFolder, `${name}.log`), process.output())
   })
-  return { ...host, ...paths, name, process }
+  return agent
 }

@@ -1,6 +1,6 @@
 /** The faults, each with the cluster that it needs. A fault lasts until its scenario ends. */
 import type { Disposables } from '../../src/base/disposables.ts'
-import { type Agent, call, type Layout } from './cluster.ts'
+import { type Agent, call, type Layout, MANAGEMENT_TOKEN } from './cluster.ts'
 import { freeze } from './disk.ts'
 import { type Probes, probeHeartbeats, probeRemoteWrites } from './probes.ts'
 import type { Cluster } from './roles.ts'
@@ -40,6 +40,13 @@ async function hangLog(disposables: Disposables, agent: Agent): Promise<void> {
   call(agent, 'PUT', 'acl/policy', { body: { Name: 'denied' } }).catch(() => {})
 }
 
+/** Uses `consul restart` where the agent has it, and otherwise SIGTERM and a new process, as a service manager does. */
+async function restart(agent: Agent): Promise<void> {
+  const options = { token: MANAGEMENT_TOKEN }
+  if ((await call(agent, 'GET', 'agent/restart', options)).value) void call(agent, 'PUT', 'agent/restart', options)
+  else void agent.process.kill('SIGTERM').then(agent.relaunch)
+}
+
 const ofLeader = (title: string, inject: Fault['inject'], more?: Partial<Fault>): Fault => ({
   title,
   via: 'leader',
@@ -54,6 +61,8 @@ const ofOther = (title: string, inject: Fault['inject'], more?: Partial<Fault>):
 })
 
 export const FAULTS: Record<string, Fault> = {
+  'restart-client': ofOther('A client agent is restarted', (c) => restart(c.client)),
+  'restart-leader': ofLeader('The leader is restarted', (c) => restart(c.leader)),
   'leader-sigterm': ofLeader('The leader gets SIGTERM', (c) => signal(c.leader, 'SIGTERM')),
   'leader-sigkill': ofLeader('The leader gets SIGKILL', (c) => signal(c.leader, 'SIGKILL')),
   'leader-power': ofLeader("The leader's host is powered off", (c) => powerOff(c, c.leader)),

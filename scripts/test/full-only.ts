@@ -13,6 +13,7 @@ export const FULL_ONLY: readonly string[] = [
 
   // test/e2e/agent/restart-in-place.test.ts stays in the gate.
   'test/system/restart',
+  'test/interop/restart',
 
   // test/sim/cluster-identity.test.ts stays in the gate.
   'test/system/cluster/identity.test.ts',

@@ -23,6 +23,7 @@ import type { SimConn } from './conn.ts'
 import { DataDirectory } from './disk.ts'
 import { type IpNetwork, keyOf } from './network.ts'
 import { SimProcess } from './process.ts'
+import { SimRestarter } from './restarter.ts'
 import { SYNCHRONOUS_GZIP, unwatched } from './runtime.ts'
 import { seededSigner } from './signer.ts'
 
@@ -54,6 +55,8 @@ export class Machine {
   /** The error of the wall clock. */
   clockOffsetMs: Millis = 0
   process: SimProcess
+  /** Whether the next agent supports `consul restart`. */
+  canRestart = false
   /** May change the host before an agent starts on it. */
   onHost: ((host: Host) => void) | undefined
   readonly #settings: Record<string, unknown>
@@ -61,6 +64,7 @@ export class Machine {
   readonly #random: Random
   readonly #log: (record: LogRecord) => void
   #running: { agent: Agent; carryOver: CarryOver; terminate(): Promise<unknown> } | undefined
+  #ended: Promise<void> | undefined
   #http: HttpHandler | undefined
   #scheduler: Scheduler | undefined
   #suspendedAt = 0
@@ -98,7 +102,18 @@ export class Machine {
     const host = this.#hostOf(this.process)
     this.onHost?.(host)
     this.#scheduler = host.scheduler
-    const agent = await startAgentOn(config, host, { carryOver })
+    const restarter = this.canRestart ? new SimRestarter(host) : undefined
+    let agent = await startAgentOn(config, restarter?.host ?? host, { carryOver, restarter })
+    const followRestarts = async (): Promise<void> => {
+      await agent.ended
+      const state = await restarter?.exec()
+      if (state === undefined) return
+      agent = await startAgentOn(config, restarter!.host, { carryOver: new CarryOver(state), restarter })
+      this.#running!.agent = agent
+      return followRestarts()
+    }
+    this.#ended = followRestarts()
+    this.#ended.catch(() => {})
     const terminate = () => {
       let signal = () => {}
       return runLifecycle({
@@ -118,7 +133,7 @@ export class Machine {
 
   /** Settles when the running agent has shut down, also by its own decision. */
   get ended(): Promise<void> | undefined {
-    return this.#running?.agent.ended
+    return this.#running && this.#ended
   }
 
   /** Shuts the agent down, without leaving the cluster. */

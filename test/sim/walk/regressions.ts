@@ -1,6 +1,7 @@
 /** Short plans, most of which have once failed, by what each of them proves. */
 
 export const REGRESSIONS = {
+  'all agents restart in place at once': 'acl: wait 5; restart s1 s2 s3 c1 c2; put c1 a',
   'a client agent returns long after it has left': 'stop c2; wait 45; start c2',
   'a server returns long after it has left': 'leave s2; wait 45; start s2',
   'services stay in discovery when a partition heals': 'clients=4: cut c1 c2 c3 c4; wait 50; heal',

@@ -131,6 +131,7 @@ class SimulatedAgent implements AgentProcess {
       if (this.#driver.fetch !== undefined) host.fetch = this.#driver.fetch
       this.#countWrites(host)
     }
+    machine.canRestart = true
     await machine.start()
     machine.process.onExit.add(this.#exit.resolve)
     const exit = () => this.#driver.sleep(1).then(() => this.kill())

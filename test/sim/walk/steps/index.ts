@@ -2,6 +2,7 @@
 import { AGENT_STEPS } from './agents.ts'
 import { DATA_STEPS } from './data.ts'
 import { NETWORK_STEPS } from './network.ts'
+import { RESTART_STEPS } from './restart.ts'
 import { SERVER_STEPS } from './servers.ts'
 import { SERVICE_STEPS } from './services.ts'
 import type { Steps } from './step.ts'
@@ -10,6 +11,7 @@ import { TIME_STEPS } from './time.ts'
 export const STEPS: Steps = {
   ...TIME_STEPS,
   ...AGENT_STEPS,
+  ...RESTART_STEPS,
   ...SERVER_STEPS,
   ...NETWORK_STEPS,
   ...SERVICE_STEPS,
