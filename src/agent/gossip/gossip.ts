@@ -142,12 +142,14 @@ export class GossipPool {
       dispatchNow: (input) => this.#driven.sendNow(input),
       nextId: () => this.#nextId++,
     })
+    const state = deps.carryOver?.keep(`gossip-${pool}`, () => this.#serf.save())
+    const lastIncarnation = state?.nodes.find(({ Name }) => Name === deps.name)?.Incarnation ?? 0
     this.#serf = makeSerf({
       name: deps.name,
       address: { host: deps.advertise, port: this.port },
       tags: deps.tags,
       client: deps.client,
-      incarnation: firstIncarnation(host.date()),
+      incarnation: Math.max(firstIncarnation(host.date()), lastIncarnation + 1),
       memberlist: deps.memberlist,
       // Losing a node name conflict would stop the server, so servers only log conflicts.
       serf: {
@@ -172,10 +174,14 @@ export class GossipPool {
     this.#driven = drive(this.#serf, { ...host, wake }, (effect) => this.#perform(effect))
     this.#driven.flush()
     this.#measureQueues()
-    const state = deps.carryOver?.keep(`gossip-${pool}`, () => this.#serf.save())
     if (state === undefined) return
     this.#held = { state, streams: [] }
     sockets.udp.pause?.()
+  }
+
+  /** As a `Drainable`: keeps the others from marking this member as failed while its next program starts. */
+  async drain(): Promise<void> {
+    await this.#submit({ kind: 'announce-restart' })
   }
 
   /** See `Pools.resume`. */

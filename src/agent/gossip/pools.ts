@@ -15,7 +15,7 @@ import { isCutOff, lanAdmissionCheck, wanAdmissionCheck } from '../../core/gossi
 import { reconnectTags } from '../../core/gossip/reconnect.ts'
 import type { KeyOutcome, KeyRequestParams, SerfMember } from '../../core/gossip/serf.ts'
 import { IdentityFile } from '../../host/disk/identity-file.ts'
-import type { Disk, Host } from '../../host/host.ts'
+import type { Disk, Drainable, Host } from '../../host/host.ts'
 import { onThaw } from '../../host/wall-steps.ts'
 import type { Coordinate } from '../../model/catalog/coordinate.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -76,6 +76,7 @@ export interface PoolsDeps {
   host: Host
   disk: Disk
   carryOver?: CarryOver
+  restarts?: { add(part: Drainable | undefined): void }
   /** Of an enrolled agent, which has its own tags, and may know a newer gossip key than its configuration. */
   enrollment?: { own: { tags: Record<string, string>; gossipKey: Uint8Array | undefined } } | undefined
   /** Called when the join retries are exhausted, or another agent has this node's name. */
@@ -142,6 +143,7 @@ export async function openPools(
     onNameConflict: (state, other) => ownName.onConflict(state, other),
   })
   disposables.adopt(lan, stop)
+  for (const pool of [lan, wan]) deps.restarts?.add(pool)
   if (wan !== undefined) {
     // Log this server's own WAN join once both pools are open.
     events.logWanEvent('join', wanSelf.Name)

@@ -9,6 +9,7 @@ import type { Delegate, MemberlistContext } from './memberlist-context.ts'
 import type { Alive, Dead, Suspect } from './messages.ts'
 import { NODE_ALIVE } from './messages.ts'
 import { addressText, isUp, LIVENESS, type Node, OUR_VSN, sameAddress, sameBytes } from './nodes.ts'
+import { RESTART_GRACE_MS } from './restarting.ts'
 import { Suspicion, suspicionMinMs } from './suspicion.ts'
 
 /** How long a pending address change stays valid. A live agent repeats it with each push/pull, every 30 s on a LAN. */
@@ -225,6 +226,7 @@ export class Claims {
       onFailed?.()
       this.markDead(node, { Incarnation: Math.max(Incarnation, node.incarnation), From })
     }
+    if (this.#awaitsRestart(node, { Incarnation, From }, onFailed)) return
     if (!this.#list.options.config.confirmsFailures) return markFailed()
     if (node.suspicion === undefined) this.#startSuspicion(node, From)
     node.incarnation = Incarnation
@@ -239,6 +241,19 @@ export class Claims {
       this.#list.broadcast({ type: 'suspect', Incarnation: node.incarnation, Node: node.name, From })
       this.#startSuspicion(node, From)
     })
+  }
+
+  /** Postpones the failure of a node that has announced a restart. @returns false if its time is over */
+  #awaitsRestart(node: Node, claim: Pick<Dead, 'Incarnation' | 'From'>, onFailed?: () => void): boolean {
+    if (!this.#delegate.isRestarting?.(node.meta)) return false
+    if (node.suspicion === undefined) this.#startSuspicion(node, claim.From)
+    const { timers } = this.#list
+    const suspicion = node.suspicion!
+    const leftMs = node.since + RESTART_GRACE_MS - timers.now
+    if (leftMs < 1) return false
+    timers.cancel(suspicion.timeout)
+    suspicion.timeout = timers.after(leftMs, () => this.#fail(node, claim, onFailed))
+    return true
   }
 
   #clearSuspicion(node: Node): void {

@@ -56,6 +56,8 @@ export interface Delegate {
   conflict(known: Node, claim: Alive): void
   /** Whether these tags belong to the same agent, rather than to two that share a name. */
   sameAgent(a: Uint8Array | null, b: Uint8Array | null): boolean
+  /** Whether these tags announce a restart. */
+  isRestarting?(meta: Uint8Array | null): boolean
   /** Whether an operator or autopilot has removed this failed node. */
   isNameFree(name: string): boolean
   /** A peer has this node at its own address, after one had it at another. */

@@ -284,6 +284,13 @@ export class Memberlist implements MemberlistContext {
     this.sendTo(node, [this.claims.currentAlive()])
   }
 
+  introduceToAll(members: readonly { name: string }[]): void {
+    for (const { name } of members) {
+      const node = this.nodes.get(name)
+      if (node !== undefined && isUp(node) && name !== this.options.name) this.introduceTo(node)
+    }
+  }
+
   suspectNode(node: Node): void {
     this.claims.suspect({ type: 'suspect', Incarnation: node.incarnation, Node: node.name, From: this.options.name })
   }

@@ -85,6 +85,7 @@ export type SerfInput =
     }
   /** Tries the nodes known before a restart in order until one responds. */
   | { kind: 'rejoin'; previous: readonly PreviousAddress[] }
+  | { kind: 'announce-restart'; ticket: number }
   /** Continues with the result of `save`. */
   | { kind: 'restore'; ticket: number; state: PushPull }
   /** Contacts the failed servers now. */

@@ -28,6 +28,7 @@ import { type SerfMeters, serfMeters } from './meters.ts'
 import type { GossipAddress, GossipTarget, Node } from './nodes.ts'
 import { Queries, type QueryParams } from './queries.ts'
 import { Reconnector } from './reconnector.ts'
+import { RESTARTING_TAG } from './restarting.ts'
 import { type MemberEventKind, Roster, type SerfMember } from './roster.ts'
 import { type BroadcastKind, SerfBroadcasts } from './serf-broadcasts.ts'
 import type { Candidate, Serf, SerfEffect, SerfInput, SerfOptions } from './serf-messages.ts'
@@ -226,6 +227,11 @@ export class Pool implements Serf, Delegate {
       case 'rejoin':
         this.#joiner.rejoin(input.previous)
         this.#reconnector.schedulePings()
+        return
+      case 'announce-restart':
+        this.#setTags(input.ticket, { ...this.#tags, [RESTARTING_TAG]: '1' })
+        // No round of gossip is left. Servers judge every agent's health, and every agent calls servers.
+        this.#list.introduceToAll(this.#tags.role === 'consul' ? this.#roster.all() : this.#roster.servers())
         return
       case 'restore':
         this.#list.restore(input.state, () => this.#done(input.ticket))
@@ -480,6 +486,10 @@ export class Pool implements Serf, Delegate {
 
   acked(node: Node, rttMs: number, payload: Uint8Array | null): void {
     this.#coordinates.onAck(node.name, rttMs, payload)
+  }
+
+  isRestarting(meta: Uint8Array | null): boolean {
+    return RESTARTING_TAG in this.#options.codec.decodeTags(meta)
   }
 
   sameAgent(a: Uint8Array | null, b: Uint8Array | null): boolean {

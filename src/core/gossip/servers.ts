@@ -14,6 +14,7 @@ import { EXACT_WATCHES_LEVEL, FEATURE_TAG } from '../../model/features.ts'
 import { distanceSeconds } from './coordinate.ts'
 import { LOG_TAG } from './log-format.ts'
 import { isServer } from './pools.ts'
+import { RESTARTING_TAG } from './restarting.ts'
 import type { MemberEventKind, SerfMember } from './roster.ts'
 
 export interface ServerInfo {
@@ -27,6 +28,8 @@ export interface ServerInfo {
   address: string
   /** Whether gossip considers it failed. Such a server is a last resort. */
   failed: boolean
+  /** It is between two programs, so a call would wait for the next one. */
+  restarting?: boolean
   /** Whether it runs Proconsul rather than Consul. */
   proconsul?: boolean
   /** Whether its blocking queries and streams report every change. Those of Consul and earlier releases miss some. */
@@ -175,14 +178,16 @@ export function serverInfo({ name, addr, tags, status }: SerfMember): ServerInfo
     datacenter,
     address: joinHostPort(addr, tags.port ?? ''),
     failed: status === 'failed',
+    ...(tags[RESTARTING_TAG] !== undefined && { restarting: true }),
     ...(tags[LOG_TAG] !== undefined && { proconsul: true }),
     ...(Number(tags[FEATURE_TAG]) >= EXACT_WATCHES_LEVEL && { exactWatches: true }),
   }
 }
 
-/** Stable sort that puts failed servers last. */
+/** Stable sort that puts failed servers last, after those that are restarting. */
 function failedLast(servers: ServerInfo[]): ServerInfo[] {
-  return servers.toSorted((a, b) => Number(a.failed) - Number(b.failed))
+  const rank = ({ failed, restarting }: ServerInfo) => (failed ? 2 : restarting ? 1 : 0)
+  return servers.toSorted((a, b) => rank(a) - rank(b))
 }
 
 /** A pool's members and network coordinates. */

@@ -55,8 +55,8 @@ export class Machine {
   /** The error of the wall clock. */
   clockOffsetMs: Millis = 0
   process: SimProcess
-  /** Whether the next agent supports `consul restart`. */
-  canRestart = false
+  /** How long the start in `consul restart` takes. Unless it is set before `start`, the agent refuses that. */
+  restartMs: Millis | undefined
   /** May change the host before an agent starts on it. */
   onHost: ((host: Host) => void) | undefined
   readonly #settings: Record<string, unknown>
@@ -102,11 +102,11 @@ export class Machine {
     const host = this.#hostOf(this.process)
     this.onHost?.(host)
     this.#scheduler = host.scheduler
-    const restarter = this.canRestart ? new SimRestarter(host) : undefined
+    const restarter = this.restartMs === undefined ? undefined : new SimRestarter(host)
     let agent = await startAgentOn(config, restarter?.host ?? host, { carryOver, restarter })
     const followRestarts = async (): Promise<void> => {
       await agent.ended
-      const state = await restarter?.exec()
+      const state = await restarter?.exec(this.restartMs!)
       if (state === undefined) return
       agent = await startAgentOn(config, restarter!.host, { carryOver: new CarryOver(state), restarter })
       this.#running!.agent = agent

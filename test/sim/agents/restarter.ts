@@ -6,7 +6,7 @@ import { isBlockingQuery, repeatWithoutWait } from '../../../src/host/http-serve
 import { settledWithin, sleep } from '../../../src/host/sleep.ts'
 
 /** About what a real agent takes to check its configuration, and to start. */
-const START_MS = 600
+export const START_MS = 600
 
 class Port<Receiver> {
   receiver!: Receiver
@@ -62,11 +62,11 @@ export class SimRestarter implements Restarter {
   }
 
   /** Call when the agent has stopped. @returns the state for the next one, if it restarts */
-  async exec(): Promise<CarriedState | undefined> {
+  async exec(startMs: number): Promise<CarriedState | undefined> {
     const state = this.#state
     if (state === undefined) return undefined
     for (const conn of this.#conns.splice(0)) conn.destroy()
-    await sleep(this.host, START_MS)
+    await sleep(this.host, startMs)
     this.#state = undefined
     return state
   }

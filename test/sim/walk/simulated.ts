@@ -10,6 +10,7 @@ import type { DataDirectory } from '../agents/disk.ts'
 import { bodyOf, Machine } from '../agents/machine.ts'
 import { IpNetwork } from '../agents/network.ts'
 import { SimProcess } from '../agents/process.ts'
+import { START_MS } from '../agents/restarter.ts'
 import { prepareProcess, watched } from '../agents/runtime.ts'
 import {
   type AgentProcess,
@@ -131,7 +132,7 @@ class SimulatedAgent implements AgentProcess {
       if (this.#driver.fetch !== undefined) host.fetch = this.#driver.fetch
       this.#countWrites(host)
     }
-    machine.canRestart = true
+    machine.restartMs = START_MS
     await machine.start()
     machine.process.onExit.add(this.#exit.resolve)
     const exit = () => this.#driver.sleep(1).then(() => this.kill())

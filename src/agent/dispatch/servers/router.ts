@@ -137,13 +137,15 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     if (server !== undefined && monitor.statusOf(server)?.degraded === 'link') monitor.send({ kind: 'review', server })
   })
   const isSuspect = ({ address }: ServerInfo) => pool.link(address)?.isSuspect === true
+  const isAvoided = ({ address, restarting }: ServerInfo) => restarting || pool.link(address)?.isSuspect === true
 
   function responsive(wanted: string): readonly ServerInfo[] {
     const known = of(wanted)
     // A hedged read goes further down the list, and no event would move it on from a server that is already suspect.
-    if (known.length < 2 || !known.some(isSuspect)) return known
-    const rank = (server: ServerInfo) => (server.failed ? 2 : Number(isSuspect(server)))
-    return known.toSorted((a, b) => rank(a) - rank(b))
+    if (known.length < 2 || !known.some(isAvoided)) return known
+    const hasOther = known.some((server) => !server.failed && !isAvoided(server))
+    const rank = (server: ServerInfo) => (server.failed ? 2 : Number(isAvoided(server)))
+    return known.filter((server) => !(server.restarting && hasOther)).sort((a, b) => rank(a) - rank(b))
   }
 
   const hedging = new Hedging(responsive)

@@ -1,0 +1,43 @@
+/** `consul restart` in a cluster: turns, and starts that take long. The walk has the step too. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Datacenter, runIn } from './agents/datacenter.ts'
+
+function restartable(size: number, startMs: number): Datacenter {
+  const dc = new Datacenter(size)
+  for (const machine of [...dc.servers, dc.client]) machine.restartMs = startMs
+  return dc
+}
+
+test('servers take turns, and no node fails although each start takes 12 s', () =>
+  runIn(restartable(3, 12_000), async (dc) => {
+    await dc.sleep(15_000)
+    const health = () => dc.send('GET /v1/health/state/any')
+    const before = await health()
+    const restartedAt: number[] = []
+    const restarts = dc.servers.map(async (at) => {
+      assert.match(await dc.send('PUT /v1/agent/restart', '', { at }), /^200/)
+      restartedAt.push(dc.world.now)
+    })
+    for (; restartedAt.length < 3; await dc.sleep(200)) {
+      const sentAt = dc.world.now
+      assert.match(await dc.send('PUT /v1/kv/a'), /^200/)
+      assert.ok(dc.world.now - sentAt < 1000, `a write took ${dc.world.now - sentAt} ms`)
+    }
+    await Promise.all(restarts)
+    for (const at of [1, 2]) assert.ok(restartedAt[at]! - restartedAt[at - 1]! > 12_000, String(restartedAt))
+    assert.match(await dc.send('PUT /v1/agent/restart'), /^200/)
+    await dc.sleep(15_000)
+    assert.equal(await health(), before)
+    assert.doesNotMatch(await dc.send('GET /v1/agent/members', '', { at: dc.servers[0] }), /proconsul_rs/)
+  }))
+
+test('an agent that does not come back from its restart fails after 30 s', () =>
+  runIn(restartable(1, 3_600_000), async (dc) => {
+    const health = () => dc.send('GET /v1/health/node/client', '', { at: dc.servers[0] })
+    await dc.send('PUT /v1/agent/restart')
+    await dc.sleep(28_000)
+    assert.match(await health(), /passing/)
+    await dc.sleep(6000)
+    assert.match(await health(), /critical/)
+  }))
