@@ -93,6 +93,7 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/suspend.test.ts',
   'test/e2e/http/durations.test.ts',
   'test/sim/alias-checks.test.ts',
+  'test/sim/handover.test.ts',
   'src/agent/ca/aws-pca.test.ts',
   'src/base/bytes/arena.test.ts',
   'src/base/data/ordered-map.test.ts',

@@ -1,4 +1,4 @@
-/** What a client agent hands to the next program in a restart in place. */
+/** What a client agent hands to the next program in a restart in place, and how it starts without that. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ProbeResult } from '../../src/model/catalog/check-settings.ts'
@@ -77,6 +77,36 @@ test('counters and deadlines go on', () =>
     assert.equal(Math.round((times[2]! - times[0]!) / 1000), 20)
     await dc.sleep(31_000)
     assert.deepEqual([await dc.statusOf('ttl'), await dc.statusOf('service:dead')], ['critical', undefined])
+  }))
+
+test('a plain restart keeps a session, and after a leave the instance is back at once', () =>
+  runIn(new Scenario(), async (dc) => {
+    const at = dc.servers[0]!
+    const isListed = async () => (await dc.send('GET /v1/health/service/web?passing', '', { at })) !== '200 []'
+    const slow = { ...PROBED, interval: '30s', SuccessBeforePassing: 3 }
+    const checks = [slow, { AliasNode: 's1', AliasService: 'consul' }]
+    dc.probe = () => dc.sleep(300).then(() => ({ status: 'passing', output: '' }))
+    await dc.put('agent/service/register', { name: 'web', checks })
+    await dc.until('the instance', isListed)
+    // This leaves the index of serfHealth above those of the checks.
+    dc.client.suspend()
+    await dc.until("the node's failure", async () => !(await isListed()))
+    dc.client.wake()
+    await dc.until("the node's return", isListed)
+    await dc.sleep(6000)
+    await dc.put('session/create', { ServiceChecks: [{ ID: 'service:web:1' }, { ID: 'service:web:2' }] })
+    dc.client.crash()
+    await dc.client.start()
+    await dc.sleep(10_000)
+    assert.equal((await dc.json<object[]>('GET /v1/session/list')).length, 1)
+
+    for (const downMs of [0, 5000, 40_000]) {
+      await dc.client.terminate()
+      await dc.sleep(downMs)
+      assert.equal(await isListed(), false)
+      await Promise.all([dc.client.start(), dc.sleep(1500)])
+      assert.ok(await isListed(), `after ${downMs} ms`)
+    }
   }))
 
 test('without servers, tokens and answers stay, and removals are synced later', () => {

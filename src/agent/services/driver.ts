@@ -100,6 +100,13 @@ export class LocalDriver {
     })
   }
 
+  /** Retries what may have failed for lack of a server or a leader. */
+  leaderChanged(): void {
+    this.driven.send({ kind: 'leader-changed' })
+    this.central.retryNow()
+    for (const watch of this.#aliasWatches.values()) watch.readNow()
+  }
+
   /** Stops first, since the next program would undo any result that was synced after its state was taken. */
   handOver(): LocalHandover {
     this.stop()

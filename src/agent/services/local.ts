@@ -188,10 +188,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
       driven.send({ kind: 'leader-changed' })
     },
     readmitted: () => driven.send({ kind: 'readmitted' }),
-    leaderChanged() {
-      driven.send({ kind: 'leader-changed' })
-      central.retryNow()
-    },
+    leaderChanged: () => driver.leaderChanged(),
     leaving: () => driven.sendNow({ kind: 'stop' }),
     flush: () => files.written(),
   }

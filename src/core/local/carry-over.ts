@@ -18,13 +18,13 @@ export function isResumable(run: CheckSettings | undefined): boolean {
 }
 
 /**
- * Whether the node was declared failed after the check's row was written. The leader may have marked it alive again by
- * now, which leaves only the index of serfHealth as a trace.
+ * Whether the node was declared failed after the check's row was written, and is alive again. That leaves only the
+ * index of serfHealth as a trace.
  */
 export function wasDeclaredFailed(serfHealth: HealthCheck | undefined, check: HealthCheck): boolean {
   if (serfHealth === undefined) return false
-  const { Status, CreateIndex, ModifyIndex } = serfHealth
-  return Status === 'critical' || (ModifyIndex > CreateIndex && ModifyIndex > check.ModifyIndex)
+  const { CreateIndex, ModifyIndex } = serfHealth
+  return ModifyIndex > CreateIndex && ModifyIndex > check.ModifyIndex
 }
 
 /** Whether the entry has current central defaults, and they answer the same request as the service's. */

@@ -13,6 +13,7 @@ import { type CheckSettings, checkType } from '../../model/catalog/check-setting
 import { type HealthCheck, NO_DEFINITION } from '../../model/catalog/health.ts'
 import { REAP_AFTER_MS_MIN } from '../../model/catalog/registration-defaults.ts'
 import { type Aliases, makeAliases } from './aliases.ts'
+import { wasDeclaredFailed } from './carry-over.ts'
 import type { CheckTimers } from './handover-format.ts'
 import type { LocalContext } from './messages.ts'
 import { Probes } from './probes.ts'
@@ -71,12 +72,16 @@ export class Checks {
    * Gives the restored checks that have no result yet the status that they have in the catalog, so that a restart does
    * not make them critical.
    */
-  resume(now: Instant, catalog: readonly HealthCheck[]): void {
-    for (const { CheckID: id, ServiceID, ServiceName, Status, Output } of catalog) {
+  resume(now: Instant, catalog: readonly HealthCheck[], serfHealth: HealthCheck | undefined): void {
+    if (serfHealth?.Status === 'critical') return
+    for (const row of catalog) {
+      const { CheckID: id, ServiceID, ServiceName, Status, Output } = row
       const check = this.#state.restoredChecks.has(id) ? this.#state.check(id)?.check : undefined
       if (check?.ServiceID !== ServiceID || check.ServiceName !== ServiceName) continue
+      // The failure may have been long before this restart, so the status stands if a result is about to test it.
+      if (!wasDeclaredFailed(serfHealth, row)) this.probes.resume(id)
+      else if (!this.probes.verify(id) && checkType(this.#state.check(id)!.run) !== 'alias') continue
       this.update(now, id, Status, Output)
-      this.probes.resume(id)
       this.aliases.resume(now, id)
     }
     // Local aliases must follow before anything is synced.

@@ -80,7 +80,7 @@ suite('local: failures', () => {
     assert.equal(bench.catalog.node?.Node, 'n1')
   })
 
-  test('a new leader triggers a sync: at once on a single node, within three seconds in a cluster', () => {
+  test('a new leader triggers a sync: at once on a single or starting node, otherwise within three seconds', () => {
     const alone = new Harness().step({ kind: 'start' }).failAll('No cluster leader')
     alone.step({ kind: 'leader-changed' }).settle()
     assert.equal(alone.catalog.node?.Node, 'n1')
@@ -89,10 +89,12 @@ suite('local: failures', () => {
       .step({ kind: 'cluster-size', nodes: 5 })
       .step({ kind: 'start' })
       .failAll('No cluster leader')
+    assert.equal(many.step({ kind: 'leader-changed' }).calls.length, 1)
+    many.failAll('No cluster leader').now = 10_000
     many.step({ kind: 'leader-changed' })
     assert.equal(many.calls.length, 0)
     many.wake().settle()
-    assert.ok(many.now < 3_000)
+    assert.ok(many.now < 13_000)
     assert.equal(many.catalog.node?.Node, 'n1')
   })
 

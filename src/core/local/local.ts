@@ -243,6 +243,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
         this.#state.shortRestart = !input.outage
         return restoreFiles({ ...this.#context, state: this.#state, checks: this.#checks, registry, now }, input)
       case 'start':
+        for (const id of this.#state.restoredChecks) this.#checks.probes.runEarly(id)
         return this.#sync.start(now)
       case 'stop':
         return this.#sync.stop()

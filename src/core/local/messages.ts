@@ -132,7 +132,7 @@ export type LocalInput =
    * to be kept. A restart in place has a `handover`.
    */
   | { kind: 'restore'; files: PersistedFiles; date: WallMs; outage?: boolean; handover?: LocalHandover | undefined }
-  /** Starts anti-entropy. */
+  /** Starts anti-entropy, and the early attempts of the restored checks. */
   | { kind: 'start' }
   /** Stops anti-entropy because the node is leaving. */
   | { kind: 'stop' }

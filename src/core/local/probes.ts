@@ -17,6 +17,8 @@ const INTERVAL_MS_MIN = 1_000
 /** Default timeouts. Script, Docker and OS service checks get the longer one. */
 const SCRIPT_TIMEOUT_MS = 30_000
 const NETWORK_TIMEOUT_MS = 10_000
+/** Maximum number of early attempts in flight. */
+const EARLY_ATTEMPTS_MAX = 32
 
 interface Schedule {
   probe: Probe
@@ -29,6 +31,8 @@ interface Schedule {
   streak: { failing: boolean; length: number }
   /** ID of the attempt in flight; 0 if there is none. */
   attempt: number
+  /** Its early attempt counts even if it does not pass. */
+  isVerifying?: true
 }
 
 /** Sets a check's status and output; `provisional` if they count only because no status is known. */
@@ -41,6 +45,10 @@ export class Probes {
   readonly #schedules = new Map<string, Schedule>()
   readonly #due = new Deadlines<string>()
   readonly #inFlight = new Map<number, string>()
+  /** The checks that wait for their early attempt. */
+  readonly #earlyQueue = new Set<string>()
+  /** The checks whose early attempt is in flight, with the time of their first regular one. */
+  readonly #early = new Map<string, Instant>()
   #nextAttempt = 1
 
   constructor(context: LocalContext, random: Random, update: Update) {
@@ -70,15 +78,20 @@ export class Probes {
     if (schedule === undefined) return
     this.#schedules.delete(id)
     this.#due.delete(id)
-    if (schedule.attempt === 0) return
-    this.#inFlight.delete(schedule.attempt)
-    this.#context.emit({ kind: 'abandon', attempt: schedule.attempt })
+    this.#earlyQueue.delete(id)
+    this.#early.delete(id)
+    if (schedule.attempt !== 0) this.#abandon(schedule)
   }
 
   /** Changes the target of a running check, and keeps its schedule and counters. */
   retarget(id: string, run: CheckSettings): void {
     const schedule = this.#schedules.get(id)
-    if (schedule !== undefined) schedule.probe = probeOf(run, this.#outputMax(run)) ?? schedule.probe
+    if (schedule === undefined) return
+    schedule.probe = probeOf(run, this.#outputMax(run)) ?? schedule.probe
+    // An early attempt may have gone to an exposed port that belongs to another check.
+    if (!this.#early.has(id)) return
+    this.#abandon(schedule)
+    this.#attempt(id)
   }
 
   /** Call when a check was given its status from before the restart: from now on its thresholds apply. */
@@ -88,6 +101,22 @@ export class Probes {
     const { failing, length } = schedule.streak
     schedule.successes = failing ? 0 : length
     schedule.failures = failing ? length : 0
+  }
+
+  /**
+   * Gives a check an extra attempt when the agent starts, so that a healthy instance does not wait for its interval.
+   * Only a pass counts: the service may be starting too, or need an agent that has joined its cluster.
+   */
+  runEarly(id: string): void {
+    const schedule = this.#schedules.get(id)
+    if (schedule?.attempt === 0 && schedule.streak.length === 0) this.#earlyQueue.add(id)
+  }
+
+  /** Makes any result of a check's early attempt count. @returns false if it has none to come */
+  verify(id: string): boolean {
+    if (!this.#earlyQueue.has(id) && !this.#early.has(id)) return false
+    this.#schedules.get(id)!.isVerifying = true
+    return true
   }
 
   progressOf(now: Instant, id: string): ProbeProgress | undefined {
@@ -113,16 +142,22 @@ export class Probes {
     if (id === undefined || schedule === undefined) return
     this.#inFlight.delete(attempt)
     schedule.attempt = 0
-    this.#due.set(id, now + schedule.interval)
-    this.#applyResult(now, id, schedule, result)
+    const regularAt = this.#early.get(id) ?? now
+    this.#early.delete(id)
+    // An early attempt that has outlasted the time of the regular one takes its place.
+    const isExtra = now < regularAt
+    this.#due.set(id, isExtra ? regularAt : now + schedule.interval)
+    if (!isExtra || schedule.isVerifying) this.#applyResult(now, id, schedule, result)
+    else if (result.status === 'passing') this.#applyResult(now, id, schedule, result, true)
   }
 
   tick(now: Instant): void {
-    for (let id = this.#due.takeDue(now); id !== undefined; id = this.#due.takeDue(now)) {
-      const schedule = this.#schedules.get(id)!
-      schedule.attempt = this.#nextAttempt++
-      this.#inFlight.set(schedule.attempt, id)
-      this.#context.emit({ kind: 'probe', attempt: schedule.attempt, check: id, probe: schedule.probe })
+    for (let id = this.#due.takeDue(now); id !== undefined; id = this.#due.takeDue(now)) this.#attempt(id)
+    for (const id of this.#earlyQueue) {
+      if (this.#early.size >= EARLY_ATTEMPTS_MAX) break
+      this.#early.set(id, this.#due.at(id)!)
+      this.#due.delete(id)
+      this.#attempt(id)
     }
   }
 
@@ -130,7 +165,22 @@ export class Probes {
     return this.#due.next()
   }
 
-  #applyResult(now: Instant, id: string, schedule: Schedule, { status, output, final }: ProbeResult): void {
+  #attempt(id: string): void {
+    const schedule = this.#schedules.get(id)!
+    this.#earlyQueue.delete(id)
+    schedule.attempt = this.#nextAttempt++
+    this.#inFlight.set(schedule.attempt, id)
+    this.#context.emit({ kind: 'probe', attempt: schedule.attempt, check: id, probe: schedule.probe })
+  }
+
+  #abandon({ attempt }: Schedule): void {
+    this.#inFlight.delete(attempt)
+    this.#context.emit({ kind: 'abandon', attempt })
+  }
+
+  /** @param isExtra the catalog's row still takes precedence, so that a short restart writes nothing */
+  #applyResult(now: Instant, id: string, schedule: Schedule, result: ProbeResult, isExtra = false): void {
+    const { status, output, final } = result
     const { log } = this.#context
     if (final) return this.#update(now, id, status, output)
     const { run, streak } = schedule
@@ -142,7 +192,7 @@ export class Probes {
       schedule.failures = 0
       if (schedule.successes >= run.SuccessBeforePassing) {
         log('debug', 'Check status updated', { check: id, status })
-        return this.#update(now, id, status, output, length < run.SuccessBeforePassing)
+        return this.#update(now, id, status, output, isExtra || length < run.SuccessBeforePassing)
       }
       log('warn', 'Check passed but has not reached success threshold', {
         check: id,

@@ -62,6 +62,9 @@ suite('local: a restored check', () => {
       const agent = before.restart(configured).step({ kind: 'start' }).settle()
       assert.deepEqual(writes(agent), [])
       agent.probe('app', 'critical')
+      assert.equal(statusOf(agent), 'passing', 'the early attempt counts only if it passes')
+      agent.probe('app', 'critical')
+      assert.ok(agent.now <= 10_000)
       assert.deepEqual([statusOf(agent), statusOf(agent, 'alias')], ['critical', 'critical'])
     }
   })
@@ -76,6 +79,7 @@ suite('local: a restored check', () => {
         const agent = running(run, from).restart()
         for (let i = 0; i < early; i++) agent.probe('app', to)
         agent.step({ kind: 'start' })
+        if (early === 0 && to === 'critical') agent.probe('app', to)
         for (let i = early; i < 3; i++) {
           assert.equal(statusOf(agent), from, `after ${i} results, ${early} of them early`)
           agent.probe('app', to)
@@ -112,19 +116,42 @@ suite('local: a restored check', () => {
     assert.equal(statusOf(agent), 'passing')
   })
 
-  const FAILED = {
-    'is still failed': { Status: 'critical', CreateIndex: 5, ModifyIndex: 20 },
-    'is already alive again': { Status: 'passing', CreateIndex: 5, ModifyIndex: 21 },
+  function afterFailure(run: Partial<CheckSettings>, Status: string): Harness {
+    const before = running(run)
+    before.catalog.checks.set('serfHealth', checkRow('serfHealth', { Status, CreateIndex: 5, ModifyIndex: 20 }))
+    return before.restart().step({ kind: 'start' })
   }
-  for (const [what, serf] of Object.entries(FAILED)) {
-    test(`is critical if the node was declared failed and ${what}`, () => {
-      for (const [kind, run] of Object.entries(KINDS)) {
-        const before = running(run)
-        before.catalog.checks.set('serfHealth', checkRow('serfHealth', serf))
-        assert.equal(statusOf(before.restart().step({ kind: 'start' })), 'critical', kind)
+
+  test('is critical while the node is declared failed', () => {
+    for (const [kind, run] of Object.entries(KINDS))
+      assert.equal(statusOf(afterFailure(run, 'critical')), 'critical', kind)
+  })
+
+  test('is decided by its first result if the node has failed at some time since its last change', () => {
+    for (const [kind, run] of Object.entries(KINDS))
+      assert.equal(statusOf(afterFailure(run, 'passing')), kind === 'ttl' ? 'critical' : 'passing', kind)
+    for (const status of ['passing', 'critical'] as const) {
+      for (const isSynced of [false, true]) {
+        const agent = afterFailure({ ...HTTP, SuccessBeforePassing: 3, FailuresBeforeCritical: 3 }, 'passing')
+        if (isSynced) agent.settle()
+        agent.probe('app', status)
+        assert.deepEqual([statusOf(agent), agent.now], [status, 0])
       }
-    })
-  }
+    }
+  })
+
+  test('runs at once, 32 at a time, and then at its own time within the interval', () => {
+    const ids = Array.from({ length: 100 }, (_, i) => `c${i}`)
+    const checks = ids.map((id) => checkRegistration(id, HTTP))
+    const agent = new Harness().restart({ checks }).step({ kind: 'start' })
+    for (const [i, id] of ids.entries()) {
+      assert.equal(agent.probes.size, Math.min(32, ids.length - i))
+      agent.probe(id, 'passing')
+    }
+    assert.deepEqual([agent.now, statusOf(agent, 'c99')], [0, 'passing'])
+    while (agent.now < 5000) agent.wake()
+    assert.ok(agent.probes.size > 35 && agent.probes.size < 65)
+  })
 
   test('keeps its status if the node failed before that status was written, or only joined after it', () => {
     for (const serf of [

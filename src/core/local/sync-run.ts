@@ -8,7 +8,6 @@ import type { IndexedNodeServiceList } from '../../model/catalog/catalog.ts'
 import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
 import { isAclError } from '../../model/errors.ts'
 import type { Reply } from '../../model/rpc.ts'
-import { wasDeclaredFailed } from './carry-over.ts'
 import { compareChecks, compareServices, logRemovedServices, recoverExposedPorts } from './compare.ts'
 import { worst } from './listed.ts'
 import { sameNodeInfo } from './same.ts'
@@ -174,9 +173,7 @@ export class SyncRun {
     const { state, checks, settings } = this.#deps
     const previous = [...this.#restored.values()]
     recoverExposedPorts(state, previous)
-    const serf = this.#restored.get(SERF_HEALTH)
-    const resumable = previous.filter((check) => state.shortRestart && !wasDeclaredFailed(serf, check))
-    checks.resume(now, resumable)
+    if (state.shortRestart) checks.resume(now, previous, this.#restored.get(SERF_HEALTH))
     for (const id of this.#restored.keys()) state.restoredChecks.delete(id)
     state.needsFullSync = false
     for (const table of TABLES) {

@@ -15,6 +15,8 @@ const RECENT_WRITE_MS = 10_000
 const RETRY_MS = 15_000
 /** Maximum random delay, so that not all nodes sync with a new leader at once. */
 const LEADER_STAGGER_MS = 3_000
+/** Within this time of its start, a node is not one of many that react to the same event. */
+const STARTING_MS = 10_000
 /** A readmitted node may be missing from discovery, so in a small cluster it hardly waits. */
 const STAGGER_MS_PER_NODE = 25
 /** Cluster size above which random sync delays grow: each doubling of the cluster adds one to their multiplier. */
@@ -32,6 +34,8 @@ export class Sync {
   #needsLeaderRead = false
   #wroteAt: Instant = Number.NEGATIVE_INFINITY
   #nodes = 1
+  /** Null once a full sync has succeeded. */
+  #startedAt: Instant | null = null
   #nextFull: Instant | null = null
   #soonFull: Instant | null = null
 
@@ -44,6 +48,7 @@ export class Sync {
     if (this.#phase !== 'stopped') return
     this.#phase = 'waiting'
     this.#deps.log('info', 'started state syncer')
+    this.#startedAt = now
     this.#soonFull = now
   }
 
@@ -57,7 +62,7 @@ export class Sync {
     if (this.#phase === 'stopped') return
     // A single node needs no stagger, and one that has just restarted may be listed with statuses that are no longer
     // true. Repeated notifications do not postpone the sync.
-    const staggers = this.#nodes > 1 && this.#deps.state.restoredChecks.size === 0
+    const staggers = this.#nodes > 1 && !this.#isStarting(now) && this.#deps.state.restoredChecks.size === 0
     this.#soonFull ??= now + (staggers ? this.#stagger(LEADER_STAGGER_MS) : 0)
   }
 
@@ -66,7 +71,7 @@ export class Sync {
     this.#needsLeaderRead = true
     if (this.#phase === 'stopped') return
     const delayMs = this.#stagger(Math.min(LEADER_STAGGER_MS, this.#nodes * STAGGER_MS_PER_NODE))
-    this.#soonFull = earliest(this.#soonFull, now + delayMs)
+    this.#soonFull = earliest(this.#soonFull, this.#isStarting(now) ? now : now + delayMs)
   }
 
   /** Triggers an immediate full sync. */
@@ -148,6 +153,7 @@ export class Sync {
     this.#run = null
     this.#hasFailed = failure !== null
     if (full && failure === null && this.#soonFull === null) this.#needsLeaderRead = false
+    if (full && failure === null) this.#startedAt = null
     run.end()
     if (failure === null) answers.serversResponded(now, true)
     answers.runEnded(failure === null ? postponed : undefined)
@@ -157,6 +163,10 @@ export class Sync {
     log('error', full ? 'failed to sync remote state' : 'failed to sync changes', { error }, 'anti-entropy')
     const retry = now + RETRY_MS + this.#stagger(RETRY_MS)
     this.#nextFull = full ? retry : earliest(this.#nextFull, retry)
+  }
+
+  #isStarting(now: Instant): boolean {
+    return this.#startedAt !== null && now - this.#startedAt < STARTING_MS
   }
 
   #stagger(ms: Millis): Millis {
