@@ -19,7 +19,7 @@ const SETTINGS = {
   services: [{ name: 'web', port: 80, check: { ttl: '1h' }, connect: { sidecar_service: {} } }],
 }
 /** The program that starts the agent applies these, in `StartOptions.reloaded`. */
-const APPLIED_BY_CALLER = ['logLevel', 'watches']
+const APPLIED_BY_CALLER = ['leaveOnTerminate', 'logLevel', 'skipLeaveOnInterrupt', 'watches']
 
 /**
  * Counts only reads through the getters that `onReload` handlers get: `onReread` handlers copy the whole configuration.

@@ -6,7 +6,7 @@ import { type LifecycleDeps, type RunningAgent, runLifecycle, type Signal } from
 /** Runs the lifecycle with a fake agent, signals and timer. */
 function runFake(
   options: {
-    leaveOn?: LifecycleDeps['leaveOn']
+    leaveOn?: ReturnType<LifecycleDeps['leaveOn']>
     agent?: Partial<RunningAgent>
     fail?: string
     starting?: Promise<void>
@@ -40,7 +40,7 @@ function runFake(
   }
   const code = runLifecycle({
     log,
-    leaveOn: options.leaveOn ?? { SIGINT: true, SIGTERM: false },
+    leaveOn: () => options.leaveOn ?? { SIGINT: true, SIGTERM: false },
     async start() {
       await options.starting
       if (options.fail !== undefined) throw new Error(options.fail)
@@ -75,6 +75,17 @@ function runFake(
 const settle = () => new Promise<void>((resolve) => setImmediate(resolve))
 
 suite('on a signal', () => {
+  test('never leaves for a restart, and exits with 0', async () => {
+    const lifecycle = runFake({ leaveOn: { SIGINT: true, SIGTERM: true } })
+    await lifecycle.whenRunning
+    lifecycle.signal('SIGSTKFLT')
+    assert.equal(await lifecycle.code, 0)
+    assert.deepEqual(
+      lifecycle.seen.filter((line) => line.startsWith('(')),
+      ['(running)', '(stop)'],
+    )
+  })
+
   test('leaves gracefully if configured, and exits with 0', async () => {
     const lifecycle = runFake()
     await lifecycle.whenRunning

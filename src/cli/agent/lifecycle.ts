@@ -17,15 +17,27 @@ export interface RunningAgent {
   ended: Promise<void>
 }
 
-export type Signal = 'SIGINT' | 'SIGTERM' | 'SIGHUP'
+/**
+ * Stops the agent without leaving; the systemd unit sends it for a restart. Unlike the usual candidates, it also ends
+ * Consul and Proconsul 0.4.0, and dumps no core. Only Linux has it, and its kernel never sends it.
+ */
+export const RESTART_SIGNAL = 'SIGSTKFLT'
 
-/** Go's signal names, as they appear in logs. */
-const SIGNAL_TEXT: Record<Signal, string> = { SIGINT: 'interrupt', SIGTERM: 'terminated', SIGHUP: 'hangup' }
+export const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', RESTART_SIGNAL] as const
+export type Signal = (typeof SIGNALS)[number]
+
+/** The signals' names in logs, which are Go's where Consul handles them. */
+const SIGNAL_TEXT: Record<Signal, string> = {
+  SIGINT: 'interrupt',
+  SIGTERM: 'terminated',
+  SIGHUP: 'hangup',
+  SIGSTKFLT: 'restart',
+}
 
 export interface LifecycleDeps {
   log: Log
-  /** Which signals cause a graceful leave before shutdown. */
-  leaveOn: { SIGINT: boolean; SIGTERM: boolean }
+  /** Which signals cause a graceful leave before shutdown, as of the last reload. */
+  leaveOn(): { SIGINT: boolean; SIGTERM: boolean }
   start(): Promise<RunningAgent>
   /** Cancels a startup that is waiting for other agents. `start` may still succeed. */
   cancelStart(): void
@@ -89,11 +101,15 @@ async function runUntilExit(lifecycle: LifecycleDeps, signals: Signals): Promise
 async function leaveOnSignal(
   lifecycle: LifecycleDeps,
   agent: RunningAgent,
-  signal: 'SIGINT' | 'SIGTERM',
+  signal: Exclude<Signal, 'SIGHUP'>,
   signals: Signals,
 ): Promise<number> {
   const { log } = lifecycle
-  if (!lifecycle.leaveOn[signal]) {
+  if (signal === RESTART_SIGNAL) {
+    log.info('Stopping without leaving the cluster')
+    return 0
+  }
+  if (!lifecycle.leaveOn()[signal]) {
     log.info('Graceful shutdown disabled. Exiting')
     return 1
   }

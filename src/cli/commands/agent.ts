@@ -23,7 +23,7 @@ import { nodeHost } from '../../host/node.ts'
 import { skipThreadPoolAtExit } from '../../host/process/exit.ts'
 import { isWindows } from '../../host/process/platform/os.ts'
 import { onSignals, STOP_SIGNALS } from '../../host/process/platform/signals.ts'
-import { type RunningAgent, runLifecycle } from '../agent/lifecycle.ts'
+import { RESTART_SIGNAL, type RunningAgent, runLifecycle, SIGNALS } from '../agent/lifecycle.ts'
 import { type LogFile, openLogFile } from '../agent/log-file.ts'
 import { type AgentOutput, type BannerInfo, makeAgentOutput, uiUrlOf } from '../agent/output.ts'
 import { isOutput, makeOutputFolders } from '../agent/output-paths.ts'
@@ -74,7 +74,7 @@ async function runAgent(io: Io, argv: string[], carryOver: CarryOver): Promise<n
     makeLog(
       'agent',
       (record) => output.sink(record),
-      () => level,
+      () => applied.logLevel,
     ),
   )
   if (io.env.PROCONSUL_RESOURCES_FD) {
@@ -100,7 +100,7 @@ async function runAgent(io: Io, argv: string[], carryOver: CarryOver): Promise<n
     return reportConfigError(io, error)
   }
   const { config, warnings } = loaded
-  let level = config.logLevel
+  let applied = config
   const watches = makeWatchManager(config, io.env, host.log, carryOver)
   const restarter = new ProcessRestarter(config, argv, watches)
   const isRestarting = () => restarter.isRestarting
@@ -122,12 +122,12 @@ async function runAgent(io: Io, argv: string[], carryOver: CarryOver): Promise<n
   for (const warning of warnings) host.log.warn(warning)
   onSignals(['SIGUSR1'], () => void showMetrics(io, latestMetrics))
   onSignals(['SIGHUP'], logWriters.reopen)
-  onSignals(STOP_SIGNALS, () => restarter.cancel())
+  onSignals([...STOP_SIGNALS, RESTART_SIGNAL], () => restarter.cancel())
   if (process.pid === 1) (await import('../../host/process/reap.ts')).reapIfPid1()
   let remedy: string | undefined
   return runLifecycle({
     log: host.log,
-    leaveOn: { SIGINT: !config.skipLeaveOnInterrupt, SIGTERM: config.leaveOnTerminate },
+    leaveOn: () => ({ SIGINT: !applied.skipLeaveOnInterrupt, SIGTERM: applied.leaveOnTerminate }),
     async start() {
       let bannerShown = false
       const { debugConfig } = await import('../../agent/debug/debug-config.ts')
@@ -148,7 +148,7 @@ async function runAgent(io: Io, argv: string[], carryOver: CarryOver): Promise<n
         return fresh.config
       }
       const reloaded = (fresh: RuntimeConfig) => {
-        level = fresh.logLevel
+        applied = fresh
         watches.reload(fresh)
       }
       try {
@@ -196,7 +196,7 @@ async function runAgent(io: Io, argv: string[], carryOver: CarryOver): Promise<n
       host.log.info('Consul agent running!')
       setTimeout(() => process.getBuiltinModule('node:module').flushCompileCache?.(), CACHE_FLUSH_MS).unref()
     },
-    onSignal: (handler) => void onSignals(['SIGINT', 'SIGTERM', 'SIGHUP'], handler),
+    onSignal: (handler) => void onSignals(SIGNALS, handler),
     after: (ms, callback) => host.wake(host.now() + ms, callback),
   }).finally(async () => {
     // Last, where the log does not hide it.

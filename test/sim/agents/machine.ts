@@ -118,7 +118,7 @@ export class Machine {
       let signal = () => {}
       return runLifecycle({
         log: host.log,
-        leaveOn: { SIGINT: !config.skipLeaveOnInterrupt, SIGTERM: config.leaveOnTerminate },
+        leaveOn: () => ({ SIGINT: !config.skipLeaveOnInterrupt, SIGTERM: config.leaveOnTerminate }),
         start: async () => agent,
         cancelStart() {},
         onSignal(run) {

@@ -25,9 +25,11 @@ export const NODE_KEYS = [
   boolean('auto_reload_config', 'Reloads the configuration when one of its files or certificates changes.'),
   boolean('leave_on_terminate', 'Leaves the cluster gracefully on SIGTERM.', {
     defaultText: '`true` on clients, `false` on servers',
+    reload: 'leaveOnTerminate',
   }),
   boolean('skip_leave_on_interrupt', 'Stops on SIGINT without leaving the cluster.', {
     defaultText: '`false` on clients, `true` on servers',
+    reload: 'skipLeaveOnInterrupt',
   }),
   boolean('disable_remote_exec', 'Ignores `consul exec` requests.', { default: true }),
   string('log_level', 'Minimum log level: `trace`, `debug`, `info`, `warn` or `error`.', {
