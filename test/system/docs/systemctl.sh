@@ -4,21 +4,22 @@ set -eu
 unit=/usr/lib/systemd/system/consul.service
 log=/var/log/consul.log
 
+setting() { sed -n "s/^$1=//p" $unit; }
+
 stop() {
   pid=$(cat /run/consul.pid)
-  kill "$pid"
+  /bin/kill -s "$(setting "$1")" "$pid"
   while kill -0 "$pid" 2>/dev/null; do sleep 0.1; done
 }
 
 case "$*" in
   'enable --now consul' | 'start consul') ;;
-  'restart consul') stop ;;
-  'disable --now consul' | 'stop consul') stop; exit ;;
+  'restart consul') stop RestartKillSignal ;;
+  'disable --now consul' | 'stop consul') stop KillSignal; exit ;;
   'reload consul') kill -HUP "$(cat /run/consul.pid)"; exit ;;
   *) exec /usr/bin/systemctl "$@" ;;
 esac
 
-setting() { sed -n "s/^$1=//p" $unit; }
 eval "$(setting Environment)"
 PROCONSUL_ARGS=''
 export PROCONSUL_ARGS
