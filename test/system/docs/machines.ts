@@ -24,8 +24,8 @@ export const WORKSTATION = '10.0.1.2'
 /** A second address of the workstation, outside of the networks that the guides trust. */
 export const STRANGER = '10.0.2.2'
 
-/** Arguments: an empty directory, the hostname, and directories to share. The machine exists until stdin is closed. */
-const BOOT = `set -e
+/** Mounts a machine's files at `root`. Arguments: an empty directory, the hostname, and directories to share. */
+export const MOUNT_ROOT = `set -e
 read pid rest </proc/self/stat
 mount -t tmpfs none "$0"
 cd "$0"
@@ -45,14 +45,16 @@ for shared; do
   mount --bind -o ro "$shared" "root$shared"
 done
 rm -rf root/etc/resolv.conf root/etc/apt/sources.list* root/var/lib/man-db/auto-update
-echo 'nameserver 127.0.0.1' >root/etc/resolv.conf
+echo 'nameserver 127.0.0.1' >root/etc/resolv.conf`
+/** The machine exists until stdin is closed. */
+const BOOT = `${MOUNT_ROOT}
 echo "$pid"
 # Not the last command, which the shell would exec: as PID 1, it must stay to reap orphans.
 cat
 exit`
 /** By default, the programs are inside the checkout. */
 const SHARED = PROGRAMS.startsWith(`${ROOT}/`) ? [ROOT] : [ROOT, PROGRAMS]
-const NAMESPACES = ['--mount', '--net', '--uts', '--pid', '--fork', '--kill-child']
+export const NAMESPACES = ['--mount', '--net', '--uts', '--pid', '--fork', '--kill-child']
 
 /** The workstation keeps this machine's files, except for its resolver's. */
 const BOOT_WORKSTATION = `set -e
@@ -165,13 +167,21 @@ export function debianPackage(): Buffer {
   if (process.env.PROCONSUL_DEB) return readFileSync(process.env.PROCONSUL_DEB)
   const packaged = (name: string) => readFileSync(join(ROOT, 'scripts/package/debian', name), 'utf8')
   return debianArchive({
-    fields: { Package: 'proconsul', Version: '0', Architecture: 'all', Maintainer: 'Nobody', Description: 'Proconsul' },
+    fields: {
+      Package: 'proconsul',
+      Version: '0',
+      Architecture: 'all',
+      Maintainer: 'Nobody',
+      Description: 'Proconsul',
+      Conflicts: 'consul',
+      Replaces: 'consul',
+    },
     files: {
       '/usr/bin/consul': `#!/bin/sh\nexec '${CONSUL}' "$@"\n`,
       '/usr/sbin/proconsul-take-over': packaged('proconsul-take-over'),
       '/usr/lib/systemd/system/consul.service': packaged('consul.service'),
       '/usr/share/proconsul/consul.hcl': packaged('consul.hcl'),
     },
-    control: { postinst: packaged('postinst') },
+    control: { postinst: packaged('postinst'), prerm: packaged('prerm') },
   })
 }
