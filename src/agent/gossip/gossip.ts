@@ -280,7 +280,7 @@ export class GossipPool {
     this.#driven.send({ kind: 'rejoin', previous: shuffle(known, this.#deps.host.random) })
   }
 
-  /** Contacts the failed servers now. */
+  /** Contacts the servers now. */
   reconnect(): void {
     this.#driven.send({ kind: 'reconnect' })
   }

@@ -68,7 +68,7 @@ export interface HealthStreamsDeps {
   datacenter: string
   peers: Peers
   pool: Pick<Pool, 'watchStream'>
-  router: Pick<Router, 'of' | 'failed'> & {
+  router: Pick<Router, 'of' | 'failed' | 'rejoin'> & {
     monitor: Pick<ServerMonitor, 'statusOf' | 'onSubscribe' | 'probe'>
   }
   log: Log
@@ -199,7 +199,7 @@ export class HealthStream implements AgeSource {
     this.#onEnd = onEnd
     this.whenStatusKnown = deps.router.monitor.onSubscribe(server)
     deps.peers.at(server).then(
-      (peer) => this.#subscribe(deps, server, peer, request.bytes),
+      (peer) => this.#subscribe(deps, server, peer, request),
       (error: unknown) => {
         deps.log.debug('failed to connect for streaming', { server: server.name, error: messageOf(error) })
         this.close('lost')
@@ -273,10 +273,10 @@ export class HealthStream implements AgeSource {
   }
 
   #subscribe(
-    { host, log }: HealthStreamsDeps,
+    { host, router, log }: HealthStreamsDeps,
     server: ServerInfo,
     peer: Pick<Http2Peer, 'call' | 'handshakeDone'>,
-    request: Uint8Array,
+    request: StreamRequest,
   ): void {
     if (this.ended !== undefined) return
     const unframe = makeUnframe(EVENT_BYTES_MAX)
@@ -287,6 +287,7 @@ export class HealthStream implements AgeSource {
     }
     const data = (chunk: Uint8Array) => {
       if (this.ended !== undefined) return
+      if (request.isLocal && !router.rejoin.admitResult()) return this.close('lost')
       if (this.#cancelTimeout !== undefined) this.#resumedAt &&= host.now()
       this.#cancelTimeout?.()
       this.#cancelTimeout = undefined
@@ -308,7 +309,7 @@ export class HealthStream implements AgeSource {
     if (server.proconsul === true || this.view === undefined)
       this.#cancelTimeout = host.wake(host.now() + FIRST_EVENT_MS, () => this.close('lost'))
     try {
-      this.#call = peer.call(SUBSCRIBE_PATH, HEADERS, request, {
+      this.#call = peer.call(SUBSCRIBE_PATH, HEADERS, request.bytes, {
         data,
         close: (trailers) => (trailers === undefined ? onLost() : this.close(reasonOf(trailers))),
       })

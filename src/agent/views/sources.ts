@@ -52,7 +52,7 @@ export interface SourcesDeps {
   host: SourceHost
   datacenter: string
   pool: Pick<Pool, 'call'>
-  router: Pick<Router, 'of' | 'monitor'>
+  router: Pick<Router, 'of' | 'rejoin' | 'monitor'>
   /** The agent's RPC rate limit, which blocking queries and probes count against. */
   limit: Pick<TokenBucket, 'take'>
   /** Undefined if streaming is disabled. */
@@ -160,9 +160,12 @@ export class Sources {
     return queryKey('Health.ServiceNodes', folded, this.#deps.datacenter)
   }
 
-  readonly #call: Pool['call'] = (...params) => {
-    const { host, limit, pool } = this.#deps
-    return limit.take(host.now()) ? pool.call(...params) : Promise.reject(new ConsulError('rate-limited'))
+  readonly #call: Pool['call'] = async (...params) => {
+    const { host, limit, pool, router } = this.#deps
+    if (!limit.take(host.now())) throw new ConsulError('rate-limited')
+    const reply = await pool.call(...params)
+    if (!router.rejoin.admitResult()) throw new ConsulError('refused', 'the catalog may still describe a partition')
+    return reply
   }
 }
 

@@ -17,6 +17,7 @@ import { World } from '../../sim/world.ts'
 import { frame, makeUnframe } from '../../wire/grpc/frames.ts'
 import { subscribeEvent, subscribeRequest } from '../../wire/grpc/subscribe.ts'
 import { decode, encode } from '../../wire/protobuf/protobuf.ts'
+import { PLAIN_ROUTING } from '../dispatch/servers/router.testing.ts'
 import { HealthStreams } from './health-streams.ts'
 import { Sources, type SourcesDeps } from './sources.ts'
 import { WatchedReads } from './watched-reads.ts'
@@ -79,6 +80,7 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true } = {}
   const router = {
     of: () => order.map((name) => ({ name, address: name, proconsul }) as ServerInfo),
     failed: ({ name }: ServerInfo) => void order.push(...order.splice(order.indexOf(name), 1)),
+    rejoin: PLAIN_ROUTING.rejoin,
     monitor: {
       statusOf: () => undefined,
       onSubscribe: async () => {},

@@ -87,8 +87,10 @@ export class Reconnector {
     if (lost !== undefined && sameAddress(source, lost)) this.#join(lost)
   }
 
-  pingFailedServers(): void {
-    for (const target of this.#failedServers()) this.#ping(target)
+  /** A server that has lost this node joins it when the ping arrives. */
+  pingServers(): void {
+    const live = this.#otherServers().filter((server) => !isGone(server))
+    for (const target of [...this.#failedServers(), ...live.map(targetOfMember)]) this.#ping(target)
   }
 
   /** Pings some lost members in each probe interval, while there are any. */

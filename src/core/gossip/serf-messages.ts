@@ -88,7 +88,7 @@ export type SerfInput =
   | { kind: 'announce-restart'; ticket: number }
   /** Continues with the result of `save`. */
   | { kind: 'restore'; ticket: number; state: PushPull }
-  /** Contacts the failed servers now. */
+  /** Contacts the servers now. */
   | { kind: 'reconnect' }
   | { kind: 'leave'; ticket: number }
   | { kind: 'force-leave'; ticket: number; name: string; prune: boolean }

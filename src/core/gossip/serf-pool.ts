@@ -237,7 +237,7 @@ export class Pool implements Serf, Delegate {
         this.#list.restore(input.state, () => this.#done(input.ticket))
         return
       case 'reconnect':
-        this.#reconnector.pingFailedServers()
+        this.#reconnector.pingServers()
         return
       case 'leave':
         // A leave goes by name, and would remove the other agent.

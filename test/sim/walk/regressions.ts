@@ -27,5 +27,9 @@ export const REGRESSIONS = {
     'servers=1: register c2 healthy; wait 15; power-off c2; wait 85; start c2 new-address empty',
   'an agent keeps its answers when it regains only a server without a leader':
     'clients=1: wait 5; cut c1; wait 40; heal; cut c1 s3; wait 30',
+  'agents keep their answers when the leader is lost at the end of a short partition':
+    'seed=112: wait 17; cut c1 c2; wait 12; heal; power-off leader; wait 8',
+  'a watch ignores the events that a short partition has delayed':
+    'seed=6: wait 15; cut c2; wait 6; heal; power-off leader; wait 8',
   'a server is replaced at once under its name': 'clients=1: stop leader; start former-leader new-address empty',
 }

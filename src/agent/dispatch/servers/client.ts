@@ -27,7 +27,7 @@ import { inDatacenter } from '../routing.ts'
 import { IdentifiedWrites } from '../writes/identified-writes.ts'
 import { isNoLeader, QUORUM_LOSS_MS, waitMsOf, withRemainingWait } from './hold.ts'
 import { LeaderRoute } from './leader-route.ts'
-import { catalogWaitMs } from './rejoin-hold.ts'
+import { catalogWaitMs, readsHealth } from './rejoin-hold.ts'
 import { callWithRetries, forwarded, type RetryDeps, type Route } from './retry.ts'
 import type { Router } from './router.ts'
 
@@ -127,8 +127,8 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
         const attempt = (to: ServerInfo) => {
           if (to !== server) checkRateLimit()
           const send = (sent: Args<M>) => transport.call(to.address, method, sent, { signal, age, writeId, timeoutMs })
-          return router.rejoin.isCatalogOutdated
-            ? awaitCatalog(deps, method, request, { signal, age }).then(send)
+          return readsHealth(method, options, config.datacenter)
+            ? readHealth(deps, request, { signal, age }, send)
             : send(request)
         }
         return router.send(server, method, request, attempt)
@@ -190,17 +190,23 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
   }
 }
 
-/** Holds a read of health after a partition. @returns its arguments, with the wait time that is left */
-async function awaitCatalog<M extends Method>(
-  { host, config, router }: ClientDispatchDeps,
-  method: M,
+/** Holds a read of health after a partition, and repeats one that was in flight when the partition ended. */
+async function readHealth<M extends Method>(
+  { host, config, router: { rejoin } }: ClientDispatchDeps,
   args: Args<M>,
   { signal, age }: { signal: CancelSignal | undefined; age: CallContext['age'] },
-): Promise<Args<M>> {
+  send: (args: Args<M>) => Promise<Reply<M>>,
+): Promise<Reply<M>> {
   const startedAt = host.now()
-  const waitMs = catalogWaitMs(method, args as QueryOptions, age, config)
-  if (waitMs > 0) await router.rejoin.catalogUpdated(waitMs, signal)
-  return withRemainingWait(args, host.now() - startedAt, config)
+  const waitLeftMs = () => startedAt + catalogWaitMs(args as QueryOptions, age, config) - host.now()
+  for (let request = args; ; ) {
+    if (rejoin.isCatalogOutdated && waitLeftMs() > 0) {
+      await rejoin.catalogUpdated(waitLeftMs(), signal)
+      request = withRemainingWait(args, host.now() - startedAt, config)
+    }
+    const reply = await send(request)
+    if (rejoin.admitResult() || waitLeftMs() <= 0 || signal?.aborted) return reply
+  }
 }
 
 /** Unlike the leader's queues, those of any other server may have room. */

@@ -4,6 +4,9 @@
  * would replace the last known answers, and the results of watches, with empty ones.
  *
  * Without a leader nobody writes it down, so reads of health are held until there has been one for such a moment.
+ *
+ * The servers mark an agent as failed long before it has marked all of them. So their silence counts as a partition too,
+ * but holds only reads of health.
  */
 import type { Instant, Millis } from '../../../base/text/units.ts'
 import { isServer } from '../../../core/gossip/pools.ts'
@@ -27,42 +30,52 @@ const POLL_MS: Millis = 250
 const SLOW_POLL_MS: Millis = 2_000
 /** Under a leader, a server's state is never older than this. It allows for one heartbeat interval. */
 const FRESH_MS: Millis = 1_250
+/** Gossip takes at least 5 s to mark a node as failed, so a shorter silence of the servers needs no check. */
+const QUIET_MS: Millis = 3_500
+/** How long the other servers have to show that only one is silent. */
+const CHECK_MS: Millis = 500
 const HEALTH_READS = /^Health\.|^PreparedQuery\.Execute$|^Internal\.\w*Dump$/
 
-/** How long a call may wait for a current catalog. A stale read waits no longer than its caller has asked for. */
+export function readsHealth(method: Method, args: ToDatacenter, datacenter: string): boolean {
+  return args.Datacenter === datacenter && HEALTH_READS.test(method)
+}
+
+/** How long a read of health may wait for a current catalog. A stale one waits only as long as it has asked to. */
 export function catalogWaitMs(
-  method: Method,
-  args: QueryOptions & ToDatacenter,
+  args: QueryOptions,
   age: CallContext['age'],
-  config: QueryTimes & Pick<RuntimeConfig, 'datacenter' | 'rpcHoldTimeout'>,
+  config: QueryTimes & Pick<RuntimeConfig, 'rpcHoldTimeout'>,
 ): Millis {
-  if (!HEALTH_READS.test(method) || args.Datacenter !== config.datacenter) return 0
   // After a failure, a live query reads without an index. Its callers have its earlier result meanwhile.
   const isRefresh = Boolean(args.MaxQueryTime) && Number.isFinite(age?.freshAt())
   const blocksMs = args.MinQueryIndex || isRefresh ? waitMsOf(args, config) : 0
   return args.AllowStale ? blocksMs : Math.max(blocksMs, config.rpcHoldTimeout)
 }
 
+export interface LocalServers {
+  /** The preferred one comes first. */
+  addresses(): string[]
+  /** When the server's present connection last delivered anything. */
+  heardAt(address: string): Instant | undefined
+  probe(address: string): Promise<ServerStatus | undefined>
+}
+
 export class RejoinHold {
   readonly #host: Pick<Host, 'now' | 'wake'>
-  readonly #lan: Pools['lan'] | undefined
-  readonly #probe: () => Promise<ServerStatus | undefined>
+  /** Undefined on a server, and after `stop`. */
+  #lan: Pools['lan'] | undefined
+  readonly #servers: LocalServers
   /** Set from the end of a partition until a leader has had the time to record it. */
   #outdated: { ended: Cancellation; stopPolling: Cancel } | undefined
-  #isCutOff = false
+  /** `failed`: gossip has lost all servers. `silent`: none responds to RPCs. */
+  #cutOff: 'failed' | 'silent' | undefined
+  #check: { heardAt: Instant; cancel: Cancel } | undefined
   #endsAt: Instant | undefined
 
-  /**
-   * @param lan undefined on a server, which holds no calls
-   * @param probe gets the status of the preferred server
-   */
-  constructor(
-    host: Pick<Host, 'now' | 'wake'>,
-    lan: Pools['lan'] | undefined,
-    probe: () => Promise<ServerStatus | undefined>,
-  ) {
+  /** @param lan undefined on a server, which holds no calls */
+  constructor(host: Pick<Host, 'now' | 'wake'>, lan: Pools['lan'] | undefined, servers: LocalServers) {
     this.#host = host
-    this.#probe = probe
+    this.#servers = servers
     this.#lan = lan
   }
 
@@ -83,14 +96,37 @@ export class RejoinHold {
 
   /** A server has not responded, by RPC or in gossip. */
   onFailure(): void {
-    if (this.#lan?.serf.roster.servers().every(isGone)) this.#isCutOff = true
+    if (this.#lan?.serf.roster.servers().every(isGone)) this.#cutOff = 'failed'
+  }
+
+  /** A server has fallen silent. If nothing arrives for long enough, all are probed to tell its fault from a partition. */
+  onSilence(): void {
+    if (this.#lan === undefined || this.#cutOff !== undefined) return
+    const heardAt = this.#heardAt()
+    if (this.#check !== undefined && heardAt <= this.#check.heardAt) return
+    this.#ifUnheardUntil(heardAt + QUIET_MS, () => {
+      for (const address of this.#servers.addresses())
+        void this.#servers.probe(address).then((status) => status && this.onContact())
+      this.#ifUnheardUntil(this.#host.now() + CHECK_MS, () => {
+        this.#cutOff ??= 'silent'
+      })
+    })
+  }
+
+  /**
+   * Call when a result arrives, which may have been on its way throughout a partition.
+   * @returns false if it may describe one
+   */
+  admitResult(): boolean {
+    this.onContact()
+    return this.#outdated === undefined
   }
 
   /** A server has responded, by RPC or in gossip. */
   onContact(): void {
-    if (!this.#isCutOff) return
-    this.#isCutOff = false
-    this.#endsAt = this.#host.now() + HOLD_MS
+    if (this.#cutOff === undefined) return
+    if (this.#cutOff === 'failed') this.#endsAt = this.#host.now() + HOLD_MS
+    this.#cutOff = undefined
     this.#lan?.reconnect()
     this.#awaitLeader()
   }
@@ -108,7 +144,27 @@ export class RejoinHold {
     for (const unfollow of unfollows) unfollow()
   }
 
-  release(): void {
+  stop(): void {
+    this.#check?.cancel()
+    this.#lan = this.#cutOff = undefined
+    this.#release()
+  }
+
+  #heardAt(): Instant {
+    return Math.max(...this.#servers.addresses().flatMap((address) => this.#servers.heardAt(address) ?? []))
+  }
+
+  #ifUnheardUntil(at: Instant, run: () => void): void {
+    const heardAt = this.#heardAt()
+    const cancel = this.#host.wake(Math.max(at, this.#host.now()), () => {
+      this.#check = undefined
+      if (this.#heardAt() <= heardAt) run()
+    })
+    this.#check?.cancel()
+    this.#check = { heardAt, cancel }
+  }
+
+  #release(): void {
     const outdated = this.#outdated
     this.#outdated = undefined
     outdated?.stopPolling()
@@ -123,16 +179,17 @@ export class RejoinHold {
     let leaderlessAt = contactAt
     const poll = async () => {
       const now = host.now()
-      if (now >= leaderlessAt + ELECTION_MS) return this.release()
+      if (now >= leaderlessAt + ELECTION_MS) return this.#release()
       if (now >= contactAt + ELECTION_MS && now < leaderlessAt + SLOW_POLL_MS) return
-      const status = await this.#probe()
+      const [address] = this.#servers.addresses()
+      const status = address === undefined ? undefined : await this.#servers.probe(address)
       if (status === undefined || this.#outdated !== outdated) return
       if (!status.knownLeader) leaderlessAt = now
       // A leader that has just lost its quorum still has a fresh state, but can write nothing.
       const ledAt = Math.min(status.freshAt, status.quorumAt)
       const isLed = status.knownLeader && ledAt >= Math.max(contactAt, status.sentAt - FRESH_MS)
       ledSince = isLed ? (ledSince ?? ledAt) : undefined
-      if (ledSince !== undefined && ledAt >= ledSince + HOLD_MS) this.release()
+      if (ledSince !== undefined && ledAt >= ledSince + HOLD_MS) this.#release()
     }
     this.#outdated?.stopPolling()
     const outdated = { ended: this.#outdated?.ended ?? new Cancellation(), stopPolling: every(host, POLL_MS, poll) }

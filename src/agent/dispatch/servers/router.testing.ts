@@ -11,7 +11,7 @@ export function routerTo(
   server: ServerInfo,
   host: Pick<Host, 'now'>,
   call: Pool['call'],
-): Pick<Router, 'of' | 'monitor'> {
+): Pick<Router, 'of' | 'monitor' | 'rejoin'> {
   const of = () => [server]
   const monitor = new ServerMonitor({
     host: { now: () => host.now(), wake: () => () => {}, soon() {} },
@@ -23,12 +23,12 @@ export function routerTo(
     holdMs: 7_000,
     log: silentLog,
   })
-  return { of, monitor }
+  return { of, monitor, rejoin: PLAIN_ROUTING.rejoin }
 }
 
 /** No hedging, no deadline, and no evidence of a leader. */
 export const PLAIN_ROUTING: Pick<Router, 'send' | 'whileQuorum' | 'monitor' | 'checkSilent' | 'rejoin'> = {
-  rejoin: { isCatalogOutdated: false, catalogUpdated: async () => {} },
+  rejoin: { isCatalogOutdated: false, catalogUpdated: async () => {}, admitResult: () => true },
   checkSilent: () => false,
   send: (server, _method, _args, attempt) => attempt(server),
   whileQuorum: (_datacenter, _args, context, run) => run(context),

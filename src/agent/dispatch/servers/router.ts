@@ -59,7 +59,7 @@ export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
     context: CallContext,
     run: (context: CallContext) => Promise<R>,
   ): Promise<R>
-  readonly rejoin: Pick<RejoinHold, 'isCatalogOutdated' | 'catalogUpdated'>
+  readonly rejoin: Pick<RejoinHold, 'isCatalogOutdated' | 'catalogUpdated' | 'admitResult'>
   stop(): void
 }
 
@@ -93,9 +93,10 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
   })
   for (const member of pools[area]?.serf.members() ?? [])
     driven.send({ kind: 'member', event: 'join', member: addressed(member) })
-  const hold = new RejoinHold(host, area === 'lan' ? pools.lan : undefined, async () => {
-    const [server] = responsive(datacenter)
-    return server && (await monitor.probe(server.address)).status
+  const hold = new RejoinHold(host, area === 'lan' ? pools.lan : undefined, {
+    addresses: () => responsive(datacenter).map(({ address }) => address),
+    heardAt: (address) => pool.link(address)?.heardAt,
+    probe: async (address) => (await monitor.probe(address)).status,
   })
   pools.onMember(area, (event, member) => {
     hold.onMember(event, member)
@@ -156,6 +157,7 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     if (server === undefined) return
     monitor.send({ kind: 'suspect', server })
     hedging.onSuspect(address)
+    hold.onSilence()
     // Two servers rarely fail at once, but a firewall forgets all connections. Loss also stalls several, and dials
     // above all.
     const silent = of(server.datacenter).filter((each) => isSuspect(each) && pool.link(each.address)!.isOpen)
@@ -182,6 +184,7 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
       const reply = await (isHedged
         ? hedging.call(server, attempt, (args as QueryOptions).AllowStale)
         : attempt(server))
+      hold.onContact()
       monitor.onReply(server, reply as Partial<QueryMeta>)
       return reply
     },
@@ -193,7 +196,7 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
       return monitor.whileQuorum({ datacenter: via, needsLeader, isConsistent }, context, run)
     },
     stop() {
-      hold.release()
+      hold.stop()
       driven.stop()
       monitor.stop()
     },
