@@ -1,6 +1,7 @@
 /** `consul doctor` must agree with the model: it finds what the judges find, and otherwise only what the plan has done. */
 import type { Finding } from '../../../src/cli/doctor/finding.ts'
 import { runDoctor } from '../agents/doctor.ts'
+import { isReceiverDown } from './features/notifications.ts'
 import type { Agent } from './model.ts'
 import type { Walk } from './walk.ts'
 
@@ -16,6 +17,7 @@ const IS_TRUE: Partial<Record<string, (walk: Walk, finding: Finding, at: Agent) 
   'failed-nodes': namesOnlyAbsent,
   federation: ({ model }) => model.agents.some(({ role, isReachable }) => role === 'remote' && !isReachable),
   maintenance: (_walk, _finding, at) => at.isInMaintenance,
+  notifications: (walk, { Summary }) => isReceiverDown(walk) && Summary.includes('status 503'),
   services: (walk, finding, at) =>
     namesNoHealthyService(walk, finding) || (at.api.includes('dead') && finding.Summary.includes('keeps api on')),
   'service-removed': namesNoHealthyService,

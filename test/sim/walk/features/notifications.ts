@@ -78,6 +78,8 @@ class Receiver {
 
 const receivers = new WeakMap<Walk, Receiver>()
 
+export const isReceiverDown = (walk: Walk): boolean => receivers.get(walk)?.mode === 'down'
+
 export const NOTIFICATIONS: Feature = {
   chance: 0.3,
   prepare(walk) {
