@@ -80,7 +80,7 @@ export class Grants {
       ...common,
       CAKeys: this.#caKeys(request, record, remote),
       WANKeys: pools.wan?.keyTexts() ?? [],
-      Ledger: isLocal ? own.ledger : { ...own.ledger, RemovedHashes: [], EndedTokens: [] },
+      Ledger: isLocal ? own.ledger : { ...own.ledger, RemovedHashes: [], EndedTokens: [], Archive: [] },
       WANServers: wanServers(pools, own.current.WANServers),
     }
   }

@@ -4,12 +4,12 @@
  */
 
 import type { StoredJoinToken } from '../../core/enrollment/admission.ts'
-import { isRemoved, laterRecord } from '../../core/enrollment/ledger.ts'
+import { endOf, isRemoved, laterRecord } from '../../core/enrollment/ledger.ts'
 import { olderServer } from '../../core/gossip/older-server.ts'
 import { systemMetadata } from '../../core/store/system-metadata.ts'
 import { Admission } from '../../host/admission.ts'
 import type { Host } from '../../host/host.ts'
-import type { EndedToken, NodeRecord } from '../../model/cluster/enrollment.ts'
+import type { NodeRecord } from '../../model/cluster/enrollment.ts'
 import { ENROLLED_NODE_PREFIX, JOIN_TOKEN_PREFIX, REMOTE_SERVER_PREFIX } from '../../model/cluster/enrollment-rows.ts'
 import type { Command } from '../../model/command.ts'
 import { ConsulError, refused } from '../../model/errors.ts'
@@ -49,23 +49,26 @@ export class Registry {
 
   token(id: string): StoredJoinToken | undefined {
     const stored = this.get<StoredJoinToken>(JOIN_TOKEN_PREFIX + id)
-    const ended = stored && this.#deps.own.ledger.EndedTokens.find(({ ID }) => ID === id)
-    return stored && this.#corrected(stored, ended)
+    return stored && this.#corrected(stored)
   }
 
   tokens(): StoredJoinToken[] {
-    const ended = new Map(this.#deps.own.ledger.EndedTokens.map((token) => [token.ID, token]))
-    const stored = this.#deps.raft.store.read((txn) =>
+    return this.storedTokens().flatMap((token) => this.#corrected(token) ?? [])
+  }
+
+  /** As the state has them, whatever the ledger knows. */
+  storedTokens(): StoredJoinToken[] {
+    return this.#deps.raft.store.read((txn) =>
       Array.from(txn.prefix('system-metadata', JOIN_TOKEN_PREFIX), ({ Value }): StoredJoinToken => JSON.parse(Value)),
     )
-    return stored.flatMap((token) => this.#corrected(token, ended.get(token.ID)) ?? [])
   }
 
   /** @returns undefined if it was revoked, or would give the CA's key to somebody who had the one that leaked */
-  #corrected(token: StoredJoinToken, ended: EndedToken | undefined): StoredJoinToken | undefined {
+  #corrected(token: StoredJoinToken): StoredJoinToken | undefined {
+    const end = endOf(this.#deps.own.ledger, token)
     const predatesLeak = token.Role === 'server' && (token.TrustVersion ?? 0) < (this.#deps.own.ledger.SafeVersion ?? 0)
-    if (ended?.IsRevoked || predatesLeak) return undefined
-    return ended === undefined ? token : { ...token, Uses: token.UsesMax }
+    if (end === 'revoked' || predatesLeak) return undefined
+    return end === undefined ? token : { ...token, Uses: token.UsesMax }
   }
 
   /** The record in this datacenter's state, which the node's ACL tokens accompany. */

@@ -1,6 +1,6 @@
 /** Keeps what enrollment owns in the state complete, and repeats the revocations that a restore has undone. */
 import type { Instant, Millis } from '../../base/text/units.ts'
-import { isRemoved } from '../../core/enrollment/ledger.ts'
+import { endOf, isRemoved, wasRemoved } from '../../core/enrollment/ledger.ts'
 import type { Change } from '../../core/store/engine/rows.ts'
 import type { AclPolicy } from '../../model/acl/acl.ts'
 import { DNS_POLICY_NAME } from '../../model/cluster/enrollment-rows.ts'
@@ -50,13 +50,12 @@ export class Repairs {
 
   async #repeatRevocations(): Promise<void> {
     const { host, enrollment, registry, acls, clientKeys } = this.#server
-    const { EndedTokens, RemovedHashes } = enrollment.own.ledger
+    const { ledger } = enrollment.own
     await inBatches(
-      EndedTokens.filter(({ IsRevoked }) => IsRevoked),
+      registry.storedTokens().filter((token) => endOf(ledger, token) === 'revoked'),
       ({ ID }) => registry.deleteToken(ID),
     )
-    const removed = new Set(RemovedHashes)
-    const revived = await registry.nodes((each) => !isRemoved(each) && removed.has(each.CredentialHash))
+    const revived = await registry.nodes((each) => !isRemoved(each) && wasRemoved(ledger, each.CredentialHash))
     await inBatches(revived, async (record) => {
       await acls.deleteNodeTokens(record.Node)
       await registry.putNode({ ...record, RemovedAt: host.date() })

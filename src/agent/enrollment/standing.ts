@@ -1,6 +1,6 @@
 /** Decides what a caller's credential, voucher and node keys show, and whether a name is in use. It writes nothing. */
 import { membershipOf, type NameUse, nameRefusal } from '../../core/enrollment/admission.ts'
-import { isRemoved, UNCONFIRMED } from '../../core/enrollment/ledger.ts'
+import { isRemoved, UNCONFIRMED, wasRemoved } from '../../core/enrollment/ledger.ts'
 import { isAlive, versionOf } from '../../core/enrollment/versions.ts'
 import { checkKey, nodeKey } from '../../core/store/engine/tables.ts'
 import { SERF_HEALTH } from '../../model/catalog/health.ts'
@@ -23,7 +23,7 @@ export function standingOf(server: EnrolledServer, request: NodeRequest, From: s
   const { Trust, CAKeys, VoucherScope } = enrollment.own.current
   const { Node, Role } = request
   const credentialHash = hashOf(request.Credential)
-  if (enrollment.own.ledger.RemovedHashes.includes(credentialHash)) return { membership: 'removed' }
+  if (wasRemoved(enrollment.own.ledger, credentialHash)) return { membership: 'removed' }
   // A restarted server has not applied its log yet, and the quorum for that may depend on another server's grant.
   const hasOnlyLedger = homeOf(server, request) !== config.datacenter || !raft.replica.isCaughtUp()
   if (hasOnlyLedger && Role !== 'server') return undefined

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom, shuffle } from '../../base/random.ts'
 import type { Ledger, NodeRecord } from '../../model/cluster/enrollment.ts'
-import { mergeLedgers, UNCONFIRMED } from './ledger.ts'
+import { endOf, mergeLedgers, UNCONFIRMED, wasRemoved } from './ledger.ts'
 
 const EMPTY: Ledger = { ServerRecords: [], RemovedHashes: [], EndedTokens: [] }
 const JOINED: NodeRecord = {
@@ -44,6 +44,39 @@ test('a full list of removals keeps the recent ones, whichever server is behind'
     [range(500), range(0)],
   ])
     assert.deepEqual(mergeAll(news).RemovedHashes, range(500).RemovedHashes)
+})
+
+test('no removal is forgotten, however many follow and whichever server has heard of it', () => {
+  const random = seededRandom(1)
+  const ids = shuffle(
+    Array.from({ length: 9000 }, (_, i) => String(i)),
+    random,
+  )
+  const range = (from: number) => ({ RemovedHashes: ids.slice(from, from + 1500) })
+  const ServerRecords = ids.slice(6000, 8500).map((id) => ({ ...JOINED, Node: id, CredentialHash: id, RemovedAt: 1 }))
+  const ledger = mergeAll([
+    mergeAll([0, 1500, 3000].map(range)),
+    mergeAll([4500, 1000, 0].map(range)),
+    { ServerRecords },
+  ])
+  const listed = new Set(ledger.ServerRecords.map((each) => each.CredentialHash))
+  assert.deepEqual(
+    ids.filter((id) => wasRemoved(ledger, id) || listed.has(id)),
+    ids.slice(0, 8500),
+  )
+  assert.deepEqual(mergeAll([ledger, ledger]), ledger)
+})
+
+test('no ended token is forgotten before it has expired', () => {
+  const EndedTokens = Array.from({ length: 10_500 }, (_, i) => ({
+    ID: String(i),
+    ExpiresAt: new Date(i * 600_000).toISOString(),
+    IsRevoked: i % 2 === 0,
+  }))
+  const ledger = mergeAll([{ EndedTokens }, { EndedTokens: [{ ...EndedTokens[0]!, IsRevoked: false }] }])
+  for (const token of EndedTokens) assert.equal(endOf(ledger, token), token.IsRevoked ? 'revoked' : 'spent')
+  assert.equal(endOf(ledger, { ...EndedTokens[0]!, ID: 'valid' }), undefined)
+  assert.deepEqual(mergeAll([ledger], 5 * 86_400_000).Archive, [])
 })
 
 test('a revocation outlasts news that the token is spent, until a day after its expiry', () => {

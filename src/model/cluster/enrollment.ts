@@ -120,6 +120,15 @@ export interface EndedToken extends Pick<JoinToken, 'ID' | 'ExpiresAt'> {
   IsRevoked: boolean
 }
 
+/** Entries of one kind that no longer fit the lists of a ledger. */
+export interface ArchivedIds {
+  Kind: 'removed' | 'revoked' | 'spent'
+  /** The day on which these join tokens expire, as YYYY-MM-DD; "" for removals. */
+  Day: string
+  /** The hashes of the credentials, or the IDs of the tokens (core/enrollment/id-set.ts). */
+  IDs: string
+}
+
 /** What a restore must not undo. Each server keeps it in its folder, and passes it on with its secrets. */
 export interface Ledger {
   /** Of all datacenters, including removed servers. */
@@ -127,6 +136,7 @@ export interface Ledger {
   /** The credentials of this datacenter's removed nodes, oldest first. */
   RemovedHashes: string[]
   EndedTokens: EndedToken[]
+  Archive?: ArchivedIds[]
   /** The version of the trust that ends the rotation after the latest leak. Earlier tokens for servers are void. */
   SafeVersion?: number
 }

@@ -35,6 +35,7 @@ const ledger = struct<model.Ledger>({
   SafeVersion: sparse(int),
   RemovedHashes: texts,
   EndedTokens: listOf(struct<model.EndedToken>({ ID: text, ExpiresAt: text, IsRevoked: bool })),
+  Archive: listOf(struct<model.ArchivedIds>({ Kind: textOf<model.ArchivedIds['Kind']>(), Day: text, IDs: text })),
 })
 
 const grant = struct<model.Grant>({

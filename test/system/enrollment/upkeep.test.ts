@@ -8,6 +8,15 @@ import { joiner } from '../../support/joiner.ts'
 
 const MACHINES = Number(process.env.PROCONSUL_SHORT_LIVED_MACHINES ?? 50)
 
+/** Adds so many removals and revocations to the files of a stopped server. */
+function addToLedger(server: Machine, length: number): void {
+  const state = server.state()
+  const ids = Array.from({ length }, (_, i) => String(i))
+  state.RemovedHashes.push(...ids)
+  state.EndedTokens.push(...ids.map((ID) => ({ ID, ExpiresAt: '2999-01-01T00:00:00.000Z', IsRevoked: true })))
+  server.write('cluster/state.json', JSON.stringify(state))
+}
+
 suite('upkeep of an enrolled cluster', { timeout: 1_800_000 }, () => {
   const cluster = new EnrolledCluster()
   const snapshot = join(cluster.root, 'backup.snap')
@@ -23,21 +32,25 @@ suite('upkeep of an enrolled cluster', { timeout: 1_800_000 }, () => {
   })
   after(() => cluster.stop())
 
-  test("a restore brings back no revoked or spent join token, and no removed node's ACL tokens", async () => {
+  /** @param later how many more removals and revocations there are before the restore */
+  async function checkRestore(later: number): Promise<void> {
     const [revoked, spent, valid] = [await cluster.joinToken(), await cluster.joinToken(), await cluster.joinToken()]
-    await joinAs('removed-1', await cluster.joinToken({ Role: 'server' }))
+    await joinAs(`removed-${later}`, await cluster.joinToken({ Role: 'server' }))
     await run('snapshot', 'save', snapshot)
     await run('cluster', 'token', 'revoke', revoked)
-    await joinAs('spender', spent)
-    assert.match(await run('cluster', 'remove', 'removed-1'), /hostile server: only consul cluster rotate -ca/)
+    await joinAs(`spender-${later}`, spent)
+    assert.match(await run('cluster', 'remove', `removed-${later}`), /hostile server: only consul cluster rotate -ca/)
     await server.process!.kill('SIGTERM')
+    addToLedger(server, later)
     await server.start()
     await run('snapshot', 'restore', snapshot)
-    await assert.rejects(joinAs('late', revoked), /revoked/)
-    await assert.rejects(joinAs('late', spent), /spent/)
-    await joinAs('late', valid)
-    await losesTokens('removed-1')
-  })
+    await assert.rejects(joinAs(`late-${later}`, revoked), /revoked/)
+    await assert.rejects(joinAs(`late-${later}`, spent), /spent/)
+    await joinAs(`late-${later}`, valid)
+    await losesTokens(`removed-${later}`)
+  }
+
+  test("a restore brings back no revoked or spent join token, and no removed node's ACL tokens", () => checkRestore(0))
 
   test('a short-lived name is free for its own token once it has left, and its former owner is not removed', async () => {
     const token = await run('cluster', 'token', 'create', '-uses=9', '-expire-after=1h')
@@ -79,8 +92,13 @@ suite('upkeep of an enrolled cluster', { timeout: 1_800_000 }, () => {
 
   test('DNS works again after its policy was replaced or deleted, with the narrowed rules', async () => {
     const [name, rules] = ['-name=enrolled-agent-dns', 'node_prefix "" { policy = "read" }']
-    const narrowed = `/v1/acl/token/${nodeTokenAccessor('dns', 'late')}`
-    await cluster.http(server, 'PUT', narrowed, '{"Local": true, "Description": "DNS token of the enrolled node late"}')
+    const narrowed = `/v1/acl/token/${nodeTokenAccessor('dns', 'late-0')}`
+    await cluster.http(
+      server,
+      'PUT',
+      narrowed,
+      '{"Local": true, "Description": "DNS token of the enrolled node late-0"}',
+    )
     await run('acl', 'policy', 'delete', name)
     await run('acl', 'policy', 'create', name, `-rules=${rules}`)
     await cluster.resolves(server, 'server-1.node.consul')
@@ -89,4 +107,6 @@ suite('upkeep of an enrolled cluster', { timeout: 1_800_000 }, () => {
     assert.equal(JSON.parse(await run('acl', 'policy', 'read', name, '-format=json')).Rules, rules)
     assert.equal(JSON.parse((await cluster.http(server, 'GET', narrowed)).body).Policies, undefined)
   })
+
+  test('a restore undoes no removal or revocation that thousands have followed', () => checkRestore(10_000))
 })
