@@ -23,6 +23,12 @@ const BETTER_FACTOR = 4
 const PROBE_MS: Millis = 2_000
 /** Entries that reach no quorum for this long are stuck. It leaves time to replace a silent connection. */
 const STUCK_MS: Millis = 7_000
+/** A wait for a quorum counts as a stall from this time on, which allows for one retransmission. */
+const STALL_MS: Millis = 500
+/** The most that recent stalls may add up to. A loss of 20 % on all links stays below it. */
+const STALLS_MS_MAX: Millis = 2_500
+/** More data may simply take that long on a narrow link. */
+const STALLED_BYTES_MAX = 256 << 10
 /** A follower with longer writes may itself be why entries are stuck. */
 const HEALTHY_DISK_MS_MAX: Millis = 1_000
 /** A link flaps if it has cost the leader its quorum twice in this time. */
@@ -37,6 +43,7 @@ const HOLD_OFF_MS: Millis = 300_000
 export function checkHandover(raft: RaftState, leaderState: LeaderState): void {
   const { now, vitals } = raft
   checkProgress(raft, leaderState)
+  checkStalls(raft, leaderState)
   if (leaderState.transfer !== null || leaderState.restore !== null) leaderState.handoverAt = now + RETRY_MS
   if (now < leaderState.handoverAt) return
   const { diskMs, cpuMs } = vitals.sustained(now)
@@ -103,6 +110,35 @@ function checkProgress(raft: RaftState, leaderState: LeaderState): void {
   const cause = 'heartbeats reach the followers but entries do not'
   if (leaderState.transfer?.sent === false) abortTransfer(raft, leaderState, `leadership transfer failed: ${cause}`)
   handOver(raft, leaderState, to, cause, true)
+}
+
+/**
+ * Hands over if entries keep stalling on their way to a quorum, and neither their size nor the followers explain it. A
+ * leader that loses most packets keeps its quorum for long, and commits almost nothing. The transfer is forced, since
+ * its target would take as long to catch up.
+ */
+function checkStalls(raft: RaftState, leaderState: LeaderState): void {
+  const { now, log } = raft
+  const { stalls } = leaderState
+  const index = leaderState.replicated(raft.configurations.voters, log.lastIndex)
+  if (index === log.lastIndex || index !== stalls.index || raft.vitals.hasJustStalled)
+    stalls.countsFrom = now + STALL_MS
+  stalls.index = index
+  const stalledMs = now - stalls.countsFrom
+  if (stalledMs <= 0) return
+  stalls.countsFrom = now
+  const isHealthy = ({ report, mode, contactAt }: Progress) =>
+    report?.holdsOff === false &&
+    Math.max(report.diskMs, report.cpuMs) < SLOW_MS &&
+    mode !== 'install' &&
+    now - contactAt < STUCK_MS
+  const to = leaderState.restore === null ? successor(raft, leaderState, isHealthy) : undefined
+  if (to === undefined || log.lastIndex - index > log.entriesWithin(STALLED_BYTES_MAX)) return
+  stalls.totalMs.set(now, stalls.totalMs.at(now) + stalledMs)
+  // With prompt heartbeats, only a connection is silent, and it will be replaced.
+  const isPathBad = now - leaderState.lateHeartbeatAt < STUCK_MS
+  if (isPathBad && stalls.totalMs.at(now) >= STALLS_MS_MAX && now >= leaderState.handoverAt)
+    handOver(raft, leaderState, to, 'entries keep stalling on their way to the followers', true)
 }
 
 function handOver(

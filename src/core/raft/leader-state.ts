@@ -4,6 +4,7 @@
  * (reads) and 3.10 (transfer).
  */
 import type { Index, Instant, Millis, ServerId } from '../../base/text/units.ts'
+import { Decaying } from '../../base/time/decaying.ts'
 import type { AppendRequest, Server, ServerChange, SnapshotMeta } from './messages.ts'
 import type { Progress } from './progress.ts'
 import { reachedByMajority } from './quorum.ts'
@@ -51,6 +52,10 @@ export class LeaderState {
   probeIndex: Index = 0
   /** The highest index that has reached a quorum, and since when it has been stuck there (handover.ts). */
   progress: { index: Index; at: Instant } = { index: -1, at: 0 }
+  /** From when the wait for a quorum after this index counts as a stall, and the recent total (handover.ts). */
+  readonly stalls = { index: -1, countsFrom: 0, totalMs: new Decaying(10_000) }
+  /** When the response to a heartbeat last came late. */
+  lateHeartbeatAt: Instant = Number.NEGATIVE_INFINITY
   /** The restore of a user-supplied snapshot in progress. */
   restore: { ticket: number; meta: SnapshotMeta } | null = null
   /** Stays infinite for a sole voter, which cannot lose its lease. */

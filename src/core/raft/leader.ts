@@ -13,6 +13,7 @@ import type { Progress } from './progress.ts'
 import { sendHeartbeat, syncPeers } from './replication.ts'
 import { releaseRetained } from './retention.ts'
 import { NO_DATA, type RaftState, type Sent, type SentReplication } from './state.ts'
+import { SLOW_MS } from './vitals.ts'
 
 /** Minimum interval between lease checks. */
 const LEASE_CHECK_MS_MIN = 10
@@ -147,6 +148,7 @@ export function onPeerResponse(
   if (peer === undefined) return
   // Even a rejection shows that the follower was still in our term, so it counts for the lease and for verification.
   peer.contacted(raft.now, sent)
+  if (sent.kind === 'heartbeat' && raft.now - sent.at >= SLOW_MS) leaderState.lateHeartbeatAt = raft.now
   if (sent.kind === 'heartbeat') peer.heartbeatAnswered((body as AppendReply).report, raft.now - sent.at)
   else if (body.success) onPeerAccepted(raft, leaderState, peer, sent)
   else if (sent.epoch === peer.epoch) onPeerRejected(raft, peer, sent, body)

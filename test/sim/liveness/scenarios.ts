@@ -66,6 +66,9 @@ export const OUTAGES: Record<string, Scenario> = {
   'leader-receives-no-large-packets': scenario((faults, { lastLeader, machines }) =>
     faults.impair(lastLeader, machines, { dropsLarge: true }, 'in'),
   ),
+  'leader-receives-few-packets': scenario((faults, { lastLeader, followers }) =>
+    faults.impair(lastLeader, followers, { loss: 0.6 }, 'in'),
+  ),
   'leader-port-blocked': scenario((faults, { lastLeader, machines }) =>
     faults.impair(lastLeader, machines, { loss: 1, port: 8300, isInbound: true }, 'in'),
   ),

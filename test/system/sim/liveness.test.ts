@@ -5,7 +5,7 @@ import { RESUME_MS } from '../../sim/liveness/allowance.ts'
 import { randomScenario } from '../../sim/liveness/random-faults.ts'
 import { assertHolds } from '../../sim/liveness/report.ts'
 import { type Outcome, simulate } from '../../sim/liveness/run.ts'
-import { FALSE_ALARMS } from '../../sim/liveness/scenarios.ts'
+import { FALSE_ALARMS, OUTAGES } from '../../sim/liveness/scenarios.ts'
 
 /**
  * All but two once failed: by the ages of a cached result and of a moved stream, a missing handover, a starved
@@ -34,6 +34,10 @@ for (const [name, scenario] of Object.entries(FALSE_ALARMS)) {
 for (const seed of RANDOM_SEEDS)
   test(`the promise holds under random faults: seed ${seed}`, async () =>
     assertHolds(await simulate(randomScenario(seed), seed)))
+
+for (const seed of [11, 14])
+  test(`a leader that loses most packets hands over in time: seed ${seed}`, async () =>
+    assertHolds(await simulate(OUTAGES['leader-receives-few-packets']!, seed)))
 
 test('a follower behind a slow link does not understate its age', async () =>
   assertHolds(await simulate(randomScenario(2207), 2207)))
