@@ -63,6 +63,12 @@ export class Deadlines {
       if (Math.max(change.dueAt, change.agent?.cut?.until ?? 0) > since) change.dueAt = Math.max(change.dueAt, dueAt)
   }
 
+  /** Call when a drain ends. It has hidden any change of the agent's instances that is still under way. */
+  uncover(agent: Agent): void {
+    for (const [key, change] of this.#changes)
+      if (change.agent === agent && !this.healthy.has(key)) change.dueAt = Math.max(change.dueAt, this.settledAt)
+  }
+
   /** Gossip has lost members without notice. @returns the time that it may take to find out */
   lose(count: number): Millis {
     const now = this.#now()

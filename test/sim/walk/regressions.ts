@@ -31,5 +31,6 @@ export const REGRESSIONS = {
     'seed=112: wait 17; cut c1 c2; wait 12; heal; power-off leader; wait 8',
   'a watch ignores the events that a short partition has delayed':
     'seed=6: wait 15; cut c2; wait 6; heal; power-off leader; wait 8',
+  'a drain ends just after its node has failed': 'servers=1 drains: drain c1; wait 30; power-off c1; drain c1',
   'a server is replaced at once under its name': 'clients=1: stop leader; start former-leader new-address empty',
 }

@@ -20,11 +20,13 @@ export const DRAINS: Feature = {
       draw: (sketch) => [sketch.pick(['c1', sketch.pick(sketch.local)])],
       async take(walk, [id]) {
         const { drains } = walk.model.stored
-        const Node = (await findAgent(walk, id))?.name
-        if (Node === undefined) return 'there is no such agent'
+        const agent = await findAgent(walk, id)
+        if (agent === undefined) return 'there is no such agent'
+        const Node = agent.name
         const started = drains.get(Node)
         if (!drains.delete(Node)) drains.set(Node, '')
         walk.deadlines.changed(BOUNDS_MS.write, walk.server!.readyAt)
+        if (started !== undefined) walk.deadlines.uncover(agent)
         if (started === undefined) {
           const body = await walk.insist(walk.server, 'POST /v1/drains', { ...DRAIN, Node })
           drains.set(Node, JSON.parse(String(body)).Drains[0].ID)
