@@ -25,12 +25,16 @@ export class Observer {
   readonly #deps: ObserverDeps
   /** Those that gossip has reaped, or that an earlier process knew: a new member is not told who has failed. */
   readonly #former = new Map<string, { departure: Departure | undefined; at: Instant }>()
+  /** When this process first knew another member. */
+  #joinedAt: Instant | undefined
 
   constructor(deps: ObserverDeps) {
     this.#deps = deps
+    this.#noteJoin()
   }
 
   onMember(event: MemberEventKind, member: SerfMember): void {
+    this.#noteJoin()
     if (event !== 'update') this.revision += 1
     if (event === 'join') this.#former.delete(member.name)
     // Client agents follow a rebuilt cluster one by one, and their instances keep running meanwhile.
@@ -57,6 +61,8 @@ export class Observer {
         // The new servers may have confirmed the result before that member has followed.
         if (former !== undefined && former.departure === undefined && former.at + FOLLOWING_MS >= freshAt)
           return undefined
+        // Gossip would have reported a departure since then. It has yet to hear of this node, as of a new server.
+        if (former === undefined && freshAt > (this.#joinedAt ?? freshAt)) return undefined
         // A join brings the whole list of live members. Before one, the agent knows nothing.
         return hadAgent && roster.size > 1 ? 'failed' : undefined
       },
@@ -65,6 +71,10 @@ export class Observer {
         return statuses.get(serviceId)
       },
     }
+  }
+
+  #noteJoin(): void {
+    if (this.#deps.roster.size > 1) this.#joinedAt ??= this.#deps.host.now()
   }
 
   #localStatuses(): Map<string, Status> {

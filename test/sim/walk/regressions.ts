@@ -32,5 +32,7 @@ export const REGRESSIONS = {
   'a watch ignores the events that a short partition has delayed':
     'seed=6: wait 15; cut c2; wait 6; heal; power-off leader; wait 8',
   'a drain ends just after its node has failed': 'servers=1 drains: drain c1; wait 30; power-off c1; drain c1',
+  'a last known answer keeps the nodes that gossip has yet to hear of':
+    'clients=1: replace-servers 3 new-name; start s4 new-address new-name; wait 52',
   'a server is replaced at once under its name': 'clients=1: stop leader; start former-leader new-address empty',
 }
