@@ -8,7 +8,11 @@ import { anchor, byName, code, codes, escaped, grouped, type Page, page, pageEnd
 /** A command is listed under the first subject that matches. */
 const SUBJECTS = (
   [
-    ['agent', 'Running an agent', /^(agent|validate|configtest|reload|monitor|info|status|doctor|debug|version)\b/],
+    [
+      'agent',
+      'Running an agent',
+      /^(agent|validate|configtest|reload|restart|monitor|info|status|doctor|debug|version)\b/,
+    ],
     ['cluster', 'Operating a cluster', /^(cluster|members|join|leave|force-leave|rtt|operator|peering)\b/],
     ['snapshots', 'Snapshots and migration', /^(snapshot|migrate)\b/],
     ['services', 'Services, events and watches', /^(catalog|services|maint|drain|history|notify|watch|event|exec)\b/],

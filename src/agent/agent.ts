@@ -25,7 +25,7 @@ import { secretsIn } from './config/input/secrets.ts'
 import { type ConfigFiles, makeReloads } from './config/reload.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { hasGossipKey } from './gossip/keyring.ts'
-import { bindGrpcPorts } from './grpc/ports.ts'
+import { bindGrpcPorts, type GrpcPorts } from './grpc/ports.ts'
 import { openDns, openHttp } from './listeners.ts'
 import type { NodeDeps, RunningNode } from './node.ts'
 import { findNodeId } from './node-id.ts'
@@ -128,7 +128,7 @@ export async function startAgentOn(
     options.identified?.(nodeId, await hasGossipKey(config, disk))
     const stopAgent = (failure?: Error) => void stop(failure).catch(() => {})
     const credentials = await openCredentials({ config, host, disk, carryOver, stopAgent, disposables }, options)
-    const { tls, tokens, signer, expiry, enrollment, bootstrap } = credentials
+    const { tls, tokens, expiry, enrollment, bootstrap } = credentials
     if (bootstrap !== undefined) {
       config = bootstrap.config
       hideSecrets(config)
@@ -147,41 +147,12 @@ export async function startAgentOn(
     const configFiles = options.inspect && { read: options.inspect, given: () => bootstrap?.given(), applied: config }
     const running = () => ({ nodeId, given: bootstrap?.given() })
     const restarts = new Restarts({ host, carryOver, restarter: options.restarter, running, stopAgent })
-    const node = await lifecycle.startNode({
-      config,
-      grpc,
-      nodeId,
-      host,
-      disk,
-      tokens,
-      tls,
-      signer,
-      stopAgent,
-      reloads,
-      carryOver,
-      restarts,
-      configFiles,
-      registry,
-      callers,
-      problems,
-      disposables,
-      expiry,
-      bootstrap,
-      enrollment,
-    })
-    const { backend, workers } = node
-    const dns = await openDns(config, host, { backend, workers, restarts, carryOver, grpc }, disposables, onReload)
-    const audit = await openAudit({ sinks: config.audit, host, backend, disposables, onReload })
-    const http = await openHttp(
-      config,
-      host,
-      { backend, workers, restarts, carryOver, audit, dns },
-      tls,
-      disposables,
-      onReload,
-    )
-    grpc.open(audit)
-    if (enrollment !== undefined) Object.assign(enrollment, { audit, isAuditReady: true })
+    const services = { host, disk, grpc, registry, callers, problems }
+    const control = { stopAgent, reloads, configFiles, restarts, carryOver, disposables }
+    const deps = { config, nodeId, ...credentials, ...services, ...control }
+    const node = await lifecycle.startNode(deps)
+    const { backend } = node
+    const { dns, http } = await openListeners(deps, node)
     onReload((fresh) => telemetry.reload(fresh.telemetry))
     onReread((fresh) => {
       options.reloaded?.(fresh)
@@ -216,6 +187,18 @@ export async function startAgentOn(
       .catch((shutdownError: unknown) => baseHost.log.error('failed to shut down', { error: messageOf(shutdownError) }))
     throw error
   }
+}
+
+async function openListeners(deps: NodeDeps & { grpc: GrpcPorts }, { backend, workers }: RunningNode) {
+  const { config, host, tls, grpc, enrollment, restarts, carryOver, disposables } = deps
+  const { onReload } = deps.reloads
+  const served = { backend, workers, restarts, carryOver }
+  const dns = await openDns(config, host, { ...served, grpc }, disposables, onReload)
+  const audit = await openAudit({ sinks: config.audit, host, backend, disposables, onReload })
+  const http = await openHttp(config, host, { ...served, audit, dns }, tls, disposables, onReload)
+  grpc.open(audit)
+  if (enrollment !== undefined) Object.assign(enrollment, { audit, isAuditReady: true })
+  return { dns, http }
 }
 
 /** Opens what the agent identifies itself with, and fetches the parts of it that come from the servers. */

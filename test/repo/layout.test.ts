@@ -157,7 +157,7 @@ const MAY_IMPORT: Record<string, string[]> = {
     'base',
     'model',
   ],
-  'cli/agent': ['cli', 'client', 'api', 'agent/config', 'host', 'base'],
+  'cli/agent': ['cli', 'client', 'api', 'agent', 'agent/config', 'agent/restart', 'host', 'base', 'model'],
   'cli/snapshot-agent': ['cli', 'cli/agent', 'client', 'api', 'agent/*', 'core/backup', 'host', 'base', 'model'],
   'cli/envoy': ['cli', 'client', 'api', 'agent/config', 'core/xds', 'host', 'base', 'model'],
   'cli/commands': [

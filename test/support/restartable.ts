@@ -27,14 +27,12 @@ export async function startRestartable(t: TestContext, settings: (folder: string
   symlinkSync(CONSUL, command)
   configure(
     {
-      ...{
-        node_name: 'a',
-        server: true,
-        bootstrap: true,
-        bind_addr: '127.0.0.1',
-        data_dir: join(folder, 'data'),
-        ports,
-      },
+      node_name: 'a',
+      server: true,
+      bootstrap: true,
+      bind_addr: '127.0.0.1',
+      data_dir: join(folder, 'data'),
+      ports,
       addresses: { http: `127.0.0.1 unix://${socket}` },
       tls: { https: { cert_file: files.cert, key_file: files.key } },
       ...settings(folder),
@@ -50,7 +48,14 @@ export async function startRestartable(t: TestContext, settings: (folder: string
   await agent.until('its registration', async () => (await send('GET', '/v1/health/node/a')).body.includes('passing'))
   const tryRestart = (...flags: string[]) => runCommand(['restart', `-http-addr=127.0.0.1:${http}`, ...flags])
   return {
-    ...{ agent, folder, ports, command, socket, configure, send, tryRestart },
+    agent,
+    folder,
+    ports,
+    command,
+    socket,
+    configure,
+    send,
+    tryRestart,
     status: async () => JSON.parse((await send('GET', '/v1/agent/restart')).body),
     async restart(...flags: string[]) {
       const { code, stderr } = await tryRestart(...flags)

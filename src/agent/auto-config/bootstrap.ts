@@ -77,7 +77,7 @@ export interface Bootstrap {
 
 /** Rejects if `signal` is aborted, or on an error that requires a configuration change. */
 export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): Promise<Bootstrap> {
-  const { host, disk, tls, tokens, signer, expiry, finder } = deps
+  const { host, disk, tls, tokens, signer, expiry } = deps
   const log = host.log.named('auto_config')
   const client = deps.config.autoConfig.client!
   let { config } = deps
@@ -87,16 +87,7 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
   let adopted: Adopted | undefined
   const carried = deps.carryOver?.keep('agent-certificate', () => adopted)
 
-  const search = (known: readonly string[], signal: AbortSignal) => ({
-    host,
-    tls,
-    config,
-    client,
-    log,
-    finder,
-    known,
-    signal,
-  })
+  const search = (known: readonly string[], signal: AbortSignal) => ({ ...deps, config, client, log, known, signal })
 
   async function adopt(certified: AgentCertificate | undefined, extra: Partial<AutoTlsMaterial> = {}): Promise<void> {
     await tls.updateAutoTls({ ...(certified && credentialsOf(certified)), ...extra })
@@ -116,15 +107,8 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
 
   async function autoConfig(from: Search, { request: CSR, privateKey }: Csr): Promise<Offer | undefined> {
     const { datacenter: Datacenter, nodeName: Node } = config
-    const args = {
-      Datacenter,
-      Node,
-      Segment: '',
-      Partition: '',
-      ConsulToken: '',
-      JWT: await introToken(client, log),
-      CSR,
-    }
+    const JWT = await introToken(client, log)
+    const args = { Datacenter, Node, Segment: '', Partition: '', ConsulToken: '', JWT, CSR }
     const reply = await tryServers(from, 'AutoConfig.InitialConfiguration', args)
     if (reply === undefined) return undefined
     const received = { ...reply, Certificate: reply.Certificate && { ...reply.Certificate, PrivateKeyPEM: privateKey } }

@@ -3,6 +3,7 @@ import { ApiError, type Consul } from '../../api/index.ts'
 import { pause } from '../../api/transport/retry.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
+import { setTimeout } from '../../base/time/timers.ts'
 import { RESTART_TIMEOUT_MS, type RestartStatus } from '../../model/cluster/restart.ts'
 import { withAgent } from '../client.ts'
 import { command, fail, type Io } from '../command.ts'
@@ -67,7 +68,9 @@ async function showProgress(io: Io, consul: Consul, signal: AbortSignal): Promis
 
 /** @returns the status of the restarted agent, once it is healthy or the time is over */
 async function awaitRecovery(consul: Consul, before: RestartStatus, timeoutMs: Millis): Promise<RestartStatus> {
-  const signal = AbortSignal.timeout(timeoutMs)
+  const deadline = new AbortController()
+  const { signal } = deadline
+  setTimeout(() => deadline.abort(), timeoutMs).unref()
   let restarted: RestartStatus | undefined
   for (let failures = 0; !signal.aborted && restarted?.Problem !== ''; ) {
     await pause(POLL_MS)
