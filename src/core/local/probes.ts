@@ -112,10 +112,11 @@ export class Probes {
     if (schedule?.attempt === 0 && schedule.streak.length === 0) this.#earlyQueue.add(id)
   }
 
-  /** Makes any result of a check's early attempt count. @returns false if it has none to come */
+  /** Makes any result of a check's early attempt count. @returns false if no attempt is queued or in flight */
   verify(id: string): boolean {
-    if (!this.#earlyQueue.has(id) && !this.#early.has(id)) return false
-    this.#schedules.get(id)!.isVerifying = true
+    const schedule = this.#schedules.get(id)
+    if (schedule === undefined || (schedule.attempt === 0 && !this.#earlyQueue.has(id))) return false
+    schedule.isVerifying = true
     return true
   }
 

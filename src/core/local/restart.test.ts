@@ -140,6 +140,11 @@ suite('local: a restored check', () => {
     }
   })
 
+  test('also waits for a regular attempt that began before the start', () => {
+    const agent = afterFailure(HTTP, 'passing').restart().wake()
+    assert.equal(statusOf(agent.step({ kind: 'start' })), 'passing')
+  })
+
   test('runs at once, 32 at a time, and then at its own time within the interval', () => {
     const ids = Array.from({ length: 100 }, (_, i) => `c${i}`)
     const checks = ids.map((id) => checkRegistration(id, HTTP))
