@@ -9,6 +9,7 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/walk-regressions.test.ts',
   'test/sim/liveness.test.ts',
   'test/sim/writes.test.ts',
+  'test/sim/counts.test.ts',
   'test/sim/histories.test.ts',
   'test/e2e/cluster/enrollment.test.ts',
   'test/e2e/cluster/address-change.test.ts',

@@ -27,13 +27,13 @@ interface PendingRename {
   finish(): void
 }
 
-/** WAL segment size; small, so that a run spans many segments. */
-const SEGMENT_BYTES = 16 << 10
 /** Keep the newest snapshot and one fallback, as on the real disk. */
 const SNAPSHOTS_RETAINED = 2
 
 export class SimDisk {
   readonly logFiles: SimLogFiles
+  /** WAL segment size; small, so that a run spans many segments. */
+  segmentBytes = 16 << 10
   /** The part of the log that is known to be durable. */
   private walState: WalState = EMPTY_WAL_STATE
   private begun = false
@@ -151,7 +151,7 @@ export class SimDisk {
 
   private async openLog(): Promise<LogDisk> {
     const files = this.logFiles.open()
-    const disk = await openLog({ files, log: silentLog, mustExist: this.begun, segmentBytes: SEGMENT_BYTES })
+    const disk = await openLog({ files, log: silentLog, mustExist: this.begun, segmentBytes: this.segmentBytes })
     this.begun = true
     return {
       ...disk,

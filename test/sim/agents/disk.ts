@@ -28,6 +28,11 @@ export class DataDirectory {
     this.#raft = new SimDisk(world, random)
   }
 
+  /** Call before the agent starts. */
+  configureLog(settings: Pick<SimDisk, 'delayMs' | 'segmentBytes'>): void {
+    Object.assign(this.#raft, settings)
+  }
+
   /** Makes all further writes fail. */
   fill(): void {
     this.#raft.full = true
