@@ -17,7 +17,8 @@ import { makeSink, makeSource, type SnapshotSource } from '../agent/raft/install
 import { openState } from '../agent/raft/open-state.ts'
 import { makeReplica, type Replica } from '../agent/raft/replica.ts'
 import { startSnapshotter } from '../agent/raft/snapshotter.ts'
-import { withStamps } from '../agent/raft/stamps.ts'
+import { throughStages } from '../agent/raft/stages.ts'
+import { addStamps } from '../agent/raft/stamps.ts'
 import { ConnectionLost, type Pool } from '../agent/rpc/pool.ts'
 import { silentLog } from '../base/logging/log.ts'
 import { NO_METRICS } from '../base/metrics/metrics.ts'
@@ -252,7 +253,10 @@ export class SimServer {
       reading: decoder,
       log: silentLog,
     })
-    const replica: Replica = withStamps(unstamped, { host, store, dev: false })
+    const replica: Replica = {
+      ...unstamped,
+      propose: throughStages([addStamps({ host, store, dev: false })], unstamped.propose),
+    }
     source.start(replica)
     const { kvHistory } = settings
     kvHistory?.started(this, store)

@@ -14,7 +14,7 @@ import { type Command, EMPTY_COMMAND } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { idRefusalError, type WriteId } from '../../model/write-id.ts'
 import type { Remembered, WriteMemory } from './remembered-writes.ts'
-import type { Replica } from './replica.ts'
+import type { Stage } from './stages.ts'
 
 /** A fence is a log entry. This bounds those of callers that have no permission to write, such as logins. */
 const UNPRIVILEGED_FENCES_PER_SECOND = 100
@@ -23,7 +23,7 @@ const UNPRIVILEGED_FENCES_BURST = 1_000
 export interface ExactlyOnceDeps {
   host: Pick<Host, 'now' | 'metrics'>
   store: Pick<Store, 'applied'>
-  replica: Pick<Replica, 'propose'>
+  propose(fence: Command): Promise<unknown>
   memory: WriteMemory
 }
 
@@ -77,10 +77,11 @@ export class ExactlyOnce {
     if (refusal !== undefined) throw idRefusalError(refusal)
   }
 
-  /** Wraps the replica's `propose`. */
-  readonly propose: Replica['propose'] = (command, accessor, call) => {
-    const { replica, memory } = this.#deps
-    if (call?.writeId === undefined) return replica.propose(command, accessor)
+  /** Judges a copy at its proposal, and adds its identity to the command. */
+  readonly identify: Stage = (proposed, next) => {
+    const { memory } = this.#deps
+    const { command, call } = proposed
+    if (call?.writeId === undefined) return next(proposed)
     const { writeId, signal, reply } = call
     try {
       // Its caller may have written a newer value since it left.
@@ -92,7 +93,8 @@ export class ExactlyOnce {
     const { Sender, Seq, Floor } = writeId
     const givenUp = memory.needsFence(writeId) ? writeId : undefined
     const write = { Sender, Seq, Floor, givenUp, reply: reply === undefined ? undefined : JSON.stringify(reply) }
-    const outcome = replica.propose({ ...command, write }, accessor)
+    proposed.command = { ...command, write }
+    const outcome = next(proposed)
     // The failure of this write is not that of the others that wait for its fence.
     if (givenUp !== undefined)
       this.#track(
@@ -105,14 +107,14 @@ export class ExactlyOnce {
 
   /** All copies that arrive with the same revision, as thousands do after a failover, share one fence. */
   async #proposeFence(id: WriteId, mayWrite: () => Promise<boolean>): Promise<unknown> {
-    const { host, replica, memory } = this.#deps
+    const { host, propose, memory } = this.#deps
     const isPermitted = await mayWrite()
     const pending = this.#fences.get(id.Sender)
     if (pending !== undefined && pending.id.Revision >= id.Revision) return pending.applied
     if (!memory.needsFence(id)) return undefined
     if (!isPermitted && !this.#unprivileged.take(host.now())) throw new ConsulError('retry-later')
     const command: Command = { ...EMPTY_COMMAND, write: { Sender: id.Sender, Seq: 0, Floor: id.Floor, givenUp: id } }
-    const applied = Promise.resolve(this.#restore).then(() => replica.propose(command))
+    const applied = Promise.resolve(this.#restore).then(() => propose(command))
     this.#track(id, applied)
     return applied
   }

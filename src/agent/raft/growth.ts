@@ -14,7 +14,7 @@ import type { DirEntry } from '../../model/kv/kv.ts'
 import type { TxnOp } from '../../model/txn.ts'
 import type { MemoryWatch, Pressure } from '../telemetry/memory.ts'
 import { freesSpace } from './frees-space.ts'
-import type { Replica } from './replica.ts'
+import type { Stage } from './stages.ts'
 
 /**
  * Commands that are always allowed: they write few rows, and a new leader needs them to establish leadership and to
@@ -37,22 +37,12 @@ const REFUSAL = `${ERRORS['memory-full'].text} and refuses writes that grow the 
 
 const MEMORY_LIMIT: Limit = { name: 'proconsul.memory_limit_mb', message: REFUSAL }
 
-export function limitGrowth(
-  replica: Replica,
-  store: Pick<Store, 'read'>,
-  memory: MemoryWatch,
-  report: ReportLimit,
-): Replica {
-  return {
-    ...replica,
-    propose(command, ...rest) {
-      const pressure = memory.pressure()
-      if (pressure === 'normal' || store.read((txn) => isAllowed(txn, command, pressure))) {
-        return replica.propose(command, ...rest)
-      }
-      report(MEMORY_LIMIT, { command: command.type })
-      return Promise.reject(new ConsulError('memory-full', REFUSAL))
-    },
+export function limitGrowth(store: Pick<Store, 'read'>, memory: MemoryWatch, report: ReportLimit): Stage {
+  return (write, next) => {
+    const pressure = memory.pressure()
+    if (pressure === 'normal' || store.read((txn) => isAllowed(txn, write.command, pressure))) return next(write)
+    report(MEMORY_LIMIT, { command: write.command.type })
+    return Promise.reject(new ConsulError('memory-full', REFUSAL))
   }
 }
 

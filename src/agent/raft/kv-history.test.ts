@@ -22,8 +22,8 @@ import { encodeRestore } from '../../wire/raft/restore.ts'
 import { txnRequest } from '../../wire/structs/txn.ts'
 import { exportState, importState } from '../workers/state-copy.ts'
 import { applyEntry, startEntry } from './apply.ts'
-import type { Replica } from './replica.ts'
-import { withStamps } from './stamps.ts'
+import { throughStages } from './stages.ts'
+import { addStamps } from './stamps.ts'
 
 function save(store: Store, chunks = new ChunkAssembler()): Buffer {
   const { applied, rows } = store.snapshot()
@@ -120,12 +120,12 @@ test('the indexes and times between a snapshot and its restore are gone', () => 
 test('only a cluster with retention stamps its commands, from the proposal of the first rule on', async () => {
   const { store, clock } = makeHistoryCluster()
   const proposed: Command[] = []
-  const propose = async (command: Command) => void proposed.push(command)
-  const replica = withStamps({ propose } as unknown as Replica, { host: { date: () => clock.now }, store, dev: false })
+  const append = async (command: Command) => ({ index: proposed.push(command), result: { kind: 'done' as const } })
+  const propose = throughStages([addStamps({ host: { date: () => clock.now }, store, dev: false })], append)
   const put: Command = { type: 'KVS', body: { Op: 'set', DirEnt: anEntry({ Key: 'a' }) } }
-  await replica.propose(put, 'ann')
+  await propose(put, 'ann')
   const body = { Op: 'rules' as const, Rules: [], RulesIndex: 0, LoadedIndex: 0, Key: '', Recurse: false }
-  await Promise.all([replica.propose({ type: 'KVHistory', body }), replica.propose(put, 'ann')])
+  await Promise.all([propose({ type: 'KVHistory', body }), propose(put, 'ann')])
   const [plain, , stamped] = proposed.map(encodeCommand)
   assert.deepEqual(plain, encodeCommand(put))
   assert.deepEqual(stamped!.subarray(0, plain!.length), plain)
@@ -133,11 +133,12 @@ test('only a cluster with retention stamps its commands, from the proposal of th
 })
 
 test('dev mode turns retention on without a command of its own, and only once', async () => {
-  const { store, apply, call, clock, versions } = makeHistoryCluster()
-  const propose = async (command: Command) => void apply(decodeCommand(encodeCommand(command)) as Command)
-  const replica = withStamps({ propose } as unknown as Replica, { host: { date: () => clock.now }, store, dev: true })
+  const { store, call, clock, versions } = makeHistoryCluster()
+  const append = async (command: Command) =>
+    store.apply(store.applied + 1, decodeCommand(encodeCommand(command)) as Command)
+  const propose = throughStages([addStamps({ host: { date: () => clock.now }, store, dev: true })], append)
   const put = (value: string) =>
-    replica.propose({ type: 'KVS', body: { Op: 'set', DirEnt: anEntry({ Key: 'a', Value: TEXT(value) }) } }, 'ann')
+    propose({ type: 'KVS', body: { Op: 'set', DirEnt: anEntry({ Key: 'a', Value: TEXT(value) }) } }, 'ann')
   for (const value of ['1', '2']) await put(value)
   assert.deepEqual([store.applied, versions('a')], [2, ['2 by ann', '1 by ann']])
   call('KVS.RetentionApply', { Op: 'delete', Rule: DEV_RETENTION })

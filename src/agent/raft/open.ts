@@ -30,24 +30,19 @@ import { restoreMeter } from '../telemetry/raft-meters.ts'
 import { releaseUnusedMemory } from '../telemetry/unused-memory.ts'
 import { findUnreadableEntry } from './apply.ts'
 import { type EntryMarks, loadEntryMarks } from './entry-marks.ts'
-import { ExactlyOnce } from './exactly-once.ts'
 import { type FoundingEnrollment, foundsAtOnce } from './founding-settings.ts'
-import { limitGrowth } from './growth.ts'
 import { openIdentity, type RaftIdentity } from './identity.ts'
 import { makeSink, makeSource } from './install.ts'
 import { checkRejoinAge, startRecordingLastSeen } from './last-seen.ts'
 import { LogRoom } from './log-room.ts'
 import { type OpenedState, openState } from './open-state.ts'
-import { trackPendingLocks } from './pending-locks.ts'
-import type { PendingTokenChanges, PendingWrites } from './pending-writes.ts'
-import { trackPendingWrites } from './pending-writes.ts'
+import { makeProposer, type Proposer } from './proposer.ts'
 import { isRecovery, recover } from './recovery.ts'
 import type { WriteMemory } from './remembered-writes.ts'
 import { makeReplica, type Replica } from './replica.ts'
 import { openSeed, type Seed } from './seed.ts'
 import { SetAside } from './set-aside.ts'
 import { type SnapshotSettings, startSnapshotter } from './snapshotter.ts'
-import { withStamps } from './stamps.ts'
 import { strangerCheck } from './strangers.ts'
 import { makeTransport, type Transport } from './transport.ts'
 
@@ -96,8 +91,8 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
   identity: RaftIdentity
   seed: Seed
   marks: EntryMarks
-  exactlyOnce: Pick<ExactlyOnce, 'admit' | 'fence' | 'requireCurrent'>
-  pendingWrites: Pick<PendingWrites, 'conflict'> & PendingTokenChanges
+  exactlyOnce: Proposer['exactlyOnce']
+  pendingWrites: Proposer['pendingWrites']
   lockDelays: Pick<LockDelays, 'isDelayed' | 'delayedHolders'>
   logRoom: LogRoom
   /** Whether all servers load exact snapshots (`encodeState`). */
@@ -115,7 +110,7 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
 export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]): Promise<RaftState> {
   const { config, nodeId, host, disk, reloads, disposables } = agent
   const log = host.log.named('server')
-  const { raftProtocol, dev, historyEnabled } = config
+  const { raftProtocol } = config
   const address = joinHostPort(config.advertiseAddr, config.ports.server)
   const self = { id: raftProtocol < 3 ? address : nodeId, address, suffrage: 'voter' as const }
   // Load the regexp engine now: applying a prepared query template compiles a regexp, and applying a log entry must not
@@ -221,23 +216,14 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
       log: log.named('snapshot'),
     }),
   )
-  const limited = limitGrowth(
-    withStamps(replica, { host, store, dev, historyEnabled }),
-    store,
-    memory,
-    limitReporter(host),
-  )
-  const sharedNode = config.agentless.agentApi ? config.agentless.nodeName : undefined
-  const { tokenConflict, ...pendingRows } = trackPendingWrites(store, limited, sharedNode)
-  const pendingWrites = { ...trackPendingLocks(store, pendingRows), tokenConflict }
-  const exactlyOnce = new ExactlyOnce({ host, store, replica: pendingWrites, memory: writeMemory })
+  const { propose, exactlyOnce, pendingWrites } = makeProposer({ host, config, store, replica, memory, writeMemory })
   return {
     id: self.id,
     store,
     snapshots,
     retained,
     chunks,
-    replica: { ...limited, propose: exactlyOnce.propose },
+    replica: { ...replica, propose },
     identity,
     exactlyOnce,
     marks,

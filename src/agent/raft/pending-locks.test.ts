@@ -21,6 +21,7 @@ import { ConsulError } from '../../model/errors.ts'
 import type { KVOp } from '../../model/kv/kv.ts'
 import { NO_TXN_OP, type TxnOp } from '../../model/txn.ts'
 import { trackPendingLocks } from './pending-locks.ts'
+import { throughStages } from './stages.ts'
 
 const DELAY_MS = 15_000
 const KEYS = ['k', 'l']
@@ -107,9 +108,11 @@ class Leader {
   readonly store = makeStore(memoryRows())
   readonly referee = new Referee()
   readonly log: (() => void)[] = []
-  readonly #pending = trackPendingLocks(this.store, {
-    propose: (command) => new Promise((done) => this.log.push(() => done(this.#apply(command)))),
-  })
+  readonly #pending = trackPendingLocks(this.store)
+  readonly #propose = throughStages(
+    [this.#pending.track],
+    (command) => new Promise((done) => this.log.push(() => done(this.#apply(command)))),
+  )
   readonly #env: Env
 
   constructor(behavior = 'release') {
@@ -128,7 +131,7 @@ class Leader {
       const proposal = this.#proposal(request)
       if ('response' in proposal) return proposal.response
       const conflict = this.#pending.conflict(proposal.command)
-      if (conflict === undefined) return !needsRollback((await this.#pending.propose(proposal.command)).result)
+      if (conflict === undefined) return !needsRollback((await this.#propose(proposal.command)).result)
       await conflict
     }
   }

@@ -17,11 +17,7 @@ interface Pending {
   settled: Promise<void>
 }
 
-/** @param inner proposes the commands, and may have conflicts of its own */
-export function trackPendingLocks(
-  store: Pick<Store, 'read' | 'tryOut' | 'applied' | 'onCommit'>,
-  inner: Pick<PendingWrites, 'propose'> & Partial<PendingWrites>,
-): PendingWrites {
+export function trackPendingLocks(store: Pick<Store, 'read' | 'tryOut' | 'applied' | 'onCommit'>): PendingWrites {
   /** In the order of the log. */
   const pending = new Set<Pending>()
   /** By key and session, the last pending lock. Until it is applied, the key's holder is unknown. */
@@ -57,8 +53,9 @@ export function trackPendingLocks(
   }
 
   return {
-    propose(command, accessor) {
-      const outcome = inner.propose(command, accessor)
+    track(write, next) {
+      const { command } = write
+      const outcome = next(write)
       const locks = locksOf(command)
       const settle = (index: Index) => {
         settledIndex = Math.max(settledIndex, index)
@@ -81,9 +78,9 @@ export function trackPendingLocks(
     },
 
     conflict(command) {
-      let conflict = inner.conflict?.(command)
       const locks = locksOf(command)
-      if (locks.length === 0) return conflict
+      if (locks.length === 0) return undefined
+      let conflict: Promise<void> | undefined
       for (const lock of locks) conflict ??= pendingRival(lock)
       return conflict ?? pendingInvalidation(command)
     },

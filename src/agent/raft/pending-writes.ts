@@ -9,11 +9,10 @@ import type { Store } from '../../core/store/store.ts'
 import type { AclToken } from '../../model/acl/acl.ts'
 import type { Command } from '../../model/command.ts'
 import { PendingKeys } from './pending-keys.ts'
-import type { Replica } from './replica.ts'
+import type { Stage } from './stages.ts'
 
 export interface PendingWrites {
-  /** Wraps the replica's `propose`. Every proposer must use it, including the leader's background tasks. */
-  propose: Replica['propose']
+  track: Stage
   /**
    * @returns a promise that resolves when a conflicting command is applied or has failed; undefined without a conflict
    */
@@ -31,7 +30,6 @@ export interface PendingTokenChanges {
 /** @param sharedNode see `writeScope` */
 export function trackPendingWrites(
   store: Pick<Store, 'read'>,
-  replica: Pick<Replica, 'propose'>,
   sharedNode?: string,
 ): PendingWrites & PendingTokenChanges {
   /** By the keys that the commands change (`WriteScope.changes`). */
@@ -41,9 +39,10 @@ export function trackPendingWrites(
   const scopeOf = (command: Command) => store.read((txn) => writeScope(txn, command, sharedNode))
 
   return {
-    propose(command, accessor) {
+    track(write, next) {
+      const { command } = write
       const scope = scopeOf(command)
-      const outcome = replica.propose(command, accessor)
+      const outcome = next(write)
       if (scope === undefined) return outcome
       // While a conflicting command is pending, the applied state cannot predict what this one will change, so hold
       // every key that it depends on.

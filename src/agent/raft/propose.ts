@@ -12,7 +12,7 @@ import type { replicaMeters } from '../telemetry/raft-meters.ts'
 import { freesSpace } from './frees-space.ts'
 import { diskFull, type Outcome } from './waiters.ts'
 
-export interface Proposer {
+export interface Submitter {
   host: Pick<Host, 'now' | 'random'>
   disk: Pick<LogDisk, 'lowSpace'>
   meters: ReturnType<typeof replicaMeters>
@@ -24,12 +24,12 @@ export interface Proposer {
   submit(make: (ticket: number) => RaftInput): Promise<Outcome>
 }
 
-export function propose(proposer: Proposer, command: Command): Promise<Outcome> {
-  const { host, disk, meters, submit } = proposer
+export function propose(submitter: Submitter, command: Command): Promise<Outcome> {
+  const { host, disk, meters, submit } = submitter
   const lowSpace = disk.lowSpace?.()
   if (lowSpace !== undefined && !freesSpace(command)) return Promise.reject(diskFull(lowSpace))
   if (command.type === 'KVRestore' && command.body.Runs.length > 1)
-    return proposePieces(proposer, encodeRestore(command))
+    return proposePieces(submitter, encodeRestore(command))
   let data: Uint8Array
   try {
     data = encodeCommand(command)
@@ -37,7 +37,7 @@ export function propose(proposer: Proposer, command: Command): Promise<Outcome> 
     return Promise.reject(tooLarge(error))
   }
   meters.proposed.add(1)
-  if (command.type === 'KVS' && data.length > CHUNK_BYTES) return proposeChunked(proposer, data)
+  if (command.type === 'KVS' && data.length > CHUNK_BYTES) return proposeChunked(submitter, data)
   const startedAt = host.now()
   return submit((ticket) => ({ kind: 'propose', ticket, data })).then((outcome) => {
     meters.committed.add(host.now() - startedAt)
@@ -46,7 +46,7 @@ export function propose(proposer: Proposer, command: Command): Promise<Outcome> 
 }
 
 /** Proposes one chunk at a time, so that other writes and heartbeats get through in between. */
-async function proposePieces({ host, term, submit }: Proposer, pieces: Uint8Array[]): Promise<Outcome> {
+async function proposePieces({ host, term, submit }: Submitter, pieces: Uint8Array[]): Promise<Outcome> {
   const firstTerm = term()
   let outcome: Outcome | undefined
   for (const chunk of chunksOf(pieces, newOperation(host))) {
@@ -57,11 +57,11 @@ async function proposePieces({ host, term, submit }: Proposer, pieces: Uint8Arra
 }
 
 /** Splits a large value into chunks, as Consul does. */
-async function proposeChunked({ host, submit }: Proposer, data: Uint8Array): Promise<Outcome> {
+async function proposeChunked({ host, submit }: Submitter, data: Uint8Array): Promise<Outcome> {
   const proposals = splitCommand(data, newOperation(host)).map((chunk) =>
     submit((ticket) => ({ kind: 'propose', ticket, data: chunk.data, extensions: chunk.extensions })),
   )
   return (await Promise.all(proposals)).at(-1)!
 }
 
-const newOperation = ({ random }: Proposer['host']) => new DataView(random.bytes(8).slice().buffer).getBigUint64(0)
+const newOperation = ({ random }: Submitter['host']) => new DataView(random.bytes(8).slice().buffer).getBigUint64(0)

@@ -25,7 +25,7 @@ import { Applier, type ApplierDeps, type ReplicaObserver } from './applier.ts'
 import type { ApplyError } from './apply.ts'
 import { LogReader } from './log-reader.ts'
 import { LogWriter } from './log-writer.ts'
-import { type Proposer, propose } from './propose.ts'
+import { propose, type Submitter } from './propose.ts'
 import { Restores, type UserSnapshot } from './restores.ts'
 import { lacksOnlyData } from './unapplied.ts'
 import { type Outcome, Waiters } from './waiters.ts'
@@ -136,9 +136,9 @@ export function makeReplica(deps: ReplicaDeps): Replica {
   const { host, raft, disk } = deps
   const driver = new RaftDriver(deps)
   const { applier, writer, meters } = driver
-  const submit: Proposer['submit'] = (make) => driver.submit(make)
+  const submit: Submitter['submit'] = (make) => driver.submit(make)
   const request: (make: (ticket: number) => RaftInput) => Promise<void> = (make) => submit(make).then(() => {})
-  const proposer = { host, disk, meters, submit, term: () => driver.role.term }
+  const submitter = { host, disk, meters, submit, term: () => driver.role.term }
   const stateMeta = (): SnapshotMeta => {
     const { committedConfiguration, committedConfigurationIndex } = raft.status(host.now())
     return {
@@ -148,7 +148,7 @@ export function makeReplica(deps: ReplicaDeps): Replica {
     }
   }
   return {
-    propose: (command) => propose(proposer, command),
+    propose: (command) => propose(submitter, command),
     barrier: () => request((ticket) => ({ kind: 'barrier', ticket })),
     verify: () => request((ticket) => ({ kind: 'verify', ticket })),
     change: (change) => request((ticket) => ({ kind: 'change-servers', ticket, change })),
@@ -205,7 +205,7 @@ export function makeReplica(deps: ReplicaDeps): Replica {
 class RaftDriver {
   role: RoleChange = { leading: false, term: 0, leader: null }
   readonly roleListeners: ((change: RoleChange) => void)[] = []
-  readonly meters: Proposer['meters']
+  readonly meters: Submitter['meters']
   readonly driven: Driven<RaftInput>
   readonly applier: Applier
   readonly writer: LogWriter

@@ -2,7 +2,7 @@
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
 import type { Command, CommandType, Stamp } from '../../model/command.ts'
-import type { Replica } from './replica.ts'
+import type { Stage } from './stages.ts'
 
 /** A registration can end a session, which releases or deletes its keys. */
 const STAMPED: ReadonlySet<CommandType> = new Set(['KVS', 'Txn', 'Session', 'Register', 'Deregister'])
@@ -21,25 +21,24 @@ function changesCatalog({ type, body }: Command): boolean {
   return body.Drains !== undefined || (body.Ops ?? []).some(({ Node, Service, Check }) => Node || Service || Check)
 }
 
-export function withStamps(replica: Replica, { host, store, dev, historyEnabled }: StampsDeps): Replica {
+export function addStamps({ host, store, dev, historyEnabled }: StampsDeps): Stage {
   /** Proposals of rules that are not applied yet. The commands behind them need stamps already. */
   let pendingRules = 0
-  return {
-    ...replica,
-    propose(command, accessor = '') {
-      const { isOn, retention, loadedIndex } = store.history
-      const startsDev = dev && retention === undefined
-      if (command.type === 'KVHistory' && command.body.Op === 'rules') {
-        pendingRules += 1
-        return replica.propose(command).finally(() => {
-          pendingRules -= 1
-        })
-      }
-      const isForKeys = (isOn || startsDev || pendingRules > 0) && STAMPED.has(command.type)
-      if (!isForKeys && !(historyEnabled && changesCatalog(command))) return replica.propose(command)
-      const stamp: Stamp = command.stamp ?? { time: Math.floor(host.date()), accessor }
-      if (historyEnabled && command.origin !== undefined) stamp.origin = command.origin
-      return replica.propose({ ...command, stamp: startsDev ? { ...stamp, devRetention: loadedIndex } : stamp })
-    },
+  return (write, next) => {
+    const { command, accessor } = write
+    const { isOn, retention, loadedIndex } = store.history
+    const startsDev = dev && retention === undefined
+    if (command.type === 'KVHistory' && command.body.Op === 'rules') {
+      pendingRules += 1
+      return next(write).finally(() => {
+        pendingRules -= 1
+      })
+    }
+    const isForKeys = (isOn || startsDev || pendingRules > 0) && STAMPED.has(command.type)
+    if (!isForKeys && !(historyEnabled && changesCatalog(command))) return next(write)
+    const stamp: Stamp = command.stamp ?? { time: Math.floor(host.date()), accessor }
+    if (historyEnabled && command.origin !== undefined) stamp.origin = command.origin
+    write.command = { ...command, stamp: startsDev ? { ...stamp, devRetention: loadedIndex } : stamp }
+    return next(write)
   }
 }

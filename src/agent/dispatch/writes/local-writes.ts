@@ -8,7 +8,7 @@
  * 4. let the method turn its arguments into a command;
  * 5. wait, outside the window, for whatever keeps that command from being proposed. Writes that conflict with a pending
  *    command take turns, since all that woke at each commit but one would find a conflict again;
- * 6. propose it, and build the reply from its outcome.
+ * 6. propose it (raft/proposer.ts), and build the reply from its outcome.
  */
 
 import { startActivity } from '../../../base/metrics/activity.ts'
@@ -74,6 +74,9 @@ interface WriteCall<M extends Method> {
   readonly onProposed?: (() => void) | undefined
 }
 
+/** Resolves when the write should try again; undefined if it may go on now. */
+type Obstacle = Promise<unknown> | undefined
+
 export class LocalWrites {
   readonly #deps: LocalWritesDeps
   readonly #leader: Pick<LeaderCalls, 'ready'>
@@ -123,7 +126,7 @@ export class LocalWrites {
         let { authorizer } = found instanceof Promise ? await found : found
         const atOnce = this.#window.tryEnter(weight)
         const leave = atOnce ?? (await this.#window.wait({ ...this.#windowClaim(method, args, context), weight }))
-        let obstacle: Promise<unknown> | undefined
+        let obstacle: Obstacle
         try {
           if (atOnce === undefined) authorizer = (await this.#resolveToken(write)).authorizer
           // A new leader's state lags until it is ready.
@@ -160,32 +163,46 @@ export class LocalWrites {
    * A write that changes nothing has no entry that could be a fence, and a write that its agent has given up may yet
    * change what it has read. A caller without permission needs none, since its reply acknowledges nothing.
    */
-  #fence<M extends Method>(
-    { method, context: { writeId } }: WriteCall<M>,
-    authorizer: Authorizer,
-  ): Promise<unknown> | undefined {
+  #fence<M extends Method>({ method, context: { writeId } }: WriteCall<M>, authorizer: Authorizer): Obstacle {
     if (writeId === undefined || !mayWrite(method, authorizer)) return undefined
     return this.#deps.exactlyOnce!.fence(writeId, async () => true)
   }
 
-  /** @returns undefined if the command may be proposed now; otherwise, when to try again */
-  #obstacle<M extends Method>(
-    write: WriteCall<M>,
-    { command, check, copiedToken }: Proposal,
-    authorizer: Authorizer,
-  ): Promise<unknown> | undefined {
-    const { host, store, pendingWrites, kvRestores, logRoom } = this.#deps
-    if (check !== undefined && write.checked === undefined)
-      return finishWork(host, store.read(check)).then((checked) => Object.assign(write, { checked }))
+  #obstacle<M extends Method>(write: WriteCall<M>, proposal: Proposal, authorizer: Authorizer): Obstacle {
+    return (
+      this.#unfinishedCheck(write, proposal) ??
+      this.#pendingConflict(write, proposal, authorizer) ??
+      // These two take long, so they come after the write has given up its turn among the conflicting ones.
+      this.#runningRestore(write, proposal) ??
+      this.#fullLog(write, proposal)
+    )
+  }
+
+  #unfinishedCheck<M extends Method>(write: WriteCall<M>, { check }: Proposal): Obstacle {
+    if (check === undefined || write.checked !== undefined) return undefined
+    const { host, store } = this.#deps
+    return finishWork(host, store.read(check)).then((checked) => Object.assign(write, { checked }))
+  }
+
+  #pendingConflict<M extends Method>(write: WriteCall<M>, proposal: Proposal, authorizer: Authorizer): Obstacle {
+    const { pendingWrites } = this.#deps
     const conflict =
-      pendingWrites?.conflict(command) ??
+      pendingWrites?.conflict(proposal.command) ??
       pendingWrites?.tokenConflict(tokenOfAuthorizer(authorizer)) ??
-      pendingWrites?.tokenConflict(copiedToken)
+      pendingWrites?.tokenConflict(proposal.copiedToken)
     if (conflict !== undefined) return write.endTurn ? this.#contend(write, conflict) : this.#takeTurn(write)
     write.endTurn?.()
     write.endTurn = undefined
-    const restore = kvRestores.conflict(command)
-    if (restore !== undefined) return this.#contend(write, restore)
+    return undefined
+  }
+
+  #runningRestore<M extends Method>(write: WriteCall<M>, { command }: Proposal): Obstacle {
+    const restore = this.#deps.kvRestores.conflict(command)
+    return restore && this.#contend(write, restore)
+  }
+
+  #fullLog<M extends Method>(write: WriteCall<M>, { command }: Proposal): Obstacle {
+    const { host, logRoom } = this.#deps
     const room = logRoom?.delay(command, write.delayedSince)
     if (room === undefined) return undefined
     write.delayedSince ??= host.now()
