@@ -17,7 +17,7 @@ const CHECK_MS: Millis = 1_000
 export interface KvHistoryDutyDeps {
   config?: { dev: boolean }
   host: Pick<Host, 'now' | 'date' | 'wake'>
-  store: Pick<Store, 'history'>
+  store: Pick<Store, 'applied' | 'history'>
   replica: Pick<Replica, 'propose'>
   /** Whether another server supports the history. */
   hasHistoryPeer(): boolean
@@ -48,7 +48,7 @@ export function kvHistoryDuty({ config, host, store, replica, hasHistoryPeer, lo
     repeatsRules = false
     if (isRepeated) {
       const Rules = retention.rules.map(({ limits }) => limits)
-      return { Op: 'rules', Rules, RulesIndex: retention.rulesIndex, LoadedIndex: history.applied }
+      return { Op: 'rules', Rules, RulesIndex: retention.rulesIndex, LoadedIndex: store.applied }
     }
     // Until the next stamp, no time since a snapshot restore can be read. Dev mode's indexes must stay those of Consul.
     const endsGap = !config?.dev && retention?.gaps.at(-1)?.untilTime === 0

@@ -68,7 +68,7 @@ export interface Store {
    */
   tryOut(commands: readonly Command[]): Trial
   /** For the leader's decisions. Reads use their transaction's. */
-  readonly history: Pick<History, 'applied' | 'loadedIndex' | 'retention' | 'isOn' | 'isCompactionDue'>
+  readonly history: Pick<History, 'loadedIndex' | 'retention' | 'isOn' | 'isCompactionDue'>
   /** Advances `applied` past log entries that have no command (no-op, configuration). */
   advance(index: Index): void
   /**
@@ -143,15 +143,12 @@ class RowsStore implements Store {
   private readonly replacing = new Set<(next: ReadTxn) => void>()
   /** A rollback has failed. Readers keep the frozen state from before its command. */
   private isDamaged = false
+  applied: Index = 0
   lastRestore: Store['lastRestore']
 
   constructor(rows: Rows, slicing: Slicing) {
     this.rows = rows
     this.slicing = slicing
-  }
-
-  get applied(): Index {
-    return this.rows.history.applied
   }
 
   apply(index: Index, command: Command): Commit {
@@ -270,7 +267,7 @@ class RowsStore implements Store {
   }
 
   private publish(index: Index, command: Command, changes: Change[], result: Result): Commit {
-    this.rows.history.applied = index
+    this.advance(index)
     const commit: Commit = { index, changes, result, command }
     this.listeners.committed(commit)
     return commit
@@ -296,6 +293,8 @@ class RowsStore implements Store {
 
   advance(index: Index): void {
     assert(index >= this.applied, 'the applied index must not decrease')
+    this.applied = index
+    // A view of the history may outlive this index, so it carries its own.
     this.rows.history.applied = index
   }
 
@@ -359,6 +358,7 @@ class RowsStore implements Store {
       commit: (applied) => {
         for (const listener of this.replacing) listener(replacement.txn)
         replacement.commit()
+        this.applied = applied
         this.rows.history.finishLoading(applied)
         this.lastRestore = { at: applied }
         this.isDamaged = false
@@ -371,9 +371,8 @@ class RowsStore implements Store {
     this.listeners.ofCommits.clear()
     this.listeners.ofReplacements.clear()
     this.replacing.clear()
-    const { applied } = this
     this.rows.clear()
-    this.rows.history.applied = applied
+    this.rows.history.applied = this.applied
   }
 }
 
