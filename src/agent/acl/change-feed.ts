@@ -77,7 +77,7 @@ export function makeChangeFeed(host: Pick<Host, 'now' | 'wake' | 'scheduler'>, s
     return { Index: index, Reset, Changed: Reset ? [] : history.slice(history.length - count) }
   }
 
-  const unsubscribe = store.onCommit(({ changes }) => {
+  const unsubscribe = store.onChange(['acl-tokens', 'acl-policies', 'acl-roles'], ({ changes }) => {
     for (const change of changes) {
       const id = changedId(change)
       if (id === undefined) continue

@@ -113,9 +113,7 @@ function localAcls(store: Store): LocalAcls {
     role: (id) => store.read((txn) => txn.get('acl-roles', fold(id))),
     onChange(run) {
       store.onReplace(run)
-      store.onCommit(({ changes }) => {
-        if (changes.some(({ table }) => table === 'acl-policies' || table === 'acl-roles')) run()
-      })
+      store.onChange(['acl-policies', 'acl-roles'], () => run())
     },
   }
 }

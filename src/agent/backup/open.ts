@@ -84,7 +84,7 @@ export async function openServerBackups(
       const { runServerBackups } = await import('./server.ts')
       if (stopped) return
       backups = runServerBackups(backupDeps())
-      unsubscribe = store.onCommit(({ changes }) => {
+      unsubscribe = store.onChange(['system-metadata'], ({ changes }) => {
         if (changes[0]?.table === 'system-metadata') host.soon(() => backups?.report())
       })
     }

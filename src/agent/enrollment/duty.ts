@@ -24,7 +24,7 @@ export function enrollmentDuty(server: EnrolledServer, federation: Pick<Federati
   async function lead(signal: AbortSignal): Promise<void> {
     const [repairs, expiry] = [new Repairs(server), new Expiry(server)]
     current = repairs
-    const unsubscribe = raft.store.onCommit(({ changes }) => {
+    const unsubscribe = raft.store.onChange(['acl-policies', 'acl-tokens', 'system-metadata'], ({ changes }) => {
       for (const change of changes) {
         repairs.onChange(change)
         const record = recordIn(change)

@@ -5,7 +5,7 @@ import { CLUSTER_TAG, DATA_TAG } from '../../model/cluster/identity.ts'
 import type { Pools } from './pools.ts'
 
 interface IdentitySource {
-  store: Pick<Store, 'read' | 'onCommit' | 'onReplace'>
+  store: Pick<Store, 'read' | 'onChange' | 'onReplace'>
   identity: { readonly clusterId: string; onKept(): void }
 }
 
@@ -18,6 +18,6 @@ export function announceIdentity(source: IdentitySource, pools: Pick<Pools, 'set
   const announce = () => pools.setTags(identityTags(source))
   source.identity.onKept = announce
   source.store.onReplace(announce)
-  source.store.onCommit(({ changes }) => changes[0]?.table === 'system-metadata' && announce())
+  source.store.onChange(['system-metadata'], ({ changes }) => changes[0]?.table === 'system-metadata' && announce())
   announce()
 }

@@ -97,7 +97,7 @@ export class AclInitDuty implements Duty {
     this.#leading = true
     this.#unsubscribe()
     if (!this.#deps.config.acl.enabled) return
-    this.#unsubscribe = this.#deps.store.onCommit(({ changes }) => {
+    this.#unsubscribe = this.#deps.store.onChange(['peerings'], ({ changes }) => {
       if (changes.some(({ table, before }) => table === 'peerings' && before === undefined)) this.recheck()
     })
     // The primary may have joined since `prepare`.

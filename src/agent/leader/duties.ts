@@ -53,11 +53,8 @@ export function leaderDuties(config: RuntimeConfig, host: Host, store: Store, re
       replica.propose(command).catch(() => {})
     },
   )
-  store.onCommit(({ index, changes }) => {
-    if (changes.length === 0) return
-    sessions.send({ kind: 'commit', changes })
-    tombstones.send({ kind: 'commit', index, changes })
-  })
+  store.onChange(['sessions'], ({ changes }) => sessions.send({ kind: 'commit', changes }))
+  store.onChange(['tombstones'], ({ index, changes }) => tombstones.send({ kind: 'commit', index, changes }))
   return {
     start() {
       sessions.send({ kind: 'lead', sessions: store.read((txn) => [...txn.prefix('sessions', '')]) })

@@ -38,7 +38,7 @@ export function expiredTokensDuty({ host, store, replica, mayDelete, log }: Expi
     deadlines.set(token.AccessorID, Math.max(msOf(expires), host.date()))
   }
 
-  const unsubscribe = store.onCommit(({ changes }) => {
+  const unsubscribe = store.onChange(['acl-tokens'], ({ changes }) => {
     if (!leading) return
     for (const { table, before, after } of changes) {
       if (table !== 'acl-tokens') continue

@@ -17,7 +17,7 @@ const RETRY_MS: Millis = 1_000
 
 export interface ListedServicesDeps {
   host: Pick<Host, 'now' | 'wake'>
-  store: Pick<Store, 'read' | 'onCommit'>
+  store: Pick<Store, 'read' | 'onChange'>
   propose: Replica['propose']
   /** The servers in the LAN pool. */
   members(): readonly TaggedMember[]
@@ -49,7 +49,7 @@ export function listedServicesDuty({ host, store, propose, members }: ListedServ
     recheck,
     start() {
       isNeeded = store.read((txn) => gatewayEntries(txn).some(listsBesideWildcard))
-      unsubscribe ??= store.onCommit(({ changes }) => {
+      unsubscribe ??= store.onChange(['config-entries'], ({ changes }) => {
         if (isNeeded) return
         isNeeded = changes.some(
           ({ table, after }) => table === 'config-entries' && after && listsBesideWildcard(after as ConfigEntry),

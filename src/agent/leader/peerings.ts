@@ -77,8 +77,8 @@ export function endedPeeringsDuty({ host, store, replica, log }: EndedPeeringsDe
   }
 
   const cancels = [
-    store.onCommit(({ changes }) => {
-      if (leading && changes.some(({ table }) => table === 'peerings')) schedule(0)
+    store.onChange(['peerings'], () => {
+      if (leading) schedule(0)
     }),
     store.onReplace(() => schedule(0)),
   ]

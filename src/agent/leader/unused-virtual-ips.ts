@@ -84,7 +84,11 @@ export function unusedVirtualIpsDuty({ host, store, propose, log }: UnusedVirtua
 
   return {
     start() {
-      if (!isLeading()) subscriptions = [store.onCommit(onCommit), store.onReplace(requestScan)]
+      if (!isLeading())
+        subscriptions = [
+          store.onChange(['services', 'config-entries', 'service-virtual-ips'], onCommit),
+          store.onReplace(requestScan),
+        ]
       candidates = new Map()
       requestScan()
     },

@@ -37,7 +37,7 @@ export interface PeeringCertificate {
 export interface CertificateDeps {
   datacenter: string
   host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'wallSteps'>
-  store: Pick<Store, 'read' | 'onCommit' | 'onReplace'>
+  store: Pick<Store, 'read' | 'onChange' | 'onReplace'>
   caller: Pick<Caller, 'call'>
   signer: Pick<CertSigner, 'run'>
   /** The token to use while the state has no server management token; undefined if there is none. */
@@ -130,11 +130,7 @@ export function keepCertificate(deps: CertificateDeps): CertificateKeeper {
 
   const subscriptions = [
     store.onReplace(changed),
-    store.onCommit(({ changes }) => {
-      if (changes.some(({ table }) => table === 'ca-roots' || table === 'ca-config' || table === 'system-metadata')) {
-        changed()
-      }
-    }),
+    store.onChange(['ca-roots', 'ca-config', 'system-metadata'], () => changed()),
   ]
   check()
   return {

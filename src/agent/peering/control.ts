@@ -97,8 +97,8 @@ export function openPeeringControl(
   if (accepts) {
     disposables.defer(store.onReplace(prepareCertificate))
     disposables.defer(
-      store.onCommit(({ changes }) => {
-        if (keeper === undefined && changes.some(({ table }) => table === 'peerings')) prepareCertificate()
+      store.onChange(['peerings'], () => {
+        if (keeper === undefined) prepareCertificate()
       }),
     )
     prepareCertificate()

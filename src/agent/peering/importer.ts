@@ -52,8 +52,7 @@ export function openImporter(deps: ImporterDeps, events: ImporterEvents): Import
 
   const cancels = [
     store.onReplace(() => fail(new Error('the state was restored from a snapshot'))),
-    store.onCommit(({ changes }) => {
-      if (!changes.some(({ table }) => table === 'ca-roots' || table === 'peering-trust-bundles')) return
+    store.onChange(['ca-roots', 'peering-trust-bundles'], () => {
       imports.retryBundle()
       schedule()
     }),

@@ -126,9 +126,7 @@ export function openLinks(deps: LinksDeps): Links {
     start() {
       if (isLeading()) return
       subscriptions = [
-        store.onCommit(({ changes }) => {
-          if (changes.some(({ table }) => table === 'peerings' || table === 'peering-secrets')) schedule()
-        }),
+        store.onChange(['peerings', 'peering-secrets'], () => schedule()),
         // A peering that the snapshot lacks was not deleted, so its peer must not be told to drop its imports.
         store.onReplace(() => {
           stopLinks(RESTORED)

@@ -9,7 +9,7 @@ import type { Store } from '../../core/store/store.ts'
 import type { AgentTls } from './tls.ts'
 
 export interface MeshRootsDeps {
-  store: Pick<Store, 'read' | 'onCommit' | 'onReplace'>
+  store: Pick<Store, 'read' | 'onChange' | 'onReplace'>
   tls: Pick<AgentTls, 'updateAutoTls'>
   log: Log
 }
@@ -33,8 +33,6 @@ export function trustMesh({ store, tls, log }: MeshRootsDeps): { stop(): void } 
 
   update()
   store.onReplace(update)
-  const unsubscribe = store.onCommit(({ changes }) => {
-    if (changes.some(({ table }) => table === 'ca-roots')) update()
-  })
+  const unsubscribe = store.onChange(['ca-roots'], update)
   return { stop: unsubscribe }
 }

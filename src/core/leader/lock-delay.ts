@@ -118,7 +118,7 @@ export class LockDelays {
 /** Follows the store until it is closed. @param leads a leader's state is replaced only by a restore */
 export function trackLockDelays(store: Store, now: () => Instant, leads = () => false): LockDelays {
   const delays = new LockDelays(store)
-  store.onCommit(({ changes }) => delays.onCommit(now(), changes))
+  store.onChange(['sessions'], ({ changes }) => delays.onCommit(now(), changes))
   store.beforeReplace((next) => delays.onReplacing(now(), next, leads()))
   return delays
 }

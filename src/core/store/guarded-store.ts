@@ -2,7 +2,7 @@
 import { guarded, type OnException } from '../../base/containment.ts'
 import type { Store } from './store.ts'
 
-export type ReaderStore = Pick<Store, 'read' | 'trace' | 'snapshot' | 'watch' | 'onCommit' | 'onReplace'>
+export type ReaderStore = Pick<Store, 'read' | 'trace' | 'snapshot' | 'watch' | 'onCommit' | 'onChange' | 'onReplace'>
 
 export function guardedStore(store: ReaderStore, onException: OnException): ReaderStore {
   return {
@@ -11,6 +11,7 @@ export function guardedStore(store: ReaderStore, onException: OnException): Read
     snapshot: () => store.snapshot(),
     watch: (watchSet, wake) => store.watch(watchSet, guarded(wake, onException)),
     onCommit: (listener) => store.onCommit(guarded(listener, onException)),
+    onChange: (tables, listener) => store.onChange(tables, guarded(listener, onException)),
     onReplace: (listener) => store.onReplace(guarded(listener, onException)),
   }
 }

@@ -24,3 +24,18 @@ for (const kind of ['listener', 'watch']) {
     assert.deepEqual([errors, store.applied, store.count('kvs')], [2, 1, 1])
   })
 }
+
+test('a listener by table gets each commit to its tables once, in the order of subscription', () => {
+  const store = makeStore(memoryRows())
+  const events: string[] = []
+  const stop = store.onChange(['kvs', 'tombstones'], ({ index }) => events.push(`both ${index}`))
+  store.onCommit(({ index }) => events.push(`all ${index}`))
+  store.onChange(['tombstones'], ({ index }) => events.push(`tombstones ${index}`))
+  const apply = (Op: 'set' | 'delete') =>
+    store.apply(store.applied + 1, { type: 'KVS', body: { Op, DirEnt: sampleEntry('a') } })
+  apply('set')
+  apply('delete')
+  stop()
+  apply('set')
+  assert.deepEqual(events, ['both 1', 'all 1', 'both 2', 'all 2', 'tombstones 2', 'all 3'])
+})

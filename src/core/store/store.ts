@@ -88,6 +88,8 @@ export interface Store {
   notify(index: string): void
   /** Calls the listener for every commit, in order, once its rows are readable. */
   onCommit(listener: (commit: Commit) => void): () => void
+  /** Like `onCommit`, for the commits that change one of these tables. The listener gets all their changes. */
+  onChange(tables: readonly TableName[], listener: (commit: Commit) => void): () => void
   /**
    * Calls the listener when the whole state is replaced, before the watches fire. A restore produces no commit. It is
    * also called after another listener has thrown (listeners.ts).
@@ -326,7 +328,11 @@ class RowsStore implements Store {
   }
 
   onCommit(listener: (commit: Commit) => void): () => void {
-    return subscribe(this.listeners.ofCommits, listener)
+    return this.listeners.subscribe(undefined, listener)
+  }
+
+  onChange(tables: readonly TableName[], listener: (commit: Commit) => void): () => void {
+    return this.listeners.subscribe(tables, listener)
   }
 
   onReplace(listener: () => void): () => void {
@@ -368,8 +374,7 @@ class RowsStore implements Store {
   }
 
   close(): void {
-    this.listeners.ofCommits.clear()
-    this.listeners.ofReplacements.clear()
+    this.listeners.close()
     this.replacing.clear()
     this.rows.clear()
     this.rows.history.applied = this.applied
