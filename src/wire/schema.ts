@@ -9,6 +9,7 @@
 import { declareShape } from '../base/data/fast-shape.ts'
 import { lazy } from '../base/lazy.ts'
 import type { WithOthers } from '../model/fields.ts'
+import { type EmptyField, emptyFieldOf } from './empty-fields.ts'
 import { Encoded, type Reader, setEntry, Writer } from './msgpack/msgpack.ts'
 import { compileStruct, type Row, type StructCode } from './struct-compiler.ts'
 
@@ -291,6 +292,7 @@ interface Slot {
   /** The encoded field name, including its header. */
   key: Uint8Array
   codec: Codec<unknown>
+  empty: EmptyField | undefined
 }
 
 /** A struct codec. As on the wire, `fields` includes those of embedded structs. */
@@ -307,7 +309,7 @@ export function openStruct<T extends object>(fields: Fields<Omit<T, keyof WithOt
 }
 
 /** A struct gets generated code after so many values. Most of the hundreds of structs never have that many. */
-export const COMPILE_AFTER_USES = 500
+export const COMPILE_AFTER_USES = 50
 
 function isKept({ keepsZero }: { keepsZero?: boolean }, value: unknown): boolean {
   return keepsZero ? value !== null : !isUnset(value)
@@ -379,7 +381,9 @@ function interpretStruct(
   open: boolean,
   onCompiled: (code: StructCode | undefined) => void,
 ): Interpreter {
-  const all = sortedByName(codecs).map(([name, codec]): Slot => ({ name, key: keyOf(name), codec }))
+  const all = sortedByName(codecs).map(
+    ([name, codec]): Slot => ({ name, key: keyOf(name), codec, empty: emptyFieldOf(codec) }),
+  )
   const slots = all.filter(({ codec }) => !codec.sparse)
   const sparseSlots = all.filter(({ codec }) => codec.sparse)
   const sparseByName = new Map(sparseSlots.map((slot) => [slot.name, slot]))
@@ -427,7 +431,9 @@ function interpretStruct(
     let inOrder = done
     for (let i = done; i < pairs; i++) {
       let position = next
-      if (position >= count || !r.key(slots[position]!.key)) {
+      const expected = slots[position]
+      const match = expected === undefined ? 'other' : r.field(expected.key, expected.empty?.byte)
+      if (match === 'other') {
         const name = r.text()
         const found = positions.get(name)
         if (found === undefined) {
@@ -447,7 +453,7 @@ function interpretStruct(
         position = found
       }
       const slot = slots[position]!
-      out[slot.name] = slot.codec.read(r)
+      out[slot.name] = match === 'empty' ? slot.empty!.value : slot.codec.read(r)
       if (position === inOrder) inOrder += 1
       next = position + 1
     }

@@ -70,3 +70,24 @@ test('a struct without fields is compiled too', () => {
   assert.deepEqual(empty.read(new Reader(encodeWith((w) => empty.write(w, {})))), {})
   assert.deepEqual(empty.read(new Reader(Uint8Array.of(0xc0))), {})
 })
+
+test('empty and absent fields keep their encoding', () => {
+  const generated = compiled(struct<Sample>(FIELDS))
+  const empty = { A: '', B: 0, C: null, 'D"': false }
+  const bytes = encodeWith((w) => untyped.write(w, { ...empty, B: 0n }))
+  for (const value of [empty, undefined])
+    assert.deepEqual(
+      encodeWith((w) => generated.write(w, value)),
+      bytes,
+    )
+  assert.deepEqual(generated.read(new Reader(bytes)), empty)
+  for (let end = 0; end < bytes.length; end++)
+    assert.throws(() => generated.read(new Reader(bytes, 0, end)), { reason: 'truncated' })
+})
+
+test('a codec that converts or rejects the zero value still sees it', () => {
+  const readZero = (A: Codec<number>) =>
+    compiled(struct({ A })).read(new Reader(encodeWith((w) => untyped.write(w, { A: 0n }))))
+  assert.deepEqual(readZero({ ...int, read: (r) => r.int() || 8500 }), { A: 8500 })
+  assert.throws(() => readZero({ ...int, read: (r) => r.int() || assert.fail('is zero') }), /is zero/)
+})

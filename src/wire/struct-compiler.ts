@@ -3,6 +3,7 @@
  * the fields, each property access and each call of a codec is megamorphic. The source contains only field names, never
  * data.
  */
+import type { EmptyField } from './empty-fields.ts'
 import type { Reader, Writer } from './msgpack/msgpack.ts'
 
 export type Row = Record<string, unknown>
@@ -12,6 +13,7 @@ export interface Slot {
   /** The encoded field name, including its header. */
   key: Uint8Array
   codec: { write(w: Writer, value: unknown): void; read(r: Reader): unknown; keepsZero?: boolean }
+  empty: EmptyField | undefined
 }
 
 export interface StructCode {
@@ -36,7 +38,7 @@ export function compileStruct(
 ): StructCode | undefined {
   const all = [...slots, ...sparseSlots]
   const source = `
-    ${all.map((_, i) => `const { key: key${i}, codec: codec${i} } = all[${i}]`).join('\n')}
+    ${all.map(constantsSource).join('\n')}
     return { writeFields(w, from, pairs) { ${writerSource(all, slots.length)} }, readFields(r, pairs) { ${readerSource(slots, sparseSlots)} } }`
   const resume = (r: Reader, pairs: number, values: unknown[], done: number) => {
     const out: Row = {}
@@ -51,16 +53,27 @@ export function compileStruct(
   }
 }
 
+function constantsSource({ empty }: Slot, i: number): string {
+  const constants = `const { key: key${i}, codec: codec${i} } = all[${i}], zero${i} = all[${i}].empty?.value`
+  return empty === undefined ? constants : `${constants}, emptyPair${i} = Uint8Array.of(...key${i}, ${empty.byte})`
+}
+
 /** @param count the slots after so many are sparse */
 function writerSource(all: Slot[], count: number): string {
   const value = (i: number) => `from[${JSON.stringify(all[i]!.name)}]`
   const ifSet = (i: number, statement: string) =>
     i < count ? statement : `if (${value(i)} !== undefined) { ${statement} }`
+  const writePair = ({ empty }: Slot, i: number) => {
+    const withCodec = `w.append(key${i}); codec${i}.write(w, value)`
+    const isEmpty = `value === undefined || value === zero${i}`
+    return `value = ${value(i)}; ${empty ? `if (${isEmpty}) w.append(emptyPair${i}); else { ${withCodec} }` : withCodec}`
+  }
   return `
+    let value
     pairs += ${count}
     ${all.map((_, i) => (i < count ? '' : ifSet(i, 'pairs++'))).join('\n')}
     w.mapHeader(pairs)
-    ${all.map((_, i) => ifSet(i, `w.append(key${i}); codec${i}.write(w, ${value(i)})`)).join('\n')}`
+    ${all.map((slot, i) => ifSet(i, writePair(slot, i))).join('\n')}`
 }
 
 /** Handles the fields for as long as they come in their sorted order, as peers write them, and then sparse ones. */
@@ -71,11 +84,16 @@ function readerSource(slots: Slot[], sparseSlots: Slot[]): string {
       if (isKept(codec${i}, value)) out[${JSON.stringify(name)}] = value
       pairs--
     }`
+  const readPair = ({ empty }: Slot, i: number) => `
+    match = r.field(key${i}, ${empty?.byte})
+    if (match === 'other') break inOrder
+    value${i} = match === 'empty' ? zero${i} : codec${i}.read(r)
+    done++`
   const values = slots.map((_, i) => `value${i}`)
   return `
-    let ${['done = 0', ...values].join(', ')}
+    let ${['done = 0', 'match', ...values].join(', ')}
     inOrder: if (pairs >= ${slots.length}) {
-      ${slots.map((_, i) => `if (!r.key(key${i})) break inOrder; value${i} = codec${i}.read(r); done++`).join('\n')}
+      ${slots.map(readPair).join('\n')}
       const out = { ${slots.map(({ name }, i) => `${JSON.stringify(name)}: value${i}`).join(', ')} }
       ${sparseSlots.map((slot, i) => readSparse(slot, slots.length + i)).join('')}
       return pairs === done ? out : readRest(r, pairs, out, done)

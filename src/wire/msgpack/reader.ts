@@ -330,6 +330,18 @@ export class Reader {
     return true
   }
 
+  /** Like `key`, and also consumes the field's value if that is the one byte `emptyByte`. */
+  field(key: Uint8Array, emptyByte: number | undefined): 'other' | 'empty' | 'set' {
+    const bytes = this.#bytes
+    const at = this.at
+    const valueAt = at + key.length
+    if (valueAt >= this.#end) return 'other'
+    for (let i = 0; i < key.length; i++) if (bytes[at + i] !== key[i]) return 'other'
+    const isEmpty = bytes[valueAt] === emptyByte
+    this.at = isEmpty ? valueAt + 1 : valueAt
+    return isEmpty ? 'empty' : 'set'
+  }
+
   /**
    * Reads an untyped value. Raw values become strings, integers bigints and floats numbers, so that re-encoding gives
    * the same bytes (`untyped` in schema.ts). Map keys must be strings.
