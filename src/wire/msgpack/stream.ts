@@ -3,7 +3,7 @@
  * the nested values and payload bytes that are still missing. It keeps constant state, whatever the value's size or
  * depth, and reads each byte once. A complete value is then passed to a `Reader`.
  */
-import { BAD, FIXED, LIST, MAP, MsgpackError, SHAPES } from './format.ts'
+import { BAD, FIXED, LIST, MAP, MsgpackError, RAW, SHAPES } from './format.ts'
 
 /** Finds the ends of consecutive values. */
 export class ValueScanner {
@@ -42,8 +42,12 @@ export class ValueScanner {
         this.#lengthBytes -= 1
         if (this.#lengthBytes === 0) this.#count(this.#length, at - start)
       } else {
-        const code = chunk[at++]!
-        this.#start(code, at - start)
+        const after = this.#skipShortValues(chunk, at)
+        if (after === at) this.#start(chunk[at++]!, at - start)
+        else {
+          at = after
+          this.#limit(at - start)
+        }
       }
       if (this.#pending === 0 && this.#payload === 0 && this.#lengthBytes === 0) {
         this.#pending = 1
@@ -53,6 +57,23 @@ export class ValueScanner {
     }
     this.#seen += at - start
     return -1
+  }
+
+  /** Values without a length field need no state if they end in this chunk. @returns the offset after them */
+  #skipShortValues(chunk: Uint8Array, at: number): number {
+    let pending = this.#pending
+    while (pending > 0 && at < chunk.length) {
+      const shape = SHAPES[chunk[at]!]
+      const amount = FIXED[chunk[at]!]!
+      if (shape === RAW && at + amount < chunk.length) at += amount
+      else if (shape === LIST) pending += amount
+      else if (shape === MAP) pending += amount * 2
+      else break
+      at += 1
+      pending -= 1
+    }
+    this.#pending = pending
+    return at
   }
 
   #start(code: number, used: number): void {
@@ -70,6 +91,10 @@ export class ValueScanner {
     if (this.#kind === LIST) this.#pending += amount
     else if (this.#kind === MAP) this.#pending += amount * 2
     else this.#payload = amount
+    this.#limit(used)
+  }
+
+  #limit(used: number): void {
     const least = this.#seen + used + this.#payload + this.#pending
     if (least > this.#bytesMax)
       throw new MsgpackError('too-large', `a value longer than ${this.#bytesMax} bytes`, this.#seen + used)

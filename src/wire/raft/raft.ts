@@ -3,8 +3,7 @@
  * followed by a struct, and a response is an error string followed by a struct. Field names on the wire are
  * hashicorp/raft's. Snapshot data follows its request unencoded and is streamed.
  */
-import { Buffer } from 'node:buffer'
-import { bytesFromText, textFromBytes } from '../../base/text/text.ts'
+import { textFromBytes } from '../../base/text/text.ts'
 import {
   ENTRY_TYPES,
   type Entry,
@@ -121,10 +120,17 @@ function entryType(number: number, r: Reader): EntryType {
   return type
 }
 
-/** An address, encoded as bytes. */
+/** Every append names the same leader. */
+let lastAddress = { bytes: NO_DATA as Uint8Array, text: '' }
+
+/** An address, encoded as bytes. This dialect writes those like text. */
 const address: Codec<string> = {
-  write: (w, value) => w.bytes(bytesFromText(value ?? '')),
-  read: (r) => textFromBytes(r.bytes() ?? NO_DATA),
+  write: text.write,
+  read(r) {
+    const bytes = r.recurringBytes() ?? NO_DATA
+    if (bytes !== lastAddress.bytes) lastAddress = { bytes, text: textFromBytes(bytes) }
+    return lastAddress.text
+  },
   zero: () => '',
   fields: 0,
   shape: { kind: 'bytes' },
@@ -334,7 +340,7 @@ export type RaftIncoming =
 export class RequestReader {
   readonly #scanner = new ValueScanner(REQUEST_BYTES_MAX)
   #type: WireType | undefined
-  #parts: Uint8Array[] = []
+  readonly #parts: Uint8Array[] = []
   /** Remaining bytes of the snapshot being received. */
   #snapshot = 0
 
@@ -361,17 +367,15 @@ export class RequestReader {
         continue
       }
       const end = this.#scanner.push(chunk, at)
-      const part = chunk.subarray(at, end < 0 ? chunk.length : end)
       if (end < 0) {
-        this.#parts.push(part)
+        this.#parts.push(chunk.subarray(at))
         break
       }
-      const message = this.#parts.length === 0 ? part : concat([...this.#parts, part])
-      this.#parts = []
+      const message = readerOf(this.#parts, chunk, at, end)
       at = end
       const type = this.#type
       this.#type = undefined
-      this.#read(type, new Reader(message, 0, message.length, true), incoming)
+      this.#read(type, message, incoming)
     }
     return incoming
   }
@@ -391,6 +395,13 @@ export class RequestReader {
     this.#snapshot = body.size
     if (body.size === 0) incoming.push({ kind: 'snapshot', bytes: NO_DATA, last: true })
   }
+}
+
+/** @param parts the start of the message, from earlier chunks. It is emptied. */
+function readerOf(parts: Uint8Array[], chunk: Uint8Array, at: number, end: number): Reader {
+  if (parts.length === 0) return new Reader(chunk, at, end, true)
+  const message = concat([...parts.splice(0), chunk.subarray(at, end)])
+  return new Reader(message, 0, message.length, true)
 }
 
 interface RequestHeader {
@@ -468,7 +479,7 @@ export type RaftResponse = { ok: true; body: RaftReply } | { ok: false; error: s
 export class ReplyReader {
   readonly #scanner = new ValueScanner(REPLY_BYTES_MAX)
   #error: string | undefined
-  #parts: Uint8Array[] = []
+  readonly #parts: Uint8Array[] = []
 
   /**
    * @param next returns the type of the oldest outstanding request, or undefined if there is none
@@ -478,23 +489,21 @@ export class ReplyReader {
     let at = 0
     while (at < chunk.length) {
       const end = this.#scanner.push(chunk, at)
-      const part = chunk.subarray(at, end < 0 ? chunk.length : end)
       if (end < 0) {
-        this.#parts.push(part)
+        this.#parts.push(chunk.subarray(at))
         return
       }
-      const message = this.#parts.length === 0 ? part : Buffer.concat([...this.#parts, part])
-      this.#parts = []
+      const message = readerOf(this.#parts, chunk, at, end)
       at = end
       if (this.#error === undefined) {
-        this.#error = text.read(new Reader(message))
+        this.#error = message.text()
         continue
       }
       const type = next()
       if (type === undefined) throw new MsgpackError('malformed', 'a response without a request', 0)
       const error = this.#error
       this.#error = undefined
-      onResponse(error === '' ? { ok: true, body: readReply(type, new Reader(message)) } : { ok: false, error })
+      onResponse(error === '' ? { ok: true, body: readReply(type, message) } : { ok: false, error })
     }
   }
 }
