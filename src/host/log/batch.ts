@@ -81,7 +81,7 @@ export class BatchEncoder {
         const plainBytes = bodyBytes(body)
         const length = plainBytes + (seal?.overhead ?? 0)
         const header: RecordHeader = { ...headerFields, more: n < bodies.length - 1 }
-        const record = out.subarray(filled, filled + recordBytes(length))
+        const record = new Uint8Array(out.buffer, out.byteOffset + filled, recordBytes(length))
         const bodySlot = record.subarray(RECORD_HEADER_BYTES, RECORD_HEADER_BYTES + length)
         if (seal === undefined) encodeBody(body, bodySlot)
         else {

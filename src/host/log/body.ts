@@ -61,15 +61,18 @@ export function entryBytes({ data, extensions }: Entry): number {
 }
 
 /** @param out must be at least `bodyBytes` long */
-export function encodeBody(body: Body, out: Buffer): void {
+export function encodeBody(body: Body, out: Uint8Array): void {
   const { manifest, truncateFrom, entries, hardState, compactTo } = body
+  const view = new DataView(out.buffer, out.byteOffset, out.length)
   let present = 0
   let at = 4
   const number = (value: number): void => {
-    at = out.writeDoubleLE(value, at)
+    view.setFloat64(at, value, true)
+    at += 8
   }
   const count = (value: number): void => {
-    at = out.writeUInt32LE(value, at)
+    view.setUint32(at, value, true)
+    at += 4
   }
   if (manifest !== null) {
     present += FIELD_BITS.manifest
@@ -92,7 +95,7 @@ export function encodeBody(body: Body, out: Buffer): void {
     present += FIELD_BITS.entries
     number(entries[0]!.index)
     count(entries.length)
-    for (const entry of entries) at = encodeEntry(entry, out, at)
+    for (const entry of entries) at = encodeEntry(entry, out, view, at)
   }
   if (hardState !== null) {
     present += FIELD_BITS.hardState
@@ -109,15 +112,15 @@ export function encodeBody(body: Body, out: Buffer): void {
     present += FIELD_BITS.compactTo
     number(compactTo)
   }
-  out.writeUInt32LE(present, 0)
+  view.setUint32(0, present, true)
 }
 
-function encodeEntry({ term, type, data, extensions }: Entry, out: Buffer, at: number): number {
+function encodeEntry({ term, type, data, extensions }: Entry, out: Uint8Array, view: DataView, at: number): number {
   const extensionBytes = extensions?.length ?? 0
   assert(extensionBytes <= EXTENSIONS_BYTES_MAX, 'entry extensions are too long for the log')
-  out.writeDoubleLE(term, at)
-  out.writeUInt32LE(data.length, at + 8)
-  out.writeUInt32LE(ENTRY_TYPES[type] + (extensions === null ? 0 : extensionBytes + 1) * 256, at + 12)
+  view.setFloat64(at, term, true)
+  view.setUint32(at + 8, data.length, true)
+  view.setUint32(at + 12, ENTRY_TYPES[type] + (extensions === null ? 0 : extensionBytes + 1) * 256, true)
   if (extensions !== null) out.set(extensions, at + ENTRY_HEADER_BYTES)
   out.set(data, at + ENTRY_HEADER_BYTES + extensionBytes)
   return at + ENTRY_HEADER_BYTES + extensionBytes + data.length

@@ -96,26 +96,28 @@ export function recordBytes(body: number): number {
  * @param out the whole record, including padding
  * @param at its offset in the segment
  */
-export function finishRecord(out: Buffer, at: number, body: number, header: RecordHeader, segment: Segment): void {
-  fillHeader(out, at, body, header)
+export function finishRecord(out: Uint8Array, at: number, body: number, header: RecordHeader, segment: Segment): void {
+  const view = new DataView(out.buffer, out.byteOffset, out.length)
+  fillHeader(view, at, body, header)
   out.fill(0, RECORD_HEADER_BYTES + body)
-  out.writeUInt32LE(crc32(out.subarray(RECORD_HEADER_BYTES, RECORD_HEADER_BYTES + body), segment.seed), 12)
-  out.writeUInt32LE(crc32(out.subarray(4, RECORD_HEADER_BYTES), segment.seed), 0)
+  view.setUint32(12, crc32(out.subarray(RECORD_HEADER_BYTES, RECORD_HEADER_BYTES + body), segment.seed), true)
+  view.setUint32(0, crc32(out.subarray(4, RECORD_HEADER_BYTES), segment.seed), true)
 }
 
-function fillHeader(out: Buffer, at: number, body: number, { batch, more, end, term }: RecordHeader): void {
-  out.writeUInt32LE(at, 4)
-  out.writeUInt32LE(body, 8)
-  out.writeDoubleLE(more ? -batch : batch, 16)
-  out.writeDoubleLE(end.index, 24)
-  out.writeDoubleLE(end.term, 32)
-  out.writeDoubleLE(term, 40)
+function fillHeader(view: DataView, at: number, body: number, { batch, more, end, term }: RecordHeader): void {
+  view.setUint32(4, at, true)
+  view.setUint32(8, body, true)
+  view.setFloat64(16, more ? -batch : batch, true)
+  view.setFloat64(24, end.index, true)
+  view.setFloat64(32, end.term, true)
+  view.setFloat64(40, term, true)
 }
 
 /** The associated data for encrypting a body: the segment's pattern, the record's offset and its header fields. */
 export function associatedData(at: number, body: number, header: RecordHeader, segment: Segment): Uint8Array {
   const out = Buffer.alloc(RECORD_HEADER_BYTES + 8)
-  fillHeader(out, at, body, header)
+  const view = new DataView(out.buffer, out.byteOffset, out.length)
+  fillHeader(view, at, body, header)
   out.set(segment.pattern, RECORD_HEADER_BYTES)
   return out
 }

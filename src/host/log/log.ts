@@ -296,7 +296,7 @@ class SegmentedLog implements LogDisk {
     current.batch = batch
     const page = current.at - (current.at % PAGE_BYTES)
     current.recent.push({ end: current.at, bodies })
-    current.recent = current.recent.filter(({ end }) => end > page)
+    while (current.recent.length > 0 && current.recent[0]!.end <= page) current.recent.shift()
     this.state = state
     await this.advanceTailMarker(current)
     const before = this.current

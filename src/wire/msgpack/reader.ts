@@ -1,6 +1,7 @@
 /** Decodes values of msgpack.ts's dialect from untrusted input. */
 
 import { Buffer, isUtf8 } from 'node:buffer'
+import { readU16, readU32 } from '../../base/bytes/big-endian.ts'
 import { textFromBytes } from '../../base/text/text.ts'
 import { BAD, FIXED, isExceededLimit, MAP, MsgpackError, type MsgpackErrorReason, RAW, SHAPES } from './format.ts'
 import { INTERNED_BYTES_MAX, internedBytes } from './interned-bytes.ts'
@@ -132,15 +133,15 @@ export class Reader {
       case 0xcd:
         this.#need(2)
         this.at += 2
-        return bytes.readUInt16BE(at)
+        return readU16(bytes, at)
       case 0xce:
         this.#need(4)
         this.at += 4
-        return bytes.readUInt32BE(at)
+        return readU32(bytes, at)
       case 0xcf:
         this.#need(8)
         this.at += 8
-        return bytes.readUInt32BE(at) * TWO_32 + bytes.readUInt32BE(at + 4)
+        return readU32(bytes, at) * TWO_32 + readU32(bytes, at + 4)
       case 0xd0:
         this.#need(1)
         this.at += 1
@@ -501,13 +502,13 @@ export class Reader {
   #u16(): number {
     this.#need(2)
     this.at += 2
-    return this.#bytes.readUInt16BE(this.at - 2)
+    return readU16(this.#bytes, this.at - 2)
   }
 
   #u32(): number {
     this.#need(4)
     this.at += 4
-    return this.#bytes.readUInt32BE(this.at - 4)
+    return readU32(this.#bytes, this.at - 4)
   }
 
   #truncated(): MsgpackError {

@@ -3,6 +3,7 @@
  * data frames. The session logic is in yamux.ts.
  */
 import { Buffer } from 'node:buffer'
+import { readU32, writeU32 } from '../../base/bytes/big-endian.ts'
 
 export const HEADER_BYTES = 12
 
@@ -43,10 +44,6 @@ export function parseHeader(bytes: Uint8Array, at: number): Frame | undefined {
   const flags = bytes[at + 2] === 0 ? FLAG_SETS[bytes[at + 3]!] : undefined
   if (bytes[at] !== 0 || type === undefined || flags === undefined) return undefined
   return { type, flags, stream: readU32(bytes, at + 4), length: readU32(bytes, at + 8) }
-}
-
-function readU32(bytes: Uint8Array, at: number): number {
-  return bytes[at]! * 0x1_00_00_00 + ((bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!)
 }
 
 /** Payloads up to this size are copied behind their header. Larger ones are sent without copying. */
@@ -105,8 +102,8 @@ export class FrameWriter {
     buffer[at + 1] = type
     buffer[at + 2] = 0
     buffer[at + 3] = bits
-    buffer.writeUInt32BE(stream, at + 4)
-    buffer.writeUInt32BE(length, at + 8)
+    writeU32(buffer, at + 4, stream)
+    writeU32(buffer, at + 8, length)
     this.#at = at + HEADER_BYTES
   }
 
