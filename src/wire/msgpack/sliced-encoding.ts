@@ -14,7 +14,7 @@ const COPY_BYTES = 1 << 20
 type Write = (w: Writer) => void
 
 /** It is empty between slices, so all encodings share it. */
-const writer = new Writer(4096)
+const writer = new Writer(4096).borrowing()
 
 /** Gives the same bytes as `encodeWith`. A value that fits one slice does not yield. */
 export function* encodeInSlices(write: Write, sliceBytes = SLICE_BYTES): Slices<Uint8Array> {

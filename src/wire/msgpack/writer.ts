@@ -20,6 +20,8 @@ const SLAB_BYTES = 16 * 1024
 const SLAB_ITEM_BYTES_MAX = 2048
 /** Strings up to this length are copied in a loop, which is faster than a native call. */
 const SHORT_TEXT = 31
+/** See `Writer.borrowing`. */
+const BORROWED_BYTES_MIN = 16 * 1024
 
 /**
  * The `event` dialect is for user event payloads, the only place where strings and bytes are distinguished: it also
@@ -41,6 +43,8 @@ export class Writer {
   /** From this size on, lists `defer` their remaining elements (sliced-encoding.ts). */
   deferFrom = Number.POSITIVE_INFINITY
   #gaps: Gap[] | undefined
+  /** The values whose places in `#bytes` are not filled; undefined unless this writer is `borrowing`. */
+  #borrowed: { at: number; value: Uint8Array }[] | undefined
   #bytes: Buffer
   #view: DataView
   readonly #initial: number
@@ -54,6 +58,12 @@ export class Writer {
     this.#event = dialect === 'event'
     this.#bytes = Buffer.allocUnsafeSlow(bytesInitial)
     this.#view = viewOf(this.#bytes)
+  }
+
+  /** Makes this writer copy large byte values only once, when the output is taken. They must not change until then. */
+  borrowing(): this {
+    this.#borrowed = []
+    return this
   }
 
   nil(): void {
@@ -149,11 +159,12 @@ export class Writer {
 
   /** null is Go's nil slice, which is encoded differently from an empty one. */
   bytes(value: Uint8Array | null): void {
-    if (value === null) this.nil()
-    else {
-      this.bytesHeader(value.length)
-      this.append(value)
-    }
+    if (value === null) return this.nil()
+    this.bytesHeader(value.length)
+    if (value.length < BORROWED_BYTES_MIN || this.#borrowed === undefined) return this.append(value)
+    this.#reserve(value.length)
+    this.#borrowed.push({ at: this.at, value })
+    this.at += value.length
   }
 
   bytesHeader(length: number): void {
@@ -228,7 +239,7 @@ export class Writer {
   take(): Uint8Array<ArrayBuffer> {
     const size = this.at
     const out = Buffer.allocUnsafe(size)
-    this.#bytes.copy(out, 0, 0, size)
+    this.#copyTo(out)
     this.clear()
     return new Uint8Array(out.buffer, out.byteOffset, size)
   }
@@ -240,18 +251,31 @@ export class Writer {
   takeRetained(): Uint8Array<ArrayBuffer> {
     const size = this.at
     const out = size > SLAB_ITEM_BYTES_MAX ? uninitialized(size) : allocateFromSlab(size)
-    this.#bytes.copy(out, 0, 0, size)
+    this.#copyTo(out)
     this.clear()
     return out
   }
 
   clear(): void {
     this.at = 0
+    if (this.#borrowed?.length) this.#borrowed = []
     this.#gaps = undefined
     if (this.#bytes.length > REUSE_BYTES_MAX) {
       this.#bytes = Buffer.allocUnsafeSlow(this.#initial)
       this.#view = viewOf(this.#bytes)
     }
+  }
+
+  #copyTo(out: Uint8Array): void {
+    let from = 0
+    if (this.#borrowed?.length) {
+      for (const { at, value } of this.#borrowed) {
+        this.#bytes.copy(out, from, from, at)
+        out.set(value, at)
+        from = at + value.length
+      }
+    }
+    this.#bytes.copy(out, from, from, this.at)
   }
 
   #shortAscii(value: string, length: number): boolean {
@@ -318,7 +342,7 @@ export function encodeWith(write: (w: Writer) => void, writer: Writer = shared):
   return writer.take()
 }
 
-const shared = new Writer(4096)
+const shared = new Writer(4096).borrowing()
 
 /** The current slab for retained outputs. */
 let slab = { memory: new ArrayBuffer(SLAB_BYTES), used: 0 }

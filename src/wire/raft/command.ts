@@ -121,7 +121,7 @@ export function isKnownCommand(type: number): boolean {
 /** Maximum size of one command: half the size limit of a Raft request. */
 const COMMAND_BYTES_MAX = 128 << 20
 
-const writer = new Writer(4096, 'plain', COMMAND_BYTES_MAX)
+const writer = new Writer(4096, 'plain', COMMAND_BYTES_MAX).borrowing()
 
 /**
  * @returns the command's bytes (see `Writer.takeRetained`)
