@@ -139,12 +139,13 @@ export class LeaderState {
   /** The largest value that a majority of `voters` has reached. `own` counts only if we are one of them. */
   private quorumValue(voters: Server[], own: number, read: (peer: Progress) => number): number {
     const values = this.scratch
-    values.length = 0
-    for (const { id } of voters) {
-      if (id === this.self) values.push(own)
+    if (values.length > voters.length) values.length = voters.length
+    for (let i = 0; i < voters.length; i++) {
+      const { id } = voters[i]!
+      if (id === this.self) values[i] = own
       else {
         const peer = this.peers.get(id)
-        values.push(peer === undefined ? 0 : read(peer))
+        values[i] = peer === undefined ? 0 : read(peer)
       }
     }
     return reachedByMajority(values, 0)

@@ -11,11 +11,14 @@ export function majority(voters: number): number {
  */
 export function reachedByMajority(values: readonly number[], none: number): number {
   if (values.length === 0) return none
+  const needed = majority(values.length)
   let largest = Number.NEGATIVE_INFINITY
-  for (const value of values) {
+  for (let i = 0; i < values.length; i++) {
+    const value = values[i]!
+    if (value <= largest) continue
     let reached = 0
-    for (const other of values) if (other >= value) reached++
-    if (value > largest && reached >= majority(values.length)) largest = value
+    for (let other = 0; other < values.length; other++) if (values[other]! >= value) reached++
+    if (reached >= needed) largest = value
   }
   return largest
 }
