@@ -9,10 +9,9 @@
  * See the Raft paper, section 5.3 (nextIndex and matchIndex), and the thesis, section 10.2.1 (pipelining).
  */
 
-import type { Random } from '../../base/random.ts'
 import type { Index, Instant, Millis } from '../../base/text/units.ts'
 import { type BackoffPolicy, backoffMs } from '../../base/time/backoff.ts'
-import type { Entry, FollowerReport, RaftTiming, Server } from './messages.ts'
+import type { Entry, FollowerReport, Server } from './messages.ts'
 import { Pace } from './pace.ts'
 
 /**
@@ -144,14 +143,14 @@ export class Progress {
     return this.next <= this.target(lastIndex) ? allowedAt : Math.max(allowedAt, this.idleAt)
   }
 
-  sentAppend(now: Instant, upTo: Index, lastIndex: Index, timing: RaftTiming, random: Random): void {
+  sentAppend(now: Instant, upTo: Index, lastIndex: Index, idleAt: Instant): void {
     this.inflightAppends++
     if (this.mode === 'pipeline') {
       if (lastIndex - upTo >= this.farBehind) this.pace.sending(now, this.next, lastIndex)
       this.next = upTo + 1
       if (upTo === lastIndex) this.exceededLogBytes = undefined
     }
-    this.idleAt = now + timing.commitTimeoutMs * (1 + random.float())
+    this.idleAt = idleAt
   }
 
   sentInstall(index: Index): void {

@@ -222,6 +222,17 @@ suite('a leader (paper, section 5.3)', () => {
     assert.deepEqual([idle.body.entries, idle.body.commit, idle.body.prevIndex], [[], 2, 2])
   })
 
+  test('sends idle followers one shared append per two commit timeouts', () => {
+    const script = new Script().leadAll()
+    for (let round = 0; round < 10; round++) {
+      script.wait(2 * TIMING.commitTimeoutMs)
+      const sent = [...script.sentTo('s2'), ...script.sentTo('s3')]
+      assert.equal(sent.length, 2)
+      if (round > 0) assert.equal(sent[0]!.body, sent[1]!.body)
+      for (const append of sent) script.accept(append)
+    }
+  })
+
   test('does not commit an older term’s entry by counting replicas (figure 8)', () => {
     // s1 leads term 4 and has an entry of term 2, which it replicates in a separate append.
     const script = new Script({

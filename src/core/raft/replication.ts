@@ -3,7 +3,7 @@
  * section 5.3, and the thesis, section 10.2 (batching and pipelining).
  */
 import { assert } from '../../base/assert.ts'
-import type { Index, Term } from '../../base/text/units.ts'
+import type { Index, Instant, Term } from '../../base/text/units.ts'
 import { startRead } from './eviction.ts'
 import type { LeaderState } from './leader-state.ts'
 import { batchOf } from './log.ts'
@@ -98,8 +98,20 @@ function sendAppend(raft: RaftState, leaderState: LeaderState, peer: Progress, p
     prevIndex,
     upTo,
   })
-  peer.sentAppend(raft.now, upTo, log.lastIndex, raft.timing, raft.random)
+  peer.sentAppend(raft.now, upTo, log.lastIndex, nextEmptyAppendAt(raft, prevIndex))
   if (upTo > leaderState.sentIndex) leaderState.sentIndex = upTo
+}
+
+/**
+ * An empty append follows within two commit timeouts, on which autopilot's contact threshold and the ages of stale reads
+ * rely. Once a follower has been told everything, it gets one at each multiple of that time, so that all such followers
+ * share one timer and one message.
+ */
+function nextEmptyAppendAt({ now, timing, random, log, commitIndex }: RaftState, prevIndex: Index): Instant {
+  const isUpToDate = prevIndex === commitIndex && commitIndex === log.lastIndex
+  if (!isUpToDate) return now + timing.commitTimeoutMs * (1 + random.float())
+  const intervalMs = 2 * timing.commitTimeoutMs
+  return (Math.floor(now / intervalMs) + 1) * intervalMs
 }
 
 /** Builds an append. Followers at the same position get the same object, so that it is encoded only once. */
