@@ -121,11 +121,12 @@ function escapeInvalid(bytes: Uint8Array): string {
  * (JavaScript's is context-sensitive). All invalid UTF-8 bytes compare equal.
  */
 export function fold(text: string): string {
-  if (text.length <= LONG_NAME_CHARS) return foldNow(text)
+  if (text.length <= LONG_NAME_CHARS) return CHANGED_BY_FOLDING.test(text) ? foldNow(text) : text
   if (lastLong.text !== text) lastLong = { text, folded: foldNow(text) }
   return lastLong.folded
 }
 
+const CHANGED_BY_FOLDING = /[A-Z\x80-\uffff]/
 const LONG_NAME_CHARS = 4096
 /** A request looks a name up in several tables, and folding two megabytes takes tens of milliseconds. */
 let lastLong = { text: '', folded: '' }
