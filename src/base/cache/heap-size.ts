@@ -23,7 +23,8 @@ export function sizeOf(value: unknown, views: Views = 'whole'): number {
   if (Array.isArray(value)) return HEADER_BYTES + SLOT_BYTES * value.length + sizeOfItems(value, views)
   let bytes = HEADER_BYTES
   for (const name in value) {
-    bytes += SLOT_BYTES + sizeOf((value as Record<string, unknown>)[name], views)
+    const field = (value as Record<string, unknown>)[name]
+    bytes += field ? SLOT_BYTES + sizeOf(field, views) : SLOT_BYTES
     if (name.length > FIELD_NAME_LENGTH_MAX) bytes += sizeOf(name)
   }
   return bytes

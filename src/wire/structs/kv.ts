@@ -36,6 +36,9 @@ const MODIFY_INDEX = keyOf('ModifyIndex')
 const SESSION = keyOf('Session')
 const VALUE = keyOf('Value')
 const FIELD_COUNT = 7
+/** The empty fields before and after the key of an ordinary write. */
+const UNSTORED_START = Uint8Array.from([...CREATE_INDEX, 0, ...FLAGS, 0])
+const NO_CONDITIONS = Uint8Array.from([...LOCK_INDEX, 0, ...MODIFY_INDEX, 0, ...SESSION, ...keyOf('')])
 
 /** A KV entry. Startup may read a million of them, so the canonical field order has a fast path. */
 export const dirEntry: Codec<DirEntry> = {
@@ -51,18 +54,27 @@ export const dirEntry: Codec<DirEntry> = {
 
 /** @returns undefined if the fields or their order differ; the reader is then left inside the entry */
 function readCanonical(r: Reader): DirEntry | undefined {
-  if (r.mapHeader() !== FIELD_COUNT || !r.key(CREATE_INDEX)) return undefined
+  if (r.mapHeader() !== FIELD_COUNT) return undefined
+  if (r.key(UNSTORED_START)) return readFromKey(r, 0, 0n)
+  if (!r.key(CREATE_INDEX)) return undefined
   const CreateIndex = r.int()
-  if (!r.key(FLAGS)) return undefined
-  const Flags = u64.read(r)
+  return r.key(FLAGS) ? readFromKey(r, CreateIndex, u64.read(r)) : undefined
+}
+
+function readFromKey(r: Reader, CreateIndex: number, Flags: bigint): DirEntry | undefined {
   if (!r.key(KEY)) return undefined
   const Key = r.text()
-  if (!r.key(LOCK_INDEX)) return undefined
-  const LockIndex = r.int()
-  if (!r.key(MODIFY_INDEX)) return undefined
-  const ModifyIndex = r.int()
-  if (!r.key(SESSION)) return undefined
-  const Session = r.text()
+  let LockIndex = 0
+  let ModifyIndex = 0
+  let Session = ''
+  if (!r.key(NO_CONDITIONS)) {
+    if (!r.key(LOCK_INDEX)) return undefined
+    LockIndex = r.int()
+    if (!r.key(MODIFY_INDEX)) return undefined
+    ModifyIndex = r.int()
+    if (!r.key(SESSION)) return undefined
+    Session = r.text()
+  }
   if (!r.key(VALUE)) return undefined
   r.charge(FIELD_COUNT)
   return { LockIndex, Key, Flags, Value: bytes.read(r), Session, CreateIndex, ModifyIndex }

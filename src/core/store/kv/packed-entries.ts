@@ -88,7 +88,7 @@ export class PackedEntries implements RowMap<DirEntry>, EntriesView, Keyed {
   private readonly pendingRanges: PendingRange[] = []
   private readonly latest = new LatestWrites()
   private readonly limits: BulkDeleteLimits
-  /** Cache of the last lookup, since commands read an entry before they write it. */
+  /** Cache of the last lookup, since commands read an entry before they write it, and transactions after too. */
   private lastKey: string | undefined = undefined
   private lastHash = 0
   private lastAddress = -1
@@ -165,7 +165,7 @@ export class PackedEntries implements RowMap<DirEntry>, EntriesView, Keyed {
       this.write(fresh, key, row, session)
       this.addresses.add(this.lastHash, fresh)
       this.order.set(key, fresh)
-      this.lastKey = undefined
+      this.lastAddress = fresh
       return undefined
     }
     const before = this.last ?? this.reader.entry(key, address)
@@ -177,8 +177,9 @@ export class PackedEntries implements RowMap<DirEntry>, EntriesView, Keyed {
       this.addresses.move(key, this.lastHash, fresh)
       this.order.set(key, fresh)
       this.retired.retire(address)
+      this.lastAddress = fresh
     }
-    this.lastKey = undefined
+    this.last = undefined
     return before
   }
 
