@@ -106,7 +106,7 @@ suite('on four machines', { skip: machinesUnavailable() }, () => {
     const both = (address: string) => [`${address} tcp`, `${address} udp`]
     const local = ['127.0.0.1:8500 tcp', ...both('127.0.0.1:8600')]
     const server = ['*:8501 tcp', '*:8300 tcp', ...both('*:8301'), ...both('*:8302')]
-    await reader.shows(listening('web-1'), [...both('*:8301'), ...local].join('\n'))
+    await reader.shows(listening('web-1'), [...both('*:8301'), ...local, '127.0.0.1:8502 tcp'].sort().join('\n'))
     const expected = [...server, ...local, '127.0.0.1:8503 tcp'].sort()
     await reader.shows(listening('server-1'), expected.join('\n'))
     for (const line of expected) {
