@@ -95,6 +95,7 @@ export const LONG_FILES: readonly string[] = [
   'test/e2e/http/durations.test.ts',
   'test/sim/alias-checks.test.ts',
   'test/sim/handover.test.ts',
+  'test/sim/restart.test.ts',
   'src/agent/ca/aws-pca.test.ts',
   'src/base/bytes/arena.test.ts',
   'src/base/data/ordered-map.test.ts',

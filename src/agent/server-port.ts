@@ -51,7 +51,7 @@ interface Served {
   services: GrpcServices
 }
 
-export function servePort({ config, host, tls, disposables }: NodeDeps, served: Served): Subscriptions {
+export function servePort({ config, host, tls, carryOver, disposables }: NodeDeps, served: Served): Subscriptions {
   const { port, raft, pools, forwarding, acls, features, rpc, snapshots, services } = served
   const { store, replica } = raft
   const servers = () => (pools.wan?.serf.members() ?? []).concat(pools.lanServers())
@@ -70,7 +70,7 @@ export function servePort({ config, host, tls, disposables }: NodeDeps, served: 
     log,
   })
   if (config.connect.enabled && (config.autoConfig.signs || config.autoConfig.authorization !== undefined)) {
-    disposables.adopt(trustMesh({ store, tls, log }), stop)
+    disposables.adopt(trustMesh({ store, tls, carryOver, log }), stop)
   }
   const { call, peek } = servingOlderAgents(rpc.gate, () => features.onlyProconsul('templated-policies'))
   port.open({

@@ -167,7 +167,11 @@ export function errorFromText(text: string, options?: ErrorOptions): ConsulError
   return new ConsulError(known ?? otherCode(text), text, { ...options, kind: kindFromText(text) })
 }
 
+/** The message with which a gRPC server ends its calls when it stops. */
+export const GRPC_STOPPING = 'this agent is shutting down'
+
 function otherCode(text: string): ErrorCode {
+  if (text === GRPC_STOPPING) return 'shutting-down'
   // A Consul leader refuses such a write before it appends it, so it may be sent to the next leader.
   if (text.endsWith('leadership transfer in progress')) return 'no-leader'
   return TOO_LARGE.some((each) => text.includes(each)) ? 'too-large' : 'refused'

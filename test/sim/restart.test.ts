@@ -14,6 +14,7 @@ test('servers take turns, and no node fails although each start takes 12 s', () 
     await dc.sleep(15_000)
     const health = () => dc.send('GET /v1/health/state/any')
     const before = await health()
+    const peerings = dc.send('GET /v1/peerings?index=1000000&wait=50s')
     const restartedAt: number[] = []
     const restarts = dc.servers.map(async (at) => {
       assert.match(await dc.send('PUT /v1/agent/restart', '', { at }), /^200/)
@@ -26,6 +27,7 @@ test('servers take turns, and no node fails although each start takes 12 s', () 
     }
     await Promise.all(restarts)
     for (const at of [1, 2]) assert.ok(restartedAt[at]! - restartedAt[at - 1]! > 12_000, String(restartedAt))
+    assert.match(await peerings, /^200/)
     assert.match(await dc.send('PUT /v1/agent/restart'), /^200/)
     await dc.sleep(15_000)
     assert.equal(await health(), before)

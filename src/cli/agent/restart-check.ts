@@ -80,6 +80,13 @@ async function checkWritable(path: string): Promise<void> {
   })
 }
 
+/** Tries the folder, the owner and the mode with a socket beside the real one. */
+async function checkUnixSocket({ http }: RuntimeConfig, host: Host, path: string): Promise<void> {
+  const at = { host: `unix://${dirname(path)}/.${process.pid}`, port: 0 }
+  const listening = host.listen(at, (conn) => conn.destroy(), { socket: http.socket })
+  await (await withListenError('unix', { ...at, host: `unix://${path}` }, listening)).close()
+}
+
 /** An agent starts without a gRPC port that it cannot bind, so those are not tried. */
 async function checkListeners(config: RuntimeConfig, host: Host, held: readonly KeptListener[]): Promise<void> {
   const { addresses, ports, gossip, server } = config
@@ -95,7 +102,7 @@ async function checkListeners(config: RuntimeConfig, host: Host, held: readonly 
     for (const address of port < 0 ? [] : withoutCovered(hosts)) {
       const path = socketPath(address)
       if (path !== undefined) {
-        if (!held.some(({ bound }) => bound.host === address)) await checkWritable(dirname(path))
+        await checkUnixSocket(config, host, path)
         continue
       }
       // Where the running agent is in the way, only the address can be tried.

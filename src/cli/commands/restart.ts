@@ -5,7 +5,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import { setTimeout } from '../../base/time/timers.ts'
 import { RESTART_TIMEOUT_MS, type RestartStatus } from '../../model/cluster/restart.ts'
-import { withAgent } from '../client.ts'
+import { agentClient, withAgent } from '../client.ts'
 import { command, fail, type Io } from '../command.ts'
 import { boolFlag, durationFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
@@ -33,7 +33,9 @@ A server restarts only when the cluster can spare it, and servers take turns, so
       const timeoutMs = flags.timeout === undefined ? RESTART_TIMEOUT_MS : flags.timeout / NANOS_PER_MS
       return withAgent(io, flags, 'Error restarting', async (consul) => {
         const before = await requestRestart(io, consul, flags.force === true, timeoutMs)
-        const { Version, Problem } = await awaitRecovery(consul, before, Math.max(timeoutMs, RECOVERY_MS_MIN))
+        // The usual hints about a silent or missing agent would mislead.
+        const unobserved = agentClient(flags, io, {})
+        const { Version, Problem } = await awaitRecovery(unobserved, before, Math.max(timeoutMs, RECOVERY_MS_MIN))
         const change = Version === before.Version ? '' : ` (before: ${before.Version})`
         io.out(`The agent has restarted, and runs Proconsul ${Version}${change}`)
         return Problem === '' ? 0 : fail(io, `The agent is not healthy: ${Problem}`)

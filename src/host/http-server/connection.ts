@@ -10,7 +10,7 @@ import { Buffer } from 'node:buffer'
 import type { Socket } from 'node:net'
 import { UNCOUNTED_BYTES_MAX } from '../../base/limits/transfer-budget.ts'
 import { HeadError, REQUEST_TIMEOUT, type RequestHead, TOO_LARGE, TOO_MUCH_MEMORY } from '../../wire/http.ts'
-import type { BodyChunks, HttpResponse } from '../host.ts'
+import type { Address, BodyChunks, HttpResponse } from '../host.ts'
 import { ReadBuffer } from '../net/read-buffer.ts'
 import { readShared } from '../net/shared-read.ts'
 import { advanceInBatch, type Batched } from './batch.ts'
@@ -43,7 +43,7 @@ const PIPELINED_BATCH_MAX = 50
 const READ_CHUNKS_MAX = 256
 /** The heap cost of a header's name or value, besides its text. */
 const HEADER_STRING_BYTES = 32
-/** How long a restart waits for the response to a read, or for a connection's first request. */
+/** How long a restart waits for the response to a read. */
 const DRAIN_PATIENCE_MS = 200
 const WRITE_METHOD = /^(?:PUT|POST|DELETE) /
 const CONTINUE = 'HTTP/1.1 100 Continue\r\n\r\n'
@@ -82,15 +82,15 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
   #transfers: SocketTransfers | undefined
   /** It has been kept alive after a response. */
   #isReused = false
-  /** During a drain: since when it awaits its first request, and whether its blocking query runs a second time. */
-  #unusedSinceMs: number | undefined
+  readonly #openedAt: number
+  /** Its blocking query runs a second time, for a drain. */
   #isRepeated = false
   readonly #settle = (response: HttpResponse) => this.#guard(this.#reply, response)
   readonly #onHandlerError = () => this.#settle(internalError())
 
   constructor(listener: ListenerState, socket: Socket) {
     this.#listener = listener
-    this.activeAt = listener.sweeps
+    this.activeAt = this.#openedAt = listener.sweeps
     this.socket = socket
     this.#closer = new Closer(socket, listener.expendable)
     listener.connections.add(this)
@@ -139,6 +139,18 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
     return this.#request === undefined || this.#sending === 'live' ? [] : [this.#request]
   }
 
+  get remote(): Address {
+    return { host: this.socket.remoteAddress ?? '', port: this.socket.remotePort ?? 0 }
+  }
+
+  clientProgress(): number | undefined {
+    const { bytesRead, bytesWritten, writableLength } = this.socket
+    const isReceiving = this.#request === undefined ? !this.isIdle() : this.#incoming !== undefined && !this.#paused
+    // The next program gets an incomplete head, unless it is encrypted.
+    const mustArrive = isReceiving && (this.#incoming !== undefined || this.#listener.refusesKeepAlive)
+    return mustArrive || writableLength > 0 ? bytesRead + bytesWritten - writableLength : undefined
+  }
+
   mayLoseNextRequest(): boolean {
     return this.#listener.refusesKeepAlive && this.#isReused && this.isIdle()
   }
@@ -154,8 +166,7 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
       keep(this.socket, Buffer.concat([...(request ? [encodeRead(request)] : []), this.#unread.bytes]))
     } else if (request === undefined) {
       // A client that has just connected is about to send a request.
-      this.#unusedSinceMs ??= elapsedMs
-      if (this.#isReused || elapsedMs - this.#unusedSinceMs > DRAIN_PATIENCE_MS) this.closeWhenIdle()
+      if (this.#isReused || this.#listener.sweeps > this.#openedAt + 1) this.closeWhenIdle()
     } else if (isBlockingQuery(request) && !this.#isRepeated) {
       this.#isRepeated = true
       repeatWithoutWait(this.#listener.handle, request).then(this.#settle, this.#onHandlerError)

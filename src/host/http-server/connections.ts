@@ -14,7 +14,7 @@ import { afterUnref } from '../net/timer.ts'
 import { threadScheduler } from '../scheduler.ts'
 import { HttpConnection } from './connection.ts'
 import { delayingReads } from './delayed-reads.ts'
-import { DrainPreparation, drainConnections } from './drain.ts'
+import { ListenerDrain } from './drain.ts'
 import type { ListenerState } from './listener-state.ts'
 
 /** Default timeouts for receiving the headers, and for the entire request or an unread response. */
@@ -67,7 +67,7 @@ export async function openConnections(
   const { serveHttps } = secure === undefined ? {} : await import('./https.ts')
   let sweep: NodeJS.Timeout | undefined
   let open = 0
-  let preparation: DrainPreparation | undefined
+  let restart = new ListenerDrain(listener)
   let wasIdle = new WeakSet<object>()
   let onEmpty = () => {}
   const onClose = () => {
@@ -98,17 +98,16 @@ export async function openConnections(
     },
     prepare() {
       listener.refusesKeepAlive = secure !== undefined
-      preparation ??= new DrainPreparation(listener)
-      return preparation.obstacle()
+      return restart.prepare()
     },
     cancel() {
       listener.refusesKeepAlive = false
-      preparation = undefined
+      restart = new ListenerDrain(listener)
     },
     drain(address) {
       listener.refusesKeepAlive = secure !== undefined
       listener.holdsRequests = secure === undefined
-      return drainConnections(listener, address)
+      return restart.drain(address)
     },
     async close() {
       listener.closing = true

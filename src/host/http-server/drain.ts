@@ -10,7 +10,7 @@ import type { Address, HttpRequest } from '../host.ts'
 import { detachConnection, type KeptConnection } from '../net/kept-sockets.ts'
 import { sleep } from '../sleep.ts'
 import { isBlockingQuery } from './blocking.ts'
-import type { ListenerState } from './listener-state.ts'
+import type { ListenerState, ServerConnection } from './listener-state.ts'
 
 /** Clients test a pooled connection before they use it, but Apache's HttpClient only after 2 s without a request. */
 const QUIET_MS: Millis = 3_000
@@ -20,58 +20,81 @@ const SLOW_MS: Millis = 200
 const SLOW_ARRIVALS_MS: Millis = 10_000
 /** How long the last requests may take. It outlasts the default `rpc_hold_timeout`. */
 const DRAIN_MS_MAX: Millis = 8_000
+/** A client that has neither sent nor read for this long is no longer awaited. Any client could do that, without a token. */
+const STALLED_MS: Millis = 30_000
+/** The same in the drain, when other clients are waiting. Its connection is then closed. */
+const DRAIN_STALLED_MS: Millis = 3_000
 const POLL_MS: Millis = 4
 
-/** The time before a drain, in which the listener still serves all requests. */
-export class DrainPreparation {
+export class ListenerDrain {
   readonly #listener: ListenerState
-  readonly #firstSeenAt = new WeakMap<HttpRequest, Instant>()
+  /** Of each request in flight, and of each connection that waits for its client. */
+  readonly #firstSeenAt = new WeakMap<HttpRequest | ServerConnection, Instant>()
+  readonly #progress = new WeakMap<ServerConnection, { bytes: number; at: Instant }>()
   #startedAt: Instant | undefined
 
   constructor(listener: ListenerState) {
     this.#listener = listener
   }
 
-  /** See `Drainable.prepare`. */
-  obstacle(): string | undefined {
+  /** See `Drainable`. */
+  prepare(): string | undefined {
     const now = threadClock.now()
-    this.#startedAt ??= now
+    const startedAt = this.#startedAt ?? now
+    this.#startedAt = startedAt
     let obstacle: string | undefined
     for (const connection of this.#listener.connections) {
-      if (now < this.#startedAt + QUIET_MS && connection.mayLoseNextRequest?.())
-        obstacle ??= 'HTTPS connections are still in use'
-      for (const request of connection.finiteRequests?.() ?? []) {
-        if (isBlockingQuery(request) || request.url.startsWith(RESTART_PATH)) continue
-        const seenAt = this.#firstSeenAt.get(request) ?? now
-        this.#firstSeenAt.set(request, seenAt)
-        const mayBeSlow = seenAt === this.#startedAt || now - seenAt >= SLOW_MS
-        if (mayBeSlow && seenAt < this.#startedAt + SLOW_ARRIVALS_MS) obstacle = unfinished(request)
+      if (now < startedAt + QUIET_MS && connection.mayLoseNextRequest?.()) obstacle ??= 'HTTPS connections are in use'
+      const stalledMs = this.#stalledMs(connection, now)
+      if (stalledMs !== undefined && stalledMs > STALLED_MS) continue
+      const requests = connection.finiteRequests?.().filter(endsByItself) ?? []
+      for (const work of stalledMs === undefined ? requests : [connection]) {
+        const seenAt = this.#firstSeenAt.get(work) ?? now
+        this.#firstSeenAt.set(work, seenAt)
+        const mayBeSlow = seenAt === startedAt || now - seenAt >= SLOW_MS
+        if (mayBeSlow && seenAt < startedAt + SLOW_ARRIVALS_MS) obstacle = unfinished(work.remote)
       }
     }
     return obstacle
   }
+
+  /** Finishes the requests in flight. @returns the connections for the next program */
+  async drain(address?: Address): Promise<KeptConnection[]> {
+    const kept: KeptConnection[] = []
+    function keep(socket: Socket, unread: Uint8Array): void {
+      const connection = detachConnection(socket, unread, address)
+      if (connection !== undefined) kept.push(connection)
+    }
+    const { connections } = this.#listener
+    const startedAt = threadClock.now()
+    for (let now = startedAt; connections.size > 0 && now < startedAt + DRAIN_MS_MAX; now = threadClock.now()) {
+      for (const connection of connections) {
+        if ((this.#stalledMs(connection, now) ?? 0) > DRAIN_STALLED_MS) connection.destroy()
+        else connection.drain({ elapsedMs: now - startedAt, keep })
+      }
+      await sleep(threadClock, POLL_MS)
+    }
+    for (const connection of connections) connection.destroy()
+    return kept
+  }
+
+  /** @returns undefined unless the connection waits for its client */
+  #stalledMs(connection: ServerConnection, now: Instant): Millis | undefined {
+    const bytes = connection.clientProgress?.()
+    if (bytes === undefined) {
+      for (const times of [this.#progress, this.#firstSeenAt]) times.delete(connection)
+      return undefined
+    }
+    if (this.#progress.get(connection)?.bytes !== bytes) this.#progress.set(connection, { bytes, at: now })
+    return now - this.#progress.get(connection)!.at
+  }
+}
+
+function endsByItself(request: HttpRequest): boolean {
+  return !isBlockingQuery(request) && !request.url.startsWith(RESTART_PATH)
 }
 
 /** Omits the path, which may hold a key or a token that the operator may not read. */
-function unfinished({ remote }: HttpRequest): string {
-  return `an HTTP request from ${remote.host ? `${remote.host} port ${remote.port}` : 'the Unix socket'} has not finished`
-}
-
-/** Finishes the requests in flight. @returns the connections for the next program */
-export async function drainConnections(listener: ListenerState, address?: Address): Promise<KeptConnection[]> {
-  const kept: KeptConnection[] = []
-  function keep(socket: Socket, unread: Uint8Array): void {
-    const connection = detachConnection(socket, unread, address)
-    if (connection !== undefined) kept.push(connection)
-  }
-  const startedAt = threadClock.now()
-  for (let elapsedMs = 0; listener.connections.size > 0; elapsedMs = threadClock.now() - startedAt) {
-    for (const connection of listener.connections) {
-      if (elapsedMs > DRAIN_MS_MAX) connection.destroy()
-      else connection.drain({ elapsedMs, keep })
-    }
-    if (elapsedMs > DRAIN_MS_MAX) break
-    await sleep(threadClock, POLL_MS)
-  }
-  return kept
+function unfinished(client: Address | undefined): string {
+  return `an HTTP request from ${client?.host ? `${client.host} port ${client.port}` : 'the Unix socket'} has not finished`
 }

@@ -138,6 +138,12 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
     return [...this.session.streams.values()].flatMap(({ handler }) => (handler?.isLive === false ? [handler] : []))
   }
 
+  clientProgress(): number | undefined {
+    const { streams, sentDataBytes } = this.session
+    const waits = [...streams.values()].some(({ requestEnded, queuedBytes }) => !requestEnded || queuedBytes > 0)
+    return waits ? this.#socket.bytesRead + sentDataBytes : undefined
+  }
+
   drain({ elapsedMs }: Drain): void {
     for (const { handler } of this.session.streams.values()) handler?.finishEarly()
     this.closeWhenIdle()

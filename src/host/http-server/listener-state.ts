@@ -4,7 +4,7 @@ import type { Contain } from '../../base/containment.ts'
 import type { ReportLimit } from '../../base/limits/limits.ts'
 import type { Transfers } from '../../base/limits/transfers.ts'
 import type { Millis } from '../../base/text/units.ts'
-import type { HttpHandler, HttpRequest } from '../host.ts'
+import type { Address, HttpHandler, HttpRequest } from '../host.ts'
 import type { Scheduler } from '../scheduler.ts'
 
 /** A connection, as seen by its listener. */
@@ -24,8 +24,11 @@ export interface ServerConnection {
    * @param responseSweeps timeout for a response without progress, in sweeps
    */
   expire(headerSweeps: number, requestSweeps: number, responseSweeps: number): void
+  readonly remote?: Address
   /** The requests in flight, except for live streams. */
   finiteRequests?(): HttpRequest[]
+  /** While it waits for its client to send or to read: a number that rises whenever the client does. */
+  clientProgress?(): number | undefined
   /** Whether a restart would close it while its client may be about to send a request. */
   mayLoseNextRequest?(): boolean
   /** Takes the next step of a restart's drain. It is polled until the connection has closed. */

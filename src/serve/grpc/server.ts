@@ -10,6 +10,7 @@ import { afterOn, makeTransfers } from '../../base/limits/transfers.ts'
 import type { Log } from '../../base/logging/log.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { Cancel, Conn, ConnHandler, Host } from '../../host/host.ts'
+import { GRPC_STOPPING } from '../../model/errors.ts'
 import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
 import type { FramedCall, GrpcMethod } from './call.ts'
 import { type ConnectionOwner, GrpcConnection } from './connection.ts'
@@ -21,7 +22,7 @@ const SWEEP_MS_MAX: Millis = 2_500
 /** Grace period at shutdown for clients to receive the end of their calls. */
 const STOP_GRACE_MS: Millis = 500
 
-const STOPPING = new GrpcError(GRPC.unavailable, 'this agent is shutting down')
+const STOPPING = new GrpcError(GRPC.unavailable, GRPC_STOPPING)
 
 export interface GrpcServerOptions {
   host: Pick<Host, 'now' | 'wake' | 'scheduler' | 'metrics' | 'callers'>

@@ -27,6 +27,7 @@ test('the agent keeps running if the installed version could not start', OPTIONS
     [{ checks: [{ name: 'a', ttl: '1s', service_id: 'missing' }] }, /missing/],
     [{ watches: [{ type: 'nodes' }] }, /Must define a watch handler/],
     [{ log_file: '/missing/consul.log' }, /cannot write to \/missing/],
+    [{ unix_sockets: { user: 'no-such-user' } }, /failed to look up user/],
     [{ pid_file: '/' }, /is a directory/],
     [{ enable_syslog: true, syslog_facility: 'none' }, /invalid syslog facility/],
   ]
@@ -76,4 +77,13 @@ test('an agent in dev mode, and an embedded one, refuse', OPTIONS, async (t) => 
   const embedded = await startAgent({ dev: true })
   t.after(() => embedded.stop())
   assert.match(await (await fetch(`${embedded.http}/v1/agent/restart`, { method: 'PUT' })).text(), /embedded/)
+})
+
+test('a client that has stopped reading delays the restart, but does not prevent it', OPTIONS, async (t) => {
+  const { agent, ports, send, status, restart } = await startRestartable(t)
+  await send('PUT', '/v1/kv/large', 'x'.repeat(500_000))
+  await (await openRaw(t, { port: ports.http })).send('GET /v1/kv/large HTTP/1.1\r\nHost: a\r\n\r\n'.repeat(100))
+  const restarted = restart()
+  await agent.until('the wait', async () => (await status()).WaitingFor !== '')
+  await restarted
 })
