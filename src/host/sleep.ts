@@ -1,4 +1,4 @@
-/** Delays and intervals on the host's clock. */
+/** Ways to wait: for a time on the host's clock, for a promise, or for a condition. */
 import type { Millis } from '../base/text/units.ts'
 import type { CancelSignal } from '../model/rpc.ts'
 import type { Cancel, Host } from './host.ts'
@@ -36,5 +36,15 @@ export function settledWithin(host: Pick<Host, 'now' | 'wake'>, ms: Millis, work
       resolve(true)
     }
     work.then(settled, settled)
+  })
+}
+
+/** Waits for work that cannot be cancelled, and so continues after an abort. @throws the signal's reason */
+export function untilAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const stop = () => reject(signal.reason)
+    signal.addEventListener('abort', stop, { once: true })
+    if (signal.aborted) stop()
+    work.then(resolve, reject).finally(() => signal.removeEventListener('abort', stop))
   })
 }

@@ -3,6 +3,7 @@
 import { withoutSecret } from '../../base/logging/secrets.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
+import { untilAborted } from '../../host/sleep.ts'
 import { parseAutoJoin, USE_EXEC } from '../config/blocks/auto-join.ts'
 import { secretsIn } from '../config/input/secrets.ts'
 import { PROCONSUL_VERSION } from '../version.ts'
@@ -35,7 +36,9 @@ export async function lookUp(source: string, given: Omit<ProviderDeps, 'hide' | 
   }
 
   try {
-    const found = [...new Set(await untilAborted(run, signal))]
+    signal.throwIfAborted()
+    // Not every step of a provider can be cancelled: reading a file, for example.
+    const found = [...new Set(await untilAborted(run(), signal))]
     if (found.length > ADDRESSES_MAX) log.warn(`discover-${name}: using ${ADDRESSES_MAX} of ${found.length} addresses`)
     return found.slice(0, ADDRESSES_MAX)
   } catch (error) {
@@ -59,13 +62,4 @@ function redact(text: string, secrets: Iterable<string>): string {
     ])
     .sort((a, b) => b.length - a.length)
     .reduce(withoutSecret, text)
-}
-
-/** Not every step of a provider can be cancelled: reading a file, for example. */
-function untilAborted<T>(run: () => Promise<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    signal.throwIfAborted()
-    signal.addEventListener('abort', () => reject(signal.reason), { once: true })
-    run().then(resolve, reject)
-  })
 }

@@ -4,7 +4,7 @@ import type { Millis } from '../../base/text/units.ts'
 import type { SerfMember } from '../../core/gossip/roster.ts'
 import { serverInfo } from '../../core/gossip/servers.ts'
 import type { Host } from '../../host/host.ts'
-import { untilAborted } from '../../host/net/dial.ts'
+import { untilAborted } from '../../host/sleep.ts'
 import type {
   EnrollmentMethods,
   Grant,

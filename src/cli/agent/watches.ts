@@ -17,6 +17,7 @@ import { send } from '../../host/http-client/client.ts'
 import { authorizationOf, parseUrl } from '../../host/http-client/url.ts'
 import type { Command } from '../../host/process/platform/commands.ts'
 import { runChild } from '../../host/process/run-child.ts'
+import { untilAborted } from '../../host/sleep.ts'
 import { exitError } from '../child.ts'
 
 type Handler =
@@ -214,19 +215,7 @@ async function runProgram(
       failed(messageOf(error))
     }
   }
-  await untilAborted(run(), signal)
-}
-
-/** Leaves no listener behind, since a watch's signal lives as long as the agent. */
-function untilAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const done = () => {
-      signal.removeEventListener('abort', done)
-      resolve()
-    }
-    signal.addEventListener('abort', done)
-    void work.then(done)
-  })
+  await untilAborted(run(), signal).catch(() => {})
 }
 
 async function sendRequest(

@@ -9,6 +9,7 @@ import { PORT_MAX } from '../../base/net/host-port.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import { isLinux } from '../process/platform/os.ts'
+import { untilAborted } from '../sleep.ts'
 import { lookUp } from './lookup.ts'
 import { resolveName } from './resolver.ts'
 
@@ -100,16 +101,6 @@ export async function resolveHost(name: string, signal?: AbortSignal): Promise<s
   } catch (error) {
     throw Object.assign(error as Error, { syscall: 'getaddrinfo', hostname: name })
   }
-}
-
-/** A lookup cannot be cancelled, but its caller need not wait for it. @throws the signal's reason */
-export function untilAborted<T>(lookup: Promise<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const stop = () => reject(signal.reason)
-    signal.addEventListener('abort', stop, { once: true })
-    if (signal.aborted) stop()
-    lookup.then(resolve, reject).finally(() => signal.removeEventListener('abort', stop))
-  })
 }
 
 async function dialSerial(addresses: string[], port: number, timeoutMs: Millis, signal: AbortSignal): Promise<Socket> {

@@ -8,8 +8,9 @@ import type { AllowedNetworks } from '../../base/net/allowed-networks.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { withoutPassword } from '../../base/text/without-password.ts'
 import type { ProbeResult, ProbeTls } from '../../model/catalog/check-settings.ts'
-import { type DialTarget, dialAddresses, LOOPBACK, resolveHost, untilAborted } from '../net/dial.ts'
+import { type DialTarget, dialAddresses, LOOPBACK, resolveHost } from '../net/dial.ts'
 import { type InputBudget, LimitedInput } from '../net/limited-input.ts'
+import { untilAborted } from '../sleep.ts'
 import { upgradeToTls } from '../tls/tls.ts'
 
 /** Limits of what a probe reads on all its connections, TLS handshakes included. */
