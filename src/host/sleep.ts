@@ -48,3 +48,23 @@ export function untilAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<
     work.then(resolve, reject).finally(() => signal.removeEventListener('abort', stop))
   })
 }
+
+export interface Polling {
+  intervalMs: Millis
+  timeoutMs: Millis
+  signal?: CancelSignal
+}
+
+/** Tests the condition now and after each interval. @returns false if the timeout or an abort came first */
+export async function pollUntil(
+  host: Pick<Host, 'now' | 'wake'>,
+  isMet: () => boolean,
+  { intervalMs, timeoutMs, signal }: Polling,
+): Promise<boolean> {
+  const deadline = host.now() + timeoutMs
+  while (!isMet()) {
+    if (host.now() >= deadline || signal?.aborted) return false
+    await sleep(host, intervalMs, signal)
+  }
+  return true
+}

@@ -3,7 +3,7 @@ import type { Millis } from '../../base/text/units.ts'
 import type { StoredJoinToken } from '../../core/enrollment/admission.ts'
 import { isAlive } from '../../core/enrollment/versions.ts'
 import { requirePermission } from '../../core/methods/errors.ts'
-import { sleep } from '../../host/sleep.ts'
+import { pollUntil } from '../../host/sleep.ts'
 import {
   type CreatedJoinToken,
   type CreateJoinTokenRequest,
@@ -56,10 +56,8 @@ async function isRunning(
   waitMs: Millis,
 ): Promise<boolean> {
   const names = registry.servers(datacenter).map(({ Node }) => `${Node}.${datacenter}`)
-  for (const deadline = host.now() + waitMs; ; await sleep(host, POLL_MS)) {
-    if (names.some((name) => pools.wan?.serf.member(name)?.status === 'alive')) return true
-    if (names.length === 0 || host.now() >= deadline) return false
-  }
+  const isAlive = () => names.some((name) => pools.wan?.serf.member(name)?.status === 'alive')
+  return names.length > 0 && pollUntil(host, isAlive, { intervalMs: POLL_MS, timeoutMs: waitMs })
 }
 
 /** A datacenter that runs admits its own machines. Until then, the primary admits its servers. */

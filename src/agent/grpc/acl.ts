@@ -1,12 +1,13 @@
 /** The gRPC service `ACLService`: login and logout, through the RPC methods that the HTTP API uses. */
 import { quoteGo } from '../../base/go/quote.ts'
 import type { Millis } from '../../base/text/units.ts'
+import { pollUntil } from '../../host/sleep.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { GrpcMethods, ServerCall } from '../../serve/grpc/call.ts'
 import { unary } from '../../serve/grpc/methods.ts'
 import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
 import { LOGIN, LOGOUT } from '../../wire/grpc/public.ts'
-import { type ServiceDeps, waitUntil } from './service-deps.ts'
+import { POLL_MS, type ServiceDeps } from './service-deps.ts'
 
 /** How long a login waits for its token to be replicated to this server, where the client will use it next. */
 const REPLICATION_WAIT_MS: Millis = 2_000
@@ -37,7 +38,8 @@ export function aclMethods({ config, host, store, dispatch, admit, log }: Servic
         throw new GrpcError(GRPC.invalidArgument, `auth method ${quoteGo(Auth.AuthMethod)} not found`)
       })
       if (datacenter === config.datacenter) {
-        await waitUntil(host, REPLICATION_WAIT_MS, () => store.applied >= Token.CreateIndex)
+        const isApplied = () => store.applied >= Token.CreateIndex
+        await pollUntil(host, isApplied, { intervalMs: POLL_MS, timeoutMs: REPLICATION_WAIT_MS })
       }
       return { Token }
     }),

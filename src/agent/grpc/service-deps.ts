@@ -3,7 +3,7 @@ import type { Log } from '../../base/logging/log.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import { sleep } from '../../host/sleep.ts'
+import { pollUntil } from '../../host/sleep.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
 import { ANONYMOUS_TOKEN_ID, isAuthenticated } from '../../model/acl/acl.ts'
 import type { Caller } from '../../model/rpc.ts'
@@ -16,7 +16,8 @@ import type { Admit } from '../dispatch/gate/request-limits.ts'
 import type { Pools } from '../gossip/pools.ts'
 import type { Replica } from '../raft/replica.ts'
 
-const POLL_MS: Millis = 20
+/** How often a call looks whether this server has caught up. */
+export const POLL_MS: Millis = 20
 
 const ANONYMOUS = new GrpcError(
   GRPC.unauthenticated,
@@ -38,20 +39,6 @@ export interface ServiceDeps {
   log: Log
 }
 
-/** @returns false if the condition was still false after `timeoutMs` */
-export async function waitUntil(
-  host: Pick<Host, 'now' | 'wake'>,
-  timeoutMs: Millis,
-  isMet: () => boolean,
-): Promise<boolean> {
-  const end = host.now() + timeoutMs
-  while (!isMet()) {
-    if (host.now() >= end) return false
-    await sleep(host, POLL_MS)
-  }
-  return true
-}
-
 /**
  * Admits a read of this server's state. A server that is still replaying its log would report tokens and services as
  * unknown, which makes clients give up.
@@ -60,7 +47,8 @@ export async function waitUntil(
 export async function admitRead({ admit, replica, host, config }: ServiceDeps, call: ServerCall): Promise<void> {
   admit(call.path, 'read')
   if (replica.stalled() !== undefined) throw BEHIND
-  if (!(await waitUntil(host, config.rpcHoldTimeout, () => replica.isCaughtUp()))) throw BEHIND
+  const polling = { intervalMs: POLL_MS, timeoutMs: config.rpcHoldTimeout }
+  if (!(await pollUntil(host, () => replica.isCaughtUp(), polling))) throw BEHIND
 }
 
 /** Requires a valid token, with any permissions or none. */

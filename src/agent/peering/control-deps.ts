@@ -7,7 +7,7 @@ import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import { peeringByName } from '../../core/store/peering/peering.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
-import { sleep } from '../../host/sleep.ts'
+import { pollUntil } from '../../host/sleep.ts'
 import type { Command } from '../../model/command.ts'
 import { DELETING, type Peering, peerNameError } from '../../model/peering/peering.ts'
 import type { Authorize } from '../acl/resolved-token.ts'
@@ -51,8 +51,8 @@ export function validateRequest(request: { PeerName: string; Partition: string; 
 /** Waits, for at most the RPC hold timeout, for what the leader is about to write. The caller checks the outcome. */
 export async function holdUntil(deps: ControlDeps, isMet: (txn: ReadTxn) => boolean): Promise<void> {
   const { host, store, config, stopped } = deps
-  const end = host.now() + config.rpcHoldTimeout
-  while (!store.read(isMet) && host.now() < end && !stopped.aborted) await sleep(host, POLL_MS, stopped)
+  const polling = { intervalMs: POLL_MS, timeoutMs: config.rpcHoldTimeout, signal: stopped }
+  await pollUntil(host, () => store.read(isMet), polling)
 }
 
 /** A new leader initializes the CA in the background. */

@@ -8,7 +8,7 @@ import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import type { Host } from '../../host/host.ts'
-import { sleep } from '../../host/sleep.ts'
+import { pollUntil, sleep } from '../../host/sleep.ts'
 import { Cancellation } from '../../model/cancellation.ts'
 import type { Replica } from './replica.ts'
 
@@ -50,12 +50,9 @@ export async function leaveRaft(deps: LeaveDeps): Promise<void> {
   }
   if (isLeader || servers.length < 2) return
   // We count towards the quorum until the leader has removed us.
-  const until = host.now() + REMOVAL_TIMEOUT_MS
-  const listed = () => replica.status().configuration.servers.some((server) => server.id === id)
-  while (listed() && host.now() < until) {
-    await sleep(host, REMOVAL_POLL_MS)
-  }
-  if (listed()) log.warn('failed to leave raft configuration gracefully, timeout')
+  const isRemoved = () => replica.status().configuration.servers.every((server) => server.id !== id)
+  if (!(await pollUntil(host, isRemoved, { intervalMs: REMOVAL_POLL_MS, timeoutMs: REMOVAL_TIMEOUT_MS })))
+    log.warn('failed to leave raft configuration gracefully, timeout')
 }
 
 type HandoverDeps = Pick<LeaveDeps, 'host' | 'raft' | 'log'>

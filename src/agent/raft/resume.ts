@@ -2,7 +2,7 @@
 import type { Millis } from '../../base/text/units.ts'
 import type { SnapshotMeta } from '../../core/raft/messages.ts'
 import type { Host } from '../../host/host.ts'
-import { sleep } from '../../host/sleep.ts'
+import { pollUntil } from '../../host/sleep.ts'
 import { refused } from '../../model/errors.ts'
 import type { Replica } from './replica.ts'
 import type { UserSnapshot } from './restores.ts'
@@ -24,12 +24,10 @@ export async function resumeFrom(
   try {
     if (stall !== undefined && meta.index < stall.index)
       throw refused(`that server has not applied entry ${stall.index}`)
-    const deadline = host.now() + REPLICATION_MS
     // The log having the snapshot's last entry proves that both belong to the same history.
-    while (isStalled() && !(replica.commitTo(meta) && replica.status().commitIndex >= meta.index)) {
-      if (host.now() >= deadline) throw refused(`its log has not reached entry ${meta.index}: restart it`)
-      await sleep(host, POLL_MS)
-    }
+    const hasEntry = () => replica.commitTo(meta) && replica.status().commitIndex >= meta.index
+    if (!(await pollUntil(host, () => !isStalled() || hasEntry(), { intervalMs: POLL_MS, timeoutMs: REPLICATION_MS })))
+      throw refused(`its log has not reached entry ${meta.index}: restart it`)
     if (isStalled()) await snapshot.persist(meta)
     if (isStalled()) replica.fastForward(meta, () => snapshot.commit(meta.index))
   } finally {

@@ -21,7 +21,7 @@ import {
 } from '../../core/leader/replicas.ts'
 import { systemMetadata } from '../../core/store/system-metadata.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import { sleep } from '../../host/sleep.ts'
+import { pollUntil } from '../../host/sleep.ts'
 import type { ComparedServer, RebuiltReplica, ReplicaComparison } from '../../model/cluster/replicas.ts'
 import { REPLICA_COMPARISON } from '../../model/cluster/system-metadata.ts'
 import { ConsulError, kindOf, refused } from '../../model/errors.ts'
@@ -250,8 +250,9 @@ export class ReplicaComparer implements Duty {
     log.info('transferring leadership to the source of a rebuild', { server: name })
     const { term } = raft.replica.role()
     await raft.replica.transfer(id)
-    for (const deadline = host.now() + TRANSFER_MS; raft.replica.role().term === term; await sleep(host, POLL_MS))
-      if (host.now() >= deadline) throw refused(`server "${name}" did not take over the leadership`)
+    const hasNewTerm = () => raft.replica.role().term !== term
+    if (!(await pollUntil(host, hasNewTerm, { intervalMs: POLL_MS, timeoutMs: TRANSFER_MS })))
+      throw refused(`server "${name}" did not take over the leadership`)
     return name
   }
 }

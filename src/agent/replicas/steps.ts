@@ -8,7 +8,7 @@ import { uuid } from '../../base/random.ts'
 import type { Index, Millis } from '../../base/text/units.ts'
 import type { RowsSnapshot } from '../../core/store/engine/rows.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import { settledWithin, sleep } from '../../host/sleep.ts'
+import { pollUntil, settledWithin } from '../../host/sleep.ts'
 import type { ReplicaDigests, ReplicaStepRequest } from '../../model/cluster/replicas.ts'
 import { refused } from '../../model/errors.ts'
 import type { Snapshots } from '../dispatch/handlers/snapshots.ts'
@@ -123,9 +123,8 @@ export class ReplicaSteps {
   async #digest(index: Index): Promise<ReplicaDigests> {
     const { host, raft } = this.#deps
     const prepared = this.#prepared
-    const deadline = host.now() + CATCH_UP_MS
-    while (raft.store.applied < index && this.#prepared === prepared && host.now() < deadline)
-      await sleep(host, POLL_MS)
+    const isAppliedOrSuperseded = () => raft.store.applied >= index || this.#prepared !== prepared
+    await pollUntil(host, isAppliedOrSuperseded, { intervalMs: POLL_MS, timeoutMs: CATCH_UP_MS })
     const view = prepared?.views.get(index)
     if (this.#prepared !== prepared) throw refused('the comparison was interrupted')
     prepared?.views.delete(index)

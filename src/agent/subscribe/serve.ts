@@ -14,7 +14,7 @@ import type { Authorizer } from '../../core/acl/authorizer.ts'
 import type { HealthSubject } from '../../core/store/catalog/health-updates.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Conn, ConnHandler, Host } from '../../host/host.ts'
-import { sleep } from '../../host/sleep.ts'
+import { pollUntil } from '../../host/sleep.ts'
 import {
   type HealthTopic,
   SERVICE_HEALTH,
@@ -257,13 +257,9 @@ function unchangedSince(resolved: ResolvedToken, store: Store): Index | undefine
 async function catchUp(deps: SubscribeDeps, clientIndex: Index, isStopped: () => boolean): Promise<void> {
   const { host, config, store, replica } = deps
   async function waitFor(condition: () => boolean, onTimeout: GrpcError): Promise<void> {
-    const end = host.now() + config.rpcHoldTimeout
-    while (!isStopped()) {
-      if (condition()) return
-      if (host.now() >= end) throw onTimeout
-      await sleep(host, POLL_MS)
-    }
-    throw STOPPING
+    const polling = { intervalMs: POLL_MS, timeoutMs: config.rpcHoldTimeout }
+    if (!(await pollUntil(host, () => isStopped() || condition(), polling))) throw onTimeout
+    if (isStopped()) throw STOPPING
   }
   if (replica.stalled() !== undefined) throw BEHIND
   // As for any stale read, the age of the state is unknown until this server has heard from a leader.

@@ -6,7 +6,7 @@ import { serverOf } from '../../../core/leader/autopilot.ts'
 import { requirePermission } from '../../../core/methods/errors.ts'
 import type { LogEnd } from '../../../core/raft/messages.ts'
 import type { Host } from '../../../host/host.ts'
-import { sleep } from '../../../host/sleep.ts'
+import { pollUntil } from '../../../host/sleep.ts'
 import type { EntryStatus, EntryStepRequest } from '../../../model/cluster/skip-entry.ts'
 import { ConsulError, refused } from '../../../model/errors.ts'
 import type { Authorize } from '../../acl/resolved-token.ts'
@@ -122,11 +122,9 @@ async function runStep(deps: EntryStepsDeps, request: EntryStepRequest): Promise
  */
 async function tryEntry({ host, raft: { store, replica } }: EntryStepsDeps, entry: LogEnd): Promise<void> {
   if (!replica.commitTo(entry)) return
-  const deadline = host.now() + REPLAY_MS
-  while (store.applied < entry.index && replica.stalled() === undefined) {
-    if (host.now() >= deadline) throw refused('it is still replaying its log')
-    await sleep(host, POLL_MS)
-  }
+  const hasTried = () => store.applied >= entry.index || replica.stalled() !== undefined
+  if (!(await pollUntil(host, hasTried, { intervalMs: POLL_MS, timeoutMs: REPLAY_MS })))
+    throw refused('it is still replaying its log')
   const stalledAt = replica.stalled()?.index ?? entry.index
   if (stalledAt < entry.index) throw refused(`it is stalled at entry ${stalledAt}, which comes first`)
 }
