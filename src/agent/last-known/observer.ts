@@ -1,4 +1,6 @@
 /** What a client agent knows without the servers: the members of its gossip pool, and its own services and checks. */
+
+import { setNewest } from '../../base/data/recent.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { MemberEventKind, Roster, SerfMember } from '../../core/gossip/roster.ts'
 import type { Departure, Observations } from '../../core/live/survivors.ts'
@@ -42,9 +44,7 @@ export class Observer {
   }
 
   remember(node: string, departure: Departure | undefined): void {
-    this.#former.delete(node)
-    this.#former.set(node, { departure, at: this.#deps.host.now() })
-    if (this.#former.size > FORMER_MEMBERS_MAX) this.#former.delete(this.#former.keys().next().value!)
+    setNewest(this.#former, node, { departure, at: this.#deps.host.now() }, FORMER_MEMBERS_MAX)
   }
 
   /** For one use. @param freshAt that of the result: a name may since have been given to a node without an agent */

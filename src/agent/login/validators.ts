@@ -4,6 +4,7 @@
  */
 import type { KeyObject } from 'node:crypto'
 import { deepEqual } from '../../base/data/deep-equal.ts'
+import { setNewest } from '../../base/data/recent.ts'
 import { quoteGo } from '../../base/go/quote.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -139,9 +140,7 @@ export function makeValidators(host: Pick<Host, 'fetch' | 'date' | 'now' | 'wake
       // The comparison includes `ModifyIndex`, so updating or recreating an auth method discards its cached signing
       // keys, even if its configuration is the same.
       const validator = cached !== undefined && deepEqual(cached.method, method) ? cached.validator : open(method)
-      cache.delete(Name)
-      cache.set(Name, { method, validator })
-      if (cache.size > CACHE_SIZE_MAX) cache.delete(cache.keys().next().value!)
+      setNewest(cache, Name, { method, validator }, CACHE_SIZE_MAX)
       try {
         return await validator
       } catch (error) {

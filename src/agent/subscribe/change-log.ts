@@ -2,6 +2,8 @@
  * The published changes of one subject, as a linked list that subscribers read at their own pace. A link lives as long
  * as a subscriber, a snapshot or a resume point refers to it or to an earlier one.
  */
+
+import { dropOldest } from '../../base/data/recent.ts'
 import type { Index, Instant } from '../../base/text/units.ts'
 import type { EventList } from './event-list.ts'
 
@@ -37,7 +39,7 @@ export class ChangeLog {
   expect(index: Index, now: Instant): void {
     this.#points.set(this.lastIndex, { link: this.end, at: now })
     this.lastIndex = index
-    if (this.#points.size > POINTS_MAX) this.#points.delete(this.#points.keys().next().value!)
+    dropOldest(this.#points, POINTS_MAX)
   }
 
   append(batch: EventList): void {

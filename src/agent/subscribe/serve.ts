@@ -4,6 +4,7 @@
  * server responds from its own state, after catching up with the subscriber's index.
  */
 
+import { setNewest } from '../../base/data/recent.ts'
 import { limitReporter } from '../../base/limits/limits.ts'
 import { RPC_STREAMS_MAX, WATCHES_MAX } from '../../base/limits/table.ts'
 import type { Log } from '../../base/logging/log.ts'
@@ -154,9 +155,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
    * they have.
    */
   function recordAclChange(token: string): void {
-    aclChanges.delete(token)
-    aclChanges.set(token, store.applied)
-    if (aclChanges.size > ACL_CHANGES_MAX) aclChanges.delete(aclChanges.keys().next().value!)
+    setNewest(aclChanges, token, store.applied, ACL_CHANGES_MAX)
   }
 
   async function resolveToken(secret: string): Promise<ResolvedToken> {

@@ -2,6 +2,8 @@
  * Remembers the connections to servers that have recently failed over a certificate, the server's or this agent's, so
  * that the failure is not mistaken for one of the network.
  */
+
+import { setNewest } from '../../base/data/recent.ts'
 import { joinHostPort } from '../../base/net/host-port.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Address } from '../../host/host.ts'
@@ -40,9 +42,7 @@ export class Rejections {
     const address = joinHostPort(peer.host, peer.port)
     const at = this.#now()
     const since = this.#recent(address)?.since ?? at
-    this.#failures.delete(address)
-    this.#failures.set(address, { error, since, at })
-    if (this.#failures.size > ADDRESSES_MAX) this.#failures.delete(this.#failures.keys().next().value!)
+    setNewest(this.#failures, address, { error, since, at }, ADDRESSES_MAX)
     if (!(error instanceof CertificateError)) this.#onOwn()
   }
 

@@ -1,4 +1,6 @@
 /** Remembers an agent's latest warnings and errors, so that they can be examined after the fact. */
+
+import { setNewest } from '../data/recent.ts'
 import type { Instant, Millis } from '../text/units.ts'
 import type { Fields, Log, LogRecord } from './log.ts'
 
@@ -29,9 +31,7 @@ export function keepRecentProblems(log: Log, now: () => Instant): RecentProblems
     const record = { level, name, message: shortened(message), fields: shortenedFields(fields) }
     const key = `${name}\0${record.message.replace(/\d+/g, '')}`
     const count = (kinds.get(key)?.count ?? 0) + 1
-    kinds.delete(key)
-    kinds.set(key, { record, count, at: now() })
-    if (kinds.size > KINDS_MAX) kinds.delete(kinds.keys().next().value!)
+    setNewest(kinds, key, { record, count, at: now() }, KINDS_MAX)
   })
   return { list: () => [...kinds.values()].filter(({ at }) => now() - at < RETENTION_MS).reverse(), stop }
 }

@@ -2,6 +2,8 @@
  * Redacts secrets from logs and other output in two ways: by pattern (passwords in URLs, the `token` parameter, token
  * headers), and by value for the secrets that this process has seen.
  */
+
+import { dropOldest } from '../data/recent.ts'
 import { HIDDEN, withoutPassword } from '../text/without-password.ts'
 
 export interface Secrets {
@@ -47,7 +49,7 @@ export function makeSecrets(): Secrets {
   function remember(all: Set<string>, secret: string, max: number): void {
     all.delete(secret)
     all.add(secret)
-    if (all.size > max) all.delete(all.values().next().value!)
+    dropOldest(all, max)
   }
 
   return {

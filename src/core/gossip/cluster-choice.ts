@@ -2,6 +2,8 @@
  * Decides which cluster a client agent belongs to. It takes that of its first server, moves where its configuration
  * sends it, and follows a cluster that has replaced its own. docs/internals/cluster-identity.md has the rules.
  */
+
+import { dropOldest } from '../../base/data/recent.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import { type ClusterIdentity, DATA_TAG, parseId } from '../../model/cluster/identity.ts'
 import { clusterOf } from './boundary.ts'
@@ -60,7 +62,7 @@ export class ClusterChoice {
     if (this.#identity.ClusterID === '') this.#options.enter(ClusterID, false)
     this.#save({ ClusterID, DataID: parseId(server.tags[DATA_TAG]) || this.#identity.DataID })
     const addresses = this.#serverAddresses.add(addressText(targetOfMember(server)))
-    if (addresses.size > SERVER_ADDRESSES_MAX) addresses.delete(addresses.values().next().value!)
+    dropOldest(addresses, SERVER_ADDRESSES_MAX)
   }
 
   /**

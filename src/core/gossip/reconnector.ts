@@ -4,6 +4,7 @@
  * matter most, and joins any that shows a sign of life. Source: docs/internals/serf.md.
  */
 
+import { setNewest } from '../../base/data/recent.ts'
 import type { Level } from '../../base/logging/log.ts'
 import { joinHostPort } from '../../base/net/host-port.ts'
 import { type Random, shuffle } from '../../base/random.ts'
@@ -61,9 +62,8 @@ export class Reconnector {
   }
 
   onFailed(member: SerfMember): void {
-    this.#failures.delete(addressOf(member))
-    this.#failures.set(addressOf(member), { target: targetOfMember(member), at: this.#options.timers.now })
-    if (this.#failures.size > FAILURES_MAX) this.#failures.delete(this.#failures.keys().next().value!)
+    const failure = { target: targetOfMember(member), at: this.#options.timers.now }
+    setNewest(this.#failures, addressOf(member), failure, FAILURES_MAX)
     this.schedulePings()
     this.#scheduleReconnect()
   }

@@ -1,4 +1,6 @@
 /** The other clusters of which an agent has heard, and the reports of those that really are in contact with it. */
+
+import { setNewest } from '../../base/data/recent.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Memberlist } from './memberlist.ts'
 import type { NamedTarget } from './reconnector.ts'
@@ -47,9 +49,7 @@ export class Sightings {
     const { timers } = list
     const sighting = this.#byId.get(clusterId) ?? { clusterId, agent, isRival: false, quietUntil: timers.now }
     sighting.agent = agent
-    this.#byId.delete(clusterId)
-    this.#byId.set(clusterId, sighting)
-    if (this.#byId.size > CLUSTERS_MAX) this.#byId.delete(this.#byId.keys().next().value!)
+    setNewest(this.#byId, clusterId, sighting, CLUSTERS_MAX)
     if (timers.now < sighting.quietUntil) return
     sighting.quietUntil = timers.now + REPORT_INTERVAL_MS
     timers.after(REPORT_DELAY_MS, () => this.#confirm(sighting))

@@ -1,4 +1,6 @@
 /** What a leader knows of a peering beyond its stored row: `ACTIVE` or `FAILING`, and the `StreamStatus`. */
+
+import { dropOldest } from '../../base/data/recent.ts'
 import type { WallMs } from '../../base/text/units.ts'
 import type { PeerMessage } from '../../model/peering/peer-stream.ts'
 import { ACTIVE, FAILING, type ProtoTime, type StreamView } from '../../model/peering/peering.ts'
@@ -47,8 +49,8 @@ export class LinkStatus {
     const key = `${direction} ${id}`
     const had = this.#rejections.delete(key)
     if (error === undefined) return had
-    if (this.#rejections.size === REJECTIONS_MAX) this.#rejections.delete(this.#rejections.keys().next().value!)
     this.#rejections.set(key, { direction, id, error, wasListed: this.#isListed(direction, id) })
+    dropOldest(this.#rejections, REJECTIONS_MAX)
     return true
   }
 

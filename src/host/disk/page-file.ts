@@ -4,6 +4,7 @@
  */
 import { Buffer } from 'node:buffer'
 import { fstatSync, readSync } from 'node:fs'
+import { dropOldest } from '../../base/data/recent.ts'
 
 /** Read size. Pages written consecutively are often adjacent in the file. */
 const BLOCK_BYTES = 1 << 18
@@ -27,8 +28,7 @@ export function openPageFile(fd: number, pageSize: number, truncatedError: () =>
   function block(at: number): Buffer {
     const cached = blocks.get(at)
     if (cached !== undefined) return cached
-    const oldest = blocks.keys().next()
-    if (blocks.size >= CACHED_BLOCKS_MAX && !oldest.done) blocks.delete(oldest.value)
+    dropOldest(blocks, CACHED_BLOCKS_MAX - 1)
     const found = read(at, Math.min(blockBytes, size - at))
     blocks.set(at, found)
     return found

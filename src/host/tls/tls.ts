@@ -4,6 +4,7 @@
  */
 import type { Duplex } from 'node:stream'
 import type { SecureContext, TLSSocket } from 'node:tls'
+import { dropOldest } from '../../base/data/recent.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { ProbeCredentials } from '../../model/catalog/check-settings.ts'
 import { dialTcp } from '../net/dial.ts'
@@ -57,7 +58,7 @@ function trustOf({ ca, credentials }: TlsClientOptions): TrustStore | Promise<Tr
   if (credentials !== undefined && credentials.ca.length > 0) return trustStoreOf(credentials.ca)
   if (credentials === undefined && ca !== undefined) {
     if (!stores.has(ca)) stores.set(ca, makeTrustStore([ca]))
-    if (stores.size > STORES_MAX) stores.delete(stores.keys().next().value!)
+    dropOldest(stores, STORES_MAX)
     return stores.get(ca)!
   }
   const source = `${process.env.SSL_CERT_FILE}\0${process.env.SSL_CERT_DIR}`

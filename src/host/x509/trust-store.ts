@@ -4,6 +4,7 @@
  * rejects chains that Consul accepts.
  */
 import { createHash } from 'node:crypto'
+import { dropOldest } from '../../base/data/recent.ts'
 import type { WallMs } from '../../base/text/units.ts'
 import { certificatesIn, DerError } from './der.ts'
 import { hostnameError } from './names.ts'
@@ -68,7 +69,7 @@ export function makeTrustStore(bundles: readonly string[]): TrustStore {
       if (typeof found === 'string') throw new CertificateError(found, leaf)
       const path: VerifiedPath = [leaf, ...found.slice(1)]
       cache.set(key, path)
-      if (cache.size > CACHED_MAX) cache.delete(cache.keys().next().value!)
+      dropOldest(cache, CACHED_MAX)
       return path
     },
   }
