@@ -4,6 +4,7 @@ import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { type BackoffPolicy, backoffMs } from '../../base/time/backoff.ts'
 import type { OutboundRequest, OutboundResponse } from '../../host/host.ts'
+import { retryAfterMs } from '../../host/http-client/retry-after.ts'
 import { sleep } from '../../host/sleep.ts'
 import { fieldAt, parseJson, stringAt } from './json.ts'
 import type { ProviderDeps } from './provider.ts'
@@ -79,7 +80,7 @@ export async function requestText(request: ApiRequest | (() => ApiRequest), deps
     const text = new TextDecoder().decode(response.body)
     if (status >= 200 && status < 300) return text
     const body = errorBody(text)
-    const waitMs = Math.max(delayMs, retryAfterMs(response, deps))
+    const waitMs = Math.max(delayMs, retryAfterMs(response.headers, host.date()))
     if (!(TRANSIENT.has(status) || isTransient?.(status, body)) || attempt >= ATTEMPTS_MAX || waitMs > WAIT_MS_MAX) {
       throw new Error([withoutQuery(options.url), reason, ...errorDetails(body)].join(': '))
     }
@@ -136,10 +137,4 @@ const ERROR_FIELDS = ['error.code', 'error.message', 'error', 'error_description
 
 function errorDetails(body: unknown): string[] {
   return ERROR_FIELDS.map((path) => fieldAt(body, ...path.split('.'))).filter((field) => typeof field === 'string')
-}
-
-/** The header holds seconds or a date. */
-function retryAfterMs({ headers }: OutboundResponse, { host }: ProviderDeps): Millis {
-  const value = headers?.['retry-after'] ?? ''
-  return (/^\d+$/.test(value) ? Number(value) * 1000 : Date.parse(value) - host.date()) || 0
 }

@@ -7,6 +7,7 @@ import { textFromBytes } from '../../base/text/text.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { FORMATS, type Message, type Rejection, rejectionOf, type Sign } from '../../core/history/messages.ts'
 import type { Host } from '../../host/host.ts'
+import { retryAfterMs } from '../../host/http-client/retry-after.ts'
 import type { Destination } from '../../model/catalog/notify.ts'
 
 /** A test must end before the RPC that asks for it does. */
@@ -47,8 +48,7 @@ export async function post(
     })
     const rejection = rejectionOf(format, status, textFromBytes(body))
     if (rejection === undefined) return undefined
-    const asked = headers?.['retry-after'] ?? ''
-    const waitMs = /^\d+$/.test(asked) ? 1000 * Number(asked) : Date.parse(asked) - message.now || 0
+    const waitMs = retryAfterMs(headers, message.now)
     const error = withoutCredentials(rejection.error, destination)
     return { ...rejection, error, waitMs: Math.min(waitMs, RETRY_AFTER_MAX_MS) }
   } catch (error) {
