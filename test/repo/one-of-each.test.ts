@@ -27,7 +27,6 @@ test("Go's ParseBool has one implementation", () => {
 const FOREIGN_ERRORS = [
   'src/cli/commands/config.ts', // HTTP response bodies
   'src/cli/commands/kv-history.ts', // HTTP response bodies
-  'src/cli/snapshot-agent/daemon.ts', // HTTP response bodies
   'src/client/transport.ts', // OpenSSL
   'src/host/aws/credentials.ts', // child_process and JSON.parse
   'src/host/http-client/negotiate.ts', // TLS alerts

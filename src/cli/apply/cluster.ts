@@ -14,6 +14,7 @@ import { agentClient } from '../client.ts'
 import type { Io } from '../command.ts'
 import type { HttpFlagValues } from '../http-flags.ts'
 import { makeObserver } from '../observer.ts'
+import { errorOfResponse } from '../response-error.ts'
 import { storedDefinition } from './core/definitions.ts'
 import type { Desired } from './core/desired.ts'
 import { decodeInventories, INVENTORY_PREFIX, NO_INVENTORY } from './core/inventory.ts'
@@ -75,7 +76,7 @@ export async function openCluster(
     // Consul responds to an anonymous caller as to an unknown token. Only the latter fails on any other read too.
     if (!isMissing(error)) throw error
     await consul.kv.keys(INVENTORY_PREFIX).catch((cause) => {
-      if (cause instanceof ApiError && /ACL not found/.test(cause.body))
+      if (errorOfResponse(cause)?.code === 'acl-not-found')
         throw new Refusal('this cluster does not have the token (ACL not found). Check the token and the address')
       if (!deniesByDefault) throw cause
     })
@@ -185,7 +186,7 @@ async function listOf(consul: Consul, kind: DefinitionKind, isWanted: (id: strin
       const kinds = CONFIG_KINDS.filter((each) => each !== 'bound-api-gateway')
       const lists = await mapRequests(kinds, async (Kind) => {
         const listed = await config.list(Kind, CONSISTENT).catch((error) => {
-          if (!(error instanceof ApiError && /invalid config entry kind/.test(error.body))) throw error
+          if (errorOfResponse(error)?.kind !== 'unknown-config-kind') throw error
         })
         return (listed?.value ?? []).map((entry) => ({ ...entry, Kind }))
       })

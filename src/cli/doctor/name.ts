@@ -1,5 +1,6 @@
 /** `consul doctor NAME`: why a DNS name has its answer, and what to do about it. */
 import { ApiError, type Consul, type DnsExplainedType, type DnsExplanation } from '../../api/index.ts'
+import { errorOfResponse } from '../response-error.ts'
 import type { Finding, Unchecked } from './finding.ts'
 import { findingsOf } from './name/findings.ts'
 import { checkDnsPort, checkForwarding, type DnsListeners } from './name/host.ts'
@@ -29,7 +30,7 @@ export async function explainName(consul: Consul, name: string, options: NameOpt
     (Explanation): NameReport => ({ Findings: findingsOf(Explanation), Unchecked: [], Explanation }),
     (error: unknown) => {
       const isUnavailable = error instanceof ApiError && (error.status === 404 || error.status === 403)
-      if (!isUnavailable || error.body.includes('ACL not found')) throw error
+      if (!isUnavailable || errorOfResponse(error)?.code === 'acl-not-found') throw error
       return explainWithPlainApi(consul, name, options)
     },
   )

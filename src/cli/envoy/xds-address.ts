@@ -1,11 +1,12 @@
 /** Finds the address at which Envoy reaches the agent's xDS server, and the CA that verifies it. */
 import { lookup } from 'node:dns/promises'
-import { ApiError, type Consul } from '../../api/index.ts'
+import type { Consul } from '../../api/index.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { socketPath, splitHostPort } from '../../base/net/host-port.ts'
 import { readFolder, readText } from '../../client/credentials.ts'
 import type { BootstrapOptions, HostPort } from '../../core/xds/bootstrap/options.ts'
 import type { Io } from '../command.ts'
+import { errorOfResponse } from '../response-error.ts'
 import type { EnvoyFlags } from './flags.ts'
 
 const DEFAULT_ADDRESS = 'localhost:8502'
@@ -41,7 +42,7 @@ async function discover(consul: Consul, hasCa: boolean, io: Io): Promise<string>
   try {
     self = await consul.agent.self()
   } catch (error) {
-    if (!(error instanceof ApiError && error.body.includes('Permission denied')))
+    if (errorOfResponse(error)?.code !== 'permission-denied')
       throw new Error(`Error looking up xDS port: ${messageOf(error)}`)
     io.err(`-grpc-addr not provided and unable to discover a gRPC address for xDS. Defaulting to ${DEFAULT_ADDRESS}`)
     return DEFAULT_ADDRESS

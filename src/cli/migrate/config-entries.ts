@@ -1,11 +1,12 @@
 /**
  * Finds what the config entries of a running datacenter use of Consul 1.17 and later, and what Proconsul does not know.
  */
-import { ApiError, type Consul } from '../../api/index.ts'
+import type { Consul } from '../../api/index.ts'
 import { CONFIG_KINDS, type ConfigEntry } from '../../model/config-entries/config-entry.ts'
 import { hasZeroWeight, routeServices } from '../../model/config-entries/gateway-routes.ts'
 import { laterParts } from '../../model/config-entries/later-uses.ts'
 import { describeUnknownFields } from '../../model/config-entries/unknown-fields.ts'
+import { errorOfResponse } from '../response-error.ts'
 import type { Finding } from './finding.ts'
 
 type Found = Omit<Finding, 'subject'>
@@ -14,7 +15,7 @@ export async function checkConfigEntries(consul: Consul): Promise<Found[]> {
   const entries: ConfigEntry[] = []
   for (const kind of CONFIG_KINDS) {
     const listed = await consul.config.list(kind, { stale: true }).catch((error: unknown) => {
-      if (error instanceof ApiError && /invalid config entry kind/.test(error.body)) return undefined
+      if (errorOfResponse(error)?.kind === 'unknown-config-kind') return undefined
       throw error
     })
     for (const entry of listed?.value ?? []) entries.push({ ...entry, Kind: kind } as unknown as ConfigEntry)

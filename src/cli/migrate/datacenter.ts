@@ -4,6 +4,7 @@ import { type AgentMember, ApiError, type Consul } from '../../api/index.ts'
 import { pushAll } from '../../base/data/lists.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { templatedLabel, templatedPolicy } from '../../model/acl/templates.ts'
+import { errorOfResponse } from '../response-error.ts'
 import { checkConfigEntries } from './config-entries.ts'
 import { type Finding, NEEDS_MESH_WRITE, type Standing } from './finding.ts'
 import { featureGates, laterAclFields, laterClientAgents, virtualIps } from './later-features.ts'
@@ -178,7 +179,7 @@ async function allMembers(consul: Consul): Promise<AgentMember[]> {
 /** Undefined if ACLs are disabled. */
 function authMethods(consul: Consul) {
   return consul.acl.authMethods.list().catch((error: unknown) => {
-    if (error instanceof ApiError && /ACL support disabled/.test(error.body)) return undefined
+    if (errorOfResponse(error)?.code === 'acl-disabled') return undefined
     throw error
   })
 }
@@ -187,7 +188,7 @@ const lacks = (permission: string) => `the token lacks ${permission}: use a mana
 
 /** Versions before 1.11 do not name the missing permission. */
 function reasonOf(error: unknown): string {
-  if (!(error instanceof ApiError && error.status === 403 && /Permission denied/.test(error.body)))
+  if (!(error instanceof ApiError && error.status === 403 && errorOfResponse(error)?.code === 'permission-denied'))
     return messageOf(error)
   return lacks(/lacks permission '([^']+)'/.exec(error.body)?.[1] ?? 'the required permission')
 }
@@ -207,7 +208,8 @@ function isOlder(
 /** Treats an endpoint that is disabled, or missing as on older versions, as an empty result. */
 function ifUnsupported<T>(none: T): (error: unknown) => T {
   return (error) => {
-    if (error instanceof ApiError && (error.status === 404 || /peering must be enabled/.test(error.body))) return none
+    const lacksRoute = error instanceof ApiError && error.status === 404
+    if (lacksRoute || errorOfResponse(error)?.kind === 'peering-disabled') return none
     throw error
   }
 }

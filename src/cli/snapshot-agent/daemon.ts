@@ -8,6 +8,7 @@ import { ClientConfigError } from '../../client/index.ts'
 import { latest } from '../../core/backup/schedule.ts'
 import { sleep } from '../../host/sleep.ts'
 import type { BackupRecord } from '../../model/cluster/backup.ts'
+import { errorOfResponse } from '../response-error.ts'
 import { backupsOf, type Connection, openConnection, type SnapshotAgentDeps, timed } from './connection.ts'
 import { type Leadership, whileElected } from './election.ts'
 import { deregister, type Registration, register } from './registration.ts'
@@ -88,7 +89,7 @@ export async function runDaemon(deps: SnapshotAgentDeps, signal: AbortSignal): P
         await attempt()
       } catch (error) {
         if (signal.aborted) break
-        const lacksPermission = isDenied(error) && /Permission denied/.test(messageOf(error))
+        const lacksPermission = isDenied(error) && errorOfResponse(error)?.code === 'permission-denied'
         if (error instanceof FatalError || (!hasWorked && (lacksPermission || error instanceof ClientConfigError))) {
           throw error
         }

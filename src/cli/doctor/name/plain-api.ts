@@ -8,8 +8,9 @@ import { explain } from '../../../core/dns/explain/explain.ts'
 import type { Explaining, ExplainRequest, Reader, Resource, Scene } from '../../../core/dns/explain/scene.ts'
 import { type Answer, DEFAULT_ZONE, resolve, type Zone } from '../../../core/dns/resolve.ts'
 import { DNS_LISTED_DEFAULT } from '../../../model/catalog/dns-explanation.ts'
-import { ConsulError, errorFromText } from '../../../model/errors.ts'
+import { ConsulError } from '../../../model/errors.ts'
 import { measureMessage } from '../../../wire/dns/dns.ts'
+import { errorOfResponse } from '../../response-error.ts'
 import type { Finding, Unchecked } from '../finding.ts'
 import { differenceFinding, findingsOf } from './findings.ts'
 import { queryDns, reachable } from './host.ts'
@@ -167,7 +168,7 @@ async function read(
 }
 
 function asRpcError(error: unknown): never {
-  throw error instanceof ApiError ? errorFromText(error.body.trim()) : error
+  throw errorOfResponse(error) ?? error
 }
 
 function ifForbidden(error: unknown): undefined {

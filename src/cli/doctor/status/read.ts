@@ -6,12 +6,9 @@ import { type FailingCheck, untimed } from '../../../api/overview/failures.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import { DOWN_ACCESSOR } from '../../../model/acl/acl.ts'
 import { withoutMirrors } from '../../../model/catalog/drain-check.ts'
-import { ConsulError, errorFromText } from '../../../model/errors.ts'
+import { ConsulError } from '../../../model/errors.ts'
+import { errorOfResponse } from '../../response-error.ts'
 import { oneLine, type Unchecked } from '../finding.ts'
-
-/** The code and kind of an agent's error response. */
-const errorOfResponse = (error: unknown): ConsulError | undefined =>
-  error instanceof ApiError ? errorFromText(error.body.trim()) : undefined
 
 /** Whether the token lacks a permission. One that no server could resolve is denied too, but may well have it. */
 export function isDenial(error: unknown): boolean {
