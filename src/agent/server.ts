@@ -9,14 +9,14 @@ import type { Server } from '../core/raft/messages.ts'
 import { nodeHasProxy } from '../core/store/mesh/connect-reads.ts'
 import { serverManagementToken } from './acl/resolver.ts'
 import { openChecker } from './agentless/checker.ts'
-import { agentlessHandlers, immediateRenewals } from './agentless/handlers.ts'
-import { openMonitor } from './agentless/monitor.ts'
+import { openAgentless } from './agentless/open.ts'
 import { openServerBackups } from './backup/open.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { makeFeatureGate } from './dispatch/feature-gate.ts'
 import { reloadableLimit } from './dispatch/gate/rate-limit.ts'
 import { serverHandlers } from './dispatch/handlers/handlers.ts'
 import { Snapshots } from './dispatch/handlers/snapshots.ts'
+import { unenrolledHandlers } from './dispatch/handlers/unenrolled.ts'
 import { openDispatch } from './dispatch/open.ts'
 import { trackRestores } from './dispatch/reads/blocking-queries.ts'
 import { openServerAcls, type ServerAcls } from './dispatch/server-acls.ts'
@@ -86,7 +86,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const writeQueues = makeWriteQueues(host)
   const streams = openPeeringStreams(agent, { raft, pools, features, serialize: writeQueues.peering })
   const keyExpiry = disposables.adopt(keyExpiryDuty(agent, raft), (duty) => duty.end())
-  const monitor = openMonitor(agent, { raft, pools, features })
+  const agentless = openAgentless(agent, { raft, pools, features, resolveToken })
   const rpc = openDispatch(agent, {
     raft,
     pools,
@@ -97,7 +97,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     writeQueues,
     streams,
     keyExpiry,
-    registering: monitor.registering,
+    registering: agentless.registering,
     validateExtension,
   })
   const { dispatch } = rpc
@@ -145,11 +145,11 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const replicas = openReplicas(agent, { raft, snapshots, pools, forwarding, acls, dispatch })
   const history = await serveHistory(agent, { raft, pools, authorize: acls.authorize, journal })
   const duties = [
-    disposables.adopt(streams, stop),
+    disposables.adopt(peering.duty, stop),
     keyExpiry,
-    monitor,
+    agentless.duty,
     backups,
-    history,
+    history.duty,
     replicas.duty,
     disposables.adopt(healthMetricsDuty(agent, raft.store), stop),
     { start: local.leaderChanged, stop() {} },
@@ -171,26 +171,16 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const leaderDeps = { raft, pools, forwarding, dispatch, ownStats, writeQueues, internalToken, duties, enrollment }
   const leader = openLeader(agent, leaderDeps)
   snapshots.afterRestore(leader.reassert)
-  monitor.onCoordinate(leader.queueCoordinate)
-  const agentless = agentlessHandlers(agent, { raft, monitor, resolveToken, leader })
-  dispatch.register(
-    serverHandlers(agent, {
-      raft,
-      snapshots,
-      pools,
-      forwarding,
-      acls,
-      rpc,
-      leader,
-      peering,
-      agentless,
-      replicas,
-      enrollment,
-      history,
-      ownReport,
-    }),
-    immediateRenewals({ raft, monitor, resolveToken }),
-  )
+  agentless.attach(leader)
+  const handlers = {
+    ...serverHandlers(agent, { raft, snapshots, pools, forwarding, acls, rpc, leader, ownReport }),
+    ...peering.handlers,
+    ...agentless.handlers,
+    ...history.handlers,
+    ...replicas.handlers,
+    ...(enrollment?.handlers ?? unenrolledHandlers(agent.config.nodeName, acls.authorize)),
+  }
+  dispatch.register(handlers, agentless.immediateHandlers)
   openChecker(agent, { caller: dispatch, token: () => serverManagementToken(raft.store) })
   startMonitors(agent, { raft, pools, dispatch, leader, internalToken })
   const restartRole = serverRestartRole(agent, { raft, pools, pool: forwarding.pool, rpc })

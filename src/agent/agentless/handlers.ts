@@ -11,8 +11,7 @@ import type { ExtendReply, RenewReply, RenewRequest } from '../../model/catalog/
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { ResolveToken } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import type { AgentlessHandlers } from '../dispatch/handlers/handlers.ts'
-import type { ImmediateHandlers } from '../dispatch/routing.ts'
+import type { Handlers, ImmediateHandlers } from '../dispatch/routing.ts'
 import type { RunningLeader } from '../leader/open.ts'
 import type { RaftState } from '../raft/open.ts'
 import type { RunningMonitor } from './monitor.ts'
@@ -22,21 +21,25 @@ const RENEWAL_TRIES = 5
 
 const RENEWED: RenewReply = Object.freeze({ Outcome: 'renewed' })
 
+export type AgentlessHandlers = Pick<Handlers, `Agentless.${'Renew' | 'Extend' | 'Poll' | 'Monitors' | 'Status'}`>
+
 export interface AgentlessHandlersDeps {
   config: Pick<RuntimeConfig, 'agentless' | 'checkOutputMaxSize' | 'discardCheckOutput'>
   host: Pick<Host, 'now' | 'scheduler'>
 }
 
-interface Components {
+export interface AgentlessServer {
   raft: Pick<RaftState, 'store' | 'replica' | 'exactlyOnce'>
-  monitor: RunningMonitor
   resolveToken: ResolveToken
   /** It creates the token with which servers poll. */
-  leader: Pick<RunningLeader, 'requireServerToken'>
+  leader(): Pick<RunningLeader, 'requireServerToken'>
 }
 
-export function agentlessHandlers({ config, host }: AgentlessHandlersDeps, components: Components): AgentlessHandlers {
-  const { raft, monitor, resolveToken, leader } = components
+export function agentlessHandlers(
+  { config, host }: AgentlessHandlersDeps,
+  { raft, resolveToken, leader }: AgentlessServer,
+  monitor: RunningMonitor,
+): AgentlessHandlers {
   const { store } = raft
 
   async function authorizerOf({ Token = '' }: RenewRequest): Promise<Authorizer> {
@@ -72,7 +75,7 @@ export function agentlessHandlers({ config, host }: AgentlessHandlersDeps, compo
     },
 
     async 'Agentless.Poll'(args) {
-      if (args.Server) leader.requireServerToken(args.Node)
+      if (args.Server) leader().requireServerToken(args.Node)
       vetPoll(args, (await resolveToken(args.Token ?? '')).authorizer)
       const checkers = monitor.reportContext().tenure.probes?.checkers
       if (checkers?.size === CHECKERS_MAX && !checkers.has(args.Node))
@@ -100,11 +103,10 @@ export function agentlessHandlers({ config, host }: AgentlessHandlersDeps, compo
 }
 
 /** Serves the usual renewal, which is permitted and repeats the stored status. The handlers serve all others. */
-export function immediateRenewals({
-  raft: { replica },
-  monitor,
-  resolveToken,
-}: Omit<Components, 'leader'>): ImmediateHandlers {
+export function immediateRenewals(
+  { raft: { replica }, resolveToken }: AgentlessServer,
+  monitor: RunningMonitor,
+): ImmediateHandlers {
   function renewSteady(args: RenewRequest): RenewReply | undefined {
     const token = resolveToken(args.Token ?? '')
     if (token instanceof Promise || !replica.leaseHolds()) return undefined

@@ -29,10 +29,12 @@ export interface MonitorDeps {
   disposables: Disposables
 }
 
-interface Components {
+export interface MonitoringServer {
   raft: Pick<RaftState, 'store' | 'replica'>
   pools: Pick<Pools, 'onMember' | 'lanServers'>
   features: Pick<FeatureGate, 'refusal'>
+  /** It stores the coordinates of pinged nodes. */
+  leader(): { queueCoordinate(coordinate: NodeCoordinate): void }
 }
 
 /** `renew`, `extend`, `poll` and `reportContext` throw `not-leader` unless the monitor runs. */
@@ -45,12 +47,10 @@ export interface RunningMonitor extends Duty {
   renewSteady(key: string, status: string, authorizer: Authorizer): boolean
   poll(request: PollRequest): PollReply
   reportContext(): ReportContext
-  /** Sets the receiver of the coordinates of pinged nodes. */
-  onCoordinate(queue: (coordinate: NodeCoordinate) => void): void
 }
 
-export function openMonitor({ config, host, disposables }: MonitorDeps, components: Components): RunningMonitor {
-  const { raft, pools, features } = components
+export function openMonitor({ config, host, disposables }: MonitorDeps, components: MonitoringServer): RunningMonitor {
+  const { raft, pools, features, leader } = components
   const { store, replica } = raft
   const { datacenter, agentless, checkUpdateInterval: outputIntervalMs } = config
   const log = host.log.named('server').named('agentless')
@@ -59,13 +59,12 @@ export function openMonitor({ config, host, disposables }: MonitorDeps, componen
   const renewals = host.metrics.counter('agentless.renewals')
   let lastTicket = 0
   let isLeading = false
-  let queueCoordinate: ((coordinate: NodeCoordinate) => void) | undefined
   /** Why the write that is being settled has failed. */
   let failure: unknown
 
   const driven = drive(core, host, (effect: MonitorEffect) => {
     if (effect.kind === 'log') return log[effect.level](effect.message, effect.fields)
-    if (effect.kind === 'coordinate') return queueCoordinate?.(effect.coordinate)
+    if (effect.kind === 'coordinate') return leader().queueCoordinate(effect.coordinate)
     if (effect.kind === 'answer') {
       const waiter = waiting.get(effect.ticket)!
       waiting.delete(effect.ticket)
@@ -149,9 +148,6 @@ export function openMonitor({ config, host, disposables }: MonitorDeps, componen
       driven.flush()
       return reply
     },
-    onCoordinate(queue) {
-      queueCoordinate = queue
-    },
     reportContext: () => ({
       tenure: tenure(),
       leader: config.nodeName,
@@ -162,7 +158,7 @@ export function openMonitor({ config, host, disposables }: MonitorDeps, componen
 }
 
 /** Otherwise the mistake shows only when such a server is elected. */
-function warnOfServersWithoutLeases(pools: Components['pools'], log: Log): void {
+function warnOfServersWithoutLeases(pools: MonitoringServer['pools'], log: Log): void {
   const check = ({ name, tags, status }: TaggedMember) => {
     if (status === 'alive' && isServer(tags) && tags[LEASES_TAG] === undefined)
       log.warn('a server lacks proconsul.agentless.leases: while it leads, no lease is renewed or expires', {

@@ -3,7 +3,7 @@
 import { type Disposables, stop } from '../../base/disposables.ts'
 import { isAlive, isMajority } from '../../core/enrollment/versions.ts'
 import { requirePermission } from '../../core/methods/errors.ts'
-import type { Duty } from '../leader/leadership.ts'
+import type { ServerFeature } from '../dispatch/server-feature.ts'
 import { OwnedAcls } from './acls.ts'
 import { ClientKeys } from './client-keys.ts'
 import { confirmNodes } from './confirmations.ts'
@@ -30,9 +30,7 @@ interface Components extends Pick<EnrolledServer, 'raft' | 'pools'> {
   local: { leaderChanged(): void }
 }
 
-export interface ServerEnrollment {
-  handlers: EnrollmentHandlers
-  duty: Duty
+export interface ServerEnrollment extends ServerFeature<keyof EnrollmentHandlers> {
   /** Registers this server in a new cluster. @returns the secret of the cluster's first management token */
   foundCluster(): Promise<string>
 }

@@ -13,6 +13,7 @@ import { EMPTY_COMMAND } from '../../model/command.ts'
 import type { Authorize } from '../acl/resolved-token.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
+import type { ServerFeature } from '../dispatch/server-feature.ts'
 import type { RaftState } from '../raft/open.ts'
 import { type HistoryHandlers, historyHandlers } from './handlers.ts'
 import { Journal } from './journal.ts'
@@ -83,11 +84,10 @@ interface Components extends Pick<Recording, 'journal'> {
   authorize: Authorize
 }
 
-/** @returns the RPC handlers, and the leader's duty */
 export async function serveHistory(
   { config, host, reloads, disposables }: HistoryDeps,
   { raft: { store, replica }, pools, authorize, journal }: Components,
-): Promise<{ handlers: HistoryHandlers; start(): void; stop(): void }> {
+): Promise<ServerFeature<keyof HistoryHandlers>> {
   const { datacenter, nodeName } = config
   const canStore = () => recentOlderServer(pools.lanMembers()) === undefined
   const log = host.log.named('history')
@@ -109,10 +109,12 @@ export async function serveHistory(
 
   return {
     handlers: historyHandlers({ config, host, replica, authorize, journal, notifier }),
-    start() {
-      announceLeadership()
-      notifier.start(replica.role().term)
+    duty: {
+      start() {
+        announceLeadership()
+        notifier.start(replica.role().term)
+      },
+      stop: () => notifier.stop(),
     },
-    stop: () => notifier.stop(),
   }
 }

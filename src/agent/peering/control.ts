@@ -14,9 +14,9 @@ import type { CertSigner } from '../../host/x509/signer.ts'
 import { PEERING_DISABLED } from '../../model/peering/peering.ts'
 import type { GrpcMethods } from '../../serve/grpc/call.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import type { PeeringHandlers } from '../dispatch/handlers/handlers.ts'
 import type { OpenDispatch } from '../dispatch/open.ts'
 import type { ServerAcls } from '../dispatch/server-acls.ts'
+import type { ServerFeature } from '../dispatch/server-feature.ts'
 import type { RaftState } from '../raft/open.ts'
 import type { PeerCredentials } from '../tls/tls.ts'
 import type { CertificateKeeper } from './certificate.ts'
@@ -46,7 +46,7 @@ interface Components {
 export function openPeeringControl(
   { config, host, signer, grpc, disposables }: PeeringControlDeps,
   { raft: { store, replica }, acls, rpc, streams }: Components,
-): { handlers: PeeringHandlers } {
+): ServerFeature<'Peering.GenerateToken' | 'Peering.Establish'> {
   const { withoutStream } = streams
   const log = host.log.named('peering')
   const { datacenter, peering } = config
@@ -120,6 +120,7 @@ export function openPeeringControl(
   })
 
   return {
+    duty: streams,
     handlers: {
       'Peering.GenerateToken': (request) =>
         run(request, async () => (await import('./tokens.ts')).generateToken(controlDeps, request)),

@@ -2,11 +2,11 @@
 import { type Disposables, stop } from '../../base/disposables.ts'
 import { requirePermission } from '../../core/methods/errors.ts'
 import type { Host } from '../../host/host.ts'
+import type { ReplicaMethods } from '../../model/cluster/replicas.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { Authorize } from '../acl/resolved-token.ts'
-import type { ReplicaHandlers } from '../dispatch/handlers/handlers.ts'
+import type { ServerFeature } from '../dispatch/server-feature.ts'
 import type { Pools } from '../gossip/pools.ts'
-import type { Duty } from '../leader/leadership.ts'
 import { ReplicaComparer } from './comparer.ts'
 import { ReplicaSteps, type StepsDeps } from './steps.ts'
 
@@ -17,16 +17,18 @@ interface Components extends Pick<StepsDeps, 'raft' | 'snapshots'> {
   dispatch: Pick<Caller, 'call'>
 }
 
+type Replicas = ServerFeature<keyof ReplicaMethods>
+
 export function openReplicas(
   { config, host, disposables }: { config: { datacenter: string }; host: Host; disposables: Disposables },
   { raft, snapshots, pools, forwarding, acls, dispatch }: Components,
-): { duty: Duty; handlers: ReplicaHandlers } {
+): Replicas {
   const { datacenter } = config
   const log = host.log.named('server').named('replicas')
   const steps = disposables.adopt(new ReplicaSteps({ datacenter, host, raft, snapshots, pool: forwarding.calls }), stop)
   const members = pools.lanServers
   const comparer = disposables.adopt(new ReplicaComparer({ datacenter, host, raft, steps, members, log }), stop)
-  const handlers: ReplicaHandlers = {
+  const handlers: Replicas['handlers'] = {
     async 'Operator.Replicas'({ Token }) {
       requirePermission(await acls.authorize(Token), 'operator', 'read', '')
       return comparer.latest()

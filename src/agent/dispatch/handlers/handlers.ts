@@ -11,11 +11,8 @@ import { renewal } from '../../../core/methods/kv/session.ts'
 import type { Disk, Host } from '../../../host/host.ts'
 import type { AclReplicationStatus } from '../../../model/acl/methods.ts'
 import type { NodeCoordinate } from '../../../model/catalog/coordinate.ts'
-import type { HistoryMethods } from '../../../model/catalog/history.ts'
 import type { Diagnostician } from '../../../model/cluster/diagnostics.ts'
-import type { EnrollmentMethods } from '../../../model/cluster/enrollment.ts'
 import type { OperatorHealthReply } from '../../../model/cluster/operator.ts'
-import type { ReplicaMethods } from '../../../model/cluster/replicas.ts'
 import type { Session } from '../../../model/kv/session.ts'
 import { aclHandlers } from '../../acl/handlers.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
@@ -36,11 +33,6 @@ import { skipEntryHandlers } from './entry-steps.ts'
 import { keyringOperation } from './keyring-handlers.ts'
 import { operatorHandlers } from './operator.ts'
 import type { Snapshots } from './snapshots.ts'
-import { unenrolledHandlers } from './unenrolled.ts'
-
-export type PeeringHandlers = Pick<Handlers, 'Peering.GenerateToken' | 'Peering.Establish'>
-export type ReplicaHandlers = Pick<Handlers, keyof ReplicaMethods>
-export type AgentlessHandlers = Pick<Handlers, `Agentless.${'Renew' | 'Extend' | 'Poll' | 'Monitors' | 'Status'}`>
 
 /** Services of the leader, called only while this server leads. */
 export interface Leader {
@@ -71,17 +63,12 @@ interface Components {
   acls: ServerAcls
   rpc: OpenDispatch
   leader: Leader
-  peering: { handlers: PeeringHandlers }
-  agentless: AgentlessHandlers
   ownReport: Diagnostician['report']
-  replicas: { handlers: ReplicaHandlers }
-  /** Undefined unless this server has enrolled. */
-  enrollment: { handlers: Pick<Handlers, keyof EnrollmentMethods> } | undefined
-  history: { handlers: Pick<Handlers, keyof HistoryMethods> }
 }
 
-export function serverHandlers({ config, host, disk, tls, callers }: HandlersDeps, components: Components): Handlers {
-  const { raft, snapshots, pools, forwarding, acls, rpc, leader, peering, agentless } = components
+/** The handlers that belong to no feature. */
+export function serverHandlers({ config, host, disk, tls, callers }: HandlersDeps, components: Components) {
+  const { raft, snapshots, pools, forwarding, acls, rpc, leader } = components
   const { datacenter, primaryDatacenter } = config
   const { store, replica } = raft
   const { resolveToken, authorize, feed } = acls
@@ -115,11 +102,6 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
     ...loginHandlers({ primaryDatacenter, host, store, replica, validators, env, call, log: log.named('login') }),
     ...bootstrapHandlers({ config, store, replica, pools, validators, env, authorize, ca, tls }),
     ...caHandlers({ config, authorize, ca }),
-    ...agentless,
-    ...peering.handlers,
-    ...components.replicas.handlers,
-    ...(components.enrollment?.handlers ?? unenrolledHandlers(config.nodeName, authorize)),
-    ...components.history.handlers,
     'KVS.Restore': rpc.kvRestores.restore,
     'Operator.Diagnose': async (request) => ({
       Report: JSON.stringify(await components.ownReport(request)),
@@ -158,5 +140,5 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
         await confirmLeadership(replica)
       }
     },
-  }
+  } satisfies Partial<Handlers>
 }
