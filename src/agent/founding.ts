@@ -51,7 +51,7 @@ export interface FoundingDeps extends FoundingSettings {
   disposables: Disposables
 }
 
-interface Components {
+interface FoundingServer {
   raft: Pick<RaftState, 'replica' | 'seed'>
   pools: Pick<Pools, 'lan' | 'lanServers' | 'onMember' | 'tryJoin'>
   pool: Pick<Pool, 'call'>
@@ -59,7 +59,7 @@ interface Components {
 
 type LiveServer = ServerIdentity & { member: SerfMember }
 
-export function startFounding(agent: FoundingDeps, components: Components): void {
+export function startFounding(agent: FoundingDeps, components: FoundingServer): void {
   const { enrollment, disposables } = agent
   const { replica } = components.raft
   // With a leader, the log is durable, so a crash cannot leave the server with neither a log nor a permit.
@@ -69,7 +69,7 @@ export function startFounding(agent: FoundingDeps, components: Components): void
 }
 
 class Founding {
-  readonly #deps: FoundingDeps & Components
+  readonly #deps: FoundingDeps & FoundingServer
   readonly #log: Log
   readonly #stopped = new Cancellation()
   /** Aborted when a server's membership changes. */
@@ -78,7 +78,7 @@ class Founding {
   #isSearching = false
   #callError = ''
 
-  constructor(agent: FoundingDeps, components: Components) {
+  constructor(agent: FoundingDeps, components: FoundingServer) {
     this.#deps = { ...agent, ...components }
     this.#log = agent.host.log.named('server')
     components.pools.onMember('lan', (_, { tags }) => tags.role === 'consul' && this.#view.abort())

@@ -282,13 +282,13 @@ function makeBackend(
   }
 }
 
-interface Components extends Pick<Common, 'local' | 'cache' | 'leave'> {
+interface SelfSources extends Pick<Common, 'local' | 'cache' | 'leave'> {
   events: ReturnType<typeof makeUserEvents>
   leafExpiry: ReturnType<typeof trackLeafExpiry>
 }
 
 /** The operations behind `/v1/agent`: those of the components, and the agent's description of itself. */
-function makeSelf(agent: NodeDeps, role: Role, components: Components): Self {
+function makeSelf(agent: NodeDeps, role: Role, components: SelfSources): Self {
   const { pools, roleInfo, resolveToken } = role
   const { config, nodeId, host, reloads, expiry, callers } = agent
   const { local, events, cache, leafExpiry, leave } = components

@@ -27,7 +27,7 @@ export interface OpenBackupsDeps {
   disposables: Disposables
 }
 
-interface Components {
+interface BackedUpServer {
   raft: Pick<RaftState, 'store' | 'replica'>
   pools: { lanMembers(): readonly SerfMember[] }
   snapshots: { call: SnapshotCaller }
@@ -38,7 +38,7 @@ interface Components {
 /** @returns the leader's duty */
 export async function openServerBackups(
   { config, host, reloads, disposables }: OpenBackupsDeps,
-  { raft, pools, snapshots, local, internalToken }: Components,
+  { raft, pools, snapshots, local, internalToken }: BackedUpServer,
 ): Promise<{ start(): void; stop(): void }> {
   const { store, replica } = raft
   const storedText = () => store.read((txn) => systemMetadata(txn, BACKUP_RECORD_KEY))

@@ -35,7 +35,7 @@ export interface OpenDispatchDeps {
   disposables: Disposables
 }
 
-interface Components extends Pick<DispatchDeps, 'writeQueues'> {
+interface DispatchingServer extends Pick<DispatchDeps, 'writeQueues'> {
   raft: RaftState
   pools: Pools
   forwarding: Forwarding
@@ -60,7 +60,7 @@ export interface OpenDispatch {
 }
 
 /** The methods that need a handler (handlers.ts) are not served until `dispatch.register`. */
-export function openDispatch(agent: OpenDispatchDeps, components: Components): OpenDispatch {
+export function openDispatch(agent: OpenDispatchDeps, components: DispatchingServer): OpenDispatch {
   const { config, host, reloads, disposables } = agent
   const { raft, forwarding, acls, features, writeQueues, streams } = components
   const { store, replica, pendingWrites, logRoom } = raft
@@ -120,7 +120,7 @@ export function openDispatch(agent: OpenDispatchDeps, components: Components): O
 /** Builds the environment of write methods: everything that they need besides the state. */
 function environment(
   { config, host }: OpenDispatchDeps,
-  { raft, pools, forwarding, features, keyExpiry, registering, validateExtension }: Components,
+  { raft, pools, forwarding, features, keyExpiry, registering, validateExtension }: DispatchingServer,
   validators: Validators,
 ): Env {
   return {

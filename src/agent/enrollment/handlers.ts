@@ -23,7 +23,7 @@ import { tokenHandlers } from './token-handlers.ts'
 
 type HandlersDeps = Pick<EnrolledServer, 'config' | 'host' | 'signer' | 'tls'> & { disposables: Disposables }
 
-interface Components extends Pick<EnrolledServer, 'raft' | 'pools'> {
+interface EnrollingServer extends Pick<EnrolledServer, 'raft' | 'pools'> {
   acls: Pick<EnrolledServer, 'authorize'>
   forwarding: Pick<EnrolledServer, 'callRemote'>
   dispatch: { isReady(): boolean }
@@ -38,7 +38,7 @@ export interface ServerEnrollment extends ServerFeature<keyof EnrollmentHandlers
 export function openServerEnrollment(
   { config, host, signer, tls, disposables }: HandlersDeps,
   enrollment: EnrolledServer['enrollment'],
-  { raft, pools, acls: { authorize }, forwarding: { callRemote }, dispatch, local }: Components,
+  { raft, pools, acls: { authorize }, forwarding: { callRemote }, dispatch, local }: EnrollingServer,
 ): ServerEnrollment {
   const isLeading = () => dispatch.isReady()
   const voters = () =>

@@ -10,14 +10,14 @@ export interface GrpcServices {
   forwardedMethods(): Promise<GrpcMethods>
 }
 
-interface Components extends Pick<ServiceDeps, 'pools' | 'resolveToken'> {
+interface GrpcBackend extends Pick<ServiceDeps, 'pools' | 'resolveToken'> {
   raft: Pick<ServiceDeps, 'store' | 'replica'>
   rpc: Pick<ServiceDeps, 'dispatch' | 'admit'>
 }
 
 export function grpcServices(
   { config, host, signer }: Pick<ServiceDeps, 'config' | 'signer'> & { host: Host },
-  { raft: { store, replica }, pools, rpc: { dispatch, admit }, resolveToken }: Components,
+  { raft: { store, replica }, pools, rpc: { dispatch, admit }, resolveToken }: GrpcBackend,
 ): GrpcServices {
   const log = host.log.named('grpc-api')
   const deps = { config, host, store, replica, pools, dispatch, admit, resolveToken, signer, log }

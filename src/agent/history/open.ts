@@ -78,7 +78,7 @@ async function loadEarlier(host: Host, store: Store, journal: Journal, cache: St
   store.notify(STATUS_CHANGES_KEY)
 }
 
-interface Components extends Pick<Recording, 'journal'> {
+interface RecordingServer extends Pick<Recording, 'journal'> {
   raft: Raft
   pools: { lanMembers(): readonly SerfMember[] }
   authorize: Authorize
@@ -86,7 +86,7 @@ interface Components extends Pick<Recording, 'journal'> {
 
 export async function serveHistory(
   { config, host, reloads, disposables }: HistoryDeps,
-  { raft: { store, replica }, pools, authorize, journal }: Components,
+  { raft: { store, replica }, pools, authorize, journal }: RecordingServer,
 ): Promise<ServerFeature<keyof HistoryHandlers>> {
   const { datacenter, nodeName } = config
   const canStore = () => recentOlderServer(pools.lanMembers()) === undefined

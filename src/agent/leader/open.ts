@@ -60,7 +60,7 @@ export interface LeaderDeps {
   disposables: Disposables
 }
 
-interface Components {
+interface LeadingServer {
   enrollment?: { foundCluster(): Promise<string> } | undefined
   raft: Pick<RaftState, 'id' | 'store' | 'replica' | 'identity'>
   pools: Pools
@@ -79,7 +79,7 @@ export interface RunningLeader extends Leader, Pick<Leadership, 'reassert'> {
   requireServerToken(node: string): void
 }
 
-export function openLeader(agent: LeaderDeps, components: Components): RunningLeader {
+export function openLeader(agent: LeaderDeps, components: LeadingServer): RunningLeader {
   const { config, host, tokens, signer, reloads, disposables } = agent
   const { raft, pools, forwarding, dispatch, ownStats, writeQueues } = components
   const { id: nodeId, store, replica } = raft
@@ -207,7 +207,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
 }
 
 /** The duties that copy data from the primary datacenter. */
-function openReplication(agent: LeaderDeps, components: Components, caller: Pick<Caller, 'call'>) {
+function openReplication(agent: LeaderDeps, components: LeadingServer, caller: Pick<Caller, 'call'>) {
   const { config, host, tokens, disposables } = agent
   const { raft, pools, internalToken } = components
   const { store, replica } = raft
@@ -229,7 +229,7 @@ function openReplication(agent: LeaderDeps, components: Components, caller: Pick
 }
 
 /** The duty that upgrades the state of older versions, once no server and no primary datacenter needs its old form. */
-function openUpgrade({ config, host }: LeaderDeps, components: Components, replication: ConfigReplicationDuty) {
+function openUpgrade({ config, host }: LeaderDeps, components: LeadingServer, replication: ConfigReplicationDuty) {
   const { raft, pools, writeQueues } = components
   const wanMembers = () => pools.wan?.serf.members() ?? []
   const upgrade = makeUpgrade({
@@ -256,7 +256,7 @@ function openUpgrade({ config, host }: LeaderDeps, components: Components, repli
   return upgrade
 }
 
-function hasPeerWithKvHistory(pools: Components['pools'], ownName: string): boolean {
+function hasPeerWithKvHistory(pools: LeadingServer['pools'], ownName: string): boolean {
   return pools.lanServers().some((each) => {
     const isPeer = each.name !== ownName && each.status === 'alive' && isServer(each.tags)
     return isPeer && !lacksFeature(each, 'kv-history')

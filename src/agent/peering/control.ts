@@ -35,7 +35,7 @@ export interface PeeringControlDeps {
   disposables: Disposables
 }
 
-interface Components {
+interface PeeringServer {
   raft: Pick<RaftState, 'store' | 'replica'>
   acls: ServerAcls
   rpc: Pick<OpenDispatch, 'dispatch' | 'gate'>
@@ -45,7 +45,7 @@ interface Components {
 /** Also adds the peering services, and the certificate for peers, to the public gRPC ports. */
 export function openPeeringControl(
   { config, host, signer, grpc, disposables }: PeeringControlDeps,
-  { raft: { store, replica }, acls, rpc, streams }: Components,
+  { raft: { store, replica }, acls, rpc, streams }: PeeringServer,
 ): ServerFeature<'Peering.GenerateToken' | 'Peering.Establish'> {
   const { withoutStream } = streams
   const log = host.log.named('peering')

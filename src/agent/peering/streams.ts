@@ -26,7 +26,7 @@ export interface PeeringStreams {
   methods: GrpcMethods
 }
 
-interface Components extends Pick<LinksDeps, 'serialize'> {
+interface StreamingServer extends Pick<LinksDeps, 'serialize'> {
   raft: Pick<LinksDeps, 'store' | 'replica'>
   pools: { lanMembers(): readonly SerfMember[] }
   features: FeatureGate
@@ -34,7 +34,7 @@ interface Components extends Pick<LinksDeps, 'serialize'> {
 
 export function openPeeringStreams(
   { config, host }: { config: RuntimeConfig; host: Host },
-  { raft: { store, replica }, pools, features, serialize }: Components,
+  { raft: { store, replica }, pools, features, serialize }: StreamingServer,
 ): PeeringStreams {
   const log = host.log.named('peering')
   const keepsPorts = () => features.refusal({ feature: 'service-ports' }) === undefined

@@ -10,7 +10,7 @@ import type { Pools } from '../gossip/pools.ts'
 import { ReplicaComparer } from './comparer.ts'
 import { ReplicaSteps, type StepsDeps } from './steps.ts'
 
-interface Components extends Pick<StepsDeps, 'raft' | 'snapshots'> {
+interface ComparingServer extends Pick<StepsDeps, 'raft' | 'snapshots'> {
   pools: Pick<Pools, 'lanServers'>
   forwarding: { calls: StepsDeps['pool'] }
   acls: { authorize: Authorize }
@@ -21,7 +21,7 @@ type Replicas = ServerFeature<keyof ReplicaMethods>
 
 export function openReplicas(
   { config, host, disposables }: { config: { datacenter: string }; host: Host; disposables: Disposables },
-  { raft, snapshots, pools, forwarding, acls, dispatch }: Components,
+  { raft, snapshots, pools, forwarding, acls, dispatch }: ComparingServer,
 ): Replicas {
   const { datacenter } = config
   const log = host.log.named('server').named('replicas')

@@ -33,11 +33,11 @@ export interface ReadWorkersDeps extends Pick<PoolDeps, 'config' | 'nodeId' | 'h
   reloads: { onReload: OnReload }
 }
 
-type Components = Pick<PoolDeps, 'raft' | 'backend' | 'restoredAt'> & { dispatch: { isReady(): boolean } }
-type RunningDeps = ReadWorkersDeps & Components & { threads: Threads; memory: Memory }
+type MainThread = Pick<PoolDeps, 'raft' | 'backend' | 'restoredAt'> & { dispatch: { isReady(): boolean } }
+type RunningDeps = ReadWorkersDeps & MainThread & { threads: Threads; memory: Memory }
 
 /** @returns undefined if this server cannot use workers */
-export function openReadWorkers(deps: ReadWorkersDeps, server: Components): ReadWorkers | undefined {
+export function openReadWorkers(deps: ReadWorkersDeps, server: MainThread): ReadWorkers | undefined {
   const { host, config } = deps
   const { threads, memory } = host
   const obstacle = obstacleIn(config)

@@ -55,7 +55,7 @@ export interface HandlersDeps {
   tls: Pick<AgentTls, 'clientSettings'>
 }
 
-interface Components {
+interface HandlingServer {
   raft: RaftState
   snapshots: Snapshots
   pools: Pools
@@ -67,7 +67,7 @@ interface Components {
 }
 
 /** The handlers that belong to no feature. */
-export function serverHandlers({ config, host, disk, tls, callers }: HandlersDeps, components: Components) {
+export function serverHandlers({ config, host, disk, tls, callers }: HandlersDeps, components: HandlingServer) {
   const { raft, snapshots, pools, forwarding, acls, rpc, leader } = components
   const { datacenter, primaryDatacenter } = config
   const { store, replica } = raft

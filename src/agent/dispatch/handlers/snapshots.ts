@@ -35,7 +35,7 @@ import { confirmLeadership } from '../writes/confirm-leadership.ts'
 
 type SnapshotsHost = Pick<Host, 'now' | 'gzip' | 'date' | 'soon' | 'wake' | 'log'>
 
-interface Components {
+interface SnapshotServer {
   raft: RaftState
   pools: Pick<Pools, 'lanMembers'>
   forwarding: Forwarding
@@ -46,11 +46,11 @@ export class Snapshots {
   readonly #datacenter: string
   readonly #host: SnapshotsHost
   readonly #log: Log
-  readonly #server: Components
+  readonly #server: SnapshotServer
   #afterRestore = async () => {}
   #restoring = false
 
-  constructor({ config, host }: { config: { datacenter: string }; host: SnapshotsHost }, server: Components) {
+  constructor({ config, host }: { config: { datacenter: string }; host: SnapshotsHost }, server: SnapshotServer) {
     this.#datacenter = config.datacenter
     this.#host = host
     this.#log = host.log.named('server').named('snapshot')

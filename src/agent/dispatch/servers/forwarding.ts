@@ -61,7 +61,7 @@ export interface ForwardingDeps {
   disposables: Disposables
 }
 
-interface Components {
+interface ForwardingServer {
   raft: Pick<RaftState, 'store' | 'replica'>
   pools: Pools
   features: Pick<FeatureGate, 'lacking'>
@@ -71,7 +71,7 @@ interface Components {
 
 export function openForwarding(
   { config, host, tls, tokens, disposables }: ForwardingDeps,
-  { raft: { store, replica }, pools, features, federation: gateways }: Components,
+  { raft: { store, replica }, pools, features, federation: gateways }: ForwardingServer,
 ): Forwarding {
   const { datacenter, primaryDatacenter, acl, bindAddr } = config
   // With federation through gateways, only this datacenter's servers are dialed directly.
