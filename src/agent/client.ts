@@ -14,7 +14,7 @@ import type { Caller } from '../model/rpc.ts'
 import type { ResolveToken } from './acl/resolved-token.ts'
 import { clientResolver } from './acl/resolver.ts'
 import { revocableReads } from './acl/revocable-reads.ts'
-import { openChecker } from './agentless/checker.ts'
+import { openChecker } from './agentless/open-checker.ts'
 import { makeFeatureGate } from './dispatch/feature-gate.ts'
 import { makeGate } from './dispatch/gate/gate.ts'
 import { reloadableLimit } from './dispatch/gate/rate-limit.ts'
@@ -110,7 +110,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   })
   const answering = { pools, views, direct, resolveToken, watchChanges, router, local: local.self }
   backend.lastKnown = await openLastKnown(agent, answering)
-  openChecker(agent, { caller: direct, token: tokens.forAgent })
+  await openChecker(agent, { caller: direct, token: tokens.forAgent })
   // Servers reset the feed of ACL changes when they restore a snapshot.
   watchChanges(({ Reset }) => Reset && cache.expire())
   // A server that joins may unblock a failed anti-entropy sync.

@@ -8,8 +8,8 @@ import type { Millis } from '../base/text/units.ts'
 import type { Server } from '../core/raft/messages.ts'
 import { nodeHasProxy } from '../core/store/mesh/connect-reads.ts'
 import { serverManagementToken } from './acl/resolver.ts'
-import { openChecker } from './agentless/checker.ts'
 import { openAgentless } from './agentless/open.ts'
+import { openChecker } from './agentless/open-checker.ts'
 import { openServerBackups } from './backup/open.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { makeFeatureGate } from './dispatch/feature-gate.ts'
@@ -181,9 +181,9 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     ...(enrollment?.handlers ?? unenrolledHandlers(agent.config.nodeName, acls.authorize)),
   }
   dispatch.register(handlers, agentless.immediateHandlers)
-  openChecker(agent, { caller: dispatch, token: () => serverManagementToken(raft.store) })
   startMonitors(agent, { raft, pools, dispatch, leader, internalToken })
   const restartRole = serverRestartRole(agent, { raft, pools, pool: forwarding.pool, rpc })
+  await openChecker(agent, { caller: dispatch, token: () => serverManagementToken(raft.store) })
   await pools.resume()
 
   // Remote callers are let in last, so that at shutdown they are shut out before the components that serve them stop.

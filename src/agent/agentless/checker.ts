@@ -1,7 +1,5 @@
-/** Makes this agent a checker while its configuration lists networks: drives core/agentless/checker.ts. */
+/** Runs the external checks that the leader assigns to this agent: drives core/agentless/checker.ts. */
 
-import { deepEqual } from '../../base/data/deep-equal.ts'
-import type { Disposables } from '../../base/disposables.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { AllowedNetworks } from '../../base/net/allowed-networks.ts'
 import { uuid } from '../../base/random.ts'
@@ -17,7 +15,6 @@ import type { ProbeResult } from '../../model/catalog/check-settings.ts'
 import { ConsulError, isAclError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { ExternalChecksConfig } from '../config/blocks/agentless.ts'
-import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
 /** Room in an output for the request and the status line, beside the response's body. */
@@ -35,34 +32,16 @@ export interface CheckerDeps {
   >
   /** Its probes must not present the agent's certificate. */
   host: Pick<Host, 'now' | 'wake' | 'soon' | 'random' | 'metrics' | 'log' | 'probe'>
-  reloads: { onReload: OnReload }
-  disposables: Disposables
 }
 
-interface Cluster {
+export interface Cluster {
   caller: Pick<Caller, 'call'>
   /** Unless the configuration has one. */
   token(): string
 }
 
-export function openChecker(agent: CheckerDeps, cluster: Cluster): void {
-  let current = agent.config.externalChecks
-  let stop = current && runChecker(agent, cluster, current)
-  let isClosed = false
-  agent.reloads.onReload(({ externalChecks }) => {
-    if (isClosed || deepEqual(externalChecks, current)) return
-    stop?.()
-    current = externalChecks
-    stop = current && runChecker(agent, cluster, current)
-  })
-  agent.disposables.defer(() => {
-    isClosed = true
-    stop?.()
-  })
-}
-
 /** @returns a function that stops it */
-function runChecker({ config, host }: CheckerDeps, cluster: Cluster, checks: ExternalChecksConfig): () => void {
+export function runChecker({ config, host }: CheckerDeps, cluster: Cluster, checks: ExternalChecksConfig): () => void {
   const log = host.log.named('agent').named('external_checks')
   const probes = host.metrics.counter('agentless.probes')
   const networks = new AllowedNetworks(checks.allowedNetworks)
