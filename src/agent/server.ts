@@ -86,7 +86,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const writeQueues = makeWriteQueues(host)
   const streams = openPeeringStreams(agent, { raft, pools, features, serialize: writeQueues.peering })
   const keyExpiry = disposables.adopt(keyExpiryDuty(agent, raft), (duty) => duty.end())
-  const agentless = openAgentless(agent, { raft, pools, features, resolveToken })
+  const agentless = await openAgentless(agent, { raft, pools, features, resolveToken })
   const rpc = openDispatch(agent, {
     raft,
     pools,

@@ -7,6 +7,7 @@ import type { Authorizer } from '../../core/acl/authorizer.ts'
 import type { MonitorEffect } from '../../core/agentless/messages.ts'
 import { AgentlessMonitor } from '../../core/agentless/monitor.ts'
 import type { ReportContext } from '../../core/agentless/reports.ts'
+import type { Tenure } from '../../core/agentless/tenure.ts'
 import type { TaggedMember } from '../../core/gossip/feature-support.ts'
 import { isServer } from '../../core/gossip/pools.ts'
 import type { Env } from '../../core/methods/table.ts'
@@ -47,6 +48,8 @@ export interface RunningMonitor extends Duty {
   renewSteady(key: string, status: string, authorizer: Authorizer): boolean
   poll(request: PollRequest): PollReply
   reportContext(): ReportContext
+  /** Undefined unless the monitor runs. */
+  tenure(): Tenure | undefined
 }
 
 export function openMonitor({ config, host, disposables }: MonitorDeps, components: MonitoringServer): RunningMonitor {
@@ -108,7 +111,6 @@ export function openMonitor({ config, host, disposables }: MonitorDeps, componen
   disposables.defer(store.onCommit(({ changes }) => isInUse() && driven.send({ kind: 'commit', changes })))
   // The leader's duties restart after a restore, but not at once.
   disposables.defer(store.onReplace(() => driven.send({ kind: 'follow' })))
-  registerGauges(host.metrics, core)
   if (agentless.leases) warnOfServersWithoutLeases(pools, log)
 
   return {
@@ -148,6 +150,7 @@ export function openMonitor({ config, host, disposables }: MonitorDeps, componen
       driven.flush()
       return reply
     },
+    tenure: () => core.tenure,
     reportContext: () => ({
       tenure: tenure(),
       leader: config.nodeName,
@@ -167,19 +170,4 @@ function warnOfServersWithoutLeases(pools: MonitoringServer['pools'], log: Log):
   }
   pools.lanServers().forEach(check)
   pools.onMember('lan', (_, member) => check(member))
-}
-
-const PARTS = { lease: 'leases', probe: 'probes' } as const
-
-/** They have a value only on a leader that uses the feature. */
-function registerGauges(metrics: Host['metrics'], core: AgentlessMonitor): void {
-  for (const [kind, part] of Object.entries(PARTS)) {
-    metrics.gauge('agentless.checks', () => core.tenure?.[part]?.size ?? Number.NaN, { kind })
-    metrics.gauge('agentless.deregistration_paused', () => Number(core.tenure?.[part]?.reaper.isPaused), { kind })
-  }
-  const checkers = () => core.tenure?.probes && [...core.tenure.probes.checkers.values()]
-  metrics.gauge('agentless.checkers', () => checkers()?.filter(({ isSilent }) => !isSilent).length ?? Number.NaN)
-  metrics.gauge('agentless.checkers_unable_to_ping', () => core.tenure?.probes?.unableCheckers ?? Number.NaN)
-  const waiting = () => checkers()?.reduce((sum, { queue }) => sum + queue.waiting, 0)
-  metrics.gauge('agentless.probes_waiting', () => waiting() ?? Number.NaN)
 }
