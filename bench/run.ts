@@ -4,7 +4,7 @@
  */
 import { execFileSync } from 'node:child_process'
 import { parseArgs } from 'node:util'
-import { PARTS, runPart } from './parts.ts'
+import { PARTS, runPart } from './subjects/one-server.ts'
 import type { Product } from './table/agents.ts'
 import { measureRows, referenceSchedule } from './table/measure.ts'
 import { COMMON_HELP, COMMON_OPTIONS, planOf, proconsulProduct, ROWS_HELP } from './table/options.ts'

@@ -1,13 +1,13 @@
 /**
  * Measures pending blocking queries: the memory per query, and the time from a write until all have returned. `node
- * bench/held.ts [--consul PATH] [--count 10000]`
+ * bench/subjects/held.ts [--consul PATH] [--count 10000]`
  */
 import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import { performance } from 'node:perf_hooks'
 import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { findConsul, type StartedAgent, stagePackage, startAgent, type TargetName } from './targets.ts'
+import { findConsul, type StartedAgent, stagePackage, startAgent, type TargetName } from '../targets.ts'
 
 const { values } = parseArgs({
   options: {

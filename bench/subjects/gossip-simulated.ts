@@ -2,27 +2,27 @@
  * Simulates gossip in virtual time, at a larger scale than tests can. The results are in
  * docs/internals/measurements.md.
  *
- *     node bench/gossip-simulated.ts large [10000]   a join, a failure, packet loss and slow members in a pool of that size
- *     node bench/gossip-simulated.ts lifeguard       false positives with and without Lifeguard, as in its paper
+ *     node bench/subjects/gossip-simulated.ts large [10000]   a join, a failure, packet loss and slow members in a pool of that size
+ *     node bench/subjects/gossip-simulated.ts lifeguard       false positives with and without Lifeguard, as in its paper
  *
  * The large pool runs only memberlist, without Serf or push/pull. All members share one node table, and each stores
  * only its differences from it.
  */
 
-import { NO_METRICS } from '../src/base/metrics/metrics.ts'
-import { type Random, seededRandom } from '../src/base/random.ts'
-import { Deadlines } from '../src/base/time/deadlines.ts'
-import { LAN } from '../src/core/gossip/config.ts'
-import type { TransportEffect } from '../src/core/gossip/effects.ts'
-import { Memberlist } from '../src/core/gossip/memberlist.ts'
-import type { Delegate } from '../src/core/gossip/memberlist-context.ts'
-import type { PacketMessage } from '../src/core/gossip/messages.ts'
-import { isUp, type Liveness, type Node, type NodeTable, OUR_VSN } from '../src/core/gossip/nodes.ts'
-import { type SimMember, Simulation } from '../src/core/gossip/simulation.suite.ts'
-import { suspicionMinMs } from '../src/core/gossip/suspicion.ts'
-import { GossipTimers } from '../src/core/gossip/timers.ts'
-import { decodePacket } from '../src/wire/gossip/gossip.ts'
-import { gossipCodec } from '../src/wire/gossip/serf.ts'
+import { NO_METRICS } from '../../src/base/metrics/metrics.ts'
+import { type Random, seededRandom } from '../../src/base/random.ts'
+import { Deadlines } from '../../src/base/time/deadlines.ts'
+import { LAN } from '../../src/core/gossip/config.ts'
+import type { TransportEffect } from '../../src/core/gossip/effects.ts'
+import { Memberlist } from '../../src/core/gossip/memberlist.ts'
+import type { Delegate } from '../../src/core/gossip/memberlist-context.ts'
+import type { PacketMessage } from '../../src/core/gossip/messages.ts'
+import { isUp, type Liveness, type Node, type NodeTable, OUR_VSN } from '../../src/core/gossip/nodes.ts'
+import { type SimMember, Simulation } from '../../src/core/gossip/simulation.suite.ts'
+import { suspicionMinMs } from '../../src/core/gossip/suspicion.ts'
+import { GossipTimers } from '../../src/core/gossip/timers.ts'
+import { decodePacket } from '../../src/wire/gossip/gossip.ts'
+import { gossipCodec } from '../../src/wire/gossip/serf.ts'
 
 const SEED = Number(process.env.GOSSIP_SEED ?? 1)
 
@@ -425,7 +425,7 @@ const [mode, size] = process.argv.slice(2)
 if (mode === 'large') large(Number(size ?? 10_000))
 else if (mode === 'lifeguard') lifeguard()
 else {
-  console.error('usage: node bench/gossip-simulated.ts large|lifeguard')
+  console.error('usage: node bench/subjects/gossip-simulated.ts large|lifeguard')
   process.exitCode = 1
 }
 

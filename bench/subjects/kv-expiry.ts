@@ -5,11 +5,11 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Consul } from '../src/api/index.ts'
-import { connect } from '../src/client/index.ts'
-import { pickPorts } from '../test/support/ports.ts'
-import { CACHE } from './load.ts'
-import { type Agent, start } from './watched-agent.ts'
+import type { Consul } from '../../src/api/index.ts'
+import { connect } from '../../src/client/index.ts'
+import { pickPorts } from '../../test/support/ports.ts'
+import { CACHE } from '../load.ts'
+import { type Agent, start } from '../watched-agent.ts'
 
 const KEYS = Number(process.env.BENCH_KEYS ?? 100_000)
 const TXN_OPS = 64

@@ -6,13 +6,13 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { connect } from 'node:net'
 import { resolve } from 'node:path'
-import { launchAgent } from '../test/support/launch.ts'
-import { freePorts, portFlags } from '../test/support/ports.ts'
-import { median } from './load.ts'
-import { preciseCpuMs } from './table/processes.ts'
-import { hasGrpcTls, stageExecutable, startAgent, type TargetName } from './targets.ts'
+import { launchAgent } from '../../test/support/launch.ts'
+import { freePorts, portFlags } from '../../test/support/ports.ts'
+import { median } from '../load.ts'
+import { preciseCpuMs } from '../table/processes.ts'
+import { hasGrpcTls, stageExecutable, startAgent, type TargetName } from '../targets.ts'
 
-const ROOT = resolve(import.meta.dirname, '..')
+const ROOT = resolve(import.meta.dirname, '../..')
 /** Runs per requested pair, because single runs vary a lot. */
 const RUNS = 5
 const COMMANDS = ['version', 'kv get greeting']
@@ -90,7 +90,7 @@ export async function benchStart(commands: Record<TargetName, string>, { pairs }
     'single executable': [stageExecutable()],
     'npm package': [commands.proconsul],
     checkout: [resolve(ROOT, 'bin/consul')],
-    floor: [process.execPath, resolve(ROOT, 'bench/start-floor.cjs')],
+    floor: [process.execPath, resolve(ROOT, 'bench/subjects/start-floor.cjs')],
   }
   const consul: Program = [commands.consul]
   const noGrpcTls = ['-hcl=ports { grpc_tls = -1 }']

@@ -1,13 +1,13 @@
 /**
- * Measures web UI latencies in a browser: `npx node --conditions=proconsul-source bench/ui.ts`, after `npm run
+ * Measures web UI latencies in a browser: `npx node --conditions=proconsul-source bench/subjects/ui.ts`, after `npm run
  * build:ui` and with chromium on the PATH. The agent has 5,000 services, a flat folder of 100,000 keys, and with
  * `--million` a million keys in a thousand folders.
  */
 import { parseArgs } from 'node:util'
 import { chromium, type Page } from 'playwright-core'
-import { startAgentProcess } from '../test/support/process.ts'
-import { BROWSER, QUIET } from '../test/system/ui/browser.ts'
-import { pageSettled } from '../test/system/ui/settled.ts'
+import { startAgentProcess } from '../../test/support/process.ts'
+import { BROWSER, QUIET } from '../../test/system/ui/browser.ts'
+import { pageSettled } from '../../test/system/ui/settled.ts'
 
 const OPS_MAX = 128
 const CONCURRENCY = 16

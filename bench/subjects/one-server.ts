@@ -8,8 +8,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { join } from 'node:path'
-import { figure } from './figure.ts'
-import { CACHE, dnsperf, median, requireTool, wrk } from './load.ts'
+import { figure } from '../figure.ts'
+import { CACHE, dnsperf, median, requireTool, wrk } from '../load.ts'
 import {
   findConsul,
   type Mode,
@@ -18,7 +18,7 @@ import {
   startTarget,
   type Target,
   type TargetName,
-} from './targets.ts'
+} from '../targets.ts'
 import { measureTls, TLS_METRICS } from './tls.ts'
 
 const HEALTH_INSTANCES = 20
@@ -190,7 +190,7 @@ export async function runPart(
   if (part === 'history') return (await import('./history.ts')).benchHistory(stagePackage(), options)
   if (part === 'kv-history') return (await import('./kv-history.ts')).benchKvHistory(stagePackage(), options)
   if (part === 'workers') return (await import('./workers.ts')).benchWorkers(options)
-  if (part === 'agentless') return (await import('./agentless/run.ts')).benchAgentless(options)
+  if (part === 'agentless') return (await import('../agentless/run.ts')).benchAgentless(options)
   if (part === 'kv-expiry') return (await import('./kv-expiry.ts')).benchKvExpiry()
   if (part === 'kv-paging') return (await import('./kv-paging.ts')).benchKvPaging(stagePackage())
   if (!['envoy', 'streams', 'start', 'peering'].includes(part)) for (const tool of ['wrk', 'dnsperf']) requireTool(tool)
@@ -199,10 +199,10 @@ export async function runPart(
   console.log(`${cpus().length} × ${cpus()[0]!.model}, ${options.seconds} s per measurement`)
   if (part === 'acl') await (await import('./acl.ts')).benchAccessControl(commands, options)
   if (part === 'connect') await (await import('./connect.ts')).benchConnect(commands, options)
-  if (part === 'envoy') await (await import('./envoy/run.ts')).benchEnvoy(commands, options)
+  if (part === 'envoy') await (await import('../envoy/run.ts')).benchEnvoy(commands, options)
   if (part === 'streams') await (await import('./streams.ts')).benchStreams(commands, options)
   if (part === 'start') await (await import('./start.ts')).benchStart(commands, options)
-  if (part === 'peering') await (await import('./peering/run.ts')).benchPeering(commands, options)
+  if (part === 'peering') await (await import('../peering/run.ts')).benchPeering(commands, options)
   if (part === 'dev' || part === 'durable' || part === 'tls') {
     const pairs: { consul: Measured; proconsul: Measured }[] = []
     for (let i = 0; i < Number(options.pairs); i++) {

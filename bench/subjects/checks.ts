@@ -9,7 +9,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { performance } from 'node:perf_hooks'
 import { parseArgs } from 'node:util'
-import { findConsul, residentMb, stagePackage, startTarget, type Target } from './targets.ts'
+import { findConsul, residentMb, stagePackage, startTarget, type Target } from '../targets.ts'
 
 const { values } = parseArgs({
   options: {

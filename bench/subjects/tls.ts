@@ -5,10 +5,10 @@
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { makeTestCa, serverNames, writeAll } from '../test/support/certificates.ts'
-import { pickPorts } from '../test/support/ports.ts'
-import { CACHE, wrk } from './load.ts'
-import { cpuMs, hasGrpcTls, type StartedAgent, startAgent, type TargetName } from './targets.ts'
+import { makeTestCa, serverNames, writeAll } from '../../test/support/certificates.ts'
+import { pickPorts } from '../../test/support/ports.ts'
+import { CACHE, wrk } from '../load.ts'
+import { cpuMs, hasGrpcTls, type StartedAgent, startAgent, type TargetName } from '../targets.ts'
 
 const RATES = { get: 'HTTPS: KV get', fresh: 'HTTPS: new connections', put: 'TLS: KV put at the leader' }
 const costOf = (name: string) => `${name}, CPU`

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { parseArgs } from 'node:util'
-import { findConsul, stagePackage, startAgent, type Target } from './targets.ts'
+import { findConsul, stagePackage, startAgent, type Target } from '../targets.ts'
 
 const { values } = parseArgs({
   options: { files: { type: 'string', default: '1000' }, consul: { type: 'string' } },

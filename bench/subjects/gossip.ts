@@ -1,9 +1,9 @@
 /**
  * Measures gossip throughput per core, and the number of agents per process:
  *
- *     node bench/gossip.ts packets          pings per second, with and without sockets and encryption
- *     node bench/gossip.ts pools [500]      that many pools on loopback in this process, and whether they stay stable
- *     node bench/gossip.ts http [seconds]   gossip health of an agent under full HTTP load
+ *     node bench/subjects/gossip.ts packets          pings per second, with and without sockets and encryption
+ *     node bench/subjects/gossip.ts pools [500]      that many pools on loopback in this process, and whether they stay stable
+ *     node bench/subjects/gossip.ts http [seconds]   gossip health of an agent under full HTTP load
  */
 import { fork } from 'node:child_process'
 import { createSocket } from 'node:dgram'
@@ -14,15 +14,15 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Worker } from 'node:worker_threads'
-import { type GossipPool, openPool, type PoolDeps } from '../src/agent/gossip/gossip.ts'
-import { makeLog } from '../src/base/logging/log.ts'
-import { seededRandom } from '../src/base/random.ts'
-import { LAN, SERF } from '../src/core/gossip/config.ts'
-import { makeSerf } from '../src/core/gossip/serf.ts'
-import { nodeHost } from '../src/host/node.ts'
-import { seal } from '../src/wire/gossip/crypto.ts'
-import { decodePacket, encodeMessage, encodePacket } from '../src/wire/gossip/gossip.ts'
-import { gossipCodec } from '../src/wire/gossip/serf.ts'
+import { type GossipPool, openPool, type PoolDeps } from '../../src/agent/gossip/gossip.ts'
+import { makeLog } from '../../src/base/logging/log.ts'
+import { seededRandom } from '../../src/base/random.ts'
+import { LAN, SERF } from '../../src/core/gossip/config.ts'
+import { makeSerf } from '../../src/core/gossip/serf.ts'
+import { nodeHost } from '../../src/host/node.ts'
+import { seal } from '../../src/wire/gossip/crypto.ts'
+import { decodePacket, encodeMessage, encodePacket } from '../../src/wire/gossip/gossip.ts'
+import { gossipCodec } from '../../src/wire/gossip/serf.ts'
 
 const KEY = new Uint8Array(16).fill(7)
 const PING = { type: 'ping', SeqNo: 1, Node: 'me', SourceAddr: '', SourcePort: 0, SourceNode: 'other' } as const
@@ -243,7 +243,7 @@ function hammer(port: number, connections: number, until: number): Promise<numbe
 }
 
 async function underHttp(seconds: number): Promise<void> {
-  const { startAgentProcess } = await import('../test/support/process.ts')
+  const { startAgentProcess } = await import('../../test/support/process.ts')
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-bench-'))
   const agent = await startAgentProcess([
     '-server',
@@ -297,6 +297,6 @@ switch (mode) {
     break
   }
   default:
-    console.error('usage: node bench/gossip.ts packets|pools|http')
+    console.error('usage: node bench/subjects/gossip.ts packets|pools|http')
     process.exitCode = 1
 }

@@ -8,9 +8,9 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { Agent, request } from 'node:http'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
-import { figure } from './figure.ts'
-import { CACHE, dnsperf, median, wrk } from './load.ts'
-import { hasGrpcTls, type StartedAgent, startAgent, type TargetName } from './targets.ts'
+import { figure } from '../figure.ts'
+import { CACHE, dnsperf, median, wrk } from '../load.ts'
+import { hasGrpcTls, type StartedAgent, startAgent, type TargetName } from '../targets.ts'
 
 const POLICIES = 1000
 const TOKENS = 10_000

@@ -5,10 +5,10 @@
  */
 import { Agent, request } from 'node:http'
 import { performance } from 'node:perf_hooks'
-import { figure } from './figure.ts'
-import { median } from './load.ts'
-import { readStream, type StreamReader } from './stream-reader.ts'
-import { cpuMs, type StartedAgent, startAgent, type TargetName } from './targets.ts'
+import { figure } from '../figure.ts'
+import { median } from '../load.ts'
+import { readStream, type StreamReader } from '../stream-reader.ts'
+import { cpuMs, type StartedAgent, startAgent, type TargetName } from '../targets.ts'
 
 const INSTANCES = 1_000
 /** Sequential changes per round. */

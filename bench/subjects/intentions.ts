@@ -2,14 +2,14 @@
  * Compares Proconsul with Consul 1.16.4 on intention matching and config entry writes, in a mesh with many L7
  * intentions. Both run at once and take turns, so that other load on the machine affects them equally.
  *
- *   npx node bench/intentions.ts --consul PATH [--intentions 5000] [--rounds 5]
+ *   npx node bench/subjects/intentions.ts --consul PATH [--intentions 5000] [--rounds 5]
  */
 import { Agent, request } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { parseArgs } from 'node:util'
-import { median } from './load.ts'
-import { findConsul, type StartedAgent, startAgent } from './targets.ts'
+import { median } from '../load.ts'
+import { findConsul, type StartedAgent, startAgent } from '../targets.ts'
 
 const { values } = parseArgs({
   options: {
@@ -79,7 +79,7 @@ const agents: StartedAgent[] = []
 try {
   const consul = findConsul(values.consul)
   agents.push(await startAgent('consul', consul, ['-node=bench', '-dev', '-grpc-tls-port=-1']))
-  agents.push(await startAgent('proconsul', join(import.meta.dirname, '../bin/consul'), ['-node=bench', '-dev']))
+  agents.push(await startAgent('proconsul', join(import.meta.dirname, '../../bin/consul'), ['-node=bench', '-dev']))
   await Promise.all(agents.map(fill))
   console.log(`${COUNT} L7 intentions; median latency over ${values.rounds} rounds`)
   console.log(`${''.padEnd(24)}    Consul  Proconsul  Consul / Proconsul`)

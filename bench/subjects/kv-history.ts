@@ -6,11 +6,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { makeHistoryCluster } from '../test/support/kv-history.ts'
-import { pickPorts } from '../test/support/ports.ts'
-import { CACHE, median, requireTool, wrk } from './load.ts'
-import { cpuMs, startTarget } from './targets.ts'
-import { start } from './watched-agent.ts'
+import { makeHistoryCluster } from '../../test/support/kv-history.ts'
+import { pickPorts } from '../../test/support/ports.ts'
+import { CACHE, median, requireTool, wrk } from '../load.ts'
+import { cpuMs, startTarget } from '../targets.ts'
+import { start } from '../watched-agent.ts'
 
 const KEYS = Number(process.env.BENCH_KEYS ?? 100_000)
 const VALUE = 'x'.repeat(100)

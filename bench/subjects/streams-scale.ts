@@ -1,5 +1,5 @@
 /**
- * `node bench/streams-scale.ts`: measures how long streaming stalls a server's event loop, with a service of 10,000
+ * `node bench/subjects/streams-scale.ts`: measures how long streaming stalls a server's event loop, with a service of 10,000
  * instances, a node with 1,000 instances, and 500 subscribers to each: when they all subscribe at once, and when
  * something changes.
  */
@@ -8,10 +8,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { setTimeout as wait } from 'node:timers/promises'
-import { pickPorts } from '../test/support/ports.ts'
-import { pipeline, put } from './pipeline.ts'
-import { readStream, type StreamReader } from './stream-reader.ts'
-import { type Agent, start } from './watched-agent.ts'
+import { pickPorts } from '../../test/support/ports.ts'
+import { pipeline, put } from '../pipeline.ts'
+import { readStream, type StreamReader } from '../stream-reader.ts'
+import { type Agent, start } from '../watched-agent.ts'
 
 const INSTANCES = 10_000
 const CROWD = 1_000

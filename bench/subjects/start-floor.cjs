@@ -1,5 +1,5 @@
 /**
- * The floor of bench/start.ts: the least that a Node.js program can do in place of each measured command. As an agent
+ * The floor of bench/subjects/start.ts: the least that a Node.js program can do in place of each measured command. As an agent
  * it draws a node ID, binds the same sockets, and answers every request with 200.
  */
 const [command, ...args] = process.argv.slice(2)

@@ -6,9 +6,9 @@ import { spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { connect } from '../src/client/index.ts'
-import { CACHE } from './load.ts'
-import { type StartedAgent, startAgent } from './targets.ts'
+import { connect } from '../../src/client/index.ts'
+import { CACHE } from '../load.ts'
+import { type StartedAgent, startAgent } from '../targets.ts'
 
 const KEYS = Number(process.env.BENCH_KEYS ?? 1_000_000)
 const PAGE_SIZE = 100

@@ -3,7 +3,7 @@
  * alternately on one machine. Measures reads and writes through a client agent, the latency from a write at one agent
  * to a blocking query at another, the server connections used by a thousand blocking queries, and idle memory.
  *
- *   node bench/clients.ts [--pairs 3] [--seconds 3] [--wakes 200] [--who consul,proconsul] [--command PATH] [--consul PATH]
+ *   node bench/subjects/clients.ts [--pairs 3] [--seconds 3] [--wakes 200] [--who consul,proconsul] [--command PATH] [--consul PATH]
  */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -13,9 +13,9 @@ import { join, resolve } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { setTimeout as wait } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { findConsul, residentMb, stagePackage, startAgent, type TargetName } from './targets.ts'
+import { findConsul, residentMb, stagePackage, startAgent, type TargetName } from '../targets.ts'
 
-const CACHE = resolve(import.meta.dirname, '../.cache')
+const CACHE = resolve(import.meta.dirname, '../../.cache')
 const SETTLE_MS = 2000
 const WAITING_QUERIES = 1000
 

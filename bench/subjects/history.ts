@@ -4,9 +4,9 @@
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { connect } from '../src/api/index.ts'
-import { CACHE, median, requireTool, wrk } from './load.ts'
-import { cpuMs, startAgent, type Target } from './targets.ts'
+import { connect } from '../../src/api/index.ts'
+import { CACHE, median, requireTool, wrk } from '../load.ts'
+import { cpuMs, startAgent, type Target } from '../targets.ts'
 
 const EVENTS = Number(process.env.BENCH_EVENTS ?? 1_000_000)
 const SERVICES = 1000

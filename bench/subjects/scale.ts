@@ -2,7 +2,7 @@
  * `npm run bench -- scale`: runs one durable server as a separate process, with a million keys and a hundred thousand
  * service instances. Measures event loop stalls, restart time and memory.
  *
- *   node bench/scale.ts [--keys 1000000] [--instances 100000] [--writes 8] [--data DIR]
+ *   node bench/subjects/scale.ts [--keys 1000000] [--instances 100000] [--writes 8] [--data DIR]
  *
  * The results are in docs/internals/measurements.md. A directory given with --data is kept, and a later run on it
  * starts at the restart step.
@@ -13,12 +13,12 @@ import { join, resolve } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { setTimeout as wait } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { pickPorts } from '../test/support/ports.ts'
-import { pipeline, put } from './pipeline.ts'
-import { residentMb } from './targets.ts'
-import { type Agent, start } from './watched-agent.ts'
+import { pickPorts } from '../../test/support/ports.ts'
+import { pipeline, put } from '../pipeline.ts'
+import { residentMb } from '../targets.ts'
+import { type Agent, start } from '../watched-agent.ts'
 
-const ROOT = resolve(import.meta.dirname, '..')
+const ROOT = resolve(import.meta.dirname, '../..')
 const VALUE_BYTES = 100
 const NODES = 1000
 const NAMES = 1000

@@ -9,10 +9,10 @@ import { writeFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
-import { pickPorts } from '../test/support/ports.ts'
-import { figure } from './figure.ts'
-import { CACHE, median, wrk } from './load.ts'
-import { type StartedAgent, startAgent, type TargetName } from './targets.ts'
+import { pickPorts } from '../../test/support/ports.ts'
+import { figure } from '../figure.ts'
+import { CACHE, median, wrk } from '../load.ts'
+import { type StartedAgent, startAgent, type TargetName } from '../targets.ts'
 
 const CASES = [
   { name: 'one stream', unit: 'MB/s', goal: 0.7, load: stream },

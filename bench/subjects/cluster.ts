@@ -3,7 +3,7 @@
  * machine. Measures writes at the leader, reads at a follower, write downtime after the leader is killed, a lagging
  * follower catching up, and optionally restart time and memory with a million keys.
  *
- *   node bench/cluster.ts [--pairs 1] [--seconds 4] [--kills 3] [--behind 100000] [--keys 0] [--only put,get,kill,lag,keys]
+ *   node bench/subjects/cluster.ts [--pairs 1] [--seconds 4] [--kills 3] [--behind 100000] [--keys 0] [--only put,get,kill,lag,keys]
  *                         [--who consul,proconsul] [--command PATH] [--consul PATH]
  */
 import { execFileSync, spawn } from 'node:child_process'
@@ -14,13 +14,13 @@ import { join, resolve } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { setTimeout as wait } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { type Launched, launchAgent } from '../test/support/launch.ts'
-import { pickPorts, portFlags } from '../test/support/ports.ts'
-import { figure } from './figure.ts'
-import { pipeline, put } from './pipeline.ts'
-import { cpuMs, findConsul, hasGrpcTls, residentMb, stagePackage, type TargetName } from './targets.ts'
+import { type Launched, launchAgent } from '../../test/support/launch.ts'
+import { pickPorts, portFlags } from '../../test/support/ports.ts'
+import { figure } from '../figure.ts'
+import { pipeline, put } from '../pipeline.ts'
+import { cpuMs, findConsul, hasGrpcTls, residentMb, stagePackage, type TargetName } from '../targets.ts'
 
-const CACHE = resolve(import.meta.dirname, '../.cache')
+const CACHE = resolve(import.meta.dirname, '../../.cache')
 const START_TIMEOUT_MS = 60_000
 const SETTLE_MS = 1000
 /** Number of connections and pipeline depth for filling the store. */
