@@ -3,8 +3,10 @@
  * method.
  */
 import { execFileSync } from 'node:child_process'
+import { mkdirSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import { PARTS, runPart } from './subjects/one-server.ts'
+import { PARTS } from './list.ts'
+import { CACHE } from './load.ts'
 import type { Product } from './table/agents.ts'
 import { measureRows, referenceSchedule } from './table/measure.ts'
 import { COMMON_HELP, COMMON_OPTIONS, planOf, proconsulProduct, ROWS_HELP } from './table/options.ts'
@@ -12,6 +14,8 @@ import { printRun } from './table/output.ts'
 import { withProfilerHook } from './table/profile.ts'
 import { aloneTable, costTable, targetTable } from './table/report.ts'
 import { stageCheckout } from './table/stage.ts'
+
+const PART_NAMES = Object.keys(PARTS).join(', ')
 
 const HELP = `Usage: npm run bench -- [OPTIONS]
 
@@ -25,8 +29,8 @@ ${COMMON_HELP}
   --profile DIR        run each row once more under the profiler, and write a .cpuprofile and a .txt summary per thread
   --build              only build the command; the build is cached until a source file changes
   --only mixed         the same as --rows mixed
-  --only PART          run another benchmark instead: ${PARTS.join(', ')}
-  --scale X            with --only agentless: multiplies its sizes (1). Its rows are load and cost
+  --only PART          the same as the subcommand PART: ${PART_NAMES}
+  --scale X            with agentless: multiplies its sizes (1). Its rows are load and cost
 
 ${ROWS_HELP}
 
@@ -101,8 +105,15 @@ async function runAgainstConsul(): Promise<void> {
   printRun({ plan, results, tables: [targetTable(results), costTable(results)], notes }, values)
 }
 
+async function runPart(name: string): Promise<void> {
+  if (!Object.hasOwn(PARTS, name)) throw new Error(`--only takes one of ${PART_NAMES}`)
+  const [, run] = PARTS[name]!
+  mkdirSync(CACHE, { recursive: true })
+  await run({ ...values, pairs: values.pairs ?? '3' })
+}
+
 if (values.help) console.log(HELP)
 else if (values.build) console.log(await stageCheckout())
-else if (part !== undefined) await runPart(part, { ...values, pairs: values.pairs ?? '3' })
+else if (part !== undefined) await runPart(part)
 else if (values.alone) await runAlone()
 else await runAgainstConsul()

@@ -1,5 +1,6 @@
 /** `npm run bench` and `npm run soak`: replaces this process with the program that the first argument names. */
 import { writeSync } from 'node:fs'
+import { BENCH_COMMANDS } from '../bench/list.ts'
 
 type Subcommand = [summary: string, ...nodeArguments: string[]]
 
@@ -7,22 +8,7 @@ const SOURCE = '--conditions=proconsul-source'
 
 /** The first subcommand of each script is its default. */
 const SCRIPTS: Record<string, Record<string, Subcommand>> = {
-  bench: {
-    table: ['rates, latency and memory, against Consul and etcd', 'bench/run.ts'],
-    compare: ['the same rows for two commits', 'bench/compare.ts'],
-    counts: ['calls, promises and heap of single requests', 'bench/counts/run.ts'],
-    figures: ["records the manual's figures", 'bench/figures/run.ts'],
-    failover: ['the outages that faults cause', 'bench/failover/run.ts'],
-    overload: ['more requests than a cluster can serve', 'bench/overload/run.ts'],
-    datacenter: ['thousands of agents', SOURCE, '--disable-warning=ExperimentalWarning', 'bench/datacenter/run.ts'],
-    cost: ['searches for expensive input', SOURCE, 'bench/cost/run.ts'],
-    scale: ['a large state', 'bench/subjects/scale.ts'],
-    cluster: ['replication among servers', 'bench/subjects/cluster.ts'],
-    clients: ['client agents', 'bench/subjects/clients.ts'],
-    gossip: ['membership', 'bench/subjects/gossip.ts'],
-    checks: ['many health checks on one agent', 'bench/subjects/checks.ts'],
-    reload: ['reloading many definitions', 'bench/subjects/reload.ts'],
-  },
+  bench: BENCH_COMMANDS,
   soak: {
     simulation: ['Raft under simulated faults, or years of churn with --churn', SOURCE, 'scripts/soak.ts'],
     liveness: ['availability while simulated faults last', SOURCE, 'test/sim/liveness/main.ts'],
@@ -40,7 +26,7 @@ const hasName = args[0] !== undefined && !args[0].startsWith('-')
 const name = hasName ? args.shift()! : defaultName
 
 function usage(): string {
-  const lines = Object.entries(subcommands).map(([each, [summary]]) => `  ${each.padEnd(12)}${summary}\n`)
+  const lines = Object.entries(subcommands).map(([each, [summary]]) => `  ${each.padEnd(18)}${summary}\n`)
   return `Usage: npm run ${script} -- [SUBCOMMAND] [OPTIONS]\n\n${lines.join('')}\nThe default is "${defaultName}".\n\n`
 }
 

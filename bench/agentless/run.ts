@@ -1,4 +1,4 @@
-/** `npm run bench -- --only agentless`: leases and external checks. See bench/agentless/README.md for the method. */
+/** `npm run bench -- agentless`: leases and external checks. See bench/agentless/README.md for the method. */
 import { cpus } from 'node:os'
 import { requireTool } from '../load.ts'
 import { positiveInteger } from '../table/options.ts'

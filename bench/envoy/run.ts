@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- --only envoy`: what serving xDS costs the agents, on the secured setup
+ * `npm run bench -- envoy`: what serving xDS costs the agents, on the secured setup
  * (docs/reference/performance.md).
  */
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -38,21 +38,21 @@ export const BENCHMARKS: Record<string, Benchmark> = {
     read: readDatacenter,
   },
   overload: { command: 'npm run bench -- overload --loads 10 --only get,list,txn,register,renew', read: readOverload },
-  envoy: { command: 'npm run bench -- --only envoy --pairs 1' },
-  connect: { command: 'npm run bench -- --only connect --pairs 3 --seconds 1' },
-  start: { command: 'npm run bench -- --only start --pairs 5' },
+  envoy: { command: 'npm run bench -- envoy --pairs 1' },
+  connect: { command: 'npm run bench -- connect --pairs 3 --seconds 1' },
+  start: { command: 'npm run bench -- start --pairs 5' },
   scale: {
     command: 'npm run bench -- scale --instances 0',
     details: /^(register|snapshots|change|GET \/v1\/(health|catalog|kv\/\?keys))/,
   },
   agentless: {
-    command: 'npm run bench -- --only agentless --rows load',
+    command: 'npm run bench -- agentless --rows load',
     details: /×|^ +(follower-\d|client|load average|probes per second): /,
   },
-  workers: { command: 'npm run bench -- --only workers' },
-  'kv-history': { command: 'npm run bench -- --only kv-history', details: /^kv-history$/ },
-  'kv-paging': { command: 'npm run bench -- --only kv-paging' },
-  'kv-expiry': { command: 'npm run bench -- --only kv-expiry' },
+  workers: { command: 'npm run bench -- workers' },
+  'kv-history': { command: 'npm run bench -- kv-history', details: /^kv-history$/ },
+  'kv-paging': { command: 'npm run bench -- kv-paging' },
+  'kv-expiry': { command: 'npm run bench -- kv-expiry' },
 }
 
 type Entry = [name: string, value: number | undefined]

@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- --only peering`: a health change across a peering, the recovery from a killed leader, and a first
+ * `npm run bench -- peering`: a health change across a peering, the recovery from a killed leader, and a first
  * import. Each product peers with itself. PEERING_BENCH_SERVICES changes the size of the import.
  */
 import { performance } from 'node:perf_hooks'

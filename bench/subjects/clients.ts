@@ -3,7 +3,7 @@
  * alternately on one machine. Measures reads and writes through a client agent, the latency from a write at one agent
  * to a blocking query at another, the server connections used by a thousand blocking queries, and idle memory.
  *
- *   node bench/subjects/clients.ts [--pairs 3] [--seconds 3] [--wakes 200] [--who consul,proconsul] [--command PATH] [--consul PATH]
+ *   npm run bench -- clients [--pairs 3] [--seconds 3] [--wakes 200] [--who consul,proconsul] [--command PATH] [--consul PATH]
  */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

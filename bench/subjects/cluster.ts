@@ -3,7 +3,7 @@
  * machine. Measures writes at the leader, reads at a follower, write downtime after the leader is killed, a lagging
  * follower catching up, and optionally restart time and memory with a million keys.
  *
- *   node bench/subjects/cluster.ts [--pairs 1] [--seconds 4] [--kills 3] [--behind 100000] [--keys 0] [--only put,get,kill,lag,keys]
+ *   npm run bench -- cluster [--pairs 1] [--seconds 4] [--kills 3] [--behind 100000] [--keys 0] [--only put,get,kill,lag,keys]
  *                         [--who consul,proconsul] [--command PATH] [--consul PATH]
  */
 import { execFileSync, spawn } from 'node:child_process'

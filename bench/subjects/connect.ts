@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- --only connect`: compares the service mesh of Consul and Proconsul. Both run at once, each with an
+ * `npm run bench -- connect`: compares the service mesh of Consul and Proconsul. Both run at once, each with an
  * agent and built-in proxies on the service side and the client side. They are loaded alternately, and the result is
  * the median of the per-round ratios.
  */

@@ -2,8 +2,8 @@
  * Simulates gossip in virtual time, at a larger scale than tests can. The results are in
  * docs/internals/measurements.md.
  *
- *     node bench/subjects/gossip-simulated.ts large [10000]   a join, a failure, packet loss and slow members in a pool of that size
- *     node bench/subjects/gossip-simulated.ts lifeguard       false positives with and without Lifeguard, as in its paper
+ *     npm run bench -- gossip-simulated large [10000]   a join, a failure, packet loss and slow members in a pool of that size
+ *     npm run bench -- gossip-simulated lifeguard       false positives with and without Lifeguard, as in its paper
  *
  * The large pool runs only memberlist, without Serf or push/pull. All members share one node table, and each stores
  * only its differences from it.
@@ -425,7 +425,7 @@ const [mode, size] = process.argv.slice(2)
 if (mode === 'large') large(Number(size ?? 10_000))
 else if (mode === 'lifeguard') lifeguard()
 else {
-  console.error('usage: node bench/subjects/gossip-simulated.ts large|lifeguard')
+  console.error('usage: npm run bench -- gossip-simulated large|lifeguard')
   process.exitCode = 1
 }
 

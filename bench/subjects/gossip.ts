@@ -1,9 +1,9 @@
 /**
  * Measures gossip throughput per core, and the number of agents per process:
  *
- *     node bench/subjects/gossip.ts packets          pings per second, with and without sockets and encryption
- *     node bench/subjects/gossip.ts pools [500]      that many pools on loopback in this process, and whether they stay stable
- *     node bench/subjects/gossip.ts http [seconds]   gossip health of an agent under full HTTP load
+ *     npm run bench -- gossip packets          pings per second, with and without sockets and encryption
+ *     npm run bench -- gossip pools [500]      that many pools on loopback in this process, and whether they stay stable
+ *     npm run bench -- gossip http [seconds]   gossip health of an agent under full HTTP load
  */
 import { fork } from 'node:child_process'
 import { createSocket } from 'node:dgram'
@@ -297,6 +297,6 @@ switch (mode) {
     break
   }
   default:
-    console.error('usage: node bench/subjects/gossip.ts packets|pools|http')
+    console.error('usage: npm run bench -- gossip packets|pools|http')
     process.exitCode = 1
 }

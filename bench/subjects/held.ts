@@ -1,6 +1,6 @@
 /**
- * Measures pending blocking queries: the memory per query, and the time from a write until all have returned. `node
- * bench/subjects/held.ts [--consul PATH] [--count 10000]`
+ * Measures pending blocking queries: the memory per query, and the time from a write until all have returned.
+ * `npm run bench -- held [--consul PATH] [--count 10000]`
  */
 import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'

@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- --only history`: what the history costs a registration, and how long a query of one service takes
+ * `npm run bench -- history`: what the history costs a registration, and how long a query of one service takes
  * among a million events. `BENCH_EVENTS` sets another number of events.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'

@@ -2,7 +2,7 @@
  * Compares Proconsul with Consul 1.16.4 on intention matching and config entry writes, in a mesh with many L7
  * intentions. Both run at once and take turns, so that other load on the machine affects them equally.
  *
- *   npx node bench/subjects/intentions.ts --consul PATH [--intentions 5000] [--rounds 5]
+ *   npm run bench -- intentions --consul PATH [--intentions 5000] [--rounds 5]
  */
 import { Agent, request } from 'node:http'
 import { join } from 'node:path'

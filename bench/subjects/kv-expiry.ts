@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- --only kv-expiry`: the stalls of a durable server while 100,000 keys expire at one moment, how late
+ * `npm run bench -- kv-expiry`: the stalls of a durable server while 100,000 keys expire at one moment, how late
  * they are deleted, and the lateness of single keys. `BENCH_KEYS` sets another number of keys.
  */
 import { mkdtempSync, rmSync } from 'node:fs'

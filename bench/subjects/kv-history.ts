@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- --only kv-history`: what the history costs a durable put and per version, and how long the deletion
+ * `npm run bench -- kv-history`: what the history costs a durable put and per version, and how long the deletion
  * and the restore of a large tree take and stall the server. `BENCH_KEYS` sets another number of keys.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'

@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- --only kv-paging`: the latency of pages among a million keys, and the time and memory of exports.
+ * `npm run bench -- kv-paging`: the latency of pages among a million keys, and the time and memory of exports.
  * `BENCH_KEYS` sets another number of keys.
  */
 import { spawn } from 'node:child_process'

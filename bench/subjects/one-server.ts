@@ -1,24 +1,14 @@
 /**
- * `npm run bench -- --only PART`: benchmarks of single subjects, each with a table of its own. The parts `dev` and
- * `durable`, one server over plain HTTP, are in this file.
+ * `npm run bench -- dev`, `durable` and `tls`: one server over plain HTTP, or with TLS (tls.ts).
  *
  * To cancel out machine noise, Consul and Proconsul run in pairs with alternating order, and the result is the median
  * of the pairs' ratios.
  */
-import { mkdirSync, writeFileSync } from 'node:fs'
-import { cpus } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { figure } from '../figure.ts'
-import { CACHE, dnsperf, median, requireTool, wrk } from '../load.ts'
-import {
-  findConsul,
-  type Mode,
-  residentMb,
-  stagePackage,
-  startTarget,
-  type Target,
-  type TargetName,
-} from '../targets.ts'
+import { CACHE, dnsperf, median, wrk } from '../load.ts'
+import { type Mode, residentMb, startTarget, type Target, type TargetName } from '../targets.ts'
 import { measureTls, TLS_METRICS } from './tls.ts'
 
 const HEALTH_INSTANCES = 20
@@ -163,54 +153,18 @@ wrk.body = string.rep("x", 100)
 request = function() n = n + 1; return wrk.format(nil, "/v1/kv/bench/put/" .. (n % 1000)) end
 `
 
-export const PARTS = [
-  'dev',
-  'durable',
-  'tls',
-  'acl',
-  'connect',
-  'envoy',
-  'streams',
-  'start',
-  'history',
-  'kv-history',
-  'kv-expiry',
-  'kv-paging',
-  'peering',
-  'workers',
-  'agentless',
-]
-
-export async function runPart(
-  part: string,
-  options: { pairs: string; seconds: string; consul?: string; 'server-config'?: string[] },
+export async function benchOneServer(
+  part: Part,
+  commands: Record<TargetName, string>,
+  options: { pairs: string; seconds: string },
 ): Promise<void> {
-  if (!PARTS.includes(part)) throw new Error(`--only takes one of ${PARTS.join(', ')}`)
-  mkdirSync(CACHE, { recursive: true })
-  if (part === 'history') return (await import('./history.ts')).benchHistory(stagePackage(), options)
-  if (part === 'kv-history') return (await import('./kv-history.ts')).benchKvHistory(stagePackage(), options)
-  if (part === 'workers') return (await import('./workers.ts')).benchWorkers(options)
-  if (part === 'agentless') return (await import('../agentless/run.ts')).benchAgentless(options)
-  if (part === 'kv-expiry') return (await import('./kv-expiry.ts')).benchKvExpiry()
-  if (part === 'kv-paging') return (await import('./kv-paging.ts')).benchKvPaging(stagePackage())
-  if (!['envoy', 'streams', 'start', 'peering'].includes(part)) for (const tool of ['wrk', 'dnsperf']) requireTool(tool)
   writeFileSync(join(CACHE, 'put.lua'), PUT_SCRIPT)
-  const commands: Record<TargetName, string> = { consul: findConsul(options.consul), proconsul: stagePackage() }
-  console.log(`${cpus().length} × ${cpus()[0]!.model}, ${options.seconds} s per measurement`)
-  if (part === 'acl') await (await import('./acl.ts')).benchAccessControl(commands, options)
-  if (part === 'connect') await (await import('./connect.ts')).benchConnect(commands, options)
-  if (part === 'envoy') await (await import('../envoy/run.ts')).benchEnvoy(commands, options)
-  if (part === 'streams') await (await import('./streams.ts')).benchStreams(commands, options)
-  if (part === 'start') await (await import('./start.ts')).benchStart(commands, options)
-  if (part === 'peering') await (await import('../peering/run.ts')).benchPeering(commands, options)
-  if (part === 'dev' || part === 'durable' || part === 'tls') {
-    const pairs: { consul: Measured; proconsul: Measured }[] = []
-    for (let i = 0; i < Number(options.pairs); i++) {
-      const order: TargetName[] = i % 2 === 0 ? ['consul', 'proconsul'] : ['proconsul', 'consul']
-      const pair = {} as { consul: Measured; proconsul: Measured }
-      for (const name of order) pair[name] = await measure(name, commands[name], part, options.seconds)
-      pairs.push(pair)
-    }
-    print(part, pairs)
+  const pairs: { consul: Measured; proconsul: Measured }[] = []
+  for (let i = 0; i < Number(options.pairs); i++) {
+    const order: TargetName[] = i % 2 === 0 ? ['consul', 'proconsul'] : ['proconsul', 'consul']
+    const pair = {} as { consul: Measured; proconsul: Measured }
+    for (const name of order) pair[name] = await measure(name, commands[name], part, options.seconds)
+    pairs.push(pair)
   }
+  print(part, pairs)
 }

@@ -2,7 +2,7 @@
  * `npm run bench -- scale`: runs one durable server as a separate process, with a million keys and a hundred thousand
  * service instances. Measures event loop stalls, restart time and memory.
  *
- *   node bench/subjects/scale.ts [--keys 1000000] [--instances 100000] [--writes 8] [--data DIR]
+ *   npm run bench -- scale [--keys 1000000] [--instances 100000] [--writes 8] [--data DIR]
  *
  * The results are in docs/internals/measurements.md. A directory given with --data is kept, and a later run on it
  * starts at the restart step.

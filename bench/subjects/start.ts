@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- --only start`: measures the run time of short commands, and the start of an agent. Each of our
+ * `npm run bench -- start`: measures the run time of short commands, and the start of an agent. Each of our
  * distribution forms, and a minimal Node.js program, alternates with Consul. A ratio is the median of the pairs'
  * ratios.
  */

@@ -1,5 +1,5 @@
 /**
- * `node bench/subjects/streams-scale.ts`: measures how long streaming stalls a server's event loop, with a service of 10,000
+ * `npm run bench -- streams-scale`: measures how long streaming stalls a server's event loop, with a service of 10,000
  * instances, a node with 1,000 instances, and 500 subscribers to each: when they all subscribe at once, and when
  * something changes.
  */

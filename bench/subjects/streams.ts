@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- --only streams`: measures streaming subscriptions to a service with 1,000 instances, on a Consul
+ * `npm run bench -- streams`: measures streaming subscriptions to a service with 1,000 instances, on a Consul
  * server and a Proconsul server. Both run at once and are measured alternately; the result is the median of the
  * per-round ratios.
  */

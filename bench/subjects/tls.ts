@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- --only tls`: measures HTTPS on one dev-mode server, with keep-alive and with new connections, and
+ * `npm run bench -- tls`: measures HTTPS on one dev-mode server, with keep-alive and with new connections, and
  * writes at the leader of three durable servers that use TLS between them. Certificates use P-256. Each rate comes with
  * the agent's CPU time per request, which varies little with machine load.
  */

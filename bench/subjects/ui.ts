@@ -1,5 +1,5 @@
 /**
- * Measures web UI latencies in a browser: `npx node --conditions=proconsul-source bench/subjects/ui.ts`, after `npm run
+ * Measures web UI latencies in a browser: `npm run bench -- ui`, after `npm run
  * build:ui` and with chromium on the PATH. The agent has 5,000 services, a flat folder of 100,000 keys, and with
  * `--million` a million keys in a thousand folders.
  */

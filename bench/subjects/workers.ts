@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- --only workers`: what read workers gain on a load that is cheap to generate and expensive to serve.
+ * `npm run bench -- workers`: what read workers gain on a load that is cheap to generate and expensive to serve.
  * Two secured, durable servers hold the same catalog: one without workers, one with the default settings. Each request
  * filters all 10,000 checks by an expression that hardly ever repeats.
  */
