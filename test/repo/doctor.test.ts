@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { type AnyNode, parse } from 'acorn'
 import { AGENT_FLAGS } from '../../src/agent/config/input/flags.ts'
 import { CONFIG_SHAPE, KEYS } from '../../src/agent/config/keys.ts'
+import { FAILURES } from '../../src/cli/doctor/checks/log.ts'
 import { BACKUP } from '../../src/cli/doctor/wording.ts'
 import { TABLE } from '../../src/cli/table.ts'
 import { readPage } from '../support/pages.ts'
@@ -45,6 +46,16 @@ test('the reference lists every check', () => {
   const reference = readPage('docs/reference/doctor.md')
   assert.deepEqual(
     names.filter((name) => !reference.includes(`\`${name}\``)),
+    [],
+  )
+})
+
+// Agents of earlier versions report only the text of a problem, so the messages are its identity.
+test('the source has every message of the logged failures', () => {
+  const source = sourceOf('src/{agent,base,cli/agent,core,host,model,serve}/**/*.ts')
+  const alternatives = FAILURES.flatMap(([pattern]) => pattern.source.match(/(?:\(.*?\)|[^|^])+/g)!)
+  assert.deepEqual(
+    alternatives.filter((each) => !new RegExp(each).test(source)),
     [],
   )
 })

@@ -13,7 +13,7 @@ const CURRENT_MS = 45_000
 const HANDSHAKE_LOG_MS = 90_000
 
 /** By a record's message: the check, what fails, the remedy, and the page of the manual. */
-const FAILURES: readonly [message: RegExp, check: string, what: string, remedy: string, manual: string][] = [
+export const FAILURES: readonly [message: RegExp, check: string, what: string, remedy: string, manual: string][] = [
   [
     /failed to write the raft log|failed to take snapshot|failed to write to the data directory/,
     'disk',
