@@ -134,7 +134,7 @@ export const MUTANTS = {
     patches: [
       {
         file: 'quorum.ts',
-        from: 'reached >= majority(values.length)',
+        from: 'reached >= needed',
         to: 'reached >= values.length / 2',
       },
     ],
