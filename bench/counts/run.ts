@@ -52,7 +52,7 @@ async function startCluster(disposables: Disposables, command: string) {
   return { agents: [...servers, client], follower: targetOf(follower, token), client: targetOf(client, token) }
 }
 
-/** @returns the sum over the agents */
+/** @param agents the leader first. @returns the sum over the agents */
 async function count(agents: Agent[], work: () => Promise<void>): Promise<{ counts: Counts; seconds: number }> {
   const take = async ({ child }: Agent): Promise<[Counts, number]> => {
     child.send('take')
@@ -62,7 +62,10 @@ async function count(agents: Agent[], work: () => Promise<void>): Promise<{ coun
   const startedAt = performance.now()
   await work()
   const seconds = (performance.now() - startedAt) / 1000
-  return { counts: weightedSum(...(await Promise.all(agents.map(take)))), seconds }
+  const counts = weightedSum(...(await Promise.all(agents.map(take))))
+  const { Stats } = await agents[0]!.api<{ Stats: { raft: { state: string } } }>('GET', '/v1/agent/self')
+  if (Stats.raft.state !== 'Leader') throw new Error('the leader has changed, which distorts the counts: run again')
+  return { counts, seconds }
 }
 
 async function measure(disposables: Disposables, command: string): Promise<CountsByOperation> {
