@@ -34,5 +34,7 @@ export const REGRESSIONS = {
   'a drain ends just after its node has failed': 'servers=1 drains: drain c1; wait 30; power-off c1; drain c1',
   'a last known answer keeps the nodes that gossip has yet to hear of':
     'clients=1: replace-servers 3 new-name; start s4 new-address new-name; wait 52',
+  'doctor at a client agent ignores the former name of a server on the WAN':
+    'servers=1 clients=1 dc2: stop w1; start w1 new-name empty; wait 200',
   'a server is replaced at once under its name': 'clients=1: stop leader; start former-leader new-address empty',
 }

@@ -14,12 +14,17 @@ function linksOf(facts: Facts, explained: ReadonlySet<string>, pool: Link['Pool'
   const all = reportsOf(facts).flatMap(({ name, report }) => report.Links.map((link) => ({ ...link, from: name })))
   const from = facts.agents[0]?.name ?? 'This machine'
   const ofMachine = (facts.machineLinks ?? []).filter(({ Node }) => Node !== from).map((link) => ({ ...link, from }))
+  // A client agent has no list of the WAN's members, but the servers' links show which of them respond.
+  const live = [
+    ...[...(facts.members ?? []), ...(facts.wanMembers ?? [])].filter(isAlive),
+    ...all
+      .filter(({ GossipUdp }) => GossipUdp === '')
+      .map(({ Node, Address, GossipPort }) => ({ Name: Node, Addr: Address, Port: GossipPort })),
+  ]
   // Gossip lists a server's former name for days, while its successor responds at that address.
   const isSucceeded = ({ Node, Address, GossipPort, GossipUdp }: Link) =>
     GossipUdp !== '' &&
-    [...(facts.members ?? []), ...(facts.wanMembers ?? [])].some(
-      (each) => isAlive(each) && each.Name !== Node && each.Addr === Address && each.Port === GossipPort,
-    ) &&
+    live.some((each) => each.Name !== Node && each.Addr === Address && each.Port === GossipPort) &&
     !facts.agents.some(({ name }) => name === Node)
   return [...all.filter((link) => !isSucceeded(link)), ...ofMachine].filter(
     ({ Pool, Node, from }) => Pool === pool && !explained.has(Node) && !explained.has(from),
