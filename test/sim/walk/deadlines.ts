@@ -1,7 +1,7 @@
 /** By when the cluster must have caught up with the model: as a whole, and for each instance. */
 import type { Instant, Millis } from '../../../src/base/text/units.ts'
 import { BOUNDS_MS } from './bounds.ts'
-import type { Agent, Instance, Model } from './model.ts'
+import { type Agent, type Instance, type Model, SERVICES } from './model.ts'
 
 /** DNS tells instances apart only by this. */
 export const keyOf = ({ service, address }: Pick<Instance, 'service' | 'address'>) => `${service} at ${address}`
@@ -20,6 +20,8 @@ export class Deadlines {
   healthy = new Map<string, Instance>()
   /** The last change of each instance that has ever been healthy. */
   readonly #changes = new Map<string, { dueAt: Instant; boundMs: Millis; agent: Agent | undefined }>()
+  /** By data directory: the services that were on their way out of the answers when its agent crashed. */
+  readonly #interrupted = new Map<string, string[]>()
   #detectedAt: Instant = 0
   readonly #model: Model
   readonly #now: () => Instant
@@ -61,6 +63,24 @@ export class Deadlines {
     const dueAt = this.allow(boundMs)
     for (const change of this.#changes.values())
       if (Math.max(change.dueAt, change.agent?.cut?.until ?? 0) > since) change.dueAt = Math.max(change.dueAt, dueAt)
+  }
+
+  /** Call before an agent ends without notice. */
+  interrupt(agent: Agent): void {
+    const isGoing = (key: string) => !this.healthy.has(key) && this.dueAt(key) > this.#now()
+    this.#interrupted.set(
+      agent.directory,
+      SERVICES.filter((service) => isGoing(keyOf({ service, address: agent.address }))),
+    )
+  }
+
+  /** Call when an agent starts. Until it has synced, the catalog has what it last reported. */
+  resume(agent: Agent, boundMs: Millis): void {
+    for (const service of this.#interrupted.get(agent.directory) ?? []) {
+      const key = keyOf({ service, address: agent.address })
+      this.#changes.set(key, { dueAt: Math.max(this.allow(boundMs), this.dueAt(key)), boundMs, agent })
+    }
+    this.#interrupted.delete(agent.directory)
   }
 
   /** Call when a drain ends. It has hidden any change of the agent's instances that is still under way. */

@@ -56,6 +56,7 @@ export async function startAgent(
   agent.isStarting = true
   agent.hasRetryJoin = hasRetryJoin
   deadlines.changed(BOUNDS_MS.start)
+  deadlines.resume(agent, BOUNDS_MS.start)
   const process = await launchAgent(walk, agent, hasRetryJoin ? {} : { retry_join: [] }, snapshot)
   agent.isStarting = false
   agent.process = process
@@ -78,6 +79,7 @@ export async function endAgent(
   const leaves = ending === 'leave' || (ending === 'stop' && agent.role === 'client')
   const isAnnounced = leaves && !agent.isCutOff && walk.now >= agent.readyAt
   if (agent.role === 'server') deadlines.outage(BOUNDS_MS.election)
+  if (!isAnnounced) deadlines.interrupt(agent)
   if (leaves) agent.peers = []
   agent.process = undefined
   model.sessions.delete(agent)
