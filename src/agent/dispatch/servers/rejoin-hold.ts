@@ -151,7 +151,8 @@ export class RejoinHold {
   }
 
   #heardAt(): Instant {
-    return Math.max(...this.#servers.addresses().flatMap((address) => this.#servers.heardAt(address) ?? []))
+    const times = this.#servers.addresses().flatMap((address) => this.#servers.heardAt(address) ?? [])
+    return times.reduce((latest, at) => Math.max(latest, at), Number.NEGATIVE_INFINITY)
   }
 
   #ifUnheardUntil(at: Instant, run: () => void): void {
