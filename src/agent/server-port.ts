@@ -51,7 +51,10 @@ interface Served {
   services: GrpcServices
 }
 
-export function servePort({ config, host, tls, carryOver, disposables }: NodeDeps, served: Served): Subscriptions {
+export function servePort(
+  { config, host, tls, carryOver, restarts, disposables }: NodeDeps,
+  served: Served,
+): Subscriptions {
   const { port, raft, pools, forwarding, acls, features, rpc, snapshots, services } = served
   const { store, replica } = raft
   const servers = () => (pools.wan?.serf.members() ?? []).concat(pools.lanServers())
@@ -98,6 +101,7 @@ export function servePort({ config, host, tls, carryOver, disposables }: NodeDep
     isServer: serverPeers(config, tls, servers),
     isServerAddress: (address) => servers().some(({ addr }) => addr === address),
   })
+  for (const part of [port, subscriptions]) restarts.add(part)
   // Closed here as well as where it was bound, before the components above stop.
   disposables.adopt(port, close)
   return disposables.adopt(subscriptions, stop)

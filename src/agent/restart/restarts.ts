@@ -143,7 +143,7 @@ export class Restarts {
       const obstacle = await firstObstacle(steps, signal)
       if (obstacle === undefined) return
       this.#withdraw(role)
-      if (host.now() >= deadline) throw new Error(`${obstacle}. Try again later, or use -force`)
+      if (host.now() >= deadline) throw new Error(`${obstacle}. Try again later, or accept an interruption with -force`)
       this.#waitingFor = obstacle
       await sleep(host, host.random.float() * TURN_PAUSE_MS, signal)
     }

@@ -32,14 +32,14 @@ export interface ServerRoleDeps {
   disposables: Disposables
 }
 
-interface Components {
+interface ServerParts {
   raft: Pick<RaftState, 'id' | 'replica'>
   pools: Pick<Pools, 'lanServers'>
   pool: Pick<Pool, 'call'>
   rpc: { condition: Pick<Condition, 'stats' | 'isRestarting'>; dispatch: { drain(): void } }
 }
 
-export function serverRestartRole(deps: ServerRoleDeps, { raft, pools, pool, rpc }: Components): RestartRole {
+export function serverRestartRole(deps: ServerRoleDeps, { raft, pools, pool, rpc }: ServerParts): RestartRole {
   const { host, carryOver, restarts, disposables } = deps
   const { replica } = raft
   const { condition, dispatch } = rpc

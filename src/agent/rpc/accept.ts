@@ -181,6 +181,7 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
   return {
     address: listener.address,
     close: () => listener.close(),
+    prepare: () => (protocols?.snapshots.size ? 'a snapshot is being saved or restored' : undefined),
     open(handlers) {
       isServerAddress = handlers.isServerAddress
       protocols = new ProtocolSwitch({ ...deps, ...handlers, reportLimit, release })
@@ -197,6 +198,8 @@ interface SwitchDeps extends ServerPortDeps {
 
 /** Hands each admitted connection to the handler of its protocol. */
 class ProtocolSwitch {
+  /** The connections that carry a snapshot. */
+  readonly snapshots = new Set<Conn>()
   readonly #deps: SwitchDeps
   /** What the calls of all connections share. */
   readonly #calls: Pick<CallsDeps, 'log' | 'meters' | 'contain' | 'encoder' | 'callers' | 'host'>
@@ -379,7 +382,7 @@ class ProtocolSwitch {
         this.#calls.meters.raft.add(1)
         return raft(conn)
       case RPC_TYPES['consul/rpc-snapshot']:
-        return guardedHandler(serveSnapshot(host, conn, from, snapshot, log), fail)
+        return guardedHandler(serveSnapshot(host, conn, from, snapshot, log, this.snapshots), fail)
       case RPC_TYPES['consul/rpc-grpc']:
         secured?.useSmallWrites()
         return grpc(conn, isServer(conn, secured))

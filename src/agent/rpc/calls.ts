@@ -18,7 +18,7 @@ import type { LongClaim } from '../../host/long-work.ts'
 import { refusal } from '../../host/overloaded.ts'
 import { Cancellation } from '../../model/cancellation.ts'
 import type { ServerStats, WatchProbe } from '../../model/cluster/status.ts'
-import { ConsulError, ERRORS } from '../../model/errors.ts'
+import { ConsulError, ERRORS, isShuttingDown } from '../../model/errors.ts'
 import { isRepeatable, traitsOf } from '../../model/method-traits.ts'
 import type { QueryMeta, QueryOptions } from '../../model/query.ts'
 import type { Args, Caller, Method } from '../../model/rpc.ts'
@@ -404,6 +404,8 @@ export class CallServer implements DuplexHandler {
   }
 
   #textOf(error: unknown): string {
+    // Consul's agents repeat a read at another server only if the error ends like that of a closed connection.
+    if (isShuttingDown(error)) return `${messageOf(error)}: EOF`
     if (error instanceof ConsulError) return error.message
     this.#deps.contain('rpc', error, { conn: `from=${this.#duplex.from}` })
     return messageOf(error)

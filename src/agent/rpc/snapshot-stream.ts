@@ -150,8 +150,10 @@ export function serveSnapshot(
   from: string,
   perform: SnapshotCaller,
   log: Log,
+  transfers = new Set<Conn>(),
 ): ConnHandler {
   const { handler, chunks, write } = makeStream(host, conn, IDLE_MS)
+  let isClosed = false
   const serve = async () => {
     const [{ Op, ...rest }, first] = await readValue(snapshotRequest, chunks)
     const archive = after(first, chunks)
@@ -166,9 +168,11 @@ export function serveSnapshot(
     try {
       const Op = op === SNAPSHOT_OPS.save ? 'save' : op === SNAPSHOT_OPS.restore ? 'restore' : undefined
       if (Op === undefined) throw new ConsulError('refused', `unrecognized snapshot op '${op}'`)
+      if (!isClosed) transfers.add(conn)
       const { meta, archive: saved } = await perform({ ...request, Op }, archive)
       return { meta, archive: Op === 'save' ? saved : undefined, failure: '' }
     } catch (error) {
+      transfers.delete(conn)
       const until = host.now() + DRAIN_MS
       for await (const _ of chunks) if (host.now() > until) throw error
       return { meta: none, archive: undefined, failure: shortError(messageOf(error)) }
@@ -179,7 +183,14 @@ export function serveSnapshot(
     log.error('snapshot request failed', { conn: `from=${from}`, error: messageOf(error) })
     conn.destroy()
   })
-  return handler
+  return {
+    ...handler,
+    close(error) {
+      isClosed = true
+      transfers.delete(conn)
+      handler.close(error)
+    },
+  }
 }
 
 /**

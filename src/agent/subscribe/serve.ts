@@ -14,7 +14,7 @@ import type { Index, Millis } from '../../base/text/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import type { HealthSubject } from '../../core/store/catalog/health-updates.ts'
 import type { Store } from '../../core/store/store.ts'
-import type { Cancel, Conn, ConnHandler, Host } from '../../host/host.ts'
+import type { Cancel, Conn, ConnHandler, Drainable, Host } from '../../host/host.ts'
 import { pollUntil } from '../../host/sleep.ts'
 import {
   type HealthTopic,
@@ -22,7 +22,7 @@ import {
   SERVICE_HEALTH_CONNECT,
   type SubscribeRequest,
 } from '../../model/catalog/subscribe.ts'
-import { ERRORS } from '../../model/errors.ts'
+import { ERRORS, GRPC_STOPPING } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { StreamMark } from '../../model/watch-age.ts'
 import type { FramedCall, GrpcMethod, GrpcMethods } from '../../serve/grpc/call.ts'
@@ -70,6 +70,8 @@ const ACL_CHANGED = new GrpcError(
   'subscription reset: the permissions of the token changed, subscribe again',
 )
 const STOPPING = new GrpcError(GRPC.unknown, 'subscription closed: this server is shutting down')
+/** Only after this status does a Consul agent subscribe again without failing its watches. It also drops its view. */
+const RESTARTING = new GrpcError(GRPC.aborted, GRPC_STOPPING)
 const BEHIND = new GrpcError(GRPC.unavailable, 'this server has not caught up with the requested index')
 const STREAMING_OFF = new GrpcError(GRPC.unimplemented, 'streaming is disabled on this server: rpc.enable_streaming')
 const NO_LEADER = new GrpcError(GRPC.unknown, ERRORS['no-leader'].text)
@@ -97,7 +99,7 @@ export interface SubscribeDeps {
   log: Log
 }
 
-export interface Subscriptions {
+export interface Subscriptions extends Drainable {
   /** Takes over a connection. @returns the handler for its events */
   accept(conn: Conn, isFromServer: boolean): ConnHandler
   /** What is known of the subscription with this `WatchID` (rpc/watch-probes.ts). */
@@ -118,6 +120,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
   const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
   const aclChanges = new Map<string, Index>()
   let stopped = false
+  let isRestarting = false
   store.onReplace(() => endAll(RESET))
   // If this server stalls on a log entry that it cannot apply, end all subscriptions so that the subscribers move to
   // servers that are further ahead.
@@ -236,8 +239,12 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
   return {
     accept: server.accept,
     markOf: (id) => probed.get(id)?.mark(),
+    async drain() {
+      isRestarting = true
+    },
     stop() {
       stopped = true
+      if (isRestarting) void server.stop(RESTARTING)
       publisher.stop(STOPPING)
       topics?.endAll(STOPPING)
       forwarding.stop()

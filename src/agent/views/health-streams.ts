@@ -13,7 +13,7 @@ import { IDLE_PROBE_MS } from '../../host/net/watchdog.ts'
 import type { ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { SERVICE_HEALTH, SERVICE_HEALTH_CONNECT, type SubscribeEvent } from '../../model/catalog/subscribe.ts'
-import { errorFromText, isAclError } from '../../model/errors.ts'
+import { errorFromText, GRPC_STOPPING, isAclError } from '../../model/errors.ts'
 import type { AgeSource, StreamMark, WatchAge } from '../../model/watch-age.ts'
 import { frame, GRPC, GRPC_HEADERS, makeUnframe } from '../../wire/grpc/frames.ts'
 import { SUBSCRIBE_PATH, subscribeEvent, subscribeRequest } from '../../wire/grpc/subscribe.ts'
@@ -365,6 +365,6 @@ export class HealthStream implements AgeSource {
 function reasonOf(trailers: Record<string, string>): EndReason {
   const status = Number(trailers['grpc-status'])
   if (status === GRPC.unimplemented) return 'unserved'
-  if (status === GRPC.aborted) return 'reset'
+  if (status === GRPC.aborted) return trailers['grpc-message'] === GRPC_STOPPING ? 'lost' : 'reset'
   return isAclError(errorFromText(trailers['grpc-message'] ?? '').code) ? 'denied' : 'lost'
 }

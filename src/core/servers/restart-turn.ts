@@ -40,11 +40,11 @@ export function turnObstacle(
   self: { isVoter: boolean; lastIndex: number },
   others: readonly OtherServer[],
 ): string | undefined {
-  for (const { name, isAlive, stats } of others) {
-    // Between two programs, a server cannot report its claim.
-    if (stats === 'silent' && isAlive) return `the server ${name} does not respond`
-    if (typeof stats === 'object' && stats.Restarting) return `the server ${name} is restarting`
-  }
+  // Between two programs, a server cannot report its claim.
+  const silent = others.find(({ stats, isAlive }) => stats === 'silent' && isAlive)
+  if (silent !== undefined) return `the server ${silent.name} does not respond`
+  const claimant = others.find(({ stats }) => typeof stats === 'object' && stats.Restarting)
+  if (claimant !== undefined) return `the server ${claimant.name} is restarting, or waiting to`
   const voters = others.filter(({ isVoter }) => isVoter)
   if (!self.isVoter || voters.length === 0) return undefined
   const quorum = Math.floor((voters.length + 1) / 2) + 1

@@ -74,9 +74,9 @@ export function lazyGrpcServer(
         close: (error) => deliverInTurn((to) => to.close(error)),
       }
     },
-    async stop() {
+    async stop(reason) {
       stopped = true
-      await server?.stop()
+      await server?.stop(reason)
     },
   }
 }

@@ -42,7 +42,7 @@ export interface GrpcServer {
    */
   accept(conn: Conn, isFromServer?: boolean): ConnHandler
   /** Ends all calls with UNAVAILABLE, and resolves when all connections are closed. Idempotent. */
-  stop(): Promise<void>
+  stop(reason?: GrpcError): Promise<void>
 }
 
 export function makeGrpcServer({ host, methodAt, limits, meters, observe, log }: GrpcServerOptions): GrpcServer {
@@ -87,12 +87,12 @@ export function makeGrpcServer({ host, methodAt, limits, meters, observe, log }:
     for (const connection of connections) connection.sweep(now)
   }
 
-  async function stop(): Promise<void> {
+  async function stop(reason: GrpcError): Promise<void> {
     if (connections.size === 0) return
     const closed = new Promise<void>((done) => {
       onEmpty = done
     })
-    for (const connection of connections) connection.shutdown(STOPPING)
+    for (const connection of connections) connection.shutdown(reason)
     const cancel = host.wake(host.now() + STOP_GRACE_MS, () => {
       for (const connection of connections) connection.destroy()
       onEmpty()
@@ -109,8 +109,8 @@ export function makeGrpcServer({ host, methodAt, limits, meters, observe, log }:
       if (stopping !== undefined) connection.destroy()
       return connection
     },
-    stop() {
-      stopping ??= stop()
+    stop(reason = STOPPING) {
+      stopping ??= stop(reason)
       return stopping
     },
   }

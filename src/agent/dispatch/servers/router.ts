@@ -103,16 +103,7 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     driven.send({ kind: 'member', event, member: addressed(member) })
     driven.send({ kind: 'cluster-size', nodes: pools[area]?.serf.roster.upCount ?? 0 })
   })
-  for (const each of ['lan', 'wan'] as const) {
-    pools.onMember(each, (event, member) => {
-      // A server that is leaving responds to its calls before it exits.
-      const hasFailed = event === 'failed' && !member.missedLeaveIntent
-      if (!hasFailed && member.foreign === undefined) return
-      const server = serverInfo(addressed(member))
-      // This datacenter's servers are judged by the LAN alone: their WAN ports may be blocked.
-      if (server !== undefined && (each === 'lan' || server.datacenter !== datacenter)) pool.drop(server.address)
-    })
-  }
+  dropFailedServers({ pools, pool, datacenter }, addressed)
 
   function of(wanted: string): readonly ServerInfo[] {
     const known = servers.of(wanted)
@@ -143,10 +134,7 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
   function responsive(wanted: string): readonly ServerInfo[] {
     const known = of(wanted)
     // A hedged read goes further down the list, and no event would move it on from a server that is already suspect.
-    if (known.length < 2 || !known.some(isAvoided)) return known
-    const hasOther = known.some((server) => !server.failed && !isAvoided(server))
-    const rank = (server: ServerInfo) => (server.failed ? 2 : Number(isAvoided(server)))
-    return known.filter((server) => !(server.restarting && hasOther)).sort((a, b) => rank(a) - rank(b))
+    return known.length < 2 || !known.some(isAvoided) ? known : byAvailability(known, isAvoided)
   }
 
   const hedging = new Hedging(responsive)
@@ -214,4 +202,28 @@ async function requireResponse(host: RouterDeps['host'], probe: Promise<ProbeRes
   }
   hold.onContact()
   await hold.ended()
+}
+
+/** Closes the connections to each server that fails, or turns out to be of another cluster. */
+function dropFailedServers(
+  { pools, pool, datacenter }: Pick<RouterDeps, 'pools' | 'pool' | 'datacenter'>,
+  addressed: GatewayRouting['addressed'],
+): void {
+  for (const each of ['lan', 'wan'] as const) {
+    pools.onMember(each, (event, member) => {
+      // A server that is leaving responds to its calls before it exits.
+      const hasFailed = event === 'failed' && !member.missedLeaveIntent
+      if (!hasFailed && member.foreign === undefined) return
+      const server = serverInfo(addressed(member))
+      // This datacenter's servers are judged by the LAN alone: their WAN ports may be blocked.
+      if (server !== undefined && (each === 'lan' || server.datacenter !== datacenter)) pool.drop(server.address)
+    })
+  }
+}
+
+/** A server that is restarting is left out if another one can be called. */
+function byAvailability(servers: readonly ServerInfo[], isAvoided: (server: ServerInfo) => boolean): ServerInfo[] {
+  const rank = (server: ServerInfo) => (server.failed ? 2 : Number(isAvoided(server)))
+  const hasOther = servers.some((server) => rank(server) === 0)
+  return servers.filter((server) => !(server.restarting && hasOther)).sort((a, b) => rank(a) - rank(b))
 }
