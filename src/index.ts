@@ -16,7 +16,7 @@ import type { Agent } from './embedded.ts'
 import { nodeHost } from './host/node.ts'
 
 export { ConfigError } from './agent/config/error.ts'
-export { CONSUL_API_VERSION, PROCONSUL_VERSION } from './agent/version.ts'
+export { CONSUL_API_VERSION, PROCONSUL_VERSION } from './agent/config/version.ts'
 export type { LogRecord, Sink } from './base/logging/log.ts'
 export type { Agent, Caller, Methods, Reply } from './embedded.ts'
 export { ConsulError } from './model/errors.ts'

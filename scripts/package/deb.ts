@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
-import { BUILD_DATE, CONSUL_API_VERSION } from '../../src/agent/version.ts'
+import { BUILD_DATE, CONSUL_API_VERSION } from '../../src/agent/config/version.ts'
 import { fishScript } from '../../src/cli/completion/install.ts'
 import { manualPages } from '../man.ts'
 import { type Contents, debianArchive } from './debian/archive.ts'

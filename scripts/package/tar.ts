@@ -1,5 +1,5 @@
 /** Writes reproducible tar archives: all timestamps are the release date. */
-import { BUILD_DATE } from '../../src/agent/version.ts'
+import { BUILD_DATE } from '../../src/agent/config/version.ts'
 import { TAR_END, tarHeader, tarPadding } from '../../src/wire/archive/tar.ts'
 
 /** A member without content or link is a directory. */

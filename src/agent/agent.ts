@@ -18,24 +18,24 @@ import { settledWithin, sleep } from '../host/sleep.ts'
 import { makeCertSigner } from '../host/x509/signer.ts'
 import { ConsulError } from '../model/errors.ts'
 import type { Caller } from '../model/rpc.ts'
+import { openAudit } from './acl/audit.ts'
 import { type AgentTokens, openTokens } from './acl/tokens.ts'
-import { openAudit } from './audit.ts'
-import type { Bootstrap, BootstrapDeps } from './auto-config/bootstrap.ts'
 import { secretsIn } from './config/input/secrets.ts'
 import { type ConfigFiles, makeReloads } from './config/reload.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
-import { hasGossipKey } from './gossip/keyring.ts'
-import { bindGrpcPorts, type GrpcPorts } from './grpc/ports.ts'
+import type { Bootstrap, BootstrapDeps } from './enrollment/auto-config/bootstrap.ts'
 import { openDns, openHttp } from './listeners.ts'
+import { bindGrpcPorts, type GrpcPorts } from './mesh/grpc/ports.ts'
+import { hasGossipKey } from './network/gossip/keyring.ts'
+import { findNodeId } from './network/node-id.ts'
+import { watchExpiry } from './network/tls/expiry.ts'
+import { makeHandshakeLog } from './network/tls/handshake-log.ts'
+import { openTls } from './network/tls/tls.ts'
 import type { NodeDeps, RunningNode } from './node.ts'
-import { findNodeId } from './node-id.ts'
-import { type Restarter, Restarts } from './restart/restarts.ts'
+import { type Restarter, Restarts } from './operations/restart/restarts.ts'
 import { recordCallers } from './telemetry/callers.ts'
 import { logStalls } from './telemetry/stalls.ts'
 import { startTelemetry } from './telemetry/telemetry.ts'
-import { watchExpiry } from './tls/expiry.ts'
-import { makeHandshakeLog } from './tls/handshake-log.ts'
-import { openTls } from './tls/tls.ts'
 
 export interface Agent extends Caller {
   readonly nodeName: string
@@ -128,7 +128,7 @@ export async function startAgentOn(
     options.identified?.(nodeId, await hasGossipKey(config, disk))
     const stopAgent = (failure?: Error) => void stop(failure).catch(() => {})
     const credentials = await openCredentials({ config, host, disk, carryOver, stopAgent, disposables }, options)
-    const { tls, tokens, expiry, enrollment, bootstrap } = credentials
+    const { tls, tokens, signer, expiry, enrollment, bootstrap } = credentials
     if (bootstrap !== undefined) {
       config = bootstrap.config
       hideSecrets(config)
@@ -147,9 +147,28 @@ export async function startAgentOn(
     const configFiles = options.inspect && { read: options.inspect, given: () => bootstrap?.given(), applied: config }
     const running = () => ({ nodeId, given: bootstrap?.given() })
     const restarts = new Restarts({ host, carryOver, restarter: options.restarter, running, stopAgent })
-    const services = { host, disk, grpc, registry, callers, problems }
-    const control = { stopAgent, reloads, configFiles, restarts, carryOver, disposables }
-    const deps = { config, nodeId, ...credentials, ...services, ...control }
+    const deps = {
+      config,
+      grpc,
+      nodeId,
+      host,
+      disk,
+      tokens,
+      tls,
+      signer,
+      stopAgent,
+      reloads,
+      carryOver,
+      restarts,
+      configFiles,
+      registry,
+      callers,
+      problems,
+      disposables,
+      expiry,
+      bootstrap,
+      enrollment,
+    }
     const node = await lifecycle.startNode(deps)
     const { backend } = node
     const { dns, http } = await openListeners(deps, node)
@@ -237,7 +256,7 @@ async function bootstrapFromServers(
 ): Promise<Bootstrap | undefined> {
   const { config } = deps
   if (config.autoConfig.client === undefined) return undefined
-  const { bootstrapAgent } = await import('./auto-config/bootstrap.ts')
+  const { bootstrapAgent } = await import('./enrollment/auto-config/bootstrap.ts')
   return bootstrapAgent({ ...deps, reread: (given) => reread?.(given) ?? config }, signal)
 }
 

@@ -14,30 +14,30 @@ import type { Caller } from '../model/rpc.ts'
 import type { ResolveToken } from './acl/resolved-token.ts'
 import { clientResolver } from './acl/resolver.ts'
 import { revocableReads } from './acl/revocable-reads.ts'
-import { openChecker } from './agentless/open-checker.ts'
 import { makeFeatureGate } from './dispatch/feature-gate.ts'
 import { makeGate } from './dispatch/gate/gate.ts'
 import { reloadableLimit } from './dispatch/gate/rate-limit.ts'
 import { type AclChangeListener, watchAclChanges } from './dispatch/servers/acl-watcher.ts'
 import { clientDispatch } from './dispatch/servers/client.ts'
 import { type Router, runRouter } from './dispatch/servers/router.ts'
-import { openPools, type Pools } from './gossip/pools.ts'
-import { openLastKnown } from './last-known/open.ts'
+import { openPools, type Pools } from './network/gossip/pools.ts'
+import { withGrpcMethods } from './network/rpc/grpc-calls.ts'
+import { makePeers } from './network/rpc/peers.ts'
+import { CLIENT_POOL, makePool, type Pool } from './network/rpc/pool.ts'
+import { withSharedReads } from './network/rpc/shared-reads.ts'
+import { withSharedWatches } from './network/rpc/shared-watches.ts'
+import { peersHost } from './network/tls/dial.ts'
 import { type NodeDeps, type RunningNode, runCommon, withPorts } from './node.ts'
-import { clientRestartRole } from './restart/client-role.ts'
-import { withGrpcMethods } from './rpc/grpc-calls.ts'
-import { makePeers } from './rpc/peers.ts'
-import { CLIENT_POOL, makePool, type Pool } from './rpc/pool.ts'
-import { withSharedReads } from './rpc/shared-reads.ts'
-import { withSharedWatches } from './rpc/shared-watches.ts'
+import { clientRestartRole } from './operations/restart/client-role.ts'
+import { openLastKnown } from './reads/last-known/open.ts'
+import { HealthStreams } from './reads/views/health-streams.ts'
+import { Sources } from './reads/views/sources.ts'
+import { Views } from './reads/views/views.ts'
+import { WatchedReads } from './reads/views/watched-reads.ts'
+import { openChecker } from './server/agentless/open-checker.ts'
 import { limitHeapGrowth } from './telemetry/heap-growth.ts'
 import { watchMemory } from './telemetry/memory.ts'
 import { releaseUnusedMemory } from './telemetry/unused-memory.ts'
-import { peersHost } from './tls/dial.ts'
-import { HealthStreams } from './views/health-streams.ts'
-import { Sources } from './views/sources.ts'
-import { Views } from './views/views.ts'
-import { WatchedReads } from './views/watched-reads.ts'
 
 export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   const { tokens, tls, bootstrap, enrollment, disposables } = deps
@@ -121,7 +121,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     watchChanges(({ Reset }) => Reset && enrollment.refreshAfterRestore())
   }
   if (bootstrap?.certificate !== undefined) {
-    const { startCertificateRenewal } = await import('./auto-config/renewal.ts')
+    const { startCertificateRenewal } = await import('./enrollment/auto-config/renewal.ts')
     const servers = () => router.of(datacenter).map(({ address }) => address)
     const ping = () => direct.call('Status.Ping', {})
     const renewal = { config, host, leaves: leafCerts, cache, tokens, tls, bootstrap, servers, ping }

@@ -30,13 +30,13 @@ import type { Auditor } from '../serve/http/framework/audit.ts'
 import { bodyBytesMax, makeHttpHandler } from '../serve/http/index.ts'
 import type { OnReload } from './config/reload.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
-import type { GrpcPorts } from './grpc/ports.ts'
-import { dnsOptionsOf, httpOptionsOf, selectionOf, udpReceiver } from './listener-options.ts'
+import { PROCONSUL_VERSION } from './config/version.ts'
+import type { GrpcPorts } from './mesh/grpc/ports.ts'
+import { dnsOptionsOf, httpOptionsOf, selectionOf, udpReceiver } from './network/listener-options.ts'
+import { PendingQueries } from './network/pending-queries.ts'
+import { makeRecursors } from './network/recursors.ts'
+import type { AgentTls } from './network/tls/tls.ts'
 import type { NodeDeps, RunningNode } from './node.ts'
-import { makeRecursors } from './recursors.ts'
-import { PendingQueries } from './restart/pending-queries.ts'
-import type { AgentTls } from './tls/tls.ts'
-import { PROCONSUL_VERSION } from './version.ts'
 
 const DNS_CONNECTIONS: Limit = {
   name: 'dns_tcp_max_conns',
@@ -196,7 +196,7 @@ export async function openDns(
     })
   })
   const dns = makeDns(backend, options)
-  grpc.add(async () => (await import('./grpc/dns.ts')).dnsMethods(dns))
+  grpc.add(async () => (await import('./mesh/grpc/dns.ts')).dnsMethods(dns))
   if (ports.dns < 0) return []
   const limits = { connectionsLimit: DNS_CONNECTIONS, reportLimit }
   const listeners: UdpPort[] = []

@@ -1,15 +1,15 @@
 /** Starts the parts of a server that only observe it, for gauges and warnings. */
 
 import type { Caller } from '../model/rpc.ts'
+import { CONSUL_API_VERSION } from './config/version.ts'
+import { watchLaterVersions } from './dispatch/later-versions.ts'
 import type { UsageDeps } from './dispatch/usage-metrics.ts'
 import { measureUsage } from './dispatch/usage-metrics.ts'
-import type { Pools } from './gossip/pools.ts'
-import { watchLaterVersions } from './later-versions.ts'
+import type { Pools } from './network/gossip/pools.ts'
 import type { NodeDeps } from './node.ts'
-import { watchOlderServers } from './older-servers.ts'
 import type { RaftState } from './raft/open.ts'
+import { watchOlderServers } from './server/older-servers.ts'
 import { watchCaExpiry } from './telemetry/ca-expiry.ts'
-import { CONSUL_API_VERSION } from './version.ts'
 
 interface Observed {
   raft: RaftState

@@ -11,17 +11,17 @@ import type { Snapshots } from './dispatch/handlers/snapshots.ts'
 import type { OpenDispatch } from './dispatch/open.ts'
 import type { ServerAcls } from './dispatch/server-acls.ts'
 import type { Forwarding } from './dispatch/servers/forwarding.ts'
-import type { Pools } from './gossip/pools.ts'
-import type { GrpcServices } from './grpc/open.ts'
+import type { GrpcServices } from './mesh/grpc/open.ts'
+import type { Pools } from './network/gossip/pools.ts'
+import type { ServerPort } from './network/rpc/accept.ts'
+import { bindServerPort, connsMaxOf } from './network/rpc/accept.ts'
+import { serverPeers } from './network/server-peers.ts'
+import { trustMesh } from './network/tls/mesh-roots.ts'
 import type { NodeDeps } from './node.ts'
 import type { RaftState } from './raft/open.ts'
-import type { ServerPort } from './rpc/accept.ts'
-import { bindServerPort, connsMaxOf } from './rpc/accept.ts'
-import { serverPeers } from './server-peers.ts'
-import type { Subscriptions } from './subscribe/serve.ts'
-import { serveSubscriptions } from './subscribe/serve.ts'
+import type { Subscriptions } from './server/subscribe/serve.ts'
+import { serveSubscriptions } from './server/subscribe/serve.ts'
 import { memoryLimitBytes } from './telemetry/memory.ts'
-import { trustMesh } from './tls/mesh-roots.ts'
 
 /** Connections wait until `servePort`. */
 export async function bindPort({ config, host, tls, reloads, disposables }: NodeDeps): Promise<ServerPort> {
@@ -91,7 +91,7 @@ export function servePort(
     bootstrap: bootstrapCaller(rpc.gate, config),
     // Accepted without federation through gateways too, so that it can be enabled one server at a time.
     gossip: (conn) =>
-      void import('./wan-federation/inbound.ts').then(
+      void import('./mesh/wan-federation/inbound.ts').then(
         ({ acceptGossip }) => acceptGossip({ host, tls, pool: pools.wan, log: log.named('rpc') }, conn),
         (error: Error) => conn.destroy(error),
       ),

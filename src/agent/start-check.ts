@@ -4,12 +4,12 @@ import { checkDisk } from '../host/disk/disk.ts'
 import type { Host } from '../host/host.ts'
 import { secretsIn } from './config/input/secrets.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
-import { loadKeyring } from './gossip/keyring.ts'
-import { findNodeId } from './node-id.ts'
-import { makeRecursors } from './recursors.ts'
+import { loadKeyring } from './network/gossip/keyring.ts'
+import { findNodeId } from './network/node-id.ts'
+import { makeRecursors } from './network/recursors.ts'
+import { openTls } from './network/tls/tls.ts'
 import { checkDefinitions } from './services/local.ts'
 import { startTelemetry } from './telemetry/telemetry.ts'
-import { openTls } from './tls/tls.ts'
 
 const ignore = () => {}
 

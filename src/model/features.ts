@@ -68,7 +68,7 @@ export const FEATURES = {
   'token-names': { title: 'token names', consul: [2, 0], level: 6 },
   'session-checks': { title: 'session checks', consul: [1, 21], level: 6 },
   'virtual-ip-ranges': { title: 'configured networks of virtual IPs', level: 6 },
-  /** Never refused: an agent renews with a write instead (agent/agentless/renewal.ts). */
+  /** Never refused: an agent renews with a write instead (agent/server/agentless/renewal.ts). */
   'lease-extension': { title: 'repeatable renewals of leases', level: 7 },
   /** Never refused: an agent sends a write without an identity instead (agent/dispatch/writes/identified-writes.ts). */
   'exactly-once': { title: 'writes with an identity', level: 8 },

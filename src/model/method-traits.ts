@@ -78,7 +78,9 @@ export type Retry =
   /** Also sent to a second server while the first is silent. */
   | 'hedged'
 
-/** What the arguments carry, which decides their limits (agent/rpc/argument-limits.ts and read-arguments.ts). */
+/**
+ * What the arguments carry, which decides their limits (agent/network/rpc/argument-limits.ts and read-arguments.ts).
+ */
 export type ArgumentSize =
   /** The method needs no permission, or parses a CSR before it can tell which one. */
   | 'small'

@@ -1,4 +1,6 @@
-/** How the DNS and HTTP handlers get the last known answer of a read while no server answers (agent/last-known). */
+/**
+ * How the DNS and HTTP handlers get the last known answer of a read while no server answers (agent/reads/last-known).
+ */
 import type { Millis } from '../base/text/units.ts'
 import type { Args, CancelSignal, Method, Reply } from '../model/rpc.ts'
 

@@ -4,7 +4,7 @@
  * server. Results are recorded in the history for the checkers.
  */
 
-import { ConnectionLost } from '../agent/rpc/pool.ts'
+import { ConnectionLost } from '../agent/network/rpc/pool.ts'
 import type { Random } from '../base/random.ts'
 import type { Millis } from '../base/text/units.ts'
 import { ConsulError } from '../model/errors.ts'

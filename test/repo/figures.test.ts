@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { BENCHMARKS } from '../../bench/figures/benchmarks.ts'
 import { type Pairs, type Recording, readRecording } from '../../bench/figures/recording.ts'
 import { figureFiles, PAGES, withFigures } from '../../scripts/figures/pages.ts'
-import { PROCONSUL_VERSION } from '../../src/agent/version.ts'
+import { PROCONSUL_VERSION } from '../../src/agent/config/version.ts'
 import { readPage } from '../support/pages.ts'
 
 test('the pages and the chart show the recording (regenerate them with `npm run docs`)', () => {

@@ -8,8 +8,11 @@ import { test } from 'node:test'
 
 const SRC = resolve(import.meta.dirname, '../../src')
 
-/** The modules that every module of the agent may import. */
-const AGENT_BASE = ['base', 'model', 'core/*', 'wire/*', 'host', 'agent/config', 'agent/telemetry']
+const BELOW_AGENT = ['base', 'model', 'core/*', 'wire/*', 'host', 'serve']
+/** Each may import those before it. */
+const AGENT_FOLDERS = 'config telemetry network raft acl dispatch reads services mesh operations server enrollment'
+  .split(' ')
+  .map((name) => `agent/${name}`)
 
 /**
  * The modules that each module may import. A file belongs to the longest name that prefixes its path, so a single file
@@ -61,67 +64,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   'wire/archive': ['base', 'model', 'core/raft', 'core/store', 'wire', 'wire/msgpack', 'wire/structs', 'wire/raft'],
   host: ['base', 'model', 'core/raft', 'core/store', 'wire/*'],
   serve: ['base', 'model', 'core/acl', 'core/backup', 'core/dns', 'core/filter', 'core/mesh', 'wire/*', 'host'],
-  'agent/version.ts': ['model'],
-  'agent/config': ['base', 'model', 'core/*', 'wire/*', 'host', 'serve'],
-  'agent/telemetry': [...AGENT_BASE, 'serve'],
-  'agent/rpc': AGENT_BASE,
-  'agent/tls': [...AGENT_BASE, 'agent/rpc'],
-  'agent/raft': [...AGENT_BASE, 'agent/rpc'],
-  'agent/backup': [...AGENT_BASE, 'agent/raft'],
-  'agent/discover': [...AGENT_BASE, 'agent/version.ts'],
-  'agent/gossip': [...AGENT_BASE, 'serve', 'agent/version.ts', 'agent/discover'],
-  'agent/services': [...AGENT_BASE, 'agent/live', 'serve', 'agent/rpc', 'agent/acl'],
-  'agent/acl': [...AGENT_BASE, 'agent/raft'],
-  'agent/live': [...AGENT_BASE, 'agent/acl'],
-  'agent/login': [...AGENT_BASE, 'agent/raft'],
-  'agent/top': [...AGENT_BASE, 'agent/rpc', 'agent/acl'],
-  'agent/diagnostics': [...AGENT_BASE, 'serve', 'agent/rpc', 'agent/tls', 'agent/gossip', 'agent/acl'],
-  'agent/dispatch': [
-    ...AGENT_BASE,
-    'agent/top',
-    'agent/live',
-    'agent/rpc',
-    'agent/tls',
-    'agent/raft',
-    'agent/gossip',
-    'agent/acl',
-    'agent/ca',
-    'agent/login',
-  ],
-  'agent/subscribe': [...AGENT_BASE, 'agent/live', 'serve', 'agent/rpc', 'agent/raft', 'agent/dispatch', 'agent/acl'],
-  'agent/views': [...AGENT_BASE, 'agent/live', 'agent/rpc', 'agent/dispatch', 'agent/acl'],
-  'agent/last-known': [...AGENT_BASE, 'agent/live', 'serve', 'agent/acl', 'agent/gossip', 'agent/views'],
-  'agent/proxycfg': [...AGENT_BASE, 'agent/live', 'serve', 'agent/rpc', 'agent/acl', 'agent/version.ts'],
-  'agent/xds': [...AGENT_BASE, 'agent/live', 'serve', 'agent/acl', 'agent/proxycfg'],
-  'agent/grpc': [...AGENT_BASE, 'serve', 'agent/raft', 'agent/tls', 'agent/acl', 'agent/dispatch', 'agent/gossip'],
-  'agent/wan-federation': [...AGENT_BASE, 'agent/live', 'agent/rpc', 'agent/tls', 'agent/gossip', 'agent/discover'],
-  'agent/ca': [...AGENT_BASE, 'agent/live', 'agent/rpc', 'agent/acl'],
-  'agent/peering': [...AGENT_BASE, 'serve', 'agent/rpc', 'agent/raft', 'agent/tls', 'agent/acl', 'agent/dispatch'],
-  'agent/leader': [
-    ...AGENT_BASE,
-    'agent/live',
-    'agent/ca',
-    'agent/rpc',
-    'agent/raft',
-    'agent/gossip',
-    'agent/acl',
-    'agent/dispatch',
-  ],
-  'agent/restart': [...AGENT_BASE, 'agent/version.ts', 'agent/rpc', 'agent/raft', 'agent/gossip', 'agent/dispatch'],
-  'agent/history': [...AGENT_BASE, 'agent/raft', 'agent/acl', 'agent/dispatch'],
-  'agent/agentless': [...AGENT_BASE, 'agent/raft', 'agent/gossip', 'agent/acl', 'agent/dispatch', 'agent/leader'],
-  'agent/enrollment': [
-    ...AGENT_BASE,
-    'agent/discover',
-    'agent/leader',
-    'serve',
-    'agent/rpc',
-    'agent/tls',
-    'agent/raft',
-    'agent/gossip',
-    'agent/acl',
-    'agent/dispatch',
-  ],
+  ...Object.fromEntries(AGENT_FOLDERS.map((folder, at) => [folder, [...BELOW_AGENT, ...AGENT_FOLDERS.slice(0, at)]])),
   agent: ['base', 'model', 'core/*', 'wire/*', 'host', 'serve', 'agent/*'],
   sim: ['base', 'model', 'core/*', 'wire/*', 'host', 'agent/*'],
   api: ['model', 'base'],
@@ -150,14 +93,14 @@ const MAY_IMPORT: Record<string, string[]> = {
     'cli',
     'cli/apply/core',
     'api',
-    'agent/login',
-    'agent/xds',
+    'agent/acl',
+    'agent/mesh',
     'core/discovery-chain',
     'host',
     'base',
     'model',
   ],
-  'cli/agent': ['cli', 'client', 'api', 'agent', 'agent/config', 'agent/restart', 'host', 'base', 'model'],
+  'cli/agent': ['cli', 'client', 'api', 'agent', 'agent/config', 'agent/operations', 'host', 'base', 'model'],
   'cli/snapshot-agent': ['cli', 'cli/agent', 'client', 'api', 'agent/*', 'core/backup', 'host', 'base', 'model'],
   'cli/envoy': ['cli', 'client', 'api', 'agent/config', 'core/xds', 'host', 'base', 'model'],
   'cli/commands': [
@@ -296,12 +239,12 @@ test('each layer imports only the Node built-ins it is allowed', () => {
 test('the agent reads only configuration and credential files without its host', () => {
   const direct = all.filter(({ from, to }) => from.startsWith('agent/') && to === 'node:fs').map(({ from }) => from)
   assert.deepEqual(direct.sort(), [
-    'agent/auto-config/bootstrap.ts',
-    'agent/ca/vault-files.ts',
     'agent/config/input/async-disk.ts',
     'agent/config/input/files.ts',
-    'agent/discover/files.ts',
+    'agent/enrollment/auto-config/bootstrap.ts',
     'agent/enrollment/folder.ts',
+    'agent/mesh/ca/vault-files.ts',
+    'agent/network/discover/files.ts',
   ])
 })
 

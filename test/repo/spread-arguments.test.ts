@@ -14,7 +14,7 @@ const NOT_PRODUCT = /[./-](test|testing|suite|d)\.tsx?$|\/(testing|testdata)\/|^
 
 /** By file: how a spread expression starts, and what bounds it. */
 const BOUNDED: Record<string, Record<string, string>> = {
-  'src/agent/discover/api.ts': { 'path.split': 'a literal path' },
+  'src/agent/network/discover/api.ts': { 'path.split': 'a literal path' },
   'src/agent/telemetry/leaf-expiry.ts': { gauge: 'a tuple' },
   'src/api/endpoints/coordinate.ts': { 'a.Vec.map': 'the eight dimensions of a coordinate' },
   'src/base/go/template.ts': { 'args.map': 'the arguments of one call in a template' },

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { globSync } from 'node:fs'
 import { test } from 'node:test'
-import { PROCONSUL_VERSION } from '../../src/agent/version.ts'
+import { PROCONSUL_VERSION } from '../../src/agent/config/version.ts'
 import { readPage, sectionOf } from '../support/pages.ts'
 import { PREVIOUS_RELEASE } from '../support/previous-release.ts'
 import { ROOT } from '../support/process.ts'

@@ -13,7 +13,7 @@ const FILES = [
   'dispatch/servers/forwarding.ts',
   'dispatch/server-acls.ts',
   'dispatch/open.ts',
-  'leader/open.ts',
+  'server/leader/open.ts',
 ]
 
 /** The top-level functions of a file, without comments and strings. */

@@ -1,8 +1,8 @@
 /** What the lookups of many client agents cost their servers, against one read for each lookup as with Consul. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Fleet } from '../../src/agent/last-known/last-known.testing.ts'
-import { OCCASIONAL_PER_SERVER } from '../../src/agent/views/candidates.ts'
+import { Fleet } from '../../src/agent/reads/last-known/last-known.testing.ts'
+import { OCCASIONAL_PER_SERVER } from '../../src/agent/reads/views/candidates.ts'
 import { CACHES } from '../../src/base/cache/cache-budget.ts'
 
 // All agents share this process.

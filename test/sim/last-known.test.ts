@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FILE, WRITE_GAP_MS } from '../../src/agent/last-known/file.ts'
+import { FILE, WRITE_GAP_MS } from '../../src/agent/reads/last-known/file.ts'
 import { ROOT, runIn } from './agents/datacenter.ts'
 import { bodyOf, type Machine } from './agents/machine.ts'
 import { ips, Scene } from './last-known/scene.ts'

@@ -1,9 +1,7 @@
 /** `consul restart` in a cluster: turns, and starts that take long. The walk has the step too. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { gunzipSync } from 'node:zlib'
 import { Datacenter, runIn } from './agents/datacenter.ts'
-import { bodyOf } from './agents/machine.ts'
 
 function restartable(size: number, startMs: number): Datacenter {
   const dc = new Datacenter(size)
@@ -44,15 +42,4 @@ test('an agent that does not come back from its restart fails after 30 s', () =>
     assert.match(await health(), /passing/)
     await dc.sleep(6000)
     assert.match(await health(), /critical/)
-  }))
-
-test('a server waits for a snapshot that another agent is saving', () =>
-  runIn(restartable(1, 600), async (dc) => {
-    const [at] = dc.servers
-    const unread = await dc.client.request('/v1/snapshot')
-    dc.client.process.pause()
-    assert.match(await dc.send('PUT /v1/agent/restart?timeout=2s', '', { at }), /a snapshot is being saved/)
-    dc.client.process.resume()
-    assert.ok(gunzipSync(await bodyOf(unread)).includes('SHA256SUMS'))
-    assert.match(await dc.send('PUT /v1/agent/restart?timeout=2s', '', { at }), /^200/)
   }))

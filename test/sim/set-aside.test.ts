@@ -1,7 +1,7 @@
 /** A server saves its state before a leader without a cluster ID overwrites it. The test plays that leader. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { dialServer } from '../../src/agent/rpc/protocols.ts'
+import { dialServer } from '../../src/agent/network/rpc/protocols.ts'
 import type { Entry, RaftRequest } from '../../src/core/raft/messages.ts'
 import { memoryRows } from '../../src/core/store/engine/memory.ts'
 import { makeStore } from '../../src/core/store/store.ts'

@@ -1,9 +1,9 @@
 /** DNS, a watch, `?cached` and the last known answer of one service and token share a subscription and a copy. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { AgentCache } from '../../src/agent/cache.ts'
-import { Answers } from '../../src/agent/last-known/answers.ts'
-import { Publisher } from '../../src/agent/subscribe/publisher.ts'
+import { AgentCache } from '../../src/agent/reads/cache.ts'
+import { Answers } from '../../src/agent/reads/last-known/answers.ts'
+import { Publisher } from '../../src/agent/server/subscribe/publisher.ts'
 import { Datacenter, ROOT, runIn } from './agents/datacenter.ts'
 import { bodyOf } from './agents/machine.ts'
 

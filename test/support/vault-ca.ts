@@ -1,7 +1,7 @@
 /** Runs a leader's CA in this process. It talks to Vault over real HTTP, while the test fires its timers. */
 
 import { X509Certificate } from 'node:crypto'
-import { CaManager } from '../../src/agent/ca/manager.ts'
+import { CaManager } from '../../src/agent/mesh/ca/manager.ts'
 import { makeLog } from '../../src/base/logging/log.ts'
 import { NO_METRICS } from '../../src/base/metrics/metrics.ts'
 import { seededRandom } from '../../src/base/random.ts'

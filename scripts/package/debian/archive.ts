@@ -1,7 +1,7 @@
 /** Writes Debian packages without dpkg-deb, reproducibly and on any system. Layout: deb(5), ar(5). */
 import { createHash } from 'node:crypto'
 import { constants, gzipSync, zstdCompressSync } from 'node:zlib'
-import { BUILD_DATE } from '../../../src/agent/version.ts'
+import { BUILD_DATE } from '../../../src/agent/config/version.ts'
 import { type Member, tar, withFolders } from '../tar.ts'
 
 /** File contents by path. Scripts and ELF files become executable. */

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
-import { BUILD_DATE } from '../../../src/agent/version.ts'
+import { BUILD_DATE } from '../../../src/agent/config/version.ts'
 import { type Member, tar } from '../tar.ts'
 
 const compress = promisify(gzip)

@@ -19,7 +19,7 @@ import { ConsulError } from '../../model/errors.ts'
 import { FEATURES, type Feature, type FeatureInfo, type FeatureUse } from '../../model/features.ts'
 import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
 import type { ResolveToken } from '../acl/resolved-token.ts'
-import type { PoolName } from '../gossip/pool.ts'
+import type { PoolName } from '../network/gossip/pool.ts'
 
 export interface FeatureGateDeps {
   datacenter: string

@@ -13,7 +13,7 @@ import {
 import { NODE_TOKEN_KINDS, nodeTokenAccessor, nodeTokenDescription } from '../../model/cluster/enrollment-rows.ts'
 import { refused } from '../../model/errors.ts'
 import type { CallContext } from '../../model/rpc.ts'
-import { INITIAL_TOKEN_DESCRIPTION } from '../leader/acl.ts'
+import { INITIAL_TOKEN_DESCRIPTION } from '../server/leader/acl.ts'
 import type { Federation } from './federation.ts'
 import { inBatches } from './registry.ts'
 import { scanState } from './rows.ts'

@@ -2,7 +2,7 @@
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { sleep } from '../../host/sleep.ts'
-import type { Duty } from '../leader/leadership.ts'
+import type { Duty } from '../server/leader/leadership.ts'
 import { Expiry } from './expiry.ts'
 import type { Federation } from './federation.ts'
 import { Repairs } from './repairs.ts'

@@ -14,7 +14,7 @@ import {
   type RotationProgress,
   type Trust,
 } from '../../model/cluster/enrollment.ts'
-import type { PoolName } from '../gossip/pool.ts'
+import type { PoolName } from '../network/gossip/pool.ts'
 import type { Grants } from './grants.ts'
 import { hashOf } from './secrets.ts'
 import type { EnrolledServer } from './server.ts'

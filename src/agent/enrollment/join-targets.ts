@@ -4,9 +4,9 @@ import type { Address, Host } from '../../host/host.ts'
 import type { ServerAddresses } from '../../model/cluster/enrollment.ts'
 import { isDiscovery } from '../config/blocks/auto-join.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import { type DiscoverDeps, discover } from '../discover/discover.ts'
-import { resolveJoin } from '../gossip/addresses.ts'
-import type { PoolName } from '../gossip/pool.ts'
+import { type DiscoverDeps, discover } from '../network/discover/discover.ts'
+import { resolveJoin } from '../network/gossip/addresses.ts'
+import type { PoolName } from '../network/gossip/pool.ts'
 
 export interface JoinTargetsDeps {
   config: Pick<RuntimeConfig, 'gossip' | 'ports'>

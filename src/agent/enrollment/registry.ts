@@ -14,7 +14,7 @@ import { ENROLLED_NODE_PREFIX, JOIN_TOKEN_PREFIX, REMOTE_SERVER_PREFIX } from '.
 import type { Command } from '../../model/command.ts'
 import { ConsulError, refused } from '../../model/errors.ts'
 import type { CallContext } from '../../model/rpc.ts'
-import type { Pools } from '../gossip/pools.ts'
+import type { Pools } from '../network/gossip/pools.ts'
 import type { RaftState } from '../raft/open.ts'
 import type { OwnState } from './own-state.ts'
 import { scanRecords, scanState } from './rows.ts'

@@ -15,9 +15,9 @@ import type {
 import { ConsulError } from '../../model/errors.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import type { Pools } from '../gossip/pools.ts'
-import { ConnectionLost, parseHostPort } from '../rpc/pool.ts'
-import { type BootstrapCallDeps, bootstrapCall } from '../tls/bootstrap-call.ts'
+import type { Pools } from '../network/gossip/pools.ts'
+import { ConnectionLost, parseHostPort } from '../network/rpc/pool.ts'
+import { type BootstrapCallDeps, bootstrapCall } from '../network/tls/bootstrap-call.ts'
 
 /** A server that is silent for this long is given up for the next one. */
 const CALL_MS: Millis = 5_000

@@ -10,7 +10,7 @@ import { type PathTiming, SILENCE_MS_MAX } from '../../host/net/paths.ts'
 import { Watchdog } from '../../host/net/watchdog.ts'
 import { MsgpackError } from '../../wire/msgpack/msgpack.ts'
 import { encodeRequest, type RaftResponse, ReplyReader } from '../../wire/raft/raft.ts'
-import { parseHostPort } from '../rpc/pool.ts'
+import { parseHostPort } from '../network/rpc/pool.ts'
 import { confirmsPreVote, PRE_VOTE_PROBE } from './pre-vote.ts'
 
 /** The first byte of a Raft connection. */

@@ -105,7 +105,7 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
 
 /**
  * @param dialer connects to the other servers
- * @param cluster the initial servers of a new cluster. By default agent/founding.ts decides.
+ * @param cluster the initial servers of a new cluster. By default agent/server/founding.ts decides.
  */
 export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]): Promise<RaftState> {
   const { config, nodeId, host, disk, reloads, disposables } = agent

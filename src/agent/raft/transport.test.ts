@@ -6,7 +6,7 @@ import { silentLog } from '../../base/logging/log.ts'
 import type { PreVoteRequest, RaftInput, RaftReply } from '../../core/raft/messages.ts'
 import { nodeHost } from '../../host/node.ts'
 import { encodeReply, encodeRequest, RequestReader } from '../../wire/raft/raft.ts'
-import { bindServerPort } from '../rpc/accept.ts'
+import { bindServerPort } from '../network/rpc/accept.ts'
 import { makeTransport, type Transport } from './transport.ts'
 
 const PRE_VOTE: PreVoteRequest = { type: 'pre-vote', term: 8, candidate: '10.0.0.1:8300', lastIndex: 40, lastTerm: 7 }

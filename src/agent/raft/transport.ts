@@ -9,7 +9,7 @@ import type { InstallRequest, RaftEffect, RaftReply, RaftRequest } from '../../c
 import type { Conn, ConnHandler, Host } from '../../host/host.ts'
 import { Paths, PathTiming } from '../../host/net/paths.ts'
 import { encodeRequest } from '../../wire/raft/raft.ts'
-import { parseHostPort } from '../rpc/pool.ts'
+import { parseHostPort } from '../network/rpc/pool.ts'
 import { type PeerMeters, peerMeters } from '../telemetry/raft-meters.ts'
 import { type Channel, type LossCause, makeChannel } from './channel.ts'
 import { type InboundDeps, makeInbound, type RaftHandle } from './inbound.ts'

@@ -6,7 +6,7 @@ import { POLICIES } from '../../core/live/policies.ts'
 import type { LocalEffect, LocalInput } from '../../core/local/local.ts'
 import { isShuttingDown } from '../../model/errors.ts'
 import type { Caller, CancelSignal } from '../../model/rpc.ts'
-import { type Watch, type WatchHost, watchQuery } from '../live/watch.ts'
+import { type Watch, type WatchHost, watchQuery } from '../dispatch/live/watch.ts'
 
 const ALIAS_STALE_MS_MAX = 15_000
 

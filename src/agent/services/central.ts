@@ -8,7 +8,7 @@ import type { CentralConfigRequest, CentralDefaults } from '../../core/local/loc
 import type { Host } from '../../host/host.ts'
 import { ConsulError, isAclError, isShuttingDown } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
-import { type Watch, watchQuery } from '../live/watch.ts'
+import { type Watch, watchQuery } from '../dispatch/live/watch.ts'
 
 const FETCH_TIMEOUT_MS = 2_000
 

@@ -12,8 +12,8 @@ import { ConsulError, type ErrorCode, isAclError, kindFromText, kindOf, refused 
 import type { Caller } from '../../model/rpc.ts'
 import type { Self } from '../../serve/backend.ts'
 import { accessorOf, type ResolveToken } from '../acl/resolved-token.ts'
-import type { Watch } from '../live/watch.ts'
-import { ConnectionLost } from '../rpc/pool.ts'
+import type { Watch } from '../dispatch/live/watch.ts'
+import { ConnectionLost } from '../network/rpc/pool.ts'
 import { watchAlias } from './alias.ts'
 import { followCentral } from './central.ts'
 import { localFiles } from './files.ts'
@@ -22,7 +22,7 @@ export interface LocalDriverDeps {
   host: Host
   disk: Disk
   dispatch: Caller
-  /** See `OwnName` in agent/gossip. */
+  /** See `OwnName` in agent/network/gossip. */
   ownName: { readonly contested: Promise<void> | undefined }
   resolveToken: ResolveToken
   /** Aborted at shutdown, which ends all waits for changes. */

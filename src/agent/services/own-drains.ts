@@ -12,7 +12,7 @@ import { checkOfDrain, drainChecksOf } from '../../model/catalog/drain-coverage.
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import { ofService } from '../../model/catalog/registration-defaults.ts'
 import type { Caller } from '../../model/rpc.ts'
-import { type Watch, watchQuery } from '../live/watch.ts'
+import { type Watch, watchQuery } from '../dispatch/live/watch.ts'
 import { recordWriter } from './record-file.ts'
 
 /** A JSON list of drains. */

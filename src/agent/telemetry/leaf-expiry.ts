@@ -1,5 +1,5 @@
 /**
- * Tracks the expiry and the renewals of the leaf certificates that an agent holds (agent/leaf-certs.ts), for the
+ * Tracks the expiry and the renewals of the leaf certificates that an agent holds (agent/mesh/leaf-certs.ts), for the
  * `leaf_certs` metrics of Consul 2.0 and the certificate report. A service has one certificate per token; the one that
  * expires first stands for it.
  */

@@ -1,6 +1,6 @@
 /** Replaces the agent's program with the installed one. What a restart alone needs is loaded with the first one. */
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
-import type { Restarter } from '../../agent/restart/restarts.ts'
+import type { Restarter } from '../../agent/operations/restart/restarts.ts'
 import type { CarriedState } from '../../base/carry-over.ts'
 import type { Drainable } from '../../host/host.ts'
 import { keepListeners } from '../../host/net/kept-sockets.ts'

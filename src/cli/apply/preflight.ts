@@ -1,5 +1,5 @@
 /** The checks before the first write that must ask the agent: its limits, its version, and the token's permissions. */
-import { validateExtension } from '../../agent/xds/methods.ts'
+import { validateExtension } from '../../agent/mesh/xds/methods.ts'
 import type { AclTokenListed } from '../../api/endpoints/acl-types.ts'
 import type { AclAccess, Consul } from '../../api/index.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -70,7 +70,7 @@ export async function agentProblems(
 export async function credentialProblems(changes: readonly Change[]): Promise<Problem[]> {
   const methods = changes.flatMap(({ after }) => (after?.kind === 'auth-method' ? after : []))
   if (methods.length === 0) return []
-  const { checkCredentials } = await import('../../agent/login/validators.ts')
+  const { checkCredentials } = await import('../../agent/acl/login/validators.ts')
   return methods.flatMap(({ kind, fields, source }) => {
     try {
       checkCredentials(rowOf(kind, fields))

@@ -8,7 +8,7 @@ export const ENTRIES = {
   main: 'src/cli/main.ts',
   signer: 'src/host/x509/signer.ts',
   watchdog: 'src/host/process/watchdog.ts',
-  worker: 'src/agent/workers/entry.ts',
+  worker: 'src/agent/server/workers/entry.ts',
 } as const
 
 /** Precedes the name of a module of Node.js that is to be loaded when one of its exports is first used. */

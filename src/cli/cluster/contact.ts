@@ -5,8 +5,8 @@
 
 import { fingerprintOf, type JoinTokenParts } from '../../agent/enrollment/secrets.ts'
 import { type CallDeps, callServer } from '../../agent/enrollment/servers.ts'
-import { resolveJoin } from '../../agent/gossip/addresses.ts'
-import { ConnectionLost } from '../../agent/rpc/pool.ts'
+import { resolveJoin } from '../../agent/network/gossip/addresses.ts'
+import { ConnectionLost } from '../../agent/network/rpc/pool.ts'
 import { attempt } from '../../base/attempt.ts'
 import { formatGoDuration } from '../../base/go/duration.ts'
 import { messageOf } from '../../base/message-of.ts'

@@ -10,7 +10,7 @@ import { asyncLoader } from '../../agent/config/input/async-disk.ts'
 import type { ConfigDisk } from '../../agent/config/input/files.ts'
 import { AGENT_FLAGS } from '../../agent/config/input/flags.ts'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
-import { CONSUL_API_VERSION } from '../../agent/version.ts'
+import { CONSUL_API_VERSION } from '../../agent/config/version.ts'
 import { CarryOver } from '../../base/carry-over.ts'
 import { type Level, type Log, makeLog } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -130,7 +130,7 @@ async function runAgent(io: Io, argv: string[], carryOver: CarryOver): Promise<n
     leaveOn: () => ({ SIGINT: !applied.skipLeaveOnInterrupt, SIGTERM: applied.leaveOnTerminate }),
     async start() {
       let bannerShown = false
-      const { debugConfig } = await import('../../agent/debug/debug-config.ts')
+      const { debugConfig } = await import('../../agent/config/debug/debug-config.ts')
       const identified = (nodeId: string, gossipEncrypted: boolean) => {
         showBanner(output, config, { nodeId, gossipEncrypted }, debugConfig(config, nodeId))
         bannerShown = true

@@ -87,7 +87,7 @@ The new directory must be empty or not exist. Run this command as root or as the
         )
       const { interruptible } = await import('../interrupt.ts')
       const { progressLines, migrationSummary } = await import('../migrate/data.ts')
-      const { migrateDataDir } = await import('../../agent/migrate/migrate.ts')
+      const { migrateDataDir } = await import('../../agent/operations/migrate/migrate.ts')
       const { makeLog } = await import('../../base/logging/log.ts')
       const log = makeLog(
         'migrate',

@@ -2,7 +2,7 @@
  * `consul version`. Tools parse the first lines, which give the Consul version that we are compatible with. Proconsul's
  * own version follows.
  */
-import { BUILD_DATE, CONSUL_API_VERSION, PROCONSUL_VERSION } from '../../agent/version.ts'
+import { BUILD_DATE, CONSUL_API_VERSION, PROCONSUL_VERSION } from '../../agent/config/version.ts'
 import { command, fail } from '../command.ts'
 
 const PROTOCOL = { Default: 2, Min: 2, Max: 3 }

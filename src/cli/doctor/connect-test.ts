@@ -2,7 +2,7 @@
  * Connects to the servers' TCP ports in place of an agent that does not report on its links: one of Consul, or one that
  * cannot check the caller's token. It is meaningful only on that agent's machine.
  */
-import { NO_RESPONSE, PROBE_MS } from '../../agent/diagnostics/probes.ts'
+import { NO_RESPONSE, PROBE_MS } from '../../agent/operations/diagnostics/probes.ts'
 import type { AgentMember, Consul, LinkReport } from '../../api/index.ts'
 import { codeOf } from '../../base/errno.ts'
 import { splitHostPort } from '../../base/net/host-port.ts'

@@ -1,5 +1,5 @@
 /** Progress and summary output of `consul migrate data`. */
-import type { MigrationResult, Progress } from '../../agent/migrate/migrate.ts'
+import type { MigrationResult, Progress } from '../../agent/operations/migrate/migrate.ts'
 import { maxOf } from '../../base/data/lists.ts'
 
 /** Minimum interval between progress lines. Small directories finish before the first one. */

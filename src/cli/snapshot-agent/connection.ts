@@ -1,6 +1,6 @@
 /** The snapshot agent's connection to its Consul agent: the client, with a token from a login if one is configured. */
 import { readFile } from 'node:fs/promises'
-import { type BackupDeps, openBackups, type TakeBackup } from '../../agent/backup/take.ts'
+import { type BackupDeps, openBackups, type TakeBackup } from '../../agent/server/backup/take.ts'
 import type { Consul } from '../../api/index.ts'
 import { openError } from '../../base/errno.ts'
 import { messageOf } from '../../base/message-of.ts'

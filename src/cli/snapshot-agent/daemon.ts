@@ -1,6 +1,6 @@
 /** The snapshot agent as a daemon: it registers, waits for the lock, takes backups, and starts over after any error. */
 import { randomUUID } from 'node:crypto'
-import { runSchedule } from '../../agent/backup/loop.ts'
+import { runSchedule } from '../../agent/server/backup/loop.ts'
 import { ApiError, type Consul } from '../../api/index.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type BackoffPolicy, backoffMs } from '../../base/time/backoff.ts'

@@ -204,7 +204,7 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Operator.Replicas': OPERATOR_READ,
   'Operator.CompareReplicas': OPERATOR_WRITE,
   'Operator.RebuildReplica': requires('acl:write', 'operator:write'),
-  // No token is enough: only the leader can call it (agent/replicas/steps.ts).
+  // No token is enough: only the leader can call it (agent/server/replicas/steps.ts).
   'Operator.ReplicaStep': NO_PERMISSIONS,
   // A join token or a node's credential authorizes these, instead of an ACL token.
   'Enrollment.Describe': NO_PERMISSIONS,

@@ -1,4 +1,7 @@
-/** Names, retention, health and the stored record of backups. The schedule is tested in agent/backup/loop.test.ts. */
+/**
+ * Names, retention, health and the stored record of backups. The schedule is tested in
+ * agent/server/backup/loop.test.ts.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'

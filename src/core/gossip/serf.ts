@@ -1,7 +1,7 @@
 /**
  * The public API of gossip: one Serf pool over memberlist, as a pure core. It tracks membership, delivers each user
  * event and query once, maintains the network coordinate and decides what to send. It has no socket, timer or clock:
- * agent/gossip/gossip.ts or a simulation drives it. Source: docs/internals/serf.md.
+ * agent/network/gossip/gossip.ts or a simulation drives it. Source: docs/internals/serf.md.
  */
 import type { Serf, SerfOptions } from './serf-messages.ts'
 import { Pool } from './serf-pool.ts'

@@ -1,6 +1,7 @@
 /**
  * Formats and parses Serf's snapshot file, which records the live members and their addresses, the Lamport clocks, and
- * whether this node left. File I/O and compaction are in agent/gossip/serf-snapshot.ts. Source: docs/internals/serf.md.
+ * whether this node left. File I/O and compaction are in agent/network/gossip/serf-snapshot.ts. Source:
+ * docs/internals/serf.md.
  */
 
 /** A member that was alive when the file was last written; `address` as in `10.0.0.1:8301`, `[::1]:8301`. */

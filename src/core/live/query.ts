@@ -1,7 +1,7 @@
 /**
  * The state machine of one live query: a result that an agent keeps current. It decides which server is asked next and
- * from which index, whether a reply may replace the result, and when to retry. agent/live/watch.ts performs the reads;
- * docs/internals/live-queries.md has the reasons.
+ * from which index, whether a reply may replace the result, and when to retry. agent/dispatch/live/watch.ts performs
+ * the reads; docs/internals/live-queries.md has the reasons.
  */
 
 import { type Index, type Millis, NANOS_PER_MS } from '../../base/text/units.ts'

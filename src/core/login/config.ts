@@ -1,5 +1,5 @@
 /**
- * Parses and validates the `Config` of each auth method type, without I/O. agent/login checks that keys and
+ * Parses and validates the `Config` of each auth method type, without I/O. agent/acl/login checks that keys and
  * certificates parse and that servers respond. Source: Consul's internal/go-sso/oidcauth/config.go,
  * agent/consul/authmethod/kubeauth/k8s.go.
  */

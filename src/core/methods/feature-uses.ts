@@ -143,7 +143,7 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   'entries-1.22': ENTRY_USES,
   'entries-2.0': ENTRY_USES,
   'entries-2.1': ENTRY_USES,
-  // The history is not a table (agent/older-servers.ts).
+  // The history is not a table (agent/server/older-servers.ts).
   'kv-history': {},
   'kv-expiry': { index: ({ Key }) => (Key === EXPIRY_CLOCK_KEY ? EXPIRY_USE : undefined) },
   'kv-paging': {},

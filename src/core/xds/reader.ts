@@ -1,8 +1,8 @@
 /**
  * How the generator of Envoy's configuration reads the cluster's state. A generator is a pure function that calls
  * `read` for what it needs, as it needs it. The agent watches whatever was read, and runs the function again when any
- * of it changes (agent/proxycfg). A read without a result yet unwinds the function by throwing, so generators never see
- * partial state, and must not catch exceptions around a read.
+ * of it changes (agent/mesh/proxycfg). A read without a result yet unwinds the function by throwing, so generators
+ * never see partial state, and must not catch exceptions around a read.
  *
  * Results are shared between proxies: never modify them.
  */
@@ -111,7 +111,7 @@ export interface ProxyQueries extends CatalogQueries {
   inlineCertificate: Query<{ name: string }, InlineKeyPair | null>
   /**
    * The intentions that apply to a destination, highest precedence first. Only the reads of `jwt-provider` entries may
-   * depend on them (agent/proxycfg/replay.ts).
+   * depend on them (agent/mesh/proxycfg/replay.ts).
    */
   intentions: Query<{ destination: string }, readonly Intention[]>
   /** The names of the services, or of the destinations outside the mesh, that intentions let a service reach. */

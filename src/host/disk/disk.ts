@@ -6,7 +6,7 @@
  *   node-id, services/, checks/     small files, named as in Consul
  *   serf/local.*, serf/remote.*     keyring and snapshot of each gossip pool, in Serf's formats
  *   discovery/                      a client agent's last known answers, if it is set to keep them
- *   history/                        a server's history of the catalog (agent/history)
+ *   history/                        a server's history of the catalog (agent/server/history)
  *   raft/log/                       the Raft log (log/log.ts)
  *   raft/snapshots/NAME/            state snapshots (snapshots.ts)
  *   set-aside/                      states that conflicted with a leader's (agent/raft/set-aside.ts)

@@ -20,7 +20,7 @@ import type {
 import type { AclCasObjects, AclCasRequest } from './cas.ts'
 
 export interface AclReadRequest extends QueryOptions, ToDatacenter {}
-interface AclWriteRequest extends WriteRequest, ToDatacenter {}
+export interface AclWriteRequest extends WriteRequest, ToDatacenter {}
 
 export interface AclBootstrapRequest extends DCSpecificRequest {
   /** The secret ID for the bootstrap token; "" to generate one. */

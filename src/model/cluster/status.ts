@@ -29,7 +29,7 @@ export interface Rejection {
   reason: string | undefined
 }
 
-/** The watches whose ages the caller wants to know (agent/rpc/watch-probes.ts). Other servers ignore them. */
+/** The watches whose ages the caller wants to know (agent/network/rpc/watch-probes.ts). Other servers ignore them. */
 export interface WatchProbe {
   /** The sequence numbers of blocking queries on the same connection. */
   Watches?: number[] | null

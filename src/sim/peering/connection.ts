@@ -1,5 +1,5 @@
 /** A simulated gRPC call between two peers: ordered, with latency and flow control, until it is cut. */
-import type { Transport, TransportEvents } from '../../agent/peering/stream.ts'
+import type { Transport, TransportEvents } from '../../agent/mesh/peering/stream.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { World } from '../world.ts'
 

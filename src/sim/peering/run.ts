@@ -4,10 +4,11 @@
  * Throughout, nothing unexported may be sent, nothing may be rejected, and a service that stays exported may not
  * disappear.
  */
-import { endedPeeringsDuty } from '../../agent/leader/peerings.ts'
-import { type Exporter, openExporter } from '../../agent/peering/exporter.ts'
-import { openImporter } from '../../agent/peering/importer.ts'
-import { PeerStream, type Transport } from '../../agent/peering/stream.ts'
+
+import { type Exporter, openExporter } from '../../agent/mesh/peering/exporter.ts'
+import { openImporter } from '../../agent/mesh/peering/importer.ts'
+import { PeerStream, type Transport } from '../../agent/mesh/peering/stream.ts'
+import { endedPeeringsDuty } from '../../agent/server/leader/peerings.ts'
 import { makeLog } from '../../base/logging/log.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
 import type { Millis } from '../../base/text/units.ts'

@@ -1,7 +1,7 @@
 /** The entries of docs/reference/security.md that no other test covers, each against an agent with default deny. */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import { makePool } from '../../../src/agent/rpc/pool.ts'
+import { makePool } from '../../../src/agent/network/rpc/pool.ts'
 import { silentLog } from '../../../src/base/logging/log.ts'
 import { nodeHost } from '../../../src/host/node.ts'
 import { ConsulError } from '../../../src/model/errors.ts'

@@ -1,7 +1,7 @@
 /** Cloud auto-join against moto, which here verifies signatures and IAM policies. */
 import assert from 'node:assert/strict'
 import { after, before, suite, type TestContext, test } from 'node:test'
-import { lookupFixture } from '../../../src/agent/discover/lookup.testing.ts'
+import { lookupFixture } from '../../../src/agent/network/discover/lookup.testing.ts'
 import { openAws } from '../../../src/host/aws/index.ts'
 import { awsEnvironment, instanceMetadata, loopbackHost, startMock } from '../../support/aws.ts'
 import { MOTO_REGION, type Moto, type MotoUser, NO_MOTO, startMoto } from '../../support/moto.ts'

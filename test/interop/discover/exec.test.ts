@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
-import { lookupFixture } from '../../../src/agent/discover/lookup.testing.ts'
+import { lookupFixture } from '../../../src/agent/network/discover/lookup.testing.ts'
 import { captureOutput } from '../../../src/host/process/capture.ts'
 
 function setUp(t: TestContext) {

@@ -11,7 +11,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, suite, test } from 'node:test'
-import { type GossipPool, openPool } from '../../../src/agent/gossip/gossip.ts'
+import { type GossipPool, openPool } from '../../../src/agent/network/gossip/gossip.ts'
 import { makeLog } from '../../../src/base/logging/log.ts'
 import { LAN } from '../../../src/core/gossip/config.ts'
 import { nodeHost } from '../../../src/host/node.ts'
@@ -282,7 +282,7 @@ suite('gossip pool with the Serf agent', { skip: SERF === undefined && needs('se
   }
 
   test("the snapshot file is compatible with Serf's", async () => {
-    const { openSerfSnapshot } = await import('../../../src/agent/gossip/serf-snapshot.ts')
+    const { openSerfSnapshot } = await import('../../../src/agent/network/gossip/serf-snapshot.ts')
     const { openDisk } = await import('../../../src/host/disk/disk.ts')
     const log = makeLog(
       'agent',

@@ -77,7 +77,7 @@ async function stateOf(agent: AgentProcess): Promise<unknown[]> {
     JSON.parse(body, (key, value: unknown) => {
       if (['CreateIndex', 'ModifyIndex', 'Hash'].includes(key)) return undefined
       if (key === 'LastTransitionTime') return typeof value
-      // Consul leaves a service in the binding after its route was unbound. src/agent/leader tests this map.
+      // Consul leaves a service in the binding after its route was unbound. src/agent/server/leader tests this map.
       if (key === 'Services' && value !== null && !Array.isArray(value)) return undefined
       if (key !== 'Conditions' && key !== 'Routes') return value
       return ((value ?? []) as unknown[]).map((each) => JSON.stringify(each)).sort()

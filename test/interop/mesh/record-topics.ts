@@ -1,6 +1,6 @@
 /**
  * Records what Consul 1.16.4 stores and streams for config entries with every field set, for
- * src/agent/subscribe/topic-publisher.test.ts:
+ * src/agent/server/subscribe/topic-publisher.test.ts:
  *
  *     npx node --conditions=proconsul-source test/interop/mesh/record-topics.ts "$REAL_CONSUL_1_16"
  *

@@ -1,5 +1,5 @@
 /** The process's side of `consul restart`: ports that stay open, and keep their input for the next program. */
-import type { Restarter } from '../../../src/agent/restart/restarts.ts'
+import type { Restarter } from '../../../src/agent/operations/restart/restarts.ts'
 import type { CarriedState } from '../../../src/base/carry-over.ts'
 import type { Conn, Host, HttpRequest, HttpResponse, Listener } from '../../../src/host/host.ts'
 import { isBlockingQuery, repeatWithoutWait } from '../../../src/host/http-server/blocking.ts'

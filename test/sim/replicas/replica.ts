@@ -1,6 +1,6 @@
 /** Stores that apply the same log in different ways, and what must be equal among them. */
 import assert from 'node:assert/strict'
-import { digestTables } from '../../../src/agent/replicas/digest.ts'
+import { digestTables } from '../../../src/agent/server/replicas/digest.ts'
 import { drain } from '../../../src/base/slices.ts'
 import { memoryRows } from '../../../src/core/store/engine/memory.ts'
 import type { TableName } from '../../../src/core/store/engine/rows.ts'

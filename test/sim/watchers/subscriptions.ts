@@ -1,9 +1,9 @@
 /** Subscribers of every topic, which compare the sum of their events with a fresh read. */
 
-import { type Access, Publisher } from '../../../src/agent/subscribe/publisher.ts'
-import { Subscriber } from '../../../src/agent/subscribe/subscriber.ts'
-import { makeTopicPublisher } from '../../../src/agent/subscribe/topic-publisher.ts'
-import { View } from '../../../src/agent/views/stream-view.ts'
+import { View } from '../../../src/agent/reads/views/stream-view.ts'
+import { type Access, Publisher } from '../../../src/agent/server/subscribe/publisher.ts'
+import { Subscriber } from '../../../src/agent/server/subscribe/subscriber.ts'
+import { makeTopicPublisher } from '../../../src/agent/server/subscribe/topic-publisher.ts'
 import type { Authorizer } from '../../../src/core/acl/authorizer.ts'
 import { withScheduler } from '../../../src/host/scheduler.ts'
 import type { CheckServiceNode } from '../../../src/model/catalog/health-methods.ts'

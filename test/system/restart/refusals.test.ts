@@ -4,7 +4,9 @@ import { once } from 'node:events'
 import { rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { test } from 'node:test'
+import { requestSnapshot } from '../../../src/agent/network/rpc/snapshot-stream.ts'
 import { startAgent } from '../../../src/index.ts'
+import { host } from '../../support/joiner.ts'
 import { pickPorts } from '../../support/ports.ts'
 import { CONSUL, httpRequest, startAgentProcess } from '../../support/process.ts'
 import { NO_RESTART, openRaw, startRestartable } from '../../support/restartable.ts'
@@ -85,5 +87,20 @@ test('a client that has stopped reading delays the restart, but does not prevent
   await (await openRaw(t, { port: ports.http })).send('GET /v1/kv/large HTTP/1.1\r\nHost: a\r\n\r\n'.repeat(100))
   const restarted = restart()
   await agent.until('the wait', async () => (await status()).WaitingFor !== '')
+  await restarted
+})
+
+test('a server waits for a snapshot that another agent is restoring', OPTIONS, async (t) => {
+  const { agent, ports, status, restart } = await startRestartable(t)
+  const saved = await (await fetch(`http://127.0.0.1:${ports.http}/v1/snapshot`)).bytes()
+  let restarted: Promise<void> | undefined
+  async function* archive() {
+    yield saved.subarray(0, 100)
+    restarted = restart()
+    await agent.until('the wait', async () => (await status()).WaitingFor.includes('snapshot'))
+    yield saved.subarray(100)
+  }
+  const request = { Op: 'restore', Datacenter: 'dc1', Token: '', AllowStale: false } as const
+  await requestSnapshot(host, `127.0.0.1:${ports.server}`, request, archive())
   await restarted
 })

@@ -1,14 +1,19 @@
 /** RPC handlers of the leader's Connect CA. Source: Consul's agent/consul/connect_ca_endpoint.go. */
 
+import type { Authorizer } from '../../../core/acl/authorizer.ts'
 import { requirePermission } from '../../../core/methods/errors.ts'
 import { throwConnectDisabled } from '../../../core/methods/mesh/connect-ca.ts'
 import { ConsulError } from '../../../model/errors.ts'
+import type { CaConfiguration, IssuedCert } from '../../../model/mesh/connect-ca.ts'
 import type { Authorize } from '../../acl/resolved-token.ts'
-import type { CaManager } from '../../ca/manager.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import type { Handlers } from '../routing.ts'
 
-export type LeaderCa = Pick<CaManager, 'sign' | 'signIntermediate' | 'configure'>
+export interface LeaderCa {
+  sign(request: string, authorizer: Authorizer): Promise<IssuedCert>
+  signIntermediate(request: string): Promise<string>
+  configure(requested: CaConfiguration, permit?: () => Promise<void>): Promise<void>
+}
 
 type CaHandlers = Pick<Handlers, Extract<keyof Handlers, `ConnectCA.${string}`>>
 

@@ -5,8 +5,8 @@ import { allowAll } from '../../../core/acl/authorizer.ts'
 import type { KeyOutcome, KeyRequestParams } from '../../../core/gossip/serf.ts'
 import type { KeyringRequest, KeyringResponse } from '../../../model/cluster/keyring.ts'
 import type { Caller } from '../../../model/rpc.ts'
-import type { PoolName } from '../../gossip/pool.ts'
-import type { Pools } from '../../gossip/pools.ts'
+import type { PoolName } from '../../network/gossip/pool.ts'
+import type { Pools } from '../../network/gossip/pools.ts'
 import { keyringOperation } from './keyring-handlers.ts'
 
 const OUTCOME: KeyOutcome = { messages: {}, keys: { a: 2 }, primaryKeys: { a: 2 }, nodes: 2, error: '' }

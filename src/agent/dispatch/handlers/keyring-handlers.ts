@@ -9,8 +9,8 @@ import { requirePermission } from '../../../core/methods/errors.ts'
 import type { KeyringRequest, KeyringResponse, KeyringResponses } from '../../../model/cluster/keyring.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { Caller } from '../../../model/rpc.ts'
-import type { PoolName } from '../../gossip/pool.ts'
-import type { Pools } from '../../gossip/pools.ts'
+import type { PoolName } from '../../network/gossip/pool.ts'
+import type { Pools } from '../../network/gossip/pools.ts'
 
 const OPERATIONS: readonly string[] = ['list', 'install', 'use', 'remove']
 const NO_META = { Index: 0, LastContact: 0, KnownLeader: false }

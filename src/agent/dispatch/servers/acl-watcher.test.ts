@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { makeLog } from '../../../base/logging/log.ts'
 import type { AclChanges } from '../../../model/acl/methods.ts'
 import type { Method } from '../../../model/rpc.ts'
-import { responseError } from '../../rpc/pool.ts'
+import { responseError } from '../../network/rpc/pool.ts'
 import { type ChangeWatcherDeps, watchAclChanges } from './acl-watcher.ts'
 
 test('skips Consul, falls back silently from an older Proconsul, and starts over after a lost call', async () => {

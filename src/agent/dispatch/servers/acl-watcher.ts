@@ -13,9 +13,9 @@ import type { Cancel, Host } from '../../../host/host.ts'
 import type { AclChanges } from '../../../model/acl/methods.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import { WATCH_WAIT_MS } from '../../acl/change-feed.ts'
-import type { Pools } from '../../gossip/pools.ts'
-import { watchQuery } from '../../live/watch.ts'
-import type { Pool } from '../../rpc/pool.ts'
+import type { Pools } from '../../network/gossip/pools.ts'
+import type { Pool } from '../../network/rpc/pool.ts'
+import { watchQuery } from '../live/watch.ts'
 import type { Router } from './router.ts'
 
 const TIMEOUT_MS: Millis = WATCH_WAIT_MS + 15_000

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import { ConnectionLost } from '../../rpc/pool.ts'
+import { ConnectionLost } from '../../network/rpc/pool.ts'
 import { Hedging } from './hedging.ts'
 
 function start() {

@@ -4,7 +4,7 @@
  */
 import { InFlightSet } from '../../../base/data/in-flight.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
-import { ConnectionLost, Replaced } from '../../rpc/pool.ts'
+import { ConnectionLost, Replaced } from '../../network/rpc/pool.ts'
 
 interface HedgedCall {
   /** The server of the latest attempt. */

@@ -7,7 +7,7 @@ import { isRepeatable, traitsOf } from '../../../model/method-traits.ts'
 import type { QueryOptions } from '../../../model/query.ts'
 import type { Method } from '../../../model/rpc.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
-import { ConnectionLost, Evicted } from '../../rpc/pool.ts'
+import { ConnectionLost, Evicted } from '../../network/rpc/pool.ts'
 import { LeaderChanged } from './movable-calls.ts'
 
 /**

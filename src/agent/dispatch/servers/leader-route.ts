@@ -12,7 +12,7 @@ import { SilentConnection } from '../../../host/net/watchdog.ts'
 import { traitsOf } from '../../../model/method-traits.ts'
 import type { QueryOptions, ToDatacenter } from '../../../model/query.ts'
 import type { Method } from '../../../model/rpc.ts'
-import type { Pool } from '../../rpc/pool.ts'
+import type { Pool } from '../../network/rpc/pool.ts'
 
 /**
  * An agent is busy if it makes this many calls for the leader within one window. It then looks the leader up. At five

@@ -10,8 +10,8 @@ import { tokenBySecret } from '../../../core/store/acl/acl-reads.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { QueryOptions } from '../../../model/query.ts'
 import type { Args, Method } from '../../../model/rpc.ts'
+import type { Pool } from '../../network/rpc/pool.ts'
 import type { Replica } from '../../raft/replica.ts'
-import type { Pool } from '../../rpc/pool.ts'
 
 /** Other datacenters must stay reachable while the local leader is not. */
 const LEADER_TIMEOUT_MS: Millis = 1_000

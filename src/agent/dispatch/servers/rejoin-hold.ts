@@ -18,7 +18,7 @@ import type { ServerStatus } from '../../../model/cluster/server-status.ts'
 import type { QueryOptions, ToDatacenter } from '../../../model/query.ts'
 import type { CallContext, CancelSignal, Method } from '../../../model/rpc.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
-import type { Pools } from '../../gossip/pools.ts'
+import type { Pools } from '../../network/gossip/pools.ts'
 import { type QueryTimes, waitMsOf } from './hold.ts'
 
 /** A few round trips, two gossip intervals and a commit. Calls go on afterwards even if gossip is still blocked. */

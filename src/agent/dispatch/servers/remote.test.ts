@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { ConsulError, errorFromText } from '../../../model/errors.ts'
-import { ConnectionLost } from '../../rpc/pool.ts'
+import { ConnectionLost } from '../../network/rpc/pool.ts'
 import { callDatacenter } from './remote.ts'
 import { PLAIN_ROUTING } from './router.testing.ts'
 

@@ -6,7 +6,7 @@ import { SILENCE_MS, SILENCE_MS_MAX } from '../../../host/net/paths.ts'
 import { sleep } from '../../../host/sleep.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { Args, CallContext, Method, Reply } from '../../../model/rpc.ts'
-import { ConnectionLost, type Pool } from '../../rpc/pool.ts'
+import { ConnectionLost, type Pool } from '../../network/rpc/pool.ts'
 import { callWithRetries, forwarded, type RetryDeps, type Route } from './retry.ts'
 import type { Router } from './router.ts'
 

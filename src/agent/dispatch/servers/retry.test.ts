@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Failure } from '../../../core/retry/rule.ts'
 import { ConsulError, errorFromText } from '../../../model/errors.ts'
-import { ConnectionLost } from '../../rpc/pool.ts'
+import { ConnectionLost } from '../../network/rpc/pool.ts'
 import { failureOf } from './retry.ts'
 
 const FAILURES: [Failure, Error][] = [

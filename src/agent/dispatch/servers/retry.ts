@@ -14,7 +14,7 @@ import { isRepeatable, traitsOf } from '../../../model/method-traits.ts'
 import type { Args, CallContext, Method, Reply } from '../../../model/rpc.ts'
 import { idRefusalOf } from '../../../model/write-id.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
-import { ConnectionLost } from '../../rpc/pool.ts'
+import { ConnectionLost } from '../../network/rpc/pool.ts'
 import type { IdentifiedWrite, IdentifiedWrites } from '../writes/identified-writes.ts'
 import { Hold, type QueryTimes, withRemainingWait } from './hold.ts'
 

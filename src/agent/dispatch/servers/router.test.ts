@@ -7,8 +7,8 @@ import type { SerfMember } from '../../../core/gossip/serf.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
 import { type SimMember, Simulation } from '../../../core/gossip/simulation.suite.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import type { PoolName } from '../../gossip/pool.ts'
-import { ConnectionLost } from '../../rpc/pool.ts'
+import type { PoolName } from '../../network/gossip/pool.ts'
+import { ConnectionLost } from '../../network/rpc/pool.ts'
 import { type RouterDeps, runRouter } from './router.ts'
 
 type Fault = (sim: Simulation, server: SimMember, observer: SimMember) => void

@@ -2,7 +2,7 @@
 import { silentLog } from '../../../base/logging/log.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
 import type { Host } from '../../../host/host.ts'
-import type { Pool } from '../../rpc/pool.ts'
+import type { Pool } from '../../network/rpc/pool.ts'
 import type { Router } from './router.ts'
 import { ServerMonitor } from './server-monitor.ts'
 

@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises'
 import { silentLog } from '../../../base/logging/log.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
 import { IDLE_PROBE_MS } from '../../../host/net/watchdog.ts'
-import { ConnectionLost } from '../../rpc/pool.ts'
+import { ConnectionLost } from '../../network/rpc/pool.ts'
 import { ServerMonitor } from './server-monitor.ts'
 
 /** Polls once, with a stream open on server a. @returns the servers whose streams were ended */

@@ -16,7 +16,7 @@ import { Cancellation } from '../../../model/cancellation.ts'
 import { refusedStatus, type ServerStatus, serverStatus } from '../../../model/cluster/server-status.ts'
 import type { QueryMeta } from '../../../model/query.ts'
 import type { CallContext } from '../../../model/rpc.ts'
-import { ConnectionLost, type Pool, type ServerConnections } from '../../rpc/pool.ts'
+import { ConnectionLost, type Pool, type ServerConnections } from '../../network/rpc/pool.ts'
 import { callTargets } from './failover.ts'
 import { QUORUM_LOSS_MS, quorumLost } from './hold.ts'
 

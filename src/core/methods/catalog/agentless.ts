@@ -1,4 +1,6 @@
-/** The RPC methods of leases and external checks, with their validation. Their handlers are in agent/agentless. */
+/**
+ * The RPC methods of leases and external checks, with their validation. Their handlers are in agent/server/agentless.
+ */
 import { quoteGo } from '../../../base/go/quote.ts'
 import {
   NODE_PROBE_DEFAULTS,

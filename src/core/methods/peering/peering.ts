@@ -1,6 +1,7 @@
 /**
  * RPC methods for cluster peerings: reads stored peerings and their trust bundles, and marks peerings for deletion. The
- * leader then removes their imported data (agent/leader/peerings.ts). Source: Consul's agent/rpc/peering/service.go.
+ * leader then removes their imported data (agent/server/leader/peerings.ts). Source: Consul's
+ * agent/rpc/peering/service.go.
  */
 
 import type { Index } from '../../../base/text/units.ts'

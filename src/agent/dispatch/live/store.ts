@@ -1,0 +1,132 @@
+/** The store of live results (core/live/results.ts) on an agent's clock, and the results that requests block on. */
+
+import type { Index, Instant, Millis } from '../../../base/text/units.ts'
+import { Results, type Retained, type Retention } from '../../../core/live/results.ts'
+import type { Cancel, Host } from '../../../host/host.ts'
+import { OUTDATED_INDEX_WAIT_MS } from '../../../model/query.ts'
+import type { CancelSignal } from '../../../model/rpc.ts'
+import type { Watch } from './watch.ts'
+
+/** Has one timer for all entries, and none while it is empty. */
+export class LiveStore<E extends Retained> extends Results<E> {
+  readonly #host: Pick<Host, 'now' | 'wake' | 'scheduler'>
+  readonly #sweepMs: Millis
+  #cancelSweep: Cancel | undefined
+  #stopped = false
+
+  constructor(
+    host: Pick<Host, 'now' | 'wake' | 'scheduler'>,
+    retention: Required<Pick<Retention, 'sweepMs'>> & Retention,
+  ) {
+    super(retention)
+    this.#host = host
+    this.#sweepMs = retention.sweepMs
+  }
+
+  get stopped(): boolean {
+    return this.#stopped
+  }
+
+  override set(entry: E, bytes: number): boolean {
+    if (this.#stopped) return false
+    this.#scheduleSweep()
+    return super.set(entry, bytes)
+  }
+
+  /** Closes all entries, and refuses new ones. */
+  stop(): void {
+    this.#stopped = true
+    this.#cancelSweep?.()
+    this.clear()
+  }
+
+  #scheduleSweep(): void {
+    this.#cancelSweep ??= this.#host.wake(this.#host.now() + this.#sweepMs, () => {
+      this.#cancelSweep = undefined
+      void this.#host.scheduler.run(this.sweep(this.#host.now()), undefined, 'background')
+      if (this.size > 0) this.#scheduleSweep()
+    })
+  }
+}
+
+/** Why a wait ended. After `replaced`, the result is new whatever its index. */
+export type Outcome = 'changed' | 'replaced' | 'timeout' | 'canceled' | 'closed' | { error: unknown }
+
+interface Waiter {
+  after: Index
+  settle(outcome: Outcome): void
+}
+
+/** A result that one watch keeps current for any number of requests. */
+export abstract class SharedResult<R> implements Retained {
+  readonly key: string
+  abstract readonly watch: Watch
+  /** Undefined before the first reply. */
+  result: R | undefined
+  index: Index = 0
+  usedAt: Instant
+  closed = false
+  protected readonly host: Pick<Host, 'now' | 'wake' | 'scheduler'>
+  #waiters: Set<Waiter> | undefined
+
+  constructor(host: Pick<Host, 'now' | 'wake' | 'scheduler'>, key: string) {
+    this.host = host
+    this.key = key
+    this.usedAt = host.now()
+  }
+
+  get inUse(): boolean {
+    return this.#waiters !== undefined && this.#waiters.size > 0
+  }
+
+  /** Waits for the next result whose index exceeds `after`. @param until null for no timeout */
+  wait(after: Index, until: Instant | null, signal: CancelSignal | undefined): Promise<Outcome> {
+    if (this.closed || signal?.aborted) return Promise.resolve(this.closed ? 'closed' : 'canceled')
+    const { host } = this
+    const shortened = this.watch.isOutdated(after) ? host.now() + OUTDATED_INDEX_WAIT_MS : null
+    const deadline = shortened === null ? until : Math.min(shortened, until ?? shortened)
+    return new Promise((resolve) => {
+      const settle = (outcome: Outcome) => {
+        this.#waiters?.delete(waiter)
+        this.usedAt = host.now()
+        cancelTimer?.()
+        signal?.removeEventListener('abort', onAbort)
+        resolve(outcome)
+      }
+      const waiter = { after, settle }
+      const onAbort = () => settle('canceled')
+      const cancelTimer = deadline === null ? undefined : host.wake(deadline, () => settle('timeout'))
+      this.#waiters ??= new Set()
+      this.#waiters.add(waiter)
+      signal?.addEventListener('abort', onAbort)
+    })
+  }
+
+  close(): void {
+    this.closed = true
+    this.watch.stop()
+    this.release('closed')
+  }
+
+  /** @param replaces whether to wake all requests, since their indexes refer to another result */
+  protected publish(result: R, index: Index, replaces: boolean): void {
+    this.result = result
+    this.index = index
+    if (!this.inUse) return
+    const due = [...this.#waiters!].filter(({ after }) => replaces || after < index)
+    for (const waiter of due) this.#waiters!.delete(waiter)
+    this.#wake(due, replaces ? 'replaced' : 'changed')
+  }
+
+  /** Ends all waits. */
+  protected release(outcome: Outcome): void {
+    for (const waiter of this.#waiters ?? []) waiter.settle(outcome)
+  }
+
+  /** Even a few wait for their turn, because one commit can change thousands of results. */
+  #wake(waiters: Waiter[], outcome: Outcome): void {
+    if (waiters.length === 0) return
+    const { scheduler } = this.host
+    scheduler.defer('watches', () => scheduler.wakeAll(waiters, (waiter) => waiter.settle(outcome)))
+  }
+}

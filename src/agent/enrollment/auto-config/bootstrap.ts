@@ -1,0 +1,289 @@
+/**
+ * Bootstraps a client agent that has a CA file but no certificate. It requests a certificate (`auto_encrypt`) or its
+ * whole configuration (`auto_config`) from the servers, and retries until one responds. Source: Consul's
+ * agent/auto-config.
+ */
+
+import { promises as fs } from 'node:fs'
+import type { CarryOver } from '../../../base/carry-over.ts'
+import { deepEqual } from '../../../base/data/deep-equal.ts'
+import type { Log } from '../../../base/logging/log.ts'
+import { messageOf } from '../../../base/message-of.ts'
+import { joinHostPort } from '../../../base/net/host-port.ts'
+import { textOfFile } from '../../../base/text/file-text.ts'
+import { type BackoffPolicy, backoffMs } from '../../../base/time/backoff.ts'
+import { meshIdText } from '../../../core/mesh/ids.ts'
+import type { Address, Disk, Host } from '../../../host/host.ts'
+import { sleep } from '../../../host/sleep.ts'
+import type { CertSigner } from '../../../host/x509/signer.ts'
+import type { AutoConfigResponse } from '../../../model/cluster/auto-config.ts'
+import type { IndexedCaRoots, IssuedCert } from '../../../model/mesh/connect-ca.ts'
+import type { Args, Reply } from '../../../model/rpc.ts'
+import type { AgentTokens } from '../../acl/tokens.ts'
+import { type AutoConfigClient, withoutPort } from '../../config/blocks/auto-config.ts'
+import type { RuntimeConfig } from '../../config/runtime.ts'
+import { type DiscoverDeps, discover } from '../../network/discover/discover.ts'
+import { resolveJoin } from '../../network/gossip/addresses.ts'
+import { type BootstrapMethod, bootstrapCall } from '../../network/tls/bootstrap-call.ts'
+import type { ExpiryMonitor } from '../../network/tls/expiry.ts'
+import type { AgentTls, AutoTlsMaterial } from '../../network/tls/tls.ts'
+import { loadAutoConfig, persistAutoConfig, settingsOf } from './persist.ts'
+
+/** 1 s to 60 s, as in Consul, and up to a quarter more, which spreads out the agents of a cluster that was down. */
+const BACKOFF: BackoffPolicy = { firstMs: 1_250, maxMs: 75_000, jitter: 0.2 }
+
+export interface BootstrapDeps {
+  config: RuntimeConfig
+  host: DiscoverDeps['host'] & Pick<Host, 'dial' | 'lookup'>
+  disk: Pick<Disk, 'readFile' | 'writeFile'>
+  tls: Pick<AgentTls, 'secureBootstrap' | 'updateAutoTls' | 'reload'>
+  tokens: Pick<AgentTokens, 'forAgent' | 'completeConfig'>
+  signer: CertSigner
+  carryOver?: CarryOver
+  expiry: Pick<ExpiryMonitor, 'watchIssued'>
+  /** Yields the RPC addresses of an enrolled agent's servers, among them those of the configuration. */
+  finder?: { addresses(signal: AbortSignal): AsyncIterable<string> } | undefined
+  /** Reloads the configuration, with these settings at the lowest precedence. */
+  reread(received: Record<string, unknown>): RuntimeConfig | Promise<RuntimeConfig>
+}
+
+/** The certificate that the servers issued, with its key and the CA roots. */
+export interface AgentCertificate {
+  issued: IssuedCert
+  roots: IndexedCaRoots
+}
+
+/** A response of the servers that has not taken effect yet. */
+export interface Offer {
+  certificate: AgentCertificate | undefined
+  accept(): Promise<unknown>
+}
+
+export interface Bootstrap {
+  /** The configuration, including the settings from the servers. */
+  config: RuntimeConfig
+  reread(): RuntimeConfig | Promise<RuntimeConfig>
+  /** The settings that the servers have sent. */
+  given(): Record<string, unknown>
+  /** Undefined if Connect is disabled: the servers then issue no certificate. */
+  certificate: AgentCertificate | undefined
+  /** Bootstraps again after the certificate has expired. The servers known through gossip are tried first. */
+  rebootstrap(known: readonly string[], signal: AbortSignal): Promise<AgentCertificate | undefined>
+  /** Like `rebootstrap`, but asks each server only once. @returns undefined if none responds */
+  offer(known: readonly string[], signal: AbortSignal): Promise<Offer | undefined>
+  /** Applies and persists a renewed certificate or new roots. */
+  renewed(certified: AgentCertificate): Promise<void>
+}
+
+/** Rejects if `signal` is aborted, or on an error that requires a configuration change. */
+export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): Promise<Bootstrap> {
+  const { host, disk, tls, tokens, signer, expiry } = deps
+  const log = host.log.named('auto_config')
+  const client = deps.config.autoConfig.client!
+  let { config } = deps
+  /** Set only with `auto_config`. */
+  let response: AutoConfigResponse | undefined
+
+  let adopted: Adopted | undefined
+  const carried = deps.carryOver?.keep('agent-certificate', () => adopted)
+
+  const search = (known: readonly string[], signal: AbortSignal) => ({ ...deps, config, client, log, known, signal })
+
+  async function adopt(certified: AgentCertificate | undefined, extra: Partial<AutoTlsMaterial> = {}): Promise<void> {
+    await tls.updateAutoTls({ ...(certified && credentialsOf(certified)), ...extra })
+    if (certified === undefined) return
+    expiry.watchIssued(certified.issued.CertPEM)
+    adopted = { certificate: certified, extra: { ...adopted?.extra, ...extra }, names: client.names }
+  }
+
+  async function autoEncrypt(from: Search, { request: CSR, privateKey }: Csr): Promise<Offer | undefined> {
+    const args = { Datacenter: config.datacenter, CSR, Token: tokens.forAgent() }
+    const signed = await tryServers(from, 'AutoEncrypt.Sign', args)
+    if (signed === undefined) return undefined
+    const certificate = { issued: { ...signed.IssuedCert, PrivateKeyPEM: privateKey }, roots: signed.ConnectCARoots }
+    const extra = { caPems: signed.ManualCARoots ?? [], verifyServerHostname: signed.VerifyServerHostname }
+    return { certificate, accept: () => adopt(certificate, extra) }
+  }
+
+  async function autoConfig(from: Search, { request: CSR, privateKey }: Csr): Promise<Offer | undefined> {
+    const { datacenter: Datacenter, nodeName: Node } = config
+    const JWT = await introToken(client, log)
+    const args = { Datacenter, Node, Segment: '', Partition: '', ConsulToken: '', JWT, CSR }
+    const reply = await tryServers(from, 'AutoConfig.InitialConfiguration', args)
+    if (reply === undefined) return undefined
+    const received = { ...reply, Certificate: reply.Certificate && { ...reply.Certificate, PrivateKeyPEM: privateKey } }
+    return { certificate: certificateIn(received), accept: () => applyResponse(received) }
+  }
+
+  const request = client.by === 'auto_encrypt' ? autoEncrypt : autoConfig
+
+  async function obtain(from: Search): Promise<AgentCertificate | undefined> {
+    const csr = await makeCsr(signer, config, client)
+    const offer = await withRetry(from, () => request(from, csr))
+    await offer.accept()
+    return offer.certificate
+  }
+
+  const given = () => (response?.Config ? settingsOf(response.Config) : {})
+  const reread = () => deps.reread(given())
+
+  async function applyResponse(received: AutoConfigResponse): Promise<AgentCertificate | undefined> {
+    response = received
+    config = await reread()
+    await tls.reload(config)
+    host.log.secrets.hide(config.acl.tokens.agent)
+    await tokens.completeConfig(config.acl)
+    const { Config, ExtraCACertificates } = received
+    const certified = certificateIn(received)
+    await adopt(certified, {
+      caPems: ExtraCACertificates ?? [],
+      verifyServerHostname: Config?.TLS?.VerifyServerHostname ?? false,
+    })
+    await persistAutoConfig(disk, received)
+    return certified
+  }
+
+  async function begin(): Promise<AgentCertificate | undefined> {
+    if (client.by === 'auto_encrypt' && carried !== undefined && deepEqual(carried.names, client.names)) {
+      // An enrolled agent has set its current CAs, and those that came with the certificate may be retired.
+      const { caPems, ...withoutCas } = carried.extra
+      await adopt(carried.certificate, config.enrollment ? withoutCas : carried.extra)
+      return carried.certificate
+    }
+    if (client.by === 'auto_encrypt') {
+      const certified = await obtain(search([], signal))
+      log.info('automatically upgraded to TLS')
+      return certified
+    }
+    const persisted = await loadAutoConfig(disk)
+    if (persisted === undefined) log.info('retrieving initial agent auto configuration remotely')
+    else log.info('read persisted configuration')
+    return persisted === undefined ? obtain(search([], signal)) : applyResponse(persisted)
+  }
+
+  const certificate = await begin()
+  return {
+    config,
+    reread,
+    given,
+    certificate,
+    async rebootstrap(known, signal) {
+      log.warn("agent's client certificate has expired")
+      return obtain(search(known, signal))
+    },
+    offer: async (known, signal) => request(search(known, signal), await makeCsr(signer, config, client)),
+    async renewed({ issued, roots }) {
+      await adopt({ issued, roots })
+      if (response === undefined) return
+      response = { ...response, Certificate: issued, CARoots: roots }
+      await persistAutoConfig(disk, response)
+    },
+  }
+}
+
+/** What is in effect, and goes to the next program at a restart. */
+interface Adopted extends Pick<AutoConfigClient, 'names'> {
+  certificate: AgentCertificate
+  extra: Partial<AutoTlsMaterial>
+}
+
+/** One search for a server that responds. */
+interface Search extends Pick<BootstrapDeps, 'host' | 'tls' | 'config' | 'finder'> {
+  client: AutoConfigClient
+  log: Log
+  known: readonly string[]
+  signal: AbortSignal
+}
+
+type Csr = Awaited<ReturnType<typeof makeCsr>>
+
+function certificateIn({ Certificate: issued, CARoots: roots }: AutoConfigResponse): AgentCertificate | undefined {
+  return issued && roots ? { issued, roots } : undefined
+}
+
+async function withRetry(search: Search, attempt: () => Promise<Offer | undefined>): Promise<Offer> {
+  const { host, client, log, signal } = search
+  for (let failures = 1; ; failures++) {
+    try {
+      const reply = await attempt()
+      if (reply !== undefined) return reply
+      const what = client.by === 'auto_config' ? 'No server' : 'No servers'
+      if (!signal.aborted) log.error(`${what} successfully responded to the ${client.by.replace('_', '-')} request`)
+    } catch (error) {
+      log.error(messageOf(error))
+    }
+    if (!signal.aborted) await sleep(host, backoffMs(BACKOFF, failures, host.random.float()), signal)
+    if (!signal.aborted) continue
+    log.info('interrupted while requesting the initial configuration from the servers')
+    throw new Error(`interrupted during ${client.by}`)
+  }
+}
+
+async function tryServers<M extends BootstrapMethod>(
+  search: Search,
+  method: M,
+  args: Args<M>,
+): Promise<Reply<M> | undefined> {
+  const { host, tls, config, log, signal } = search
+  for await (const address of addresses(search)) {
+    if (signal.aborted) return undefined
+    const addr = joinHostPort(address.host, address.port)
+    log.debug(`making ${method} RPC`, { addr })
+    try {
+      const { datacenter, bindAddr } = config
+      return await bootstrapCall({ host, tls, datacenter, bindAddr }, address, method, args, signal)
+    } catch (error) {
+      if (!signal.aborted) log.error(`${method} RPC failed`, { addr, error: messageOf(error) })
+    }
+  }
+  return undefined
+}
+
+/** Lookups start only if none of the known servers responds. */
+async function* addresses(search: Search): AsyncGenerator<Address> {
+  const { host, client, finder, known, signal } = search
+  if (finder !== undefined && client.by === 'auto_encrypt') {
+    for await (const address of finder.addresses(signal)) yield* resolve(search, [address])
+    return
+  }
+  yield* resolve(search, known)
+  for await (const batch of discover(client.servers, { host, cluster: client.by, signal })) {
+    yield* resolve(search, client.by === 'auto_encrypt' ? batch.map(withoutPort) : batch)
+  }
+}
+
+async function* resolve({ host, config, log }: Search, servers: readonly string[]): AsyncGenerator<Address> {
+  for (const server of servers) {
+    const { at, problem } = await resolveJoin(host, server, config.ports.server)
+    if (problem !== undefined) log.warn('IP resolution failed', { host: server, error: problem })
+    yield* at
+  }
+}
+
+function makeCsr(signer: CertSigner, config: RuntimeConfig, client: AutoConfigClient) {
+  // The trust domain is not known yet; the servers fill it in.
+  const at = { host: 'unknown', partition: 'default', datacenter: config.datacenter }
+  const id = { type: 'url', value: meshIdText({ kind: 'agent', ...at, agent: config.nodeName }) } as const
+  return signer.run('request', { names: [...client.names, id], authority: false, keyType: 'ec', keyBits: 256 })
+}
+
+async function introToken(client: AutoConfigClient, log: Log): Promise<string> {
+  if (client.introToken !== '') return client.introToken
+  let text: string
+  try {
+    text = textOfFile(await fs.readFile(client.introTokenFile))
+  } catch (error) {
+    throw new Error(`Failed to read intro token from file: ${messageOf(error)}`, { cause: error })
+  }
+  if (text.trim() === '') throw new Error('intro_token_file did not contain any token')
+  log.secrets.hide(text.trim())
+  return text.trim()
+}
+
+function credentialsOf({ issued, roots }: AgentCertificate): Pick<AutoTlsMaterial, 'roots' | 'cert' | 'key'> {
+  return {
+    roots: (roots.Roots ?? []).map(({ RootCert }) => RootCert),
+    cert: issued.CertPEM,
+    key: issued.PrivateKeyPEM,
+  }
+}

@@ -1,0 +1,37 @@
+/** Which Vault logins may use the server's own AWS credentials. test/interop/vault has the rules for files. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { makeLog } from '../../../base/logging/log.ts'
+import { type FilePolicy, restrictedFiles } from './vault-files.ts'
+import { type VaultSettings, vaultSettings } from './vault-settings.ts'
+
+const KEYS = { access_key: 'id', secret_key: 'secret' }
+const REFUSED = /may not use this server's AWS credentials/
+
+const log = makeLog(
+  'vault',
+  () => {},
+  () => 'error',
+)
+const aws = (Params: object, Address = 'https://vault.test') =>
+  vaultSettings({
+    Config: { Address, RootPKIPath: 'a', IntermediatePKIPath: 'b', AuthMethod: { Type: 'aws', Params } },
+  })
+const check = (settings: VaultSettings, policy: Partial<FilePolicy> = {}) =>
+  restrictedFiles(settings, { allowedDirs: [], ...policy }, log)
+
+test("without credential directories, an update cannot use the server's AWS identity", async () => {
+  for (const params of [{}, { profile: 'admin' }, { role_arn: 'arn' }, { ...KEYS, type: 'ec2', nonce: 'n' }]) {
+    await assert.rejects(check(aws(params)), REFUSED)
+    await check(aws(params), { allowedDirs: ['/run/secrets'] })
+  }
+  for (const params of [KEYS, { pkcs7: 'prepared' }]) await check(aws(params))
+})
+
+test('the local and the stored configuration keep it, for their own Vault only', async () => {
+  for (const source of ['local', 'stored']) {
+    await check(aws({ role: 'new' }), { [source]: aws({}) })
+    await assert.rejects(check(aws({}, 'https://other.test'), { [source]: aws({}) }), REFUSED)
+    await assert.rejects(check(aws({}), { [source]: aws(KEYS) }), REFUSED)
+  }
+})

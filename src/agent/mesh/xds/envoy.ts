@@ -1,0 +1,49 @@
+/**
+ * Assembles the xDS server. This module is loaded on first use, and with it the schema, the
+ * generator and the watches: other modules may import only its types.
+ */
+import type { Host } from '../../../host/host.ts'
+import type { Backend } from '../../../serve/backend.ts'
+import type { ResolveToken } from '../../acl/resolved-token.ts'
+import { makeProxyConfigs } from '../proxycfg/proxy-configs.ts'
+import { withAdmission } from './admission.ts'
+import { type ClusterSize, StreamLimiter } from './capacity.ts'
+import { makeXdsServer, type XdsServer } from './server.ts'
+
+export { extensionError } from '../../../core/xds/extensions/built-in.ts'
+
+export interface XdsDeps {
+  host: Host
+  backend: Backend
+  resolveToken: ResolveToken
+  /** Whether connections that no intention matches are allowed. */
+  defaultAllow: boolean
+  /** The current `xds.update_max_per_second`. */
+  updatesPerSecond(): number
+  /** Only on servers, which also serve catalog proxies. */
+  clusterSize: ClusterSize | undefined
+}
+
+export function startXds({
+  host,
+  backend,
+  resolveToken,
+  defaultAllow,
+  updatesPerSecond,
+  clusterSize,
+}: XdsDeps): XdsServer {
+  const { self } = backend
+  const log = host.log.named('envoy')
+  const ipv6 = host.interfaces().some(({ family }) => family === 6)
+  const configs = makeProxyConfigs({ host, backend, resolveToken, ipv6, defaultAllow, log: host.log.named('proxycfg') })
+  return makeXdsServer({
+    host,
+    log,
+    resolveToken,
+    updatesPerSecond,
+    configs: withAdmission(host, configs),
+    nodeName: self.nodeName,
+    isLocal: (id) => self.services().some(({ service }) => service.ID === id),
+    limiter: clusterSize && new StreamLimiter(host, clusterSize, log),
+  })
+}

@@ -1,0 +1,158 @@
+/**
+ * Lets identical blocking queries wait on one RPC, so that a change is sent and decoded twice at most, however many
+ * applications watch it. Like shared-reads.ts, it sits below retries, rate limits and metrics.
+ *
+ * The reply to an RPC in flight may be older than a write or a revocation that preceded a later caller. The later
+ * callers therefore get the result of one further read, which does not block.
+ */
+
+import { type Instant, type Millis, NANOS_PER_MS } from '../../../base/text/units.ts'
+import type { Cancel, Host } from '../../../host/host.ts'
+import { Cancellation } from '../../../model/cancellation.ts'
+import { traitsOf } from '../../../model/method-traits.ts'
+import type { QueryMeta, QueryOptions } from '../../../model/query.ts'
+import type { Args, Method, Reply } from '../../../model/rpc.ts'
+import { WatchAge } from '../../../model/watch-age.ts'
+import type { RuntimeConfig } from '../../config/runtime.ts'
+import { type CallOptions, ConnectionLost, type Pool } from './pool.ts'
+
+/** Longer queries are not shared, so that no copy of their arguments is held. */
+const KEY_LENGTH_MAX = 2_048
+
+export interface SharedWatchesDeps {
+  host: Pick<Host, 'now' | 'wake' | 'scheduler'>
+  config: Pick<RuntimeConfig, 'defaultQueryTime' | 'maxQueryTime'>
+}
+
+/** Callers share the reply, and must not modify it. */
+export function withSharedWatches(pool: Pick<Pool, 'call'>, { host, config }: SharedWatchesDeps): Pick<Pool, 'call'> {
+  const shared: Shared = { pool, host, watches: new Map() }
+  return {
+    call<M extends Method>(address: string, method: M, args: Args<M>, options: CallOptions = {}) {
+      const { MinQueryIndex, MaxQueryTime } = args as QueryOptions
+      if (!MinQueryIndex || !traitsOf(method).isShareable || options.signal?.aborted)
+        return pool.call(address, method, args, options)
+      const key = `${address} ${method} ${options.age !== undefined} ${JSON.stringify({ ...args, MaxQueryTime: undefined })}`
+      if (key.length > KEY_LENGTH_MAX) return pool.call(address, method, args, options)
+      const waitMs = Math.min(MaxQueryTime || config.defaultQueryTime, config.maxQueryTime) / NANOS_PER_MS
+      const watch = shared.watches.get(key) ?? new SharedWatch(shared, key, address, method)
+      return watch.join(args, options, host.now() + waitMs) as Promise<Reply<M>>
+    },
+  }
+}
+
+interface Shared {
+  pool: Pick<Pool, 'call'>
+  host: SharedWatchesDeps['host']
+  watches: Map<string, SharedWatch>
+}
+
+interface Waiter {
+  args: Args<Method>
+  options: CallOptions
+  until: Instant
+  /** Absent for the waiter whose RPC is in flight, since the server ends its wait. */
+  cancelTimer: Cancel | undefined
+  leave(): void
+  resolve(reply: unknown): void
+}
+
+class SharedWatch {
+  readonly #shared: Shared
+  readonly #key: string
+  readonly #address: string
+  readonly #method: Method
+  readonly #waiters = new Set<Waiter>()
+  /** All waiters hold the same result. */
+  readonly #age = new WatchAge()
+  /** Cancels the RPC in flight. */
+  #rpc: Cancellation | undefined
+
+  constructor(shared: Shared, key: string, address: string, method: Method) {
+    this.#shared = shared
+    this.#key = key
+    this.#address = address
+    this.#method = method
+    shared.watches.set(key, this)
+  }
+
+  join(args: Args<Method>, options: CallOptions, until: Instant): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      const leave = () => {
+        this.#remove(waiter)
+        reject(new ConnectionLost('request canceled', true))
+      }
+      const waiter: Waiter = { args, options, until, cancelTimer: undefined, leave, resolve }
+      this.#waiters.add(waiter)
+      options.age?.follow(this.#age)
+      options.signal?.addEventListener('abort', leave)
+      if (this.#rpc === undefined) this.#send(waiter, args)
+      else waiter.cancelTimer = this.#shared.host.wake(until, () => this.#onTimeout(waiter))
+    })
+  }
+
+  #send(sender: Waiter, args: Args<Method>): void {
+    const signal = new Cancellation()
+    this.#rpc = signal
+    const age = sender.options.age && this.#age
+    const sent = this.#shared.pool.call(this.#address, this.#method, args, { ...sender.options, signal, age })
+    sent.then(
+      (reply) => signal.aborted || this.#onReply(sender, reply as QueryMeta),
+      () => signal.aborted || this.#finish(sender, sent, () => sent),
+    )
+  }
+
+  #onReply(sender: Waiter, reply: QueryMeta): void {
+    const { MinQueryIndex = 0 } = sender.args as QueryOptions
+    const now = this.#shared.host.now()
+    // A server that returns early without a higher index reports a restore, or a change of the token's rules.
+    if (reply.Index > MinQueryIndex || now < sender.until) return this.#finish(sender, reply, () => this.#read(sender))
+    this.#remove(sender)
+    sender.resolve(reply)
+    let next: Waiter | undefined
+    for (const waiter of this.#waiters) if (next === undefined || waiter.until > next.until) next = waiter
+    if (next === undefined) return
+    next.cancelTimer?.()
+    const remainingMs: Millis = Math.max(1, Math.ceil(next.until - now))
+    this.#send(next, { ...next.args, MaxQueryTime: remainingMs * NANOS_PER_MS } as Args<Method>)
+  }
+
+  /** @param forOthers provides the outcome for all but the sender */
+  #finish(sender: Waiter, outcome: unknown, forOthers: () => Promise<unknown>): void {
+    this.#rpc = undefined
+    this.#close()
+    this.#remove(sender)
+    sender.resolve(outcome)
+    if (this.#waiters.size === 0) return
+    const shared = forOthers()
+    const wakeAll = () =>
+      this.#shared.host.scheduler.wakeAll([...this.#waiters], (waiter) => {
+        this.#remove(waiter)
+        waiter.resolve(shared)
+      })
+    shared.then(wakeAll, wakeAll)
+  }
+
+  #onTimeout(waiter: Waiter): void {
+    this.#remove(waiter)
+    waiter.resolve(this.#read(waiter, waiter.options))
+  }
+
+  #read({ args, options }: Waiter, own: CallOptions = { timeoutMs: options.timeoutMs }): Promise<unknown> {
+    const current = { ...args, MinQueryIndex: 0, MaxQueryTime: 0 } as Args<Method>
+    return this.#shared.pool.call(this.#address, this.#method, current, own)
+  }
+
+  #remove(waiter: Waiter): void {
+    if (!this.#waiters.delete(waiter)) return
+    waiter.cancelTimer?.()
+    waiter.options.signal?.removeEventListener('abort', waiter.leave)
+    if (this.#waiters.size > 0) return
+    this.#close()
+    this.#rpc?.abort()
+  }
+
+  #close(): void {
+    if (this.#shared.watches.get(this.#key) === this) this.#shared.watches.delete(this.#key)
+  }
+}

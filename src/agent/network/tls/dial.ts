@@ -1,0 +1,46 @@
+/**
+ * Wraps a host so that its connections to servers use TLS when the configuration requires it, transparently for the
+ * caller. The expected certificate name depends on the server's datacenter, which is looked up in gossip.
+ */
+import { joinHostPort } from '../../../base/net/host-port.ts'
+import type { SerfMember } from '../../../core/gossip/serf.ts'
+import { type ServerInfo, serverInfo } from '../../../core/gossip/servers.ts'
+import type { Host } from '../../../host/host.ts'
+import { dialFrom } from '../../../host/net/source-address.ts'
+import type { AgentTls } from './tls.ts'
+
+/** Default timeout of the handshake, and of the dial before it. */
+const HANDSHAKE_MS = 10_000
+
+export interface PeersHostDeps {
+  host: Host
+  tls: Pick<AgentTls, 'secure'>
+  datacenter: string
+  /** The source of connections within the datacenter. Other datacenters may be behind another interface. */
+  bindAddr: string
+  /** The known members of all datacenters. Omit it to dial only this datacenter's servers. */
+  members?(): readonly SerfMember[]
+}
+
+/** @returns a host whose `dial` is only for connections to servers */
+export function peersHost({ host, tls, datacenter, bindAddr, members }: PeersHostDeps): Host {
+  const dialLocal = dialFrom(host, bindAddr)
+
+  function datacenterAt(address: string): string {
+    const hasAddress = (server: ServerInfo | undefined) => server?.address === address
+    const target = members?.().find((member) => hasAddress(serverInfo(member)))
+    return target?.tags.dc ?? datacenter
+  }
+
+  return {
+    ...host,
+    async dial(to, timeoutMs = HANDSHAKE_MS) {
+      const target = datacenterAt(joinHostPort(to.host, to.port))
+      const conn = await (target === datacenter ? dialLocal(to, timeoutMs) : host.dial(to, timeoutMs))
+      conn.deadline(host.now() + timeoutMs)
+      const secured = await tls.secure(conn, target)
+      conn.deadline(null)
+      return secured
+    },
+  }
+}

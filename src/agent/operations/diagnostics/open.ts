@@ -1,0 +1,39 @@
+/** Loads an agent's diagnostics with their first use. */
+import type { Diagnostician } from '../../../model/cluster/diagnostics.ts'
+import type { DiagnosticsDeps } from './diagnostics.ts'
+
+type From<Key extends keyof DiagnosticsDeps> = Pick<DiagnosticsDeps, Key>
+
+export function lazyDiagnostician(
+  agent: From<'config' | 'disk' | 'host' | 'tls' | 'tokens' | 'registry' | 'problems' | 'expiry' | 'configFiles'>,
+  { pools, caller, servers, resolveToken }: From<'pools' | 'caller' | 'servers' | 'resolveToken'>,
+  { services, describe }: From<'services' | 'describe'>,
+): Diagnostician {
+  const { config, host, tls, tokens, registry, problems, expiry } = agent
+  const deps = {
+    config,
+    host,
+    tls,
+    tokens,
+    registry,
+    problems,
+    expiry,
+    pools,
+    disk: agent.disk,
+    configFiles: agent.configFiles,
+    caller,
+    servers,
+    resolveToken,
+    services,
+    describe,
+  }
+  let loaded: Promise<Diagnostician> | undefined
+  const load = () => {
+    loaded ??= import('./diagnostics.ts').then(({ makeDiagnostician }) => makeDiagnostician(deps))
+    return loaded
+  }
+  return {
+    report: async (request) => (await load()).report(request),
+    withServers: async (query) => (await load()).withServers(query),
+  }
+}

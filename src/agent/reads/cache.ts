@@ -1,0 +1,293 @@
+/**
+ * The agent cache (`?cached`). Most entry types are refreshed in the background by a blocking query for as long as they
+ * are in use; the others are fresh for as long as the caller allows (`Cache-Control: max-age`). Blocking queries on the
+ * same entry share one RPC. Entries are per token, and are dropped when the token's permissions change or it is
+ * deleted. Rules: Consul's agent/cache/cache.go and agent/cache-types.
+ */
+import { sizeOf } from '../../base/cache/heap-size.ts'
+import { type Limit, limitReporter, type ReportLimit } from '../../base/limits/limits.ts'
+import { TokenBucket } from '../../base/limits/token-bucket.ts'
+import { type Instant, NANOS_PER_MS } from '../../base/text/units.ts'
+import { METHOD_PERMISSIONS, NO_PERMISSIONS } from '../../core/acl/required-permissions.ts'
+import { POLICIES, RETENTIONS } from '../../core/live/policies.ts'
+import type { Removal } from '../../core/live/results.ts'
+import { deepEqual } from '../../core/store/catalog/same.ts'
+import type { Host } from '../../host/host.ts'
+import type { IndexedCheckServiceNodes } from '../../model/catalog/health-methods.ts'
+import { ConsulError, isAclError } from '../../model/errors.ts'
+import { metaAt, type QueryOptions, type ToDatacenter } from '../../model/query.ts'
+import type { Args, CallContext, Caller, CancelSignal, Reply } from '../../model/rpc.ts'
+import type { WatchAge } from '../../model/watch-age.ts'
+import type { CachedMethod, CachedReply } from '../../serve/backend.ts'
+import type { ResolvedToken, ResolveToken } from '../acl/resolved-token.ts'
+import type { FetchLimit } from '../config/runtime.ts'
+import { queryKey } from '../dispatch/live/query-key.ts'
+import { LiveStore, SharedResult } from '../dispatch/live/store.ts'
+import { Watch, type Watcher } from '../dispatch/live/watch.ts'
+import { type CacheMeters, cacheMeters } from '../telemetry/meters.ts'
+
+/** Whether a method's entries are refreshed in the background, as opposed to refetched when too old. */
+const REFRESHED: Record<CachedMethod, boolean> = {
+  'Catalog.ListDatacenters': false,
+  'Catalog.ListServices': true,
+  'Catalog.NodeServices': true,
+  'Catalog.ServiceNodes': true,
+  'ConnectCA.Roots': true,
+  'DiscoveryChain.Get': true,
+  'Health.ServiceNodes': true,
+  'Intention.Match': true,
+  'PreparedQuery.Execute': false,
+}
+
+/** Unused entries are evicted after this long. */
+const IDLE_MS_MAX = 72 * 3_600_000
+/** Shorter idle limit for streamed entries, which cost a server work on every change. */
+const STREAMED_IDLE_MS_MAX = 20 * 60_000
+const ENTRIES: Limit = {
+  name: 'cache_max_entries',
+  message:
+    'agent cache is full: evicting the least recently used entry; spread cached queries over more agents, or add memory',
+}
+/** The query is held as the key, as arguments, and by the pending RPC. */
+const QUERY_COPIES = 4
+/** A longer query is not kept after its requests: the server would process it again with every change, for days. */
+const KEY_LENGTH_MAX = 16 << 10
+/** Stands for the rules of a token that may do everything. */
+const NO_RULES = {}
+
+type CacheHost = Pick<Host, 'now' | 'wake' | 'scheduler' | 'metrics' | 'log'>
+type AnyReply = Partial<IndexedCheckServiceNodes>
+/** Identifies a token's ACL rules. Undefined if the token could not be resolved, so that the last ones apply. */
+type Rules = object | undefined
+
+const rulesOf = ({ token, authorizer }: ResolvedToken): Rules => token && (authorizer.rules ?? NO_RULES)
+
+/** @returns undefined for another datacenter, of which this agent cannot tell */
+export type KnowsLeader = (datacenter: string | undefined) => boolean | undefined
+
+export class AgentCache {
+  readonly #resolveToken: ResolveToken
+  readonly #shared: Shared
+
+  constructor(host: CacheHost, caller: Pick<Caller, 'call'>, resolveToken: ResolveToken, knowsLeader?: KnowsLeader) {
+    const store = new LiveStore<Entry>(host, RETENTIONS.cache)
+    const meters = cacheMeters(host.metrics, () => store.size)
+    const limit = { perSecond: Number.POSITIVE_INFINITY, burst: 1 }
+    this.#resolveToken = resolveToken
+    this.#shared = { host, caller, store, meters, reportLimit: limitReporter(host), limit, expiries: 0, knowsLeader }
+  }
+
+  /** The synchronous part of `get`. @returns undefined unless the token is known and the result is a hit */
+  peek<M extends CachedMethod>(method: M, args: Args<M>): CachedReply<M> | undefined {
+    const { host, store } = this.#shared
+    const options = args as QueryOptions
+    const entry = store.get(queryKey(method, options))
+    if (entry === undefined) return undefined
+    const rules = this.#rulesOf(method, options)
+    // `get` joins the resolution, and reports its error.
+    if (rules instanceof Promise) return void rules.catch(() => {})
+    if (entry.closed || entry.rules !== rules) return undefined
+    entry.usedAt = host.now()
+    return entry.hit(options) as CachedReply<M> | undefined
+  }
+
+  async get<M extends CachedMethod>(method: M, args: Args<M>, context: CallContext = {}): Promise<CachedReply<M>> {
+    const { host, store, meters } = this.#shared
+    const options = args as QueryOptions
+    const arrivedAt = host.now()
+    const until = options.MaxQueryTime ? arrivedAt + options.MaxQueryTime / NANOS_PER_MS : null
+    const rules = this.#rulesOf(method, options)
+    let entry = this.#entryFor(method, options, rules instanceof Promise ? await rules : rules)
+    const hit = entry.hit(options)
+    if (hit !== undefined) return hit as CachedReply<M>
+    let after = REFRESHED[method] ? (options.MinQueryIndex ?? 0) : 0
+    meters.missed(method, (options.MinQueryIndex ?? 0) > 0)
+    for (;;) {
+      entry.watch.readNow()
+      const outcome = await entry.wait(after, until, context.signal)
+      if (entry.key.length > KEY_LENGTH_MAX && !entry.inUse) store.drop(entry)
+      if (outcome === 'canceled') throw new ConsulError('shutting-down')
+      // After a failed revalidation, serve the cached result unless it is too old or the caller is blocking on its
+      // index. `StaleIfError` has no effect, as in Consul 1.8.7.
+      if (typeof outcome === 'object' && !entry.isFresh(options)) throw outcome.error
+      if (outcome !== 'closed') break
+      // The token's permissions have changed, and may have changed the result without its index.
+      after = 0
+      entry = this.#entryFor(method, options, undefined)
+      if (entry.result !== undefined) break
+    }
+    if (entry.result === undefined) throw new ConsulError('nothing-cached')
+    const reply = entry.reply(options.MinQueryIndex ? host.now() : arrivedAt)
+    return { reply: reply as Reply<M>, hit: false, ageMs: 0 }
+  }
+
+  /** Has entries without background refresh fetched again on next use: the servers' state may have been replaced. */
+  readonly expire = (): void => {
+    this.#shared.expiries += 1
+  }
+
+  /** Sets how often each entry may be fetched. There is no limit at first. */
+  limit(limit: FetchLimit): void {
+    if (deepEqual(limit, this.#shared.limit)) return
+    this.#shared.limit = limit
+    for (const entry of this.#shared.store.all()) entry.onNewLimit()
+  }
+
+  /** Stops all refreshes and fails the waiting requests. */
+  stop(): void {
+    this.#shared.store.stop()
+  }
+
+  #rulesOf(method: CachedMethod, { Token = '' }: QueryOptions): Rules | Promise<Rules> {
+    if (METHOD_PERMISSIONS[method] === NO_PERMISSIONS) return undefined
+    const resolved = this.#resolveToken(Token)
+    return resolved instanceof Promise ? resolved.then(rulesOf) : rulesOf(resolved)
+  }
+
+  #entryFor(method: CachedMethod, args: object, rules: Rules): Entry {
+    const { host, store } = this.#shared
+    if (store.stopped) throw new ConsulError('shutting-down')
+    const key = queryKey(method, args)
+    let entry = store.get(key)
+    if (entry?.rules !== undefined && rules !== undefined && entry.rules !== rules) store.drop(entry)
+    if (entry === undefined || entry.closed) {
+      entry = new Entry(this.#shared, key, method, args)
+      store.set(entry, QUERY_COPIES * key.length)
+    }
+    entry.rules = rules ?? entry.rules
+    entry.usedAt = host.now()
+    return entry
+  }
+}
+
+/** What all entries have in common. */
+interface Shared {
+  readonly host: CacheHost
+  readonly caller: Pick<Caller, 'call'>
+  readonly store: LiveStore<Entry>
+  readonly meters: CacheMeters
+  readonly reportLimit: ReportLimit
+  readonly knowsLeader: KnowsLeader | undefined
+  limit: FetchLimit
+  /** Counts the signs that the servers' state was replaced. */
+  expiries: number
+}
+
+class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
+  readonly watch: Watch
+  rules: Rules
+  readonly #shared: Shared
+  readonly #method: CachedMethod
+  readonly #args: object
+  readonly #refreshed: boolean
+  /** Since when the result may be out of date; null while a refresh keeps it current. */
+  #agesFrom: Instant | null = null
+  /** The value of `expiries` when the read in flight was sent, and when the one that gave the result was. */
+  #readExpiries = 0
+  #resultExpiries = 0
+  /** Only under a fetch limit. */
+  #bucket: TokenBucket | undefined
+  #throttled = false
+
+  constructor(shared: Shared, key: string, method: CachedMethod, args: object) {
+    super(shared.host, key)
+    this.#shared = shared
+    this.#method = method
+    this.#args = args
+    this.#refreshed = REFRESHED[method]
+    this.watch = new Watch(shared.host, this.#refreshed ? POLICIES.cacheRefreshed : POLICIES.cacheOnDemand, this)
+  }
+
+  /** Counts a hit. @returns undefined if the result does not satisfy these options */
+  hit(options: QueryOptions): { reply: AnyReply; hit: true; ageMs: number } | undefined {
+    if (!this.isFresh(options) || this.#needsRevalidation(options)) return undefined
+    this.#shared.meters.hit(this.#method)
+    return { reply: this.reply(this.host.now()), hit: true, ageMs: this.#ageMs() }
+  }
+
+  /**
+   * The result with its age at that time. A refresh is silent both when nothing changes and when its server is cut off.
+   */
+  reply(at: Instant): AnyReply {
+    const result = this.result!
+    if (!this.#refreshed || result.LastContact === undefined) return result
+    const hasLeader = this.#shared.knowsLeader?.((this.#args as ToDatacenter).Datacenter) ?? result.KnownLeader
+    const knownLeader = hasLeader === true && this.#agesFrom === null
+    return { ...result, ...metaAt(at, { freshAt: this.watch.age.freshAt(), knownLeader }) }
+  }
+
+  #ageMs(): number {
+    return this.#agesFrom === null ? 0 : this.host.now() - this.#agesFrom
+  }
+
+  isFresh({ MinQueryIndex = 0, MaxAge = 0 }: QueryOptions): boolean {
+    if (this.result === undefined) return false
+    return this.#refreshed ? MinQueryIndex < this.index : !(MaxAge > 0 && this.#ageMs() > MaxAge / NANOS_PER_MS)
+  }
+
+  #needsRevalidation({ MustRevalidate = false }: QueryOptions): boolean {
+    return !this.#refreshed && (MustRevalidate || this.#resultExpiries !== this.#shared.expiries)
+  }
+
+  isIdle(now: Instant): boolean {
+    return now - this.usedAt > (this.result?.streamed ? STREAMED_IDLE_MS_MAX : IDLE_MS_MAX)
+  }
+
+  /** As in Consul, streamed entries are not limited: their fetches do not reach a server. */
+  notBefore(): Instant | undefined {
+    const { perSecond, burst } = this.#shared.limit
+    this.#throttled = false
+    if (perSecond === Number.POSITIVE_INFINITY || this.result?.streamed) return undefined
+    this.#bucket ??= new TokenBucket(perSecond, burst, this.host.now())
+    this.#throttled = !this.#bucket.take(this.host.now())
+    return this.#throttled ? this.#bucket.nextAt : undefined
+  }
+
+  onNewLimit(): void {
+    this.#bucket = undefined
+    if (this.#throttled) this.watch.readNow()
+  }
+
+  read(options: QueryOptions, signal: CancelSignal, age: WatchAge): Promise<AnyReply> {
+    this.#readExpiries = this.#shared.expiries
+    const args = { ...this.#args, UseCache: true, RequireConsistent: false, MaxStaleDuration: 0, MinQueryIndex: 0 }
+    return this.#shared.caller.call(this.#method, { ...args, ...options } as never, {
+      signal,
+      age,
+    }) as Promise<AnyReply>
+  }
+
+  onReply(reply: AnyReply, replaces: boolean): void {
+    const shared = this.#shared
+    const index = Math.max(1, reply.Index ?? 0)
+    shared.meters.fetched(this.#method, true)
+    if (replaces) shared.expiries += 1
+    this.#agesFrom = this.#refreshed ? null : this.host.now()
+    this.#resultExpiries = this.#readExpiries
+    shared.store.set(this, QUERY_COPIES * this.key.length + sizeOf(reply))
+    // A restore or an ACL change can alter the result and leave its index.
+    const changedInPlace = this.#refreshed && index === this.index && !sameResult(this.result, reply)
+    this.publish(reply, index, replaces || changedInPlace)
+  }
+
+  onError(error: unknown): void {
+    this.#shared.meters.fetched(this.#method, false)
+    this.#agesFrom ??= this.host.now()
+    this.release({ error })
+    const isRejected = error instanceof ConsulError && isAclError(error.code)
+    if (this.result === undefined || isRejected) this.#shared.store.drop(this)
+  }
+
+  override close(removal?: Removal): void {
+    const { store, meters, reportLimit } = this.#shared
+    if (removal === 'idle') meters.expired.add(1)
+    if (removal === 'evicted') reportLimit(ENTRIES, { entries: store.size + 1, max: RETENTIONS.cache.entriesMax })
+    super.close()
+  }
+}
+
+/** Compares results, ignoring metadata about the responding server. */
+function sameResult(one: unknown, other: unknown): boolean {
+  const result = (reply: unknown) => ({ ...(reply as object), LastContact: 0, KnownLeader: true, streamed: true })
+  return deepEqual(result(one), result(other))
+}

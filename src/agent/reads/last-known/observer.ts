@@ -1,0 +1,96 @@
+/** What a client agent knows without the servers: the members of its gossip pool, and its own services and checks. */
+
+import { setNewest } from '../../../base/data/recent.ts'
+import type { Instant, Millis } from '../../../base/text/units.ts'
+import type { MemberEventKind, Roster, SerfMember } from '../../../core/gossip/roster.ts'
+import type { Departure, Observations } from '../../../core/live/survivors.ts'
+import type { Host } from '../../../host/host.ts'
+import type { Self } from '../../../serve/backend.ts'
+
+/** Maximum number of remembered nodes that are no longer members. The oldest goes first. */
+const FORMER_MEMBERS_MAX = 10_000
+/** The time in which all client agents follow a rebuilt cluster. */
+const FOLLOWING_MS: Millis = 120_000
+
+export interface ObserverDeps {
+  host: Pick<Host, 'now'>
+  nodeName: string
+  roster: Pick<Roster, 'named' | 'size'>
+  local: Pick<Self, 'services' | 'checks'>
+}
+
+type Status = ReturnType<Observations['localStatus']>
+
+export class Observer {
+  /** Counts the changes of membership. */
+  revision = 0
+  readonly #deps: ObserverDeps
+  /** Those that gossip has reaped, or that an earlier process knew: a new member is not told who has failed. */
+  readonly #former = new Map<string, { departure: Departure | undefined; at: Instant }>()
+  /** When this process first knew another member. */
+  #joinedAt: Instant | undefined
+
+  constructor(deps: ObserverDeps) {
+    this.#deps = deps
+    this.#noteJoin()
+  }
+
+  onMember(event: MemberEventKind, member: SerfMember): void {
+    this.#noteJoin()
+    if (event !== 'update') this.revision += 1
+    if (event === 'join') this.#former.delete(member.name)
+    // Client agents follow a rebuilt cluster one by one, and their instances keep running meanwhile.
+    if (event === 'reap') this.remember(member.name, departureOf(member) ?? (member.foreign ? undefined : 'left'))
+  }
+
+  remember(node: string, departure: Departure | undefined): void {
+    setNewest(this.#former, node, { departure, at: this.#deps.host.now() }, FORMER_MEMBERS_MAX)
+  }
+
+  /** For one use. @param freshAt that of the result: a name may since have been given to a node without an agent */
+  since(freshAt: Instant): Observations {
+    const { nodeName, roster } = this.#deps
+    let statuses: Map<string, Status> | undefined
+    return {
+      nodeName,
+      departureOf: (node, hadAgent) => {
+        const [member] = roster.named(node)
+        if (member !== undefined) return departureOf(member)
+        const former = this.#former.get(node)
+        if (former !== undefined && former.at >= freshAt) return former.departure
+        // The new servers may have confirmed the result before that member has followed.
+        if (former !== undefined && former.departure === undefined && former.at + FOLLOWING_MS >= freshAt)
+          return undefined
+        // Gossip would have reported a departure since then. It has yet to hear of this node, as of a new server.
+        if (former === undefined && freshAt > (this.#joinedAt ?? freshAt)) return undefined
+        // A join brings the whole list of live members. Before one, the agent knows nothing.
+        return hadAgent && roster.size > 1 ? 'failed' : undefined
+      },
+      localStatus: (serviceId) => {
+        statuses ??= this.#localStatuses()
+        return statuses.get(serviceId)
+      },
+    }
+  }
+
+  #noteJoin(): void {
+    if (this.#deps.roster.size > 1) this.#joinedAt ??= this.#deps.host.now()
+  }
+
+  #localStatuses(): Map<string, Status> {
+    const { local } = this.#deps
+    const worst = new Map<string, Status>()
+    for (const { check } of local.checks()) worst.set(check.ServiceID, worse(worst.get(check.ServiceID), check.Status))
+    return new Map(local.services().map(({ service: { ID } }) => [ID, worse(worst.get(ID), worst.get(''))]))
+  }
+}
+
+function worse(one = 'passing', other = 'passing'): Status {
+  if (one === 'critical' || other === 'critical') return 'critical'
+  return one === 'passing' && other === 'passing' ? 'passing' : 'warning'
+}
+
+function departureOf({ status }: SerfMember): Departure | undefined {
+  if (status === 'alive') return undefined
+  return status === 'failed' ? 'failed' : 'left'
+}

@@ -1,0 +1,79 @@
+/** Assembles the last known answers of a client agent, between its views, its gossip pool and its data directory. */
+import type { CarryOver } from '../../../base/carry-over.ts'
+import { type Disposables, stop } from '../../../base/disposables.ts'
+import { hasFeatureLevel } from '../../../core/gossip/feature-support.ts'
+import type { Disk, Host } from '../../../host/host.ts'
+import { IDENTITY_LEVEL } from '../../../model/features.ts'
+import type { Caller } from '../../../model/rpc.ts'
+import type { Self } from '../../../serve/backend.ts'
+import type { WatchChanges } from '../../acl/remote-resolver.ts'
+import type { ResolveToken } from '../../acl/resolved-token.ts'
+import type { AgentTokens } from '../../acl/tokens.ts'
+import type { Reloads } from '../../config/reload.ts'
+import type { RuntimeConfig } from '../../config/runtime.ts'
+import type { Pools } from '../../network/gossip/pools.ts'
+import type { Views } from '../views/views.ts'
+import { AnswerFile } from './file.ts'
+import { LastKnown, type LastKnownDeps } from './last-known.ts'
+import { Observer } from './observer.ts'
+import { Recorder } from './recorder.ts'
+
+interface AgentDeps {
+  carryOver: CarryOver
+  config: RuntimeConfig
+  host: Host
+  disk: Disk
+  tokens: AgentTokens
+  reloads: Reloads
+  disposables: Disposables
+}
+
+interface ClientDeps {
+  pools: Pools
+  views: Views
+  router: Required<Pick<LastKnownDeps, 'rejoin'>>
+  /** Sends a call to a server. */
+  direct: Pick<Caller, 'call'>
+  resolveToken: ResolveToken
+  watchChanges: WatchChanges
+  local: Pick<Self, 'services' | 'checks'>
+}
+
+export async function openLastKnown(agent: AgentDeps, client: ClientDeps): Promise<LastKnown> {
+  const { config, host, disk, tokens, reloads, disposables } = agent
+  const { pools, views, direct, resolveToken, local } = client
+  const { datacenter, nodeName } = config
+  const log = host.log.named('client').named('last_known')
+  const observer = new Observer({ host, nodeName, roster: pools.lan.serf.roster, local })
+  pools.onMember('lan', (event, member) => observer.onMember(event, member))
+  const { downPolicy } = config.acl
+  const dnsToken = () => tokens.get('dns') || tokens.get('default')
+  const serversReportDataId = () =>
+    config.acl.enabled &&
+    pools.lanServers().every(({ status, tags }) => status !== 'alive' || hasFeatureLevel({ tags }, IDENTITY_LEVEL))
+  const recorder = new Recorder(
+    { host, datacenter, resolveToken, downPolicy, dnsToken, direct, serversReportDataId, viewed: views.latest, log },
+    config.lastKnown,
+  )
+  disposables.adopt(recorder, stop)
+  // A restore resets the feed. An ID that a leader draws later shows only in the servers' tags.
+  const review = () => recorder.grants.refusals.review()
+  client.watchChanges(({ Reset }) => Reset && review())
+  pools.onMember('lan', (_, { tags }) => tags.role === 'consul' && review())
+  views.listen(recorder)
+  const { rejoin } = client.router
+  const lastKnown = disposables.adopt(
+    new LastKnown({ host, datacenter, direct, recorder, observer, rejoin, log }),
+    stop,
+  )
+  const file = new AnswerFile({ host, disk, datacenter, recorder, observer, collectViews: views.reportAll, log })
+  await file.load(agent.carryOver.keep('last-known-answers', () => file.handOver()))
+  file.configure()
+  disposables.defer(() => file.stop())
+  reloads.onReload((fresh) => {
+    recorder.configure(fresh.lastKnown)
+    if (!fresh.lastKnown.enabled) lastKnown.stop()
+    file.configure()
+  })
+  return lastKnown
+}

@@ -1,0 +1,126 @@
+/** Classifies RPCs for the views: which reads can have a view, under which key, and which writes may change a view. */
+import { deepEqual } from '../../../base/data/deep-equal.ts'
+import { SliceCounter, type Slices } from '../../../base/slices.ts'
+import { type Selection, selectionOf } from '../../../core/methods/catalog/health.ts'
+import type { NodeSpecificRequest, ServiceSpecificRequest } from '../../../model/catalog/catalog.ts'
+import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
+import type { KeyRequest } from '../../../model/kv/kv.ts'
+import type { QueryMeta } from '../../../model/query.ts'
+import type { Method, Reply } from '../../../model/rpc.ts'
+import { checkServiceNodesJson } from '../../../wire/json/rows.ts'
+import { plainKey, queryKey } from '../../dispatch/live/query-key.ts'
+
+export type ViewMethod = 'Health.ServiceNodes' | 'Catalog.ServiceNodes' | 'Catalog.NodeServices' | 'KVS.Get'
+/** The arguments of any of these methods. */
+export type ViewArgs = Partial<ServiceSpecificRequest & NodeSpecificRequest & KeyRequest>
+
+export interface Query {
+  method: ViewMethod
+  args: ViewArgs
+}
+
+/** A reply to a query. A view replaces its `LastContact` and `KnownLeader`. */
+export type Result = QueryMeta
+
+/** Queries with a longer key, such as those with a large filter, have no source: it would outlive their clients. */
+export const KEY_LENGTH_MAX = 1_024
+
+export function isViewMethod(method: Method): method is ViewMethod {
+  return (
+    method === 'Health.ServiceNodes' ||
+    method === 'KVS.Get' ||
+    method === 'Catalog.NodeServices' ||
+    method === 'Catalog.ServiceNodes'
+  )
+}
+
+/** Whether the read allows stale data, and neither blocks nor belongs to the agent cache. */
+export function isStaleRead(args: ViewArgs): boolean {
+  return args.AllowStale === true && !args.MinQueryIndex && !args.UseCache && !args.RequireConsistent
+}
+
+/**
+ * @returns undefined if the read cannot have a view: the views' probes do not cover other datacenters, and the index of
+ *   a result does not cover coordinates, central configuration, gateways or addresses
+ */
+export function keyOf(method: ViewMethod, args: ViewArgs, datacenter: string): string | undefined {
+  if (args.Datacenter && args.Datacenter !== datacenter) return undefined
+  if (args.Source?.Node || args.MergeCentralConfig || args.Ingress || args.ServiceAddress) return undefined
+  // Every DNS lookup computes a key, and a pass over its arguments would add a quarter to the time of a hit.
+  const isPlain = !args.Connect && !args.PeerName && !args.Filter && !args.NodeMetaFilters && !args.ServiceTag
+  const key = isPlain ? plainKey(method, args) : queryKey(method, args, datacenter)
+  return key.length > KEY_LENGTH_MAX ? undefined : key
+}
+
+/**
+ * The filters that a query applies to the instances of a stream.
+ * @returns undefined for an invalid request, so that a server produces the error
+ */
+export function filterOf(args: ServiceSpecificRequest): Selection | undefined {
+  if (args.ServiceName === '') return undefined
+  try {
+    return selectionOf(args)
+  } catch {
+    return undefined
+  }
+}
+
+/** Whether nothing was found. */
+export function isEmpty(result: Result): boolean {
+  const { Nodes, ServiceNodes, NodeServices, Entries } = result as Partial<
+    Reply<'Health.ServiceNodes'> & Reply<'Catalog.ServiceNodes'> & Reply<'Catalog.NodeServices'> & Reply<'KVS.Get'>
+  >
+  return !NodeServices && !(Nodes ?? ServiceNodes ?? Entries)?.length
+}
+
+/** From this many instances on, transferring a result takes tens of milliseconds. */
+export const LARGE_INSTANCES_MIN = 1_000
+const LARGE_READ_WEIGHT = 5
+
+/** The instances in a result of `Health.ServiceNodes`, if they are many. */
+export function largeInstances(result: Result | undefined): CheckServiceNode[] | undefined {
+  const instances = (result as Partial<Reply<'Health.ServiceNodes'>> | undefined)?.Nodes
+  return instances && instances.length >= LARGE_INSTANCES_MIN ? instances : undefined
+}
+
+/** How many reads one with this result counts as, for getting and keeping a view. */
+export function readWeight(result: Result | undefined): number {
+  return largeInstances(result) === undefined ? 1 : LARGE_READ_WEIGHT
+}
+
+/** Whether clients cannot tell two results apart, other than by their indexes. See `matchInstances` for large ones. */
+export function sameResult(one: Result, other: Result): boolean {
+  if ((one.ResultsFilteredByACLs === true) !== (other.ResultsFilteredByACLs === true)) return false
+  if (!('Nodes' in one)) return deepEqual({ ...one, ...NO_META }, { ...other, ...NO_META })
+  const [ours, theirs] = [one, other].map((each) => (each as Reply<'Health.ServiceNodes'>).Nodes ?? [])
+  return ours!.length === theirs!.length && ours!.every((instance, i) => sameInstance(instance, theirs![i]!))
+}
+
+/** The streamed instance that equals an instance of an RPC's reply. */
+const matches = new WeakMap<CheckServiceNode, CheckServiceNode>()
+
+/** Protobuf does not distinguish null from empty as msgpack does, so the rows are compared as they are encoded. */
+function sameInstance(one: CheckServiceNode, other: CheckServiceNode): boolean {
+  return matches.get(other) === one || checkServiceNodesJson([one], -1) === checkServiceNodesJson([other], -1)
+}
+
+/** Compares instances in time slices, so that `sameResult` of a stream's state and that reply need not encode them. */
+export function* matchInstances(
+  streamed: readonly CheckServiceNode[],
+  replied: readonly CheckServiceNode[],
+): Slices<void> {
+  const slice = new SliceCounter()
+  let at = 0
+  // Both have the same order, but the reply may be filtered.
+  for (const instance of streamed) {
+    const next = replied[at]
+    if (next?.Service.ID === instance.Service.ID && next.Node.Node === instance.Node.Node) {
+      if (!sameInstance(instance, next)) return
+      matches.set(next, instance)
+      at += 1
+    }
+    if (slice.full(16)) yield
+  }
+}
+
+const NO_META = { Index: 0, LastContact: 0, KnownLeader: true, ResultsFilteredByACLs: false }

@@ -1,0 +1,175 @@
+/**
+ * Serves a client agent's blocking and cached `Health.ServiceNodes` queries from the source of their service and token,
+ * and holds that source for 20 minutes after its last use. Other reads go to the servers as RPCs, and so do these if
+ * streaming is unavailable. Source: Consul's agent/rpcclient/health (health.go).
+ */
+
+import { type Limit, limitReporter, type ReportLimit } from '../../../base/limits/limits.ts'
+import type { Log } from '../../../base/logging/log.ts'
+import { type Index, type Instant, type Millis, NANOS_PER_MS } from '../../../base/text/units.ts'
+import { RETENTIONS } from '../../../core/live/policies.ts'
+import type { Retained } from '../../../core/live/results.ts'
+import type { Selection } from '../../../core/methods/catalog/health.ts'
+import type { Host } from '../../../host/host.ts'
+import type { ServiceSpecificRequest } from '../../../model/catalog/catalog.ts'
+import type { IndexedCheckServiceNodes } from '../../../model/catalog/health-methods.ts'
+import { metaAt, type QueryOptions } from '../../../model/query.ts'
+import type { Args, CallContext, Caller, Method, Reply } from '../../../model/rpc.ts'
+import type { RuntimeConfig } from '../../config/runtime.ts'
+import { LiveStore } from '../../dispatch/live/store.ts'
+import { filterOf } from './queries.ts'
+import type { Holder, StreamSource } from './source.ts'
+import type { Sources } from './sources.ts'
+
+/** An unused subscription is closed after this long. */
+const IDLE_MS: Millis = 20 * 60_000
+const SUBSCRIPTIONS: Limit = {
+  name: 'max_subscriptions',
+  message: 'too many subscriptions: falling back to blocking queries; spread watches over more agents',
+}
+/** Minimum time that a caller waits for the first snapshot before falling back to RPC. */
+const FIRST_RESULT_MS: Millis = 1_000
+/** Minimum time for which blocking queries are used after streaming has failed. */
+const FALLBACK_MS: Millis = 5_000
+
+export interface WatchedReadsDeps {
+  host: Pick<Host, 'now' | 'wake' | 'scheduler' | 'metrics'>
+  config: Pick<RuntimeConfig, 'defaultQueryTime' | 'maxQueryTime'>
+  /** Makes RPCs to servers. */
+  caller: Pick<Caller, 'call'>
+  sources: Pick<Sources, 'streamOf'>
+  log: Log
+}
+
+export class WatchedReads {
+  readonly #deps: WatchedReadsDeps
+  readonly #store: LiveStore<Subscription>
+  readonly #reportLimit: ReportLimit
+
+  constructor(deps: WatchedReadsDeps) {
+    const { host, log } = deps
+    this.#deps = deps
+    this.#store = new LiveStore(host, RETENTIONS.streams)
+    this.#reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
+  }
+
+  call<M extends Method>(method: M, args: Args<M>, context: CallContext = {}): Promise<Reply<M>> {
+    const query = args as ServiceSpecificRequest
+    const mayStream = method === 'Health.ServiceNodes' && isStreamable(query) && !this.#store.stopped
+    const shared = mayStream ? this.#deps.sources.streamOf(query) : undefined
+    const filter = shared && filterOf(query)
+    const source = filter && this.#subscribe(shared)
+    if (filter === undefined || source === undefined) return this.#deps.caller.call(method, args, context)
+    return this.#read(source, filter, query, context) as Promise<Reply<M>>
+  }
+
+  /** Tries streaming again for the queries that have fallen back, because a server has joined. */
+  retry(): void {
+    for (const subscription of this.#store.all()) if (subscription.source.closed) this.#store.drop(subscription)
+  }
+
+  stop(): void {
+    this.#store.stop()
+  }
+
+  async #read(
+    source: StreamSource,
+    filter: Selection,
+    args: ServiceSpecificRequest,
+    context: CallContext,
+  ): Promise<IndexedCheckServiceNodes> {
+    const { host, config, caller } = this.#deps
+    const { signal, age } = context
+    const send = (own: QueryOptions) => caller.call('Health.ServiceNodes', { ...args, ...own }, context)
+    const { MinQueryIndex: after = 0, MaxQueryTime, MaxStaleDuration } = args
+    const until = host.now() + Math.min(MaxQueryTime || config.defaultQueryTime, config.maxQueryTime) / NANOS_PER_MS
+    if (after > 0) age?.follow({ freshAt: () => freshAtWith(source, after) })
+    const first = source.result ?? (await source.wait(0, Math.max(until, host.now() + FIRST_RESULT_MS), signal))
+    if (first !== 'replaced' && source.result !== undefined && source.index <= after)
+      await source.wait(after, until, signal)
+    const { result } = source
+    if (result === undefined) return send({})
+    const meta = metaAt(host.now(), { freshAt: source.watch.age.freshAt(), knownLeader: source.knowsLeader })
+    if (!MaxStaleDuration || meta.LastContact <= MaxStaleDuration) {
+      const Nodes = await host.scheduler.run(filter.select(result.Nodes), signal)
+      return { Index: result.Index, ...meta, Nodes, streamed: true }
+    }
+    // The wait is over, but the age of a stream is known only to within seconds.
+    const reply = await send({ MinQueryIndex: 0 })
+    if (reply.LastContact <= MaxStaleDuration && reply.Index >= result.Index) return reply
+    return send({ MinQueryIndex: 0, AllowStale: false, MaxStaleDuration: 0 })
+  }
+
+  /** @returns the source, or the closed one before it while its queries fall back; undefined at the limit */
+  #subscribe(source: StreamSource): StreamSource | undefined {
+    const { host } = this.#deps
+    const existing = this.#store.get(source.key)
+    if (existing !== undefined && host.now() < existing.retryAt) {
+      existing.source.usedAt = host.now()
+      return existing.source
+    }
+    const created = new Subscription(host, this.#store, source)
+    source.usedAt = host.now()
+    source.hold(created)
+    if (this.#store.set(created, source.bytes)) return source
+    created.close()
+    this.#reportLimit(SUBSCRIPTIONS, { max: RETENTIONS.streams.entriesMax })
+    return undefined
+  }
+}
+
+/**
+ * Holds a source. Once that has given up, it stays in the store without a result, which sends its queries to the
+ * servers.
+ */
+class Subscription implements Retained, Holder<unknown> {
+  readonly failsOver = true
+  readonly key: string
+  readonly source: StreamSource
+  /** When another subscription may take its place. */
+  retryAt: Instant = Number.POSITIVE_INFINITY
+  readonly #host: Pick<Host, 'now'>
+  readonly #store: LiveStore<Subscription>
+
+  constructor(host: Pick<Host, 'now'>, store: LiveStore<Subscription>, source: StreamSource) {
+    this.key = source.key
+    this.source = source
+    this.#host = host
+    this.#store = store
+  }
+
+  get inUse(): boolean {
+    return this.source.inUse
+  }
+
+  isIdle(now: Instant): boolean {
+    return now - this.source.usedAt >= IDLE_MS
+  }
+
+  onResult(): void {
+    this.#store.set(this, this.source.bytes)
+  }
+
+  onReleased(): void {
+    this.retryAt = this.#host.now() + FALLBACK_MS
+    this.#store.set(this, 0)
+  }
+
+  close(): void {
+    this.source.letGo(this)
+  }
+}
+
+/** Until when a caller that has the source's result with this index has missed nothing. */
+function freshAtWith({ result, watch }: StreamSource, index: Index): Instant {
+  const isCurrent = result !== undefined && result.Index <= index && !watch.isOutdated(index)
+  return isCurrent ? watch.age.freshAt() : Number.NEGATIVE_INFINITY
+}
+
+/**
+ * Only blocking and cached queries are streamed, and none that need the server to sort, merge or confirm the result.
+ */
+function isStreamable(args: ServiceSpecificRequest): boolean {
+  if (!args.UseCache && !args.MinQueryIndex) return false
+  return !args.Ingress && !args.Source?.Node && !args.MergeCentralConfig && !args.RequireConsistent
+}

@@ -1,0 +1,122 @@
+/** The RPC handlers of leases and external checks. They run on the leader, once its leadership is confirmed. */
+import type { Authorizer } from '../../../core/acl/authorizer.ts'
+import { CHECKERS_MAX } from '../../../core/agentless/checkers.ts'
+import { listMonitors, statusOf } from '../../../core/agentless/reports.ts'
+import { truncated } from '../../../core/local/checks.ts'
+import { authorizeRenewal, vetPoll } from '../../../core/methods/catalog/agentless.ts'
+import { refused, requirePermission } from '../../../core/methods/errors.ts'
+import { checkKey } from '../../../core/store/engine/tables.ts'
+import type { Host } from '../../../host/host.ts'
+import type { ExtendReply, RenewReply, RenewRequest } from '../../../model/catalog/agentless.ts'
+import type { HealthCheck } from '../../../model/catalog/health.ts'
+import type { ResolveToken } from '../../acl/resolved-token.ts'
+import type { RuntimeConfig } from '../../config/runtime.ts'
+import type { Handlers, ImmediateHandlers } from '../../dispatch/routing.ts'
+import type { RaftState } from '../../raft/open.ts'
+import type { RunningLeader } from '../leader/open.ts'
+import type { RunningMonitor } from './monitor.ts'
+
+/** A renewal starts over if someone else writes its check while it waits. */
+const RENEWAL_TRIES = 5
+
+const RENEWED: RenewReply = Object.freeze({ Outcome: 'renewed' })
+
+export type AgentlessHandlers = Pick<Handlers, `Agentless.${'Renew' | 'Extend' | 'Poll' | 'Monitors' | 'Status'}`>
+
+export interface AgentlessHandlersDeps {
+  config: Pick<RuntimeConfig, 'agentless' | 'checkOutputMaxSize' | 'discardCheckOutput'>
+  host: Pick<Host, 'now' | 'scheduler'>
+}
+
+export interface AgentlessServer {
+  raft: Pick<RaftState, 'store' | 'replica' | 'exactlyOnce'>
+  resolveToken: ResolveToken
+  /** It creates the token with which servers poll. */
+  leader(): Pick<RunningLeader, 'requireServerToken'>
+}
+
+export function agentlessHandlers(
+  { config, host }: AgentlessHandlersDeps,
+  { raft, resolveToken, leader }: AgentlessServer,
+  monitor: RunningMonitor,
+): AgentlessHandlers {
+  const { store } = raft
+
+  async function authorizerOf({ Token = '' }: RenewRequest): Promise<Authorizer> {
+    if (!config.agentless.leases) throw refused('leases are off: set proconsul.agentless.leases = true on all servers')
+    return (await resolveToken(Token)).authorizer
+  }
+
+  function renewOnce<T>(
+    args: RenewRequest,
+    authorizer: Authorizer,
+    renew: (key: string, status: string, output: string) => T,
+  ): T | 'unknown' {
+    const key = checkKey(args.Node, args.CheckID)
+    const check = store.read((txn) => authorizeRenewal(txn, key, args, authorizer))
+    return check === undefined ? 'unknown' : renew(key, args.Status, storedOutput(config, check, args))
+  }
+
+  return {
+    async 'Agentless.Extend'(args): Promise<ExtendReply> {
+      return { Outcome: renewOnce(args, await authorizerOf(args), monitor.extend) }
+    },
+
+    async 'Agentless.Renew'(args, context): Promise<RenewReply> {
+      const authorizer = await authorizerOf(args)
+      for (let tries = 0; tries < RENEWAL_TRIES; tries++) {
+        // The monitor batches renewals, so their entries have no identity. A second copy finds its status already
+        // stored.
+        if (context?.writeId !== undefined) raft.exactlyOnce.requireCurrent(context.writeId)
+        const Outcome = await renewOnce(args, authorizer, monitor.renew)
+        if (Outcome !== 'retry') return { Outcome }
+      }
+      throw refused('the check keeps being rewritten by another client: renew it again')
+    },
+
+    async 'Agentless.Poll'(args) {
+      if (args.Server) leader().requireServerToken(args.Node)
+      vetPoll(args, (await resolveToken(args.Token ?? '')).authorizer)
+      const checkers = monitor.reportContext().tenure.probes?.checkers
+      if (checkers?.size === CHECKERS_MAX && !checkers.has(args.Node))
+        throw refused(`a datacenter is limited to ${CHECKERS_MAX} checkers`)
+      return monitor.poll(args)
+    },
+
+    async 'Agentless.Monitors'(args, context) {
+      if (args.Node === '' && args.ServiceName === '') throw refused('Must provide a node or a service name')
+      const { authorizer } = await resolveToken(args.Token ?? '')
+      const report = monitor.reportContext()
+      const { rows } = store.snapshot()
+      try {
+        return await host.scheduler.run(listMonitors(rows, args, authorizer, report), context?.signal)
+      } finally {
+        rows.release()
+      }
+    },
+
+    async 'Agentless.Status'(args) {
+      requirePermission((await resolveToken(args.Token ?? '')).authorizer, 'operator', 'read', '')
+      return statusOf(monitor.reportContext())
+    },
+  }
+}
+
+/** Serves the usual renewal, which is permitted and repeats the stored status. The handlers serve all others. */
+export function immediateRenewals(
+  { raft: { replica }, resolveToken }: AgentlessServer,
+  monitor: RunningMonitor,
+): ImmediateHandlers {
+  function renewSteady(args: RenewRequest): RenewReply | undefined {
+    const token = resolveToken(args.Token ?? '')
+    if (token instanceof Promise || !replica.leaseHolds()) return undefined
+    return monitor.renewSteady(checkKey(args.Node, args.CheckID), args.Status, token.authorizer) ? RENEWED : undefined
+  }
+  return { 'Agentless.Renew': renewSteady, 'Agentless.Extend': renewSteady }
+}
+
+function storedOutput(config: AgentlessHandlersDeps['config'], check: HealthCheck, { Output }: RenewRequest): string {
+  if (config.discardCheckOutput) return ''
+  const { OutputMaxSize } = check.Definition
+  return truncated(Output, Math.min(OutputMaxSize > 0 ? OutputMaxSize : Infinity, config.checkOutputMaxSize))
+}

@@ -1,0 +1,97 @@
+/** Posts the outbox of one destination, one message at a time, and accounts for the results. */
+import type { Log } from '../../../base/logging/log.ts'
+import type { Millis } from '../../../base/text/units.ts'
+import { type BackoffPolicy, backoffMs } from '../../../base/time/backoff.ts'
+import { contentOf, type Draft, reduced, skipsEvent } from '../../../core/history/drafts.ts'
+import { FORMATS } from '../../../core/history/messages.ts'
+import type { Outbox } from '../../../core/history/outbox.ts'
+import type { Host } from '../../../host/host.ts'
+import { type DestinationStatus, eventId } from '../../../model/catalog/history.ts'
+import { type Destination, idleStatus } from '../../../model/catalog/notify.ts'
+import { post } from './post.ts'
+
+const RETRY: BackoffPolicy = { firstMs: 1000, maxMs: 60_000 }
+
+export interface SenderDeps {
+  host: Pick<Host, 'date' | 'fetch' | 'metrics'>
+  log: Log
+  datacenter: string
+  destination: Destination
+}
+
+export class Sender {
+  readonly status: Required<DestinationStatus>
+  readonly #deps: SenderDeps
+  readonly #outbox: Outbox
+  /** It stays as it is until the receiver accepts it or refuses its content, so that a retry has the same ID. */
+  #draft: Draft | undefined
+  /** Lowered for the rest of a backlog that had to be split. */
+  #eventsMax = Number.POSITIVE_INFINITY
+
+  constructor(deps: SenderDeps, outbox: Outbox) {
+    this.#deps = deps
+    this.#outbox = outbox
+    this.status = idleStatus(deps.destination)
+  }
+
+  /** Chooses the next message, which changes the ledger. The outbox must not be empty. */
+  prepare(): Draft {
+    const eventsMax = Math.min(this.#eventsMax, FORMATS[this.#deps.destination.format].eventsMax)
+    this.#draft ??= { events: this.#outbox.begin(eventsMax), form: 'full' }
+    return this.#draft
+  }
+
+  /** @returns the time until the next attempt */
+  async send(signal: AbortSignal): Promise<Millis> {
+    const { host, datacenter, destination } = this.#deps
+    const { intervalMs } = FORMATS[destination.format]
+    const draft = this.prepare()
+    const message = { datacenter, events: contentOf(draft), isTest: false, now: host.date() }
+    const failure = await post(host, destination, message, signal)
+    if (failure === undefined) this.#accepted(draft)
+    if (failure === undefined || signal.aborted) return intervalMs
+    const retryMs = this.failed(failure.error)
+    const next = failure.isForContent ? reduced(draft, destination.format) : undefined
+    // If not even the note has arrived, the fault may lie with the receiver, and the event gets another chance.
+    this.#draft = next ?? (skipsEvent(draft) ? { ...draft, form: 'full' } : draft)
+    if (next !== undefined) this.#eventsMax = next.events.length
+    return Math.max(intervalMs, failure.waitMs, next === undefined ? retryMs : 0)
+  }
+
+  /** @returns the backoff */
+  failed(error: string): Millis {
+    const { host, log, destination } = this.#deps
+    const { status } = this
+    if (error !== status.LastError)
+      log.warn('failed to deliver notifications, retrying', { destination: destination.name, error })
+    host.metrics.counter('notify.failed', { destination: destination.name }).add(1)
+    status.Failures += 1
+    status.LastError = error
+    status.FailingSince ??= new Date(host.date()).toISOString()
+    return backoffMs(RETRY, status.Failures)
+  }
+
+  #accepted(draft: Draft): void {
+    const { host, log, destination } = this.#deps
+    const { status } = this
+    const { events, form } = draft
+    const labels = { destination: destination.name }
+    if (skipsEvent(draft)) {
+      const [event, error] = [eventId(events[0]!), status.LastError]
+      log.error('skipped a notification, because the receiver refuses its content', { ...labels, event, error })
+      host.metrics.counter('notify.skipped', labels).add(1)
+      status.Skipped += 1
+      status.LastSkipped = `event ${event}: ${error}`
+    } else {
+      if (status.Failures > 0) log.info('notifications are delivered again', labels)
+      host.metrics.counter('notify.delivered', labels).add(events.length)
+      if (form !== 'full') host.metrics.counter('notify.shortened', labels).add(events.length)
+    }
+    const LastDelivery = new Date(host.date()).toISOString()
+    this.#outbox.finish(events.length)
+    this.#draft = undefined
+    if (this.#outbox.length === 0) this.#eventsMax = Number.POSITIVE_INFINITY
+    else if (status.Failures === 0 || form === 'brief') this.#eventsMax *= 2
+    Object.assign(status, { Failures: 0, LastError: '', FailingSince: null, LastDelivery })
+  }
+}

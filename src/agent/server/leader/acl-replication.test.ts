@@ -1,0 +1,201 @@
+/** Tests ACL replication in a secondary datacenter: the replication token, the writes and the status. */
+import assert from 'node:assert/strict'
+import { suite, test } from 'node:test'
+import { silentLog } from '../../../base/logging/log.ts'
+import { Registry } from '../../../base/metrics/metrics.ts'
+import { HIDDEN } from '../../../core/methods/acl/token.ts'
+import { memoryRows } from '../../../core/store/engine/memory.ts'
+import { makeStore } from '../../../core/store/store.ts'
+import type { AclPolicy, AclRole, AclToken } from '../../../model/acl/acl.ts'
+import type { Command } from '../../../model/command.ts'
+import { timeOf } from '../../../model/time.ts'
+import { aclReplicationDuty } from './acl-replication.ts'
+
+const policy = (ID: string, text: string): AclPolicy => ({
+  ID,
+  Name: ID,
+  Description: text,
+  Rules: '',
+  Syntax: 0,
+  Datacenters: null,
+  Hash: Buffer.from(text),
+  CreateIndex: 1,
+  ModifyIndex: 1,
+})
+const token = (AccessorID: string, SecretID = `secret-of-${AccessorID}`): AclToken => ({
+  AccessorID,
+  SecretID,
+  Description: '',
+  Policies: null,
+  Roles: null,
+  ServiceIdentities: null,
+  NodeIdentities: null,
+  Type: '',
+  Rules: '',
+  Local: false,
+  AuthMethod: '',
+  ExpirationTime: null,
+  ExpirationTTL: 0,
+  CreateTime: timeOf(0),
+  Hash: Buffer.from(AccessorID),
+  CreateIndex: 1,
+  ModifyIndex: 1,
+})
+
+/** A fake primary whose blocking list queries the test resolves. */
+function setup() {
+  const store = makeStore(memoryRows())
+  const primary = {
+    policies: [policy('a', '1'), policy('b', '1')],
+    tokens: [token('t')],
+    roles: [] as AclRole[],
+    secrets: true,
+  }
+  const lists = new Map<string, (reply: object) => void>()
+  const asked: string[] = []
+  const secret = { replication: '' }
+  let changed = (_kind: 'replication') => {}
+  let index = 0
+  const handlers: Record<string, (args: never) => object> = {
+    'ACL.PolicyBatchRead': ({ PolicyIDs }: { PolicyIDs: string[] }) => ({
+      Policies: primary.policies.filter(({ ID }) => PolicyIDs.includes(ID)),
+    }),
+    'ACL.RoleBatchRead': () => ({ Roles: primary.roles }),
+    'ACL.TokenBatchRead': () => ({
+      Tokens: primary.tokens.map((each) => (primary.secrets ? each : { ...each, SecretID: HIDDEN })),
+    }),
+  }
+  const duty = aclReplicationDuty({
+    config: {
+      acl: { enabled: true, tokenReplication: true } as never,
+      datacenter: 'second',
+      primaryDatacenter: 'first',
+    },
+    host: {
+      now: () => 0,
+      date: () => 5_000,
+      wake: () => () => {},
+      metrics: new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0),
+    },
+    store,
+    caller: {
+      call(method: string, args: never) {
+        asked.push(`${method} ${(args as { Token: string }).Token}`)
+        const handler = handlers[method]
+        if (handler !== undefined) return Promise.resolve(handler(args))
+        return new Promise((done) => lists.set(method, done as never))
+      },
+    } as never,
+    replica: { propose: async (command: Command) => store.apply(++index, command) },
+    tokens: {
+      get: () => secret.replication,
+      onChange: (run: typeof changed) => {
+        changed = run
+      },
+    } as never,
+    log: silentLog,
+  })
+  return {
+    duty,
+    primary,
+    calls: () => asked.splice(0).sort(),
+    setToken(value: string) {
+      secret.replication = value
+      changed('replication')
+    },
+    async publish(Index: number) {
+      lists.get('ACL.PolicyList')?.({ Index, Policies: primary.policies })
+      lists.get('ACL.RoleList')?.({ Index, Roles: primary.roles })
+      lists.get('ACL.TokenList')?.({ Index, Tokens: primary.tokens })
+      for (let tick = 0; tick < 5; tick++) await new Promise<void>((done) => setImmediate(done))
+    },
+    policies: () =>
+      store.read((txn) => [...txn.prefix('acl-policies', '')]).map((row) => `${row.ID}${row.Description}`),
+    names: (table: 'acl-policies' | 'acl-roles') =>
+      store.read((txn) => [...txn.prefix(table, '')]).map(({ ID, Name }) => `${ID}=${Name}`),
+    tokens: () => store.read((txn) => [...txn.prefix('acl-tokens', '')]).map(({ SecretID }) => SecretID),
+  }
+}
+
+const LISTS = ['ACL.PolicyList', 'ACL.RoleList', 'ACL.TokenList']
+
+suite('ACL replication', () => {
+  test('starts once there is a token, and restarts when it changes', () => {
+    const { duty, calls, setToken } = setup()
+    duty.start()
+    assert.deepEqual(calls(), [])
+    const { Enabled, Running, ReplicationType, SourceDatacenter } = duty.status()
+    assert.deepEqual([Enabled, Running, ReplicationType, SourceDatacenter], [true, true, 'tokens', 'first'])
+    for (const value of ['x', 'y']) {
+      setToken(value)
+      assert.deepEqual(
+        calls(),
+        LISTS.map((method) => `${method} ${value}`),
+      )
+    }
+    duty.stop()
+    setToken('z')
+    assert.deepEqual(calls(), [])
+    assert.equal(duty.status().Running, false)
+  })
+
+  test('replicates creations, updates and deletions', async () => {
+    const { duty, primary, setToken, publish, policies, tokens } = setup()
+    duty.start()
+    setToken('x')
+    await publish(7)
+    assert.deepEqual([policies(), tokens()], [['a1', 'b1'], ['secret-of-t']])
+    assert.deepEqual([duty.status().ReplicatedIndex, duty.status().ReplicatedTokenIndex], [7, 7])
+    assert.deepEqual(duty.status().LastSuccess, timeOf(5_000))
+    primary.policies = [policy('b', '2'), policy('c', '1')]
+    primary.tokens = []
+    await publish(9)
+    assert.deepEqual([policies(), tokens()], [['b2', 'c1'], []])
+    duty.stop()
+  })
+
+  test('replicates names that were swapped or reused, also across batches', async () => {
+    const { duty, primary, setToken, publish, names } = setup()
+    duty.start()
+    setToken('x')
+    const ids = Array.from({ length: 300 }, (_, n) => `id-${100 + n}`)
+    const rounds = [ids, ids.toReversed(), [...ids.slice(1), 'new']]
+    for (const [round, wanted] of rounds.entries()) {
+      primary.policies = ids.map((ID, at) => ({ ...policy(ID, wanted[at]!), Name: wanted[at]! }))
+      primary.roles = primary.policies.map((row) => ({
+        ...row,
+        Policies: null,
+        ServiceIdentities: null,
+        NodeIdentities: null,
+      }))
+      await publish(7 + round)
+      const expected = ids.map((ID, at) => `${ID}=${wanted[at]}`)
+      assert.deepEqual([names('acl-policies'), names('acl-roles')], [expected, expected])
+    }
+    duty.stop()
+  })
+
+  test('replaces a token that was created again with its accessor and another secret', async () => {
+    const { duty, primary, setToken, publish, tokens } = setup()
+    duty.start()
+    setToken('x')
+    await publish(7)
+    primary.tokens = [{ ...token('t', 'rotated'), CreateTime: timeOf(1_000) }]
+    await publish(9)
+    assert.deepEqual(tokens(), ['rotated'])
+    duty.stop()
+  })
+
+  test('skips tokens whose secrets are redacted, and reports that in the status', async () => {
+    const { duty, primary, setToken, publish, policies, tokens } = setup()
+    primary.secrets = false
+    duty.start()
+    setToken('x')
+    await publish(7)
+    assert.deepEqual([policies(), tokens()], [['a1', 'b1'], []])
+    const { LastErrorMessage, ReplicatedTokenIndex } = duty.status()
+    assert.match(LastErrorMessage, /^failed to retrieve ACL token updates: .*does not grant acl:write/)
+    assert.equal(ReplicatedTokenIndex, 0)
+    duty.stop()
+  })
+})

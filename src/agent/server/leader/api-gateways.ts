@@ -1,0 +1,114 @@
+/**
+ * Runs the API gateway controller (core/leader/api-gateways.ts) while this server leads: once at the start, and after
+ * each change of a config entry. Every datacenter runs its own.
+ */
+
+import type { Log } from '../../../base/logging/log.ts'
+import { messageOf } from '../../../base/message-of.ts'
+import type { Millis } from '../../../base/text/units.ts'
+import { apiGatewayWrites } from '../../../core/leader/api-gateways.ts'
+import { CONFIG_INDEX_KEY } from '../../../core/store/mesh/config-entry.ts'
+import type { Store } from '../../../core/store/store.ts'
+import type { Cancel, Host } from '../../../host/host.ts'
+import type { Command, Result } from '../../../model/command.ts'
+import type { ConfigEntryRequest } from '../../../model/config-entries/config-entry.ts'
+import { isShuttingDown } from '../../../model/errors.ts'
+import { timeOf } from '../../../model/time.ts'
+import { encodeRequestAhead } from '../../../wire/structs/config-entry.ts'
+import type { Duty } from './leadership.ts'
+
+/** Writes in flight at a time; few enough not to delay other writes. */
+const BATCH = 32
+const RETRY_MS: Millis = 1_000
+
+export interface ApiGatewayDeps {
+  config: { datacenter: string; connect: { enabled: boolean } }
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'scheduler'>
+  store: Pick<Store, 'read' | 'trace' | 'watch'>
+  propose(command: Command): Promise<{ result: Result }>
+  /** Returns the name of a server that would crash on the controller's writes, if there is one. */
+  olderServer(): string | undefined
+  log: Log
+}
+
+export interface ApiGatewayDuty extends Duty {
+  /** Call when the servers have changed. */
+  recheck(): void
+}
+
+export function apiGatewayDuty({ config, host, store, propose, olderServer, log }: ApiGatewayDeps): ApiGatewayDuty {
+  let leading = false
+  let running = false
+  /** Whether something has changed since the current or last round began. */
+  let stale = false
+  /** Whether writes are waiting for an older server to leave. */
+  let heldBack = false
+  let cancelWatch: Cancel = () => {}
+  let cancelTimer: Cancel = () => {}
+
+  function schedule(waitMs: Millis = 0): void {
+    stale = true
+    if (!leading || running) return
+    cancelTimer()
+    cancelTimer = host.wake(host.now() + waitMs, () => void run())
+  }
+
+  async function run(): Promise<void> {
+    running = true
+    stale = false
+    heldBack = false
+    cancelWatch()
+    // The round's own writes fire this watch too; the next round then finds nothing to write.
+    cancelWatch = store.watch(store.trace((txn) => txn.tableIndex(CONFIG_INDEX_KEY)).watchSet, () => schedule())
+    let failed = false
+    try {
+      await reconcile()
+    } catch (error) {
+      failed = true
+      if (leading && !isShuttingDown(error))
+        log.warn('failed to update the API gateways, will retry', { error: messageOf(error) })
+    }
+    running = false
+    if (failed || stale) schedule(failed ? RETRY_MS : 0)
+  }
+
+  async function reconcile(): Promise<void> {
+    const plan = apiGatewayWrites((query) => store.read(query), timeOf(host.date()))
+    let step = plan.next()
+    for (; step.done !== true; step = plan.next()) {
+      await host.scheduler.turn('background')
+      if (!leading) return
+    }
+    for (let start = 0; start < step.value.length && leading; start += BATCH) {
+      heldBack = olderServer() !== undefined
+      if (heldBack) return
+      await Promise.all(step.value.slice(start, start + BATCH).map(write))
+    }
+  }
+
+  /** A refused write is not retried before the next change: the same state would refuse it again. */
+  async function write(request: ConfigEntryRequest): Promise<void> {
+    const body = { ...request, Datacenter: config.datacenter }
+    await host.scheduler.run(encodeRequestAhead(body), undefined, 'background')
+    if (!leading) return
+    const { result } = await propose({ type: 'ConfigEntry', body })
+    if (result.kind !== 'failed') return
+    const { Kind: kind, Name: name } = request.Entry
+    log.warn('failed to update a config entry of an API gateway', { kind, name, error: result.message })
+  }
+
+  return {
+    start() {
+      leading = config.connect.enabled
+      schedule()
+    },
+    stop() {
+      leading = false
+      cancelWatch()
+      cancelTimer()
+    },
+    recheck() {
+      if (heldBack) schedule()
+    },
+  }
+}

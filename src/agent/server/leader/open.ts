@@ -1,0 +1,264 @@
+/** Assembles a server's leader duties, runs them while it leads, and forwards LAN member events to them. */
+
+import { type Disposables, stop } from '../../../base/disposables.ts'
+import { lacksFeature } from '../../../core/gossip/feature-support.ts'
+import { failedFormerNames } from '../../../core/gossip/former-names.ts'
+import {
+  olderServer as findOlderServer,
+  hasNewerServer,
+  recentOlderServer,
+  supportsIntentionEntries,
+} from '../../../core/gossip/older-server.ts'
+import { isServer } from '../../../core/gossip/pools.ts'
+import { serverOf } from '../../../core/leader/autopilot.ts'
+import type { Host } from '../../../host/host.ts'
+import type { CertSigner } from '../../../host/x509/signer.ts'
+import type { AclToken } from '../../../model/acl/acl.ts'
+import type { Caller } from '../../../model/rpc.ts'
+import type { AgentTokens } from '../../acl/tokens.ts'
+import type { OnReload } from '../../config/reload.ts'
+import type { RuntimeConfig } from '../../config/runtime.ts'
+import type { Dispatch } from '../../dispatch/dispatch.ts'
+import type { Leader } from '../../dispatch/handlers/handlers.ts'
+import type { WriteQueues } from '../../dispatch/writes/write-queue.ts'
+import { CaManager } from '../../mesh/ca/manager.ts'
+import type { Pools } from '../../network/gossip/pools.ts'
+import type { Pool } from '../../network/rpc/pool.ts'
+import type { RaftState } from '../../raft/open.ts'
+import { AclInitDuty } from './acl.ts'
+import { aclReplicationDuty } from './acl-replication.ts'
+import { apiGatewayDuty } from './api-gateways.ts'
+import { Autopilot, type AutopilotDeps } from './autopilot.ts'
+import { drainsDuty } from './drains.ts'
+import { leaderDuties } from './duties.ts'
+import { expiredTokensDuty } from './expired-tokens.ts'
+import { featureGatesDuty } from './feature-gates.ts'
+import { federationDuty } from './federation-state.ts'
+import { IdentityDuty } from './identity.ts'
+import { kvHistoryDuty } from './kv-history.ts'
+import type { Leadership } from './leadership.ts'
+import { type Duty, takeLeadership } from './leadership.ts'
+import { listedServicesDuty } from './listed-services.ts'
+import { endedPeeringsDuty } from './peerings.ts'
+import { primaryCaller } from './primary-caller.ts'
+import { reconcileDuty } from './reconcile.ts'
+import type { ConfigReplicationDuty } from './replication.ts'
+import { replicationDuty } from './replication.ts'
+import { unusedVirtualIpsDuty } from './unused-virtual-ips.ts'
+import { makeUpgrade } from './upgrade.ts'
+
+/** Long enough for a second packet. */
+const PING_MS = 750
+
+export interface LeaderDeps {
+  config: RuntimeConfig
+  host: Host
+  tokens: AgentTokens
+  signer: CertSigner
+  tls: Pick<AutopilotDeps, 'rejection'>
+  reloads: { onReload: OnReload }
+  disposables: Disposables
+}
+
+interface LeadingServer {
+  enrollment?: { foundCluster(): Promise<string> } | undefined
+  raft: Pick<RaftState, 'id' | 'store' | 'replica' | 'identity'>
+  pools: Pools
+  forwarding: { pool: Pool }
+  dispatch: Dispatch
+  ownStats: AutopilotDeps['ownStats']
+  writeQueues: WriteQueues
+  internalToken: string
+  /** The duties of other components. */
+  duties: Duty[]
+}
+
+export interface RunningLeader extends Leader, Pick<Leadership, 'reassert'> {
+  healthSummary: Autopilot['summary']
+  /** Creates the server management token, if there is none yet and this node is a server. */
+  requireServerToken(node: string): void
+}
+
+export function openLeader(agent: LeaderDeps, components: LeadingServer): RunningLeader {
+  const { config, host, tokens, signer, reloads, disposables } = agent
+  const { raft, pools, forwarding, dispatch, ownStats, writeQueues } = components
+  const { id: nodeId, store, replica } = raft
+  const { pool } = forwarding
+  const { propose } = replica
+  const { rejection } = agent.tls
+  const members = pools.lanServers
+  const caller = primaryCaller({ config, caller: dispatch, servers: members })
+  const log = host.log.named('server')
+  const adopt = <T extends { stop(): void; end?(): void }>(duty: T) =>
+    disposables.adopt(duty, () => {
+      duty.stop()
+      duty.end?.()
+    })
+  const olderServer = () => findOlderServer(members())
+  const newerServer = () => hasNewerServer(members())
+  const mayDelete = ({ Local }: AclToken) => Local || config.datacenter === config.primaryDatacenter
+  const forceLeave = (name: string) => pools.self.forceLeave(name, false)
+  const formerNames = () => failedFormerNames(pools.lan.serf.roster.servers())
+  const hasHistoryPeer = () => hasPeerWithKvHistory(pools, config.nodeName)
+
+  const identity = adopt(new IdentityDuty({ config, host, raft, members, log }))
+  const timers = adopt(leaderDuties(config, host, store, replica))
+  const catalog = adopt(
+    reconcileDuty({
+      config,
+      host,
+      store,
+      members: pools.lanMembers,
+      named: (name) => pools.lan.serf.roster.named(name),
+      reportedGoneAt: (name) => pools.lan.serf.roster.reportedGoneAt(name),
+      isPeer: (id) => replica.status().configuration.servers.some((peer) => peer.id === id),
+      propose,
+      log,
+    }),
+  )
+  const { replication, federation, aclReplication } = openReplication(agent, components, caller)
+  const knowsPrimary = () => pools.members('wan').some(({ Tags }) => Tags.dc === config.primaryDatacenter)
+  const aclInit = new AclInitDuty({
+    config,
+    host,
+    store,
+    replica,
+    foundCluster: components.enrollment?.foundCluster,
+    olderServer,
+    newerServer,
+    knowsPrimary,
+    log: log.named('acl'),
+  })
+  const upgrade = adopt(openUpgrade(agent, components, replication))
+  const expired = adopt(expiredTokensDuty({ host, store, replica, mayDelete, log: log.named('acl') }))
+  const peerings = adopt(endedPeeringsDuty({ host, store, replica, log: log.named('peering') }))
+  const virtualIps = adopt(unusedVirtualIpsDuty({ host, store, propose, log: log.named('connect') }))
+  const ca = adopt(new CaManager({ config, host, store, caller, tokens, signer, propose, log: log.named('connect') }))
+  const apiGateways = adopt(
+    apiGatewayDuty({ config, host, store, propose, olderServer, log: log.named('api_gateway_controller') }),
+  )
+  const kvHistory = adopt(kvHistoryDuty({ config, host, store, replica, hasHistoryPeer, log }))
+  const listedServices = adopt(listedServicesDuty({ host, store, propose, members }))
+  const serialize = writeQueues.featureGates
+  const gates = adopt(featureGatesDuty({ bootstrap: config.featureGates, store, propose, serialize, members, log }))
+  const drains = adopt(drainsDuty({ datacenter: config.datacenter, host, store, propose, log }))
+  const autopilot = adopt(
+    new Autopilot({
+      config,
+      nodeId,
+      host,
+      store,
+      replica,
+      pool,
+      ownStats,
+      identity: raft.identity,
+      rejection,
+      members,
+      formerNames,
+      responds: ({ name, addr, port }) => pools.lan.ping({ name, host: addr, port }, PING_MS),
+      forceLeave,
+      log,
+    }),
+  )
+  pools.onMember('wan', () => aclInit.recheck())
+  pools.onMember('lan', (event, member) => {
+    catalog.onMember(event, member)
+    autopilot.onMember(event, member)
+    aclInit.recheck()
+    upgrade.recheck()
+    apiGateways.recheck()
+    if (!isServer(member.tags)) return
+    kvHistory.serverChanged()
+    listedServices.recheck()
+    gates.recheck()
+    identity.recheck()
+  })
+
+  const duties: Duty[] = [timers, catalog, autopilot, replication, federation, aclInit, aclReplication, expired]
+  duties.push(peerings, virtualIps, ca, upgrade, apiGateways, kvHistory, listedServices, gates, drains, identity)
+  const leadership = takeLeadership({
+    config,
+    host,
+    store,
+    replica,
+    dispatch,
+    prepare: [() => identity.prepare(), () => aclInit.prepare(), upgrade.prepare],
+    duties: duties.concat(components.duties, { start: pools.announceLeader, stop() {} }),
+    reconcile: catalog.all,
+    olderServer,
+    nameOf: (leader) => members().find((member) => serverOf(member, config.datacenter)?.id === leader)?.name ?? leader,
+    log,
+  })
+  disposables.defer(store.onListenerError(leadership.restart))
+  reloads.onReload((fresh) => leadership.setBootstrapEntries(fresh.bootstrapEntries))
+  return {
+    aclReplication: () => aclReplication.status(),
+    requireServerToken(node) {
+      if (members().some(({ name }) => name === node)) aclInit.requireServerToken()
+    },
+    renewSession: timers.renew,
+    queueCoordinate: timers.queueCoordinate,
+    health: () => autopilot.health(),
+    dismissServer: (name) => autopilot.missing.dismiss(name),
+    healthSummary: () => autopilot.summary(),
+    ca,
+    reassert: () => leadership.reassert(),
+  }
+}
+
+/** The duties that copy data from the primary datacenter. */
+function openReplication(agent: LeaderDeps, components: LeadingServer, caller: Pick<Caller, 'call'>) {
+  const { config, host, tokens, disposables } = agent
+  const { raft, pools, internalToken } = components
+  const { store, replica } = raft
+  const { propose } = replica
+  const log = host.log.named('server').named('replication')
+  const token = () => tokens.get('replication')
+  const olderServer = () => findOlderServer(pools.lanServers())
+  const replication = replicationDuty({ config, host, store, caller, propose, token, olderServer, log })
+  const federation = federationDuty({ config, host, store, caller, propose, token, internalToken, log })
+  const aclLog = host.log.named('server').named('acl')
+  const aclReplication = aclReplicationDuty({ config, host, store, caller, replica, tokens, log: aclLog })
+  for (const duty of [replication, federation, aclReplication]) disposables.adopt(duty, stop)
+  tokens.onChange((kind) => {
+    if (kind !== 'replication') return
+    replication.restart()
+    federation.restart()
+  })
+  return { replication, federation, aclReplication }
+}
+
+/** The duty that upgrades the state of older versions, once no server and no primary datacenter needs its old form. */
+function openUpgrade({ config, host }: LeaderDeps, components: LeadingServer, replication: ConfigReplicationDuty) {
+  const { raft, pools, writeQueues } = components
+  const wanMembers = () => pools.wan?.serf.members() ?? []
+  const upgrade = makeUpgrade({
+    config,
+    host,
+    store: raft.store,
+    propose: raft.replica.propose,
+    serialize: writeQueues.mesh,
+    blockingServer() {
+      // A lone datacenter also waits for older servers that left recently. A federated one cannot: secondaries expect
+      // intentions to be in config entries as soon as the gossip tags announce support.
+      const isAlone = wanMembers().every(({ tags }) => tags.dc === config.datacenter)
+      return isAlone ? recentOlderServer(pools.lanServers()) : findOlderServer(pools.lanServers())
+    },
+    ranges: () =>
+      pools.lanServers().some((server) => lacksFeature(server, 'virtual-ip-ranges'))
+        ? undefined
+        : { v4: '', v6: '', ...config.connect.virtualRanges, bindsIpv6: config.bindAddr.includes(':') },
+    primaryMigrated: () =>
+      replication.allInEntries() && supportsIntentionEntries(wanMembers(), config.primaryDatacenter),
+    log: host.log.named('server').named('connect'),
+  })
+  replication.onAllInEntries(upgrade.recheck)
+  return upgrade
+}
+
+function hasPeerWithKvHistory(pools: LeadingServer['pools'], ownName: string): boolean {
+  return pools.lanServers().some((each) => {
+    const isPeer = each.name !== ownName && each.status === 'alive' && isServer(each.tags)
+    return isPeer && !lacksFeature(each, 'kv-history')
+  })
+}
