@@ -103,7 +103,9 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true } = {}
   })
   /** The leader's result; undefined while there is no leader. */
   const leader: { state?: [index: number, node: string] } = {}
-  async function call(_: string, { RequireConsistent }: QueryOptions) {
+  const rpcWaits: QueryOptions['MaxQueryTime'][] = []
+  async function call(_: string, { RequireConsistent, MaxQueryTime }: QueryOptions) {
+    rpcWaits.push(MaxQueryTime)
     if (!RequireConsistent) return { Index: 0 }
     if (leader.state === undefined) throw new ConsulError('no-leader')
     return { Index: leader.state[0], KnownLeader: true, Nodes: [{ Node: { Node: leader.state[1] } }] }
@@ -119,6 +121,7 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true } = {}
   }
   return {
     leader,
+    rpcWaits,
     shows,
     /** The result of the request that opens the subscription. */
     opened: shows(),
@@ -161,6 +164,18 @@ const snapshotOf = (Index: number, ...nodes: string[]): SubscribeEvent[] => [
 const NEW_SNAPSHOT: SubscribeEvent = { Index: 0, NewSnapshotToFollow: true }
 
 suite('streamed health', () => {
+  test('a watch that falls back to an RPC waits only for the rest of its time', async () => {
+    const { asked, shows, fireTimers, rpcWaits } = setup({ names: ['a'] })
+    const { send, end } = await asked()
+    send(...snapshotOf(5, 'x'))
+    const watch = shows(5)
+    await fireTimers(200_000)
+    end(2, 'ACL not found')
+    await fireTimers()
+    await watch
+    assert.ok(rpcWaits.at(-1)! <= 100e9, `it waits for ${rpcWaits.at(-1)} ns`)
+  })
+
   test('serves the snapshot, then each change', async () => {
     const { asked: subscription, shows } = setup()
     const { send, index } = await subscription()
