@@ -111,6 +111,8 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'agent.symbols': ({ agent }) => agent.symbols([1n]),
   'agent.setToken': ({ agent }) => agent.setToken('default', 't'),
   'agent.reload': ({ agent }) => agent.reload(),
+  'agent.restart': ({ agent }) => agent.restart(),
+  'agent.restartStatus': ({ agent }) => agent.restartStatus(),
   'agent.leave': ({ agent }) => agent.leave(),
 
   'catalog.datacenters': ({ catalog }) => catalog.datacenters(),

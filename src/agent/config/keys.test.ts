@@ -38,6 +38,7 @@ test('an unset key behaves like its fallback', () => {
 /** Valid values other than the default, where the type does not suggest one. */
 const SAMPLES: Record<string, Setting> = {
   log_level: 'warn',
+  skip_leave_on_interrupt: false,
   service: { name: 'a' },
   services: [{ name: 'a' }],
   check: { name: 'a', ttl: '1s' },
