@@ -13,6 +13,8 @@ const inCluster = (script: (dc: Datacenter) => Promise<void>, ofServers = {}) =>
       const configuration = await dc.send('GET /v1/operator/raft/configuration')
       return configuration.match(/"Voter":true/g)?.length === dc.servers.length
     })
+    // Without acknowledgements only one packet arrives, which must not be the client agent's sync with the new leader.
+    await dc.sleep(5000)
     await script(dc)
   })
 
@@ -116,7 +118,8 @@ test('a transaction whose results are too large to remember says that it was com
   inCluster(async (dc) => {
     for (const key of 'abc') await dc.json(`PUT /v1/kv/large/${key}`, 'a'.repeat(400 << 10))
     const operations = [{ KV: { Verb: 'cas', Key: 'a', Index: 0 } }, { KV: { Verb: 'get-tree', Key: 'large/' } }]
-    const [response] = await withLostResponses(dc, () => [dc.send('PUT /v1/txn', operations)])
+    const isCommitted = async () => assert.match(await dc.send('GET /v1/kv/a', '', { at: dc.servers[0] }), /^200/)
+    const [response] = await withLostResponses(dc, () => [dc.send('PUT /v1/txn', operations)], isCommitted)
     assert.match(response!, /^500 .*The transaction was committed at index \d+/)
   }))
 

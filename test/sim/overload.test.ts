@@ -147,7 +147,8 @@ test('updates of one token take turns, and its deletion goes first', () =>
 test('slow disks alone delay no write: new tokens are pipelined, and the window grows with the latency', () =>
   runIn(new Tenants(), async (dc) => {
     dc.setDisks({ writeMs: 400 })
-    const calls = await dc.offer(600, 5000, () => ['/v1/acl/token', '{}'], ROOT, 0)
+    // The window takes up to 4.5 s to grow and to clear the backlog, so the sixth second is measured.
+    const calls = await dc.offer(600, 6000, () => ['/v1/acl/token', '{}'], ROOT, 0)
     await dc.sleep(1500)
     assert.equal(served(calls).length, calls.length)
     // Without any window, a write also takes up to three of the disks' writes.
