@@ -57,12 +57,12 @@ const WITHOUT_ROWS = [
   ...['policies', 'roles', 'binding-rules', 'auth-methods', 'tokens', 'token/self'].map(
     (path) => `GET /v1/acl/${path}`,
   ),
-  ...['self', 'host', 'monitor', 'metrics', 'metrics/stream', 'metrics/certificates', 'top', 'version'].map(
+  ...['self', 'host', 'monitor', 'metrics', 'metrics/stream', 'metrics/certificates', 'restart', 'top', 'version'].map(
     (path) => `GET /v1/agent/${path}`,
   ),
   'GET /v1/internal/ui/oidc-auth-methods',
   ...['GET /v1/imported-services', 'GET /v1/internal/rpc/methods'],
-  ...['reload', 'leave', 'join/'].map((path) => `PUT /v1/agent/${path}`),
+  ...['reload', 'restart', 'leave', 'join/'].map((path) => `PUT /v1/agent/${path}`),
   ...['GET /v1/agent/connect/ca/roots', 'GET /v1/connect/ca/roots'],
   ...['GET', 'PUT'].flatMap((method) =>
     ['connect/ca/configuration', 'operator/autopilot/configuration', 'snapshot'].map((path) => `${method} /v1/${path}`),
