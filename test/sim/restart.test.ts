@@ -43,3 +43,18 @@ test('an agent that does not come back from its restart fails after 30 s', () =>
     await dc.sleep(6000)
     assert.match(await health(), /critical/)
   }))
+
+test('a restart delivers the events that are fired meanwhile, but none from before the agent joined', () =>
+  runIn(restartable(1, 600), async (dc) => {
+    await dc.send('PUT /v1/event/fire/old')
+    await dc.sleep(10_000)
+    const at = dc.add('late', {})
+    at.restartMs = 2000
+    await at.start()
+    await dc.sleep(2000)
+    assert.match(await dc.send('PUT /v1/agent/restart', '', { at }), /^200/)
+    await dc.sleep(1000)
+    await dc.send('PUT /v1/event/fire/new')
+    await dc.sleep(5000)
+    assert.deepEqual((await dc.send('GET /v1/event/list', '', { at })).match(/"Name":"\w+"/g), ['"Name":"new"'])
+  }))

@@ -21,7 +21,7 @@ export class EventRing {
   readonly clock = new LamportClock()
   readonly #slots: (UserEvents | null)[]
   #timeMin = 0
-  /** Lamport time of the latest delivered event. */
+  /** Lamport time of the latest event that was delivered or ignored, and must not be delivered after a restart. */
   latest = 0
 
   /** @param latest Lamport time of the last event delivered before a restart */
@@ -35,7 +35,9 @@ export class EventRing {
 
   /** Ignores events from before this node joined. */
   ignoreBefore(time: number): void {
-    if (time > this.#timeMin && time < Number.MAX_SAFE_INTEGER) this.#timeMin = time
+    if (time <= this.#timeMin || time >= Number.MAX_SAFE_INTEGER) return
+    this.#timeMin = time
+    this.latest = Math.max(this.latest, time - 1)
   }
 
   /** @returns whether the event is new and must be delivered and rebroadcast */

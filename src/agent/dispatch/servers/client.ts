@@ -137,7 +137,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
         const isLost = error instanceof ConnectionLost
         const lacksMethod = failure === 'unknown-method' && traitsOf(method).actsForAll
         if (lacksMethod) lacking++
-        else if (!(error instanceof Evicted)) report(method, server, error, isRetryable)
+        else if (!stopped && !(error instanceof Evicted)) report(method, server, error, isRetryable)
         if (isLost || isRetryable || isServerOverloaded(error)) router.failed(server)
         if (isLost || isRetryable) leaderRoute.failed(server, error as Error)
         // Gossip has marked all servers as failed. Each was tried once in case gossip is behind; do not wait for them.
