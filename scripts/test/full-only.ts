@@ -52,6 +52,16 @@ export const FULL_ONLY: readonly string[] = [
   // Large pools. The simulations in src/core/gossip and test/interop/gossip/pool.test.ts stay in the gate.
   'test/system/sim/gossip.test.ts',
 
+  // test/interop/envoy/sidecar.test.ts and the tests of src/core/xds stay in the gate.
+  'test/interop/envoy/gateways.test.ts',
+  'test/interop/envoy/intentions.test.ts',
+  // test/interop/backup/s3.test.ts, and the tests of AWS in src/agent, stay in the gate.
+  'test/interop/aws/login.test.ts',
+  'test/interop/aws/private-ca.test.ts',
+  'test/interop/backup/snapshot-agent.test.ts',
+  // test/e2e/library/agentless.test.ts and test/sim/agentless.test.ts stay in the gate.
+  'test/e2e/agent/agentless.test.ts',
+
   // Outside suites, and third-party programs that only use the API or the protocols.
   'test/interop/clients/consul-template-suite.test.ts',
   'test/interop/clients/go-api.test.ts',
@@ -70,11 +80,13 @@ export const FULL_ONLY: readonly string[] = [
   'test/interop/acl/agents.test.ts',
   'test/interop/acl/anti-entropy.test.ts',
   'test/interop/acl/blocking-queries.test.ts',
+  'test/interop/acl/check-and-set.test.ts',
   'test/interop/acl/former-secondary.test.ts',
   'test/interop/acl/permissions.test.ts',
   'test/interop/acl/quorum.test.ts',
   'test/interop/acl/replication.test.ts',
   'test/interop/acl/revocation.test.ts',
+  'test/interop/acl/templated.test.ts',
   'test/interop/agent/cache-without-servers.test.ts',
   'test/interop/agent/kv-expiry.test.ts',
   'test/interop/agent/last-known.test.ts',
@@ -107,6 +119,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/e2e/tls/chain-expiry.test.ts',
   'test/e2e/tls/rolling-enable.test.ts',
   'test/e2e/x509/cluster.test.ts',
+  'test/e2e/x509/verdicts.test.ts',
   'test/interop/aws/discover.test.ts',
   'test/interop/aws/vault-login.test.ts',
   'test/interop/backup/servers.test.ts',
@@ -158,6 +171,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/e2e/http/bad-input.test.ts',
   'test/e2e/http/expensive-requests.test.ts',
   'test/e2e/http/large-responses.test.ts',
+  'test/e2e/http/limit-reporting.test.ts',
   'test/e2e/http/retained-memory.test.ts',
   'test/e2e/http/stalled-snapshot.test.ts',
   'test/system/sim/churn.test.ts',
