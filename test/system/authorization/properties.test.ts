@@ -108,6 +108,7 @@ function comparable({ status, body }: Exchange, operation: string): unknown {
   if (AGENT_SPECIFIC.test(operation)) return { status }
   const text = body
     .replace(UUID, (id) => (id.toLowerCase().endsWith(FIXED_UUID_SUFFIX) ? id : 'generated'))
+    .replace(/"proconsul_data": ?"\w+"/g, '"proconsul_data":"generated"')
     .replace(/\b\d{5}\b/g, '0')
     .replace(/reset index: \d+/, '')
     .replace(/oldest point is index \d+, [\d:.TZ-]+/, '')
