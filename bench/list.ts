@@ -20,6 +20,7 @@ const PROGRAMS: Record<string, Program> = {
   table: ['rates, latency and memory, against Consul and etcd', 'bench/run.ts'],
   compare: ['the same rows for two commits', 'bench/compare.ts'],
   counts: ['calls, promises and heap of single requests', 'bench/counts/run.ts'],
+  light: ['20 requests a second to new clusters, minute by minute', 'bench/light/run.ts'],
   figures: ["records the manual's figures", 'bench/figures/run.ts'],
   failover: ['the outages that faults cause', 'bench/failover/run.ts'],
   overload: ['more requests than a cluster can serve', 'bench/overload/run.ts'],

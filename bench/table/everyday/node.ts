@@ -131,14 +131,14 @@ async function exchange(socket: Socket, query: Buffer): Promise<{ ms: number; by
   return { ms: arrivedAt - sentAt, bytes }
 }
 
-async function get(http: TimedHttp): Promise<number> {
+export async function get(http: TimedHttp): Promise<number> {
   const key = randomInt(KEYS)
   const { ms, body } = await http.send('GET', `/v1/kv/${keyName(key)}`)
   assert.ok(body.includes(btoa(keyValue(key))), `${keyName(key)}: wrong value`)
   return ms
 }
 
-async function put(http: TimedHttp): Promise<number> {
+export async function put(http: TimedHttp): Promise<number> {
   const { ms, body } = await http.send('PUT', `/v1/kv/bench/put/${randomInt(KEYS)}`, randomBytes(32).toString('hex'))
   assert.equal(body.trim(), 'true')
   return ms
