@@ -11,6 +11,7 @@ import { lazyModule, shedConnection } from '../process/descriptors.ts'
 import { Abandoned } from './abandoned.ts'
 import { acceptInBatches } from './accept-batches.ts'
 import { bindServer } from './bind.ts'
+import { readDirectly } from './direct-read.ts'
 import { plainIp } from './wildcard.ts'
 
 /** Default maximum of open connections per listener; further ones are closed immediately. */
@@ -123,6 +124,7 @@ export function makeConn(socket: Socket, tcp = socket): Conn {
   let closed = false
   let failure: Error | undefined
   let timer: Timer | undefined
+  let stopReading: (() => void) | undefined
 
   socket.on('error', (error) => {
     failure ??= error
@@ -149,7 +151,7 @@ export function makeConn(socket: Socket, tcp = socket): Conn {
         queueMicrotask(() => newHandler.close(failure))
         return
       }
-      socket.on('data', data)
+      stopReading ??= readDirectly(socket, data)
       // Node emits `end` for a FIN without data even while nobody reads, so the event may already have fired.
       if (socket.readableEnded) queueMicrotask(end)
       else socket.on('end', end)
@@ -185,7 +187,8 @@ export function makeConn(socket: Socket, tcp = socket): Conn {
   }
   RELEASES.set(conn, () => {
     socket.pause()
-    return socket.off('data', data).off('end', end).off('drain', drain)
+    stopReading?.()
+    return socket.off('end', end).off('drain', drain)
   })
   return conn
 }
