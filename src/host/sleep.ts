@@ -1,5 +1,6 @@
 /** Ways to wait: for a time on the host's clock, for a promise, or for a condition. */
-import type { Millis } from '../base/text/units.ts'
+import type { Instant, Millis } from '../base/text/units.ts'
+import { nextAligned } from '../base/time/aligned.ts'
 import type { CancelSignal } from '../model/rpc.ts'
 import type { Cancel, Host } from './host.ts'
 
@@ -19,11 +20,20 @@ export function sleep(host: Pick<Host, 'now' | 'wake'>, ms: Millis, signal?: Can
 
 /** Calls `run` after each interval, until it is cancelled. */
 export function every(host: Pick<Host, 'now' | 'wake'>, ms: Millis, run: () => void): Cancel {
+  return repeat(host, () => host.now() + ms, run)
+}
+
+/** Like `every`, at multiples of the interval. It is for the polls that an idle agent runs, which then wake it once. */
+export function everyAligned(host: Pick<Host, 'now' | 'wake'>, ms: Millis, run: () => void): Cancel {
+  return repeat(host, () => nextAligned(host.now(), ms), run)
+}
+
+function repeat(host: Pick<Host, 'wake'>, nextAt: () => Instant, run: () => void): Cancel {
   const tick = () => {
-    cancel = host.wake(host.now() + ms, tick)
+    cancel = host.wake(nextAt(), tick)
     run()
   }
-  let cancel = host.wake(host.now() + ms, tick)
+  let cancel = host.wake(nextAt(), tick)
   return () => cancel()
 }
 

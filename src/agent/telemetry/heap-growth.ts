@@ -4,6 +4,7 @@
  */
 import type { Millis } from '../../base/text/units.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { everyAligned } from '../../host/sleep.ts'
 
 export const POLL_MS: Millis = 1_000
 /** Above the size of the young generation, whose garbage is part of a measurement. */
@@ -15,10 +16,9 @@ export function limitHeapGrowth(host: Pick<Host, 'now' | 'wake' | 'memory'>): Ca
   if (memory === undefined) return () => {}
   let liveBytes = memory.usage().heapBytes
   const poll = () => {
-    cancelPoll = host.wake(host.now() + POLL_MS, poll)
     if (memory.usage().heapBytes - liveBytes > Math.max(GROWTH_BYTES_MIN, liveBytes * GROWTH_FRACTION)) memory.collect()
   }
-  let cancelPoll = host.wake(host.now() + POLL_MS, poll)
+  const cancelPoll = everyAligned(host, POLL_MS, poll)
   const unsubscribe = memory.onCollected(() => {
     liveBytes = memory.usage().heapBytes
   })

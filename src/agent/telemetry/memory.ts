@@ -14,6 +14,7 @@ import type { Millis } from '../../base/text/units.ts'
 import type { LogBytes } from '../../core/raft/log.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { Memory, MemoryUsage } from '../../host/process/memory.ts'
+import { everyAligned } from '../../host/sleep.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { LastingMemory, type StateGrowth } from './lasting-memory.ts'
@@ -123,7 +124,7 @@ class MeasuredMemory implements MemoryWatch {
   #collectedLogBytes = 0
   #raftLog = (): LogBytes => ({ bytes: 0, droppedBytes: 0 })
   #growth: (() => StateGrowth) | undefined
-  #cancelPoll: Cancel
+  readonly #cancelPoll: Cancel
   #cancelSweep: Cancel = () => {}
 
   constructor(deps: MemoryWatchDeps, memory: Memory) {
@@ -134,7 +135,7 @@ class MeasuredMemory implements MemoryWatch {
     this.#heapLimit = memory.heapLimitBytes()
     this.#setLimit(config.memoryLimitMb)
     this.#resizeCaches()
-    this.#cancelPoll = host.wake(host.now() + POLL_MS, () => this.#poll())
+    this.#cancelPoll = everyAligned(host, POLL_MS, () => this.#poll())
     this.#unsubscribe = memory.onCollected(() => this.#onCollected())
     onReload((reloaded) => {
       this.#setLimit(reloaded.memoryLimitMb)
@@ -186,8 +187,6 @@ class MeasuredMemory implements MemoryWatch {
   }
 
   #poll(): void {
-    const { host } = this.#deps
-    this.#cancelPoll = host.wake(host.now() + POLL_MS, () => this.#poll())
     const current = this.#measure()
     this.#update(lowerOf(this.#live, current))
     if (isAtLeast(this.#livePressure, 'full') || this.#pressureOf(current) !== this.#livePressure)

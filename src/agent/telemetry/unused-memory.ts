@@ -7,6 +7,7 @@ import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Rows } from '../../core/store/engine/rows.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { Memory, MemoryUsage } from '../../host/process/memory.ts'
+import { everyAligned } from '../../host/sleep.ts'
 
 const POLL_MS: Millis = 1_000
 /**
@@ -39,12 +40,11 @@ export function releaseUnusedMemory({ host, rows, logBytes }: UnusedMemoryDeps):
   }
 
   function poll(): void {
-    cancelPoll = host.wake(host.now() + POLL_MS, poll)
     if (!isReclaiming) reclaim()
     if (!isReclaiming) collector?.poll((rows?.packedBytes() ?? 0) + (logBytes?.() ?? 0))
   }
 
-  let cancelPoll = host.wake(host.now() + POLL_MS, poll)
+  const cancelPoll = everyAligned(host, POLL_MS, poll)
   return () => {
     isStopped = true
     cancelPoll()

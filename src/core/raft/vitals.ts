@@ -4,6 +4,7 @@
  */
 
 import type { Instant, Millis } from '../../base/text/units.ts'
+import { alignedDown } from '../../base/time/aligned.ts'
 import { Decaying } from '../../base/time/decaying.ts'
 
 /** A longer write, or a timer that is later than this, counts as slow. */
@@ -59,8 +60,9 @@ export class Vitals {
   advance(now: Instant): void {
     if (now < this.sampleAt) return
     const lateMs = now - this.sampleAt
-    this.sampleAt = now + SAMPLE_MS
     this.hasJustStalled = lateMs >= SLOW_MS
+    // After a stall, the socket buffers get a whole interval to drain.
+    this.sampleAt = this.hasJustStalled ? now + SAMPLE_MS : alignedDown(now + SAMPLE_MS, SAMPLE_MS)
     this.#cpu.add(now, Math.min(lateMs, STALL_COUNTED_MS_MAX))
     if (this.#writeStartedAt !== null) this.#writeStartedAt += lateMs
   }

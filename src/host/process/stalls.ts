@@ -5,6 +5,8 @@
 import { performance } from 'node:perf_hooks'
 import { type Activity, currentActivity, observeActivities, startActivity } from '../../base/metrics/activity.ts'
 import type { Millis } from '../../base/text/units.ts'
+import { nextAligned } from '../../base/time/aligned.ts'
+import { clearTimeout, setTimeout, type Timer } from '../../base/time/timers.ts'
 
 /** Raft's shortest heartbeat timeout is twice this. */
 export const STALL_MS: Millis = 500
@@ -36,8 +38,8 @@ class Period {
 }
 
 const listeners = new Set<(stall: Stall) => void>()
-let timer: NodeJS.Timeout | undefined
-let tickMs = TICK_MS
+let timer: Timer | undefined
+let dueAt = 0
 let period = new Period()
 let switchedAt = 0
 let isEndScheduled = false
@@ -46,13 +48,13 @@ let isEndScheduled = false
 export function watchStalls(listener: (stall: Stall) => void): () => void {
   if (listeners.size === 0) {
     period = new Period()
-    tickEvery(TICK_MS)
+    scheduleTick(TICK_MS)
     observeActivities(onSwitch)
   }
   listeners.add(listener)
   return () => {
     if (!listeners.delete(listener) || listeners.size > 0) return
-    clearInterval(timer)
+    clearTimeout(timer)
     observeActivities(undefined)
   }
 }
@@ -62,10 +64,9 @@ export function timeActivities(): void {
   observeActivities(onSwitch)
 }
 
-function tickEvery(ms: Millis): void {
-  clearInterval(timer)
-  tickMs = ms
-  timer = setInterval(tick, ms).unref()
+function scheduleTick(intervalMs: Millis): void {
+  dueAt = nextAligned(period.startedAt, intervalMs)
+  timer = setTimeout(tick, dueAt - period.startedAt).unref()
 }
 
 function tick(): void {
@@ -74,9 +75,8 @@ function tick(): void {
   const elapsedMs = period.startedAt - ended.startedAt
   const idleMs = period.idleMs - ended.idleMs
   // A suspended process may have been waiting for input, which counts as idle time.
-  const pauseMs = Math.max(elapsedMs - tickMs, elapsedMs - idleMs)
-  const nextMs = idleMs >= elapsedMs * IDLE_SHARE_MIN ? IDLE_TICK_MS : TICK_MS
-  if (nextMs !== tickMs) tickEvery(nextMs)
+  const pauseMs = Math.max(period.startedAt - dueAt, elapsedMs - idleMs)
+  scheduleTick(idleMs >= elapsedMs * IDLE_SHARE_MIN ? IDLE_TICK_MS : TICK_MS)
   if (pauseMs <= STALL_MS) return
   const stall = { pauseMs, cpuMs: period.cpuMs - ended.cpuMs, activities: ended.activities, longest: ended.longest }
   for (const listener of listeners) listener(stall)

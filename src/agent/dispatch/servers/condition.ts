@@ -9,10 +9,11 @@ import { type Instant, type Millis, NANOS_PER_MS } from '../../../base/text/unit
 import { rejectionDetail } from '../../../core/leader/server-problem.ts'
 import type { Server } from '../../../core/raft/messages.ts'
 import { majority } from '../../../core/raft/quorum.ts'
+import type { RaftStatus } from '../../../core/raft/raft.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
 import { SILENCE_MS } from '../../../host/net/paths.ts'
 import { SilentConnection } from '../../../host/net/watchdog.ts'
-import { every } from '../../../host/sleep.ts'
+import { everyAligned } from '../../../host/sleep.ts'
 import type { Rejection, ServerCondition, ServerStats } from '../../../model/cluster/status.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import { UNKNOWN_AGE } from '../../../model/query.ts'
@@ -95,7 +96,7 @@ export class Condition {
     const { host, replica } = deps
     this.#deps = deps
     this.#startedAt = this.#followsSince = host.now()
-    this.stop = every(host, POLL_MS, () => this.#poll())
+    this.stop = everyAligned(host, POLL_MS, () => this.#poll())
     let led = false
     replica.onRole(({ leading, leader }) => {
       if (led) this.#reachedAt = replica.quorumAt() ?? NEVER
@@ -124,28 +125,29 @@ export class Condition {
     const { host, replica } = this.#deps
     const stall = replica.stalled()
     if (stall !== undefined) throw new ConsulError('refused', `this server is stalled: ${stall.message}`)
-    const { role, leader, lastContact, lastIndex: LastIndex, lastTerm: LastTerm } = replica.status()
-    const contact =
+    const status = replica.status()
+    const { role, leader, lastContact, lastIndex: LastIndex, lastTerm: LastTerm } = status
+    const contact = () =>
       lastContact === null ? 'never' : formatGoDuration(Math.round((host.now() - lastContact) * NANOS_PER_MS))
-    const LastContact = role === 'leader' ? '0' : contact
+    const LastContact = role === 'leader' ? '0' : contact()
     const stats: ServerStats = {
       LastContact,
       LastIndex,
       LastTerm,
       DiskError: replica.diskError(),
-      Condition: this.#condition(),
+      Condition: this.#condition(status),
     }
     if (this.isRestarting) stats.Restarting = true
     const rejection = leader && this.#deps.rejection(leader.address)
     return rejection ? { ...stats, CertificateError: rejectionDetail(rejection, 'follower') } : stats
   }
 
-  #condition(): ServerCondition {
+  #condition(status: RaftStatus): ServerCondition {
     const { host, replica } = this.#deps
     const now = host.now()
     const since = (at: Instant) => (at === NEVER ? null : Math.ceil(Math.max(0, now - at)))
     const { leading, leader } = replica.role()
-    const { diskMs: DiskMs, cpuMs: CpuMs } = replica.status().delays
+    const { diskMs: DiskMs, cpuMs: CpuMs } = status.delays
     const age = stateAge(host, replica)
     const AgeMs = age === UNKNOWN_AGE ? null : Math.ceil(age / NANOS_PER_MS)
     const reachedAt = this.#leaderReachedAt()
@@ -156,7 +158,7 @@ export class Condition {
       AgeMs,
       QuorumAgeMs: since(this.quorumAt()),
       KnownLeader: leader !== null,
-      LeaderUnreachable: this.#isLeaderUnreachable(),
+      LeaderUnreachable: !leading && this.#isLeaderUnreachable(status),
       Degraded: this.isCutOff ? 'link' : lags ? 'lag' : '',
       DiskMs,
       CpuMs,
@@ -164,16 +166,15 @@ export class Condition {
   }
 
   /** The leader, if this server follows it and its Raft messages arrive. */
-  #heardLeader(): Server | null {
-    const { host, replica } = this.#deps
-    const { role, leader, lastContact } = replica.status()
+  #heardLeader({ role, leader, lastContact } = this.#deps.replica.status()): Server | null {
+    const { host } = this.#deps
     return role === 'follower' && host.now() - (lastContact ?? NEVER) < LEADER_SILENCE_MS ? leader : null
   }
 
   /** If only large packets vanish, each new connection works until it carries one. */
-  #isLeaderUnreachable(): boolean {
+  #isLeaderUnreachable(status: RaftStatus): boolean {
     const { host, hasFailed } = this.#deps
-    const leader = this.#heardLeader()
+    const leader = this.#heardLeader(status)
     if (leader === null) return false
     const silentMs = host.now() - Math.max(this.#leaderReachedAt(), this.#followsSince)
     return silentMs >= UNREACHABLE_MS || host.now() - this.#brokenAt < BROKEN_CONNECTION_MS || hasFailed(leader.id)
@@ -196,7 +197,8 @@ export class Condition {
     const slowness = (leader && pool.link(leader.address)?.slowness) ?? 1
     const stepMs = LEADER_SILENCE_MS * slowness
     const lostAt = Math.max(this.#leaderReachedAt(), this.#followsSince)
-    const voters = replica.status().configuration.servers.filter(({ suffrage }) => suffrage === 'voter')
+    const status = replica.status()
+    const voters = status.configuration.servers.filter(({ suffrage }) => suffrage === 'voter')
     const others = voters.filter((voter) => voter.id !== id)
     if (host.now() >= Math.min(lostAt + stepMs, stalledAt + LEADER_SILENCE_MS))
       for (const { address } of others) void this.#ask(address)
@@ -210,7 +212,7 @@ export class Condition {
       replies.some(({ quorumAt }) => quorumAt > Math.max(since, stalledAt + LEADER_SILENCE_MS))
     this.isCutOff = isStalledAlone || (lostAt <= since && (isInMinority || othersHaveLeader))
     if (this.isCutOff && !wasCutOff) for (const listener of this.#cutOffListeners) listener()
-    this.#logChanges()
+    this.#logChanges(status)
   }
 
   /**
@@ -247,10 +249,10 @@ export class Condition {
     if (isSilent && isGoodPath && this.#heardLeader()?.address === address) this.#brokenAt = at
   }
 
-  #logChanges(): void {
+  #logChanges(status: RaftStatus): void {
     const { host, replica, log } = this.#deps
     if (host.now() < this.#startedAt + STARTUP_MS) return
-    const { Degraded, DiskMs, CpuMs, AgeMs } = this.#condition()
+    const { Degraded, DiskMs, CpuMs, AgeMs } = this.#condition(status)
     const problems: (keyof typeof WARNINGS)[] = Degraded === '' || replica.stalled() !== undefined ? [] : [Degraded]
     if (DiskMs > 0) problems.push('disk')
     if (CpuMs > 0) problems.push('cpu')
