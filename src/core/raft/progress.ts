@@ -58,6 +58,8 @@ export class Progress {
   heartbeatSentAt: Instant = Number.NEGATIVE_INFINITY
   /** When to send an empty append to propagate the commit index. */
   idleAt: Instant
+  /** How much of the log before the last append that append has declared committed. */
+  sentCommit: Index = 0
   /** End of the backoff after failures. */
   retryAt: Instant = 0
   /** Index of the configuration entry that removed the follower. Replication stops after that entry. */

@@ -1,6 +1,7 @@
 /** Replication rules, one short script each. The server under test is s1; s2 and s3 are its peers. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { seededRandom } from '../../base/random.ts'
 import { INFLIGHT_APPENDS_MAX } from './progress.ts'
 import { appendOf, command, configurationEntry, heartbeatOf, Script, voteFor, votersOf } from './script.suite.ts'
 import { bytes, serverOf, TIMING } from './simulation.suite.ts'
@@ -232,6 +233,23 @@ suite('a leader (paper, section 5.3)', () => {
       for (const append of sent) script.accept(append)
     }
   })
+
+  for (const multiplier of [1, 2, 5]) {
+    test(`contacts an idle follower every 100 ms, and sends it an append at least every 200, at multiplier ${multiplier}`, () => {
+      const timing = { ...TIMING, heartbeatTimeoutMs: multiplier * 1000, electionTimeoutMs: multiplier * 1000 }
+      const script = new Script({ options: { timing, random: { ...seededRandom(1), float: () => 0.1 } } }).leadAll()
+      const rounds = Array.from({ length: 50 }, () => {
+        const sent = script.wait(2 * TIMING.commitTimeoutMs).takeEffects('send')
+        for (const each of sent) script.accept(each)
+        return sent.flatMap(({ peer, heartbeat }) => (peer === 's2' ? [heartbeat ? 'heartbeat' : 'append'] : []))
+      }).slice(2)
+      for (const [i, kinds] of rounds.entries()) {
+        if (multiplier > 1) assert.equal(kinds.length, 1, 'a heartbeat replaces an append')
+        assert.ok(i === 0 || [...rounds[i - 1]!, ...kinds].includes('append'))
+      }
+      assert.ok(rounds.flat().includes('heartbeat'))
+    })
+  }
 
   test('does not commit an older term’s entry by counting replicas (figure 8)', () => {
     // s1 leads term 4 and has an entry of term 2, which it replicates in a separate append.

@@ -3,7 +3,8 @@
  * section 5.3, and the thesis, section 10.2 (batching and pipelining).
  */
 import { assert } from '../../base/assert.ts'
-import type { Index, Instant, Term } from '../../base/text/units.ts'
+import type { Index, Instant, Millis, Term } from '../../base/text/units.ts'
+import { alignedDown } from '../../base/time/aligned.ts'
 import { startRead } from './eviction.ts'
 import type { LeaderState } from './leader-state.ts'
 import { batchOf } from './log.ts'
@@ -98,21 +99,21 @@ function sendAppend(raft: RaftState, leaderState: LeaderState, peer: Progress, p
     prevIndex,
     upTo,
   })
-  peer.sentAppend(raft.now, upTo, log.lastIndex, nextEmptyAppendAt(raft, prevIndex))
+  peer.sentCommit = Math.min(prevIndex, raft.commitIndex)
+  peer.sentAppend(raft.now, upTo, log.lastIndex, nextEmptyAppendAt(raft, peer.sentCommit === log.lastIndex))
   if (upTo > leaderState.sentIndex) leaderState.sentIndex = upTo
 }
 
 /**
  * An empty append follows within two commit timeouts, on which autopilot's contact threshold and the ages of stale reads
- * rely. Once a follower has been told everything, it gets one at each multiple of that time, so that all such followers
- * share one timer and one message.
+ * rely. Its time is aligned, so that the followers share one timer and one message.
  */
-function nextEmptyAppendAt({ now, timing, random, log, commitIndex }: RaftState, prevIndex: Index): Instant {
-  const isUpToDate = prevIndex === commitIndex && commitIndex === log.lastIndex
-  if (!isUpToDate) return now + timing.commitTimeoutMs * (1 + random.float())
-  const intervalMs = 2 * timing.commitTimeoutMs
-  return (Math.floor(now / intervalMs) + 1) * intervalMs
+function nextEmptyAppendAt(raft: RaftState, isUpToDate: boolean): Instant {
+  const intervalMs = idleIntervalMs(raft)
+  return alignedDown(raft.now + intervalMs, isUpToDate ? intervalMs : raft.timing.commitTimeoutMs)
 }
+
+const idleIntervalMs = ({ timing }: RaftState): Millis => 2 * timing.commitTimeoutMs
 
 /** Builds an append. Followers at the same position get the same object, so that it is encoded only once. */
 function appendFor(
@@ -206,8 +207,7 @@ function sendSnapshot(raft: RaftState, leaderState: LeaderState, peer: Progress,
 }
 
 export function sendHeartbeat(raft: RaftState, leaderState: LeaderState, peer: Progress): void {
-  const intervalMs = raft.timing.heartbeatTimeoutMs / HEARTBEATS_PER_TIMEOUT
-  peer.heartbeatAt = raft.now + intervalMs * (1 + raft.random.float())
+  scheduleHeartbeat(raft, peer)
   peer.joinsRoundAt = Number.POSITIVE_INFINITY
   if (peer.inflightHeartbeats >= INFLIGHT_HEARTBEATS_MAX) return
   peer.inflightHeartbeats++
@@ -230,4 +230,19 @@ export function sendHeartbeat(raft: RaftState, leaderState: LeaderState, peer: P
     round: leaderState.round,
     at: raft.now,
   })
+}
+
+/**
+ * A periodic heartbeat takes the place of an empty append that would say nothing new. That needs heartbeats to be rarer
+ * than those appends: a follower that has restarted learns the commit index only from an append.
+ */
+function scheduleHeartbeat(raft: RaftState, peer: Progress): void {
+  const intervalMs = raft.timing.heartbeatTimeoutMs / HEARTBEATS_PER_TIMEOUT
+  const isPeriodic = raft.now >= peer.heartbeatAt
+  peer.heartbeatAt = raft.now + intervalMs * (1 + raft.random.float())
+  if (intervalMs < 2 * idleIntervalMs(raft)) return
+  peer.heartbeatAt = alignedDown(peer.heartbeatAt, idleIntervalMs(raft))
+  const isIdle = peer.mode === 'pipeline' && peer.sentCommit === raft.log.lastIndex
+  const answersHeartbeats = peer.inflightHeartbeats === 0 && !peer.missedHeartbeat
+  if (isPeriodic && isIdle && answersHeartbeats) peer.idleAt = nextEmptyAppendAt(raft, true)
 }
