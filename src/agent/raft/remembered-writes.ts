@@ -12,6 +12,8 @@ import type { TxnOutcome, TxnPart, TxnResult } from '../../model/txn.ts'
 /** Bounds of what the `get` operations of one transaction may return and still be remembered. */
 const READ_KEYS_MAX = 1_024
 const READ_BYTES_MAX = 1 << 20
+/** The objects of one result, and the ID of a session. */
+const KV_RESULT_BYTES = 256
 
 export interface Remembered {
   index: Index
@@ -37,8 +39,17 @@ export function remember(memory: WriteMemory, now: Instant, index: Index, applie
   const result = outcome.kind === 'txn' ? withReadsPerformed(outcome) : outcome
   const command = isNeededForReply(applied) ? applied : EMPTY_COMMAND
   const commandBytes = command === EMPTY_COMMAND ? 0 : sizeOf(command)
-  const bytes = commandBytes + sizeOf(result, 'shared') + sizeOf(write.reply)
+  const bytes = commandBytes + resultBytes(result) + sizeOf(write.reply)
   memory.onApplied(now, index, write, { index, result, command, reply: write.reply }, bytes)
+}
+
+function resultBytes(result: Result | undefined): number {
+  const results = result?.kind === 'txn' ? result.response.Results : null
+  if (!results?.length) return sizeOf(result, 'shared')
+  let bytes = 0
+  for (const each of results)
+    bytes += each.KV ? KV_RESULT_BYTES + each.KV.Key.length + (each.KV.Value?.length ?? 0) : sizeOf(each, 'shared')
+  return bytes
 }
 
 /** A deferred read pins a version of all keys, which must not last until the sender's next write. */

@@ -10,11 +10,17 @@ const WELL_FORMED = /^[A-Za-z0-9+/]*={0,2}$/
 const NON_ALPHABET = /[^A-Za-z0-9+/]/
 const BREAKS = /[\r\n]+/g
 
-/** Well-formed input goes to Node's native decoder, because requests can carry values of half a megabyte. */
-export function decodeBase64(text: string): Decoded {
+/**
+ * Well-formed input goes to Node's native decoder, because requests can carry values of half a megabyte.
+ * @param isShortLived the result may be a part of Node's buffer pool, which costs a tenth of a buffer of its own
+ */
+export function decodeBase64(text: string, isShortLived = false): Decoded {
   const chars = text.replace(BREAKS, '')
-  if (chars.length % GROUP === 0 && WELL_FORMED.test(chars))
-    return { ok: true, bytes: new Uint8Array(Buffer.from(chars, 'base64')) }
+  if (chars.length % GROUP === 0 && WELL_FORMED.test(chars)) {
+    const { buffer, byteOffset, length } = Buffer.from(chars, 'base64')
+    const bytes = new Uint8Array(buffer, byteOffset, length)
+    return { ok: true, bytes: isShortLived ? bytes : bytes.slice() }
+  }
   return { ok: false, problem: `illegal base64 data at input byte ${offsetWithLineBreaks(text, errorOffset(chars))}` }
 }
 

@@ -45,7 +45,10 @@ export class Listeners<Commit extends { changes: readonly Change[] }> {
 
   committed(commit: Commit): void {
     const number = ++this.#commits
+    let previous: TableName | undefined
     for (const { table } of commit.changes) {
+      if (table === previous) continue
+      previous = table
       const concerned = this.#byTable.get(table)
       if (concerned !== undefined) for (const subscription of concerned) subscription.concernedAt = number
     }

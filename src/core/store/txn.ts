@@ -173,11 +173,10 @@ function throwIfError(error: string | undefined): void {
 function runKV(context: TxnContext, { Verb, DirEnt }: TxnKVOp): TxnPart[] {
   const { index, read } = context
   const { Key } = DirEnt
+  // The most frequent verb cannot fail, and so needs no quoted name.
+  if (Verb === 'set') return kvResult(kvSet(writer(context), index, DirEnt))
   const name = quoteGo(Key)
   switch (Verb) {
-    case 'set':
-      kvSet(writer(context), index, DirEnt)
-      return writeResult(read, Key)
     case 'cas':
       requireThat(kvCas(writer(context), index, DirEnt), `failed to set key ${name}, index is stale`)
       return writeResult(read, Key)
@@ -204,7 +203,7 @@ function runKV(context: TxnContext, { Verb, DirEnt }: TxnKVOp): TxnPart[] {
       return deferRead(context, Key, false)
     case 'get-or-empty':
       if (read.entries().head(kvKey(Key)) !== undefined) return deferRead(context, Key, false)
-      return resultOf('KV', { ...DirEnt, Value: null })
+      return kvResult(DirEnt)
     case 'get-tree':
       return deferRead(context, Key, true)
     case 'check-session': {
@@ -252,6 +251,10 @@ function requireSuccess(result: Result, errorMessage: string): void {
 /** The result of a write: the entry without its value, which the caller already has. */
 function writeResult(read: ReadTxn, key: string): TxnResult[] {
   return resultOf('KV', read.entries().head(kvKey(key))?.entry)
+}
+
+function kvResult(entry: DirEntry): TxnResult[] {
+  return [{ KV: { ...entry, Value: null }, Node: null, Service: null, Check: null }]
 }
 
 /** The check-and-set condition. An `expected` index of 0 means that the row must not exist. */

@@ -88,11 +88,18 @@ export const exactUint64: Decode<bigint> = (value, at) => {
 }
 
 /** Base64. The empty string decodes to an empty array, which differs from null. */
-export const bytes: Decode<Uint8Array | null> = (value, at) => {
-  if (value === null) return null
-  const decoded = decodeBase64(textOf('[]uint8')(value, at) ?? '')
-  if (!decoded.ok) throw new JsonError(decoded.problem)
-  return decoded.bytes
+export const bytes = base64(false)
+/** Like `bytes`, for a value that does not outlast its request. */
+export const shortLivedBytes = base64(true)
+
+function base64(isShortLived: boolean): Decode<Uint8Array | null> {
+  const encoded = textOf('[]uint8')
+  return (value, at) => {
+    if (value === null) return null
+    const decoded = decodeBase64(encoded(value, at) ?? '', isShortLived)
+    if (!decoded.ok) throw new JsonError(decoded.problem)
+    return decoded.bytes
+  }
 }
 
 /** Values beyond 2^53 are rounded, which is acceptable for ports, limits and indexes. */
@@ -233,14 +240,21 @@ export interface StructOptions {
   customUnmarshaler?: boolean
 }
 
+interface StructField {
+  readonly name: string
+  readonly decode: Decode<unknown>
+  /** Where it was last decoded. That is the same for every element of a list. */
+  last: { parent: FieldLocation; location: FieldLocation } | undefined
+}
+
 /** @returns a decoder whose result has only the fields that are present in the JSON */
 export function struct<T extends object>(fields: Fields<T>, options: StructOptions): Decode<Partial<T>> {
-  const byName = new Map<string, [keyof T & string, Decode<unknown>]>()
+  const byName = new Map<string, StructField>()
   for (const [name, decode] of Object.entries<Decode<unknown>>(fields as Record<string, Decode<unknown>>)) {
-    byName.set(name.toLowerCase(), [name as keyof T & string, decode])
+    byName.set(name.toLowerCase(), { name, decode, last: undefined })
   }
   // Also index the canonical spelling, so that the common case needs no toLowerCase().
-  for (const field of [...byName.values()]) byName.set(field[0], field)
+  for (const field of [...byName.values()]) byName.set(field.name, field)
   const structName = options.customUnmarshaler ? '' : options.type.slice(options.type.lastIndexOf('.') + 1)
   const decodeFields = (value: JsonObject, at: FieldLocation): Partial<T> => {
     const output: Partial<T> = {}
@@ -259,9 +273,12 @@ export function struct<T extends object>(fields: Fields<T>, options: StructOptio
         const message = `json: unknown field ${JSON.stringify(given)}${suggestion}`
         throw given === 'Namespace' && nearest === undefined ? new NamespaceFieldError(message) : new JsonError(message)
       }
-      const [name, decode] = field
-      const path = at.path === '' || options.customUnmarshaler ? name : `${at.path}.${name}`
-      const result = decode(item, { struct: structName, path })
+      const { name, decode } = field
+      if (field.last?.parent !== at) {
+        const path = at.path === '' || options.customUnmarshaler ? name : `${at.path}.${name}`
+        field.last = { parent: at, location: { struct: structName, path } }
+      }
+      const result = decode(item, field.last.location)
       if (result !== undefined) (output as Record<string, unknown>)[name] = result
     }
     return output

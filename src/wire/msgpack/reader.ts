@@ -52,19 +52,19 @@ export class Reader {
   loops: Loops | undefined = undefined
   /** The position of an embedded value in the outermost input. */
   origin = 0
+  /** See the constructor. */
+  shared: boolean
   readonly #bytes: Buffer
   readonly #end: number
   #fieldsLeft: number
   #depth = 0
-
-  readonly #shared: boolean
 
   /**
    * @param end offset at which the input is considered to end
    * @param shared return larger byte values as views of the input, for inputs that are mostly retained anyway
    */
   constructor(input: Uint8Array, at = 0, end: number = input.length, shared = false) {
-    this.#shared = shared
+    this.shared = shared
     this.#bytes = Buffer.isBuffer(input) ? input : Buffer.from(input.buffer, input.byteOffset, input.length)
     this.at = at
     this.#end = end
@@ -89,7 +89,7 @@ export class Reader {
 
   /** A new reader of the same input, which is usable even if this one has thrown. */
   from(at: number): Reader {
-    return new Reader(this.#bytes, at, this.#end, this.#shared)
+    return new Reader(this.#bytes, at, this.#end, this.shared)
   }
 
   /** A reader for a value that this input embeds as bytes, which it has just read. */
@@ -252,7 +252,7 @@ export class Reader {
     const at = this.at
     this.at += size
     const bytes = this.#bytes
-    if ((this.#shared && size > HEAP_BYTES) || size * 2 >= bytes.buffer.byteLength)
+    if ((this.shared && size > HEAP_BYTES) || size * 2 >= bytes.buffer.byteLength)
       return new Uint8Array(bytes.buffer, bytes.byteOffset + at, size)
     const copy = new Uint8Array(size)
     // A native copy would first move a small array off V8's heap.

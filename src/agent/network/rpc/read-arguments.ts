@@ -92,6 +92,8 @@ export function readArguments(
   }
   const start = body.at
   body.limits = new ReadLimits(ANY_CALLER)
+  // Their values are copied into a command, and so need no buffers of their own.
+  body.shared = method === 'KVS.Apply' || method === 'Txn.Apply'
   try {
     return codec.read(body)
   } catch (error) {

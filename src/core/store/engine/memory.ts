@@ -96,6 +96,8 @@ class Writer extends Reader<History> implements WriteTxn {
   /** Changes of the current write; undefined when they are not recorded and cannot be rolled back. */
   changes: Change[] | undefined = undefined
   slice = new SliceCounter()
+  /** The row of the index table that the current write has put last, unless it has deleted any since. */
+  lastIndex: Tables['index'] | undefined = undefined
 
   constructor(maps: RowMaps, indexMaps: IndexMaps) {
     super(maps, indexMaps, new History())
@@ -104,9 +106,16 @@ class Writer extends Reader<History> implements WriteTxn {
   }
 
   put<T extends TableName>(table: T, row: Tables[T]): void {
+    if (table === 'index' && this.repeatsLastIndex(row as Tables['index'])) return
     const key = TABLES[table].key(row)
     const before = this.set(table, key, row)
     this.changes?.push({ table, key, before, after: row })
+    if (table === 'index' && this.changes !== undefined) this.lastIndex = row as Tables['index']
+  }
+
+  /** A transaction sets the same table index for each of its keys. */
+  private repeatsLastIndex({ Key, Value }: Tables['index']): boolean {
+    return this.lastIndex?.Value === Value && this.lastIndex.Key === Key
   }
 
   delete<T extends TableName>(table: T, key: string): void {
@@ -116,6 +125,7 @@ class Writer extends Reader<History> implements WriteTxn {
 
   deleteUnder(table: TableName, prefix: string): void {
     const { changes } = this
+    if (table === 'index') this.lastIndex = undefined
     const { indexes } = TABLES[table] as unknown as {
       indexes: { name: IndexName; key(row: unknown): string | undefined }[]
     }
@@ -164,6 +174,7 @@ class Writer extends Reader<History> implements WriteTxn {
   /** Rolls back all changes in reverse order. */
   *undo(changes: Change[]): Slices<void> {
     const slice = new SliceCounter()
+    this.lastIndex = undefined
     for (let change = changes.pop(); change !== undefined; change = changes.pop()) {
       if (slice.full(UNDO_UNITS)) yield
       if (change.range !== undefined) yield* change.range.restore()
@@ -195,6 +206,7 @@ class Writer extends Reader<History> implements WriteTxn {
   }
 
   private remove<T extends TableName>(table: T, key: string): Tables[T] | undefined {
+    if (table === 'index') this.lastIndex = undefined
     const before = this.maps[table].delete(key)
     if (before === undefined) return undefined
     for (const index of TABLES[table].indexes) {
@@ -274,6 +286,7 @@ class MemoryRows implements Rows {
       throw error
     } finally {
       writer.changes = undefined
+      writer.lastIndex = undefined
       this.writing = false
       this.scratch.length = 0
     }

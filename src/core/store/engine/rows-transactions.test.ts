@@ -10,6 +10,22 @@ import { setTableIndex } from './table-indexes.ts'
 import { sessionPrefix } from './tables.ts'
 
 suite('write transactions', () => {
+  withRows('a repeated table index is one change, unless it was deleted or rolled back in between', (rows) => {
+    const changes: Change[] = []
+    const set = (txn: WriteTxn) => setTableIndex(txn, 'kvs', 2)
+    assert.throws(() => rows.write((txn) => assert.fail(String(set(txn)))))
+    rows.write((txn) => {
+      set(txn)
+      set(txn)
+      assert.equal(changes.length, 1)
+      for (const remove of [() => txn.delete('index', 'kvs'), () => txn.deleteUnder('index', 'k')]) {
+        remove()
+        set(txn)
+        assert.equal(txn.tableIndex('kvs'), 2)
+      }
+    }, changes)
+  })
+
   withRows('a write that throws is rolled back', (rows) => {
     rows.write((txn) => {
       txn.put('kvs', sampleEntry('a', { Flags: 1n, Session: SESSION }))

@@ -47,10 +47,13 @@ export function applyKVS(txn: WriteTxn, index: Index, body: KVSRequest): Result 
   }
 }
 
-/** Sets the value and flags. Keeps the session, and takes the lock index from the request (0 for a plain set). */
-export function kvSet(txn: WriteTxn, index: Index, entry: DirEntry): void {
+/**
+ * Sets the value and flags. Keeps the session, and takes the lock index from the request (0 for a plain set).
+ * @returns the entry as it is stored
+ */
+export function kvSet(txn: WriteTxn, index: Index, entry: DirEntry): DirEntry {
   const existing = txn.get('kvs', kvKey(entry.Key))
-  store(txn, index, existing, entry, entry.LockIndex, existing === undefined ? '' : existing.Session)
+  return store(txn, index, existing, entry, entry.LockIndex, existing === undefined ? '' : existing.Session)
 }
 
 /**
@@ -140,14 +143,14 @@ function store(
   entry: DirEntry,
   lockIndex: Index,
   session: string,
-): void {
+): DirEntry {
   const isUnchanged =
     existing !== undefined &&
     existing.LockIndex === lockIndex &&
     existing.Session === session &&
     existing.Flags === entry.Flags &&
     bytesEqual(existing.Value, entry.Value)
-  if (isUnchanged && existing.Deadline === entry.Deadline) return
+  if (isUnchanged && existing.Deadline === entry.Deadline) return existing
   const row: DirEntry = {
     LockIndex: lockIndex,
     Key: existing === undefined ? entry.Key : existing.Key,
@@ -163,6 +166,7 @@ function store(
   }
   txn.put('kvs', row)
   if (!isUnchanged) setTableIndex(txn, 'kvs', index)
+  return row
 }
 
 function addTombstone(txn: WriteTxn, index: Index, key: string): void {

@@ -155,7 +155,7 @@ export class PackedEntries implements RowMap<DirEntry>, EntriesView, Keyed {
 
   set(key: string, row: DirEntry): DirEntry | undefined {
     this.latest.record(key, row.ModifyIndex)
-    const session = byteKey(row.Session)
+    const session = row.Session && byteKey(row.Session)
     const expiryBytes = row.Deadline === undefined ? 0 : EXPIRY_BYTES
     const size =
       padded(HEADER_BYTES + key.length + session.length) + expiryBytes + (row.Value === null ? 0 : row.Value.length)

@@ -20,7 +20,7 @@ import {
   type TxnResponse,
   type TxnResult,
 } from '../../../../model/txn.ts'
-import { bytes, exactUint64, list, struct, text, textOf, uint64 } from '../../../../wire/json/decode.ts'
+import { exactUint64, list, shortLivedBytes, struct, text, textOf, uint64 } from '../../../../wire/json/decode.ts'
 import { indentJson, jsonText, lineBreak } from '../../../../wire/json/json.ts'
 import { bareCheckJson, bareServiceJson, kvJson, nodeJson } from '../../../../wire/json/rows.ts'
 import { readJson } from '../../decode/json-body.ts'
@@ -81,7 +81,7 @@ const kvOp = struct<KVOpBody>(
   {
     Verb: textOf<TxnKVVerb>('api.KVOp'),
     Key: text,
-    Value: bytes,
+    Value: shortLivedBytes,
     Flags: exactUint64,
     Index: uint64,
     Session: text,
