@@ -19,6 +19,18 @@ const FLAGS = ['--heap-growing-percent=100']
 const FLAGS_OF_NODE_26 = ['--external-memory-accounted-in-global-limit', '--external-memory-max-growing-factor=1.5']
 
 /**
+ * V8 waits for hundreds of calls before it optimizes a function, and starts to count again whenever the function meets a
+ * new type. At a few requests a second, that takes many minutes. These flags lower the first two tiers, which compile
+ * cheaply. They too are only for Node.js 26.
+ */
+const EARLY_COMPILATION = [
+  '--invocation-count-for-feedback-allocation=2',
+  '--no-baseline-batch-compilation',
+  '--invocation-count-for-maglev=50',
+  '--minimum-invocations-after-ic-update=30',
+]
+
+/**
  * @param before called while code caches are still valid
  * @returns a function to call whenever code is loaded, so that a slow start on a busy machine keeps its caches
  */
@@ -26,7 +38,7 @@ export function tuneV8AfterStart(before?: () => void): () => void {
   let timer: NodeJS.Timeout | undefined = setTimeout(() => {
     timer = undefined
     before?.()
-    const flags = process.version.startsWith('v26.') ? [...FLAGS, ...FLAGS_OF_NODE_26] : FLAGS
+    const flags = process.version.startsWith('v26.') ? [...FLAGS, ...FLAGS_OF_NODE_26, ...EARLY_COMPILATION] : FLAGS
     process.getBuiltinModule('node:v8').setFlagsFromString(flags.join(' '))
   }, QUIET_MS).unref()
   return () => void timer?.refresh()
