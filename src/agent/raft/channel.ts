@@ -78,7 +78,7 @@ export function makeChannel(
   function onResponse(response: RaftResponse): void {
     const { id, after, sentAt } = waiting.shift()!
     if (!response.ok) owner.lost(id)
-    else if (after === undefined) owner.onResponse(id, response.body, host.now() - sentAt, waiting.length === 0)
+    else if (after === undefined) owner.onResponse(id, response.body, watchdog.heardAt - sentAt, waiting.length === 0)
     else if (confirmsPreVote(response.body)) {
       supportsPreVote = true
       send(id, after)
@@ -96,7 +96,7 @@ export function makeChannel(
       outgoing = PRE_VOTE_PROBE
       waiting.push({ id, type: outgoing.type, sentAt: usedAt, after: body })
     } else waiting.push({ id, type: body.type, sentAt: usedAt })
-    watchdog.onRequest()
+    watchdog.onRequest(usedAt)
     const bytes = encoded ?? encodeRequest(outgoing, owner.identity?.clusterId)
     if (conn === undefined) unsent.push(bytes)
     else conn.write(bytes)

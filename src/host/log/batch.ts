@@ -20,8 +20,8 @@ const LARGE_SCRATCH_BYTES = 4 << 20
 /** Yield to the event loop after encoding this many bytes. */
 const YIELD_BYTES = 2 << 20
 
-export function bodyOf(change: Change): Body {
-  return { manifest: null, ...change }
+export function bodyOf({ truncateFrom, entries, hardState, compactTo }: Change): Body {
+  return { manifest: null, truncateFrom, entries, hardState, compactTo }
 }
 
 /** Converts a change to record bodies, splitting it if its entries are too large for one. */

@@ -23,7 +23,7 @@ import {
   SEGMENT_HEADER_BYTES,
   type Segment,
 } from './format.ts'
-import { applyBody, clipped, endOf, type WalState } from './manifest.ts'
+import { applyBody, clipped, continuesLog, endOf, type WalState } from './manifest.ts'
 import type { LogFile, LogFiles } from './port.ts'
 import { readRun } from './read-run.ts'
 import { type Recovered, readEntries, recover, segmentName } from './recover.ts'
@@ -241,7 +241,9 @@ class SegmentedLog implements LogDisk {
     let bytes = 0
     let count = 0
     for (const { change } of this.queue) {
-      const after = applyBody(state, bodyOf(change), 0)
+      // The state after the last change is not needed here.
+      const isLast = count === this.queue.length - 1
+      const after = isLast && continuesLog(state, change) ? state : applyBody(state, bodyOf(change), 0)
       if (typeof after === 'string') {
         if (count > 0) break
         return { group: [], refusal: new DiskError('out-of-order', `raft log "${this.files.path}": ${after}`) }
@@ -255,7 +257,7 @@ class SegmentedLog implements LogDisk {
   }
 
   private async commit(changes: Change[]): Promise<void> {
-    let bodies = changes.flatMap(splitIntoRecords)
+    let bodies = changes.length === 1 ? splitIntoRecords(changes[0]!) : changes.flatMap(splitIntoRecords)
     let { state, current } = this
     const appends = changes.some(({ entries }) => entries.length > 0)
     // When no further segment can be allocated, keep the end of this one free for hard state (term and vote) changes.
@@ -298,7 +300,8 @@ class SegmentedLog implements LogDisk {
     current.recent.push({ end: current.at, bodies })
     while (current.recent.length > 0 && current.recent[0]!.end <= page) current.recent.shift()
     this.state = state
-    await this.advanceTailMarker(current)
+    const marking = this.advanceTailMarker(current)
+    if (marking !== undefined) await marking
     const before = this.current
     if (before !== current) {
       this.current = current

@@ -3,7 +3,7 @@
  * contiguous.
  */
 import { type Entry, type HardState, type LogEnd, NO_HARD_STATE } from '../../core/raft/messages.ts'
-import type { Body, Manifest, Run } from './body.ts'
+import type { Body, Change, Manifest, Run } from './body.ts'
 
 export interface WalState extends Manifest {
   hardState: HardState
@@ -45,6 +45,11 @@ export function applyBody(before: WalState, body: Body, segment: number): WalSta
   return after
 }
 
+/** Whether the change validly appends entries, without truncating any. */
+export function continuesLog(state: Manifest, { truncateFrom, entries }: Change): boolean {
+  return truncateFrom === null && entries.length > 0 && findGap(entries, state) === undefined
+}
+
 /** The log's last index and term. The term is 0 if unknown. */
 export function endOf({ last, terms }: Manifest): LogEnd {
   return { index: last, term: terms.at(-1)?.term ?? 0 }
@@ -69,7 +74,7 @@ function findGap(entries: Entry[], { first, last }: Manifest): string | undefine
 function extended(runs: Run[], run: Run): Run[] {
   const last = runs.at(-1)
   if (last === undefined || last.segment !== run.segment || last.to + 1 !== run.from) return [...runs, run]
-  return [...runs.slice(0, -1), { ...last, to: run.to }]
+  return runs.with(-1, { ...last, to: run.to })
 }
 
 function withTerms(terms: LogEnd[], entries: Entry[]): LogEnd[] {

@@ -54,9 +54,8 @@ export class Watchdog {
   }
 
   /** Call when a request has been counted in `awaits`. */
-  onRequest(): void {
+  onRequest(now: Instant = this.#host.now()): void {
     if (this.#since !== undefined) return
-    const now = this.#host.now()
     if (this.#watched.awaits() === 'response') this.#since = now
     this.#arm(this.#since === undefined ? Math.max(now, this.heardAt + IDLE_PROBE_MS + PROBE_MS) : now + PROBE_MS)
   }

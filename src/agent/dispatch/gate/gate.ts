@@ -109,7 +109,7 @@ export function makeGate(caller: Caller, deps: GateDeps): Gate {
     const reportExceeded = rateReporter(host)
     return {
       call(method, args, context) {
-        if (rpcRate.take(host.now())) return call(method, args, context)
+        if (rpcRate.unlimited || rpcRate.take(host.now())) return call(method, args, context)
         reportExceeded()
         return Promise.reject(new ConsulError('rate-limited'))
       },

@@ -102,8 +102,8 @@ class Attempts<M extends Method, Target extends { address: string }> {
       for (;;) {
         const chosen = route.choose(hold)
         const target = chosen instanceof Promise ? await chosen : chosen
-        const startedAt = host.now()
         const hasWaited = ++this.#count > 1 || chosen !== target
+        const startedAt = hasWaited ? host.now() : hold.arrivedAt
         const args = hasWaited ? withRemainingWait(this.#args, startedAt - hold.arrivedAt, config) : this.#args
         const context = write === undefined ? this.#context : { ...this.#context, writeId: write.nextId() }
         try {

@@ -127,7 +127,7 @@ export class AbandonedWrites implements WriteOrder {
     }
   }
 
-  #begin(client: WriteClient, token: string, effects: Effects): Write {
+  #begin(client: WriteClient, token: string, { target, revokes, followsRevocations }: Effects): Write {
     const count = this.#count
     const write: Write = {
       token,
@@ -136,7 +136,9 @@ export class AbandonedWrites implements WriteOrder {
       startedAt: undefined,
       hasEnded: false,
       abandoned: undefined,
-      ...effects,
+      target,
+      revokes,
+      followsRevocations,
     }
     client.onLeft(() => this.#onLeft(write))
     return write

@@ -244,7 +244,8 @@ export class LocalWrites {
     proposal.onProposed?.(outcome)
     onProposed?.()
     const { index, result } = await outcome
-    this.#window.onCommitted(host.now(), host.now() - proposedAt, weight, usedBefore)
+    const committedAt = host.now()
+    this.#window.onCommitted(committedAt, committedAt - proposedAt, weight, usedBefore)
     return replyOf(this.#deps, definition, args, authorizer, {
       command: proposal.command,
       done: proposal.done,
