@@ -126,7 +126,8 @@ export async function openHttp(
   return listeners
 }
 
-function uiOf(config: RuntimeConfig, host: Host, onReload: OnReload): WebUi | undefined {
+/** @param extra further settings of the page (ui/settings.ts) */
+export function uiOf(config: RuntimeConfig, host: Host, onReload: OnReload, extra: object = {}): WebUi | undefined {
   if (!config.ui.enabled) return undefined
   const { folder, contentPath } = config.ui
   let { ui } = config
@@ -150,6 +151,7 @@ function uiOf(config: RuntimeConfig, host: Host, onReload: OnReload): WebUi | un
     }
   }
   const settings = () => ({
+    ...extra,
     version: PROCONSUL_VERSION,
     datacenter: config.datacenter,
     node: config.nodeName,
@@ -231,7 +233,7 @@ function withFreshDns(config: RuntimeConfig, fresh: Pick<RuntimeConfig, 'dns' | 
 const FREE_PORT_TRIES = 20
 
 /** Opens UDP and TCP listeners on the same port. */
-async function openUdpAndTcp(
+export async function openUdpAndTcp(
   host: Host,
   at: Address,
   dns: Dns,

@@ -7,7 +7,7 @@ import type { Log } from '../../base/logging/log.ts'
 import { uuid } from '../../base/random.ts'
 import { textOfFile } from '../../base/text/file-text.ts'
 import { uuidError } from '../../base/uuid.ts'
-import { parseAccess } from '../../core/acl/authorizer.ts'
+import { type Authorizer, parseAccess } from '../../core/acl/authorizer.ts'
 import type { Grants } from '../../core/acl/grants.ts'
 import { isTemplateLink, linkedTemplatePolicies } from '../../core/acl/template-links.ts'
 import { tokenByAccessor } from '../../core/store/acl/acl.ts'
@@ -155,12 +155,7 @@ export function aclHandlers({
 
     async 'ACL.Authorize'({ Token = '', Requests }) {
       const { authorizer } = await resolveToken(Token)
-      return (Requests ?? []).map((request) => {
-        const { Resource, Access, Segment } = request
-        const named = parseAccess(Resource, Access)
-        if (typeof named === 'string') throw refused(named)
-        return { ...request, Allow: authorizer.allowed(named.resource, named.access, Segment) }
-      })
+      return decideAccess(authorizer, Requests)
     },
   }
 
@@ -187,5 +182,19 @@ function templatePolicies(holders: readonly Grants[], requested: readonly string
     const policy = policies.get(id)
     if (policy === undefined) throw new ConsulError('permission-denied')
     return policy
+  })
+}
+
+type Authorization = AclMethods['ACL.Authorize']
+
+export function decideAccess(
+  authorizer: Authorizer,
+  requests: Authorization['args']['Requests'],
+): Authorization['reply'] {
+  return (requests ?? []).map((request) => {
+    const { Resource, Access, Segment } = request
+    const named = parseAccess(Resource, Access)
+    if (typeof named === 'string') throw refused(named)
+    return { ...request, Allow: authorizer.allowed(named.resource, named.access, Segment) }
   })
 }

@@ -120,22 +120,26 @@ function raftSection(raft: RaftStatus): Record<string, string> {
 export function describeSelf(info: AgentInfo): Record<string, unknown> {
   const { config, reloadedConfig, nodeId, coordinate } = info
   return {
-    Config: {
-      Datacenter: config.datacenter,
-      PrimaryDatacenter: config.primaryDatacenter,
-      NodeName: config.nodeName,
-      NodeID: nodeId,
-      Revision: '',
-      Server: config.server,
-      Version: CONSUL_API_VERSION,
-      BuildDate: BUILD_DATE,
-    },
+    Config: describeConfig(config, nodeId),
     DebugConfig: debugConfig(reloadedConfig, nodeId),
     Coord: config.gossip.coordinates ? coordinate : null,
     Member: info.members.lan.find(({ Name }) => Name === config.nodeName),
     Stats: infoSections(info),
     Meta: info.meta,
     ...xdsSection(config.ports),
+  }
+}
+
+export function describeConfig(config: RuntimeConfig, nodeId: string): Record<string, unknown> {
+  return {
+    Datacenter: config.datacenter,
+    PrimaryDatacenter: config.primaryDatacenter,
+    NodeName: config.nodeName,
+    NodeID: nodeId,
+    Revision: '',
+    Server: config.server,
+    Version: CONSUL_API_VERSION,
+    BuildDate: BUILD_DATE,
   }
 }
 

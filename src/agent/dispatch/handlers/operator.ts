@@ -6,6 +6,7 @@
 import { quoteGo } from '../../../base/go/flags.ts'
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
+import type { Authorizer } from '../../../core/acl/authorizer.ts'
 import type { SerfMember } from '../../../core/gossip/serf.ts'
 import { type ServerIdentity, serverOf } from '../../../core/leader/autopilot.ts'
 import { autopilotState } from '../../../core/leader/autopilot-state.ts'
@@ -105,10 +106,7 @@ export function operatorHandlers(deps: OperatorDeps): OperatorHandlers {
       return remove(found, `id ${quoteGo(ID)}`, { peer_id: ID })
     },
     async 'Operator.AutopilotGetConfiguration'({ Token }) {
-      requirePermission(await authorize(Token), 'operator', 'read', '')
-      const found = store.read((txn) => txn.get('autopilot', 'config'))
-      if (found === undefined) throw new ConsulError('refused', 'autopilot config not initialized yet')
-      return found
+      return autopilotConfiguration(store, await authorize(Token))
     },
     async 'Operator.ServerHealth'({ Token }) {
       requirePermission(await authorize(Token), 'operator', 'read', '')
@@ -143,4 +141,11 @@ export function operatorHandlers(deps: OperatorDeps): OperatorHandlers {
       return { Success: true }
     },
   }
+}
+
+export function autopilotConfiguration(store: Pick<Store, 'read'>, authorizer: Authorizer) {
+  requirePermission(authorizer, 'operator', 'read', '')
+  const found = store.read((txn) => txn.get('autopilot', 'config'))
+  if (found === undefined) throw new ConsulError('refused', 'autopilot config not initialized yet')
+  return found
 }

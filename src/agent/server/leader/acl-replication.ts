@@ -28,6 +28,19 @@ import type { Duty } from './leadership.ts'
 /** Maximum number of rows per command. */
 const BATCH = 256
 
+export const NOT_REPLICATING: AclReplicationStatus = {
+  Enabled: false,
+  Running: false,
+  SourceDatacenter: '',
+  ReplicationType: '',
+  ReplicatedIndex: 0,
+  ReplicatedRoleIndex: 0,
+  ReplicatedTokenIndex: 0,
+  LastSuccess: ZERO_TIME,
+  LastError: ZERO_TIME,
+  LastErrorMessage: '',
+}
+
 export interface AclReplicationDeps {
   config: Pick<RuntimeConfig, 'acl' | 'datacenter' | 'primaryDatacenter'>
   host: Pick<Host, 'now' | 'wake' | 'date' | 'metrics'>
@@ -70,16 +83,9 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
   const enabled = acl.enabled && datacenter !== Datacenter
   let watches: Watch[] = []
   let status: AclReplicationStatus = {
+    ...NOT_REPLICATING,
     Enabled: enabled,
-    Running: false,
     SourceDatacenter: enabled ? Datacenter : '',
-    ReplicationType: '',
-    ReplicatedIndex: 0,
-    ReplicatedRoleIndex: 0,
-    ReplicatedTokenIndex: 0,
-    LastSuccess: ZERO_TIME,
-    LastError: ZERO_TIME,
-    LastErrorMessage: '',
   }
   const baseRequest = () => ({ Datacenter, Token: tokens.get('replication'), ...CONSISTENT })
   const now = () => timeOf(Math.round(host.date() / 1000) * 1000)
