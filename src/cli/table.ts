@@ -76,6 +76,7 @@ const servicesExport = () => import('./commands/services-export.ts')
 const servicesExported = () => import('./commands/services-exported.ts')
 const snapshot = () => import('./commands/snapshot.ts')
 const snapshotAgent = () => import('./snapshot-agent/command.ts')
+const snapshotServe = () => import('./commands/snapshot-serve.ts')
 const snapshotDecode = () => import('./commands/snapshot-decode.ts')
 const snapshotInspect = () => import('./commands/snapshot-inspect.ts')
 const status = () => import('./commands/status.ts')
@@ -270,6 +271,7 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'snapshot inspect': { synopsis: 'Summarize the contents of a snapshot file', module: snapshotInspect },
   'snapshot restore': { synopsis: 'Replace the cluster state with a snapshot', module: snapshot },
   'snapshot save': { synopsis: 'Write the cluster state to a snapshot file', module: snapshot },
+  'snapshot serve': { synopsis: 'Serve a snapshot file read-only through the API and UI', module: snapshotServe },
   status: { synopsis: 'Show the state of the datacenter on one screen', module: status },
   tls: { synopsis: 'Builtin helpers for creating CAs and certificates', module: tls },
   'tls ca': { synopsis: 'Manage a CA for agent TLS', module: tls },
