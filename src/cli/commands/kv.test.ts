@@ -241,6 +241,7 @@ suite('delete', () => {
     [['-recurse'], { out: 'Success! Deleted keys with prefix: \n' }],
     [['-cas', '-modify-index=3', 'a'], { out: 'Success! Deleted key: a\n' }],
     [['-cas', '-modify-index=4', 'a'], failed('Error! Did not delete key a: CAS failed')],
+    [['-dry-run', 'a'], failed('Cannot specify -dry-run without -recurse!')],
     [['-cas', 'a'], failed('Must specify -modify-index with -cas!')],
     [['-modify-index=3', 'a'], failed('Cannot specify -modify-index without -cas!')],
     [['-cas', '-modify-index=3', '-recurse', 'a'], failed('Cannot specify both -cas and -recurse!')],

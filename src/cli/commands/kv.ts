@@ -14,6 +14,7 @@ import { command, fail, group, type Io } from '../command.ts'
 import { namedFlag, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readArgument } from '../input.ts'
+import { counted, showKey } from '../kv/display.ts'
 import { AT_FLAG, parsePoint } from '../kv/point.ts'
 import { PAGE_SIZE_FLAG, printTree } from '../print-tree.ts'
 import { listed, listedValue } from '../terminal.ts'
@@ -230,7 +231,9 @@ const remove = command({
 
 Use -recurse to delete all keys with the given prefix, here including "food" and "foo/bar":
 
-    $ consul kv delete -recurse foo`,
+    $ consul kv delete -recurse foo
+
+Add -dry-run to list those keys first.`,
   flags: [
     ...ALL_HTTP_FLAGS,
     {
@@ -238,6 +241,7 @@ Use -recurse to delete all keys with the given prefix, here including "food" and
       kind: 'bool',
       help: "Check-and-set: delete only if the key's ModifyIndex equals -modify-index.",
     },
+    { name: 'dry-run', kind: 'bool', help: 'With -recurse: list the keys without deleting them.' },
     { name: 'modify-index', kind: 'uint64', help: 'Expected ModifyIndex for -cas.' },
     { name: 'recurse', kind: 'bool', help: 'Delete all keys with the given prefix.' },
   ],
@@ -249,6 +253,10 @@ Use -recurse to delete all keys with the given prefix, here including "food" and
     if (cas && modifyIndex === 0n) return fail(io, 'Must specify -modify-index with -cas!')
     if (!cas && modifyIndex !== 0n) return fail(io, 'Cannot specify -modify-index without -cas!')
     if (recurse && cas) return fail(io, 'Cannot specify both -cas and -recurse!')
+    if (flags['dry-run']) {
+      if (!recurse) return fail(io, 'Cannot specify -dry-run without -recurse!')
+      return withAgent(io, flags, `Error listing prefix ${key}`, ({ kv }) => previewDelete(io, kv, key))
+    }
     const errorPrefix = recurse
       ? `Error! Did not delete prefix ${key}`
       : cas
@@ -262,6 +270,19 @@ Use -recurse to delete all keys with the given prefix, here including "food" and
     })
   },
 })
+
+async function previewDelete(io: Io, kv: KV, prefix: string): Promise<number> {
+  const { value: keys } = await kv.keys(prefix)
+  for (const key of keys) io.out(showKey(key))
+  io.out(`Dry run: would delete ${counted(keys.length, 'key')} with prefix: ${showKey(prefix)}`)
+  const folder = prefix === '' || prefix.endsWith('/') ? prefix : `${prefix}/`
+  const outside = keys.filter((key) => !key.startsWith(folder))
+  if (outside.length > 0 && outside.length < keys.length) {
+    const others = `${counted(outside.length, 'key')} outside ${showKey(folder)}, such as ${showKey(outside.at(-1)!)}`
+    io.err(`Warning: the prefix also matches ${others}. To delete only the folder, end the prefix with a slash.`)
+  }
+  return 0
+}
 
 /**
  * Returns the key argument without a leading slash, or "" if there is none. Prints an error and returns undefined if
