@@ -5,7 +5,9 @@ import { Badge, Button, cancelConfirmation, Notice, Overlays, RouteContext } fro
 import { useConnected } from './live.ts'
 import { linkTo, navigate, type Route, usePageKey, useRoute } from './router.ts'
 import { useSearch } from './search/use-search.tsx'
+import { settings } from './settings.ts'
 import { CurrentPage } from './shell/current-page.tsx'
+import { HOME_PATH } from './shell/links.ts'
 import { Brand, Sidebar } from './shell/sidebar.tsx'
 import { useTexts } from './shell/texts.ts'
 
@@ -40,6 +42,7 @@ export function App() {
           <Badge>{route.datacenter}</Badge>
           <Button kind="ghost" icon={Search} label={texts.search} onClick={search.open} />
         </header>
+        <SnapshotNotice />
         {!connected && (
           <div class="offline">
             <Notice tone="warning">{texts.offline}</Notice>
@@ -55,13 +58,25 @@ export function App() {
   )
 }
 
-/** `/ui/` and `/ui/dc1` show the overview, under its own URL. */
+function SnapshotNotice() {
+  const texts = useTexts()
+  if (settings.snapshot === undefined) return null
+  const { name, index, takenAt } = settings.snapshot
+  const time = takenAt === 0 ? '' : `${new Date(takenAt).toISOString().slice(0, 19).replace('T', ' ')} UTC`
+  return (
+    <div class="snapshot-notice">
+      <Notice title={texts.snapshot(name)}>{texts.snapshotHelp(index, time)}</Notice>
+    </div>
+  )
+}
+
+/** `/ui/` and `/ui/dc1` show the first page, under its own URL. */
 function useLandingRoute(route: Route): Route {
   const isRoot = route.path.join('') === ''
   useLayoutEffect(() => {
-    if (isRoot) navigate(linkTo(route.datacenter, ['overview']), { replace: true })
+    if (isRoot) navigate(linkTo(route.datacenter, [HOME_PATH]), { replace: true })
   }, [route])
-  return isRoot ? { ...route, path: ['overview'] } : route
+  return isRoot ? { ...route, path: [HOME_PATH] } : route
 }
 
 /** Runs `effect` when another page is shown; not for the first page, nor for a change of the query. */

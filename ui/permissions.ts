@@ -89,7 +89,10 @@ export function usePermissions(datacenter: string, accesses: readonly AclAccess[
       for (const check of watched) check.watchers.delete(notify)
     }
   }, [keys.join('\n'), token, connected])
-  return keys.map((key) => !settings.acl || checksOf(token).get(key)?.allowed)
+  return keys.map((key, at) => {
+    if (settings.snapshot && accesses[at]!.Access.startsWith('write')) return false
+    return !settings.acl || checksOf(token).get(key)?.allowed
+  })
 }
 
 /** Checks everything on screen again, after a change of tokens, roles or policies. */

@@ -10,6 +10,8 @@ export interface Settings {
   acl: boolean
   /** Whether the agent runs in dev mode. */
   dev: boolean
+  /** Set by `consul snapshot serve`. `takenAt` is in Unix milliseconds, or 0 if unknown. */
+  snapshot?: { name: string; index: number; takenAt: number }
   /** URL templates of external service dashboards, by name. */
   dashboards: Record<string, string>
   /** Source of proxy metrics; `provider` is "" if there is none. */

@@ -28,8 +28,10 @@ function Account() {
   const ended = identity?.kind === 'valid' ? undefined : identity?.kind
   const token = identity?.kind === 'valid' ? identity.token : undefined
   const isOpen = useLoginOpen()
+  // A snapshot shows nothing without its token.
+  const needsLogin = ended !== undefined || (settings.snapshot !== undefined && secret === '')
   // Also closes the dialog after a login in another tab.
-  useLayoutEffect(() => (ended ? openLogin() : closeLogin()), [secret, ended !== undefined])
+  useLayoutEffect(() => (needsLogin ? openLogin() : closeLogin()), [secret, needsLogin])
   return (
     <>
       {secret === '' || ended ? (

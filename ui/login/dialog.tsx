@@ -4,6 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import { agentOf, isForbidden, isUnknownToken, reasonOf } from '../agent.ts'
 import { Actions, Button, Dialog, Notice, TextField } from '../components/kit/index.ts'
 import { setPreference } from '../session.ts'
+import { settings } from '../settings.ts'
 import { adopt, type Identity, logIn } from './identity.ts'
 import { logInWithOidc, REDIRECT_URI } from './oidc.ts'
 import { useTexts } from './texts.ts'
@@ -49,7 +50,7 @@ export function LoginDialog({ datacenter, ended, onClose }: LoginDialogProps) {
         <form class="form" onSubmit={submit}>
           <TextField
             label={texts.token}
-            help={texts.tokenHelp}
+            help={settings.snapshot ? texts.snapshotTokenHelp : texts.tokenHelp}
             type="password"
             mono
             autofocus

@@ -18,6 +18,7 @@ export const useTexts = defineTexts({
     logOutDeletes: 'Log out and delete the token',
     notDeleted: (reason: string) => `Logged out, but the token could not be deleted and is still valid: ${reason}`,
     token: 'Token',
+    snapshotTokenHelp: 'The token that “consul snapshot serve” has printed. The cluster’s tokens do not work here.',
     tokenHelp: 'The secret ID of an ACL token. It is stored in this browser until you log out.',
     rejected: {
       unknown:
@@ -62,6 +63,7 @@ export const useTexts = defineTexts({
     logOutDeletes: '退出登录并删除令牌',
     notDeleted: (reason: string) => `已退出登录，但令牌未能删除，仍然有效：${reason}`,
     token: '令牌',
+    snapshotTokenHelp: '“consul snapshot serve” 输出的令牌。集群的令牌在这里无效。',
     tokenHelp: 'ACL 令牌的 Secret ID。退出登录前，它会保存在此浏览器中。',
     rejected: {
       unknown: '没有令牌使用此 Secret ID。请确认输入的不是 Accessor ID，且令牌未被删除或过期。',

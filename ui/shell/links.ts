@@ -16,6 +16,7 @@ import {
   Users,
 } from 'lucide-preact'
 import type { IconType } from '../components/kit/index.ts'
+import { settings } from '../settings.ts'
 import type { useTexts } from './texts.ts'
 
 type Texts = ReturnType<typeof useTexts>
@@ -29,7 +30,7 @@ export interface Link {
   also?: readonly string[]
 }
 
-export const LINK_GROUPS: readonly { text?: keyof Texts['groups']; links: readonly Link[] }[] = [
+const ALL_GROUPS: readonly { text?: keyof Texts['groups']; links: readonly Link[] }[] = [
   {
     links: [
       { text: 'overview', path: 'overview', icon: Gauge },
@@ -60,7 +61,17 @@ export const LINK_GROUPS: readonly { text?: keyof Texts['groups']; links: readon
   },
 ]
 
+/** These pages describe running servers. */
+const HIDDEN: readonly Link['text'][] = settings.snapshot ? ['overview', 'history', 'servers'] : []
+
+export const LINK_GROUPS = ALL_GROUPS.map((group) => ({
+  ...group,
+  links: group.links.filter(({ text }) => !HIDDEN.includes(text)),
+}))
+
 export const LINKS = LINK_GROUPS.flatMap(({ links }) => links)
+
+export const HOME_PATH = LINKS[0]!.path
 
 /** The entry with the longest path that `segments` start with. */
 export function linkOf(segments: readonly string[]): Link | undefined {

@@ -5,7 +5,7 @@ import { SessionMenu } from '../components/session-menu.tsx'
 import { useLive } from '../live.ts'
 import { linkTo, type Route } from '../router.ts'
 import { settings } from '../settings.ts'
-import { LINK_GROUPS, linkOf } from './links.ts'
+import { HOME_PATH, LINK_GROUPS, linkOf } from './links.ts'
 import { Preferences } from './preferences.tsx'
 import { useTexts } from './texts.ts'
 
@@ -28,7 +28,7 @@ export function Sidebar({ route, open, onClose, onSearch }: SidebarProps) {
         <Brand datacenter={route.datacenter} />
         <Button id="close-menu" kind="ghost" icon={X} label={texts.closeMenu} onClick={onClose} />
       </div>
-      <Datacenters datacenter={route.datacenter} path={current?.path ?? 'overview'} />
+      <Datacenters datacenter={route.datacenter} path={current?.path ?? HOME_PATH} />
       <button
         type="button"
         class="button sidebar-control sidebar-search"
@@ -69,7 +69,7 @@ export function Sidebar({ route, open, onClose, onSearch }: SidebarProps) {
 export function Brand({ datacenter }: { datacenter: string }) {
   const logo = document.querySelector<HTMLLinkElement>('link[rel=icon]')!.href
   return (
-    <a class="brand" href={linkTo(datacenter, ['overview'])}>
+    <a class="brand" href={linkTo(datacenter, [HOME_PATH])}>
       <img src={logo} alt="" width={24} height={24} />
       Proconsul
     </a>

@@ -32,6 +32,9 @@ export const useTexts = defineTexts({
     themes: { auto: 'System', light: 'Light', dark: 'Dark' },
     language: 'Language',
     offline: 'The agent is not responding. The data shown may be out of date; this page reconnects automatically.',
+    snapshot: (name: string) => `Snapshot ${name}`,
+    snapshotHelp: (index: number, time: string) =>
+      `This is the read-only state at index ${index}${time && ` (${time})`}, not the running cluster.`,
     notFound: 'Page not found',
     notFoundTitle: 'No page has this address',
     notFoundHelp: 'Check the link, or search for a service, node or key.',
@@ -72,6 +75,9 @@ export const useTexts = defineTexts({
     themes: { auto: '跟随系统', light: '浅色', dark: '深色' },
     language: '语言',
     offline: 'agent 没有响应。显示的数据可能已过时；页面会自动重连。',
+    snapshot: (name: string) => `快照 ${name}`,
+    snapshotHelp: (index: number, time: string) =>
+      `这是索引 ${index}${time && `（${time}）`} 处的只读状态，不是运行中的集群。`,
     notFound: '页面不存在',
     notFoundTitle: '此地址没有对应的页面',
     notFoundHelp: '请检查链接，或搜索服务、节点和键。',
