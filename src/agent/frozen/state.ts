@@ -6,7 +6,7 @@ import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import { serviceNamePrefix } from '../../core/store/engine/tables.ts'
 import { makeStore, type Store } from '../../core/store/store.ts'
 import { readArchive } from '../../wire/archive/archive.ts'
-import { StateReader } from '../../wire/archive/snapshot.ts'
+import { SnapshotError, StateReader } from '../../wire/archive/snapshot.ts'
 import { timeOfSnapshotId } from '../../wire/archive/snapshot-meta.ts'
 import { describeUnknown } from '../../wire/archive/unknown-parts.ts'
 import { loadConfig } from '../config/build.ts'
@@ -26,10 +26,16 @@ export async function loadState(archive: AsyncIterable<Uint8Array>): Promise<Fro
   const store = makeStore(memoryRows())
   const replacement = store.replace()
   const reader = new StateReader(replacement.txn)
-  const { id, index } = await readArchive(archive, (bytes) => reader.push(bytes))
-  const { unknown } = reader.finish()
-  replacement.commit(index)
-  return { store, index, takenAt: timeOfSnapshotId(id) ?? 0, unknown: unknown.map(describeUnknown) }
+  try {
+    const { id, index } = await readArchive(archive, (bytes) => reader.push(bytes))
+    const { unknown } = reader.finish()
+    replacement.commit(index)
+    return { store, index, takenAt: timeOfSnapshotId(id) ?? 0, unknown: unknown.map(describeUnknown) }
+  } catch (cause) {
+    store.close()
+    if (!(cause instanceof SnapshotError)) throw cause
+    throw new SnapshotError(`the file is damaged, or is no snapshot: ${cause.message}`, { cause })
+  }
 }
 
 /**
