@@ -15,6 +15,10 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/restart',
   'test/interop/restart',
 
+  // test/e2e/cli/snapshot-serve.test.ts stays in the gate.
+  'test/system/storage/snapshot-serve.test.ts',
+  'test/system/ui/snapshot.test.ts',
+
   // test/sim/cluster-identity.test.ts stays in the gate.
   'test/system/cluster/identity.test.ts',
 
