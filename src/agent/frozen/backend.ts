@@ -19,7 +19,12 @@ export function frozenBackend(deps: FrozenDeps): Backend {
   const dnsToken = config.acl.tokens.dns || config.acl.tokens.default || viewer.token.SecretID
   return {
     ...caller,
-    ...{ now, date, scheduler, random, log, resolveToken },
+    now,
+    date,
+    scheduler,
+    random,
+    log,
+    resolveToken,
     authorize: authorizeWith(resolveToken),
     cached: (method, args, context) => cache.get(method, args, context),
     tokens: { get: (kind) => (kind === 'dns' ? dnsToken : ''), set: refuseWrite },

@@ -64,7 +64,11 @@ export function frozenCaller(deps: FrozenDeps, resolveToken: ResolveToken): Call
   }
   const readsOf = (store: Store) =>
     new LocalReads({
-      ...{ host, config, store, resolveToken, datacenters },
+      host,
+      config,
+      store,
+      resolveToken,
+      datacenters,
       freshness: makeFreshness(host, ONLY_REPLICA),
       meters: dispatchMeters(host.metrics),
       verifyLeader: async () => {},

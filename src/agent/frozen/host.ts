@@ -9,7 +9,16 @@ import { notInSnapshot } from './refusals.ts'
 export function frozenHost(log: Log, date: WallMs): Host {
   const { now, random, wake, soon, scheduler, http, udp, messages, metrics } = nodeHost(log)
   return {
-    ...{ now, random, wake, soon, scheduler, http, udp, messages, metrics, log },
+    now,
+    random,
+    wake,
+    soon,
+    scheduler,
+    http,
+    udp,
+    messages,
+    metrics,
+    log,
     date: () => date,
     listen: notInSnapshot,
     dial: notInSnapshot,
