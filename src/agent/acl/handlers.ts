@@ -26,7 +26,7 @@ import { timeOf } from '../../model/time.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { ChangeFeed } from './change-feed.ts'
-import type { ResolveToken } from './resolved-token.ts'
+import type { AclRows, ResolveToken } from './resolved-token.ts'
 
 /** File in the data directory with the reset index that allows another ACL bootstrap. */
 const RESET_FILE = 'acl-bootstrap-reset'
@@ -131,13 +131,14 @@ export function aclHandlers({
      * those.
      */
     async 'ACL.PolicyResolve'({ Token = '', PolicyIDs }) {
-      const { token } = await resolveToken(Token)
-      const roles = (token?.Roles ?? []).flatMap(({ ID }) => store.read((txn) => txn.get('acl-roles', fold(ID))) ?? [])
+      const { token, unreplicated } = await resolveToken(Token)
+      const { role, policy } = directoryOf(store, unreplicated)
+      const roles = (token?.Roles ?? []).flatMap(({ ID }) => role(ID) ?? [])
       const holders = token === undefined ? [] : [token, ...roles]
       const linked = holders.flatMap(({ Policies }) => Policies ?? [])
       const requested = PolicyIDs ?? []
       const stored = linkedRows(
-        'acl-policies',
+        policy,
         linked,
         requested.filter((id) => !isTemplateLink(id)),
       )
@@ -145,8 +146,8 @@ export function aclHandlers({
     },
 
     async 'ACL.RoleResolve'({ Token = '', RoleIDs }) {
-      const { token } = await resolveToken(Token)
-      return { ...NO_META, Roles: linkedRows('acl-roles', token?.Roles ?? [], RoleIDs) }
+      const { token, unreplicated } = await resolveToken(Token)
+      return { ...NO_META, Roles: linkedRows(directoryOf(store, unreplicated).role, token?.Roles ?? [], RoleIDs) }
     },
 
     'ACL.ReplicationStatus': async () => replication(),
@@ -158,20 +159,26 @@ export function aclHandlers({
       return decideAccess(authorizer, Requests)
     },
   }
+}
 
-  function linkedRows<T extends 'acl-policies' | 'acl-roles'>(
-    table: T,
-    linked: { ID: string }[],
-    requested: string[] | null,
-  ) {
-    const ids = new Set(linked.map(({ ID }) => fold(ID)))
-    return store.read((txn) =>
-      (requested ?? []).flatMap((id) => {
-        if (!ids.has(fold(id))) throw new ConsulError('permission-denied')
-        return txn.get(table, fold(id)) ?? []
-      }),
-    )
+/** An agent takes a row that is missing from a reply for deleted, and caches the token without its grants and denials. */
+function directoryOf(store: Store, unreplicated: AclRows | undefined): AclRows {
+  return {
+    policy: (id) => store.read((txn) => txn.get('acl-policies', fold(id))) ?? unreplicated?.policy(id),
+    role: (id) => store.read((txn) => txn.get('acl-roles', fold(id))) ?? unreplicated?.role(id),
   }
+}
+
+function linkedRows<Row>(
+  find: (id: string) => Row | undefined,
+  linked: { ID: string }[],
+  requested: string[] | null,
+): Row[] {
+  const ids = new Set(linked.map(({ ID }) => fold(ID)))
+  return (requested ?? []).flatMap((id) => {
+    if (!ids.has(fold(id))) throw new ConsulError('permission-denied')
+    return find(id) ?? []
+  })
 }
 
 /** Resolves the links that stand for templated policies (older-agents.ts). */

@@ -27,7 +27,7 @@ import type { AclConfig } from '../config/blocks/acl.ts'
 import { changeDigest } from './change-feed.ts'
 import { type CompileQueue, compileQueue } from './compile-queue.ts'
 import { applyChanges, type InheritedToken, type InheritedTokens, type TokenRows } from './inherited-tokens.ts'
-import { expiryOf, type ResolvedToken, RevocableToken, UNRESTRICTED } from './resolved-token.ts'
+import { type AclRows, expiryOf, type ResolvedToken, RevocableToken, UNRESTRICTED } from './resolved-token.ts'
 import { type CacheEntry, TtlCache } from './ttl-cache.ts'
 
 /** Maximum number of entries in each cache (tokens, policies, roles). */
@@ -71,9 +71,7 @@ export interface RemoteResolverDeps {
   watchChanges?: WatchChanges | undefined
 }
 
-export interface LocalAcls {
-  policy(id: string): AclPolicy | undefined
-  role(id: string): AclRole | undefined
+export interface LocalAcls extends AclRows {
   /** Subscribes to changes of policies and roles. */
   onChange(run: () => void): void
 }
@@ -386,13 +384,16 @@ export class RemoteResolver {
   #cacheResolution(secret: string, resolution: Omit<Resolution, 'isLarge' | 'localChanged'>): ResolvedToken {
     const { rows, authorizer, until, sources } = resolution
     const { token } = rows
+    const unreplicated = this.#deps.local && rowsBeyond(this.#deps.local, rows)
     const before = this.#resolvedTokens.get(secret)
     if (before !== undefined && isUnchanged(before.resolved, token, authorizer)) {
       Object.assign(before, { rows, until, sources, outdated: false })
+      before.resolved.unreplicated = unreplicated
       return before.resolved
     }
     const expires = expiryOf(token)
     const resolved = new RevocableToken(authorizer, token, this.#whileWatched(secret, expires))
+    resolved.unreplicated = unreplicated
     const entry = { resolved, rows, until, expires, sources, outdated: false }
     this.#resolvedTokens.set(secret, entry, RESOLVED_BYTES + sizeOf(token))
     before?.resolved.revoke()
@@ -511,6 +512,14 @@ class ForeignTokenError extends Error {
   constructor(datacenter: string) {
     super(`Permission denied: This is a local token in datacenter "${datacenter}"`)
   }
+}
+
+/** The rows that the server's own state lacks now. */
+function rowsBeyond(local: LocalAcls, rows: TokenRows): AclRows | undefined {
+  const policies = new Map([...rows.policies].filter(([id]) => local.policy(id) === undefined))
+  const roles = new Map([...rows.roles].filter(([id]) => local.role(id) === undefined))
+  if (policies.size + roles.size === 0) return undefined
+  return { policy: (id) => policies.get(id), role: (id) => roles.get(id) }
 }
 
 function isCode(error: unknown, code: ConsulError['code']): boolean {

@@ -5,8 +5,13 @@ import type { Index, WallMs } from '../../base/text/units.ts'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
 import type { Admission } from '../../host/admission.ts'
 import type { Cancel } from '../../host/host.ts'
-import { type AclToken, DOWN_ACCESSOR } from '../../model/acl/acl.ts'
+import { type AclPolicy, type AclRole, type AclToken, DOWN_ACCESSOR } from '../../model/acl/acl.ts'
 import { msOf } from '../../model/time.ts'
+
+export interface AclRows {
+  policy(id: string): AclPolicy | undefined
+  role(id: string): AclRole | undefined
+}
 
 export interface ResolvedToken {
   readonly authorizer: Authorizer
@@ -14,6 +19,8 @@ export interface ResolvedToken {
   readonly token: AclToken | undefined
   /** The index of the last write to the token, its roles or its policies, if they come from this server's state. */
   readonly changedAt?: Index | undefined
+  /** On a server of a secondary datacenter: its roles and policies that came from the primary, for lack of a copy. */
+  readonly unreplicated?: AclRows | undefined
   /** Calls back once when this resolution is revoked. The secret must then be resolved again. */
   onRevoke(run: () => void): Cancel
 }
@@ -62,6 +69,7 @@ export class RevocableToken implements ResolvedToken {
   readonly authorizer: Authorizer
   readonly token: AclToken | undefined
   changedAt: Index | undefined
+  unreplicated: AclRows | undefined
   readonly #listeners = new Set<() => void>()
   readonly #onWatched: (watched: boolean) => void
   #revoked = false

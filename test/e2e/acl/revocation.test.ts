@@ -67,11 +67,6 @@ suite('revocation', { timeout: 240_000 }, () => {
         const agent = agents.get(name)!
         const token = await makeToken(server)
         const { secret } = token
-        // A secondary datacenter's client agent would cache the policy as missing if it asked before replication.
-        const replica = agents.get('secondary')!
-        await all.until('the policy is replicated', async () => {
-          return (await replica.request('GET', `/v1/acl/policy/name/policy-${policies}`)).status === 200
-        })
         const hash = (await agent.request('GET', '/v1/agent/service/web', undefined, secret)).headers[
           'x-consul-contenthash'
         ]
@@ -152,5 +147,23 @@ suite('revocation', { timeout: 240_000 }, () => {
       if (text.includes('/v1/kv/marker')) return
     }
     assert.fail('the stream ended')
+  })
+
+  test("a secondary's client agent enforces the roles and policies that are not yet replicated", async () => {
+    await agents.get('secondary')!.must('PUT', '/v1/agent/token/replication', { Token: '' })
+    const create = (kind: string, body: object) => server.must<{ SecretID: string }>('PUT', `/v1/acl/${kind}`, body)
+    await create('policy', {
+      Name: 'late',
+      Rules: 'service "new" { policy = "write" } service "web" { policy = "deny" }',
+    })
+    await create('role', { Name: 'late', Policies: [{ Name: 'late' }] })
+    const [replicated, late] = [{ Name: 'builtin/global-read-only' }, { Name: 'late' }]
+    const client = agents.get('secondary-client')!
+    for (const links of [{ Policies: [replicated], Roles: [late] }, { Policies: [replicated, late] }]) {
+      const { SecretID } = await create('token', links)
+      const granted = await client.request('PUT', '/v1/agent/service/register', { Name: 'new' }, SecretID)
+      const denied = await client.request('GET', '/v1/agent/service/web', undefined, SecretID)
+      assert.deepEqual([granted.status, denied.status], [200, 403])
+    }
   })
 })
