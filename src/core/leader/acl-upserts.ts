@@ -8,6 +8,17 @@ import type { Command } from '../../model/command.ts'
 import { tokenByAccessor } from '../store/acl/acl.ts'
 import { policyByName, roleByName } from '../store/acl/acl-reads.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
+import { fold } from '../store/engine/tables.ts'
+
+export function hasLinkedRows(
+  txn: ReadTxn,
+  { Policies, Roles }: Partial<Pick<AclToken, 'Policies' | 'Roles'>>,
+): boolean {
+  return (
+    (Policies ?? []).every(({ ID }) => txn.get('acl-policies', fold(ID)) !== undefined) &&
+    (Roles ?? []).every(({ ID }) => txn.get('acl-roles', fold(ID)) !== undefined)
+  )
+}
 
 export function policyUpserts(txn: ReadTxn, policies: readonly AclPolicy[]): Command[] {
   const renamed = vacateNames(policies, (name) => policyByName(txn, name), policyHash)

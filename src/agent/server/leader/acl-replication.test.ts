@@ -56,6 +56,8 @@ function setup() {
   const secret = { replication: '' }
   let changed = (_kind: 'replication') => {}
   let index = 0
+  let now = 0
+  const timers = new Set<{ at: number; run(): void }>()
   const handlers: Record<string, (args: never) => object> = {
     'ACL.PolicyBatchRead': ({ PolicyIDs }: { PolicyIDs: string[] }) => ({
       Policies: primary.policies.filter(({ ID }) => PolicyIDs.includes(ID)),
@@ -72,9 +74,13 @@ function setup() {
       primaryDatacenter: 'first',
     },
     host: {
-      now: () => 0,
+      now: () => now,
       date: () => 5_000,
-      wake: () => () => {},
+      wake(at, run) {
+        const timer = { at, run }
+        timers.add(timer)
+        return () => void timers.delete(timer)
+      },
       metrics: new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0),
     },
     store,
@@ -109,6 +115,11 @@ function setup() {
       lists.get('ACL.TokenList')?.({ Index, Tokens: primary.tokens })
       for (let tick = 0; tick < 5; tick++) await new Promise<void>((done) => setImmediate(done))
     },
+    async advance(ms: number) {
+      now += ms
+      for (const timer of [...timers]) if (timer.at <= now && timers.delete(timer)) timer.run()
+      await new Promise(setImmediate)
+    },
     policies: () =>
       store.read((txn) => [...txn.prefix('acl-policies', '')]).map((row) => `${row.ID}${row.Description}`),
     names: (table: 'acl-policies' | 'acl-roles') =>
@@ -137,6 +148,28 @@ suite('ACL replication', () => {
     setToken('z')
     assert.deepEqual(calls(), [])
     assert.equal(duty.status().Running, false)
+  })
+
+  test('stores a role or token only after what it links to, and does not hold up the others for long', async () => {
+    const { duty, primary, setToken, publish, advance, names, tokens } = setup()
+    const link = (ID: string) => [{ ID, Name: ID }]
+    primary.roles = [{ ...policy('r', '1'), Policies: link('late'), ServiceIdentities: null, NodeIdentities: null }]
+    primary.tokens = [
+      { ...token('t'), Roles: link('r') },
+      { ...token('u'), Policies: link('never') },
+    ]
+    duty.start()
+    setToken('x')
+    await publish(7)
+    await advance(500)
+    assert.deepEqual([names('acl-roles'), tokens()], [[], []])
+    primary.policies.push(policy('late', '1'))
+    await publish(8)
+    await advance(100)
+    assert.deepEqual(names('acl-roles'), ['r=r'])
+    await advance(1_400)
+    assert.deepEqual(tokens(), ['secret-of-t'])
+    assert.match(duty.status().LastErrorMessage, /1 of the tokens wait for policies/)
   })
 
   test('replicates creations, updates and deletions', async () => {

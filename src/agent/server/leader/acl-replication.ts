@@ -5,13 +5,15 @@
  */
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
-import { policyUpserts, roleUpserts, tokenUpserts } from '../../../core/leader/acl-upserts.ts'
+import type { Instant, Millis } from '../../../base/text/units.ts'
+import { hasLinkedRows, policyUpserts, roleUpserts, tokenUpserts } from '../../../core/leader/acl-upserts.ts'
 import { POLICIES } from '../../../core/live/policies.ts'
 import { CONSISTENT } from '../../../core/live/query.ts'
 import { HIDDEN } from '../../../core/methods/acl/token.ts'
 import type { ReadTxn } from '../../../core/store/engine/rows.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { Host } from '../../../host/host.ts'
+import { pollUntil } from '../../../host/sleep.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../../model/acl/acl.ts'
 import type { AclReplicationStatus } from '../../../model/acl/methods.ts'
 import type { Command } from '../../../model/command.ts'
@@ -27,6 +29,9 @@ import type { Duty } from './leadership.ts'
 
 /** Maximum number of rows per command. */
 const BATCH = 256
+/** How long a round waits for the policies and roles to which its rows link. Later deletions wait with it. */
+const LINKS_WAIT_MS: Millis = 2_000
+const LINKS_POLL_MS: Millis = 20
 
 export const NOT_REPLICATING: AclReplicationStatus = {
   Enabled: false,
@@ -73,6 +78,8 @@ interface Kind<Row> {
   list(options: QueryOptions, signal: CancelSignal): Promise<{ Index: number; rows: Listed[] }>
   listLocal(txn: ReadTxn): Iterable<Listed>
   fetch(ids: string[]): Promise<Row[]>
+  /** Whether this datacenter has all that the row links to. */
+  isComplete(txn: ReadTxn, row: Row): boolean
   upsert(txn: ReadTxn, rows: Row[]): Command[]
   remove(ids: string[]): Command
 }
@@ -113,6 +120,7 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
     },
     fetch: async (PolicyIDs) =>
       (await caller.call('ACL.PolicyBatchRead', { ...baseRequest(), PolicyIDs })).Policies ?? [],
+    isComplete: () => true,
     upsert: policyUpserts,
     remove: (PolicyIDs) => ({ type: 'ACLPolicyDelete', body: { PolicyIDs } }),
   }
@@ -130,6 +138,7 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
       for (const { ID, Hash } of txn.prefix('acl-roles', '')) yield { id: ID, hash: Hash }
     },
     fetch: async (RoleIDs) => (await caller.call('ACL.RoleBatchRead', { ...baseRequest(), RoleIDs })).Roles ?? [],
+    isComplete: hasLinkedRows,
     upsert: roleUpserts,
     remove: (RoleIDs) => ({ type: 'ACLRoleDelete', body: { RoleIDs } }),
   }
@@ -156,6 +165,7 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
       }
       return Tokens ?? []
     },
+    isComplete: hasLinkedRows,
     upsert: tokenUpserts,
     remove: (TokenIDs) => ({ type: 'ACLTokenDelete', body: { TokenIDs } }),
   }
@@ -166,6 +176,7 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
   }
 
   async function sync<Row>(kind: Kind<Row>, remote: readonly Listed[]): Promise<void> {
+    const startedBy = watches
     const local = new Map(store.read((txn) => [...kind.listLocal(txn)]).map((row) => [row.id, row]))
     const removed = new Set(local.keys())
     const changed: string[] = []
@@ -174,10 +185,19 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
       if (!isCopy(local.get(row.id), row)) changed.push(row.id)
     }
     for (const ids of batches([...removed])) await write(kind.remove(ids))
+    const deadline = host.now() + LINKS_WAIT_MS
+    let held = 0
     for (const ids of batches(changed)) {
       const rows = await kind.fetch(ids).catch(wrapError(`failed to retrieve ACL ${kind.noun} updates`))
-      for (const command of store.read((txn) => kind.upsert(txn, rows))) await write(command)
+      const complete = await completeRows(deps, kind, rows, deadline)
+      // After a restart of the replication, these rows may be older than the stored ones.
+      if (watches !== startedBy) throw new Error('replication has been restarted')
+      held += rows.length - complete.length
+      if (complete.length === 0) continue
+      for (const command of store.read((txn) => kind.upsert(txn, complete))) await write(command)
     }
+    if (held > 0)
+      throw new Error(`${held} of the ${kind.plural} wait for policies or roles that are not yet replicated`)
     if (removed.size + changed.length > 0) {
       log.debug(`replicated ACL ${kind.plural}`, { updates: changed.length, deletions: removed.size })
     }
@@ -224,6 +244,22 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
       restart()
     },
   }
+}
+
+/**
+ * Each kind has its own watch, so a token can arrive before its policy. Stored like that, it would lack the policy's
+ * grants and denials, and agents would cache it without the link.
+ * @returns the rows that are complete, as soon as all are, or at the deadline
+ */
+async function completeRows<Row>(
+  { host, store }: AclReplicationDeps,
+  { isComplete }: Kind<Row>,
+  rows: Row[],
+  deadline: Instant,
+): Promise<Row[]> {
+  const areComplete = () => store.read((txn) => rows.every((row) => isComplete(txn, row)))
+  await pollUntil(host, areComplete, { intervalMs: LINKS_POLL_MS, timeoutMs: deadline - host.now() })
+  return store.read((txn) => rows.filter((row) => isComplete(txn, row)))
 }
 
 /** Wraps an error with context, as `/v1/acl/replication` reports it. */
