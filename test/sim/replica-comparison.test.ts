@@ -46,8 +46,15 @@ test('of two servers that differ, the operator chooses the right one', () =>
     dc.network.faults.delete(slow)
     assert.deepEqual([verdicts(await compare(dc)), await valueAt(dc, s2)], [['kvs', 'kvs'], '200 wrong value'])
 
+    s2.disk.refusesArchives = true
+    assert.match(await rebuild('server=s2&from-server=s1'), /cannot save its present state first: no space/)
+    s2.disk.refusesArchives = false
     assert.match(await rebuild('server=s2&from-server=s1'), /^200 /)
+    const saved = (await s2.disk.smallFiles.listFiles('before-rebuild')).at(-1)
+    const body = (await s2.disk.smallFiles.readFile(`before-rebuild/${saved}`))!
     assert.deepEqual([await valueAt(dc, s2), verdicts(await latest(dc))], ['200 right value', ['same', 'same']])
+    await s2.request('/v1/snapshot', { method: 'PUT', body, headers: { 'x-consul-token': ROOT } })
+    await dc.until('the saved state', async () => (await valueAt(dc, s2)) === '200 wrong value')
   }))
 
 for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {

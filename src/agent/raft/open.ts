@@ -90,6 +90,7 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
   replica: Replica
   identity: RaftIdentity
   seed: Seed
+  setAside: Pick<SetAside, 'beforeRebuild'>
   marks: EntryMarks
   exactlyOnce: Proposer['exactlyOnce']
   pendingWrites: Proposer['pendingWrites']
@@ -219,6 +220,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   const { propose, exactlyOnce, pendingWrites } = makeProposer({ host, config, store, replica, memory, writeMemory })
   return {
     id: self.id,
+    setAside,
     store,
     snapshots,
     retained,

@@ -23,6 +23,8 @@ import { archiveWholeState, type WholeStateDeps } from './whole-state.ts'
 
 /** The oldest files are never removed, since later ones hold what the first conflict has left. The newest stays too. */
 const OLDEST_KEPT = 3
+const REBUILT_FOLDER = 'before-rebuild'
+const REBUILT_KEPT = 3
 const RETRY_MS: Millis = 10_000
 /** While there are files, the gauge follows their removal by an operator. */
 const RECOUNT_MS: Millis = 60_000
@@ -76,6 +78,21 @@ export class SetAside {
     if (!this.#mustSave(alone || conflicts === true || this.#isSnapshotForeign(meta, dataId))) return
     await this.#save()
     if (this.#mustSave(true)) throw new Error('it conflicts with the local state, which has not been set aside')
+  }
+
+  /**
+   * Call before an operator's rebuild replaces the state, which may have been the right one. The file has a folder of
+   * its own, since it calls for no warning.
+   */
+  async beforeRebuild(): Promise<void> {
+    const { host, disk, config } = this.#deps
+    if (config.dev) return
+    const earlier = setAsideNumbers(await disk.listFiles(REBUILT_FOLDER))
+    const name = pathOf(nextNumber(host, earlier), REBUILT_FOLDER)
+    await archiveWholeState(this.#deps, (archive) => disk.writeArchive(name, archive))
+    this.#log.warn('saved the state before its rebuild', { file: `${config.dataDir}/${name}` })
+    const oldest = earlier.slice(0, 1 - REBUILT_KEPT)
+    await Promise.allSettled(oldest.map((number) => disk.removeFile(pathOf(number, REBUILT_FOLDER))))
   }
 
   async stop(): Promise<void> {
@@ -149,8 +166,7 @@ export class SetAside {
   async #write(): Promise<void> {
     const { host, disk, config } = this.#deps
     const earlier = await this.#list()
-    // The order of the files must survive a clock that was set back.
-    const name = pathOf(Math.max(Math.floor(host.date()), (earlier.at(-1) ?? 0) + 1))
+    const name = pathOf(nextNumber(host, earlier))
     const { term, lastIndex, lastTerm, leader } = this.#status()
     const skipped = await archiveWholeState(this.#deps, (archive) => disk.writeArchive(name, archive))
     this.#saved = { term, lastIndex, lastTerm }
@@ -182,4 +198,8 @@ export class SetAside {
   }
 }
 
-const pathOf = (number: number) => `${SET_ASIDE_FOLDER}/${setAsideName(number)}`
+/** The order of the files must survive a clock that was set back. */
+const nextNumber = (host: Pick<Host, 'date'>, earlier: readonly number[]) =>
+  Math.max(Math.floor(host.date()), (earlier.at(-1) ?? 0) + 1)
+
+const pathOf = (number: number, folder = SET_ASIDE_FOLDER) => `${folder}/${setAsideName(number)}`

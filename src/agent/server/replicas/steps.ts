@@ -4,6 +4,7 @@
  * step's secret.
  */
 import { secretsEqual } from '../../../base/logging/secrets.ts'
+import { messageOf } from '../../../base/message-of.ts'
 import { uuid } from '../../../base/random.ts'
 import type { Index, Millis } from '../../../base/text/units.ts'
 import type { RowsSnapshot } from '../../../core/store/engine/rows.ts'
@@ -38,7 +39,7 @@ const DONE: ReplicaDigests = { Format: DIGEST_FORMAT, Tables: {} }
 export interface StepsDeps {
   datacenter: string
   host: Host
-  raft: Pick<RaftState, 'id' | 'store' | 'replica'>
+  raft: Pick<RaftState, 'id' | 'store' | 'replica' | 'setAside'>
   snapshots: Pick<Snapshots, 'copyFrom'>
   pool: Pick<Pool, 'call'>
 }
@@ -143,6 +144,12 @@ export class ReplicaSteps {
     const { raft, snapshots } = this.#deps
     const { leading, leader } = raft.replica.role()
     if (leading || leader === null) throw refused('the leader has changed')
+    this.#requireApplying()
+    await raft.setAside.beforeRebuild().catch((error: unknown) => {
+      throw refused(`it cannot save its present state first: ${messageOf(error)}`)
+    })
+    // Saving a large state takes a while.
+    if (raft.replica.role().leader?.address !== leader.address) throw refused('the leader has changed')
     this.#requireApplying()
     const resume = raft.replica.pause()
     try {
