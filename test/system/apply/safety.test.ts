@@ -145,6 +145,23 @@ function checkouts(): void {
     assert.deepEqual(await names(), ['set/a/k'])
   })
 
+  testOnEmpty('no plan shows the value of a key whose file Git ignores', async () => {
+    const repository = set({ '.gitignore': '*.key', 'kv/set/tls.key': 'hunter2', 'kv/set/k': 'public' })
+    git(repository, 'init')
+    const created = await apply(repository)
+    assert.match(created, /public/)
+    const pruning = ['diff', '-prune', '-prune-ignored']
+    const clone = commitAndClone(repository)
+    for (const plan of [
+      created,
+      await exits(2, ...pruning, clone),
+      await exits(2, ...pruning, '-format=json', clone),
+    ]) {
+      assert.match(plan, /set\/tls\.key/)
+      assert.doesNotMatch(plan, /hunter2/)
+    }
+  })
+
   testOnEmpty('a generated directory that Git ignores as a whole is pruned', async () => {
     await apply(set({ 'kv/set/k': '' }))
     const generated = set({ '.gitignore': '*' })

@@ -75,6 +75,8 @@ export interface Plan {
   secretPrefixes: string[]
   /** Those of the manifest that no set has recorded, so that an export would not hide their keys. */
   unrecordedSecrets: string[]
+  /** The IDs of changed objects whose files Git ignores, or may ignore. Such files often hold secrets. */
+  untracked?: ReadonlySet<string>
   /** What is allowed or denied only between two writes, and whether every order is known to have such an effect. */
   transient?: { effects: string[]; isProven: boolean }
   problems: Problem[]
@@ -126,6 +128,7 @@ export function makePlan({ manifest, items }: Desired, live: Live, options: Plan
     plan.problems.push({
       message: `${checkout.failure}. To delete anyway, including the objects of ignored files, add -prune-ignored`,
     })
+  if (checkout) plan.untracked = untrackedAmong(plan.changes, checkout)
   const withoutFile = [...owned.values()].filter(({ id }) => !items.has(id))
   followSecrets(plan, [...items.values()], withoutFile, checkout?.ignored ?? [])
   const obstacles = plan.changes.flatMap((change) => obstaclesOf(change, secretPrefixes))
@@ -137,6 +140,15 @@ export function makePlan({ manifest, items }: Desired, live: Live, options: Plan
     else plan.problems.push({ message: `${message}. Is this the right cluster? If so, remove them from this set` })
   }
   return plan
+}
+
+function untrackedAmong(changes: readonly Change[], { records, excuses, failure }: Checkout): Set<string> {
+  const ids = changes.flatMap((change) => {
+    const { id } = subjectOf(change)
+    const isInDoubt = change.action === 'delete' && failure !== undefined
+    return records.ignored.has(id) || excuses.has(id) || isInDoubt ? [id] : []
+  })
+  return new Set(ids)
 }
 
 /** Marks the keys to which a secret is moved or linked, and warns of the secrets that are redirected or deleted. */

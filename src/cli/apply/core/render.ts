@@ -28,11 +28,13 @@ function linesOf({ before, after }: Change, view: View): string[] {
 }
 
 function keyLines(before: Key | undefined, after: Key | undefined, view: View): string[] {
-  const { name } = (before ?? after)!
+  const { id, name } = (before ?? after)!
   const flags = after && after.flags !== (before?.flags ?? 0n) ? [`Flags: ${before?.flags ?? 0} -> ${after.flags}`] : []
   if (before && after && Buffer.compare(before.value, after.value) === 0) return flags
-  const isSecret = hasPrefix(name, view.plan.secretPrefixes)
-  return flags.concat(isSecret ? 'The value is secret.' : hunks(before?.value, after?.value))
+  if (hasPrefix(name, view.plan.secretPrefixes)) return flags.concat('The value is secret.')
+  if (view.plan.untracked?.has(id))
+    return flags.concat('The value is not shown, because its file may be kept out of Git.')
+  return flags.concat(hunks(before?.value, after?.value))
 }
 
 /** A final newline is shown, as an empty line, only if one side lacks it. */
