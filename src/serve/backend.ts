@@ -88,6 +88,8 @@ export interface Self {
   checks(): LocalCheck[]
   /** The agent's checks, and those of the drains that it has last heard of, with their mirrors. */
   shownChecks(): HealthCheck[]
+  /** Waits briefly if the agent has only just asked the servers for its drains. */
+  whenDrainsKnown?(): Promise<unknown> | undefined
   /** The HTTP and gRPC checks of a service that its proxy exposes, by check ID. */
   exposedChecks(serviceId: string): ExposedCheck[]
   /** Port range for sidecars that do not specify a port. */

@@ -102,3 +102,13 @@ test('an agent that restarts without servers still knows its drains, and learns 
     await dc.sleep(5000)
     assert.equal(await poll(dc, 'web-1'), '200 passing')
   }))
+
+test('the first service of a drained node is out of service from the start', () =>
+  inDatacenter(1, async (dc) => {
+    await dc.until('the node', async () => (await dc.send('GET /v1/catalog/nodes')).includes('"client"'))
+    await startDrain(dc, '')
+    dc.network.faults.add({ from: [dc.client], to: dc.servers, delayMs: 50 })
+    await register(dc, 'web-1')
+    const byName = dc.send('GET /v1/agent/health/service/name/web?format=text')
+    assert.deepEqual(await Promise.all([poll(dc, 'web-1'), byName]), ['503 maintenance', '503 maintenance'])
+  }))

@@ -36,6 +36,7 @@ export interface RunningLocal {
     | 'services'
     | 'checks'
     | 'shownChecks'
+    | 'whenDrainsKnown'
     | 'exposedChecks'
     | 'registerService'
     | 'deregisterService'
@@ -140,6 +141,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
       services: () => core.services(),
       checks: () => core.checks(),
       shownChecks: () => withMirrors([...core.checks().map(({ check }) => check), ...drains.checks()]),
+      whenDrainsKnown: () => drains.whenKnown(),
       exposedChecks: (service) => core.exposedChecks(service),
       async registerService(given, givenSidecar, confirm) {
         const use = serviceUse(given.service) ?? serviceUse(givenSidecar?.service)

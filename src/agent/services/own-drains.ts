@@ -4,8 +4,10 @@
  */
 import { messageOf } from '../../base/message-of.ts'
 import { fold } from '../../base/text/text.ts'
+import type { Millis } from '../../base/text/units.ts'
 import { POLICIES } from '../../core/live/policies.ts'
 import type { Disk, Host } from '../../host/host.ts'
+import { settledWithin } from '../../host/sleep.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import type { IndexedDrains, StoredDrain } from '../../model/catalog/drain.ts'
 import { checkOfDrain, drainChecksOf } from '../../model/catalog/drain-coverage.ts'
@@ -17,6 +19,8 @@ import { recordWriter } from './record-file.ts'
 
 /** A JSON list of drains. */
 const FILE = 'drains.json'
+/** Below the timeouts of load balancers' health checks. */
+const FIRST_REPLY_MS: Millis = 500
 const TEXT_FIELDS = ['ID', 'ServiceID', 'ServiceName', 'Reason', 'Author'] as const
 
 export interface OwnDrainsDeps {
@@ -36,6 +40,8 @@ export class OwnDrains {
   #drains: readonly StoredDrain[]
   #watch: Watch | undefined
   #isRunning = false
+  #firstReply: Promise<unknown> | undefined
+  #onFirstReply = () => {}
 
   static async open(deps: OwnDrainsDeps): Promise<OwnDrains> {
     // Without a readable file, the servers' first reply brings the drains back.
@@ -65,6 +71,15 @@ export class OwnDrains {
     return [...ofNode, ...ofServices].map((check) => ({ ...check, Node: this.#deps.nodeName }))
   }
 
+  /**
+   * The query starts with the first service, which must not pass for healthy on a drained node meanwhile.
+   * @returns a promise of the query's first result or failure, which takes `FIRST_REPLY_MS` at most
+   */
+  whenKnown(): Promise<unknown> | undefined {
+    if (this.#watch === undefined) this.update()
+    return this.#firstReply
+  }
+
   start(): void {
     this.#isRunning = true
     this.update()
@@ -92,6 +107,13 @@ export class OwnDrains {
 
   #startWatch(): Watch {
     const { host, caller, nodeName: Node, token } = this.#deps
+    this.#firstReply = settledWithin(
+      host,
+      FIRST_REPLY_MS,
+      new Promise<void>((resolve) => {
+        this.#onFirstReply = resolve
+      }),
+    )
     return watchQuery<IndexedDrains>(host, POLICIES.ownDrains, {
       read: (options, signal) =>
         caller.call('Drain.List', { ...options, Node, ServiceName: '', ForAgent: true, Token: token() }, { signal }),
@@ -101,17 +123,22 @@ export class OwnDrains {
         return this.#drains.some(({ ID }) => !listed.has(ID))
       },
       onReply: ({ Drains }) => this.#adopt(Drains),
-      onError: (error) => host.log.debug("failed to read this node's drains", { error: messageOf(error) }),
+      onError: (error) => {
+        this.#onFirstReply()
+        host.log.debug("failed to read this node's drains", { error: messageOf(error) })
+      },
     })
   }
 
   #endWatch(): void {
     this.#watch?.stop()
     this.#watch = undefined
+    this.#onFirstReply()
   }
 
   #adopt(drains: readonly StoredDrain[]): void {
     this.#drains = drains
+    this.#onFirstReply()
     void this.#save(JSON.stringify(drains))
   }
 }

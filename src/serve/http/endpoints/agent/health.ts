@@ -39,6 +39,7 @@ export async function serviceHealthById(exchange: Exchange): Promise<HttpRespons
   refuseNamespace(exchange)
   const can = await authorizer(exchange)
   const [shared] = sharesService(exchange, rest) ? await sharedInstances(exchange, { ServiceID: rest }) : []
+  await backend.self.whenDrainsKnown?.()
   const found = shared ?? localInstances(backend.self, ({ ID }) => ID === rest)[0]
   if (found === undefined) {
     const reason = `ServiceId ${rest} not found`
@@ -62,6 +63,7 @@ export async function serviceHealthByName(exchange: Exchange): Promise<HttpRespo
   let code = NOT_FOUND
   let status = `ServiceName ${rest} Not Found`
   const shared = await sharedInstances(exchange, { ServiceName: rest })
+  await backend.self.whenDrainsKnown?.()
   const found = localInstances(backend.self, ({ Service }) => Service === rest).concat(shared)
   const instances = await runSlices(exchange, healthOfAll(backend.self, authorizer, found))
   for (const health of instances) {
