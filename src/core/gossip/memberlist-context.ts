@@ -68,7 +68,7 @@ export interface Delegate {
   /** Called for an ack of a direct ping. */
   acked(node: Node, rttMs: number, payload: Uint8Array | null): void
   /** Returns a reason to reject an alive message or a join, or undefined to accept it. */
-  rejectionReason(nodes: readonly NodeState[]): Slices<string | undefined>
+  rejectionReason(nodes: readonly NodeState[], isJoin?: boolean): Slices<string | undefined>
 }
 
 export interface MemberlistOptions {

@@ -21,9 +21,14 @@ const UNIQUE_IDS_SINCE = [0, 8, 5] as const
 const BUILD = /(?:^|\D)(\d+)\.(\d+)\.(\d+)/
 const INTEGER = /^[+-]?\d+$/
 
-/** Returns a function that gives the reason to reject candidates, or undefined to admit them. */
-export function lanAdmissionCheck(rules: LanRules): (candidates: readonly Candidate[]) => string | undefined {
-  return (candidates) => {
+/**
+ * Returns a function that gives the reason to reject candidates, or undefined to admit them. One with the node ID of a
+ * live member is rejected too, since the leader would take it for a rename, and delete that member's services.
+ */
+export function lanAdmissionCheck(
+  rules: LanRules,
+): (candidates: readonly Candidate[], members?: readonly SerfMember[]) => string | undefined {
+  return (candidates, members = []) => {
     const byId = new Map<string, Candidate>()
     for (const candidate of candidates) {
       const { name, tags, left } = candidate
@@ -34,7 +39,7 @@ export function lanAdmissionCheck(rules: LanRules): (candidates: readonly Candid
         if (id === rules.nodeId && fold(name) !== fold(rules.nodeName) && !isAt(candidate, rules.address)) {
           return `Member '${name}' has conflicting node ID '${id}' with this agent's ID`
         }
-        const other = byId.get(id)
+        const other = byId.get(id) ?? liveHolder(members, id)
         if (other !== undefined && fold(other.name) !== fold(name) && !isAt(candidate, other))
           return `Member '${name}' has conflicting node ID '${id}' with member '${other.name}'`
         if (hasUniqueId(tags.build ?? '')) byId.set(id, candidate)
@@ -49,6 +54,10 @@ export function lanAdmissionCheck(rules: LanRules): (candidates: readonly Candid
     }
     return undefined
   }
+}
+
+function liveHolder(members: readonly SerfMember[], id: string): SerfMember | undefined {
+  return members.find(({ tags, status }) => tags.id === id && status === 'alive' && hasUniqueId(tags.build ?? ''))
 }
 
 /** An address has one process, so two names with one ID at one address are an agent that was renamed. */

@@ -151,7 +151,7 @@ export class PushPullExchanger {
     const { boundary } = this.#delegate
     const versionError = this.#verifyVersions(remote.nodes)
     if (versionError !== '') return done(versionError)
-    const rejection = remote.Join ? yield* this.#delegate.rejectionReason(remote.nodes) : undefined
+    const rejection = remote.Join ? yield* this.#delegate.rejectionReason(remote.nodes, true) : undefined
     if (rejection !== undefined) return done(rejection)
     const refusal = boundary && (yield* boundary.refusal(remote.nodes, peer))
     if (refusal !== undefined) return done(refusal.message, refusal)

@@ -53,7 +53,7 @@ export interface SerfOptions {
   random: Random
   now: Instant
   /** Returns a reason to reject these candidates, or undefined to admit them. */
-  rejectionReason?(candidates: readonly Candidate[]): string | undefined
+  rejectionReason?(candidates: readonly Candidate[], members: readonly SerfMember[]): string | undefined
   /** The encryption keys, which key queries modify. */
   keyring?: GossipKeyring
   /** Whether a member may have this address. By default all are allowed. */

@@ -498,7 +498,7 @@ export class Pool implements Serf, Delegate {
     return id !== '' && id === codec.decodeTags(b).id
   }
 
-  *rejectionReason(nodes: readonly NodeState[]): Slices<string | undefined> {
+  *rejectionReason(nodes: readonly NodeState[], isJoin = false): Slices<string | undefined> {
     const { rejectionReason, codec } = this.#options
     if (rejectionReason === undefined) return undefined
     const candidates: Candidate[] = []
@@ -513,7 +513,9 @@ export class Pool implements Serf, Delegate {
       })
       if (slice.full()) yield
     }
-    return rejectionReason(candidates)
+    // Only a newcomer is compared with the members: a pool may know better than this node who is alive.
+    const isNewcomer = isJoin && nodes.length === 1
+    return rejectionReason(candidates, isNewcomer ? this.#roster.all() : [])
   }
 
   // ---- helpers

@@ -73,7 +73,7 @@ export interface PoolDeps {
   allowed?: ((address: string) => boolean) | undefined
   verifyIncoming: boolean
   verifyOutgoing: boolean
-  rejectionReason(candidates: readonly Candidate[]): string | undefined
+  rejectionReason(candidates: readonly Candidate[], members: readonly SerfMember[]): string | undefined
   onMember(event: MemberEvent, member: SerfMember): void
   onUserEvent(name: string, payload: Uint8Array | null, time: number): void
   client?: SerfOptions['client']
