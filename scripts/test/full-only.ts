@@ -21,6 +21,7 @@ export const FULL_ONLY: readonly string[] = [
 
   // test/sim/cluster-identity.test.ts stays in the gate.
   'test/system/cluster/identity.test.ts',
+  'test/system/sim/copied-node-id.test.ts',
 
   // Every duration at its extremes. test/repo/timers.test.ts stays in the gate.
   'test/system/sim/durations.test.ts',
