@@ -219,7 +219,7 @@ suite('the verdict of CI', () => {
   const listed = { reason, file: files[0]! }
 
   /** @returns the exit code and the last line */
-  function verdict(system: Partial<Results> | undefined, ...failedSteps: string[]) {
+  function verdict(system: Partial<Results> | undefined, ...furtherArgs: string[]) {
     const results = mkdtempSync(join(folder, 'results-'))
     const write = (tier: Tier, each: Results) => writeFileSync(join(results, `${tier}.json`), JSON.stringify(each))
     write('default', clean)
@@ -227,13 +227,19 @@ suite('the verdict of CI', () => {
     write('interop', clean)
     if (system === undefined) writeFileSync(join(results, 'system.json'), '')
     else write('system', { ...clean, ...system })
-    const args = [join(import.meta.dirname, 'verdict.ts'), results, ...failedSteps]
+    const args = [join(import.meta.dirname, 'verdict.ts'), results, ...furtherArgs]
     const { status, stdout } = spawnSync(process.execPath, args, { encoding: 'utf8' })
     return [status, stdout.trimEnd().split('\n').at(-1)]
   }
 
   test('accepts a listed skip', () => {
     assert.deepEqual(verdict({ skips: [listed] }), [0, '8 passed, 0 failed, 1 skipped'])
+  })
+
+  test('accepts a repeated file, except in the full run', () => {
+    assert.deepEqual(verdict({ repeated: ['a test'] }), [0, '8 passed, 0 failed'])
+    assert.deepEqual(verdict({ repeated: ['a test'] }, '--full'), [1, '8 passed, 1 failed'])
+    assert.deepEqual(verdict({}, '--full'), [0, '8 passed, 0 failed'])
   })
 
   test('fails on a skip in another file, or for another reason', () => {
