@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { START } from '../../src/cli/built/names.ts'
+import { MANUAL_ASSET, packManual, readManual } from '../../src/cli/manual/pages.ts'
 import { buildUi } from '../build-ui.ts'
 import { buildCommand, NODE_FLAGS } from '../command.ts'
 import { withoutSymbols } from './elf.ts'
@@ -14,12 +15,15 @@ export interface Assets {
   /** The folder of the built command. */
   command: string
   ui: string
+  manual: string
 }
 
 export async function buildAssets(work: string): Promise<Assets> {
   const command = join(work, 'command')
   await buildCommand(command, { standalone: true })
-  return { command, ui: await packedUi(work) }
+  const manual = join(work, MANUAL_ASSET)
+  writeFileSync(manual, packManual(readManual()))
+  return { command, ui: await packedUi(work), manual }
 }
 
 /** Packs the web UI into one JSON file, with base64 contents by file name. */
@@ -33,7 +37,7 @@ async function packedUi(work: string): Promise<string> {
 }
 
 /** @returns the path of the executable for the platform */
-export function buildProgram(platform: Platform, { command, ui }: Assets, work: string): string {
+export function buildProgram(platform: Platform, { command, ui, manual }: Assets, work: string): string {
   const node = join(work, `${platform.name}-node`)
   writeFileSync(node, withoutSymbols(readFileSync(nodeOf(platform, work))), { mode: 0o755 })
   const output = join(work, platform.name)
@@ -45,7 +49,11 @@ export function buildProgram(platform: Platform, { command, ui }: Assets, work: 
     output,
     executable: node,
     disableExperimentalSEAWarning: true,
-    assets: { 'ui.json': ui, ...Object.fromEntries(scripts.map((name) => [name, join(command, name)])) },
+    assets: {
+      'ui.json': ui,
+      [MANUAL_ASSET]: manual,
+      ...Object.fromEntries(scripts.map((name) => [name, join(command, name)])),
+    },
     execArgv: NODE_FLAGS,
     // Ignore NODE_OPTIONS, which users set for their own programs. src/host/process/heap-limit.ts needs
     // `--node-options`.

@@ -11,7 +11,7 @@ const SUBJECTS = (
     [
       'agent',
       'Running an agent',
-      /^(agent|validate|configtest|reload|restart|monitor|info|status|doctor|debug|version)\b/,
+      /^(agent|validate|configtest|reload|restart|monitor|info|status|doctor|debug|version|help)\b/,
     ],
     ['cluster', 'Operating a cluster', /^(cluster|members|join|leave|force-leave|rtt|operator|peering)\b/],
     ['snapshots', 'Snapshots and migration', /^(snapshot|migrate)\b/],

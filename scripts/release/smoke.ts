@@ -25,6 +25,7 @@ export async function smokeTest(command: string, folder: string): Promise<void> 
     return stdout
   }
   assert.ok((await run(['version'])).includes(MANIFEST.version), `the command is not version ${MANIFEST.version}`)
+  assert.match(await run(['help', 'guides/ports']), /^# Ports/)
   const flags = ['-server', '-bootstrap', '-bind=127.0.0.1', '-node=smoke', '-ui', '-grpc-tls-port=-1']
   const agent = await startAgentProcess([...flags, `-data-dir=${join(folder, 'smoke')}`], { command, env })
   try {

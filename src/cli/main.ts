@@ -73,6 +73,8 @@ function longestName(words: string[]): string {
 /** @returns the exit code */
 export async function main(argv: readonly string[], io: Io): Promise<number> {
   const invocation = parseInvocation(argv)
+  const isHelpOfCommand = invocation.name === 'help' && Object.hasOwn(TABLE, invocation.argv.join(' '))
+  if (isHelpOfCommand) return main([...invocation.argv, '-help'], io)
   const ownWords = await withoutChildCommand(argv, invocation)
   const autocomplete = autocompleteAction(ownWords)
   if (autocomplete !== undefined) return (await import('./completion/install.ts')).setUpShells(io, autocomplete)

@@ -44,6 +44,7 @@ const drain = () => import('./commands/drain.ts')
 const event = () => import('./commands/event.ts')
 const exec = () => import('./commands/exec.ts')
 const forceLeave = () => import('./commands/force-leave.ts')
+const help = () => import('./commands/help.ts')
 const history = () => import('./commands/history.ts')
 const info = () => import('./commands/info.ts')
 const intention = () => import('./commands/intention.ts')
@@ -183,6 +184,7 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   exec: { synopsis: 'Executes a command on Consul nodes', module: exec },
   export: { synopsis: 'Write keys, ACL objects and config entries to a directory', module: apply },
   'force-leave': { synopsis: 'Forces a member of the cluster to enter the "left" state', module: forceLeave },
+  help: { synopsis: 'Show the help of a command, or a page of the manual', module: help },
   history: { synopsis: 'Show what has happened to services and nodes', module: history },
   info: { synopsis: 'Provides debugging information for operators.', module: info },
   intention: { synopsis: 'Interact with Connect service intentions', module: intention },

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { existsSync, globSync, readFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { test } from 'node:test'
+import { sectionsOf } from '../../src/cli/manual/sections.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 const LINK = /\]\(([^)\s]+)\)/g
@@ -13,20 +14,7 @@ const LINK = /\]\(([^)\s]+)\)/g
 /** Strips fenced code, which has neither links nor headings. */
 const prose = (path: string) => readFileSync(path, 'utf8').replace(/^ *```[\s\S]*?^ *```$/gm, '')
 
-/** GitHub's heading anchors: lower case, without punctuation, with dashes for spaces, and numbered when repeated. */
-function anchors(path: string): Set<string> {
-  const seen = new Map<string, number>()
-  const names = [...prose(path).matchAll(/^#+ (.+)$/gm)].map(([, heading]) => {
-    const name = heading!
-      .toLowerCase()
-      .replace(/[^\p{L}\p{N}\p{M}_ -]/gu, '')
-      .replaceAll(' ', '-')
-    const times = seen.get(name) ?? 0
-    seen.set(name, times + 1)
-    return times === 0 ? name : `${name}-${times}`
-  })
-  return new Set(names)
-}
+const anchors = (path: string) => new Set(sectionsOf(readFileSync(path, 'utf8')).map(({ anchor }) => anchor))
 
 const pages = [...globSync('*.md', { cwd: ROOT }), ...globSync('{docs,examples,bench}/**/*.md', { cwd: ROOT })]
 

@@ -8,6 +8,8 @@ import { AGENT_FLAGS } from '../../src/agent/config/input/flags.ts'
 import { CONFIG_SHAPE, KEYS } from '../../src/agent/config/keys.ts'
 import { FAILURES } from '../../src/cli/doctor/checks/log.ts'
 import { BACKUP } from '../../src/cli/doctor/wording.ts'
+import { readManual } from '../../src/cli/manual/pages.ts'
+import { sectionText } from '../../src/cli/manual/sections.ts'
 import { TABLE } from '../../src/cli/table.ts'
 import { readPage } from '../support/pages.ts'
 import { ROOT } from '../support/process.ts'
@@ -18,19 +20,13 @@ const sourceOf = (pattern: string) =>
     .map((file) => readPage(file))
     .join('\n')
 
-const anchorOf = (heading: string) =>
-  heading
-    .toLowerCase()
-    .replace(/[^\w -]/g, '')
-    .replaceAll(' ', '-')
-
 test('every page and section that a finding names exists', () => {
   const links = [...sourceOf('src/cli/doctor/**/*.ts').matchAll(/'([\w/-]+\.md)(?:#([\w-]+))?'/g)]
   assert.ok(links.length > 50)
-  const broken = links.filter(([, page, anchor]) => {
-    const headings = readPage(`docs/${page}`).matchAll(/^#+ (.+)/gm)
-    return anchor !== undefined && !Array.from(headings, ([, text]) => anchorOf(text!)).includes(anchor)
-  })
+  const manual = readManual()
+  const broken = links.filter(
+    ([, page, anchor]) => !manual.has(page!) || (anchor && sectionText(manual.get(page!)!, anchor) === undefined),
+  )
   assert.deepEqual(
     broken.map(([link]) => link),
     [],

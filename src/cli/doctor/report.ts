@@ -1,5 +1,6 @@
 /** Prints the findings of `consul doctor`. Names and messages come from others, so each is kept to one line. */
 import { counted, escapeText } from '../kv/display.ts'
+import { topicOf } from '../manual/topics.ts'
 import type { Paint } from '../paint.ts'
 import type { Finding, Unchecked } from './finding.ts'
 
@@ -50,7 +51,7 @@ function formatFinding({ Severity, Summary, Evidence, Remedy, Commands = [], Man
     ...Evidence.map((line) => `- ${line}`),
     ...(Remedy === undefined ? [] : [Remedy]),
     ...Commands.map((command) => `  ${command}`),
-    `Manual: docs/${Manual}`,
+    `Manual: consul help ${topicOf(Manual)}`,
   ]
   const label = paint(Severity, LABELS[Severity].padEnd(INDENT.length))
   return [label + escapeText(Summary), ...details.map((line) => INDENT + escapeText(line))].join('\n')

@@ -52,6 +52,7 @@ export function executable(packages: string): void {
   test('prints its version and help', async () => {
     assert.match((await run('version')).stdout, /^Consul v1\.16\.4\n/)
     assert.match((await run('kv', 'get', '-help')).stdout, /^Usage: consul kv get/)
+    assert.match((await run('help', 'guides/ports')).stdout, /^# Ports/)
     const found = execFileSync('consul', ['version'], { cwd: '/', env: { PATH: root }, encoding: 'utf8' })
     assert.match(found, /^Consul v/, 'where the shell finds it on the PATH')
   })

@@ -94,6 +94,7 @@ async function checkInstallation({ root, command }: Installation): Promise<void>
   assert.ok(existsSync(join(root, 'dist/ui/index.html')))
   const version = await shell(tmpdir(), command, 'version')
   assert.ok(version.includes(`\nProconsul v${MANIFEST.version}\n`), version)
+  assert.match(await shell(tmpdir(), command, 'help', 'guides/ports'), /^# Ports/)
 }
 
 describe('installing', { skip: NO_OLDEST_NODE, concurrency: 2 }, () => {
