@@ -8,6 +8,9 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/packages',
   'test/system/sim/mutants.test.ts',
 
+  // Builds the site. test/repo/docs-links.test.ts stays in the gate.
+  'test/system/docs/site.test.ts',
+
   // Real processes in real time. test/sim/walk.test.ts stays in the gate.
   'test/system/walk',
 

@@ -214,6 +214,16 @@ const RECIPES: Record<Program, Recipe> = {
     install: (folder, contents) =>
       execute('npm', ['install', '--silent', '--ignore-scripts', `--prefix=${folder}`, ...contents]),
   },
+  // The generator of the manual's site.
+  site: {
+    tool: 'npm',
+    contents: [readFileSync(join(ROOT, 'site/package-lock.json'), 'utf8')],
+    install(folder) {
+      for (const name of ['package.json', 'package-lock.json', '.npmrc'])
+        cpSync(join(ROOT, 'site', name), join(folder, name))
+      execute('npm', ['ci', '--silent', `--prefix=${folder}`])
+    },
+  },
   // For Nomad's bridge networks.
   cni: { ...conda(['cni-plugins=1.3']), optional: true },
   kubernetes: {

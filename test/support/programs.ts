@@ -35,6 +35,7 @@ export type Program =
   | 'actionlint'
   | 'npm-cache'
   | 'package-linters'
+  | 'site'
   | 'cni'
   | 'kubernetes'
   | 'patroni'
