@@ -12,6 +12,7 @@ import { ADDRESSES, debianPackage, type Machines, machinesUnavailable, startMach
 
 const NODES = Object.keys(ADDRESSES)
 const [SET_UP, ADOPTION] = readPage('docs/guides/own-pki.md').split('\n## Adopt enrollment\n')
+const sharedSection = (heading: string) => sectionOf(readPage('docs/guides/secured-cluster.md'), heading)
 
 suite('on four machines', { skip: machinesUnavailable() }, () => {
   let machines: Machines
@@ -27,7 +28,10 @@ suite('on four machines', { skip: machinesUnavailable() }, () => {
 
   test('the guide leads to a secured cluster', async () => {
     writeFileSync(join(machines.home, `proconsul_${MANIFEST.version}_amd64.deb`), debianPackage())
+    await reader.follow(sharedSection('1. Install'))
     await reader.follow(SET_UP!)
+    await reader.follow(sharedSection('Create a token for daily work'))
+    await reader.follow(sharedSection('Verify that it is closed'))
     assert.match(await reader.must('curl -sSf --cacert $CONSUL_CACERT https://server-1:8501/ui/'), /<html/)
     // A node's tagged addresses reach the catalog only with the agent's own token.
     const synced = `consul catalog nodes -filter='"lan" in TaggedAddresses' | awk 'NR > 1 { print $1 }'`
@@ -43,7 +47,7 @@ suite('on four machines', { skip: machinesUnavailable() }, () => {
   test('the cluster adopts enrollment, keeps its data, and can then replace its CA', async () => {
     await reader.must('consul kv put -token-file=management.token before adoption')
     await reader.follow(ADOPTION!)
-    await reader.follow(sectionOf(readPage('docs/guides/secured-cluster.md'), 'Rotate the gossip key and the CA'))
+    await reader.follow(sharedSection('Rotate the gossip key and the CA'))
     await reader.shows('cmp -s ca.pem consul-agent-ca.pem || echo replaced', 'replaced')
     for (const node of ['server-1', 'server-2', 'server-3'])
       await reader.shows(`consul kv get -stale -http-addr=https://${node}:8501 -ca-file=ca.pem before`, 'adoption')
