@@ -56,6 +56,8 @@ interface Task {
   next: Task | undefined
 }
 
+const FINISHED = () => {}
+
 export class Scheduler {
   readonly longWork: LongWork
   readonly #loop: EventLoop
@@ -219,7 +221,7 @@ export class Scheduler {
   #runTasks(): void {
     this.#flushes ??= []
     try {
-      do this.#take().run()
+      do this.#take()()
       while (this.#loop.afterJobs === undefined && this.#mayContinue())
     } catch (error) {
       this.#endSlice()
@@ -241,7 +243,7 @@ export class Scheduler {
     return this.#lanes.size > 0
   }
 
-  #take(): Task {
+  #take(): Task['run'] {
     const tasks = this.#lanes.values().next().value!
     const task = tasks.first!
     tasks.first = task.next
@@ -252,7 +254,11 @@ export class Scheduler {
       this.#endsAt = Math.min(this.#endsAt!, now + Math.max(BACKGROUND_SLICE_MS_MIN, now - this.#backgroundSince))
       this.#backgroundSince = undefined
     }
-    return task
+    // From V8's old generation, a finished task would keep its request and all later tasks alive.
+    const { run } = task
+    task.run = FINISHED
+    task.next = undefined
+    return run
   }
 
   /** The lane that ran last goes to the end. */

@@ -3,6 +3,8 @@
  * again (core/methods/kv/contested-locks.ts). Which commands end a session is never predicted: the store tries them
  * out. All other writes stay pipelined.
  */
+
+import { InFlightMap, InFlightSet } from '../../base/data/in-flight.ts'
 import type { Index } from '../../base/text/units.ts'
 import { contestedKeys, isRival, type Lock, locksOf } from '../../core/methods/kv/contested-locks.ts'
 import { takesDelayedKey } from '../../core/store/kv/lock-delays.ts'
@@ -19,9 +21,9 @@ interface Pending {
 
 export function trackPendingLocks(store: Pick<Store, 'read' | 'tryOut' | 'applied' | 'onCommit'>): PendingWrites {
   /** In the order of the log. */
-  const pending = new Set<Pending>()
+  const pending = new InFlightSet<Pending>()
   /** By key and session, the last pending lock. Until it is applied, the key's holder is unknown. */
-  const locking = new Map<string, Map<string, Pending>>()
+  const locking = new InFlightMap<string, Map<string, Pending>>()
   /** A command leaves `pending` a few microtasks after its commit. Meanwhile these two differ. */
   let committedIndex: Index = 0
   let settledIndex: Index = 0

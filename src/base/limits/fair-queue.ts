@@ -7,6 +7,8 @@
  * that order serves only requests that are about to be abandoned. The newest then go first (adaptive LIFO: Maurer,
  * "Fail at Scale", ACM Queue 13(8)).
  */
+
+import { InFlightMap } from '../data/in-flight.ts'
 import type { Instant, Millis } from '../text/units.ts'
 
 /** Urgent work is preferred but not absolute, so that a flood of it stops nobody else. */
@@ -106,6 +108,9 @@ class Node<T> {
     previous.next = next
     next.previous = previous
     if (parent.head === this) parent.head = next === this ? undefined : next
+    // From V8's old generation, a removed node would keep all later ones alive.
+    this.previous = this.next = this
+    this.item = undefined
     if (parent.head === undefined) parent.remove()
   }
 
@@ -129,7 +134,7 @@ class Node<T> {
 
 export class FairQueue<T> {
   readonly #root = new Node<T>()
-  readonly #nodes = new Map<T, Node<T>>()
+  readonly #nodes = new InFlightMap<T, Node<T>>()
   /** The weight of the heaviest item that was taken since the queue was empty. */
   #turnWeight = 1
 

@@ -5,6 +5,7 @@
  */
 
 import { assert } from '../../base/assert.ts'
+import { InFlightMap } from '../../base/data/in-flight.ts'
 import type { Random } from '../../base/random.ts'
 import type { Index, Instant, Millis, ServerId, Term } from '../../base/text/units.ts'
 import { Configurations, noConfiguration } from './configuration.ts'
@@ -163,7 +164,7 @@ export class RaftState {
   ballot = 0
   leaderState: LeaderState | null = null
   leasesLost = 0
-  readonly sent = new Map<number, Sent>()
+  readonly sent = new InFlightMap<number, Sent>()
   lastRequestId = 0
 
   constructor(options: RaftOptions) {
