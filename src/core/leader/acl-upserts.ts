@@ -6,7 +6,7 @@ import type { AclPolicy, AclRole, AclToken } from '../../model/acl/acl.ts'
 import { policyHash, roleHash } from '../../model/acl/hash.ts'
 import type { Command } from '../../model/command.ts'
 import { tokenByAccessor } from '../store/acl/acl.ts'
-import { policyByName, roleByName } from '../store/acl/acl-reads.ts'
+import { policyByName, roleByName, roleWithCurrentLinks, tokenWithCurrentLinks } from '../store/acl/acl-reads.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { fold } from '../store/engine/tables.ts'
 
@@ -18,6 +18,40 @@ export function hasLinkedRows(
     (Policies ?? []).every(({ ID }) => txn.get('acl-policies', fold(ID)) !== undefined) &&
     (Roles ?? []).every(({ ID }) => txn.get('acl-roles', fold(ID)) !== undefined)
   )
+}
+
+type Grants = Partial<Pick<AclToken, 'SecretID' | 'Policies' | 'Roles' | 'ServiceIdentities' | 'NodeIdentities'>>
+
+function grantsOf({ SecretID = '', Policies, Roles, ServiceIdentities, NodeIdentities }: Grants): string[] {
+  return [
+    SecretID,
+    ...[...(Policies ?? []), ...(Roles ?? [])].map(({ ID }) => ID),
+    ...(ServiceIdentities ?? []).map((each) => `service ${each.ServiceName} ${each.Datacenters ?? ''}`),
+    ...(NodeIdentities ?? []).map((each) => `node ${each.NodeName} ${each.Datacenter}`),
+  ]
+}
+
+function takesAway(copy: Grants, update: Grants): boolean {
+  const kept = new Set(grantsOf(update))
+  return grantsOf(copy).some((grant) => !kept.has(grant))
+}
+
+/** Deletes the copies from which these updates, which cannot be stored yet, take something away. */
+export function tokenRevocations(txn: ReadTxn, updates: readonly AclToken[]): Command[] {
+  const TokenIDs = updates.flatMap((update) => {
+    const copy = tokenByAccessor(txn, update.AccessorID)
+    return copy && !copy.Local && takesAway(tokenWithCurrentLinks(txn, copy), update) ? [update.AccessorID] : []
+  })
+  return TokenIDs.length === 0 ? [] : [{ type: 'ACLTokenDelete', body: { TokenIDs } }]
+}
+
+/** Such a role is stored with its missing link instead, because deleting it would lift all its denials. */
+export function roleRevocations(txn: ReadTxn, updates: readonly AclRole[]): Command[] {
+  const roles = updates.filter((update) => {
+    const copy = txn.get('acl-roles', fold(update.ID))
+    return copy !== undefined && takesAway(roleWithCurrentLinks(txn, copy), update)
+  })
+  return roles.length === 0 ? [] : roleUpserts(txn, roles)
 }
 
 export function policyUpserts(txn: ReadTxn, policies: readonly AclPolicy[]): Command[] {

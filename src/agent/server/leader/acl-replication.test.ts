@@ -8,6 +8,7 @@ import { memoryRows } from '../../../core/store/engine/memory.ts'
 import { makeStore } from '../../../core/store/store.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../../model/acl/acl.ts'
 import type { Command } from '../../../model/command.ts'
+import type { QueryOptions } from '../../../model/query.ts'
 import { timeOf } from '../../../model/time.ts'
 import { aclReplicationDuty } from './acl-replication.ts'
 
@@ -57,6 +58,8 @@ function setup() {
   let changed = (_kind: 'replication') => {}
   let index = 0
   let now = 0
+  let published = 0
+  const listing = () => ({ Index: published, Policies: primary.policies, Roles: primary.roles, Tokens: primary.tokens })
   const timers = new Set<{ at: number; run(): void }>()
   const handlers: Record<string, (args: never) => object> = {
     'ACL.PolicyBatchRead': ({ PolicyIDs }: { PolicyIDs: string[] }) => ({
@@ -89,7 +92,12 @@ function setup() {
         asked.push(`${method} ${(args as { Token: string }).Token}`)
         const handler = handlers[method]
         if (handler !== undefined) return Promise.resolve(handler(args))
-        return new Promise((done) => lists.set(method, done as never))
+        const { MinQueryIndex, MaxQueryTime = 0 } = args as QueryOptions
+        return new Promise((done) => {
+          lists.set(method, done)
+          if (published > 0)
+            timers.add({ at: now + (MinQueryIndex ? MaxQueryTime / 1e6 : 0), run: () => done(listing()) })
+        })
       },
     } as never,
     replica: { propose: async (command: Command) => store.apply(++index, command) },
@@ -103,6 +111,7 @@ function setup() {
   })
   return {
     duty,
+    store,
     primary,
     calls: () => asked.splice(0).sort(),
     setToken(value: string) {
@@ -110,9 +119,8 @@ function setup() {
       changed('replication')
     },
     async publish(Index: number) {
-      lists.get('ACL.PolicyList')?.({ Index, Policies: primary.policies })
-      lists.get('ACL.RoleList')?.({ Index, Roles: primary.roles })
-      lists.get('ACL.TokenList')?.({ Index, Tokens: primary.tokens })
+      published = Index
+      for (const reply of lists.values()) reply(listing())
       for (let tick = 0; tick < 5; tick++) await new Promise<void>((done) => setImmediate(done))
     },
     async advance(ms: number) {
@@ -127,6 +135,8 @@ function setup() {
     tokens: () => store.read((txn) => [...txn.prefix('acl-tokens', '')]).map(({ SecretID }) => SecretID),
   }
 }
+
+const link = (...ids: string[]) => ids.map((ID) => ({ ID, Name: ID }))
 
 const LISTS = ['ACL.PolicyList', 'ACL.RoleList', 'ACL.TokenList']
 
@@ -152,7 +162,6 @@ suite('ACL replication', () => {
 
   test('stores a role or token only after what it links to, and does not hold up the others for long', async () => {
     const { duty, primary, setToken, publish, advance, names, tokens } = setup()
-    const link = (ID: string) => [{ ID, Name: ID }]
     primary.roles = [{ ...policy('r', '1'), Policies: link('late'), ServiceIdentities: null, NodeIdentities: null }]
     primary.tokens = [
       { ...token('t'), Roles: link('r') },
@@ -170,6 +179,45 @@ suite('ACL replication', () => {
     await advance(1_400)
     assert.deepEqual(tokens(), ['secret-of-t'])
     assert.match(duty.status().LastErrorMessage, /1 of the tokens wait for policies/)
+  })
+
+  test('a waiting token delays no deletion, and is stored once the primary has dropped its link', async () => {
+    const { duty, primary, setToken, publish, advance, tokens } = setup()
+    primary.tokens.push({ ...token('u'), Policies: link('never') })
+    duty.start()
+    setToken('x')
+    await publish(7)
+    for (let round = 0; round < 9; round++) await advance(10_000)
+    primary.tokens.shift()
+    await publish(8)
+    assert.deepEqual([tokens(), duty.status().ReplicatedTokenIndex], [[], 0])
+    // In Consul, deleting a policy changes neither the hash nor the index of its tokens.
+    primary.tokens = [token('u')]
+    await advance(10_000)
+    assert.deepEqual([tokens(), duty.status().ReplicatedTokenIndex], [['secret-of-u'], 8])
+  })
+
+  test('what a waiting update takes away ends after 2 s', async () => {
+    const { duty, store, primary, setToken, publish, advance, tokens } = setup()
+    const linked = (...ids: string[]) => ({ Policies: link(...ids), Hash: Buffer.from(ids.join()) })
+    const role = { ...policy('r', '1'), ServiceIdentities: null, NodeIdentities: null }
+    primary.roles = [{ ...role, ...linked('a') }]
+    primary.tokens = ['widened', 'narrowed', 'recreated'].map((id) => ({ ...token(id), ...linked('a') }))
+    duty.start()
+    setToken('x')
+    await publish(7)
+    await advance(100)
+    primary.roles = [{ ...role, ...linked('never') }]
+    primary.tokens = [
+      { ...token('widened'), ...linked('a', 'never') },
+      { ...token('narrowed'), ...linked('never') },
+      { ...token('recreated', 'new'), ...linked('a', 'never') },
+    ]
+    await publish(8)
+    assert.equal(tokens().length, 3)
+    await advance(2_000)
+    assert.deepEqual(tokens(), ['secret-of-widened'])
+    assert.deepEqual(store.read((txn) => txn.get('acl-roles', 'r'))?.Policies, link('never'))
   })
 
   test('replicates creations, updates and deletions', async () => {

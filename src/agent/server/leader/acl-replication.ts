@@ -5,15 +5,22 @@
  */
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
-import type { Instant, Millis } from '../../../base/text/units.ts'
-import { hasLinkedRows, policyUpserts, roleUpserts, tokenUpserts } from '../../../core/leader/acl-upserts.ts'
+import { NANOS_PER_MS } from '../../../base/text/units.ts'
+import {
+  hasLinkedRows,
+  policyUpserts,
+  roleRevocations,
+  roleUpserts,
+  tokenRevocations,
+  tokenUpserts,
+} from '../../../core/leader/acl-upserts.ts'
+import { WaitingRows } from '../../../core/leader/waiting-rows.ts'
 import { POLICIES } from '../../../core/live/policies.ts'
 import { CONSISTENT } from '../../../core/live/query.ts'
 import { HIDDEN } from '../../../core/methods/acl/token.ts'
 import type { ReadTxn } from '../../../core/store/engine/rows.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { Host } from '../../../host/host.ts'
-import { pollUntil } from '../../../host/sleep.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../../model/acl/acl.ts'
 import type { AclReplicationStatus } from '../../../model/acl/methods.ts'
 import type { Command } from '../../../model/command.ts'
@@ -29,9 +36,6 @@ import type { Duty } from './leadership.ts'
 
 /** Maximum number of rows per command. */
 const BATCH = 256
-/** How long a round waits for the policies and roles to which its rows link. Later deletions wait with it. */
-const LINKS_WAIT_MS: Millis = 2_000
-const LINKS_POLL_MS: Millis = 20
 
 export const NOT_REPLICATING: AclReplicationStatus = {
   Enabled: false,
@@ -80,12 +84,15 @@ interface Kind<Row> {
   fetch(ids: string[]): Promise<Row[]>
   /** Whether this datacenter has all that the row links to. */
   isComplete(txn: ReadTxn, row: Row): boolean
+  idOf(row: Row): string
+  /** Ends what these incomplete rows take away from their stored copies. */
+  revoke(txn: ReadTxn, rows: Row[]): Command[]
   upsert(txn: ReadTxn, rows: Row[]): Command[]
   remove(ids: string[]): Command
 }
 
 export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty {
-  const { config, host, store, caller, replica, tokens, log } = deps
+  const { config, host, caller, tokens, log } = deps
   const { acl, datacenter, primaryDatacenter: Datacenter } = config
   const enabled = acl.enabled && datacenter !== Datacenter
   let watches: Watch[] = []
@@ -121,6 +128,8 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
     fetch: async (PolicyIDs) =>
       (await caller.call('ACL.PolicyBatchRead', { ...baseRequest(), PolicyIDs })).Policies ?? [],
     isComplete: () => true,
+    idOf: ({ ID }) => ID,
+    revoke: () => [],
     upsert: policyUpserts,
     remove: (PolicyIDs) => ({ type: 'ACLPolicyDelete', body: { PolicyIDs } }),
   }
@@ -139,6 +148,8 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
     },
     fetch: async (RoleIDs) => (await caller.call('ACL.RoleBatchRead', { ...baseRequest(), RoleIDs })).Roles ?? [],
     isComplete: hasLinkedRows,
+    idOf: ({ ID }) => ID,
+    revoke: roleRevocations,
     upsert: roleUpserts,
     remove: (RoleIDs) => ({ type: 'ACLRoleDelete', body: { RoleIDs } }),
   }
@@ -166,58 +177,36 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
       return Tokens ?? []
     },
     isComplete: hasLinkedRows,
+    idOf: ({ AccessorID }) => AccessorID,
+    revoke: tokenRevocations,
     upsert: tokenUpserts,
     remove: (TokenIDs) => ({ type: 'ACLTokenDelete', body: { TokenIDs } }),
   }
 
-  async function write(command: Command): Promise<void> {
-    const { result } = await replica.propose(command)
-    if (result.kind === 'failed') throw new ConsulError('refused', result.message)
-  }
-
-  async function sync<Row>(kind: Kind<Row>, remote: readonly Listed[]): Promise<void> {
-    const startedBy = watches
-    const local = new Map(store.read((txn) => [...kind.listLocal(txn)]).map((row) => [row.id, row]))
-    const removed = new Set(local.keys())
-    const changed: string[] = []
-    for (const row of remote) {
-      removed.delete(row.id)
-      if (!isCopy(local.get(row.id), row)) changed.push(row.id)
-    }
-    for (const ids of batches([...removed])) await write(kind.remove(ids))
-    const deadline = host.now() + LINKS_WAIT_MS
-    let held = 0
-    for (const ids of batches(changed)) {
-      const rows = await kind.fetch(ids).catch(wrapError(`failed to retrieve ACL ${kind.noun} updates`))
-      const complete = await completeRows(deps, kind, rows, deadline)
-      // After a restart of the replication, these rows may be older than the stored ones.
-      if (watches !== startedBy) throw new Error('replication has been restarted')
-      held += rows.length - complete.length
-      if (complete.length === 0) continue
-      for (const command of store.read((txn) => kind.upsert(txn, complete))) await write(command)
-    }
-    if (held > 0)
-      throw new Error(`${held} of the ${kind.plural} wait for policies or roles that are not yet replicated`)
-    if (removed.size + changed.length > 0) {
-      log.debug(`replicated ACL ${kind.plural}`, { updates: changed.length, deletions: removed.size })
-    }
-  }
-
   function watch<Row>(kind: Kind<Row>): Watch {
+    const waiting = new WaitingRows()
+    function report(text: string): void {
+      kind.progress.status = 0
+      log.warn('ACL replication error (will retry if still leader)', { type: kind.plural, error: text })
+      status = { ...status, LastError: now(), LastErrorMessage: text }
+    }
     return watchQuery(host, POLICIES.replication, {
-      read: (options, signal) =>
-        kind.list(options, signal).catch(wrapError(`failed to retrieve remote ACL ${kind.plural}`)),
-      async onReply({ Index, rows }) {
-        await sync(kind, rows)
+      read(options, signal) {
+        // Unlike a pause or a backoff, a shorter blocking query delays no other change.
+        const wait = waiting.size > 0 && { MaxQueryTime: waiting.retryMs(host.now()) * NANOS_PER_MS }
+        return kind
+          .list({ ...options, ...wait }, signal)
+          .catch(wrapError(`failed to retrieve remote ACL ${kind.plural}`))
+      },
+      async onReply({ Index, rows }, _, signal) {
+        const overdue = await sync(deps, kind, rows, waiting, signal)
+        if (overdue > 0)
+          report(`${overdue} of the ${kind.plural} wait for policies or roles that are not yet replicated`)
+        if (waiting.size > 0) return
         status = { ...status, [kind.index]: Index, LastSuccess: now() }
         Object.assign(kind.progress, { status: 1, index: Index })
       },
-      onError(error) {
-        kind.progress.status = 0
-        const text = messageOf(error)
-        log.warn('ACL replication error (will retry if still leader)', { type: kind.plural, error: text })
-        status = { ...status, LastError: now(), LastErrorMessage: text }
-      },
+      onError: (error) => report(messageOf(error)),
     })
   }
 
@@ -247,19 +236,52 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
 }
 
 /**
- * Each kind has its own watch, so a token can arrive before its policy. Stored like that, it would lack the policy's
- * grants and denials, and agents would cache it without the link.
- * @returns the rows that are complete, as soon as all are, or at the deadline
+ * One round. It fetches the waiting rows again, because the primary omits the links to what it has since deleted.
+ * @returns the number of waiting rows that are overdue
  */
-async function completeRows<Row>(
-  { host, store }: AclReplicationDeps,
-  { isComplete }: Kind<Row>,
-  rows: Row[],
-  deadline: Instant,
-): Promise<Row[]> {
-  const areComplete = () => store.read((txn) => rows.every((row) => isComplete(txn, row)))
-  await pollUntil(host, areComplete, { intervalMs: LINKS_POLL_MS, timeoutMs: deadline - host.now() })
-  return store.read((txn) => rows.filter((row) => isComplete(txn, row)))
+async function sync<Row>(
+  { host, store, replica, log }: AclReplicationDeps,
+  kind: Kind<Row>,
+  remote: readonly Listed[],
+  waiting: WaitingRows,
+  signal: CancelSignal,
+): Promise<number> {
+  async function write(commands: Command[]): Promise<void> {
+    for (const command of commands) {
+      // After a restart of the replication, these rows may be older than the stored ones.
+      if (signal.aborted) throw new Error('replication has been restarted')
+      const { result } = await replica.propose(command)
+      if (result.kind === 'failed') throw new ConsulError('refused', result.message)
+    }
+  }
+  const local = new Map(store.read((txn) => [...kind.listLocal(txn)]).map((row) => [row.id, row]))
+  const removed = new Set(local.keys())
+  const changed: string[] = []
+  for (const row of remote) {
+    removed.delete(row.id)
+    if (!isCopy(local.get(row.id), row)) changed.push(row.id)
+  }
+  await write([...batches([...removed])].map(kind.remove))
+  const held = new Set<string>()
+  let overdueCount = 0
+  for (const ids of batches(changed)) {
+    const complete: Row[] = []
+    const overdue: Row[] = []
+    for (const row of await kind.fetch(ids).catch(wrapError(`failed to retrieve ACL ${kind.noun} updates`))) {
+      if (store.read((txn) => kind.isComplete(txn, row))) complete.push(row)
+      else {
+        held.add(kind.idOf(row))
+        if (waiting.hold(kind.idOf(row), host.now())) overdue.push(row)
+      }
+    }
+    if (complete.length > 0) await write(store.read((txn) => kind.upsert(txn, complete)))
+    await write(store.read((txn) => kind.revoke(txn, overdue)))
+    overdueCount += overdue.length
+  }
+  waiting.keepOnly(held)
+  const updates = changed.length - held.size
+  if (removed.size + updates > 0) log.debug(`replicated ACL ${kind.plural}`, { updates, deletions: removed.size })
+  return overdueCount
 }
 
 /** Wraps an error with context, as `/v1/acl/replication` reports it. */
