@@ -16,6 +16,8 @@ const CASES: [string, string, number?][] = [
   ['a.yml', 'a:\n  b: "one\ntwo"#note\n  c: !Ref d\n---\n1.1: a\n1.10: b\n"1.1": c\n'],
   ['a.yml', 'a:\n  b: 1\n  "b": 2\n', 3],
   ['a.yml', 'a: 1\nb: [1, 2', 2],
+  ['a.yml', 'a: &a 1\nb: *c\nc: &c 2\n', 2],
+  ['a.yml', '&k a: &v [1]\nb: *k\n---\nc: *v\n'],
   ['a.yml', 'a:\n\tb: 1\n', 2],
 ]
 

@@ -2,7 +2,7 @@
  * Checks the syntax of values whose keys end in `.json`, `.yaml` or `.yml`. The measure is what the common parsers of
  * applications read, which is more than the standards allow.
  */
-import { Composer, type Document, isScalar, Lexer, Parser, visit, type YAMLError } from 'yaml'
+import { Composer, type Document, isAlias, isScalar, Lexer, Parser, visit, type YAMLError } from 'yaml'
 import { parseConfigJson } from '../../../agent/config/input/files.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import { textOfFile } from '../../../base/text/file-text.ts'
@@ -56,11 +56,15 @@ function yamlProblem(text: string): SyntaxProblem | undefined {
     return { format: 'YAML', line: text.slice(0, offset).split('\n').length, reason }
   }
   const isTouchingComment = ({ code, pos }: YAMLError) => code === 'MISSING_CHAR' && text[pos[0]] === '#'
+  // Go's parser keeps the anchors of earlier documents.
+  const anchors = new Set<string>()
   for (const document of new Composer({ uniqueKeys: false }).compose(yamlTokens(text))) {
     const error = document.errors.find((each) => !isTouchingComment(each))
     if (error !== undefined) return at(error.pos[0], error.message)
     const repeated = repeatedKeyOffset(document)
     if (repeated !== undefined) return at(repeated, 'Map keys must be unique')
+    const alias = undefinedAliasOffset(document, anchors)
+    if (alias !== undefined) return at(alias, 'An alias must follow its anchor')
   }
   return undefined
 }
@@ -102,6 +106,18 @@ function repeatedKeyOffset(document: Document): number | undefined {
         if (seen.has(name)) offset ??= key.range?.[0]
         seen.add(name)
       }
+    },
+  })
+  return offset
+}
+
+/** Adds the document's anchors to the set. It expands no alias, and so takes linear time. */
+function undefinedAliasOffset(document: Document, anchors: Set<string>): number | undefined {
+  let offset: number | undefined
+  visit(document, {
+    Node(_, node) {
+      if (isAlias(node) && !anchors.has(node.source)) offset ??= node.range?.[0]
+      if (node.anchor !== undefined) anchors.add(node.anchor)
     },
   })
   return offset
