@@ -38,7 +38,7 @@ export class Reporter {
   *read(events: readonly StoredEvent[], now: Instant, date: WallMs): Slices<void> {
     const slice = new SliceCounter()
     for (const event of events) {
-      if (slice.full(UNITS_PER_EVENT + event.Services.length)) yield
+      if (slice.full(UNITS_PER_EVENT + event.Services.length + event.Instances.length)) yield
       if (event.PeerName !== '') continue
       this.#track(event)
       this.#debouncer.add(event, now - Math.max(0, date - event.Time))

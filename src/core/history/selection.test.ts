@@ -13,7 +13,7 @@ import { makeAuthorizer, Permissions } from '../acl/permissions.ts'
 import { parseRules } from '../acl/rules.ts'
 import { eventsOf } from '../store/catalog/history-events.ts'
 import { sampleMeshRows } from '../store/testing/mesh-samples.ts'
-import { eventSelector, seesNoEvent } from './selection.ts'
+import { eventSelector, filterRows, seesNoEvent } from './selection.ts'
 
 const ANY = { Node: '', ServiceName: '', ServiceID: '' }
 
@@ -81,4 +81,13 @@ test('the secret of a token is hidden in an output, also on a server that has ne
   const Check = aCheck({ Node: 'n', CheckID: 'c', Status: 'critical', Output: `${token.AccessorID} ${token.SecretID}` })
   apply({ type: 'Register', body: { ...aRegistration({ Node: 'n' }), Check } })
   assert.equal(events.at(-1)?.Output, `${token.AccessorID} hidden`)
+})
+
+test("a filter sees a node's failure under the ID of each instance that the token may read", () => {
+  const ofNode = seen(['node N1', 'service web'], { ServiceName: 'web' }).filter(({ ServiceID }) => ServiceID === '')
+  const idsOf = (event: StoredEvent) => (filterRows(event) as StoredEvent[]).flatMap((row) => row.ServiceID || [])
+  assert.deepEqual(
+    ofNode.map((event) => `${event.Type} ${idsOf(event)}`),
+    ['health web', 'node-deregistered '],
+  )
 })

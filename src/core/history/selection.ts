@@ -14,12 +14,16 @@ const TEXT_FIELDS =
 /** What a filter expression can test. `Service` is short for `ServiceName`. */
 export const EVENT_FIELDS: Fields = Object.fromEntries(TEXT_FIELDS.split(' ').map((name) => [name, text]))
 
-/** An event matches a filter if one of these does: that of a whole node also counts for each of the node's services. */
+/** An event matches a filter if one of these does: that of a whole node also counts for its services and instances. */
 export function filterRows(event: StoredEvent): object[] {
   // The check of a drain or of maintenance is critical, but a filter for failures must not match it.
   const isPlanned = /^(drain|maintenance)-/.test(event.Type)
   const row = isPlanned ? { ...event, Status: '', Previous: '' } : event
-  return [event.ServiceName, ...event.Services].map((name) => ({ ...row, ServiceName: name, Service: name }))
+  const rowOf = (name: string, ServiceID: string) => ({ ...row, ServiceName: name, Service: name, ServiceID })
+  return [
+    ...[event.ServiceName, ...event.Services].map((name) => rowOf(name, event.ServiceID)),
+    ...event.Instances.map(([name, id]) => rowOf(name, id)),
+  ]
 }
 
 /** Whether no event can be visible to the token, as for an anonymous one under default deny. */
@@ -57,6 +61,7 @@ export function eventSelector(selection: Selection, own: Authorizer): (event: St
     return {
       ...event,
       Services,
+      Instances: event.Instances.filter(([name]) => mayReadService(name)),
       ...(!seesTokens && { TokenDescription: '' }),
       ...(!seesCallers && { AccessorID: '', CallerAddress: '', ReportedBy: '' }),
     }

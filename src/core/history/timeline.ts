@@ -180,5 +180,6 @@ function approximateBytes(event: StoredEvent): number {
   const { Node, ServiceName, ServiceID, Address, AccessorID, CheckID, CheckName, Output, Reason, Services } = event
   const names = Node.length + ServiceName.length + ServiceID.length + CheckID.length + CheckName.length
   const services = Services.reduce((sum, name) => sum + name.length + 10, 0)
-  return 64 + names + Address.length + AccessorID.length + Output.length + Reason.length + services
+  const instances = event.Instances.reduce((sum, [name, id]) => sum + name.length + id.length + 8, 0)
+  return 64 + names + Address.length + AccessorID.length + Output.length + Reason.length + services + instances
 }

@@ -72,6 +72,8 @@ export interface StoredEvent extends EventPosition, EventFields {
   Time: WallMs
   /** When the gap or the repeats began; 0 if that is unknown or does not apply. */
   Since: WallMs
+  /** For a check or drain of a whole node: the instances that it affects. Only filters use them. */
+  Instances: readonly (readonly [service: string, id: string])[]
 }
 
 /** An event in the HTTP API and in notifications, with RFC 3339 times. */
@@ -109,6 +111,7 @@ export const NO_EVENT: StoredEvent = {
   Since: 0,
   Approximate: false,
   PeerName: '',
+  Instances: [],
 }
 
 /** Behind all events of an index. A gap has this position, at the last index that it covers. */
@@ -131,7 +134,7 @@ export function parseEventId(id: string): EventPosition | undefined {
 }
 
 export function publicEvent(event: StoredEvent): HistoryEvent {
-  const { Index: _index, Position: _position, Time, Since, ...fields } = event
+  const { Index: _index, Position: _position, Instances: _instances, Time, Since, ...fields } = event
   const since = Since === 0 ? null : new Date(Since).toISOString()
   return { ID: eventId(event), Time: new Date(Time).toISOString(), ...fields, Since: since }
 }

@@ -104,7 +104,7 @@ class Page {
     const { after, before, limit, select } = this.#query
     const slice = new SliceCounter()
     for (const event of this.isForward ? events : events.reverse()) {
-      if (slice.full(1 + event.Services.length)) yield
+      if (slice.full(1 + event.Services.length + event.Instances.length)) yield
       if (event.Index > this.#end.Index || (after !== undefined && comparePositions(event, after) <= 0)) continue
       if (before !== undefined && comparePositions(event, before) >= 0) continue
       const isGap = event.Type === 'gap'

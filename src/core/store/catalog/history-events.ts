@@ -23,6 +23,7 @@ import type { Commit } from '../store.ts'
 const OUTPUT_CHARS_MAX = 512
 const DESCRIPTION_CHARS_MAX = 128
 const SERVICES_MAX = 5000
+const INSTANCES_MAX = 1000
 
 const KINDS: Partial<Record<TableName, 'node' | 'service' | 'check' | 'metadata'>> = {
   nodes: 'node',
@@ -61,6 +62,18 @@ export function isMaintenanceId(checkId: string): boolean {
 /** @param txn the state after the commit */
 export function eventsOf(commit: Commit, txn: ReadTxn, context: EventContext): StoredEvent[] {
   return new Derivation(commit, txn, context).run()
+}
+
+/** Completes the event of a node's check or drain. At a node's removal, each instance has an event of its own. */
+function setAffected(event: StoredEvent, rows: Iterable<ServiceRow>): void {
+  const names = new Set<string>()
+  const instances: [string, string][] = []
+  for (const { Service } of rows) {
+    if (instances.length < INSTANCES_MAX) instances.push([Service.Service, Service.ID])
+    if (names.add(Service.Service).size === SERVICES_MAX) break
+  }
+  event.Services = [...names]
+  if (instances.length > 0) event.Instances = instances
 }
 
 /** What a commit deletes, which is needed to explain each of its removals. */
@@ -169,7 +182,7 @@ class Derivation {
     event.Output = this.#text(after?.Output ?? '', OUTPUT_CHARS_MAX)
     if (ofDrain !== undefined) return
     if (event.Type === 'maintenance-started') event.Reason = this.#text(check.Notes, OUTPUT_CHARS_MAX)
-    if (check.ServiceID === '') event.Services = this.#servicesOn(Node, PeerName)
+    if (check.ServiceID === '') setAffected(event, this.#servicesOn(Node, PeerName))
     if (after === undefined) this.#explain(event, cause)
   }
 
@@ -185,7 +198,7 @@ class Derivation {
     const { ID, Node, ServiceName, ServiceID, Author, Reason, AccessorID }: StoredDrain = JSON.parse(Value)
     const event = this.#add(after ? 'drain-started' : 'drain-ended', Node, '')
     Object.assign(event, { ServiceName, ServiceID, Author, Reason: this.#text(Reason, OUTPUT_CHARS_MAX) })
-    if (ServiceID === '') event.Services = this.#servicesOn(Node, '')
+    if (ServiceID === '') setAffected(event, this.#servicesOn(Node, ''))
     if (after === undefined) this.#explain(event)
     else this.#setToken(event, AccessorID)
     this.#drains ??= new Map()
@@ -257,11 +270,8 @@ class Derivation {
     return this.#removals().nodes.get(fold(name))?.name ?? name
   }
 
-  #servicesOn(node: string, peer: string): string[] {
-    const names = new Set<string>()
-    for (const { Service } of catalogOf(this.#txn, peer).prefix('services', nodePrefix(node)))
-      if (names.add(Service.Service).size === SERVICES_MAX) break
-    return [...names]
+  #servicesOn(node: string, peer: string): Iterable<ServiceRow> {
+    return catalogOf(this.#txn, peer).prefix('services', nodePrefix(node))
   }
 
   /** Redacts before it cuts, so that no half of a secret remains. */
