@@ -162,7 +162,7 @@ interface SourcesDeps {
 /**
  * The sources of results, and the path of blocking and cached reads: a stream, or else RPCs that end with their token.
  */
-function startSources({ config, disposables }: NodeDeps, deps: SourcesDeps) {
+function startSources({ config, carryOver, disposables }: NodeDeps, deps: SourcesDeps) {
   const { host, pools, pool, router, direct, resolveToken } = deps
   const { datacenter } = config
   const log = host.log.named('client').named('streams')
@@ -172,7 +172,7 @@ function startSources({ config, disposables }: NodeDeps, deps: SourcesDeps) {
   const serversEnforceAcls = ofServers(pools, (members) =>
     members.some(({ tags, status }) => status !== 'left' && isServer(tags) && tags.acls !== '0'),
   )
-  const sources = new Sources({ ...deps, datacenter, streams, serversEnforceAcls })
+  const sources = new Sources({ ...deps, datacenter, streams, serversEnforceAcls, carryOver })
   const needed = ofServers(pools, (members) => config.acl.enabled && hasConsulServer(members))
   const caller = revocableReads({ caller: direct, resolveToken, needed })
   const watched = disposables.adopt(new WatchedReads({ host, config, caller, sources, log }), stop)

@@ -143,11 +143,12 @@ export class StreamSource extends Source<StreamedInstances> implements Watcher<S
   /** The leader gave the result, and nothing has failed since. */
   #isFromLeader = false
 
-  constructor(deps: StreamSourceDeps, key: string, subject: ServiceSpecificRequest) {
+  /** @param index that of a result which this agent has already served */
+  constructor(deps: StreamSourceDeps, key: string, subject: ServiceSpecificRequest, index?: Index) {
     super(deps.host, key)
     this.#deps = deps
     this.#subject = subject
-    this.watch = new Watch(deps.host, POLICIES.stream, this)
+    this.watch = new Watch(deps.host, POLICIES.stream, this, index)
   }
 
   /** Undefined between two streams. */
@@ -193,6 +194,8 @@ export class StreamSource extends Source<StreamedInstances> implements Watcher<S
   }
 
   classify(error: unknown): Failure {
+    // With nothing to serve meanwhile, its callers must not wait for an election.
+    if (this.result === undefined && failureOf(error) === 'no-leader') return 'final'
     if (!(error instanceof StreamEnded)) return failureOf(error) === 'refused' ? 'final' : 'other'
     if (error.reason === 'denied' || this.#deps.streams.preferred() === undefined) return 'final'
     if (error.reason === 'unserved') return 'elsewhere'

@@ -3,9 +3,10 @@
  * their filters. A view that cannot use that gets blocking queries on the server that RPCs go to.
  */
 import { detached } from '../../../base/cache/heap-size.ts'
+import type { CarryOver } from '../../../base/carry-over.ts'
 import { TokenBucket } from '../../../base/limits/token-bucket.ts'
 import { fold } from '../../../base/text/text.ts'
-import type { Instant, Millis } from '../../../base/text/units.ts'
+import type { Index, Instant, Millis } from '../../../base/text/units.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
 import { POLICIES } from '../../../core/live/policies.ts'
 import type { Selection } from '../../../core/methods/catalog/health.ts'
@@ -60,16 +61,21 @@ export interface SourcesDeps {
   direct: Pick<Caller, 'call'>
   /** Whether any server has ACLs enabled. */
   serversEnforceAcls(): boolean
+  carryOver?: CarryOver
 }
 
 export class Sources {
   readonly #deps: SourcesDeps
   readonly #subscriptions: TokenBucket
   readonly #held = new Map<string, StreamSource>()
+  /** The index that each stream had reached before `consul restart`, until it is opened again. */
+  readonly #inherited: Map<string, Index>
 
   constructor(deps: SourcesDeps) {
     this.#deps = deps
     this.#subscriptions = new TokenBucket(SUBSCRIPTIONS_PER_SECOND, SUBSCRIPTIONS_BURST, deps.host.now())
+    const indexes = () => [...this.#held].map(([key, { index }]) => [key, index] as const)
+    this.#inherited = new Map(deps.carryOver?.keep('stream-indexes', indexes))
   }
 
   /** @returns a source that is idle until it is held; undefined if streaming is disabled, or the key is too long */
@@ -81,8 +87,10 @@ export class Sources {
     if (held !== undefined || streams === undefined || key.length > KEY_LENGTH_MAX) return held
     // Consul finds the subscriptions that an ACL change affects by their secret, so the anonymous one is spelled out.
     const subject = { ServiceName, Token: Token || ANONYMOUS_SECRET, Datacenter, Connect, PeerName }
+    const index = this.#inherited.get(key)
+    this.#inherited.delete(key)
     // Copied, because the strings may be slices that keep a whole HTTP request alive.
-    return new StreamSource({ host, streams, direct, held: this.#held }, detached(key), structuredClone(subject))
+    return new StreamSource({ host, streams, direct, held: this.#held }, detached(key), structuredClone(subject), index)
   }
 
   /**

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { aService } from '../../../../test/support/cluster.ts'
+import { CarryOver } from '../../../base/carry-over.ts'
 import { silentLog } from '../../../base/logging/log.ts'
 import { NO_METRICS } from '../../../base/metrics/metrics.ts'
 import { seededRandom } from '../../../base/random.ts'
@@ -35,7 +36,7 @@ interface Subscription {
 const settled = () => new Promise((done) => setImmediate(done))
 
 /** @param greets whether the servers speak HTTP/2 */
-function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true } = {}) {
+function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true, carryOver = new CarryOver() } = {}) {
   const order = [...names]
   const subscriptions: Subscription[] = []
   const world = new World()
@@ -112,7 +113,7 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true } = {}
   }
   const config = { datacenter: 'dc1', defaultQueryTime: 300e9, maxQueryTime: 600e9 }
   const caller = { call } as Caller
-  const sources = new Sources({ host, datacenter: 'dc1', streams, direct: caller } as unknown as SourcesDeps)
+  const sources = new Sources({ host, datacenter: 'dc1', streams, direct: caller, carryOver } as unknown as SourcesDeps)
   const health = new WatchedReads({ host, config, caller, sources, log: silentLog })
   async function shows(MinQueryIndex = 0): Promise<string> {
     const args = { ServiceName: 'web', UseCache: true, MinQueryIndex }
@@ -174,6 +175,23 @@ suite('streamed health', () => {
     await fireTimers()
     await watch
     assert.ok(rpcWaits.at(-1)! <= 100e9, `it waits for ${rpcWaits.at(-1)} ns`)
+  })
+
+  test('after a restart, only the leader lowers the index, and without one the query becomes an RPC', async () => {
+    const carryOver = new CarryOver()
+    const before = setup({ carryOver })
+    ;(await before.asked()).send(...snapshotOf(9, 'new'))
+    await before.opened
+    for (const [state, expected] of [
+      [[9, 'new'], '9 new'],
+      [[3, 'restored'], '3 restored'],
+      [undefined, 'nothing'],
+    ] as const) {
+      const { leader, asked, opened } = setup({ carryOver: new CarryOver(carryOver.save()) })
+      if (state !== undefined) leader.state = [...state]
+      ;(await asked()).send(...snapshotOf(5, 'old'))
+      assert.equal(await opened, expected)
+    }
   })
 
   test('serves the snapshot, then each change', async () => {
