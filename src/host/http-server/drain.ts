@@ -6,9 +6,9 @@ import type { Socket } from 'node:net'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import { RESTART_PATH } from '../../model/cluster/restart.ts'
 import { threadClock } from '../clock.ts'
-import type { Address, HttpRequest } from '../host.ts'
+import type { Address, Host, HttpRequest } from '../host.ts'
 import { detachConnection, type KeptConnection } from '../net/kept-sockets.ts'
-import { sleep } from '../sleep.ts'
+import { pollUntil } from '../sleep.ts'
 import { isBlockingQuery } from './blocking.ts'
 import type { ListenerState, ServerConnection } from './listener-state.ts'
 
@@ -28,18 +28,20 @@ const POLL_MS: Millis = 4
 
 export class ListenerDrain {
   readonly #listener: ListenerState
+  readonly #clock: Pick<Host, 'now' | 'wake'>
   /** Of each request in flight, and of each connection that waits for its client. */
   readonly #firstSeenAt = new WeakMap<HttpRequest | ServerConnection, Instant>()
   readonly #progress = new WeakMap<ServerConnection, { bytes: number; at: Instant }>()
   #startedAt: Instant | undefined
 
-  constructor(listener: ListenerState) {
+  constructor(listener: ListenerState, clock: Pick<Host, 'now' | 'wake'> = threadClock) {
+    this.#clock = clock
     this.#listener = listener
   }
 
   /** See `Drainable`. */
   prepare(): string | undefined {
-    const now = threadClock.now()
+    const now = this.#clock.now()
     const startedAt = this.#startedAt ?? now
     this.#startedAt = startedAt
     let obstacle: string | undefined
@@ -66,14 +68,17 @@ export class ListenerDrain {
       if (connection !== undefined) kept.push(connection)
     }
     const { connections } = this.#listener
-    const startedAt = threadClock.now()
-    for (let now = startedAt; connections.size > 0 && now < startedAt + DRAIN_MS_MAX; now = threadClock.now()) {
+    const startedAt = this.#clock.now()
+    const step = () => {
+      const now = this.#clock.now()
+      if (connections.size === 0) return true
       for (const connection of connections) {
         if ((this.#stalledMs(connection, now) ?? 0) > DRAIN_STALLED_MS) connection.destroy()
         else connection.drain({ elapsedMs: now - startedAt, keep })
       }
-      await sleep(threadClock, POLL_MS)
+      return false
     }
+    await pollUntil(this.#clock, step, { intervalMs: POLL_MS, timeoutMs: DRAIN_MS_MAX })
     for (const connection of connections) connection.destroy()
     return kept
   }

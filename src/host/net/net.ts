@@ -13,7 +13,7 @@ import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import { threadClock } from '../clock.ts'
 import type { Address, Listener, MessageHandler, StreamLimits } from '../host.ts'
 import { shedConnection } from '../process/descriptors.ts'
-import { sleep } from '../sleep.ts'
+import { pollUntil } from '../sleep.ts'
 import { acceptInBatches } from './accept-batches.ts'
 import { bindServer } from './bind.ts'
 import { makeFrameReader } from './frame-reader.ts'
@@ -53,10 +53,11 @@ export async function listenMessages(
     address: bound.address,
     async drain() {
       bound.stopServing()
-      for (const until = threadClock.now() + DRAIN_MS_MAX; sockets.size > 0 && threadClock.now() < until; ) {
+      const step = () => {
         for (const drain of sockets.values()) drain()
-        await sleep(threadClock, DRAIN_POLL_MS)
+        return sockets.size === 0
       }
+      await pollUntil(threadClock, step, { intervalMs: DRAIN_POLL_MS, timeoutMs: DRAIN_MS_MAX })
     },
     async close() {
       if (!server.listening) return
