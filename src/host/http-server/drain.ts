@@ -20,18 +20,32 @@ const SLOW_MS: Millis = 200
 const SLOW_ARRIVALS_MS: Millis = 10_000
 /** How long the last requests may take. It outlasts the default `rpc_hold_timeout`. */
 const DRAIN_MS_MAX: Millis = 8_000
-/** A client that has neither sent nor read for this long is no longer awaited. Any client could do that, without a token. */
-const STALLED_MS: Millis = 30_000
-/** The same in the drain, when other clients are waiting. Its connection is then closed. */
+/**
+ * A client that takes longer than this for a stretch of its transfer is no longer awaited. Any client could do that,
+ * without a token. A stretch exceeds the default limit of a value or a transaction.
+ */
+const STRETCH_MS_MAX: Millis = 30_000
+const STRETCH_BYTES = 1 << 20
+/** In the drain other clients are waiting, so one that has neither sent nor read for this long is disconnected too. */
 const DRAIN_STALLED_MS: Millis = 3_000
 const POLL_MS: Millis = 4
+
+interface Mark {
+  bytes: number
+  at: Instant
+}
+
+interface Progress {
+  latest: Mark
+  stretchStart: Mark
+}
 
 export class ListenerDrain {
   readonly #listener: ListenerState
   readonly #clock: Pick<Host, 'now' | 'wake'>
   /** Of each request in flight, and of each connection that waits for its client. */
   readonly #firstSeenAt = new WeakMap<HttpRequest | ServerConnection, Instant>()
-  readonly #progress = new WeakMap<ServerConnection, { bytes: number; at: Instant }>()
+  readonly #progress = new WeakMap<ServerConnection, Progress>()
   #startedAt: Instant | undefined
 
   constructor(listener: ListenerState, clock: Pick<Host, 'now' | 'wake'> = threadClock) {
@@ -47,10 +61,10 @@ export class ListenerDrain {
     let obstacle: string | undefined
     for (const connection of this.#listener.connections) {
       if (now < startedAt + QUIET_MS && connection.mayLoseNextRequest?.()) obstacle ??= 'HTTPS connections are in use'
-      const stalledMs = this.#stalledMs(connection, now)
-      if (stalledMs !== undefined && stalledMs > STALLED_MS) continue
+      const progress = this.#progressOf(connection, now)
+      if (progress !== undefined && isTooSlow(progress, now)) continue
       const requests = connection.finiteRequests?.().filter(endsByItself) ?? []
-      for (const work of stalledMs === undefined ? requests : [connection]) {
+      for (const work of progress === undefined ? requests : [connection]) {
         const seenAt = this.#firstSeenAt.get(work) ?? now
         this.#firstSeenAt.set(work, seenAt)
         const mayBeSlow = seenAt === startedAt || now - seenAt >= SLOW_MS
@@ -73,7 +87,8 @@ export class ListenerDrain {
       const now = this.#clock.now()
       if (connections.size === 0) return true
       for (const connection of connections) {
-        if ((this.#stalledMs(connection, now) ?? 0) > DRAIN_STALLED_MS) connection.destroy()
+        const progress = this.#progressOf(connection, now)
+        if (progress && (isTooSlow(progress, now) || now - progress.latest.at > DRAIN_STALLED_MS)) connection.destroy()
         else connection.drain({ elapsedMs: now - startedAt, keep })
       }
       return false
@@ -84,15 +99,23 @@ export class ListenerDrain {
   }
 
   /** @returns undefined unless the connection waits for its client */
-  #stalledMs(connection: ServerConnection, now: Instant): Millis | undefined {
+  #progressOf(connection: ServerConnection, now: Instant): Progress | undefined {
     const bytes = connection.clientProgress?.()
     if (bytes === undefined) {
       for (const times of [this.#progress, this.#firstSeenAt]) times.delete(connection)
       return undefined
     }
-    if (this.#progress.get(connection)?.bytes !== bytes) this.#progress.set(connection, { bytes, at: now })
-    return now - this.#progress.get(connection)!.at
+    const mark = { bytes, at: now }
+    const progress = this.#progress.get(connection) ?? { latest: mark, stretchStart: mark }
+    if (bytes !== progress.latest.bytes) progress.latest = mark
+    if (bytes - progress.stretchStart.bytes >= STRETCH_BYTES) progress.stretchStart = mark
+    this.#progress.set(connection, progress)
+    return progress
   }
+}
+
+function isTooSlow({ stretchStart }: Progress, now: Instant): boolean {
+  return now - stretchStart.at > STRETCH_MS_MAX
 }
 
 function endsByItself(request: HttpRequest): boolean {
