@@ -24,6 +24,7 @@ import type { RaftState } from '../../raft/open.ts'
 import { packEntries } from './entries.ts'
 import { type MainServices, type Phase, WorkerHandle } from './handle.ts'
 import type { FeedMessage, Settings } from './protocol.ts'
+import { drainWorker, prepareWorker } from './restart-steps.ts'
 import { BUSY, SHED_PER_POLL_MAX } from './scaling.ts'
 import { SharedStatus } from './shared-status.ts'
 
@@ -166,7 +167,7 @@ export class Pool {
 
   async prepare(): Promise<string | undefined> {
     this.#isRestarting = true
-    const obstacles = [...this.#workers].map((worker) => worker.prepare())
+    const obstacles = [...this.#workers].map((worker) => prepareWorker(this.#deps.host, worker))
     this.#updateAvailable()
     return (await Promise.all(obstacles)).find(Boolean)
   }
@@ -177,7 +178,7 @@ export class Pool {
   }
 
   async drain(): Promise<void> {
-    await Promise.all([...this.#workers].map((worker) => worker.drain()))
+    await Promise.all([...this.#workers].map((worker) => drainWorker(this.#deps.host, worker)))
   }
 
   async stop(): Promise<void> {
