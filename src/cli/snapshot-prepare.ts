@@ -37,6 +37,7 @@ export function reportPrepared(io: Io, dataDir: string, { id, takeover }: Prepar
     io.out(`The files belong to root. If the agent runs as another user, run: chown -R USER: ${dataDir}`)
   io.out('Start this server with its usual configuration, and then the others with empty data directories.')
   io.out('With bootstrap_expect, the cluster starts once that many servers have joined.')
+  io.out('Without it, the cluster waits for a majority of the known servers, unless you start one with -bootstrap.')
 }
 
 function nearestOwner(path: string): Owner {

@@ -110,6 +110,19 @@ const SCENARIOS = {
       assert.equal(after[0]![DATA_TAG], before[0]![DATA_TAG])
     }),
 
+  'prepared servers without bootstrap_expect wait for a majority of their join addresses': () =>
+    runIn(new Site(3), async (site) => {
+      const archive = await site.saveWith('a')
+      for (const machine of site.machines) machine.powerOff()
+      const retry_join = site.servers.map(({ ip }) => ip)
+      const fresh = site.servers.slice(0, 2).map((each) => site.successor(each, { retry_join }))
+      for (const server of fresh) await server.prepare(archive)
+      await fresh[0]!.start()
+      await site.assertNoCluster(fresh[0]!)
+      await fresh[1]!.start()
+      await site.serves('a', ...fresh)
+    }),
+
   'servers prepared from different files serve nothing, and empty ones found nothing beside them': () =>
     runIn(new Site(1), async (site) => {
       const [older, newer] = [await site.saveWith('a'), await site.saveWith('b')]

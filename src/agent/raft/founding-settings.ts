@@ -31,6 +31,18 @@ export function searchAddresses({ config, enrollment }: FoundingSettings): strin
   return [...all].filter((address) => !own.includes(address))
 }
 
+/**
+ * How many servers a prepared one must reach, including itself. If no setting gives a number, that is a majority of those
+ * that it knows of, since the rest may have been prepared too.
+ */
+export function seedQuorum(settings: FoundingSettings): number {
+  if (expectedServers(settings) > 0) return 1
+  // The two lists may spell one address differently.
+  const { config, enrollment } = settings
+  const others = Math.max(searchAddresses({ config }).length, enrollment?.otherServers().length ?? 0)
+  return Math.floor((others + 1) / 2) + 1
+}
+
 /** Whether an empty server has nobody to ask, and so need not wait for gossip to start. */
 export function foundsAtOnce(settings: FoundingSettings): boolean {
   return settings.config.dev || (expectedServers(settings) === 1 && searchAddresses(settings).length === 0)

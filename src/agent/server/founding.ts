@@ -23,7 +23,7 @@ import { refused } from '../../model/errors.ts'
 import { isDiscovery } from '../config/blocks/auto-join.ts'
 import type { Pools } from '../network/gossip/pools.ts'
 import type { Pool } from '../network/rpc/pool.ts'
-import { expectedServers, type FoundingSettings, searchAddresses } from '../raft/founding-settings.ts'
+import { expectedServers, type FoundingSettings, searchAddresses, seedQuorum } from '../raft/founding-settings.ts'
 import type { RaftState } from '../raft/open.ts'
 
 /** The pause between two surveys, and between two attempts at the join addresses. */
@@ -39,6 +39,10 @@ const REMINDER_MS: Millis = 30_000
 const WAITING: Record<WaitReason, ['info' | 'warn' | 'error', string]> = {
   silent: ['warn', 'not starting a cluster until these servers respond or fail, since they may have one'],
   'too-few': ['info', 'not starting a cluster until as many servers as bootstrap_expect have joined'],
+  minority: [
+    'warn',
+    'not starting a cluster until a majority of the known servers have joined, since others may have been prepared too: start them, or start only this server once with -bootstrap',
+  ],
   'other-founder': ['info', 'waiting for another server that was prepared from the same snapshot to start the cluster'],
   'seeds-differ': [
     'error',
@@ -101,7 +105,8 @@ class Founding {
     if (expected === 0) return this.#explainMissingPermit()
     if (isPrepared) this.#log.info('the data directory was prepared from a snapshot', { seed: raft.seed.id })
     const overdueAt = host.now() + SEARCH_MS_MAX
-    if (expected === 1) void this.#search()
+    const quorum = seedQuorum(this.#deps)
+    if (expected === 1 && quorum === 1) void this.#search()
     else if (isPrepared) void this.#announceSeed()
     for (let wasStable = false; this.#isPending(); wasStable = !this.#view.aborted) {
       this.#view = new Cancellation()
@@ -109,7 +114,13 @@ class Founding {
       const self = servers.find(({ name }) => name === config.nodeName)
       if (self === undefined || !this.#isPending()) return
       const isOverdue = host.now() >= overdueAt
-      const decision = decideFounding({ self, others: servers.filter((each) => each !== self), expected, isOverdue })
+      const decision = decideFounding({
+        self,
+        others: servers.filter((each) => each !== self),
+        expected,
+        quorum,
+        isOverdue,
+      })
       // Prepared servers that start together must have heard of each other before one of them founds.
       const isSettling = isPrepared && servers.length > 1 && !wasStable
       const mayFindMore = this.#view.aborted || isSettling || (this.#isSearching && !isOverdue)

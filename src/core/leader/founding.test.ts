@@ -10,7 +10,7 @@ function decide(expected: number, servers: Partial<SurveyedServer>[], isOverdue 
   const [self, ...others] = servers.map(
     (own, i): SurveyedServer => ({ ...EMPTY, log: 'empty', name: `s${i}`, id: `id${i}`, address: `a${i}`, ...own }),
   )
-  const decision = decideFounding({ self: self!, others, expected, isOverdue })
+  const decision = decideFounding({ self: self!, others, expected, quorum: 1, isOverdue })
   return decision.kind === 'wait' ? decision.reason : decision.kind
 }
 
@@ -41,4 +41,11 @@ test('of two prepared servers, the one that needs no others founds', () => {
   ]
   assert.equal(decide(3, [first, alone, {}]), 'other-founder')
   assert.equal(decide(1, [alone, first]), 'found')
+  assert.equal(
+    decide(1, [
+      { ...alone, bootstrap: true },
+      { ...first, expect: 0 },
+    ]),
+    'found',
+  )
 })

@@ -16,11 +16,13 @@ export interface FoundingFacts {
   others: readonly SurveyedServer[]
   /** The number of servers with which this one may found a cluster, including itself. */
   expected: number
+  /** The number of servers, including itself, that a prepared one must reach first. */
+  quorum: number
   /** The time for which a server in bootstrap mode waits for silent ones has passed. */
   isOverdue: boolean
 }
 
-export type WaitReason = 'silent' | 'too-few' | 'seeds-differ' | 'other-founder'
+export type WaitReason = 'silent' | 'too-few' | 'minority' | 'seeds-differ' | 'other-founder'
 
 export type FoundingDecision =
   | { kind: 'found'; servers: Peer[] }
@@ -45,7 +47,7 @@ function decideEmpty({ self, others, expected, isOverdue }: FoundingFacts): Foun
 }
 
 /** Only one server founds, because each would choose another first index. */
-function decidePrepared({ self, others, expected }: FoundingFacts): FoundingDecision {
+function decidePrepared({ self, others, expected, quorum }: FoundingFacts): FoundingDecision {
   const begun = others.filter(({ log }) => log === 'begun')
   const server = begun.find(({ seed }) => seed === self.seed)
   if (server !== undefined) return { kind: 'join', server }
@@ -57,6 +59,7 @@ function decidePrepared({ self, others, expected }: FoundingFacts): FoundingDeci
   if (different.length > 0) return wait('seeds-differ', different)
   const preferred = prepared.filter((each) => precedes(each, self))
   if (preferred.length > 0) return wait('other-founder', preferred)
+  if (others.length + 1 < quorum) return wait('minority', [self, ...others])
   // The others yield to a seed, whatever their own settings are.
   const yielding = others.map((each) => ({ ...each, bootstrap: false, expect: 0 }))
   return foundWith(self, yielding, expected)
@@ -76,6 +79,7 @@ function isUnconfirmed({ log, hasClusterTag }: SurveyedServer): boolean {
 
 /** The server that needs the fewest others comes first. */
 function precedes(a: SurveyedServer, b: SurveyedServer): boolean {
+  if (a.bootstrap !== b.bootstrap) return a.bootstrap
   return a.expect === b.expect ? a.name < b.name : a.expect < b.expect
 }
 
