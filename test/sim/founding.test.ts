@@ -123,6 +123,25 @@ const SCENARIOS = {
       await site.serves('a', ...fresh)
     }),
 
+  'a new leader does not prolong the health of a node that was lost with the servers': () =>
+    runIn(new Site(3), async (site) => {
+      const path = `GET /v1/health/node/${site.client.name}`
+      await site.until('its registration', async () => /passing/.test(await site.send(path)))
+      const archive = await site.saveWith('a')
+      for (const machine of site.machines) machine.powerOff()
+      const fresh = site.servers.map((each) => site.successor(each))
+      await fresh[0]!.prepare(archive)
+      await startAll(fresh)
+      await site.serves('a', ...fresh)
+      const at = fresh[0]!
+      await site.sleep(45_000)
+      assert.match(await site.send('POST /v1/operator/raft/transfer-leader', '', { at }), /^200/)
+      await site.sleep(3_000)
+      assert.match(await site.send(path, '', { at }), /passing/)
+      await site.sleep(17_000)
+      assert.match(await site.send(path, '', { at }), /critical/)
+    }),
+
   'servers prepared from different files serve nothing, and empty ones found nothing beside them': () =>
     runIn(new Site(1), async (site) => {
       const [older, newer] = [await site.saveWith('a'), await site.saveWith('b')]

@@ -41,7 +41,7 @@ import { type Duty, takeLeadership } from './leadership.ts'
 import { listedServicesDuty } from './listed-services.ts'
 import { endedPeeringsDuty } from './peerings.ts'
 import { primaryCaller } from './primary-caller.ts'
-import { reconcileDuty } from './reconcile.ts'
+import { countGraceInAnyRole, reconcileDuty } from './reconcile.ts'
 import type { ConfigReplicationDuty } from './replication.ts'
 import { replicationDuty } from './replication.ts'
 import { unusedVirtualIpsDuty } from './unused-virtual-ips.ts'
@@ -116,6 +116,7 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer): Runnin
       log,
     }),
   )
+  disposables.defer(countGraceInAnyRole({ host, store }, catalog, () => replica.isCaughtUp()))
   const { replication, federation, aclReplication } = openReplication(agent, components, caller)
   const knowsPrimary = () => pools.members('wan').some(({ Tags }) => Tags.dc === config.primaryDatacenter)
   const aclInit = new AclInitDuty({

@@ -53,6 +53,35 @@ export interface CatalogDuty extends Duty {
   /** Reconciles all current members. Rejects if a write fails. */
   all(): Promise<void>
   onMember(event: MemberEvent, member: SerfMember): void
+  /** Starts the grace period of the nodes that gossip does not know. It writes nothing. */
+  noteUnknown(): void
+  forgetUnknown(): void
+}
+
+/**
+ * Has every server count the grace periods once it has the cluster's state, after its start and after each restore, so
+ * that a new leader does not begin them anew.
+ */
+export function countGraceInAnyRole(
+  { host, store }: Pick<ReconcileDeps, 'host' | 'store'>,
+  catalog: CatalogDuty,
+  isCaughtUp: () => boolean,
+): Cancel {
+  const arm = () =>
+    host.wake(host.now() + REVIEW_MS, () => {
+      if (isCaughtUp()) catalog.noteUnknown()
+      else cancel = arm()
+    })
+  let cancel: Cancel = arm()
+  const unsubscribe = store.onReplace(() => {
+    catalog.forgetUnknown()
+    cancel()
+    cancel = arm()
+  })
+  return () => {
+    unsubscribe()
+    cancel()
+  }
 }
 
 /**
@@ -172,6 +201,8 @@ export function reconcileDuty(deps: ReconcileDeps): CatalogDuty {
 
   return {
     all,
+    noteUnknown: () => logOnError(findUnknown()),
+    forgetUnknown: () => unknownSince.clear(),
     start() {
       leading = true
       arm()
