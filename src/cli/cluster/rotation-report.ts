@@ -3,7 +3,7 @@ import type { Confirmation, RotationKind, RotationProgress } from '../../model/c
 import type { Io } from '../command.ts'
 import { listed } from '../terminal.ts'
 
-/** The exit code of a rotation that has ended without another datacenter. */
+/** The exit code of a rotation that has ended without a running agent or another datacenter. */
 const INCOMPLETE = 2
 
 export function someOf(names: readonly string[], count = names.length): string {
@@ -41,7 +41,7 @@ export function reportEnd(
       '    Copies of ca.pem still verify the servers, until the old CA expires. Replace them if its key has leaked.',
     )
   io.out("    Back up a server's configuration directory again.")
-  return missed.some(({ LaggingDatacenters }) => LaggingDatacenters?.length) ? INCOMPLETE : 0
+  return skipped?.LaggingCount || end.LaggingDatacenters?.length ? INCOMPLETE : 0
 }
 
 export function reportConfirmation(io: Io, { Confirmed, Unconfirmed }: Confirmation): void {
