@@ -1,11 +1,13 @@
 /** Finds the agents of this datacenter that have not followed a rotation's step, and takes unenrolled ones through it. */
-import { isRemoved } from '../../core/enrollment/ledger.ts'
+import { X509Certificate } from 'node:crypto'
+import { fullName, isRemoved } from '../../core/enrollment/ledger.ts'
 import { isAlive, laggingAgents, tagOf } from '../../core/enrollment/versions.ts'
 import { isServer } from '../../core/gossip/pools.ts'
 import type { SerfMember } from '../../core/gossip/roster.ts'
 import type { KeyOutcome } from '../../core/gossip/serf.ts'
 import {
   ANY_KEY,
+  CA_BACKDATING_MS,
   CONFIRM_REMEDY,
   ENROLLMENT_TAG,
   formatCode,
@@ -64,7 +66,18 @@ export class Followers {
       AbsentCount: absent.length,
       Absent: absent.slice(0, NAMED_MAX).map(({ Node }) => Node),
       WithoutNodeKeys: running.filter(lacksNodeKeys).length,
+      RemovedWithCAKey: this.#removedWithCaKey().slice(0, NAMED_MAX),
     }
+  }
+
+  #removedWithCaKey(): string[] {
+    const { Roots, FormerRoots } = this.#trust
+    // A certificate's time is rounded down to the second. The first CA may have been adopted, with any date.
+    const createdBy = Date.parse(new X509Certificate(Roots[0]!).validFrom) + CA_BACKDATING_MS + 1000
+    const since = FormerRoots.length === 0 ? 0 : createdBy
+    return this.#server.enrollment.own.ledger.ServerRecords.filter(({ RemovedAt = 0 }) => RemovedAt > since).map(
+      fullName,
+    )
   }
 
   async lagging(): Promise<LaggingAgent[]> {

@@ -20,7 +20,7 @@ export function reportEnd(
   end: RotationProgress,
   skipped: RotationProgress | undefined,
 ): number {
-  const { Absent = [], AbsentCount = 0, WithoutNodeKeys = 0 } = end
+  const { Absent = [], AbsentCount = 0, WithoutNodeKeys = 0, RemovedWithCAKey = [] } = end
   const secret = kind === 'ca' ? 'CA' : 'gossip key'
   const missed = skipped === undefined ? [end] : [skipped, end]
   const names = [...new Set(missed.flatMap(({ Lagging }) => Lagging.map(({ Node }) => Node)))]
@@ -40,6 +40,16 @@ export function reportEnd(
     io.out(
       '    Copies of ca.pem still verify the servers, until the old CA expires. Replace them if its key has leaked.',
     )
+  if (RemovedWithCAKey.length > 0) {
+    const servers = someOf(RemovedWithCAKey)
+    io.err(
+      listed(
+        io,
+        `==> Warning: these removed servers have the CA's key, and can get any gossip key with it: ${servers}`,
+      ),
+    )
+    io.err('    To shut them out, run consul cluster rotate -ca, and then consul cluster rotate -gossip.')
+  }
   io.out("    Back up a server's configuration directory again.")
   return skipped?.LaggingCount || end.LaggingDatacenters?.length ? INCOMPLETE : 0
 }

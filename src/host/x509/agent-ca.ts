@@ -2,13 +2,12 @@
 import { createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import type { WallMs } from '../../base/text/units.ts'
+import { CA_BACKDATING_MS } from '../../model/cluster/enrollment.ts'
 import { makeCertificate, newSerial, reissue } from './certificate.ts'
 import { newKey, pemOfKey } from './keys.ts'
 import type { CaKeyPair } from './types.ts'
 
 const CA_LIFETIME_MS = 3_650 * 86_400_000
-/** A CA is backdated, so that a machine whose clock is behind accepts it. */
-const CA_BACKDATING_MS = 3_600_000
 
 const signerOf = ({ certificate, privateKey }: CaKeyPair) => ({ certificate, key: createPrivateKey(privateKey) })
 

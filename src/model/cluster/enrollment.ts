@@ -12,6 +12,9 @@ export type RotationKind = 'ca' | 'gossip'
 /** Every agent first accepts the new CA or key (`add`), then uses it, and then drops the old one (`retire`). */
 export type RotationStep = `${RotationKind}-${'add' | 'use' | 'retire'}`
 
+/** A CA is backdated, so that a machine whose clock is behind accepts it. */
+export const CA_BACKDATING_MS: Millis = 3_600_000
+
 /** The gossip tag in which an enrolled agent reports the version of its `Trust`. */
 export const ENROLLMENT_TAG = 'proconsul_trust'
 
@@ -268,6 +271,8 @@ export interface RotationProgress {
   Absent?: string[]
   /** The number of running agents whose release has no node keys, so that copies of their files keep working. */
   WithoutNodeKeys?: number
+  /** The removed servers that have the current CA's key, as DATACENTER/NODE; at most a hundred. */
+  RemovedWithCAKey?: string[]
 }
 
 export interface Confirmation {

@@ -113,6 +113,7 @@ export const rotationProgress = struct<model.RotationProgress>({
   AbsentCount: int,
   Absent: texts,
   WithoutNodeKeys: int,
+  RemovedWithCAKey: texts,
 })
 
 export const confirmation = struct<model.Confirmation>({

@@ -110,3 +110,14 @@ suite('upkeep of an enrolled cluster', { timeout: 1_800_000 }, () => {
 
   test('a restore undoes no removal or revocation that thousands have followed', () => checkRestore(10_000))
 })
+
+test("a gossip rotation warns of a removed server for as long as that has the CA's key", async (t) => {
+  const cluster = new EnrolledCluster()
+  t.after(() => cluster.stop())
+  const server = await cluster.init()
+  await (await joiner(server.rpcAddress, await cluster.joinToken({ Role: 'server' }), 'former')).join()
+  await cluster.must(server, 'cluster', 'remove', 'former')
+  const warnings = async (kind: string) => (await cluster.command(server, 'cluster', 'rotate', kind)).stderr
+  assert.match(await warnings('-gossip'), /dc1\/former.*rotate -ca/s)
+  assert.deepEqual([await warnings('-ca'), await warnings('-gossip')], ['', ''])
+})
