@@ -75,8 +75,11 @@ const isShapeError = (error: unknown) => error instanceof TypeError && !('code' 
 
 /** @throws ClientConfigError */
 export function agentClient(flags: HttpFlagValues, io: Io, options: ConnectOptions): Consul {
-  return connect({
-    ...options,
+  return connect({ ...options, ...connectOptions(flags, io) })
+}
+
+export function connectOptions(flags: HttpFlagValues, io: Io): ConnectOptions {
+  return {
     address: flags['http-addr'],
     token: flags.token,
     tokenFile: flags['token-file'],
@@ -92,5 +95,5 @@ export function agentClient(flags: HttpFlagValues, io: Io, options: ConnectOptio
     timeoutMs: 0,
     env: io.env,
     warn: (line) => io.err(line),
-  })
+  }
 }
