@@ -5,6 +5,7 @@ import { dirname, resolve } from 'node:path'
 import { commandPages } from './commands.ts'
 import { configEntryPages } from './config-entries.ts'
 import { configurationPages } from './configuration.ts'
+import { differencesPage } from './differences.ts'
 import { endpointPages } from './endpoints.ts'
 import { limitsPage } from './limits.ts'
 import { isGenerated, type Page } from './markdown.ts'
@@ -22,6 +23,7 @@ export async function referencePages(): Promise<Page[]> {
     ...metricPages(),
     ...configEntryPages(),
     limitsPage(),
+    differencesPage(),
   ]
 }
 

@@ -1,24 +1,17 @@
-/** The known differences between our DNS responses and Consul's, with reasons. For tests only. */
+/**
+ * The known differences between our DNS responses and Consul's: those of model/intended-differences.ts, and those that
+ * only the limits of UDP or the odd names of the query table provoke. For tests only.
+ */
+import { DIFFERENCE_LIST, type Pair } from '../model/intended-differences.ts'
 
-/** Normalizes our response by removing the improvements that apply to all queries. */
-export function withoutImprovements(ours: readonly string[], theirs: readonly string[]): string[] {
-  const theirsHas = (start: string) => theirs.some((line) => line.startsWith(start))
-  // An unknown address gets NXDOMAIN, as in later versions of Consul.
-  if (/^question \S+\.arpa\. /i.test(ours[1] ?? '')) return ours.map((line) => line.replace(' rcode 3 ', ' rcode 2 '))
+/** Removes the differences that apply to all queries from two responses. */
+export function withoutImprovements(given: Pair<string[]>): Pair<string[]> {
+  const has = (lines: string[], start: string) => lines.some((line) => line.startsWith(start))
+  const [ours, theirs] = DIFFERENCE_LIST.reduce((pair, { dns }) => dns?.(pair) ?? pair, given)
   // With udp_answer_limit 0, Consul drops all answers and we keep one.
-  if (theirs[0]!.includes(' truncated ') && !theirsHas('answers') && ours.some((line) => line.startsWith('answers'))) {
-    return [...theirs]
-  }
-  // Our SOA is owned by the branch, `service.consul.` instead of `consul.`, for resolvers that forward only that zone.
-  const plain = ours.map((line) => line.replace(/^(authority|answers) \S+?( \d+ SOA ns\.)(\S+)/, '$1 $3$2$3'))
-  return plain.filter((line) => {
-    // Consul omits the SOA record from some negative answers.
-    if (/^authority .* SOA /.test(line) || /^authority \d+ of SOA/.test(line))
-      return theirsHas('authority') || theirsHas('answers')
-    // Consul drops the EDNS record when it trims a response.
-    if (line.startsWith('edns ')) return theirsHas('edns ')
-    return true
-  })
+  if (theirs[0]!.includes(' truncated ') && !has(theirs, 'answers') && has(ours, 'answers')) return [theirs, theirs]
+  // Consul drops the EDNS record when it trims a response.
+  return [ours.filter((line) => !line.startsWith('edns ') || has(theirs, 'edns ')), theirs]
 }
 
 interface Difference {
@@ -32,11 +25,6 @@ interface Difference {
 }
 
 export const DIFFERENCES: Difference[] = [
-  {
-    lines: /^((service|node|query|connect|ingress|addr)\.)?consul\. /i,
-    why: 'an empty non-terminal gets NOERROR, because NXDOMAIN would deny the names below it',
-  },
-  { lines: /\.(service|query)\.\S+ TXT/i, why: 'a TXT query gets no address records' },
   {
     lines: /^(inner\d?|loop|(dot)?host)\.node\./i,
     why: 'CNAMEs are not dropped by the answer limit, and are followed with the queried type instead of ANY',

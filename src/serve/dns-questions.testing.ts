@@ -1,14 +1,14 @@
 /**
- * The table of DNS queries used to compare our responses with Consul's, and the comparison itself. Used by the golden
+ * The table of DNS queries used to compare our responses with Consul's. Used by the golden
  * test next to this file and by test/interop/dns/compare.ts.
  *
  * Each query is a line: `name TYPE`, followed by any of `tcp`, `edns=SIZE`, `ecs=ADDRESS/BITS`, `class=N`, and `random`
  * if the returned records are a random subset; or `raw` followed by the packet in hex.
  */
 import { readFileSync } from 'node:fs'
-import { formatIp, parseIp } from '../base/net/ip.ts'
-import { type Edns, FLAG, type Message, opcodeOf, type Resource, rcodeOf, TYPE } from '../core/dns/message.ts'
-import { DnsError, decodeMessage, encodeMessage } from '../wire/dns/dns.ts'
+import { parseIp } from '../base/net/ip.ts'
+import { type Edns, FLAG, type Message, TYPE } from '../core/dns/message.ts'
+import { encodeMessage } from '../wire/dns/dns.ts'
 
 export const DNS_TESTDATA = new URL('./testdata/dns/', import.meta.url)
 
@@ -67,62 +67,4 @@ function ednsOf(udpSize: number, subnet: string | undefined): Edns {
   const isV4 = typeof ip === 'number'
   const address = isV4 ? Uint8Array.of(ip >>> 24, ip >>> 16, ip >>> 8, ip) : ip
   return { udpSize, subnet: { family: isV4 ? 1 : 2, sourceNetmask: Number(bits), scopeNetmask: 0, address } }
-}
-
-/**
- * Describes a response in a canonical form that ignores record order and the SOA serial. For random responses, only the
- * number of records of each type and TTL is included.
- */
-export function describeAnswer(bytes: Uint8Array | undefined, random: boolean): string[] {
-  if (bytes === undefined) return ['no answer']
-  let message: Message
-  try {
-    message = decodeMessage(bytes)
-  } catch (error) {
-    if (error instanceof DnsError) return [`unreadable: ${error.message}`]
-    throw error
-  }
-  const { flags, edns } = message
-  const set = (Object.keys(FLAG) as (keyof typeof FLAG)[]).filter((flag) => (flags & FLAG[flag]) !== 0)
-  const lines = [`id ${message.id} opcode ${opcodeOf(flags)} rcode ${rcodeOf(flags)} ${set.join(' ')}`]
-  for (const { name, type, class: qclass } of message.questions) lines.push(`question ${name} ${type} ${qclass}`)
-  for (const section of ['answers', 'authority', 'additional'] as const) {
-    const records = message[section].map(describeRecord).sort()
-    if (random) lines.push(...countByType(section, message[section]))
-    else lines.push(...records.map((record) => `${section} ${record}`))
-  }
-  if (edns !== undefined) {
-    const { subnet } = edns
-    const subnetText =
-      subnet === undefined ? '' : ` subnet ${Object.values({ ...subnet, address: [...subnet.address] })}`
-    lines.push(`edns ${edns.udpSize}${subnetText}`)
-  }
-  return lines
-}
-
-function countByType(section: string, records: Resource[]): string[] {
-  const counts = new Map<string, number>()
-  for (const { type, ttl } of records) counts.set(`${type} ${ttl}`, (counts.get(`${type} ${ttl}`) ?? 0) + 1)
-  return [...counts].map(([sort, count]) => `${section} ${count} of ${sort}`).sort()
-}
-
-function describeRecord(record: Resource): string {
-  const head = `${record.name} ${record.ttl} ${record.type}`
-  switch (record.type) {
-    case 'A':
-    case 'AAAA':
-      return `${head} ${formatIp(record.address)}`
-    case 'SRV':
-      return `${head} ${record.priority} ${record.weight} ${record.port} ${record.target}`
-    case 'TXT':
-      return `${head} ${JSON.stringify(record.texts)}`
-    case 'SOA': {
-      const { nameserver, mailbox, refresh, retry, expire, minimum } = record
-      return `${head} ${nameserver} ${mailbox} ${refresh} ${retry} ${expire} ${minimum}`
-    }
-    case 'other':
-      return `${head} ${record.typeNumber} ${record.class} ${Buffer.from(record.data).toString('hex')}`
-    default:
-      return `${head} ${record.target}`
-  }
 }

@@ -7,11 +7,12 @@ import { readFileSync } from 'node:fs'
 import { suite, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { DEFAULT_ZONE, makeServiceTtls, type Zone } from '../core/dns/resolve.ts'
+import { describeAnswer } from '../wire/dns/describe.ts'
 import { decodeHeader, decodeMessage } from '../wire/dns/dns.ts'
 import { makeDns } from './dns.ts'
 import { fakeBackend, fakeCatalog } from './dns-catalog.testing.ts'
 import { DIFFERENCES, explain, withoutImprovements } from './dns-differences.testing.ts'
-import { DNS_TESTDATA, describeAnswer, readCatalog, readQuestions } from './dns-questions.testing.ts'
+import { DNS_TESTDATA, readCatalog, readQuestions } from './dns-questions.testing.ts'
 
 /** The recorded agent's own registration. */
 const agentOf = (meta: Record<string, string>) => ({
@@ -97,8 +98,8 @@ suite("DNS responses match Consul's", () => {
             if (!random) assertSameBytes(answer, golden, line)
             continue
           }
-          const comparable = withoutImprovements(ours, expected)
-          if (comparable.join() === expected.join()) continue
+          const [comparable, rest] = withoutImprovements([ours, expected])
+          if (comparable.join() === rest.join()) continue
           const reason = explain(line, { configuration: name, version })
           if (reason === undefined) different.push({ line, ours: comparable, expected })
           else explained.add(reason)

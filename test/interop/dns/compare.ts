@@ -8,7 +8,8 @@
  */
 import { writeFileSync } from 'node:fs'
 import { explain, withoutImprovements } from '../../../src/serve/dns-differences.testing.ts'
-import { describeAnswer, parseQuestion, readCatalog, readQuestions } from '../../../src/serve/dns-questions.testing.ts'
+import { parseQuestion, readCatalog, readQuestions } from '../../../src/serve/dns-questions.testing.ts'
+import { describeAnswer } from '../../../src/wire/dns/describe.ts'
 import { queryRaw } from '../../support/dns-bytes.ts'
 
 async function register(http: string): Promise<void> {
@@ -72,7 +73,7 @@ async function compare([httpA, dnsA, httpB, dnsB, version]: Compared): Promise<n
       const [a, b] = await Promise.all([queryRaw(dnsA, question), queryRaw(dnsB, question)])
       theirs = describeAnswer(b, question.random)
       ours = describeAnswer(a, question.random)
-      if (ours.join() !== theirs.join()) ours = withoutImprovements(ours, theirs)
+      if (ours.join() !== theirs.join()) [ours, theirs] = withoutImprovements([ours, theirs])
     }
     if (ours!.join('\n') === theirs!.join('\n')) continue
     if (explain(question.line, { configuration: 'default', version }) !== undefined) continue

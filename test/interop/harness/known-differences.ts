@@ -1,7 +1,8 @@
 /**
  * Known differences between Proconsul's and Consul's responses. Each entry gives the reason and the condition under
- * which it applies.
+ * which it applies. The differences in the bodies of reads are in src/model/intended-differences.ts.
  */
+import { INTENDED_DIFFERENCES, type Pair } from '../../../src/model/intended-differences.ts'
 import type { RawResponse } from './raw-http.ts'
 import type { Request } from './request-table.ts'
 
@@ -41,21 +42,14 @@ function withoutUnknownField({ body }: Request, theirs: RawResponse): string {
   return String(body).replace(new RegExp(String.raw`${pair}\s*,|,?\s*${pair}(?=\s*\})`, 'i'), '')
 }
 
-interface Mapping {
-  Service: { Name: string }
-  FromWildcard?: boolean
-}
-
 /** Whether the mappings differ only in listed services that Consul has replaced by the wildcard's, or dropped. */
 function keepsListedService(ours: RawResponse, theirs: RawResponse): boolean {
   if (ours.status !== 200 || theirs.status !== 200) return false
-  const parse = ({ body }: RawResponse): Mapping[] =>
+  const parse = ({ body }: RawResponse): unknown =>
     JSON.parse(String(body), (key, value) => (key.endsWith('Index') ? undefined : value)) ?? []
-  const [own, other] = [parse(ours), parse(theirs)]
-  const listed = (rows: Mapping[]) => rows.filter((row) => !row.FromWildcard).map(({ Service }) => Service.Name)
-  const kept = listed(own).filter((name) => !listed(other).includes(name))
-  const rest = (rows: Mapping[]) => JSON.stringify(rows.filter(({ Service }) => !kept.includes(Service.Name)))
-  return kept.length > 0 && rest(own) === rest(other)
+  const isEqual = ([one, other]: Pair<unknown>) => JSON.stringify(one) === JSON.stringify(other)
+  const pair: Pair<unknown> = [parse(ours), parse(theirs)]
+  return !isEqual(pair) && isEqual(INTENDED_DIFFERENCES.listedService.bodies(pair))
 }
 
 /** On a server it shows only if the refresh has to wait, so it is not among those that every run must meet. */
@@ -112,7 +106,7 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
   },
   {
     request: /^GET \/v1\/catalog\/gateway-services\//,
-    reason: 'a service that a gateway lists beside "*" keeps its settings',
+    reason: INTENDED_DIFFERENCES.listedService.what,
     applies: keepsListedService,
   },
   {

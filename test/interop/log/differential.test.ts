@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { INTENDED_DIFFERENCES } from '../../../src/model/intended-differences.ts'
 import { sized } from '../../support/gate.ts'
 import { missing } from '../../support/secured.ts'
 import { shrink } from '../../support/shrink.ts'
@@ -22,11 +23,6 @@ const LENGTH = 60
 /** Reads whose index in Consul misses some changes, so that ours may be higher (core/store/read-indexes.ts). */
 const MISSED_CHANGES =
   /^\/v1\/((catalog|health)\/(service|connect|ingress)|kv\/a|discovery-chain|internal\/ui\/gateway-services-nodes)\//
-
-/** An intention without metadata has this field only in Proconsul (docs/reference/compatibility.md). */
-const EMPTY_META = '"Meta":{},'
-/** In these reads Consul ignores the intentions to a service with a `Destination` (docs/reference/compatibility.md). */
-const BY_SOURCE = /^\/v1\/connect\/intentions\/(match\?by=source|check)/
 
 /** Tries sequences until the time is up. If one differs, fails with its shortest form that still does. */
 async function fuzz(level: Level, share: number, differ: (steps: readonly Step[]) => Promise<string[]>): Promise<void> {
@@ -88,14 +84,11 @@ suite('followers with the same log', { skip: missing('1.16.4'), timeout: SECONDS
             // Consul cannot compile discovery chains without a cluster ID, and Proconsul shows legacy intentions as
             // entries.
             if (expected.status === 500 || (!isMigrated && path.includes('intentions'))) return false
-            if (hasDestination && BY_SOURCE.test(path)) return false
+            if (hasDestination && INTENDED_DIFFERENCES.destinationIntentions.url.test(path)) return false
             // Like Consul 2.1, we also list the services behind an API gateway.
             if (hasBinding && path.startsWith('/v1/catalog/gateway-services/') && expected.body === '[]') return false
             const isLater = MISSED_CHANGES.test(path) && Number(response.index) > Number(expected.index)
-            const body = path.startsWith('/v1/connect/intentions')
-              ? response.body.replaceAll(EMPTY_META, '')
-              : response.body
-            return textOf({ ...response, index: isLater ? expected.index : response.index, body }) !== textOf(expected)
+            return textOf({ ...response, index: isLater ? expected.index : response.index }) !== textOf(expected)
           })
           .map(([path, response]) => `${path}\n  ours:   ${textOf(response)}\n  theirs: ${textOf(theirs!.get(path))}`)
       })

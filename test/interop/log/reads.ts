@@ -1,5 +1,6 @@
 /** Reads a follower's own state through the HTTP API. Two followers with the same log must respond identically. */
 
+import { INTENDED_DIFFERENCES, withoutFields } from '../../../src/model/intended-differences.ts'
 import type { AgentProcess } from '../../support/process.ts'
 import { OLD_KINDS } from './config-entries.ts'
 import { GATEWAYS, NODES, SERVICES } from './fixture.ts'
@@ -56,7 +57,8 @@ function sorted(value: unknown): unknown {
 
 function normalizeBody(path: string, body: string): string {
   try {
-    const parsed = JSON.parse(body)
+    const { url, field } = INTENDED_DIFFERENCES.intentionFields
+    const parsed = url.test(path) ? withoutFields(JSON.parse(body), field) : JSON.parse(body)
     return textOf(withoutZeroValues(path === '/v1/catalog/services' ? sorted(parsed) : parsed)) ?? 'nothing'
   } catch {
     return body

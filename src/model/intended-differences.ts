@@ -1,0 +1,170 @@
+/**
+ * The intended differences between our answers and Consul's to reads of the same state. `consul migrate rehearse` and
+ * the differential tests accept exactly these, and `npm run docs` lists them in docs/reference/compatibility.md.
+ */
+
+export interface IntendedDifference {
+  /** The three columns of the manual's table, in Markdown. */
+  what: string
+  consul: string
+  proconsul: string
+  /** The URLs of the HTTP API that it concerns. */
+  url?: RegExp
+  /** Whether a field of a JSON body is left out of the comparison. */
+  field?(name: string, value: unknown): boolean
+  /** Removes the difference from two JSON bodies, and keeps all else. */
+  bodies?(pair: Pair<unknown>, context: ReadContext): Pair<unknown>
+  /** The same for DNS responses, in the lines of `wire/dns/describe.ts`. */
+  dns?(pair: Pair<string[]>): Pair<string[]>
+}
+
+export type Pair<T> = [ours: T, theirs: T]
+
+export interface ReadContext {
+  url: string
+  /** The services whose `service-defaults` have a `Destination`, in lower case. */
+  destinations?: ReadonlySet<string>
+  /** Whether Consul may have merged another token's rule for this service into one of this token's policies. */
+  isMerged?(service: string): boolean
+}
+
+const isEmpty = (value: unknown) => typeof value === 'object' && value !== null && Object.keys(value).length === 0
+const rowsOf = <Row>(body: unknown): Row[] => (Array.isArray(body) ? body : [])
+const has = (lines: string[], pattern: RegExp) => lines.some((line) => pattern.test(line))
+const without = (lines: string[], pattern: RegExp) => lines.filter((line) => !pattern.test(line))
+const withRcode = (lines: string[], from: number, to: number) =>
+  lines.map((line, at) => (at === 0 ? line.replace(` rcode ${from} `, ` rcode ${to} `) : line))
+
+interface Mapping {
+  Service: { Name: string }
+  FromWildcard?: boolean
+}
+
+export const INTENDED_DIFFERENCES = {
+  zeroValues: {
+    what: 'an empty `Port`, `LocalBindPort`, `ParsedFromCheck`, `Config` or `TaggedAddresses`',
+    consul: 'omitted',
+    proconsul: 'present, as in Consul 1.8',
+    url: /./,
+    field: (name, value) =>
+      ((name === 'Port' || name === 'LocalBindPort') && value === 0) ||
+      (name === 'Config' && value === null) ||
+      (name === 'ParsedFromCheck' && value === false) ||
+      (name.endsWith('TaggedAddresses') && isEmpty(value)),
+  },
+  intentionFields: {
+    what: "an intention's `DefaultAddr` and `DefaultPort`, and its empty `Description` and `Meta`",
+    consul: 'omitted',
+    proconsul: 'present, as in Consul 1.8. Go decodes `"Meta": {}` as an empty map instead of `nil`',
+    url: /^\/v1\/(connect\/intentions|internal\/ui\/gateway-intentions)/,
+    field: (name, value) =>
+      /^Default(Addr|Port)$/.test(name) || (/^(Description|Meta)$/.test(name) && (value === '' || isEmpty(value))),
+  },
+  destinationIntentions: {
+    what: 'an intention to a service with a `Destination`, in `intention check` and `intention match -source`',
+    consul: 'ignored, although the gateway enforces it',
+    proconsul: 'counts',
+    url: /^\/v1\/connect\/intentions\/(check|match\?(.*&)?by=source)/,
+    bodies([ours, theirs], { url, destinations }) {
+      const isDestination = (name: string) => destinations?.has(name.toLowerCase()) === true
+      const checked = new URLSearchParams(url.split('?')[1]).get('destination')
+      if (checked !== null) return [isDestination(checked) ? theirs : ours, theirs]
+      const rest = (body: unknown) =>
+        Object.entries(body ?? {}).map(([source, rows]) => [
+          source,
+          rowsOf<{ DestinationName: string }>(rows).filter((row) => !isDestination(row.DestinationName)),
+        ])
+      return destinations?.size ? [Object.fromEntries(rest(ours)), Object.fromEntries(rest(theirs))] : [ours, theirs]
+    },
+  },
+  listedService: {
+    what: 'a service that a gateway lists by name, in addition to `*`',
+    consul:
+      'gets the settings of `*` when an instance registers, and is removed from the gateway when its last instance deregisters',
+    proconsul: 'keeps its own settings, such as `CAFile`, unless a server runs Consul or Proconsul 0.2.0 or earlier',
+    url: /^\/v1\/catalog\/gateway-services\//,
+    bodies([ours, theirs]) {
+      const listed = (body: unknown) =>
+        rowsOf<Mapping>(body).flatMap((row) => (row.FromWildcard ? [] : row.Service.Name))
+      const kept = new Set(listed(ours))
+      for (const name of listed(theirs)) kept.delete(name)
+      const rest = (body: unknown) => rowsOf<Mapping>(body).filter((row) => !kept.has(row.Service.Name))
+      return kept.size > 0 ? [rest(ours), rest(theirs)] : [ours, theirs]
+    },
+  },
+  mergedRules: {
+    what: 'two policies of a token with rules for the same service',
+    consul: 'the merged rule is written into one of the policies, and then applies to every token with that policy',
+    proconsul: 'the merged rule applies to this token only',
+    url: /^\/v1\/internal\/acl\/authorize/,
+    bodies([ours, theirs], { isMerged }) {
+      const rest = (body: unknown) =>
+        rowsOf<{ Resource: string; Segment?: string }>(body).filter(
+          ({ Resource, Segment = '' }) => !(['service', 'intention'].includes(Resource) && isMerged?.(Segment)),
+        )
+      return [rest(ours), rest(theirs)]
+    },
+  },
+  unknownAddress: {
+    what: 'DNS: reverse lookups of unknown addresses, without recursors',
+    consul: 'SERVFAIL',
+    proconsul: 'NXDOMAIN, as in later versions',
+    dns: ([ours, theirs]) => [has(ours, /^question \S+\.arpa\. /i) ? withRcode(ours, 3, 2) : ours, theirs],
+  },
+  emptyNonTerminal: {
+    what: 'DNS: `service.consul`, `node.dc1.consul`, `grpc.port.consul` and the like, which only have names below them',
+    consul: 'NXDOMAIN',
+    proconsul: 'NOERROR without records, so that resolvers with QNAME minimization continue',
+    dns([ours, theirs]) {
+      const isBranch = has(ours, /^question ((service|node|query|connect|ingress|addr)\.)?[^.]+\. /i)
+      return [ours, isBranch ? withRcode(theirs, 3, 0) : theirs]
+    },
+  },
+  txtQuestions: {
+    what: 'DNS: TXT questions for a service or prepared query',
+    consul: 'get addresses too',
+    proconsul: 'get only TXT records',
+    dns([ours, theirs]) {
+      const isTxt = has(ours, /^question \S+ 16 /) && has(ours, /\.(service|query)\./i)
+      if (!isTxt) return [ours, theirs]
+      const rest = without(theirs, /^answers \S+ \S+ (A|AAAA) /)
+      return [ours, has(ours, / truncated /) ? rest : rest.map((line) => line.replace(' truncated ', ' '))]
+    },
+  },
+  soaName: {
+    what: 'DNS: the name of an SOA record',
+    consul: 'the domain',
+    proconsul:
+      'the queried name for SOA questions; otherwise the subdomain (`service.consul`), so that BIND can forward just that zone',
+    dns: ([ours, theirs]) => [
+      ours.map((line) => line.replace(/^(authority|answers) \S+?( \d+ SOA ns\.)(\S+)/, '$1 $3$2$3')),
+      theirs,
+    ],
+  },
+  missingSoa: {
+    what: 'DNS: no records of the requested type',
+    consul: 'sometimes without SOA',
+    proconsul: 'always with SOA',
+    dns: ([ours, theirs]) => [has(theirs, /^(authority|answers)/) ? ours : without(ours, /^authority .* SOA /), theirs],
+  },
+} as const satisfies Record<string, IntendedDifference>
+
+export const DIFFERENCE_LIST: readonly IntendedDifference[] = Object.values(INTENDED_DIFFERENCES)
+
+/** Removes one difference from two JSON bodies. */
+export function withoutDifference(
+  { url, field, bodies }: IntendedDifference,
+  pair: Pair<unknown>,
+  context: ReadContext,
+): Pair<unknown> {
+  if (!url?.test(context.url)) return pair
+  return field ? [withoutFields(pair[0], field), withoutFields(pair[1], field)] : (bodies?.(pair, context) ?? pair)
+}
+
+/** @param isDropped gets a field's value after the fields within it were removed */
+export function withoutFields(value: unknown, isDropped: (name: string, value: unknown) => boolean): unknown {
+  if (Array.isArray(value)) return value.map((each) => withoutFields(each, isDropped))
+  if (typeof value !== 'object' || value === null) return value
+  const fields = Object.entries(value).map(([name, each]) => [name, withoutFields(each, isDropped)] as const)
+  return Object.fromEntries(fields.filter(([name, each]) => !isDropped(name, each)))
+}
