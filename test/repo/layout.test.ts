@@ -86,6 +86,19 @@ const MAY_IMPORT: Record<string, string[]> = {
     'base',
     'model',
   ],
+  'cli/rehearse': [
+    'cli',
+    'cli/doctor',
+    'client',
+    'api',
+    'agent/*',
+    'core/acl',
+    'core/dns',
+    'wire/dns',
+    'host',
+    'base',
+    'model',
+  ],
   'cli/cluster': ['cli', 'client', 'api', 'agent/*', 'core/mesh', 'host', 'base', 'model'],
   /** Validates with the servers' own code, and has no effects. */
   'cli/apply/core': ['cli', 'agent/config', 'serve', 'core/*', 'base', 'model'],
@@ -119,7 +132,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   ],
   'cli/commands/doctor.ts': ['cli', 'cli/doctor', 'client', 'base'],
   /** The command table, which loads commands on demand. */
-  'cli/table.ts': ['cli', 'cli/apply', 'cli/snapshot-agent', 'cli/commands', 'cli/commands/doctor.ts'],
+  'cli/table.ts': ['cli', 'cli/apply', 'cli/rehearse', 'cli/snapshot-agent', 'cli/commands', 'cli/commands/doctor.ts'],
   /** The entry point and the loader of the built command. */
   'cli/built': ['cli', 'host', 'base'],
   '': ['agent/*', 'host', 'base', 'model', 'core/store', 'api'],

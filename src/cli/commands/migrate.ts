@@ -16,6 +16,7 @@ export const commands = {
     'consul migrate <subcommand> [options] [args]',
     `Tools for migrating from Consul to Proconsul.
 
+    $ consul migrate rehearse
     $ consul migrate check /etc/consul.d
     $ consul migrate data /opt/consul.before /opt/consul`,
   ),

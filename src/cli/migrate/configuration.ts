@@ -9,7 +9,7 @@ import { inactiveKeys } from '../../agent/config/support.ts'
 import { pushAll } from '../../base/data/lists.ts'
 import { interfaces } from '../../host/net/interfaces.ts'
 import { proxyOverrides } from '../../model/mesh/envoy-overrides.ts'
-import { type Finding, NEEDS_MESH_WRITE } from './finding.ts'
+import { type Finding, NEEDS_MESH_WRITE, WOULD_NOT_START } from './finding.ts'
 
 /** Placeholders for required settings that often come from flags or the environment. */
 const PLACEHOLDERS = { data_dir: '/proconsul-migrate-check', bind_addr: '127.0.0.1' }
@@ -62,7 +62,7 @@ export function checkConfiguration(path: string, format = ''): Finding[] {
     if (findings.length === 0) findings.push({ standing: 'same', subject, says: 'all settings are supported' })
   } catch (error) {
     if (!(error instanceof ConfigError)) return [{ standing: 'unseen', subject, says: (error as Error).message }]
-    findings.push({ standing: 'missing', subject, says: `an agent would not start: ${error.message.trim()}` })
+    findings.push({ standing: 'missing', subject, says: `${WOULD_NOT_START}: ${error.message.trim()}` })
   }
   return findings
 }

@@ -18,6 +18,9 @@ export interface Finding {
 export const NEEDS_MESH_WRITE =
   'registering this setting needs mesh:write: grant it, move the setting to a config entry, or set proconsul.envoy_overrides_need_mesh_write = false'
 
+/** Precedes the error of a configuration file. */
+export const WOULD_NOT_START = 'an agent would not start'
+
 const HEADINGS: Record<Standing, string> = {
   missing: 'In use, but missing in Proconsul',
   unseen: 'Could not be checked',

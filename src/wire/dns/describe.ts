@@ -9,13 +9,15 @@ import { DnsError, decodeMessage } from './dns.ts'
  */
 export function describeAnswer(bytes: Uint8Array | undefined, random: boolean): string[] {
   if (bytes === undefined) return ['no answer']
-  let message: Message
   try {
-    message = decodeMessage(bytes)
+    return describeMessage(decodeMessage(bytes), random)
   } catch (error) {
     if (error instanceof DnsError) return [`unreadable: ${error.message}`]
     throw error
   }
+}
+
+export function describeMessage(message: Message, random: boolean): string[] {
   const { flags, edns } = message
   const set = (Object.keys(FLAG) as (keyof typeof FLAG)[]).filter((flag) => (flags & FLAG[flag]) !== 0)
   const lines = [`id ${message.id} opcode ${opcodeOf(flags)} rcode ${rcodeOf(flags)} ${set.join(' ')}`]

@@ -1,0 +1,93 @@
+/** The connection to the running Consul. Every request waits for its turn, and has a deadline. */
+import { type Consul, makeConsul } from '../../api/consul.ts'
+import { ApiError, type ApiResponse, bodyText, type Caller, makeCaller } from '../../api/transport/client.ts'
+import { setTimeout } from '../../base/time/timers.ts'
+import { type ConnectOptions, resolveOptions } from '../../client/options.ts'
+import type { Address } from '../../host/host.ts'
+import { exchangeMessage } from '../../host/net/exchange.ts'
+import { errorOfResponse } from '../response-error.ts'
+import { Unanswered } from './question.ts'
+import type { Endpoints } from './side.ts'
+
+const HTTP_TIMEOUT_MS = 30_000
+const DNS_TIMEOUT_MS = 5000
+/** The pause after Consul has shed a request or failed to respond. */
+const FAILURE_PAUSE_MS = 1000
+/** After this many failures in a row, a port is not tried again. */
+const FAILURES_MAX = 3
+const OVERLOADED = [429, 502, 503, 504]
+
+export const NEEDS_MANAGEMENT = 'the token may not read everything: use a management token'
+
+export class LiveConsul {
+  readonly client: Consul
+  readonly caller: Caller
+  /** The host of the HTTP address. */
+  readonly host: string
+  readonly #intervalMs: number
+  readonly #failures = { http: 0, dns: 0 }
+  #nextAt = 0
+
+  /** @param rate the most requests per second */
+  constructor(options: ConnectOptions, rate: number) {
+    const { settings, routes } = resolveOptions({
+      ...options,
+      keepAlive: true,
+      timeoutMs: HTTP_TIMEOUT_MS,
+      intercept: (transport) => (request) => this.#turn().then(() => transport(request)),
+    })
+    this.client = makeConsul(settings, routes)
+    // The URLs of questions are complete, so nothing may be appended to them.
+    this.caller = makeCaller({ ...settings, namespace: undefined, partition: undefined }, routes)
+    this.host = new URL(routes[0]!.address).hostname.replace(/^\[|\]$/g, '')
+    this.#intervalMs = 1000 / rate
+  }
+
+  /** @param dns undefined if the agent serves none */
+  endpoints(dns: Address | undefined): Endpoints {
+    return {
+      http: async (url, post) => {
+        const response = await this.#guarded('http', 'Consul did not respond, or was overloaded', async () => {
+          const received = await this.caller.send(post ? 'POST' : 'GET', url, { token: post?.token }, {}, post?.body)
+          return OVERLOADED.includes(received.status) ? undefined : received
+        })
+        if (isDenied(url, response)) throw new Unanswered(NEEDS_MANAGEMENT, true)
+        return response
+      },
+      dns: async (query) => {
+        if (dns === undefined) throw new Unanswered('the agent serves no DNS')
+        return this.#guarded('dns', "the agent's DNS port did not respond over TCP: set -dns-addr", async () => {
+          await this.#turn()
+          return exchangeMessage('tcp', dns, query, DNS_TIMEOUT_MS)
+        })
+      },
+    }
+  }
+
+  /** Replaces any error by `reason`, since its text may quote the URL. */
+  async #guarded<T>(port: 'http' | 'dns', reason: string, send: () => Promise<T | undefined>): Promise<T> {
+    while (this.#failures[port] < FAILURES_MAX) {
+      const result = await send().catch(() => undefined)
+      this.#failures[port] = result === undefined ? this.#failures[port] + 1 : 0
+      if (result !== undefined) return result
+      this.#nextAt = performance.now() + FAILURE_PAUSE_MS
+    }
+    throw new Unanswered(reason, true)
+  }
+
+  async #turn(): Promise<void> {
+    const now = performance.now()
+    const at = Math.max(now, this.#nextAt)
+    this.#nextAt = at + this.#intervalMs
+    if (at > now) await new Promise<void>((done) => setTimeout(done, at - now))
+  }
+}
+
+function isDenied(url: string, response: ApiResponse): boolean {
+  // A prepared query may run with a token of its own.
+  if (url.startsWith('/v1/query/')) return false
+  if (response.status !== 403) return response.header('X-Consul-Results-Filtered-By-ACLs') === 'true'
+  // This is also the response for a token or policy that was deleted.
+  const isMissing = errorOfResponse(new ApiError(403, bodyText(response)))?.code === 'acl-not-found'
+  return !(isMissing && /^\/v1\/(internal\/)?acl\//.test(url))
+}

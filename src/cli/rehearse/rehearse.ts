@@ -1,0 +1,167 @@
+/** Runs a rehearsal: loads a snapshot into a frozen server in this process, and compares it with the running Consul. */
+import { createReadStream } from 'node:fs'
+import { PROCONSUL_VERSION } from '../../agent/config/version.ts'
+import { type ServedSnapshot, serveSnapshot } from '../../agent/frozen/open.ts'
+import { ApiError } from '../../api/transport/client.ts'
+import { seededRandom } from '../../base/random.ts'
+import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
+import type { ConnectOptions } from '../../client/options.ts'
+import type { Address } from '../../host/host.ts'
+import { processMemory } from '../../host/process/memory.ts'
+import { ANONYMOUS_SECRET, ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
+import { showBytes } from '../kv/display.ts'
+import { checkConfiguration } from '../migrate/configuration.ts'
+import { checkDatacenter } from '../migrate/datacenter.ts'
+import { counting } from '../progress.ts'
+import { openSnapshotFile } from '../snapshot-file.ts'
+import { Judge, readerOf } from './judge.ts'
+import { LiveConsul, NEEDS_MANAGEMENT } from './live.ts'
+import { type LoggedReads, readLog } from './log.ts'
+import { fieldOf, listOf, textOf } from './mismatches.ts'
+import { AUTHORIZE } from './permissions.ts'
+import { Plan } from './plan.ts'
+import type { Side } from './question.ts'
+import type { Zone } from './reads.ts'
+import { agentSettings } from './settings.ts'
+import { answerOf, type Endpoints, makeSide } from './side.ts'
+import { Tally } from './tally.ts'
+import type { Results } from './verdict.ts'
+
+export interface RehearsalOptions {
+  connection: ConnectOptions
+  /** A backup; without it, Consul takes a snapshot. */
+  snapshotFile?: string
+  keyFile?: string
+  logFile?: string
+  configPaths: string[]
+  dns?: Address
+  rate: number
+  sample: number
+  /** Gets a function that describes the current step. */
+  onStep(describe: () => string): void
+}
+
+const COLLECTION_MS_MAX = 30_000
+const SNAPSHOT_MS_MAX = 3_600_000
+
+export async function rehearse(options: RehearsalOptions): Promise<Results> {
+  const { onStep, sample, logFile } = options
+  const live = new LiveConsul(options.connection, options.rate)
+  const settings = agentSettings(await live.client.agent.self())
+  const { datacenter, domains, dnsPort, isAtLeast, version } = settings
+  if (version === '' || domains.length === 0) throw new Error('the address is not that of a Consul agent')
+  if (settings.hasAcls) await requireAclWrite(live)
+  const dnsToken = settings.hasAcls ? await defaultToken(live) : undefined
+  const zone = { datacenter, domains, accessor: dnsToken?.accessor }
+  const logged = logFile ? await loggedReads(logFile, zone) : undefined
+  const served = await load(live, options, settings.file(dnsToken?.secret ?? ''))
+  try {
+    const { index } = served
+    const liveBytes = await measureLiveBytes()
+    const dns = options.dns ?? (dnsPort > 0 ? { host: live.host, port: dnsPort } : undefined)
+    const [ours, theirs] = [makeSide(endpointsOf(served), settings), makeSide(live.endpoints(dns), settings)]
+    if (options.snapshotFile) await requireSameCluster(ours, theirs, datacenter)
+
+    onStep(() => 'Checking the features in use')
+    const features = [
+      ...(await checkDatacenter(live.client)),
+      ...options.configPaths.flatMap((path) => checkConfiguration(path)),
+    ]
+
+    onStep(() => 'Choosing the questions')
+    const plan = new Plan({
+      read: readerOf(ours),
+      zone,
+      sample,
+      random: seededRandom(index),
+      isAtLeast,
+      now: Date.now(),
+    })
+    await plan.addState()
+    if (logged) plan.addLog(logged)
+
+    const tally = new Tally()
+    const judge = new Judge({ ours, theirs, index, destinations: plan.destinations })
+    const total = plan.batches.reduce((sum, { questions }) => sum + questions.length, 0)
+    onStep(() => `Comparing answers: ${tally.asked} of ${total}`)
+    for (const batch of plan.batches) await tally.run(batch, judge)
+    return { tally, features, index, liveBytes, versions: { Consul: version, Proconsul: PROCONSUL_VERSION } }
+  } finally {
+    await served.close()
+  }
+}
+
+/** Without it, Consul takes no snapshot and hides the secrets of tokens. */
+async function requireAclWrite({ caller }: LiveConsul): Promise<void> {
+  const body = JSON.stringify([{ Resource: 'acl', Access: 'write' }])
+  const { status, value } = answerOf(await caller.send('POST', AUTHORIZE, {}, {}, body))
+  if (status !== 200) throw new ApiError(status, '')
+  if (fieldOf(listOf(value)[0], 'Allow') !== true) throw new Error(NEEDS_MANAGEMENT)
+}
+
+/** The agent answers DNS with the token that it uses for a request without one. */
+async function defaultToken({ caller }: LiveConsul): Promise<{ accessor: string; secret: string }> {
+  const { value } = answerOf(await caller.send('GET', '/v1/acl/token/self', { token: '' }))
+  return { accessor: textOf(value, 'AccessorID') || ANONYMOUS_TOKEN_ID, secret: textOf(value, 'SecretID') || ANONYMOUS_SECRET }
+}
+
+async function loggedReads(file: string, zone: Zone): Promise<LoggedReads> {
+  const logged = await readLog(createReadStream(file, 'utf8'), zone)
+  if (logged.questions.length + logged.refused.size > 0) return logged
+  throw new Error(`${file} shows no reads: record some with "consul monitor -log-level=debug"`)
+}
+
+async function load(
+  live: LiveConsul,
+  options: RehearsalOptions,
+  settings: Record<string, unknown>,
+): Promise<ServedSnapshot> {
+  let loadedBytes = 0
+  options.onStep(() => `Loading the snapshot: ${showBytes(loadedBytes)}`)
+  const archive = options.snapshotFile
+    ? await openSnapshotFile(options.snapshotFile, options.keyFile)
+    : (await live.client.snapshot.save({ signal: AbortSignal.timeout(SNAPSHOT_MS_MAX) })).archive
+  const counted = counting(archive, (total) => {
+    loadedBytes = total
+  })
+  return serveSnapshot(counted, { name: 'the rehearsal', settings })
+}
+
+function endpointsOf(served: ServedSnapshot): Endpoints {
+  return {
+    async http(url, post) {
+      const { status, headers, body } = await served.request(
+        post ? 'POST' : 'GET',
+        url,
+        post?.token ?? served.token,
+        post?.body,
+      )
+      return { status, body, header: (name) => headers.get(name) }
+    },
+    dns: (query) => served.queryDns(query, 'tcp'),
+  }
+}
+
+/** The indexes of another cluster prove nothing. */
+async function requireSameCluster(ours: Side, theirs: Side, datacenter: string): Promise<void> {
+  const trustDomain = async (side: Side) => textOf(await readerOf(side)('/v1/connect/ca/roots'), 'TrustDomain')
+  const [own, other] = [await trustDomain(ours), await trustDomain(theirs)]
+  const [server] = listOf(await readerOf(ours)('/v1/catalog/service/consul'))
+  if ((own && other && own !== other) || (textOf(server, 'Datacenter') || datacenter) !== datacenter)
+    throw new Error('the snapshot is of another cluster or datacenter than the agent')
+}
+
+/** What a server's memory limit counts: the heap and the buffers after a full collection. */
+function measureLiveBytes(): Promise<number> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(finish, COLLECTION_MS_MAX)
+    const unsubscribe = processMemory.onCollected(finish)
+    processMemory.collect()
+    function finish(): void {
+      clearTimeout(timer)
+      unsubscribe()
+      const { heapBytes, bufferBytes } = processMemory.usage()
+      resolve(heapBytes + bufferBytes)
+    }
+  })
+}
