@@ -157,7 +157,11 @@ const CHECKS: Readonly<Record<string, Check>> = {
 export async function checkDatacenter(consul: Consul): Promise<Finding[]> {
   const findings: Finding[] = []
   for (const [subject, check] of Object.entries(CHECKS)) {
-    const found = await check(consul).catch((error: unknown) => finding('unseen', reasonOf(error)))
+    const found = await check(consul).catch((error: unknown) =>
+      errorOfResponse(error)?.kind === 'mesh-disabled'
+        ? finding('same', 'not in use')
+        : finding('unseen', reasonOf(error)),
+    )
     pushAll(
       findings,
       found.map((each) => ({ subject, ...each })),
