@@ -22,8 +22,14 @@ export type Pair<T> = [ours: T, theirs: T]
 
 export interface ReadContext {
   url: string
+  /** Consul is older than 1.16. */
+  isEarlierVersion?: boolean
   /** The services whose `service-defaults` have a `Destination`, in lower case. */
   destinations?: ReadonlySet<string>
+  /** The services that have an instance which is no proxy or gateway, in lower case. */
+  services?: ReadonlySet<string>
+  /** The gateways that list `*`, in lower case; undefined if any may. */
+  wildcardGateways?: ReadonlySet<string>
   /** Whether Consul may have merged another token's rule for this service into one of this token's policies. */
   isMerged?(service: string): boolean
 }
@@ -32,11 +38,13 @@ const isEmpty = (value: unknown) => typeof value === 'object' && value !== null 
 const rowsOf = <Row>(body: unknown): Row[] => (Array.isArray(body) ? body : [])
 const has = (lines: string[], pattern: RegExp) => lines.some((line) => pattern.test(line))
 const without = (lines: string[], pattern: RegExp) => lines.filter((line) => !pattern.test(line))
+const lastWord = (line: string) => line.slice(line.lastIndexOf(' ') + 1)
 const withRcode = (lines: string[], from: number, to: number) =>
   lines.map((line, at) => (at === 0 ? line.replace(` rcode ${from} `, ` rcode ${to} `) : line))
 
 interface Mapping {
   Service: { Name: string }
+  GatewayKind: string
   FromWildcard?: boolean
 }
 
@@ -48,7 +56,7 @@ export const INTENDED_DIFFERENCES = {
     url: /./,
     field: (name, value) =>
       ((name === 'Port' || name === 'LocalBindPort') && value === 0) ||
-      (name === 'Config' && value === null) ||
+      (name === 'Config' && (value === null || isEmpty(value))) ||
       (name === 'ParsedFromCheck' && value === false) ||
       (name.endsWith('TaggedAddresses') && isEmpty(value)),
   },
@@ -59,6 +67,16 @@ export const INTENDED_DIFFERENCES = {
     url: /^\/v1\/(connect\/intentions|internal\/ui\/gateway-intentions)/,
     field: (name, value) =>
       /^Default(Addr|Port)$/.test(name) || (/^(Description|Meta)$/.test(name) && (value === '' || isEmpty(value))),
+  },
+  laterFields: {
+    what: "fields that Consul added up to 1.16, such as a check's `Interval` and a discovery chain's `Default`",
+    consul: 'missing in earlier versions',
+    proconsul: 'present, also if they are empty',
+    url: /./,
+    bodies([ours, theirs], { isEarlierVersion }) {
+      const isAdded = (name: string, value: unknown) => !value || isEmpty(value) || name === 'Default'
+      return isEarlierVersion ? [withoutFields(ours, isAdded), withoutFields(theirs, isAdded)] : [ours, theirs]
+    },
   },
   destinationIntentions: {
     what: 'an intention to a service with a `Destination`, in `intention check` and `intention match -source`',
@@ -77,13 +95,52 @@ export const INTENDED_DIFFERENCES = {
       return destinations?.size ? [Object.fromEntries(rest(ours)), Object.fromEntries(rest(theirs))] : [ours, theirs]
     },
   },
+  apiGatewayServices: {
+    what: 'the services of an API gateway in `/v1/catalog/gateway-services/`',
+    consul: 'not listed',
+    proconsul: 'listed, as in Consul 2.1',
+    url: /^\/v1\/catalog\/gateway-services\//,
+    bodies([ours, theirs]) {
+      const isOfApi = (row: Mapping) => row.GatewayKind === 'api-gateway'
+      return [
+        rowsOf<Mapping>(theirs).some(isOfApi) ? ours : rowsOf<Mapping>(ours).filter((row) => !isOfApi(row)),
+        theirs,
+      ]
+    },
+  },
+  rebuiltMappings: {
+    what: "the indexes, `ServiceKind` and letter case of a gateway's services, and whether `*` covers a name that only proxies have",
+    consul: 'depend on the order of past writes, which its snapshots do not hold',
+    proconsul: 'rebuilt when such a snapshot is loaded, as on a Consul server that restarts',
+    url: /^\/v1\/catalog\/gateway-services\//,
+    bodies([ours, theirs], { services }) {
+      const blank = { ServiceKind: '', CreateIndex: 0, ModifyIndex: 0 }
+      const rest = (body: unknown) =>
+        rowsOf<Mapping>(body)
+          .map((row) => ({ ...row, ...blank, Service: { Name: row.Service.Name.toLowerCase() } }))
+          .filter((row) => !row.FromWildcard || services?.has(row.Service.Name) !== false)
+      return [rest(ours), rest(theirs)]
+    },
+  },
+  nodeSpelling: {
+    what: "`Node` of an instance that was registered with the node's name in another letter case",
+    consul: 'as registered, which its snapshots do not hold',
+    proconsul: "the node's own spelling when such a snapshot is loaded, as on a Consul server that restarts",
+    url: /^\/v1\/catalog\/(service|connect)\//,
+    bodies([ours, theirs]) {
+      const rest = (body: unknown) =>
+        body && rowsOf<{ Node: string }>(body).map((row) => ({ ...row, Node: row.Node.toLowerCase() }))
+      return [rest(ours), rest(theirs)]
+    },
+  },
   listedService: {
     what: 'a service that a gateway lists by name, in addition to `*`',
     consul:
       'gets the settings of `*` when an instance registers, and is removed from the gateway when its last instance deregisters',
     proconsul: 'keeps its own settings, such as `CAFile`, unless a server runs Consul or Proconsul 0.2.0 or earlier',
     url: /^\/v1\/catalog\/gateway-services\//,
-    bodies([ours, theirs]) {
+    bodies([ours, theirs], { url, wildcardGateways }) {
+      if (wildcardGateways?.has(url.split(/[/?]/)[4]!.toLowerCase()) === false) return [ours, theirs]
       const listed = (body: unknown) =>
         rowsOf<Mapping>(body).flatMap((row) => (row.FromWildcard ? [] : row.Service.Name))
       const kept = new Set(listed(ours))
@@ -130,6 +187,36 @@ export const INTENDED_DIFFERENCES = {
       const rest = without(theirs, /^answers \S+ \S+ (A|AAAA) /)
       return [ours, has(ours, / truncated /) ? rest : rest.map((line) => line.replace(' truncated ', ' '))]
     },
+  },
+  aliasTargets: {
+    what: 'DNS: the target of a CNAME record',
+    consul: 'resolved without regard to the requested type: for all types within the domain, otherwise for IPv4',
+    proconsul: 'resolved for the requested type',
+    dns([ours, theirs]) {
+      const asked = { 28: 'AAAA', 16: 'TXT' }[Number(theirs[1]?.split(' ')[2])] ?? 'A'
+      const targets = new Set(theirs.filter((line) => line.includes(' CNAME ')).map(lastWord))
+      const isOtherType = ([, name = '', , type]: string[]) => targets.has(name) && type !== asked && type !== 'CNAME'
+      const rest = (lines: string[]) => lines.filter((line, at) => at < 2 || !isOtherType(line.split(' ')))
+      return [rest(ours), rest(theirs)]
+    },
+  },
+  invalidHost: {
+    what: "DNS: a node's name or an address that is no valid host name, such as one with a space",
+    consul: "is the target of an SRV or CNAME record, on which Go's resolver fails",
+    proconsul: 'such a node gets a target below `addr.consul`; such an address is left out',
+    dns([ours, theirs]) {
+      const isInvalid = (line: string) => / (SRV|CNAME|A|AAAA) /.test(line) && /[^\w. -]/.test(line.split(' AAAA ')[0]!)
+      const invalid = theirs.filter(isInvalid)
+      const replacement = has(invalid, /\.node\./) ? /\.addr\./ : /^authority /
+      const rest = (lines: string[]) => without(lines, replacement).filter((line) => !isInvalid(line))
+      return invalid.length > 0 ? [rest(ours), rest(theirs)] : [ours, theirs]
+    },
+  },
+  leadingZeros: {
+    what: 'DNS: an address with leading zeros, such as `010.001.000.010`',
+    consul: 'is a host name',
+    proconsul: 'is an address, as in Consul 1.8',
+    dns: ([ours, theirs]) => [has(theirs, / CNAME (\d{1,3}\.){4}$/) ? theirs : ours, theirs],
   },
   soaName: {
     what: 'DNS: the name of an SOA record',

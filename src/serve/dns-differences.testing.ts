@@ -42,7 +42,6 @@ export const DIFFERENCES: Difference[] = [
     why: '010.001.000.010 is an address here, as in earlier versions of Consul',
   },
   { lines: /^raw \w+00002904d0010180000000$/, why: 'an unknown EDNS version gets BADVERS' },
-  { lines: /^spaced\.service\.\S+ SRV/i, why: "Go's resolver fails on a target with a space, so it is an .addr name" },
   { lines: /^(alt\.example|sub\.consul)\. /i, why: 'the alternative domain has an SOA record of its own' },
   {
     lines: /\.(alt\.example|sub\.consul)\. |^CONSUL\. /,

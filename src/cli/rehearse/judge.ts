@@ -9,6 +9,7 @@ import {
   DIFFERENCE_LIST,
   type IntendedDifference,
   type Pair,
+  type ReadContext,
   withoutDifference,
 } from '../../model/intended-differences.ts'
 import { fieldOf, findMismatches, listOf, type Mismatch, textOf, writeIndex } from './mismatches.ts'
@@ -26,7 +27,7 @@ export interface JudgeDeps {
   theirs: Side
   /** The snapshot's. */
   index: number
-  destinations: ReadonlySet<string>
+  context: Omit<ReadContext, 'url'>
 }
 
 interface Comparison {
@@ -41,6 +42,8 @@ type Evidence = Map<string, Promise<Comparison>>
 
 /** A row can come and go between an answer and the read of its sources, so an unexplained question is repeated. */
 const ATTEMPTS = 3
+/** Of instances with the same address and port, DNS shows a random one. So Consul's answer must be one of ours. */
+const DNS_REDRAWS = 20
 const EVIDENCE_READS_MAX = 200
 const HOW = {
   value: 'differs',
@@ -80,7 +83,12 @@ export class Judge {
   }
 
   async #attempt(question: Question): Promise<Outcome> {
-    const comparison = await this.#compare(question)
+    let comparison = await this.#compare(question)
+    const redraws = question.type === undefined ? 0 : DNS_REDRAWS
+    for (let draw = 0; draw < redraws && comparison.mismatches.length > 0; draw++) {
+      const other = await this.#compare(question, comparison.answers[1])
+      if (other.mismatches.length < comparison.mismatches.length) comparison = other
+    }
     const { mismatches, differences, answers } = comparison
     const [ours, theirs] = answers
     const statuses = `the status is ${ours.status} in Proconsul and ${theirs.status} in Consul`
@@ -97,9 +105,10 @@ export class Judge {
     return differences.length > 0 ? { verdict: 'documented', differences } : { verdict: 'same' }
   }
 
-  async #compare(question: Question): Promise<Comparison> {
-    const { index, destinations } = this.#deps
-    const answers = await Promise.all([this.#deps.ours(question), this.#deps.theirs(question)])
+  /** @param known Consul's answer, if it need not be asked again */
+  async #compare(question: Question, known?: Answer): Promise<Comparison> {
+    const { index, context } = this.#deps
+    const answers = await Promise.all([this.#deps.ours(question), known ?? this.#deps.theirs(question)])
     const [ours, theirs] = answers
     if (theirs.status !== ours.status && ![200, 403, 404].includes(theirs.status))
       throw new Unanswered(`Consul responded with status ${theirs.status}`, true)
@@ -113,7 +122,7 @@ export class Judge {
       if (mismatches.length === 0) break
       const next = isDns
         ? (difference.dns?.(pair as Pair<string[]>) ?? pair)
-        : withoutDifference(difference, pair, { ...question, destinations })
+        : withoutDifference(difference, pair, { ...question, ...context })
       const rest = next === pair ? mismatches : find(next)
       if (rest.length >= mismatches.length) continue
       differences.push(difference)
@@ -143,7 +152,7 @@ export class Judge {
     const comparison = await evidence.get(url)!
     if (byIndex) return comparison.answers[1].index > this.#deps.index
     for (const mismatch of comparison.mismatches) {
-      const matters = concerns === undefined || mismatch.rows.some((row) => row && concerns(row))
+      const matters = concerns === undefined || mismatch.elements.some((row) => row && concerns(row))
       if (matters && (await this.#isChange(mismatch, comparison, evidence))) return true
     }
     return false

@@ -52,6 +52,7 @@ export class LiveConsul {
           return OVERLOADED.includes(received.status) ? undefined : received
         })
         if (isDenied(url, response)) throw new Unanswered(NEEDS_MANAGEMENT, true)
+        if (errorOf(response)?.kind === 'mesh-disabled') throw new Unanswered('the service mesh is off')
         return response
       },
       dns: async (query) => {
@@ -83,11 +84,14 @@ export class LiveConsul {
   }
 }
 
+const errorOf = (response: ApiResponse) =>
+  response.status === 200 ? undefined : errorOfResponse(new ApiError(response.status, bodyText(response)))
+
 function isDenied(url: string, response: ApiResponse): boolean {
   // A prepared query may run with a token of its own.
   if (url.startsWith('/v1/query/')) return false
   if (response.status !== 403) return response.header('X-Consul-Results-Filtered-By-ACLs') === 'true'
   // This is also the response for a token or policy that was deleted.
-  const isMissing = errorOfResponse(new ApiError(403, bodyText(response)))?.code === 'acl-not-found'
+  const isMissing = errorOf(response)?.code === 'acl-not-found'
   return !(isMissing && /^\/v1\/(internal\/)?acl\//.test(url))
 }

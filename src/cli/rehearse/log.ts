@@ -2,8 +2,9 @@
 import { attempt } from '../../base/attempt.ts'
 import { TYPE } from '../../core/dns/message.ts'
 import { textOf } from './mismatches.ts'
+import { dnsQuestion, type Zone } from './names.ts'
 import type { Planned, Question } from './question.ts'
-import { dnsQuestion, httpQuestion, NOT_ALLOWED, type Zone } from './reads.ts'
+import { httpQuestion, NOT_ALLOWED } from './reads.ts'
 
 const LINE_CHARS_MAX = 8192
 const READS_MAX = 50_000

@@ -13,6 +13,8 @@ export interface Mismatch {
   isInRow: boolean
   /** That row in both answers, or else the values that differ. */
   rows: Pair<unknown>
+  /** If the answer is a list, the element with the difference; otherwise `rows`. */
+  elements: Pair<unknown>
 }
 
 export interface Shape {
@@ -76,6 +78,7 @@ interface Position {
   path: string
   top?: string
   rows?: Pair<unknown>
+  elements?: Pair<unknown>
   /** Whether users have chosen the names of this object's fields, or also all names below. */
   names?: 'map' | 'opaque'
 }
@@ -86,8 +89,15 @@ export function findMismatches(pair: Pair<unknown>, { isMap, isUnordered }: Shap
   compare(pair[0], pair[1], { path: '', names: isMap && 'map' })
   return found
 
-  function add(kind: Mismatch['kind'], values: Pair<unknown>, { path, top = '', rows }: Position): void {
-    found.push({ kind, path, top, isInRow: rows !== undefined, rows: rows ?? values })
+  function add(kind: Mismatch['kind'], values: Pair<unknown>, { path, top = '', rows, elements }: Position): void {
+    found.push({
+      kind,
+      path,
+      top,
+      isInRow: rows !== undefined,
+      rows: rows ?? values,
+      elements: elements ?? rows ?? values,
+    })
   }
 
   function compare(ours: unknown, theirs: unknown, at: Position): void {
@@ -110,14 +120,17 @@ export function findMismatches(pair: Pair<unknown>, { isMap, isUnordered }: Shap
       const shown = at.names === undefined && FIELD_NAME.test(name) ? name : '*'
       const isOpaque = at.names === 'opaque' || OPAQUE.test(shown)
       const names = isOpaque ? 'opaque' : MAPS.has(shown) && !Array.isArray(one) ? 'map' : undefined
-      compare(one, other, { path: `${at.path}.${shown}`, top: at.top ?? name, rows, names })
+      compare(one, other, { ...at, path: `${at.path}.${shown}`, top: at.top ?? name, rows, names })
     }
   }
 
   function compareLists(ours: unknown[], theirs: unknown[], at: Position): void {
     const inner = { ...at, path: `${at.path}[]` }
     const [own, other] = [byIdentity(ours), byIdentity(theirs)]
-    for (const key of new Set([...other.keys(), ...own.keys()])) compare(own.get(key), other.get(key), inner)
+    for (const key of new Set([...other.keys(), ...own.keys()])) {
+      const elements: Pair<unknown> = [own.get(key), other.get(key)]
+      compare(elements[0], elements[1], at.path === '' ? { ...inner, elements } : inner)
+    }
     if (isUnordered) return
     const order = (rows: Map<string, unknown>) =>
       [...rows.keys()].filter((key) => own.has(key) && other.has(key) && writeIndex(other.get(key)) <= index).join()

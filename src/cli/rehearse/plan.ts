@@ -6,9 +6,10 @@ import type { AclPolicy } from '../../model/acl/acl.ts'
 import { CONFIG_KINDS } from '../../model/config-entries/config-entry.ts'
 import type { LoggedReads } from './log.ts'
 import { fieldOf, listOf, textOf } from './mismatches.ts'
+import { dnsQuestion, type Zone } from './names.ts'
 import { Permissions, type Token } from './permissions.ts'
 import type { Batch, Planned, Read, Subject } from './question.ts'
-import { dnsQuestion, httpQuestion, urlOf, type Zone } from './reads.ts'
+import { httpQuestion, urlOf } from './reads.ts'
 
 export interface PlanOptions {
   read: Read
@@ -32,8 +33,12 @@ const namesOf = (rows: unknown[], field = 'Name') => rows.map((row) => textOf(ro
 
 export class Plan {
   readonly batches: Batch[] = []
-  /** As in `ReadContext`. */
-  readonly destinations = new Set<string>()
+  /** What the intended differences need to know of the state. */
+  readonly context = {
+    services: new Set<string>(),
+    destinations: new Set<string>(),
+    wildcardGateways: new Set<string>(),
+  }
   readonly #options: PlanOptions
 
   constructor(options: PlanOptions) {
@@ -78,6 +83,9 @@ export class Plan {
     const tags = Object.entries((await this.#options.read('/v1/catalog/services')) ?? {})
     const services = tags.map(([name]) => name)
     const tagged = tags.flatMap(([name, own]) => listOf(own).map((tag) => ({ name, tag: String(tag) })))
+    for (const row of await this.#list('internal/ui/services'))
+      if (!textOf(row, 'Kind') && fieldOf(row, 'InstanceCount'))
+        this.context.services.add(textOf(row, 'Name').toLowerCase())
     const nodes = namesOf(await this.#list('catalog/nodes'), 'Node')
     this.#get('services', ['catalog/services'])
     this.#get('services', ['catalog/service/*'], services)
@@ -110,11 +118,11 @@ export class Plan {
       this.#get('config entries', [`config/${kind}/*`], names)
       if (/^(ingress|terminating)-/.test(kind)) this.#get('services', ['catalog/gateway-services/*'], names)
       if (kind.startsWith('service-')) for (const name of names) services.add(name)
-      for (const entry of entries)
-        if (fieldOf(entry, 'Destination')) this.destinations.add(textOf(entry, 'Name').toLowerCase())
+      for (const entry of entries) this.#noteContext(entry)
     }
     services.delete('*')
-    this.#get('discovery chains', ['discovery-chain/*'], services)
+    if (this.#options.isAtLeast(1, 11)) this.#get('discovery chains', ['discovery-chain/*'], services)
+    else this.#add('discovery chains', services, () => 'before Consul 1.11, the targets of a chain have other IDs')
     this.#get('intentions', ['connect/intentions'])
     const intentions = await this.#list('connect/intentions')
     const ask = (route: string, query: Record<string, string>) =>
@@ -128,6 +136,13 @@ export class Plan {
       return [exact(textOf(row, 'SourceName')), anyService()].map((source) => ({ source, destination }))
     })
     this.#add('intentions', pairs, (pair) => ask('check', pair))
+  }
+
+  #noteContext(entry: unknown): void {
+    const name = textOf(entry, 'Name').toLowerCase()
+    const linked = [entry, ...listOf(fieldOf(entry, 'Listeners'))].flatMap((each) => listOf(fieldOf(each, 'Services')))
+    if (fieldOf(entry, 'Destination')) this.context.destinations.add(name)
+    if (namesOf(linked).includes('*')) this.context.wildcardGateways.add(name)
   }
 
   async #addKeys(): Promise<void> {

@@ -1,10 +1,9 @@
 /**
- * The only GETs and DNS questions that a rehearsal compares: each depends on the replicated state alone, changes
+ * The only GETs that a rehearsal compares: each depends on the replicated state alone, changes
  * nothing and does not block. The table also says from which stored rows each answer is derived.
  */
 import { unescape as unescapeLeniently } from 'node:querystring'
 import { escapePath } from '../../api/transport/client.ts'
-import { typeText } from '../../core/dns/message.ts'
 import { fieldOf, instanceOf, listOf, type Mismatch, nodeOf, textOf } from './mismatches.ts'
 import type { Planned, Question, Read, Source } from './question.ts'
 
@@ -52,6 +51,12 @@ function catalogRows({ rows: [ours, theirs], isInRow }: Cause): Source[] {
   return isInRow ? [{ url: node, concerns: isNode }] : [node, checks].map((url) => ({ url, concerns }))
 }
 
+function taggedInstances({ top, rows: [ours, theirs] }: Cause): Source[] {
+  const tag = ours ?? theirs
+  const concerns = (row: unknown) => typeof tag !== 'string' || listOf(fieldOf(row, 'Service', 'Tags')).includes(tag)
+  return [{ ...instances(top), concerns }]
+}
+
 function meshRows(cause: Cause): Source[] {
   const isGateway = (row: unknown) => /gateway/.test(textOf(row, 'ServiceKind') || textOf(row, 'Service', 'Kind'))
   return [...catalogRows(cause), ...(cause.rows.some(isGateway) ? gatewayLinks(cause.name) : [])]
@@ -63,7 +68,11 @@ function gatewayLinks(service: string): Source[] {
 }
 
 async function chainEntries({ name, path, read }: Cause): Promise<Source[]> {
-  if (path.includes('VirtualIPs')) return [{ url: urlOf('health/connect/*', name), byIndex: true }, ...chainOf([name])]
+  if (path.includes('VirtualIPs'))
+    return [
+      { url: urlOf('health/connect/*', name), byIndex: true },
+      ...entries([...ROUTING_KINDS, 'service-defaults', 'service-intentions'], [name]),
+    ]
   // A redirect or nested splitter leaves no trace in the compiled chain, so the entries are followed.
   const names = new Set([name])
   for (const service of names) {
@@ -72,14 +81,10 @@ async function chainEntries({ name, path, read }: Cause): Promise<Source[]> {
       JSON.parse(entry, (field, value) => field === 'Service' && typeof value === 'string' && names.add(value))
     }
   }
-  return chainOf([...names])
+  return [...entries([...ROUTING_KINDS, 'service-defaults'], [...names]), ...entries(['proxy-defaults'])]
 }
 
 const ROUTING_KINDS = ['service-resolver', 'service-splitter', 'service-router']
-const chainOf = (names: string[]) => [
-  ...entries([...ROUTING_KINDS, 'service-defaults', 'service-intentions'], names),
-  ...entries(['proxy-defaults']),
-]
 
 function intentionsTo(destination: string): Source[] {
   const concerns = (row: unknown) => [destination, '*'].some((name) => isSame(name, textOf(row, 'DestinationName')))
@@ -88,12 +93,26 @@ function intentionsTo(destination: string): Source[] {
 
 const matchedIntentions = ({ rows }: Cause) => intentionsTo(textOf(rows[0] ?? rows[1], 'DestinationName'))
 
-async function queryRows(name: string, read: Read): Promise<Source[]> {
+/** @param isConcerned selects among the instances of the query's service */
+export async function queryRows(name: string, read: Read, isConcerned: Source['concerns']): Promise<Source[]> {
   const query = fieldOf(await read(urlOf('query/*/explain', name)), 'Query')
   const route = fieldOf(query, 'Service', 'Connect') ? 'health/connect/*' : 'health/service/*'
   const concerns = (row: unknown) =>
     textOf(row, 'ID') === textOf(query, 'ID') || name.toLowerCase().startsWith(textOf(row, 'Name').toLowerCase())
-  return [{ url: '/v1/query', concerns }, { url: urlOf(route, textOf(query, 'Service', 'Service')) }]
+  return [
+    { url: '/v1/query', concerns },
+    { url: urlOf(route, textOf(query, 'Service', 'Service')), concerns: isConcerned },
+  ]
+}
+
+/** The index of a prefix misses some deletions, but that of a missing key does not. */
+async function keyRows({ rows: [ours, theirs], read }: Cause): Promise<Source[]> {
+  if (typeof theirs === 'string') return [{ url: urlOf('kv/*?keys&separator=/', theirs), byIndex: true }]
+  const [first] = typeof ours === 'string' ? listOf(await read(urlOf('kv/*?keys', ours))) : []
+  const key = textOf(first ?? ours) || textOf(ours, 'Key')
+  // A key that is redirected cannot be read alone.
+  const url = REDIRECTED.test(`/${key}`) ? '/v1/kv/?keys&separator=/' : urlOf('kv/*', key)
+  return key === '' ? [] : [{ url, byIndex: true }]
 }
 
 function withIds(url: string, links: unknown[]): Source {
@@ -130,7 +149,7 @@ const ROUTES: Readonly<Record<string, Route>> = {
   'catalog/nodes': SELECTED,
   'catalog/node/*': STORED,
   'catalog/node-services/*': { sources: ({ name }) => [{ url: urlOf('catalog/node/*', name) }] },
-  'catalog/services': { isMap: true, isUnordered: true, sources: ({ top }) => [instances(top)] },
+  'catalog/services': { isMap: true, isUnordered: true, sources: taggedInstances },
   'catalog/service/*': { joined: NODE_FIELDS, sources: catalogRows },
   'catalog/connect/*': { joined: NODE_FIELDS, sources: meshRows },
   'catalog/gateway-services/*': {
@@ -143,13 +162,7 @@ const ROUTES: Readonly<Record<string, Route>> = {
   'health/service/*': SELECTED,
   'health/connect/*': { isUnordered: true, sources: meshRows },
   'health/ingress/*': { isUnordered: true, sources: meshRows },
-  'kv/*': {
-    sources({ rows: [ours, theirs] }) {
-      const key = textOf(ours ?? theirs) || textOf(ours ?? theirs, 'Key')
-      const isListed = typeof (ours ?? theirs) === 'string'
-      return key === '' ? [] : [{ url: urlOf(isListed ? 'kv/*?keys&separator=/' : 'kv/*', key), byIndex: true }]
-    },
-  },
+  'kv/*': { sources: keyRows },
   'session/list': STORED,
   'session/info/*': STORED,
   'session/node/*': STORED,
@@ -161,7 +174,10 @@ const ROUTES: Readonly<Record<string, Route>> = {
   'connect/intentions/exact': { sources: matchedIntentions },
   'connect/intentions/check': { sources: ({ query }) => intentionsTo(query.get('destination') ?? '') },
   query: STORED,
-  'query/*/execute': { isUnordered: true, sources: ({ name, read }) => queryRows(name, read) },
+  'query/*/execute': {
+    isUnordered: true,
+    sources: ({ name, read, rows }) => queryRows(name, read, (row) => isSame(nodeOf(row), nodeOf(rows[0] ?? rows[1]))),
+  },
   'acl/policies': STORED,
   'acl/policy/*': { sources: ({ rows }) => [withIds('/v1/acl/policies', rows)] },
   'acl/roles': aclHolder('/v1/acl/roles'),
@@ -193,45 +209,11 @@ export function httpQuestion(url: string, datacenter = ''): Planned {
   const { sources, ...shape } = ROUTES[route]!
   return {
     ...shape,
+    // Consul fills the gap of a failing instance with the last one.
+    ...(query.has('passing') && { isUnordered: true }),
     label: `GET /v1/${route}${query.size > 0 ? `?${[...new Set(query.keys())].join('&')}` : ''}`,
     url: query.size > 0 ? `${path}?${query}` : path,
     query: route === 'query/*/execute' ? name : undefined,
     sources: sources && ((mismatch, read) => sources({ ...mismatch, name, query, read })),
-  }
-}
-
-export interface Zone {
-  datacenter: string
-  /** In lower case, each with its final dot. */
-  domains: string[]
-  /** The accessor ID of the token with which the agent answers DNS; undefined without ACLs. */
-  accessor?: string
-}
-
-const DNS_KINDS = ['service', 'connect', 'ingress', 'virtual', 'node', 'query']
-
-/** Names that Consul would pass to a recursor or another datacenter are not asked. */
-export function dnsQuestion(fullName: string, type: number, { domains, datacenter, accessor }: Zone): Planned {
-  const url = fullName.toLowerCase()
-  if (url.length > 254 || !/^([\w-]{1,63}\.)+$/.test(url)) return 'not a valid DNS name'
-  const domain = domains.find((each) => url.endsWith(`.${each}`))
-  const labels = domain === undefined ? [] : url.slice(0, -domain.length - 1).split('.')
-  if (labels.at(-1) === datacenter) labels.pop()
-  const kind = labels.pop() ?? ''
-  if (!DNS_KINDS.includes(kind) || labels.length === 0) return NOT_ALLOWED
-  const isRfc2782 = labels.length === 2 && labels.every((label) => label.startsWith('_'))
-  const name = isRfc2782 ? labels[0]!.slice(1) : ['node', 'query'].includes(kind) ? labels.join('.') : labels.at(-1)!
-  async function rows(read: Read): Promise<Source[]> {
-    if (kind === 'query') return queryRows(name, read)
-    if (kind === 'node') return [{ url: urlOf('catalog/node/*', name), concerns: (row) => instanceOf(row) === '' }]
-    return [{ url: urlOf(kind === 'virtual' ? 'discovery-chain/*' : `health/${kind}/*`, name) }]
-  }
-  return {
-    label: `DNS ${typeText(type)} *.${kind}`,
-    url,
-    type,
-    isUnordered: true,
-    query: kind === 'query' ? name : undefined,
-    sources: async (_, read) => [...(await rows(read)), ...(accessor ? await tokenRows(accessor, read) : [])],
   }
 }

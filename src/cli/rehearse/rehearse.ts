@@ -18,10 +18,10 @@ import { Judge, readerOf } from './judge.ts'
 import { LiveConsul, NEEDS_MANAGEMENT } from './live.ts'
 import { type LoggedReads, readLog } from './log.ts'
 import { fieldOf, listOf, textOf } from './mismatches.ts'
+import type { Zone } from './names.ts'
 import { AUTHORIZE } from './permissions.ts'
 import { Plan } from './plan.ts'
 import type { Side } from './question.ts'
-import type { Zone } from './reads.ts'
 import { agentSettings } from './settings.ts'
 import { answerOf, type Endpoints, makeSide } from './side.ts'
 import { Tally } from './tally.ts'
@@ -52,7 +52,7 @@ export async function rehearse(options: RehearsalOptions): Promise<Results> {
   if (version === '' || domains.length === 0) throw new Error('the address is not that of a Consul agent')
   if (settings.hasAcls) await requireAclWrite(live)
   const dnsToken = settings.hasAcls ? await defaultToken(live) : undefined
-  const zone = { datacenter, domains, accessor: dnsToken?.accessor }
+  const zone = { datacenter, domains, recordLimit: settings.recordLimit, accessor: dnsToken?.accessor }
   const logged = logFile ? await loggedReads(logFile, zone) : undefined
   const served = await load(live, options, settings.file(dnsToken?.secret ?? ''))
   try {
@@ -81,7 +81,7 @@ export async function rehearse(options: RehearsalOptions): Promise<Results> {
     if (logged) plan.addLog(logged)
 
     const tally = new Tally()
-    const judge = new Judge({ ours, theirs, index, destinations: plan.destinations })
+    const judge = new Judge({ ours, theirs, index, context: { ...plan.context, isEarlierVersion: !isAtLeast(1, 16) } })
     const total = plan.batches.reduce((sum, { questions }) => sum + questions.length, 0)
     onStep(() => `Comparing answers: ${tally.asked} of ${total}`)
     for (const batch of plan.batches) await tally.run(batch, judge)
@@ -102,7 +102,10 @@ async function requireAclWrite({ caller }: LiveConsul): Promise<void> {
 /** The agent answers DNS with the token that it uses for a request without one. */
 async function defaultToken({ caller }: LiveConsul): Promise<{ accessor: string; secret: string }> {
   const { value } = answerOf(await caller.send('GET', '/v1/acl/token/self', { token: '' }))
-  return { accessor: textOf(value, 'AccessorID') || ANONYMOUS_TOKEN_ID, secret: textOf(value, 'SecretID') || ANONYMOUS_SECRET }
+  return {
+    accessor: textOf(value, 'AccessorID') || ANONYMOUS_TOKEN_ID,
+    secret: textOf(value, 'SecretID') || ANONYMOUS_SECRET,
+  }
 }
 
 async function loggedReads(file: string, zone: Zone): Promise<LoggedReads> {
@@ -145,7 +148,7 @@ function endpointsOf(served: ServedSnapshot): Endpoints {
 /** The indexes of another cluster prove nothing. */
 async function requireSameCluster(ours: Side, theirs: Side, datacenter: string): Promise<void> {
   const trustDomain = async (side: Side) => textOf(await readerOf(side)('/v1/connect/ca/roots'), 'TrustDomain')
-  const [own, other] = [await trustDomain(ours), await trustDomain(theirs)]
+  const [own, other] = [await trustDomain(ours), await trustDomain(theirs).catch(() => '')]
   const [server] = listOf(await readerOf(ours)('/v1/catalog/service/consul'))
   if ((own && other && own !== other) || (textOf(server, 'Datacenter') || datacenter) !== datacenter)
     throw new Error('the snapshot is of another cluster or datacenter than the agent')

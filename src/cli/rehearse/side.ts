@@ -2,6 +2,7 @@
 import { type ApiResponse, bodyText, queryMeta } from '../../api/transport/client.ts'
 import { attempt } from '../../base/attempt.ts'
 import { CLASS_IN, FLAG, type Resource, TYPE } from '../../core/dns/message.ts'
+import { isHostName } from '../../core/dns/name.ts'
 import { withoutFields } from '../../model/intended-differences.ts'
 import { describeMessage } from '../../wire/dns/describe.ts'
 import { decodeMessage, encodeMessage } from '../../wire/dns/dns.ts'
@@ -49,17 +50,20 @@ export function answerOf(response: ApiResponse): Answer {
   return { status, index: queryMeta(response).index, value }
 }
 
-function dnsLines(bytes: Uint8Array | undefined, { type, label }: Question, settings: DnsSettings): string[] {
+function dnsLines(bytes: Uint8Array | undefined, { url, type, label }: Question, settings: DnsSettings): string[] {
   const message = bytes && attempt(() => decodeMessage(bytes))
   if (message === undefined) return ['no valid response']
   if (message.answers.length + message.additional.length > DNS_RECORDS_MAX)
     throw new Unanswered(`a DNS response has over ${DNS_RECORDS_MAX} records, and may be a random part`)
-  // Other names come from Consul's recursors.
-  const isOwn = ({ name }: Resource) => settings.domains.some((domain) => name.toLowerCase().endsWith(`.${domain}`))
+  // Other domains come from Consul's recursors. Of a service behind an alias, both give a random part.
+  const isOwn = ({ name }: Resource) =>
+    name === url ||
+    (!name.includes('.service.') && settings.domains.some((domain) => name.toLowerCase().endsWith(`.${domain}`)))
   const answers = message.answers.filter(isOwn)
   const isLimited = settings.recordLimit > 0 && answers.length >= settings.recordLimit
   // Among instances whose addresses are host names, one is chosen. The SRV question shows them all.
-  const isAlias = type !== TYPE.SRV && !label.endsWith('.node') && answers[0]?.type === 'CNAME'
+  const isAlias =
+    type !== TYPE.SRV && !label.endsWith('.node') && answers[0]?.type === 'CNAME' && isHostName(answers[0].target)
   const isRandom = isLimited || isAlias
   const own = {
     flags: message.flags & ~FLAG.recursionAvailable,

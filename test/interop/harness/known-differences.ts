@@ -43,13 +43,13 @@ function withoutUnknownField({ body }: Request, theirs: RawResponse): string {
 }
 
 /** Whether the mappings differ only in listed services that Consul has replaced by the wildcard's, or dropped. */
-function keepsListedService(ours: RawResponse, theirs: RawResponse): boolean {
+function keepsListedService(ours: RawResponse, theirs: RawResponse, { url }: Request): boolean {
   if (ours.status !== 200 || theirs.status !== 200) return false
   const parse = ({ body }: RawResponse): unknown =>
     JSON.parse(String(body), (key, value) => (key.endsWith('Index') ? undefined : value)) ?? []
   const isEqual = ([one, other]: Pair<unknown>) => JSON.stringify(one) === JSON.stringify(other)
   const pair: Pair<unknown> = [parse(ours), parse(theirs)]
-  return !isEqual(pair) && isEqual(INTENDED_DIFFERENCES.listedService.bodies(pair))
+  return !isEqual(pair) && isEqual(INTENDED_DIFFERENCES.listedService.bodies(pair, { url }))
 }
 
 /** On a server it shows only if the refresh has to wait, so it is not among those that every run must meet. */

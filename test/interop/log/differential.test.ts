@@ -85,8 +85,8 @@ suite('followers with the same log', { skip: missing('1.16.4'), timeout: SECONDS
             // entries.
             if (expected.status === 500 || (!isMigrated && path.includes('intentions'))) return false
             if (hasDestination && INTENDED_DIFFERENCES.destinationIntentions.url.test(path)) return false
-            // Like Consul 2.1, we also list the services behind an API gateway.
-            if (hasBinding && path.startsWith('/v1/catalog/gateway-services/') && expected.body === '[]') return false
+            if (hasBinding && INTENDED_DIFFERENCES.apiGatewayServices.url.test(path) && expected.body === '[]')
+              return false
             const isLater = MISSED_CHANGES.test(path) && Number(response.index) > Number(expected.index)
             return textOf({ ...response, index: isLater ? expected.index : response.index }) !== textOf(expected)
           })

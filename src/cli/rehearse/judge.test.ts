@@ -1,0 +1,77 @@
+/** Which differences count as changes since the snapshot, whose index is 10 here. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Judge } from './judge.ts'
+import type { Question, Side } from './question.ts'
+import { httpQuestion } from './reads.ts'
+
+type Answers = Record<string, [ours: unknown, theirs: unknown, index?: number]>
+
+/** Judges the first of the reads. */
+async function judge(answers: Answers): Promise<string> {
+  const side =
+    (at: 0 | 1): Side =>
+    async ({ url }) => {
+      const known = answers[url.slice('/v1/'.length)]
+      return { status: known?.[at] ? 200 : 404, index: known?.[2] ?? 11, value: known?.[at] }
+    }
+  const question = httpQuestion(`/v1/${Object.keys(answers)[0]}`) as Question
+  const outcome = await new Judge({ ours: side(0), theirs: side(1), index: 10, context: {} }).decide(question)
+  return outcome.verdict === 'unexplained' ? outcome.how : outcome.verdict
+}
+
+const key = (Key: string, Value = '', ModifyIndex = 10) => ({ Key, Value, ModifyIndex })
+const [a, b] = [key('a'), key('b')]
+
+test('a later write explains its own row and no other', async () => {
+  assert.equal(
+    await judge({
+      'kv/?recurse=': [
+        [a, b],
+        [key('a', 'x', 11), b],
+      ],
+    }),
+    'changed',
+  )
+  assert.equal(
+    await judge({
+      'kv/?recurse=': [
+        [a, b],
+        [key('a', 'x', 11), key('b', 'x')],
+      ],
+    }),
+    '[].Value differs',
+  )
+  assert.equal(await judge({ 'kv/?recurse=': [[a], [a, b]] }), '[] is only in Consul')
+  assert.equal(
+    await judge({
+      'kv/?recurse=': [
+        [a, b],
+        [b, a],
+      ],
+    }),
+    '[] is in another order',
+  )
+})
+
+test('a row that only we list counts as deleted only if Consul no longer stores it', async () => {
+  const list: Answers = { 'kv/?recurse=': [[a, b], [a]] }
+  assert.equal(await judge({ ...list, 'kv/b': [[b], undefined] }), 'changed')
+  assert.equal(await judge({ ...list, 'kv/b': [[b], [b], 10] }), '[] is only in Proconsul')
+})
+
+test('a derived answer has changed only if one of its own sources has', async () => {
+  const after = (DestinationName: string) =>
+    judge({
+      'connect/intentions/check?destination=db': [{ Allowed: true }, { Allowed: false }],
+      'connect/intentions': [[], [{ DestinationName, ModifyIndex: 11 }]],
+    })
+  assert.deepEqual([await after('db'), await after('*'), await after('web')], ['changed', 'changed', 'Allowed differs'])
+})
+
+test("a documented difference excuses nothing beside it, and users' names are masked", async () => {
+  const node = (fields: object) => ({ Services: { Secret: { ModifyIndex: 1, Meta: {}, ...fields } } })
+  assert.equal(await judge({ 'catalog/node/n': [node({ Port: 0 }), node({})] }), 'documented')
+  const how = await judge({ 'catalog/node/n': [node({ Port: 0 }), node({ Meta: { Secret: 'x' } })] })
+  assert.equal(how, 'Services.*.Meta.* is only in Consul')
+})
