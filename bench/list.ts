@@ -27,6 +27,7 @@ const PROGRAMS: Record<string, Program> = {
   datacenter: ['thousands of agents', SOURCE, '--disable-warning=ExperimentalWarning', 'bench/datacenter/run.ts'],
   cost: ['searches for expensive input', SOURCE, 'bench/cost/run.ts'],
   scale: ['a large state', 'bench/subjects/scale.ts'],
+  rehearse: ['consul migrate rehearse on a large state of Consul', SOURCE, 'bench/subjects/rehearse.ts'],
   cluster: ['replication among servers', 'bench/subjects/cluster.ts'],
   clients: ['client agents', 'bench/subjects/clients.ts'],
   gossip: ['membership', 'bench/subjects/gossip.ts'],

@@ -21,6 +21,8 @@ export const FULL_ONLY: readonly string[] = [
   // test/e2e/cli/snapshot-serve.test.ts stays in the gate.
   'test/system/storage/snapshot-serve.test.ts',
   'test/system/ui/snapshot.test.ts',
+  // test/e2e/cli/rehearse.test.ts stays in the gate.
+  'test/interop/rehearsal',
 
   // test/sim/cluster-identity.test.ts stays in the gate.
   'test/system/cluster/identity.test.ts',

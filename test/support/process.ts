@@ -126,6 +126,7 @@ export function httpRequest(
   path: string,
   body?: string | Uint8Array,
   headers: Record<string, string> = {},
+  encoding: BufferEncoding = 'utf8',
 ): Promise<HttpResult> {
   return new Promise((done, fail) => {
     const call = request({ host: '127.0.0.1', port, method, path, headers, agent: false }, (response) => {
@@ -133,7 +134,11 @@ export function httpRequest(
       response.on('data', (chunk) => chunks.push(chunk))
       response.on('error', fail)
       response.on('end', () =>
-        done({ status: response.statusCode!, headers: response.headers, body: Buffer.concat(chunks).toString() }),
+        done({
+          status: response.statusCode!,
+          headers: response.headers,
+          body: Buffer.concat(chunks).toString(encoding),
+        }),
       )
     })
     call.on('error', fail)

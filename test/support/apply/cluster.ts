@@ -1,4 +1,4 @@
-/** A dev agent with ACLs for the tests of `export`, `diff` and `apply`, behind a proxy that sees every request. */
+/** A dev agent with ACLs for the tests of `apply` and `migrate rehearse`, behind a proxy that sees every request. */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
@@ -25,9 +25,9 @@ export type Files = Record<string, string | Uint8Array>
 export type TestCluster = Awaited<ReturnType<typeof startTestCluster>>
 
 /** @param command the path of Consul; Proconsul by default */
-export async function startTestCluster(command?: string) {
+export async function startTestCluster(command?: string, args: string[] = []) {
   const acl = `acl { enabled = true default_policy = "deny" tokens { initial_management = "${ROOT_TOKEN}" } }`
-  const agent = await startAgentProcess(['-dev', '-log-level=warn', `-hcl=${acl}`], {
+  const agent = await startAgentProcess(['-dev', '-log-level=warn', `-hcl=${acl}`, ...args], {
     command,
     token: ROOT_TOKEN,
     checked: false,
@@ -44,12 +44,19 @@ export async function startTestCluster(command?: string) {
     if (verdict === 'hang') return
     if (verdict === 'drop') return void response.destroy()
     const token = request.headers['x-consul-token']
-    const forwarded = httpRequest(agent.ports.http, method, url, body, token ? { 'X-Consul-Token': `${token}` } : {})
+    const forwarded = httpRequest(
+      agent.ports.http,
+      method,
+      url,
+      body,
+      token ? { 'X-Consul-Token': `${token}` } : {},
+      'latin1',
+    )
     if (seen.isWrite) lastWrite = forwarded
     const reply = await forwarded
     if (verdict === 'lose-response') return void response.destroy()
     const headers = Object.entries(reply.headers).filter(([name]) => name.startsWith('x-consul-'))
-    response.writeHead(reply.status, Object.fromEntries(headers)).end(reply.body)
+    response.writeHead(reply.status, Object.fromEntries(headers)).end(reply.body, 'latin1')
   })
   await new Promise<void>((listening) => proxy.listen(0, '127.0.0.1', listening))
   const env = { CONSUL_HTTP_ADDR: `127.0.0.1:${(proxy.address() as AddressInfo).port}`, CONSUL_HTTP_TOKEN: ROOT_TOKEN }
@@ -58,6 +65,7 @@ export async function startTestCluster(command?: string) {
       'X-Consul-Token': ROOT_TOKEN,
     })
   const cluster = {
+    agent,
     env,
     /** The writes that have reached the proxy. */
     writes: [] as Seen[],
