@@ -1,4 +1,5 @@
 /** Describes a DNS response as lines of text, so that two can be compared. */
+import { pushAll } from '../../base/data/lists.ts'
 import { formatIp } from '../../base/net/ip.ts'
 import { FLAG, type Message, opcodeOf, type Resource, rcodeOf } from '../../core/dns/message.ts'
 import { DnsError, decodeMessage } from './dns.ts'
@@ -24,8 +25,12 @@ export function describeMessage(message: Message, random: boolean): string[] {
   for (const { name, type, class: qclass } of message.questions) lines.push(`question ${name} ${type} ${qclass}`)
   for (const section of ['answers', 'authority', 'additional'] as const) {
     const records = message[section].map(describeRecord).sort()
-    if (random) lines.push(...countByType(section, message[section]))
-    else lines.push(...records.map((record) => `${section} ${record}`))
+    if (random) pushAll(lines, countByType(section, message[section]))
+    else
+      pushAll(
+        lines,
+        records.map((record) => `${section} ${record}`),
+      )
   }
   if (edns !== undefined) {
     const { subnet } = edns
