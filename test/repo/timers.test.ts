@@ -13,7 +13,6 @@ const ALLOWED = {
   'host/otlp-transport.ts': 'at most half of EXPORT_TIMEOUT_MS',
   'host/process/platform/files.ts': 'a fixed list of delays',
   'host/process/platform/process-tree.ts': 'at most POLL_INTERVAL_MS',
-  'host/process/stalls.ts': 'one of two constants',
   'host/process/watchdog.ts': 'SILENCE_MS_MAX, or no timer at all',
 }
 
