@@ -46,7 +46,7 @@ export const rotate = command({
   usage: 'consul cluster rotate [options] -gossip | -ca [-leaked CODE...]',
   about: `Replaces the gossip key or the agents' CA in all datacenters, without failing requests. Each of the three steps waits until all running agents have followed it. Agents that are off catch up when they start. If the command is interrupted, run it again to continue. It requires operator:write and keyring:write.
 
-It exits with 2 if it has ended without a running agent or another datacenter.`,
+It exits with 2 if it has gone on without another datacenter.`,
   flags: [
     ...HTTP_FLAGS,
     boolFlag('ca', 'Replace the CA that signs the certificates of the servers.'),

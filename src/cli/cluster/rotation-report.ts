@@ -3,7 +3,7 @@ import type { Confirmation, RotationKind, RotationProgress } from '../../model/c
 import type { Io } from '../command.ts'
 import { listed } from '../terminal.ts'
 
-/** The exit code of a rotation that has ended without a running agent or another datacenter. */
+/** The exit code of a rotation that has ended without another datacenter. */
 const INCOMPLETE = 2
 
 export function someOf(names: readonly string[], count = names.length): string {
@@ -51,7 +51,7 @@ export function reportEnd(
     io.err('    To shut them out, run consul cluster rotate -ca, and then consul cluster rotate -gossip.')
   }
   io.out("    Back up a server's configuration directory again.")
-  return skipped?.LaggingCount || end.LaggingDatacenters?.length ? INCOMPLETE : 0
+  return missed.some(({ LaggingDatacenters }) => LaggingDatacenters?.length) ? INCOMPLETE : 0
 }
 
 export function reportConfirmation(io: Io, { Confirmed, Unconfirmed }: Confirmation): void {

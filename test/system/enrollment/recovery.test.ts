@@ -85,9 +85,7 @@ suite('recovery of an enrolled cluster', { timeout: 1_800_000 }, () => {
       (await cluster.command(client, 'cluster', 'rotate', '-gossip')).stderr,
       /run consul cluster rotate -ca/,
     )
-    const forced = await cluster.command(servers[1]!, 'cluster', 'rotate', '-ca', '-force', '-timeout=8s')
-    assert.equal(forced.code, 2)
-    assert.match(forced.stdout, /Continuing without this agent:\n {4}web-1/)
+    assert.match(await rotate('-ca', '-force', '-timeout=8s'), /Continuing without this agent:\n {4}web-1/)
     renameSync(`${folder}.away`, folder)
     await isCurrent(client)
   })
