@@ -14,6 +14,8 @@ import { httpQuestion, urlOf } from './reads.ts'
 export interface PlanOptions {
   read: Read
   zone: Zone
+  /** Why no DNS question can be compared, if so. */
+  dnsObstacle?: string
   /** The most questions of one kind. */
   sample: number
   random: Random
@@ -59,9 +61,13 @@ export class Plan {
   }
 
   #add<T>(subject: Subject, items: Iterable<T>, question: (item: T) => Planned): void {
-    const { sample, random } = this.#options
+    const { sample, random, dnsObstacle } = this.#options
     const all = shuffle([...items], random)
-    const questions = all.slice(0, sample).map((item) => question(item))
+    const questions = all.slice(0, sample).map((item) => {
+      const planned = question(item)
+      const isDns = typeof planned !== 'string' && planned.type !== undefined
+      return isDns ? (dnsObstacle ?? planned) : planned
+    })
     this.batches.push({ subject, questions, omitted: { count: all.length - questions.length, reason: OUTSIDE_SAMPLE } })
   }
 

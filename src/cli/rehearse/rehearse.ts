@@ -43,6 +43,7 @@ export interface RehearsalOptions {
 
 const COLLECTION_MS_MAX = 30_000
 const SNAPSHOT_MS_MAX = 3_600_000
+const ACL_WRITE = JSON.stringify([{ Resource: 'acl', Access: 'write' }])
 
 export async function rehearse(options: RehearsalOptions): Promise<Results> {
   const { onStep, sample, logFile } = options
@@ -70,6 +71,7 @@ export async function rehearse(options: RehearsalOptions): Promise<Results> {
 
     onStep(() => 'Choosing the questions')
     const plan = new Plan({
+      dnsObstacle: dnsToken && (await dnsObstacle(dnsToken, served)),
       read: readerOf(ours),
       zone,
       sample,
@@ -93,19 +95,33 @@ export async function rehearse(options: RehearsalOptions): Promise<Results> {
 
 /** Without it, Consul takes no snapshot and hides the secrets of tokens. */
 async function requireAclWrite({ caller }: LiveConsul): Promise<void> {
-  const body = JSON.stringify([{ Resource: 'acl', Access: 'write' }])
-  const { status, value } = answerOf(await caller.send('POST', AUTHORIZE, {}, {}, body))
+  const { status, value } = answerOf(await caller.send('POST', AUTHORIZE, {}, {}, ACL_WRITE))
   if (status !== 200) throw new ApiError(status, '')
   if (fieldOf(listOf(value)[0], 'Allow') !== true) throw new Error(NEEDS_MANAGEMENT)
 }
 
+interface DefaultToken {
+  accessor: string
+  secret: string
+  isRejected: boolean
+}
+
 /** The agent answers DNS with the token that it uses for a request without one. */
-async function defaultToken({ caller }: LiveConsul): Promise<{ accessor: string; secret: string }> {
+async function defaultToken({ caller }: LiveConsul): Promise<DefaultToken> {
   const { value } = answerOf(await caller.send('GET', '/v1/acl/token/self', { token: '' }))
   return {
     accessor: textOf(value, 'AccessorID') || ANONYMOUS_TOKEN_ID,
     secret: textOf(value, 'SecretID') || ANONYMOUS_SECRET,
+    // The read above also fails if the agent has no default token.
+    isRejected: (await caller.send('POST', AUTHORIZE, { token: '' }, {}, ACL_WRITE)).status === 403,
   }
+}
+
+/** DNS answers can be compared only if both sides know the token. */
+async function dnsObstacle({ secret, isRejected }: DefaultToken, served: ServedSnapshot): Promise<string | undefined> {
+  if (isRejected) return "Consul rejects the agent's default token, which DNS uses"
+  const { status } = await served.request('POST', AUTHORIZE, secret, ACL_WRITE)
+  return status === 403 ? 'the token that DNS uses is newer than the snapshot, or not replicated' : undefined
 }
 
 async function loggedReads(file: string, zone: Zone): Promise<LoggedReads> {

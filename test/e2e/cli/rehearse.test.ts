@@ -47,3 +47,18 @@ test('an error names its remedy', async () => {
     assert.match(err, message)
   }
 })
+
+test('DNS is not checked if either side lacks the default token', async () => {
+  const file = join(cluster.directory(), 'backup.snap')
+  await cluster.consul('snapshot', 'save', file)
+  const { SecretID } = await cluster.api('PUT', '/v1/acl/token', { Policies: [{ Name: 'dns' }] })
+  for (const [Token, reason] of [
+    [SECRET, /rejects the agent's default token/],
+    [SecretID, /newer than the snapshot/],
+  ] as const) {
+    await cluster.api('PUT', '/v1/agent/token/default', { Token })
+    const { code, out } = await cluster.consul(...FAST, '-sample=1', `-snapshot=${file}`)
+    assert.equal(code, 0, out)
+    assert.match(out, reason)
+  }
+})
