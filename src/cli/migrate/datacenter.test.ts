@@ -57,6 +57,15 @@ suite('datacenter check', () => {
     assert.match(text, /versions +1\.8\.7 \(2 agents\)/)
   })
 
+  test('a secondary datacenter without token replication has no auth methods', async () => {
+    const { safe, text } = await check({
+      '/v1/acl/auth-methods': { status: 500, text: 'Token replication is required for auth methods to function' },
+      '/v1/acl/tokens': [],
+      '/v1/acl/roles': [],
+    })
+    assert.equal(safe, true, text)
+  })
+
   test('peerings are supported, and peering may be disabled', async () => {
     const peered = await check({ '/v1/peerings': [{ Name: 'east', State: 'ACTIVE' }] })
     assert.equal(peered.safe, true, peered.text)

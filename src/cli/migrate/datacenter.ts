@@ -184,6 +184,8 @@ async function allMembers(consul: Consul): Promise<AgentMember[]> {
 function authMethods(consul: Consul) {
   return consul.acl.authMethods.list().catch((error: unknown) => {
     if (errorOfResponse(error)?.code === 'acl-disabled') return undefined
+    // A secondary datacenter without token replication can have none.
+    if (errorOfResponse(error)?.kind === 'no-local-tokens') return { value: [] }
     throw error
   })
 }

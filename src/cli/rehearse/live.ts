@@ -53,6 +53,8 @@ export class LiveConsul {
         })
         if (isDenied(url, response)) throw new Unanswered(NEEDS_MANAGEMENT, true)
         if (errorOf(response)?.kind === 'mesh-disabled') throw new Unanswered('the service mesh is off')
+        if (errorOf(response)?.kind === 'no-local-tokens')
+          throw new Unanswered('tokens are not replicated here: rehearse in the primary datacenter too')
         return response
       },
       dns: async (query) => {
