@@ -13,9 +13,16 @@ const HTTP_TIMEOUT_MS = 30_000
 const DNS_TIMEOUT_MS = 5000
 /** The pause after Consul has shed a request or failed to respond. */
 const FAILURE_PAUSE_MS = 1000
-/** After this many failures in a row, a port is not tried again. */
+/** A port is not tried again once it has failed this many times in a row, and for this long. HTTP outlasts an election. */
 const FAILURES_MAX = 3
+const PATIENCE_MS = { http: 30_000, dns: 0 }
+const ATTEMPTS_MAX = FAILURES_MAX + PATIENCE_MS.http / FAILURE_PAUSE_MS
 const OVERLOADED = [429, 502, 503, 504]
+const UNAVAILABLE = {
+  http: 'Consul did not respond, had no leader, or was overloaded',
+  dns: "the agent's DNS port did not respond over TCP: set -dns-addr",
+}
+type Port = keyof typeof UNAVAILABLE
 
 export const NEEDS_MANAGEMENT = 'the token may not read everything: use a management token'
 
@@ -26,6 +33,7 @@ export class LiveConsul {
   readonly host: string
   readonly #intervalMs: number
   readonly #failures = { http: 0, dns: 0 }
+  readonly #givesUpAt = { http: 0, dns: 0 }
   #nextAt = 0
 
   /** @param rate the most requests per second */
@@ -34,7 +42,7 @@ export class LiveConsul {
       ...options,
       keepAlive: true,
       timeoutMs: HTTP_TIMEOUT_MS,
-      intercept: (transport) => (request) => this.#turn().then(() => transport(request)),
+      intercept: (transport) => (request) => this.#send('http', () => transport(request), isAvailable),
     })
     this.client = makeConsul(settings, routes)
     // The URLs of questions are complete, so nothing may be appended to them.
@@ -47,10 +55,9 @@ export class LiveConsul {
   endpoints(dns: Address | undefined): Endpoints {
     return {
       http: async (url, post) => {
-        const response = await this.#guarded('http', 'Consul did not respond, or was overloaded', async () => {
-          const received = await this.caller.send(post ? 'POST' : 'GET', url, { token: post?.token }, {}, post?.body)
-          return OVERLOADED.includes(received.status) ? undefined : received
-        })
+        const response = await this.#retried('http', () =>
+          this.caller.send(post ? 'POST' : 'GET', url, { token: post?.token }, {}, post?.body),
+        )
         if (isDenied(url, response)) throw new Unanswered(NEEDS_MANAGEMENT, true)
         if (errorOf(response)?.kind === 'mesh-disabled') throw new Unanswered('the service mesh is off')
         if (errorOf(response)?.kind === 'no-local-tokens')
@@ -59,23 +66,35 @@ export class LiveConsul {
       },
       dns: async (query) => {
         if (dns === undefined) throw new Unanswered('the agent serves no DNS')
-        return this.#guarded('dns', "the agent's DNS port did not respond over TCP: set -dns-addr", async () => {
-          await this.#turn()
-          return exchangeMessage('tcp', dns, query, DNS_TIMEOUT_MS)
-        })
+        const exchange = () => exchangeMessage('tcp', dns, query, DNS_TIMEOUT_MS)
+        return this.#retried('dns', () => this.#send('dns', exchange, (bytes) => bytes !== undefined))
       },
     }
   }
 
-  /** Replaces any error by `reason`, since its text may quote the URL. */
-  async #guarded<T>(port: 'http' | 'dns', reason: string, send: () => Promise<T | undefined>): Promise<T> {
-    while (this.#failures[port] < FAILURES_MAX) {
+  /** Replaces any error, since its text may quote the URL. */
+  async #retried<T>(port: Port, send: () => Promise<T | undefined>): Promise<T> {
+    for (let attempt = 0; attempt < ATTEMPTS_MAX && !this.#isDown(port); attempt++) {
       const result = await send().catch(() => undefined)
-      this.#failures[port] = result === undefined ? this.#failures[port] + 1 : 0
-      if (result !== undefined) return result
-      this.#nextAt = performance.now() + FAILURE_PAUSE_MS
+      if (result !== undefined && this.#failures[port] === 0) return result
     }
-    throw new Unanswered(reason, true)
+    throw new Unanswered(UNAVAILABLE[port], true)
+  }
+
+  /** Every request passes here, one at a time. It counts as failed until it has a good response. */
+  async #send<T>(port: Port, send: () => T | Promise<T>, isGood: (response: T) => boolean): Promise<T> {
+    if (this.#isDown(port)) throw new Unanswered(UNAVAILABLE[port], true)
+    if (this.#failures[port] > 0) this.#nextAt = performance.now() + FAILURE_PAUSE_MS
+    else this.#givesUpAt[port] = performance.now() + PATIENCE_MS[port]
+    this.#failures[port] += 1
+    await this.#turn()
+    const response = await send()
+    if (isGood(response)) this.#failures[port] = 0
+    return response
+  }
+
+  #isDown(port: Port): boolean {
+    return this.#failures[port] >= FAILURES_MAX && performance.now() >= this.#givesUpAt[port]
   }
 
   async #turn(): Promise<void> {
@@ -88,6 +107,13 @@ export class LiveConsul {
 
 const errorOf = (response: ApiResponse) =>
   response.status === 200 ? undefined : errorOfResponse(new ApiError(response.status, bodyText(response)))
+
+/** Other errors with status 500 are answers, such as to an invalid filter. */
+function isAvailable(response: ApiResponse): boolean {
+  if (response.status !== 500) return !OVERLOADED.includes(response.status)
+  const { code, kind } = errorOf(response) ?? {}
+  return code !== 'no-leader' && code !== 'no-servers' && kind !== 'server-failure'
+}
 
 function isDenied(url: string, response: ApiResponse): boolean {
   // A prepared query may run with a token of its own.
