@@ -95,6 +95,19 @@ export const INTENDED_DIFFERENCES = {
       return destinations?.size ? [Object.fromEntries(rest(ours)), Object.fromEntries(rest(theirs))] : [ours, theirs]
     },
   },
+  peerIntentions: {
+    what: "an intention from a peer's service, in `intention match -source`",
+    consul: 'listed if the local service of that name has an intention to the same destination',
+    proconsul: 'not listed, since it does not apply to the local service',
+    url: /^\/v1\/connect\/intentions\/match\?(.*&)?by=source/,
+    bodies([ours, theirs]) {
+      const local = Object.entries(theirs ?? {}).map(([source, rows]) => [
+        source,
+        Array.isArray(rows) ? rows.filter((row) => !row.SourcePeer) : rows,
+      ])
+      return [ours, theirs && Object.fromEntries(local)]
+    },
+  },
   apiGatewayServices: {
     what: 'the services of an API gateway in `/v1/catalog/gateway-services/`',
     consul: 'not listed',

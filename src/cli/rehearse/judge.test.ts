@@ -75,3 +75,13 @@ test("a documented difference excuses nothing beside it, and users' names are ma
   const how = await judge({ 'catalog/node/n': [node({ Port: 0 }), node({ Meta: { Secret: 'x' } })] })
   assert.equal(how, 'Services.*.Meta.* is only in Consul')
 })
+
+test("only a match by source may lack a peer's intention", async () => {
+  const local = { SourceName: 'web', DestinationName: 'db', ModifyIndex: 1 }
+  const theirs = { web: [local, { ...local, SourcePeer: 'east' }] }
+  const match = (by: string, web: object[]) =>
+    judge({ [`connect/intentions/match?by=${by}&name=web`]: [{ web }, theirs] })
+  assert.equal(await match('source', [local]), 'documented')
+  assert.equal(await match('source', []), '*[] is only in Consul')
+  assert.equal(await match('destination', [local]), '*[] is only in Consul')
+})
