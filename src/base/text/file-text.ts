@@ -20,19 +20,26 @@ export function withLineFeeds(text: string): string {
 }
 
 function decodeFile(bytes: Uint8Array): string {
-  const [first, second] = bytes
   if (UTF8_BOM.every((byte, i) => bytes[i] === byte)) return textFromBytes(bytes.subarray(UTF8_BOM.length))
-  // Configuration starts with an ASCII character, so a zero byte next to it indicates UTF-16 without a byte-order mark.
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return decode('utf-16le', bytes)
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0 && second !== undefined)) {
-    return decode('utf-16be', bytes)
-  }
-  return textFromBytes(bytes)
+  const encoding = encodingOf(bytes)
+  // TextDecoder strips the byte-order mark.
+  return encoding === 'utf-8' ? textFromBytes(bytes) : new TextDecoder(encoding).decode(bytes)
 }
 
-/** TextDecoder strips the byte-order mark. */
-function decode(encoding: 'utf-16le' | 'utf-16be', bytes: Uint8Array): string {
-  return new TextDecoder(encoding).decode(bytes)
+/** For a file that may be too large to hold. Line endings stay as they are. */
+export async function* textOfChunks(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): AsyncGenerator<string> {
+  let decoder: InstanceType<typeof TextDecoder> | undefined
+  for await (const chunk of chunks) {
+    decoder ??= new TextDecoder(encodingOf(chunk))
+    yield decoder.decode(chunk, { stream: true })
+  }
+}
+
+function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
+  // Configuration starts with an ASCII character, so a zero byte next to it indicates UTF-16 without a byte-order mark.
+  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le'
+  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0 && second !== undefined)) return 'utf-16be'
+  return 'utf-8'
 }
 
 /** Whether a file has only white space and zero bytes, as one that was being written during a power cut may. */

@@ -1,6 +1,7 @@
 /** Which reads of a log are replayed, and how. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { textOfChunks } from '../../base/text/file-text.ts'
 import { readLog } from './log.ts'
 
 const ZONE = { datacenter: 'dc1', domains: ['consul.'] }
@@ -42,5 +43,14 @@ test('a read that changes state, streams or leaves the datacenter is refused', a
   for (const line of lines) {
     const { questions, refused } = await readLog([line], ZONE)
     assert.deepEqual([questions.length, refused.size], [0, 1], line)
+  }
+})
+
+test('a log may be saved by PowerShell, Docker or journald', async () => {
+  const line = http('/v1/kv/a?index=1')
+  const wrapped = [{ log: line }, { MESSAGE: line }].map((each) => Buffer.from(JSON.stringify(each)))
+  for (const bytes of [Buffer.from(`\ufeff${line}`, 'utf16le'), ...wrapped]) {
+    const { questions } = await readLog(textOfChunks([bytes.subarray(0, 7), bytes.subarray(7)]), ZONE)
+    assert.equal(questions[0]?.url, '/v1/kv/a')
   }
 })

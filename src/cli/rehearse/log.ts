@@ -42,6 +42,10 @@ function readOf(line: string, zone: Zone): Planned | undefined {
   const isHttp = line.includes('Request finished')
   if (!isHttp && !line.includes('request served from client')) return undefined
   if (line.length > LINE_CHARS_MAX) return `a line of the log has over ${LINE_CHARS_MAX} characters`
+  // Docker's log files and `journalctl -o json` wrap each line in an object.
+  const wrapper = line.startsWith('{') ? attempt(() => JSON.parse(line)) : undefined
+  const wrapped = textOf(wrapper, 'log') || textOf(wrapper, 'MESSAGE')
+  if (wrapped !== '') return readOf(wrapped, zone)
   const json = attempt(() => (line.includes('{"@') ? JSON.parse(line.slice(line.indexOf('{"@'))) : undefined))
   const field = (name: string) => (json === undefined ? textField(line, name) : String(json[name]))
   if (isHttp) return field('method') === 'GET' ? httpQuestion(field('url'), zone.datacenter) : undefined

@@ -4,6 +4,7 @@ import { PROCONSUL_VERSION } from '../../agent/config/version.ts'
 import { type ServedSnapshot, serveSnapshot } from '../../agent/frozen/open.ts'
 import { ApiError } from '../../api/transport/client.ts'
 import { seededRandom } from '../../base/random.ts'
+import { textOfChunks } from '../../base/text/file-text.ts'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import type { ConnectOptions } from '../../client/options.ts'
 import type { Address } from '../../host/host.ts'
@@ -125,7 +126,7 @@ async function dnsObstacle({ secret, isRejected }: DefaultToken, served: ServedS
 }
 
 async function loggedReads(file: string, zone: Zone): Promise<LoggedReads> {
-  const logged = await readLog(createReadStream(file, 'utf8'), zone)
+  const logged = await readLog(textOfChunks(createReadStream(file)), zone)
   if (logged.questions.length + logged.refused.size > 0) return logged
   throw new Error(`${file} shows no reads: record some with "consul monitor -log-level=debug"`)
 }
