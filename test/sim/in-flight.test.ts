@@ -34,7 +34,7 @@ test('reads and writes pass through no lasting Map or Set', async () => {
   await runIn(dc, async () => {
     const stop = watchDeletions()
     for (let round = 0; round < ROUNDS; round++) {
-      await dc.json('PUT /v1/kv/key', round)
+      await dc.json('PUT /v1/kv/key', { round })
       await dc.json('GET /v1/kv/key')
       await dc.json('PUT /v1/txn', [{ KV: { Verb: 'set', Key: 'other', Flags: round } }])
     }
