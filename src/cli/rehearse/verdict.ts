@@ -129,7 +129,7 @@ export function formatVerdict(verdict: Verdict, paint: Paint): string {
     row('answers', HEADINGS),
     ...Object.entries({ ...Subjects, total: Answers }).map(([name, counts]) => row(name, Object.values(counts))),
     '',
-    ...(Answers.Documented > 0 ? ['Documented in docs/reference/compatibility.md#differences-in-answers.'] : []),
+    ...(Answers.Documented > 0 ? ['The documented differences: consul help compatibility differences-in-answers'] : []),
     ...(losesNothing ? ['No feature in use would be lost.'] : []),
     `Memory: ${showBytes(Memory.LiveBytes)} of live data with this state. Give each server at least ${Memory.ServerBytes / GIB} GiB.`,
     'Writes, failovers and Envoy were not tried.',
