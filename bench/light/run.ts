@@ -17,7 +17,8 @@ import { startClient, startProductionServers } from '../table/topologies.ts'
 const USAGE = `Usage: npm run bench -- light [--minutes 5] [COMMAND ...]
 
 Compares each command with the first. The default is $REAL_CONSUL_1_16, and this checkout.`
-const PER_SECOND = 20
+/** At exactly 20, every request of a minute would fall on the same phase of the servers' timers. */
+const PER_SECOND = 1196 / 60
 const SETTLE_MS = 10_000
 const IDLE_SECONDS = 20
 
@@ -75,11 +76,9 @@ async function compare(title: string, clusters: Cluster[], phase: (cluster: Clus
     clusters.map((cluster, i) => sleep(i * offsetMs).then(() => phase(cluster))),
   )
   for (const [name, base] of Object.entries(reference!)) {
-    const cells = others.map((figures) => `${figures[name]!.toPrecision(3)} (${(figures[name]! / base).toFixed(2)})`)
-    console.log(
-      `${title}: ${name}`.padEnd(32),
-      [base.toPrecision(3), ...cells].map((cell) => cell.padStart(14)).join(''),
-    )
+    const cells = others.flatMap((figures) => [figures[name]!.toPrecision(3), (figures[name]! / base).toFixed(2)])
+    const columns = [base.toPrecision(3), ...cells].map((cell) => cell.padStart(8))
+    console.log(`${title}: ${name}`.padEnd(32), columns.join(''))
   }
 }
 
@@ -90,6 +89,8 @@ const { values, positionals } = parseArgs({
 const consul = process.env.REAL_CONSUL_1_16
 if (values.help || (positionals.length === 0 && !consul)) console.log(USAGE)
 else {
+  // Each agent's folder has a listener that removes it at the exit.
+  process.setMaxListeners(0)
   mkdirSync(CACHE, { recursive: true })
   const commands = positionals.length > 0 ? positionals : [consul!, await stageCheckout()]
   await scoped(async (disposables) => {
