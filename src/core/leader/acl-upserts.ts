@@ -6,7 +6,7 @@ import type { AclPolicy, AclRole, AclToken } from '../../model/acl/acl.ts'
 import { policyHash, roleHash } from '../../model/acl/hash.ts'
 import type { Command } from '../../model/command.ts'
 import { tokenByAccessor } from '../store/acl/acl.ts'
-import { policyByName, roleByName, roleWithCurrentLinks, tokenWithCurrentLinks } from '../store/acl/acl-reads.ts'
+import { policyByName, roleByName, tokenWithCurrentLinks } from '../store/acl/acl-reads.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { fold } from '../store/engine/tables.ts'
 
@@ -20,9 +20,7 @@ export function hasLinkedRows(
   )
 }
 
-type Grants = Partial<Pick<AclToken, 'SecretID' | 'Policies' | 'Roles' | 'ServiceIdentities' | 'NodeIdentities'>>
-
-function grantsOf({ SecretID = '', Policies, Roles, ServiceIdentities, NodeIdentities }: Grants): string[] {
+function grantsOf({ SecretID, Policies, Roles, ServiceIdentities, NodeIdentities }: AclToken): string[] {
   return [
     SecretID,
     ...[...(Policies ?? []), ...(Roles ?? [])].map(({ ID }) => ID),
@@ -31,7 +29,7 @@ function grantsOf({ SecretID = '', Policies, Roles, ServiceIdentities, NodeIdent
   ]
 }
 
-function takesAway(copy: Grants, update: Grants): boolean {
+function takesAway(copy: AclToken, update: AclToken): boolean {
   const kept = new Set(grantsOf(update))
   return grantsOf(copy).some((grant) => !kept.has(grant))
 }
@@ -43,15 +41,6 @@ export function tokenRevocations(txn: ReadTxn, updates: readonly AclToken[]): Co
     return copy && !copy.Local && takesAway(tokenWithCurrentLinks(txn, copy), update) ? [update.AccessorID] : []
   })
   return TokenIDs.length === 0 ? [] : [{ type: 'ACLTokenDelete', body: { TokenIDs } }]
-}
-
-/** Such a role is stored with its missing link instead, because deleting it would lift all its denials. */
-export function roleRevocations(txn: ReadTxn, updates: readonly AclRole[]): Command[] {
-  const roles = updates.filter((update) => {
-    const copy = txn.get('acl-roles', fold(update.ID))
-    return copy !== undefined && takesAway(roleWithCurrentLinks(txn, copy), update)
-  })
-  return roles.length === 0 ? [] : roleUpserts(txn, roles)
 }
 
 export function policyUpserts(txn: ReadTxn, policies: readonly AclPolicy[]): Command[] {

@@ -51,6 +51,7 @@ function setup() {
     tokens: [token('t')],
     roles: [] as AclRole[],
     secrets: true,
+    refusesPolicies: false,
   }
   const lists = new Map<string, (reply: object) => void>()
   const asked: string[] = []
@@ -90,6 +91,7 @@ function setup() {
     caller: {
       call(method: string, args: never) {
         asked.push(`${method} ${(args as { Token: string }).Token}`)
+        if (method === 'ACL.PolicyBatchRead' && primary.refusesPolicies) return Promise.reject(new Error('refused'))
         const handler = handlers[method]
         if (handler !== undefined) return Promise.resolve(handler(args))
         const { MinQueryIndex, MaxQueryTime = 0 } = args as QueryOptions
@@ -137,6 +139,7 @@ function setup() {
 }
 
 const link = (...ids: string[]) => ids.map((ID) => ({ ID, Name: ID }))
+const linked = (...ids: string[]) => ({ Policies: link(...ids), Hash: Buffer.from(ids.join()) })
 
 const LISTS = ['ACL.PolicyList', 'ACL.RoleList', 'ACL.TokenList']
 
@@ -197,17 +200,13 @@ suite('ACL replication', () => {
     assert.deepEqual([tokens(), duty.status().ReplicatedTokenIndex], [['secret-of-u'], 8])
   })
 
-  test('what a waiting update takes away ends after 2 s', async () => {
-    const { duty, store, primary, setToken, publish, advance, tokens } = setup()
-    const linked = (...ids: string[]) => ({ Policies: link(...ids), Hash: Buffer.from(ids.join()) })
-    const role = { ...policy('r', '1'), ServiceIdentities: null, NodeIdentities: null }
-    primary.roles = [{ ...role, ...linked('a') }]
+  test("what a token's waiting update takes away ends after 2 s", async () => {
+    const { duty, primary, setToken, publish, advance, tokens } = setup()
     primary.tokens = ['widened', 'narrowed', 'recreated'].map((id) => ({ ...token(id), ...linked('a') }))
     duty.start()
     setToken('x')
     await publish(7)
     await advance(100)
-    primary.roles = [{ ...role, ...linked('never') }]
     primary.tokens = [
       { ...token('widened'), ...linked('a', 'never') },
       { ...token('narrowed'), ...linked('never') },
@@ -217,7 +216,29 @@ suite('ACL replication', () => {
     assert.equal(tokens().length, 3)
     await advance(2_000)
     assert.deepEqual(tokens(), ['secret-of-widened'])
-    assert.deepEqual(store.read((txn) => txn.get('acl-roles', 'r'))?.Policies, link('never'))
+  })
+
+  test('a role keeps its old policies until the new ones are stored, and ends the backoff of their watch', async () => {
+    const { duty, store, primary, setToken, publish, advance } = setup()
+    const role = { ...policy('r', '1'), ServiceIdentities: null, NodeIdentities: null }
+    const storedLinks = () => store.read((txn) => txn.get('acl-roles', 'r'))?.Policies
+    primary.roles = [{ ...role, ...linked('a', 'b') }]
+    duty.start()
+    setToken('x')
+    await publish(7)
+    await advance(100)
+    // Without `b` and `c`, the role would grant what `a` allows and both of them deny.
+    primary.policies.push(policy('c', '1'))
+    primary.roles = [{ ...role, ...linked('a', 'c') }]
+    primary.refusesPolicies = true
+    await publish(8)
+    for (let second = 0; second < 300; second++) {
+      await advance(1_000)
+      assert.deepEqual(storedLinks(), link('a', 'b'))
+    }
+    primary.refusesPolicies = false
+    for (let second = 0; second < 22; second++) await advance(1_000)
+    assert.deepEqual(storedLinks(), link('a', 'c'))
   })
 
   test('replicates creations, updates and deletions', async () => {

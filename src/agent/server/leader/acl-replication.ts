@@ -9,7 +9,6 @@ import { NANOS_PER_MS } from '../../../base/text/units.ts'
 import {
   hasLinkedRows,
   policyUpserts,
-  roleRevocations,
   roleUpserts,
   tokenRevocations,
   tokenUpserts,
@@ -149,7 +148,8 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
     fetch: async (RoleIDs) => (await caller.call('ACL.RoleBatchRead', { ...baseRequest(), RoleIDs })).Roles ?? [],
     isComplete: hasLinkedRows,
     idOf: ({ ID }) => ID,
-    revoke: roleRevocations,
+    // Deleting the copy, or storing the update without its new policy, would lift denials that both versions have.
+    revoke: () => [],
     upsert: roleUpserts,
     remove: (RoleIDs) => ({ type: 'ACLRoleDelete', body: { RoleIDs } }),
   }
@@ -200,8 +200,11 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
       },
       async onReply({ Index, rows }, _, signal) {
         const overdue = await sync(deps, kind, rows, waiting, signal)
-        if (overdue > 0)
+        if (overdue > 0) {
           report(`${overdue} of the ${kind.plural} wait for policies or roles that are not yet replicated`)
+          // The primary responds, so the watch of the missing rows need not wait out its backoff.
+          for (const each of watches) each.readNow()
+        }
         if (waiting.size > 0) return
         status = { ...status, [kind.index]: Index, LastSuccess: now() }
         Object.assign(kind.progress, { status: 1, index: Index })
