@@ -123,6 +123,21 @@ const SCENARIOS = {
       await site.serves('a', ...fresh)
     }),
 
+  'prepared servers behind one DNS name wait for a majority of its addresses': () =>
+    runIn(new Site(4), async (site) => {
+      const archive = await site.saveWith('a')
+      for (const machine of site.machines) machine.powerOff()
+      // A second address family is not a second server.
+      const addresses = site.servers.flatMap(({ ip }, at) => [ip, `2001:db8::${at + 1}`])
+      site.network.names.set('servers.test', addresses)
+      const fresh = site.servers.slice(0, 3).map((each) => site.successor(each, { retry_join: ['servers.test'] }))
+      for (const server of fresh) await server.prepare(archive)
+      await startAll(fresh.slice(0, 2))
+      await site.assertNoCluster(...fresh.slice(0, 2))
+      await fresh[2]!.start()
+      await site.serves('a', ...fresh)
+    }),
+
   'a new leader does not prolong the health of a node that was lost with the servers': () =>
     runIn(new Site(3), async (site) => {
       const path = `GET /v1/health/node/${site.client.name}`

@@ -1,5 +1,6 @@
 /** What a server's configuration and enrollment say about founding a cluster. */
 import { joinHostPort } from '../../base/net/host-port.ts'
+import type { GossipAddress } from '../../core/gossip/nodes.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
 export interface FoundingEnrollment {
@@ -34,13 +35,23 @@ export function searchAddresses({ config, enrollment }: FoundingSettings): strin
 /**
  * How many servers a prepared one must reach, including itself. If no setting gives a number, that is a majority of those
  * that it knows of, since the rest may have been prepared too.
+ * @param resolved the addresses behind the join addresses, once they have been looked up
  */
-export function seedQuorum(settings: FoundingSettings): number {
+export function seedQuorum(settings: FoundingSettings, resolved: readonly GossipAddress[] = []): number {
   if (expectedServers(settings) > 0) return 1
-  // The two lists may spell one address differently.
+  // The lists may spell one address differently.
   const { config, enrollment } = settings
-  const others = Math.max(searchAddresses({ config }).length, enrollment?.otherServers().length ?? 0)
+  const listed = Math.max(searchAddresses({ config }).length, enrollment?.otherServers().length ?? 0)
+  const others = Math.max(listed, countOtherServers(config, resolved))
   return Math.floor((others + 1) / 2) + 1
+}
+
+/** Only this server's address family counts, since a name can have an address of each family per server. */
+function countOtherServers({ advertiseAddr, ports }: RuntimeConfig, addresses: readonly GossipAddress[]): number {
+  const sameFamily = addresses.filter(({ host }) => host.includes(':') === advertiseAddr.includes(':'))
+  const others = new Set(sameFamily.map(({ host, port }) => joinHostPort(host, port)))
+  others.delete(joinHostPort(advertiseAddr, ports.serfLan))
+  return others.size
 }
 
 /** Whether an empty server has nobody to ask, and so need not wait for gossip to start. */

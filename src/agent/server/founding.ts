@@ -62,7 +62,7 @@ export interface FoundingDeps extends FoundingSettings {
 
 interface FoundingServer {
   raft: Pick<RaftState, 'replica' | 'seed'>
-  pools: Pick<Pools, 'lan' | 'lanServers' | 'onMember' | 'tryJoin'>
+  pools: Pick<Pools, 'lan' | 'lanServers' | 'onMember' | 'tryJoin' | 'resolveJoins'>
   pool: Pick<Pool, 'call'>
 }
 
@@ -105,7 +105,9 @@ class Founding {
     if (expected === 0) return this.#explainMissingPermit()
     if (isPrepared) this.#log.info('the data directory was prepared from a snapshot', { seed: raft.seed.id })
     const overdueAt = host.now() + SEARCH_MS_MAX
-    const quorum = seedQuorum(this.#deps)
+    let quorum = seedQuorum(this.#deps)
+    // Names are looked up only once a join has shown that they resolve.
+    let isQuorumFinal = quorum === 1
     if (expected === 1 && quorum === 1) void this.#search()
     else if (isPrepared) void this.#announceSeed()
     for (let wasStable = false; this.#isPending(); wasStable = !this.#view.aborted) {
@@ -127,13 +129,22 @@ class Founding {
       if (decision.kind === 'join') return this.#join(decision.server)
       if (decision.kind === 'refuse') throw otherDataError(decision.server, config.dataDir)
       if (decision.kind !== 'found') this.#explain(decision)
-      else if (!mayFindMore) return this.#found(decision.servers)
+      else if (!isQuorumFinal) {
+        quorum = await this.#resolvedQuorum()
+        isQuorumFinal = true
+      } else if (!mayFindMore) return this.#found(decision.servers)
       await sleep(host, RETRY_MS, this.#view)
     }
   }
 
   #isPending(): boolean {
     return !this.#stopped.aborted && this.#deps.raft.replica.status().lastIndex === 0
+  }
+
+  /** One DNS name or cloud auto-join can stand for all servers. */
+  async #resolvedQuorum(): Promise<number> {
+    const { config, pools } = this.#deps
+    return seedQuorum(this.#deps, await pools.resolveJoins(searchAddresses({ config }), config.ports.serfLan))
   }
 
   /** The configured retries are too far apart to wait for. */

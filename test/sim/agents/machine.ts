@@ -319,6 +319,7 @@ export class Machine {
       random: this.#random,
       wake,
       soon: (run) => void world.after(0, () => process.run(run)),
+      lookup: async (name) => network.names.get(name) ?? [name],
       http: async (address, _bodyBytesMax, handle) => {
         this.#http = handle
         const close = async () => {

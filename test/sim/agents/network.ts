@@ -24,6 +24,8 @@ export class IpNetwork {
   readonly faults = new Set<LinkFault>()
   /** The IP addresses of the machines that have no power. */
   readonly poweredOff = new Set<string>()
+  /** The addresses of host names. Any other name stands for itself. */
+  readonly names = new Map<string, string[]>()
   /** Extra delays by "from>to"; infinite for a cut link. */
   readonly #delays = new Map<string, Millis>()
   readonly #seed: number

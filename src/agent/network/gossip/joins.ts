@@ -5,6 +5,7 @@
 import { formatGoDuration } from '../../../base/go/duration.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import { NANOS_PER_MS } from '../../../base/text/units.ts'
+import type { GossipAddress } from '../../../core/gossip/nodes.ts'
 import type { JoinOrigin } from '../../../core/gossip/serf-messages.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
 import { joinRemedy } from '../../../model/cluster/join-remedy.ts'
@@ -13,6 +14,7 @@ import { isDiscovery } from '../../config/blocks/auto-join.ts'
 import { redactAddress } from '../../config/input/secrets.ts'
 import type { JoinConfig } from '../../config/runtime.ts'
 import { type DiscoverDeps, discover } from '../discover/discover.ts'
+import { resolveJoin } from './addresses.ts'
 import type { GossipPool } from './gossip.ts'
 import type { PoolName } from './pool.ts'
 
@@ -20,7 +22,7 @@ import type { PoolName } from './pool.ts'
 const ZERO_RETRY_MS = 50
 
 export interface JoinsDeps {
-  host: DiscoverDeps['host'] & Pick<Host, 'ready'>
+  host: DiscoverDeps['host'] & Pick<Host, 'ready' | 'lookup'>
   lan: Pick<GossipPool, 'join'>
   /** Undefined on a client agent. */
   wan: Pick<GossipPool, 'join'> | undefined
@@ -40,6 +42,8 @@ export interface Joins {
   join(addresses: readonly string[], pool: PoolName, origin?: JoinOrigin): Promise<number>
   /** Makes one attempt at configured LAN addresses, with their lookups. A failure is only logged. */
   tryJoin(addresses: readonly string[]): Promise<unknown>
+  /** The addresses behind configured names and lookups. Those that fail are left out. */
+  resolve(addresses: readonly string[], defaultPort: number): Promise<GossipAddress[]>
   /** Awaits one attempt at the `start_join` addresses, then keeps retrying in the background. */
   atStart(): Promise<void>
   stop(): void
@@ -153,6 +157,12 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: Join
   return {
     join,
     tryJoin: (addresses) => discoverAndJoin(addresses, 'lan').catch(() => {}),
+    async resolve(addresses, defaultPort) {
+      const batches: string[][] = []
+      for await (const batch of discover(addresses, { host, cluster: 'LAN', signal })) batches.push(batch)
+      const found = await Promise.all(batches.flat().map((text) => resolveJoin(host, text, defaultPort)))
+      return found.flatMap(({ at }) => at)
+    },
     async atStart() {
       for (const pool of ['lan', 'wan'] as const) {
         // Lookups do not delay the start.

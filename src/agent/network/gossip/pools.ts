@@ -63,6 +63,7 @@ export interface Pools extends PoolSubscriptions {
   /** Makes one attempt at the `start_join` addresses and keeps retrying in the background. */
   joinAtStart(): Promise<void>
   tryJoin: Joins['tryJoin']
+  resolveJoins: Joins['resolve']
   join: Joins['join']
   /** Changes or lists the keys of all members of a pool. */
   keys(pool: PoolName, params: KeyRequestParams): Promise<KeyOutcome>
@@ -227,6 +228,7 @@ export async function openPools(
     resume: () => lan.resume().then(() => wan?.resume()),
     joinAtStart: joins.atStart,
     tryJoin: joins.tryJoin,
+    resolveJoins: joins.resolve,
     join: joins.join,
     keys: (pool, params) => (pool === 'wan' && wan !== undefined ? wan : lan).keys(params),
     async leave() {
