@@ -14,7 +14,7 @@ import type { Plan } from '../../sim/walk/plan.ts'
 import { run } from '../../sim/walk/run.ts'
 import { type Finding, type Tracing, Walk } from '../../sim/walk/walk.ts'
 import { CONSUL, type Launched, launchAgent } from '../../support/launch.ts'
-import { RELEASE_0_4_0, unpackPreviousRelease } from '../../support/previous-release.ts'
+import { unpackPreviousRelease } from '../../support/previous-release.ts'
 import { runCommand } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { RealAgent } from './agent.ts'
@@ -70,7 +70,7 @@ class ProcessDriver implements Driver {
     // Otherwise `consul cluster` writes the machine's first address there.
     const addresses = { https: address }
     writeFileSync(join(configDir, 'agent.json'), JSON.stringify({ ...settings, ...own, addresses }))
-    if (enrollment !== undefined) await this.#enroll(address, configDir, enrollment)
+    if (enrollment !== undefined) await this.#enroll(address, configDir, enrollment, version)
     if (snapshot !== undefined) {
       const file = join(this.#root, 'backup.snap')
       writeFileSync(file, snapshot)
@@ -116,27 +116,28 @@ class ProcessDriver implements Driver {
   #programOf(version: Version): string {
     if (version === 'current') return CONSUL
     if (version === 'consul') return process.env.REAL_CONSUL_1_16 || assert.fail(String(NO_CONSUL_1_16))
-    this.#previousRelease ??= unpackPreviousRelease(join(this.#root, 'previous'), RELEASE_0_4_0)
+    this.#previousRelease ??= unpackPreviousRelease(join(this.#root, 'previous'))
     return this.#previousRelease
   }
 
-  async #enroll(address: string, configDir: string, enrollment: Enrollment): Promise<void> {
+  async #enroll(address: string, configDir: string, enrollment: Enrollment, version: Version): Promise<void> {
     if (existsSync(join(configDir, 'cluster.hcl'))) return
     const invitation = await enrollment()
     const folder = `-config-dir=${configDir}`
+    const program = this.#programOf(version === 'previous' ? version : 'current')
     if (invitation === undefined) {
-      await this.#command(address, ['cluster', 'init', folder])
+      await this.#command(address, ['cluster', 'init', folder], program)
       this.managementToken = readFileSync(join(configDir, 'cluster/management.token'), 'utf8').trim()
     } else
-      await this.#command(address, ['cluster', 'join', folder, invitation.server], {
+      await this.#command(address, ['cluster', 'join', folder, invitation.server], program, {
         CONSUL_JOIN_TOKEN: invitation.token,
       })
     const tokens = { config_file_service_registration: this.managementToken }
     writeFileSync(join(configDir, 'services.json'), JSON.stringify({ acl: { tokens } }))
   }
 
-  async #command(address: string, words: string[], env: Record<string, string> = {}): Promise<void> {
-    const { command, args } = this.#links.within(address, CONSUL, words)
+  async #command(address: string, words: string[], program = CONSUL, env: Record<string, string> = {}): Promise<void> {
+    const { command, args } = this.#links.within(address, program, words)
     const { code, stderr } = await runCommand(args, { command, env, timeoutMs: COMMAND_TIMEOUT_MS })
     assert.equal(code, 0, `consul ${words.join(' ')}: ${stderr}`)
   }

@@ -6,11 +6,11 @@ import { drawPlan } from '../../sim/walk/draw.ts'
 import { formatPlan } from '../../sim/walk/plan.ts'
 import { REGRESSIONS } from '../../sim/walk/regressions.ts'
 import { namespacesUnavailable } from '../../support/namespaces.ts'
-import { previousReleaseMissing, RELEASE_0_4_0 } from '../../support/previous-release.ts'
+import { previousReleaseMissing } from '../../support/previous-release.ts'
 import { ROOT, runCommand } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 
-const NO_RELEASE = previousReleaseMissing(RELEASE_0_4_0)
+const NO_RELEASE = previousReleaseMissing()
 const NO_NAMESPACES = namespacesUnavailable()
 
 function walks(title: string, plan: string, missing: string | false = false): void {
@@ -21,6 +21,8 @@ function walks(title: string, plan: string, missing: string | false = false): vo
     assert.equal(code, 0, stdout + stderr)
   })
 }
+
+const everyAgent = (step: string) => ['s2', 's3', 's1', 'c1', 'c2'].map((id) => `${step} ${id}; wait 15`).join('; ')
 
 for (const [title, plan] of Object.entries(REGRESSIONS)) walks(title, plan)
 walks('a seed with encryption at rest', formatPlan(drawPlan(3, ['encryption'])))
@@ -33,11 +35,20 @@ walks(
   'enrolled dc2: put c1 a; stop c2; kill w1; kill s3; rotate gossip ca gossip ca; start s3 new-address; start w1; start c2 new-address; wait 20; stop c1; remove c1; stop s2; remove s2; rotate ca gossip; start s2; start c1',
 )
 walks(
-  'an upgraded agent returns to a cluster of 0.4.0, whose servers follow',
+  'an upgraded agent returns to a cluster of the previous release, whose servers follow',
   'all-previous: put c1 a; stop c2; wait 45; upgrade c2; wait 25; upgrade s1; wait 35; upgrade s2; wait 35; upgrade s3',
   NO_RELEASE,
 )
-walks('an agent of 0.4.0 returns long after it has left', 'previous: stop c2; wait 45; start c2', NO_RELEASE)
+walks(
+  'a cluster that the previous release has enrolled is upgraded, goes back, and is upgraded again',
+  `enrolled all-previous: put c1 a; ${everyAgent('upgrade')}; put c2 b; ${everyAgent('downgrade')}; put c1 c; ${everyAgent('upgrade')}; rotate gossip ca`,
+  NO_RELEASE,
+)
+walks(
+  'an agent of the previous release returns long after it has left',
+  'previous: stop c2; wait 45; start c2',
+  NO_RELEASE,
+)
 walks(
   'an agent of Consul returns long after it has left, and is upgraded',
   'consul: put c2 a; register c2 healthy; wait 1; stop c2; wait 45; start c2; wait 25; upgrade s3; wait 35; upgrade c2',

@@ -51,7 +51,7 @@ export const ENROLLED: Feature = {
     if (step === 'replace-servers') return 'enrolled servers are recovered from a backup of their files'
     if (options.includes('new-name') && !options.includes('empty')) return 'a new name enrolls with an empty directory'
     if (id === 'w1' && options.includes('empty')) return 'an enrolled server starts its datacenter only once'
-    const isStart = step === 'start' || step === 'upgrade'
+    const isStart = step === 'start' || step === 'upgrade' || step === 'downgrade'
     return isStart && (await findAgent(walk, id))?.isCutOff ? 'it needs the servers for its certificate' : undefined
   },
   steps: {
