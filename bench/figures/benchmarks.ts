@@ -12,8 +12,6 @@ export interface Benchmark {
   times?: number
   /** Reads the runs from its `--json` file. Without this, the text that it prints is recorded. */
   read?(json: never): Pairs[]
-  /** Lines of that text that the manual leaves out. */
-  details?: RegExp
 }
 
 const FAULTS = [
@@ -34,23 +32,17 @@ export const BENCHMARKS: Record<string, Benchmark> = {
   extremes: { command: `npm run bench -- --rows ${EXTREMES} --pairs 3 --floor`, read: readTable },
   failover: { command: `npm run bench -- failover --runs 3 --parallel 6 --only ${FAULTS.join()}`, read: readFailover },
   datacenter: {
-    command: 'npm run bench -- datacenter --agents 2000 --steady 20 --only steady,removal,deployment,leader',
+    command: 'npm run bench -- datacenter --agents 2000 --steady 20 --only steady,probes,removal,deployment,leader',
     read: readDatacenter,
   },
   overload: { command: 'npm run bench -- overload --loads 10 --only get,list,txn,register,renew', read: readOverload },
   envoy: { command: 'npm run bench -- envoy --pairs 1' },
   connect: { command: 'npm run bench -- connect --pairs 3 --seconds 1' },
   start: { command: 'npm run bench -- start --pairs 5' },
-  scale: {
-    command: 'npm run bench -- scale --instances 0',
-    details: /^(register|snapshots|change|GET \/v1\/(health|catalog|kv\/\?keys))/,
-  },
-  agentless: {
-    command: 'npm run bench -- agentless --rows load',
-    details: /×|^ +(follower-\d|client|load average|probes per second): /,
-  },
+  scale: { command: 'npm run bench -- scale --instances 0' },
+  agentless: { command: 'npm run bench -- agentless --rows load' },
   workers: { command: 'npm run bench -- workers' },
-  'kv-history': { command: 'npm run bench -- kv-history', details: /^kv-history$/ },
+  'kv-history': { command: 'npm run bench -- kv-history' },
   'kv-paging': { command: 'npm run bench -- kv-paging' },
   'kv-expiry': { command: 'npm run bench -- kv-expiry' },
 }

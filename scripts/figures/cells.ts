@@ -1,6 +1,7 @@
 /** Computes the cells of the manual's tables of figures from the recording of the benchmarks. */
 import type { Pairs, Recording, Setup } from '../../bench/figures/recording.ts'
 import { median } from '../../bench/table/statistics.ts'
+import { COMPONENT_FIGURES } from './components.ts'
 
 const CONSUL = 0
 const PROCONSUL = 1
@@ -37,6 +38,7 @@ export const CELLS: Record<string, (recording: Recording, name: string) => strin
   envoy: (recording, label) => printedRow(outputOf(recording, 'envoy'), label),
   connect: (recording, label) => printedRow(outputOf(recording, 'connect'), label),
   start: (recording, label) => printedRow(outputOf(recording, 'start'), label),
+  component: componentCells,
 }
 
 const describeBuild = ({ version, build }: Setup) => `${version}, build ${build.slice(0, 8)}`
@@ -49,7 +51,7 @@ function listEarlier(earlier: Record<string, Setup>): string {
   return [...bySetup].map(([setup, names]) => `${names.join(', ')} (${setup})`).join('; ') || 'none'
 }
 
-export function outputOf({ results }: Recording, benchmark: string): string {
+function outputOf({ results }: Recording, benchmark: string): string {
   const output = results[benchmark]
   if (typeof output !== 'string') throw new Error(`no output is recorded: run npm run bench -- figures ${benchmark}`)
   return output
@@ -101,6 +103,15 @@ function printedRow(output: string, label: string): string[] {
   const row = rows.find(([first]) => first === label)
   if (row === undefined) throw new Error(`the recorded output has no row "${label}"`)
   return [row[1]!, row[2]!, row[3]!].map((cell) => cell.replace(/(?<=\dk?)(?=MB|ms|s$)/, ' '))
+}
+
+function componentCells(recording: Recording, name: string): string[] {
+  const source = COMPONENT_FIGURES[name]
+  if (source === undefined) throw new Error(`no figure of a component is named "${name}"`)
+  const [benchmark, pattern] = source
+  const cells = pattern.exec(outputOf(recording, benchmark))?.slice(1)
+  if (cells === undefined) throw new Error(`the recorded output of ${benchmark} lacks the figure "${name}"`)
+  return cells.map((cell) => cell.replace(/\d+(?:\.\d+)?/g, (number) => digits(Number(number), 3)))
 }
 
 function rangeOf(values: number[], format: (value: number) => string): string {

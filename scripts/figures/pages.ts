@@ -1,14 +1,11 @@
 /**
- * Fills the manual's figures in from the recording of the benchmarks. The pages keep their own labels, in any language:
- *
- * - a table row whose first cell ends in `<!--KIND:NAME-->` gets its other cells from `CELLS`;
- * - a code block after `<!--output:BENCHMARK-->` gets what that benchmark printed.
+ * Fills the manual's figures in from the recording of the benchmarks. A table row whose first cell ends in
+ * `<!--KIND:NAME-->` gets its other cells from `CELLS`, so the pages keep their own labels, in any language.
  */
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { BENCHMARKS } from '../../bench/figures/benchmarks.ts'
 import type { Recording } from '../../bench/figures/recording.ts'
-import { CELLS, outputOf } from './cells.ts'
+import { CELLS } from './cells.ts'
 import { CHART_FILE, chartOf, comparisonsOf } from './chart.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
@@ -22,20 +19,10 @@ export const PAGES = [
 ]
 
 export function withFigures(page: string, recording: Recording): string {
-  return page
-    .replace(/^(\|[^|\n]*<!--(\w+):([^>\n]+)--> \|).*$/gm, (_, label: string, kind: string, name: string) => {
-      if (!Object.hasOwn(CELLS, kind)) throw new Error(`unknown kind of figure: ${kind}`)
-      return `${label} ${CELLS[kind]!(recording, name).join(' | ')} |`
-    })
-    .replace(
-      /^(<!--output:([\w-]+)-->\n```text\n)[^`]*```$/gm,
-      (_, start: string, name: string) => `${start}${withoutDetails(recording, name)}\n\`\`\``,
-    )
-}
-
-function withoutDetails(recording: Recording, benchmark: string): string {
-  const lines = outputOf(recording, benchmark).split('\n')
-  return lines.filter((line) => !BENCHMARKS[benchmark]!.details?.test(line)).join('\n')
+  return page.replace(/^(\|[^|\n]*<!--(\w+):([^>\n]+)--> \|).*$/gm, (_, label: string, kind: string, name: string) => {
+    if (!Object.hasOwn(CELLS, kind)) throw new Error(`unknown kind of figure: ${kind}`)
+    return `${label} ${CELLS[kind]!(recording, name).join(' | ')} |`
+  })
 }
 
 /** @returns the due text of each file, by its path from the root */
