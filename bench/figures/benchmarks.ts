@@ -32,7 +32,8 @@ export const BENCHMARKS: Record<string, Benchmark> = {
   extremes: { command: `npm run bench -- --rows ${EXTREMES} --pairs 3 --floor`, read: readTable },
   failover: { command: `npm run bench -- failover --runs 3 --parallel 6 --only ${FAULTS.join()}`, read: readFailover },
   datacenter: {
-    command: 'npm run bench -- datacenter --agents 2000 --steady 20 --only steady,probes,removal,deployment,leader',
+    command:
+      'npm run bench -- datacenter --agents 2000 --steady 20 --timeout 600 --only steady,probes,removal,deployment,leader',
     read: readDatacenter,
   },
   overload: { command: 'npm run bench -- overload --loads 10 --only get,list,txn,register,renew', read: readOverload },
