@@ -147,7 +147,6 @@ suite('event streams of all blocking endpoints', () => {
     const service = { Service: 'es-service', Port: 1 }
     const Check = { CheckID: 'es', Name: 'es', Status: 'passing', ServiceID: 'es-service' }
     const node = { Node: 'es-node', Address: '10.0.0.2' }
-    // Before the service: once that exists, `catalog/connect` reports only the service's index, as in Consul.
     await put('/v1/catalog/register', {
       ...node,
       Service: { ...proxy, Proxy: { DestinationServiceName: 'es-service' } },
