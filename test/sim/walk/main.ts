@@ -3,6 +3,7 @@ import { parseArgs } from 'node:util'
 import { isolateThisProcess } from '../../system/walk/isolation.ts'
 import { drawPlan } from './draw.ts'
 import { formatPlan, type Plan, parsePlan } from './plan.ts'
+import { withRoundTrip } from './round-trip.ts'
 import { shrinkPlan } from './shrink.ts'
 import { seconds } from './walk.ts'
 
@@ -14,7 +15,8 @@ const USAGE = `Usage: npm run soak -- walk [OPTIONS]
   --shrink        drops the steps and features that a failure does not need
   --steps         prints each step, and what has not settled yet
   --logs          also prints the agents' logs
-  --processes     runs real processes in real time; needs Linux and root`
+  --processes     runs real processes in real time; needs Linux and root
+  --round-trip    with --processes: upgrades from the previous release before the steps, and goes back after them`
 
 const flag = { type: 'boolean' } as const
 const list = { type: 'string', multiple: true } as const
@@ -27,6 +29,7 @@ const { values } = parseArgs({
     steps: flag,
     logs: flag,
     processes: flag,
+    'round-trip': flag,
     help: flag,
   },
 })
@@ -37,8 +40,9 @@ if (values.help || !(length > 0)) {
   process.exit(values.help ? 0 : 2)
 }
 
-const plans: Plan[] =
+const chosen: Plan[] =
   values.plan?.map(parsePlan) ?? Array.from({ length }, (_, i) => drawPlan(Number(first) + i, values.with))
+const plans = values['round-trip'] ? chosen.map(withRoundTrip) : chosen
 if (values.processes) isolateThisProcess()
 const run = values.processes
   ? (await import('../../system/walk/processes.ts')).runOnProcesses
