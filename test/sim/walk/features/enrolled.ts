@@ -97,8 +97,11 @@ async function rotate(walk: Walk, Kind: string): Promise<void> {
   const isRemoteOff = walk.model.agents.some(({ role, process }) => role === 'remote' && process === undefined)
   const keysBefore = await gossipKeys(walk)
   let request = { Kind, After: 0, Force: false }
-  for (let dueAt = 0; !walk.isOver; await walk.driver.sleep(500)) {
-    const body = await walk.insist(walk.server, `PUT ${API}/rotate`, request)
+  for (let dueAt = walk.now + STEP_MS; !walk.isOver; await walk.driver.sleep(500)) {
+    const { status, body } = await walk.send(walk.server, `PUT ${API}/rotate`, request)
+    // An agent sends this call only once, and a rotation replaces connections, so the command repeats it too.
+    if (status >= 500 && walk.now <= dueAt) continue
+    if (status !== 200) walk.fail('rotation', `its request gets ${status} ${body}`)
     const { Version, Step, Lagging }: RotationProgress = JSON.parse(String(body))
     const isReady = Lagging.every(({ Node }) => isRemoteOff && Node.startsWith('dc2/'))
     if (Step === 'idle' && isRemoteOff && Lagging.length === 0)
