@@ -157,12 +157,7 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: Join
   return {
     join,
     tryJoin: (addresses) => discoverAndJoin(addresses, 'lan').catch(() => {}),
-    async resolve(addresses, defaultPort) {
-      const batches: string[][] = []
-      for await (const batch of discover(addresses, { host, cluster: 'LAN', signal })) batches.push(batch)
-      const found = await Promise.all(batches.flat().map((text) => resolveJoin(host, text, defaultPort)))
-      return found.flatMap(({ at }) => at)
-    },
+    resolve: (addresses, defaultPort) => resolveAll(host, addresses, defaultPort, signal),
     async atStart() {
       for (const pool of ['lan', 'wan'] as const) {
         // Lookups do not delay the start.
@@ -182,4 +177,16 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: Join
       for (const cancel of retries) cancel()
     },
   }
+}
+
+async function resolveAll(
+  host: JoinsDeps['host'],
+  addresses: readonly string[],
+  defaultPort: number,
+  signal: AbortSignal,
+): Promise<GossipAddress[]> {
+  const batches: string[][] = []
+  for await (const batch of discover(addresses, { host, cluster: 'LAN', signal })) batches.push(batch)
+  const found = await Promise.all(batches.flat().map((text) => resolveJoin(host, text, defaultPort)))
+  return found.flatMap(({ at }) => at)
 }

@@ -6,31 +6,20 @@
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import { NANOS_PER_MS } from '../../../base/text/units.ts'
-import {
-  hasLinkedRows,
-  policyUpserts,
-  roleUpserts,
-  tokenRevocations,
-  tokenUpserts,
-} from '../../../core/leader/acl-upserts.ts'
 import { WaitingRows } from '../../../core/leader/waiting-rows.ts'
 import { POLICIES } from '../../../core/live/policies.ts'
-import { CONSISTENT } from '../../../core/live/query.ts'
-import { HIDDEN } from '../../../core/methods/acl/token.ts'
-import type { ReadTxn } from '../../../core/store/engine/rows.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { Host } from '../../../host/host.ts'
-import type { AclPolicy, AclRole, AclToken } from '../../../model/acl/acl.ts'
 import type { AclReplicationStatus } from '../../../model/acl/methods.ts'
 import type { Command } from '../../../model/command.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import type { QueryOptions } from '../../../model/query.ts'
 import type { Caller, CancelSignal } from '../../../model/rpc.ts'
-import { type GoTime, timeOf, ZERO_TIME } from '../../../model/time.ts'
+import { timeOf, ZERO_TIME } from '../../../model/time.ts'
 import type { AgentTokens } from '../../acl/tokens.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import { type Watch, watchQuery } from '../../dispatch/live/watch.ts'
 import type { Replica } from '../../raft/replica.ts'
+import { aclKinds, type Kind, type Listed } from './acl-kinds.ts'
 import type { Duty } from './leadership.ts'
 
 /** Maximum number of rows per command. */
@@ -63,125 +52,18 @@ export interface AclReplicationDuty extends Duty {
   status(): AclReplicationStatus
 }
 
-interface Listed {
-  id: string
-  hash: Uint8Array | null
-  /** Tells a token from a later one with the same accessor: the hash does not cover the secret. */
-  created?: GoTime
-}
-
-/** How one type of row is listed in the primary, listed locally and written. */
-interface Kind<Row> {
-  /** Values of its replication gauges. */
-  progress: { status: number; index: number }
-  /** Singular and plural, for messages. */
-  noun: string
-  plural: string
-  index: 'ReplicatedIndex' | 'ReplicatedRoleIndex' | 'ReplicatedTokenIndex'
-  list(options: QueryOptions, signal: CancelSignal): Promise<{ Index: number; rows: Listed[] }>
-  listLocal(txn: ReadTxn): Iterable<Listed>
-  fetch(ids: string[]): Promise<Row[]>
-  /** Whether this datacenter has all that the row links to. */
-  isComplete(txn: ReadTxn, row: Row): boolean
-  idOf(row: Row): string
-  /** Ends what these incomplete rows take away from their stored copies. */
-  revoke(txn: ReadTxn, rows: Row[]): Command[]
-  upsert(txn: ReadTxn, rows: Row[]): Command[]
-  remove(ids: string[]): Command
-}
-
 export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty {
-  const { config, host, caller, tokens, log } = deps
+  const { config, host, tokens, log } = deps
   const { acl, datacenter, primaryDatacenter: Datacenter } = config
   const enabled = acl.enabled && datacenter !== Datacenter
+  const { policies, roles, globalTokens } = aclKinds(deps, enabled)
   let watches: Watch[] = []
   let status: AclReplicationStatus = {
     ...NOT_REPLICATING,
     Enabled: enabled,
     SourceDatacenter: enabled ? Datacenter : '',
   }
-  const baseRequest = () => ({ Datacenter, Token: tokens.get('replication'), ...CONSISTENT })
   const now = () => timeOf(Math.round(host.date() / 1000) * 1000)
-
-  function progressGauges(name: string): Kind<never>['progress'] {
-    const progress = { status: 0, index: 0 }
-    if (enabled) {
-      host.metrics.gauge(`leader.replication.${name}.status`, () => progress.status)
-      host.metrics.gauge(`leader.replication.${name}.index`, () => progress.index)
-    }
-    return progress
-  }
-
-  const policies: Kind<AclPolicy> = {
-    progress: progressGauges('acl-policies'),
-    noun: 'policy',
-    plural: 'policies',
-    index: 'ReplicatedIndex',
-    async list(options, signal) {
-      const { Index, Policies } = await caller.call('ACL.PolicyList', { ...baseRequest(), ...options }, { signal })
-      return { Index, rows: (Policies ?? []).map(({ ID, Hash }) => ({ id: ID, hash: Hash })) }
-    },
-    *listLocal(txn) {
-      for (const { ID, Hash } of txn.prefix('acl-policies', '')) yield { id: ID, hash: Hash }
-    },
-    fetch: async (PolicyIDs) =>
-      (await caller.call('ACL.PolicyBatchRead', { ...baseRequest(), PolicyIDs })).Policies ?? [],
-    isComplete: () => true,
-    idOf: ({ ID }) => ID,
-    revoke: () => [],
-    upsert: policyUpserts,
-    remove: (PolicyIDs) => ({ type: 'ACLPolicyDelete', body: { PolicyIDs } }),
-  }
-
-  const roles: Kind<AclRole> = {
-    progress: progressGauges('acl-roles'),
-    noun: 'role',
-    plural: 'roles',
-    index: 'ReplicatedRoleIndex',
-    async list(options, signal) {
-      const { Index, Roles } = await caller.call('ACL.RoleList', { ...baseRequest(), ...options }, { signal })
-      return { Index, rows: (Roles ?? []).map(({ ID, Hash }) => ({ id: ID, hash: Hash })) }
-    },
-    *listLocal(txn) {
-      for (const { ID, Hash } of txn.prefix('acl-roles', '')) yield { id: ID, hash: Hash }
-    },
-    fetch: async (RoleIDs) => (await caller.call('ACL.RoleBatchRead', { ...baseRequest(), RoleIDs })).Roles ?? [],
-    isComplete: hasLinkedRows,
-    idOf: ({ ID }) => ID,
-    // Deleting the copy, or storing the update without its new policy, would lift denials that both versions have.
-    revoke: () => [],
-    upsert: roleUpserts,
-    remove: (RoleIDs) => ({ type: 'ACLRoleDelete', body: { RoleIDs } }),
-  }
-
-  const globalTokens: Kind<AclToken> = {
-    progress: progressGauges('acl-tokens'),
-    noun: 'token',
-    plural: 'tokens',
-    index: 'ReplicatedTokenIndex',
-    async list(options, signal) {
-      const wanted = { ...baseRequest(), ...options, IncludeLocal: false, IncludeGlobal: true }
-      const { Index, Tokens } = await caller.call('ACL.TokenList', wanted, { signal })
-      return { Index, rows: (Tokens ?? []).map(listedToken) }
-    },
-    *listLocal(txn) {
-      for (const token of txn.prefix('acl-tokens', '')) {
-        if (!token.Local && token.AccessorID !== '') yield listedToken(token)
-      }
-    },
-    async fetch(AccessorIDs) {
-      const { Tokens } = await caller.call('ACL.TokenBatchRead', { ...baseRequest(), AccessorIDs })
-      if (Tokens?.some(({ SecretID }) => SecretID === HIDDEN)) {
-        throw new Error('secrets are redacted - replication token in use does not grant acl:write')
-      }
-      return Tokens ?? []
-    },
-    isComplete: hasLinkedRows,
-    idOf: ({ AccessorID }) => AccessorID,
-    revoke: tokenRevocations,
-    upsert: tokenUpserts,
-    remove: (TokenIDs) => ({ type: 'ACLTokenDelete', body: { TokenIDs } }),
-  }
 
   function watch<Row>(kind: Kind<Row>): Watch {
     const waiting = new WaitingRows()
@@ -292,10 +174,6 @@ function wrapError(what: string): (error: unknown) => never {
   return (cause) => {
     throw new Error(`${what}: ${messageOf(cause)}`, { cause })
   }
-}
-
-function listedToken(token: Pick<AclToken, 'AccessorID' | 'Hash' | 'CreateTime'>): Listed {
-  return { id: token.AccessorID, hash: token.Hash, created: token.CreateTime }
 }
 
 function isCopy(copy: Listed | undefined, { hash, created }: Listed): boolean {
