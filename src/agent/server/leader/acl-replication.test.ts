@@ -51,7 +51,8 @@ function setup() {
     tokens: [token('t')],
     roles: [] as AclRole[],
     secrets: true,
-    refusesPolicies: false,
+    /** The methods that return an error. */
+    failing: new Set<string>(),
   }
   const lists = new Map<string, (reply: object) => void>()
   const asked: string[] = []
@@ -91,10 +92,11 @@ function setup() {
     caller: {
       call(method: string, args: never) {
         asked.push(`${method} ${(args as { Token: string }).Token}`)
-        if (method === 'ACL.PolicyBatchRead' && primary.refusesPolicies) return Promise.reject(new Error('refused'))
+        if (primary.failing.has(method)) return Promise.reject(new Error('refused'))
         const handler = handlers[method]
         if (handler !== undefined) return Promise.resolve(handler(args))
         const { MinQueryIndex, MaxQueryTime = 0 } = args as QueryOptions
+        if (MaxQueryTime === 0) return Promise.resolve(listing())
         return new Promise((done) => {
           lists.set(method, done)
           if (published > 0)
@@ -140,6 +142,18 @@ function setup() {
 
 const link = (...ids: string[]) => ids.map((ID) => ({ ID, Name: ID }))
 const linked = (...ids: string[]) => ({ Policies: link(...ids), Hash: Buffer.from(ids.join()) })
+const role = (id: string, ...policies: string[]) => ({
+  ...policy(id, '1'),
+  ServiceIdentities: null,
+  NodeIdentities: null,
+  ...linked(...policies),
+})
+const holder = (roles: string[], ...policies: string[]) => ({
+  ...token('t'),
+  Roles: link(...roles),
+  Policies: link(...policies),
+  Hash: Buffer.from([...roles, ...policies].join()),
+})
 
 const LISTS = ['ACL.PolicyList', 'ACL.RoleList', 'ACL.TokenList']
 
@@ -220,26 +234,72 @@ suite('ACL replication', () => {
 
   test('a role keeps its old policies until the new ones are stored, and ends the backoff of their watch', async () => {
     const { duty, store, primary, setToken, publish, advance } = setup()
-    const role = { ...policy('r', '1'), ServiceIdentities: null, NodeIdentities: null }
     const storedLinks = () => store.read((txn) => txn.get('acl-roles', 'r'))?.Policies
-    primary.roles = [{ ...role, ...linked('a', 'b') }]
+    primary.roles = [role('r', 'a', 'b')]
     duty.start()
     setToken('x')
     await publish(7)
     await advance(100)
     // Without `b` and `c`, the role would grant what `a` allows and both of them deny.
     primary.policies.push(policy('c', '1'))
-    primary.roles = [{ ...role, ...linked('a', 'c') }]
-    primary.refusesPolicies = true
+    primary.roles = [role('r', 'a', 'c')]
+    primary.failing.add('ACL.PolicyBatchRead')
     await publish(8)
     for (let second = 0; second < 300; second++) {
       await advance(1_000)
       assert.deepEqual(storedLinks(), link('a', 'b'))
     }
-    primary.refusesPolicies = false
+    primary.failing.clear()
     for (let second = 0; second < 22; second++) await advance(1_000)
     assert.deepEqual(storedLinks(), link('a', 'c'))
   })
+
+  // In each, the denial of `b` moves to another row before `b`, or its role, is deleted.
+  const MOVES = {
+    'a role that has replaced it': {
+      before: { roles: [role('r', 'b')], tokens: [holder(['r'])] },
+      after: { roles: [role('r', 'c')], policies: [policy('a', '1'), policy('c', '1')] },
+      late: 'ACL.RoleBatchRead',
+    },
+    'a token that has replaced it': {
+      before: { tokens: [holder([], 'b')] },
+      after: { tokens: [holder([], 'c')], policies: [policy('a', '1'), policy('c', '1')] },
+      late: 'ACL.TokenBatchRead',
+    },
+    'a role that never linked to it': {
+      before: { roles: [role('r')], tokens: [holder(['r'], 'b')] },
+      after: { roles: [role('r', 'c')], policies: [policy('a', '1'), policy('c', '1')] },
+      late: 'ACL.RoleBatchRead',
+    },
+    'a token that has replaced its role': {
+      before: { roles: [role('b', 'a')], tokens: [holder(['b'])] },
+      after: { roles: [role('r', 'a')], tokens: [holder(['r'])] },
+      late: 'ACL.TokenBatchRead',
+    },
+  }
+  for (const [what, { before, after, late }] of Object.entries(MOVES)) {
+    for (const recovers of [true, false]) {
+      test(`a deletion waits for ${what}${recovers ? '' : ', for at most 30 s'}`, async () => {
+        const { duty, primary, setToken, publish, advance, names } = setup()
+        const hasRow = () => names('policies' in after ? 'acl-policies' : 'acl-roles').includes('b=b')
+        const wait = async (seconds: number) => {
+          for (let step = 0; step < 10 * seconds; step++) await advance(100)
+        }
+        Object.assign(primary, before)
+        duty.start()
+        setToken('x')
+        await publish(7)
+        await wait(1)
+        Object.assign(primary, after).failing.add(late)
+        await publish(8)
+        await wait(recovers ? 3 : 29)
+        assert.equal(hasRow(), true)
+        if (recovers) primary.failing.clear()
+        await wait(recovers ? 12 : 2)
+        assert.equal(hasRow(), false)
+      })
+    }
+  }
 
   test('replicates creations, updates and deletions', async () => {
     const { duty, primary, setToken, publish, policies, tokens } = setup()

@@ -5,8 +5,8 @@
  */
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
-import { NANOS_PER_MS } from '../../../base/text/units.ts'
-import { WaitingRows } from '../../../core/leader/waiting-rows.ts'
+import { type Index, NANOS_PER_MS } from '../../../base/text/units.ts'
+import { DELETION_OVERDUE_MS, UPDATE_OVERDUE_MS, WaitingRows } from '../../../core/leader/waiting-rows.ts'
 import { POLICIES } from '../../../core/live/policies.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { Host } from '../../../host/host.ts'
@@ -65,8 +65,29 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
   }
   const now = () => timeOf(Math.round(host.date() / 1000) * 1000)
 
-  function watch<Row>(kind: Kind<Row>): Watch {
-    const waiting = new WaitingRows()
+  /** Whether this datacenter has all changes of these kinds that the primary made up to that index. */
+  async function hasReplicated(kinds: readonly Kind<unknown>[], upTo: Index, signal: CancelSignal): Promise<boolean> {
+    for (const kind of kinds) {
+      if (status[kind.index] >= upTo) continue
+      // A list's index is that of its last change, which may be long before. Its watch reports any error.
+      const latest = await kind.list({}, signal).catch(() => undefined)
+      if (latest !== undefined && status[kind.index] >= Math.min(latest.Index, upTo)) continue
+      endBackoffs()
+      return false
+    }
+    return true
+  }
+
+  /** For when the primary responds to one watch, and that waits for the rows of another. */
+  function endBackoffs(): void {
+    for (const each of watches) each.readNow()
+  }
+
+  /** @param dependents the replicated kinds whose rows link to those of this one */
+  function watch<Row>(kind: Kind<Row>, dependents: readonly Kind<unknown>[]): Watch {
+    const updates = new WaitingRows(UPDATE_OVERDUE_MS)
+    const deletions = new WaitingRows(DELETION_OVERDUE_MS)
+    const isWaiting = () => updates.size + deletions.size > 0
     function report(text: string): void {
       kind.progress.status = 0
       log.warn('ACL replication error (will retry if still leader)', { type: kind.plural, error: text })
@@ -75,19 +96,20 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
     return watchQuery(host, POLICIES.replication, {
       read(options, signal) {
         // Unlike a pause or a backoff, a shorter blocking query delays no other change.
-        const wait = waiting.size > 0 && { MaxQueryTime: waiting.retryMs(host.now()) * NANOS_PER_MS }
+        const retryMs = Math.min(updates.retryMs(host.now()), deletions.retryMs(host.now()))
+        const wait = isWaiting() && { MaxQueryTime: retryMs * NANOS_PER_MS }
         return kind
           .list({ ...options, ...wait }, signal)
           .catch(wrapError(`failed to retrieve remote ACL ${kind.plural}`))
       },
       async onReply({ Index, rows }, _, signal) {
-        const overdue = await sync(deps, kind, rows, waiting, signal)
+        const mayDelete = () => hasReplicated(dependents, Index, signal)
+        const overdue = await sync(deps, kind, rows, { updates, deletions, mayDelete }, signal)
         if (overdue > 0) {
           report(`${overdue} of the ${kind.plural} wait for policies or roles that are not yet replicated`)
-          // The primary responds, so the watch of the missing rows need not wait out its backoff.
-          for (const each of watches) each.readNow()
+          endBackoffs()
         }
-        if (waiting.size > 0) return
+        if (isWaiting()) return
         status = { ...status, [kind.index]: Index, LastSuccess: now() }
         Object.assign(kind.progress, { status: 1, index: Index })
       },
@@ -99,7 +121,9 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
   function restart(): void {
     for (const each of watches) each.stop()
     const canRun = status.Running && tokens.get('replication') !== ''
-    watches = canRun ? [watch(policies), watch(roles), ...(acl.tokenReplication ? [watch(globalTokens)] : [])] : []
+    // Rows link only to those of earlier kinds.
+    const kinds: Kind<unknown>[] = [policies, roles, ...(acl.tokenReplication ? [globalTokens] : [])]
+    watches = canRun ? kinds.map((kind, at) => watch(kind, kinds.slice(at + 1))) : []
   }
 
   tokens.onChange((kind) => {
@@ -120,6 +144,14 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
   }
 }
 
+/** What one kind holds back between its rounds. */
+interface Holds {
+  updates: WaitingRows
+  deletions: WaitingRows
+  /** Whether the rows that link to this kind are as recent as its list. If not, they may still need a deleted row. */
+  mayDelete(): Promise<boolean>
+}
+
 /**
  * One round. It fetches the waiting rows again, because the primary omits the links to what it has since deleted.
  * @returns the number of waiting rows that are overdue
@@ -128,7 +160,7 @@ async function sync<Row>(
   { host, store, replica, log }: AclReplicationDeps,
   kind: Kind<Row>,
   remote: readonly Listed[],
-  waiting: WaitingRows,
+  { updates: waiting, deletions, mayDelete }: Holds,
   signal: CancelSignal,
 ): Promise<number> {
   async function write(commands: Command[]): Promise<void> {
@@ -146,7 +178,11 @@ async function sync<Row>(
     removed.delete(row.id)
     if (!isCopy(local.get(row.id), row)) changed.push(row.id)
   }
-  await write([...batches([...removed])].map(kind.remove))
+  const mustWait = removed.size > 0 && !(await mayDelete())
+  const due = [...removed].filter((id) => !mustWait || deletions.hold(id, host.now()))
+  await write([...batches(due)].map(kind.remove))
+  for (const id of due) removed.delete(id)
+  deletions.keepOnly(removed)
   const held = new Set<string>()
   let overdueCount = 0
   for (const ids of batches(changed)) {
@@ -165,7 +201,7 @@ async function sync<Row>(
   }
   waiting.keepOnly(held)
   const updates = changed.length - held.size
-  if (removed.size + updates > 0) log.debug(`replicated ACL ${kind.plural}`, { updates, deletions: removed.size })
+  if (due.length + updates > 0) log.debug(`replicated ACL ${kind.plural}`, { updates, deletions: due.length })
   return overdueCount
 }
 
