@@ -47,7 +47,13 @@ test('it says what to try if it finds nothing', async () => {
     [['../CONTRIBUTING.md'], /No command or page/],
     [['ports', 'nothing'], /no section "nothing".*firewall-rules/s],
     [['-search'], /at least one word/],
-    [['-search', 'xyzzy'], /No section/],
+    [['-search', 'xyzzy'], /No section[^\n]*words\.\s*$/],
+    [['-search', 'Node name web-1 is reserved by node db-7'], /closest:\nconsul help guides\/troubleshooting /],
+    [
+      ['-search', ...'Coordinate update error: No cluster leader xyzzy'.split(' ')],
+      /closest:.*guides\/troubleshooting /s,
+    ],
+    [['rpc', 'error', 'getting', 'client'], /put -search before/],
   ] as const) {
     const { code, out, err } = await run(['help', ...words])
     assert.deepEqual({ code, out }, { code: 1, out: '' })

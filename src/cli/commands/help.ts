@@ -5,10 +5,12 @@ import { command, fail, type Io } from '../command.ts'
 import { boolFlag } from '../flag-kinds.ts'
 import { type Manual, readManual } from '../manual/pages.ts'
 import { render } from '../manual/render.ts'
+import { mostSimilar, withAllWords } from '../manual/search.ts'
 import { anchorOf, sectionsOf, sectionText } from '../manual/sections.ts'
 import { pagesNamed, rankOf, topicOf } from '../manual/topics.ts'
 
 const USAGE = 'consul help [COMMAND | PAGE [SECTION] | -search WORD...]'
+const SEARCH_HINT = 'To search for these words, put -search before them.'
 
 const help = command({
   usage: USAGE,
@@ -20,7 +22,12 @@ const help = command({
     $ consul help -search gossip key
 
 You can leave out a page's folder, unless a command has the same name: "kv" is the command, and "guides/kv" the guide.`,
-  flags: [boolFlag('search', 'List the sections that contain all of the given words.')] as const,
+  flags: [
+    boolFlag(
+      'search',
+      'List the sections that contain all of the given words, or else those that come closest, as for a pasted error message.',
+    ),
+  ] as const,
   async run(io, flags, words) {
     const manual = readManual()
     if (manual.size === 0) return fail(io, 'This installation lacks its "docs" folder. Install the package again.')
@@ -45,7 +52,7 @@ function show(io: Io, manual: Manual, words: string[]): number {
   if (paths.length === 0) {
     const topics = [...manual.keys()].map(topicOf).flatMap((topic) => [topic, topic.split('/').at(-1)!])
     const nearest = nearestName(name, topics)
-    const hint = nearest === undefined ? 'Try "consul help -search WORD".' : `Did you mean "consul help ${nearest}"?`
+    const hint = nearest === undefined || words.length > 2 ? SEARCH_HINT : `Did you mean "consul help ${nearest}"?`
     return fail(io, `No command or page is named "${words.join(' ')}". ${hint}`)
   }
   const anchor = anchorOf(heading.join(' '))
@@ -58,24 +65,26 @@ function show(io: Io, manual: Manual, words: string[]): number {
     return 0
   }
   const anchors = sectionsOf(manual.get(paths[0]!)!).map((section) => `  ${section.anchor}`)
-  return fail(io, `The page ${topicOf(paths[0]!)} has no section "${anchor}". It has these:\n${anchors.join('\n')}`)
+  return fail(
+    io,
+    `The page ${topicOf(paths[0]!)} has no section "${anchor}". It has these:\n${anchors.join('\n')}\n${SEARCH_HINT}`,
+  )
 }
 
-/** Lists sections with the words in their title first. It matches substrings, since Chinese has no spaces. */
 function search(io: Io, manual: Manual, words: string[]): number {
   if (words.length === 0) return fail(io, '-search needs at least one word.')
-  const normalize = (text: string) => text.toLowerCase().replace(/\s+/g, ' ')
-  const wanted = words.map(normalize)
-  function matchesIn(text: string): number {
-    const normalized = normalize(text)
-    return wanted.filter((word) => normalized.includes(word)).length
+  const sections = inReadingOrder(manual).flatMap(([path, page]) =>
+    sectionsOf(page).map(({ level, anchor, title, text }) => {
+      return { title, text, command: `consul help ${topicOf(level === 1 ? path : `${path}#${anchor}`)}` }
+    }),
+  )
+  const commandsOf = (found: typeof sections) => found.map((section) => section.command).join('\n')
+  const found = withAllWords(sections, words)
+  if (found.length > 0) {
+    io.out(commandsOf(found))
+    return 0
   }
-  const rows = inReadingOrder(manual)
-    .flatMap(([path, page]) => sectionsOf(page).map((section) => ({ path, ...section })))
-    .filter(({ text }) => matchesIn(text) === wanted.length)
-    .sort((a, b) => matchesIn(b.title) - matchesIn(a.title))
-    .map(({ path, level, anchor }) => `consul help ${topicOf(level === 1 ? path : `${path}#${anchor}`)}`)
-  if (rows.length === 0) return fail(io, 'No section of the manual contains all of these words.')
-  io.out(rows.join('\n'))
-  return 0
+  const similar = mostSimilar(sections, words)
+  const hint = similar.length === 0 ? '' : ` These come closest:\n${commandsOf(similar)}`
+  return fail(io, `No section of the manual contains all of these words.${hint}`)
 }
