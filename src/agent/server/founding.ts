@@ -43,7 +43,10 @@ const WAITING: Record<WaitReason, ['info' | 'warn' | 'error', string]> = {
     'warn',
     'not starting a cluster until a majority of the known servers have joined, since others may have been prepared too: start them, or start only this server once with -bootstrap',
   ],
-  'other-founder': ['info', 'waiting for another server that was prepared from the same snapshot to start the cluster'],
+  'other-founder': [
+    'info',
+    'waiting for another server that was prepared from the same snapshot to start the cluster; if it does not, its log says why',
+  ],
   'seeds-differ': [
     'error',
     'not starting a cluster, because these servers were prepared from another snapshot than this one: stop those with the wrong snapshot, and empty their data directories',
@@ -128,7 +131,7 @@ class Founding {
       const mayFindMore = this.#view.aborted || isSettling || (this.#isSearching && !isOverdue)
       if (decision.kind === 'join') return this.#join(decision.server)
       if (decision.kind === 'refuse') throw otherDataError(decision.server, config.dataDir)
-      if (decision.kind !== 'found') this.#explain(decision)
+      if (decision.kind !== 'found') this.#explain(decision, quorum)
       else if (!isQuorumFinal) {
         quorum = await this.#resolvedQuorum()
         isQuorumFinal = true
@@ -224,13 +227,18 @@ class Founding {
     this.#deps.raft.seed.join()
   }
 
-  #explain(decision: FoundingDecision & { kind: 'wait' | 'conflict' }): void {
+  #explain(decision: FoundingDecision & { kind: 'wait' | 'conflict' }, quorum: number): void {
     if (decision.kind === 'conflict') {
       const member = this.#deps.pools.lanServers().find(({ name }) => name === decision.member)
       return this.#report('error', decision.error, { member: describeMember(member) })
     }
     const servers = decision.servers.map(({ name }) => name).join(',')
-    this.#report(...WAITING[decision.reason], { servers, ...(this.#callError && { error: this.#callError }) })
+    const needed = decision.reason === 'minority' && { needed: String(quorum) }
+    this.#report(...WAITING[decision.reason], {
+      servers,
+      ...needed,
+      ...(this.#callError && { error: this.#callError }),
+    })
   }
 
   async #explainMissingPermit(): Promise<void> {

@@ -57,7 +57,10 @@ export function requestCheck(
       else if (error?.killed) fail(`${program} did not check the configuration within ${RESTART_CHECK_MS / 1000}s`)
       else if (stderr.trim() !== '' && !/not defined: -check-restart/.test(stderr))
         fail(stderr.trim().slice(0, REASON_CHARS_MAX))
-      else fail(`${program} is not a version that can take over a running agent: stop the agent and start it instead`)
+      else
+        fail(
+          `${program} is not a version that can take over a running agent: stop the agent and start it instead, as "consul help guides/upgrade going-back" describes`,
+        )
     })
     child.stdin?.on('error', () => {}).end(serialize(request))
   })

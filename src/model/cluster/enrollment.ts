@@ -363,4 +363,4 @@ export function parseCode(text: string): NodeCode | undefined {
 }
 
 export const CONFIRM_REMEDY =
-  'if the machine is genuine, run consul cluster code on it, and pass the output to consul cluster confirm'
+  'if the machine is genuine, run consul cluster code on it, and pass the output to consul cluster confirm; if it runs 0.4.0, upgrade it first'

@@ -39,7 +39,7 @@ export const FAILURES: readonly [message: RegExp, check: string, what: string, r
     /the servers withhold new CAs|withheld secrets from a caller|lacks the node's current key/,
     'enrollment',
     "reports an agent that runs on an outdated copy of a node's files",
-    'If that machine is genuine, run "consul cluster code" on it, and pass the output to "consul cluster confirm". Otherwise the files have leaked.',
+    'If that machine is genuine, run "consul cluster code" on it, and pass the output to "consul cluster confirm"; if it runs 0.4.0, upgrade it first. If it is not genuine, the files have leaked.',
     'reference/enrollment.md#copies-and-leaks',
   ],
   [
