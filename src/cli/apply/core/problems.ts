@@ -53,11 +53,16 @@ export function problemIn({ file, text = '' }: Source, reason: string, parsedFie
 
 /** Parsers quote the text that they did not expect, which may be a secret that lacks its quotation marks. */
 function withoutValues(message: string): string {
-  return message
-    .replace(/Unknown token: \d+:\d+ IDENT .*/s, 'a string needs quotation marks')
-    .replace(/\bkey '.*' expected/s, 'a key: expected')
+  return withoutKey(message.replace(/Unknown token: \d+:\d+ IDENT .*/s, 'a string needs quotation marks'))
     .replace(/(strconv\.\w+: parsing) "[^"]*"/, '$1 a number')
     .replace(/(unconvertible type '[^']*'), value: .*/s, '$1')
+}
+
+/** The key may itself contain the words around it. */
+function withoutKey(message: string): string {
+  const start = message.search(/\bkey '/)
+  const end = message.lastIndexOf("' expected")
+  return start < 0 || end < start ? message : `${message.slice(0, start)}a key:${message.slice(end + 1)}`
 }
 
 /** The servers name a field by a path, such as `Routes[1].Match`. The longest path that the file has is taken. */
