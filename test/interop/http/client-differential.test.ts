@@ -119,8 +119,15 @@ for (const kind of ['ours', 'theirs'] as const) {
       test(`${name}: ${requests.length} requests get the same responses`, async () => {
         const selected = requests.filter(({ body, url }) => !FOR_SERVERS.test(String(body)) && !MEASURED.test(url))
         const found = await both.differences(selected.map((each) => withOwnCacheEntry(name, each)))
+        await Promise.all(agents.map(destroyExpiringSessions))
         assert.equal(found.length, 0, `${found.length} differ:\n${found.join('\n')}`)
       })
     }
   })
+}
+
+/** They would expire during a later table, and not at the same moment on both sides. */
+async function destroyExpiringSessions(agent: AgentProcess): Promise<void> {
+  const sessions: { ID: string; TTL: string }[] = JSON.parse((await agent.http('GET', '/v1/session/list')).body)
+  for (const { ID, TTL } of sessions) if (TTL !== '') await agent.http('PUT', `/v1/session/destroy/${ID}`)
 }

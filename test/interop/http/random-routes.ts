@@ -11,7 +11,7 @@ import type { Request } from '../harness/request-table.ts'
 /** Routes of later Consul versions are left out. */
 const ROUTES = ALL_ROUTES.filter(
   ({ pattern }) =>
-    !/^\/v1\/(acl\/templated-|internal\/ui\/(oidc-|health-history)|agent\/(diagnostics|dns\/explain|metrics\/certificates)|(exported|imported)-services|internal\/rpc\/methods|catalog\/(renew|monitors)|operator\/(feature|agentless|autopilot\/missing|backups|enrollment|replicas|raft\/skip-entry)|(agent|operator)\/top|kv-|history|operator\/(history|notify-test)|drains)/.test(
+    !/^\/v1\/(acl\/templated-|internal\/ui\/(oidc-|health-history)|agent\/(diagnostics|restart|dns\/explain|metrics\/certificates)|(exported|imported)-services|internal\/rpc\/methods|catalog\/(renew|monitors)|operator\/(feature|agentless|autopilot\/missing|backups|enrollment|replicas|raft\/skip-entry)|(agent|operator)\/top|kv-|history|operator\/(history|notify-test)|drains)/.test(
       pattern,
     ),
 )
@@ -247,6 +247,8 @@ export function randomRoutes(seed: number, extra: number): Request[] {
       ...generator.oddQuery(pattern, i),
     ]),
     ...CACHED_NEAR.map((near) => ({ method: 'GET', url: `/v1/catalog/service/consul?cached&near=${near}` })),
+    // A known difference, which must not depend on the random draw.
+    { method: 'GET', url: '/v1/operator/usage?dc=none' },
     ...Array.from({ length: extra }, () => generator.randomRequest(all)),
   ]
   // The agents' indexes have diverged by now.
