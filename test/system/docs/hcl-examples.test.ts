@@ -41,6 +41,8 @@ test('the agent configurations are valid', async () => {
   const base = join(folder, 'base.json')
   const settings = { server: true, bind_addr: '127.0.0.1', data_dir: folder, enable_local_script_checks: true }
   writeFileSync(base, JSON.stringify(settings))
-  const pages = ['services', 'watches', 'datacenters', 'prepared-queries'].map((name) => `docs/guides/${name}.md`)
+  const pages = ['guides/services', 'guides/watches', 'guides/datacenters', 'reference/dns'].map(
+    (name) => `docs/${name}.md`,
+  )
   await consul('validate', base, ...pages.flatMap(examplesOf))
 })
