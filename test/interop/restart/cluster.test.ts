@@ -82,6 +82,7 @@ test('no application notices that all agents restart', OPTIONS, async (t) => {
     assert.ok(!client.hasExited(), client.output().slice(-2000))
   }
   console.log(`descriptors after the first and the last round: ${descriptors[0]}; ${descriptors.at(-1)}`)
+  if (failures.length > 0) console.log(server.process!.output())
   assert.deepEqual(failures, [])
   assert.equal(lock.output(), 'held\n')
   assert.deepEqual(await unchanged(), before)
