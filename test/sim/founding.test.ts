@@ -54,6 +54,19 @@ class Site extends Datacenter {
 
 const startAll = (machines: Machine[]) => Promise.all(machines.map((each) => each.start()))
 
+/** Replaces all servers with a prepared one, whose only join address does not resolve, and one that joins it. */
+async function joinWithoutDns(site: Site): Promise<Machine[]> {
+  const archive = await site.saveWith('a')
+  for (const machine of site.machines) machine.powerOff()
+  site.network.names.set('servers.test', [])
+  const prepared = site.successor(site.servers[0]!, { retry_join: ['servers.test'] })
+  const empty = site.successor(site.servers[1]!, { retry_join: [prepared.ip] })
+  await prepared.prepare(archive)
+  await prepared.start()
+  await empty.start()
+  return [prepared, empty]
+}
+
 const SCENARIOS = {
   'a wiped server in bootstrap mode joins its living cluster': () =>
     runIn(new Site(3), async (site) => {
@@ -136,6 +149,24 @@ const SCENARIOS = {
       await site.assertNoCluster(...fresh.slice(0, 2))
       await fresh[2]!.start()
       await site.serves('a', ...fresh)
+    }),
+
+  'a prepared server does not count a DNS name as one server because its lookup fails for a while': () =>
+    runIn(new Site(4), async (site) => {
+      const pair = await joinWithoutDns(site)
+      await site.sleep(20_000)
+      site.network.names.set(
+        'servers.test',
+        site.servers.map(({ ip }) => ip),
+      )
+      await site.assertNoCluster(...pair)
+    }),
+
+  'a prepared server that another has joined founds a cluster although its DNS name is gone': () =>
+    runIn(new Site(4), async (site) => {
+      const pair = await joinWithoutDns(site)
+      await site.sleep(30_000)
+      await site.serves('a', ...pair)
     }),
 
   'a new leader does not prolong the health of a node that was lost with the servers': () =>

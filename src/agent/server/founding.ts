@@ -31,6 +31,9 @@ const RETRY_MS: Millis = 1_000
 const SEARCH_TRIES = 3
 /** Outlasts the timeout of one join. */
 const SEARCH_MS_MAX: Millis = 15_000
+/** How long the lookup of the join addresses is retried if it finds nothing, and the pause between its attempts. */
+const LOOKUP_MS_MAX: Millis = 30_000
+const LOOKUP_RETRY_MS: Millis = 3_000
 const CALL_MS: Millis = 2_000
 const PING_MS: Millis = 750
 /** An unchanged reason to wait is logged again after this time. */
@@ -146,8 +149,20 @@ class Founding {
 
   /** One DNS name or cloud auto-join can stand for all servers. */
   async #resolvedQuorum(): Promise<number> {
-    const { config, pools } = this.#deps
-    return seedQuorum(this.#deps, await pools.resolveJoins(searchAddresses({ config }), config.ports.serfLan))
+    const { config, host, pools } = this.#deps
+    const addresses = searchAddresses({ config })
+    const overdueAt = host.now() + LOOKUP_MS_MAX
+    while (addresses.length > 0 && this.#isPending()) {
+      const resolved = await pools.resolveJoins(addresses, config.ports.serfLan)
+      if (resolved.length > 0) return seedQuorum(this.#deps, resolved)
+      if (host.now() >= overdueAt) {
+        this.#log.warn('the join addresses still do not resolve, so each counts as one server')
+        break
+      }
+      this.#report('warn', 'not starting a cluster yet, because the join addresses do not resolve', {})
+      await sleep(host, LOOKUP_RETRY_MS, this.#stopped)
+    }
+    return seedQuorum(this.#deps)
   }
 
   /** The configured retries are too far apart to wait for. */
