@@ -56,6 +56,7 @@ function setup() {
   }
   const lists = new Map<string, (reply: object) => void>()
   const asked: string[] = []
+  const warnings: string[] = []
   const secret = { replication: '' }
   let changed = (_kind: 'replication') => {}
   let index = 0
@@ -111,10 +112,11 @@ function setup() {
         changed = run
       },
     } as never,
-    log: silentLog,
+    log: { ...silentLog, warn: (_, fields) => void warnings.push(String(fields?.error)) },
   })
   return {
     duty,
+    warnings,
     store,
     primary,
     calls: () => asked.splice(0).sort(),
@@ -280,7 +282,7 @@ suite('ACL replication', () => {
   for (const [what, { before, after, late }] of Object.entries(MOVES)) {
     for (const recovers of [true, false]) {
       test(`a deletion waits for ${what}${recovers ? '' : ', for at most 30 s'}`, async () => {
-        const { duty, primary, setToken, publish, advance, names } = setup()
+        const { duty, primary, setToken, publish, advance, names, warnings } = setup()
         const hasRow = () => names('policies' in after ? 'acl-policies' : 'acl-roles').includes('b=b')
         const wait = async (seconds: number) => {
           for (let step = 0; step < 10 * seconds; step++) await advance(100)
@@ -297,9 +299,30 @@ suite('ACL replication', () => {
         if (recovers) primary.failing.clear()
         await wait(recovers ? 12 : 2)
         assert.equal(hasRow(), false)
+        if (!recovers) assert.match(warnings.join('\n'), /deleted 1 of the \w+ without the earlier changes/)
+        else assert.doesNotMatch(warnings.join('\n'), /deleted/)
       })
     }
   }
+
+  test('a deletion also waits after a restore has lowered the indexes of the primary', async () => {
+    const { duty, primary, setToken, publish, advance, names } = setup()
+    const wait = async (seconds: number) => {
+      for (let step = 0; step < 10 * seconds; step++) await advance(100)
+    }
+    primary.roles = [role('r', 'b')]
+    duty.start()
+    setToken('x')
+    await publish(90)
+    await wait(1)
+    Object.assign(primary, { roles: [role('r', 'a')], policies: [policy('a', '1')] }).failing.add('ACL.RoleBatchRead')
+    await publish(50)
+    await wait(3)
+    assert.deepEqual(names('acl-policies'), ['a=a', 'b=b'])
+    primary.failing.clear()
+    await wait(12)
+    assert.deepEqual(names('acl-policies'), ['a=a'])
+  })
 
   test('replicates creations, updates and deletions', async () => {
     const { duty, primary, setToken, publish, policies, tokens } = setup()

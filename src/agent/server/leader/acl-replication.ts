@@ -65,13 +65,22 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
   }
   const now = () => timeOf(Math.round(host.date() / 1000) * 1000)
 
-  /** Whether this datacenter has all changes of these kinds that the primary made up to that index. */
-  async function hasReplicated(kinds: readonly Kind<unknown>[], upTo: Index, signal: CancelSignal): Promise<boolean> {
+  /**
+   * Whether this datacenter has all changes of these kinds that the primary made up to that index.
+   * @param isRestored whether the primary's indexes have gone back, so that a higher index is an older one
+   */
+  async function hasReplicated(
+    kinds: readonly Kind<unknown>[],
+    upTo: Index,
+    isRestored: boolean,
+    signal: CancelSignal,
+  ): Promise<boolean> {
     for (const kind of kinds) {
-      if (status[kind.index] >= upTo) continue
+      if (!isRestored && status[kind.index] >= upTo) continue
       // A list's index is that of its last change, which may be long before. Its watch reports any error.
       const latest = await kind.list({}, signal).catch(() => undefined)
-      if (latest !== undefined && status[kind.index] >= Math.min(latest.Index, upTo)) continue
+      const replicated = status[kind.index]
+      if (latest !== undefined && replicated <= latest.Index && replicated >= Math.min(latest.Index, upTo)) continue
       endBackoffs()
       return false
     }
@@ -103,8 +112,11 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
           .catch(wrapError(`failed to retrieve remote ACL ${kind.plural}`))
       },
       async onReply({ Index, rows }, _, signal) {
-        const mayDelete = () => hasReplicated(dependents, Index, signal)
-        const overdue = await sync(deps, kind, rows, { updates, deletions, mayDelete }, signal)
+        const mayDelete = () => hasReplicated(dependents, Index, Index < status[kind.index], signal)
+        const { overdue, forced } = await sync(deps, kind, rows, { updates, deletions, mayDelete }, signal)
+        if (forced > 0) {
+          report(`deleted ${forced} of the ${kind.plural} without the earlier changes of what links to them`)
+        }
         if (overdue > 0) {
           report(`${overdue} of the ${kind.plural} wait for policies or roles that are not yet replicated`)
           endBackoffs()
@@ -154,7 +166,7 @@ interface Holds {
 
 /**
  * One round. It fetches the waiting rows again, because the primary omits the links to what it has since deleted.
- * @returns the number of waiting rows that are overdue
+ * @returns the number of waiting updates that are overdue, and that of deletions which could wait no longer
  */
 async function sync<Row>(
   { host, store, replica, log }: AclReplicationDeps,
@@ -162,7 +174,7 @@ async function sync<Row>(
   remote: readonly Listed[],
   { updates: waiting, deletions, mayDelete }: Holds,
   signal: CancelSignal,
-): Promise<number> {
+): Promise<{ overdue: number; forced: number }> {
   async function write(commands: Command[]): Promise<void> {
     for (const command of commands) {
       // After a restart of the replication, these rows may be older than the stored ones.
@@ -202,7 +214,7 @@ async function sync<Row>(
   waiting.keepOnly(held)
   const updates = changed.length - held.size
   if (due.length + updates > 0) log.debug(`replicated ACL ${kind.plural}`, { updates, deletions: due.length })
-  return overdueCount
+  return { overdue: overdueCount, forced: mustWait ? due.length : 0 }
 }
 
 /** Wraps an error with context, as `/v1/acl/replication` reports it. */
