@@ -17,6 +17,11 @@ import type { GossipTimers } from './timers.ts'
  * or reach only those that have just died.
  */
 const WITNESSES = 10
+/**
+ * A force-leave advances the Lamport clock by this much. This node may have missed the latest intents, and members that
+ * have the other node's last join intent would then discard the leave as older.
+ */
+const FORCE_LEAVE_LEAD = 1_000
 
 export interface DeparturesOptions {
   name: string
@@ -75,7 +80,8 @@ export class Departures {
   }
 
   force(name: string, prune: boolean, done: () => void): void {
-    const { list, broadcast } = this.#options
+    const { clock, list, broadcast } = this.#options
+    clock.witness(clock.time + FORCE_LEAVE_LEAD)
     const intent = this.#applyIntent(name, prune)
     if (list.hasOthers) broadcast(intent, this.#withTimeout('timed out broadcasting node removal', done))
     else done()

@@ -155,6 +155,19 @@ suite('serf', () => {
     assert.ok(all[1]!.events.some(({ text }) => text === 'reap n2'))
   })
 
+  test('force-leave works at a member that missed the last join intent', () => {
+    const { sim, all } = pool(3)
+    const [uninformed, informed, failed] = all as [SimMember, SimMember, SimMember]
+    sim.kill(failed)
+    sim.run(60_000, () => [uninformed, informed].every((member) => sees(member, 'n2') === 'failed'))
+    const LTime = Number(uninformed.serf.stats().member_time) + 3
+    const body = gossipCodec.encodeSerf({ type: 'join', LTime, Node: 'n2' })
+    sim.inject(informed, { kind: 'packet', from: failed.address, messages: [{ type: 'user', body }] })
+    sim.inject(uninformed, { kind: 'force-leave', ticket: sim.ticket(), name: 'n2', prune: false })
+    sim.run(5000)
+    assert.deepEqual([sees(uninformed, 'n2'), sees(informed, 'n2')], ['left', 'left'])
+  })
+
   test('a live member refutes a leave intent about itself', () => {
     const { sim, all } = pool(3)
     sim.inject(all[0]!, { kind: 'force-leave', ticket: sim.ticket(), name: 'n1', prune: false })
