@@ -27,6 +27,7 @@ test('a missing notice and an agent that does not start fail the checks', async 
   const [notices, program] = [join(folder, 'notices'), join(folder, 'consul')]
   writeFileSync(notices, '====\njose: MIT\n')
   assert.throws(() => checkNotices(notices, ['jose:', 'preact:']), /missing: preact:$/)
-  writeFileSync(program, `#!/bin/sh\necho ${MANIFEST.version} is broken\n[ "$1" = version ]\n`, { mode: 0o755 })
+  const script = `#!/bin/sh\necho '# Ports'\necho ${MANIFEST.version} is broken\n[ "$1" != agent ]\n`
+  writeFileSync(program, script, { mode: 0o755 })
   await assert.rejects(smokeTest(program, folder), /is broken/)
 })
