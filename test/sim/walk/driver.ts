@@ -57,6 +57,8 @@ export interface Driver {
   readonly managementToken: string
   /** For encryption at rest. */
   readonly keyFile: string
+  /** The number of cores that all machines share. Absent if each has its own. */
+  readonly sharedCores?: number
   now(): Instant
   sleep(ms: Millis): Promise<void>
   /** Suspends all machines, while `now` stands still. Absent if the driver cannot skip time. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { randomBytes, randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
-import { tmpdir } from 'node:os'
+import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { text } from 'node:stream/consumers'
@@ -37,6 +37,7 @@ class ProcessDriver implements Driver {
   readonly #links = new Network()
   readonly network = this.#links.prefix
   readonly keyFile = join(this.#root, 'disk.keys')
+  readonly sharedCores = availableParallelism()
   managementToken: string = randomUUID()
   readonly #startedAt = performance.now()
   readonly #processes: Launched[] = []

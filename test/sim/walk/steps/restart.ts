@@ -18,7 +18,13 @@ export const RESTART_STEPS: Steps = {
       const mustRestart = await Promise.all(
         agents.map(async (agent) => isSettled && (agent.role !== 'server' || keepsQuorum(walk, [agent]))),
       )
-      const refusals = await Promise.all(agents.map((agent, at) => restart(walk, agent, mustRestart[at]!)))
+      // A start keeps a core busy for about a second, so with more starts than cores, DNS would wait for the scheduler.
+      const queue = agents.entries()
+      const refusals: (string | undefined)[] = []
+      async function restartQueued(): Promise<void> {
+        for (const [at, agent] of queue) refusals[at] = await restart(walk, agent, mustRestart[at]!)
+      }
+      await Promise.all(Array.from({ length: walk.driver.sharedCores ?? agents.length }, restartQueued))
       return agents.length === 0 ? 'none runs this version' : refusals.find(Boolean)
     },
   },
