@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { type AgentProcess, settled, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
+import { makeUntil } from '../../support/until.ts'
 
 const real = process.env.REAL_CONSUL_1_16
 const skip = NO_CONSUL_1_16
@@ -67,8 +68,15 @@ suite('agent self-description', { skip }, () => {
     assert.deepEqual(cpus(host), cpus(realHost))
     const [metrics, realMetrics] = await getBoth('/v1/agent/metrics')
     assert.deepEqual(Object.keys(metrics), Object.keys(realMetrics))
-    const shape = (of: Sections) => kinds((of.Samples as unknown as unknown[])[0])
-    assert.deepEqual(shape(metrics), shape(realMetrics))
+    // The samples are those of one interval of 10 s, which may have had no request.
+    let samples: unknown[] = []
+    await makeUntil(60_000)('both have a sample of their HTTP requests', async () => {
+      samples = (await getBoth('/v1/agent/metrics')).map(({ Samples }) =>
+        (Samples as unknown as { Name: string }[]).find(({ Name }) => Name === 'consul.api.http'),
+      )
+      return !samples.includes(undefined)
+    })
+    assert.deepEqual(kinds(samples[0]), kinds(samples[1]))
   })
 })
 
