@@ -30,9 +30,9 @@ import { isBackground, isTier, ROOT, select } from './tiers.ts'
 const TEST_TIMEOUT_MS = 600_000
 /**
  * The deadline of each file in a run of several. That of the gate leaves time to run the file again, and the other
- * exceeds the longest timeout of a suite.
+ * exceeds the longest timeout of a suite, and the 70 minutes that the walk on real processes takes.
  */
-const FILE_TIMEOUT_MS = { gate: 300_000, other: 3_900_000 }
+const FILE_TIMEOUT_MS = { gate: 300_000, other: 5_400_000 }
 const SLOWEST_SHOWN = 5
 /** Tests of agents mostly wait, so more files run than there are cores. */
 const FILES_PER_CORE = 2
