@@ -7,9 +7,11 @@ import { isGone, type MemberStatus, type SerfMember } from './roster.ts'
 const PRECEDENCE: Record<MemberStatus, number> = { alive: 2, leaving: 2, failed: 1, left: 0 }
 
 function isFormerName(member: SerfMember, servers: readonly SerfMember[]): boolean {
-  const { id } = member.tags
+  const { id, dc } = member.tags
   if (!id || !isGone(member)) return false
-  return servers.some(({ tags, status }) => tags.id === id && PRECEDENCE[status] > PRECEDENCE[member.status])
+  return servers.some(
+    ({ tags, status }) => tags.id === id && tags.dc === dc && PRECEDENCE[status] > PRECEDENCE[member.status],
+  )
 }
 
 export function failedFormerNames(servers: readonly SerfMember[]): string[] {

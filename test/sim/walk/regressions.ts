@@ -36,6 +36,8 @@ export const REGRESSIONS = {
     'clients=1: replace-servers 3 new-name; start s4 new-address new-name; wait 52',
   'doctor at a client agent ignores the former name of a server on the WAN':
     'servers=1 clients=1 dc2: stop w1; start w1 new-name empty; wait 200',
+  'doctor ignores a server on the WAN that has a new name and address':
+    'servers=1 clients=1 dc2: kill w1; start w1 new-name new-address',
   'an agent returns that crashed before it could report a failure':
     'servers=1: register c2 healthy; wait 15; register c2 dead; kill c2; wait 30; start c2',
   'a server is replaced at once under its name': 'clients=1: stop leader; start former-leader new-address empty',

@@ -1,4 +1,5 @@
 /** Tests an agent's links to the servers, and to the agent that asks. It contacts only members of its gossip pools. */
+import { withoutFormerNames } from '../../../core/gossip/former-names.ts'
 import { isServer } from '../../../core/gossip/pools.ts'
 import type { SerfMember } from '../../../core/gossip/roster.ts'
 import type { Host } from '../../../host/host.ts'
@@ -47,7 +48,7 @@ export function linkTester(deps: LinksDeps): (caller: string) => Promise<LinkRep
     const lan = [...otherServers(deps), ...(caller === undefined || isServer(caller.tags) ? [] : [caller])]
     // Through mesh gateways, servers are not meant to reach each other directly.
     const remote = config.connect.gatewayFederation ? [] : (pools.wan?.serf.roster.servers() ?? [])
-    const wan = firstServers(remote.filter(({ tags }) => tags.dc !== config.datacenter))
+    const wan = firstServers(withoutFormerNames(remote).filter(({ tags }) => tags.dc !== config.datacenter))
     return Promise.all([...lan.map((member) => shared('lan', member)), ...wan.map((member) => shared('wan', member))])
   }
 }
