@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
+import { isDeepStrictEqual } from 'node:util'
 import { type PeerKind, peeringLab } from '../../support/peering.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 
@@ -69,7 +70,18 @@ test('a peered Consul cluster is replaced server by server, and back', {
       return `${from.name} to ${at.name} ${Date.now() - startedAt} ms`
     })
     t.diagnostic(`${fresh.name} runs ${kind}: ${(await Promise.all(times)).join(', ')}`)
-    assert.deepEqual(await unchanging(), before)
+    const current = await unchanging()
+    if (!isDeepStrictEqual(current, before)) {
+      for (const { name, agent } of hub.servers)
+        console.error(
+          name,
+          agent
+            .output()
+            .match(/.*(peering|leadership).*/g)
+            ?.join('\n'),
+        )
+    }
+    assert.deepEqual(current, before)
   }
 
   for (const kind of ['ours', '1.16.4'] as const) for (const n of hub.servers.keys()) await replace(n, kind)

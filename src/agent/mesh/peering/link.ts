@@ -207,7 +207,12 @@ export class PeerLink {
         openExporter({ host, store, peering, datacenter: config.datacenter, connect: config.connect.enabled }, wake),
       openImporter: (events) => openImporter({ host, store, replica, peering, keepsPorts, isMixed }, events),
       observer: {
-        received: (message) => status.onReceived(host.date(), message.type),
+        received: (message) => {
+          status.onReceived(host.date(), message.type)
+          if (message.type !== 'response' || !log.on('debug')) return
+          const bytes = message.Resource?.Value.length ?? 0
+          log.debug('received a resource from a peer', { ...this.#fields, resource: message.ResourceID, bytes })
+        },
         exported: () => status.onExported(host.date()),
         outcome: (direction, id, error) => {
           if (error !== undefined) reportLimit(NOT_REPLICATED, { ...this.#fields, direction, resource: id, error })
