@@ -63,7 +63,8 @@ class ProcessDriver implements Driver {
   async start({ directory, snapshot, version, settings, enrollment, isVerbose, onLog }: Launch): Promise<AgentProcess> {
     const address = settings.bind_addr
     const dataDir = join(this.#root, 'data', directory)
-    const configDir = join(this.#root, 'config', settings.node_name)
+    // An enrollment belongs to the name. Otherwise a name is not unique: the neighbour's server has one of ours.
+    const configDir = join(this.#root, 'config', enrollment === undefined ? directory : settings.node_name)
     assert.ok(!this.#isClosed)
     this.#links.powerOn(address)
     mkdirSync(configDir, { recursive: true })
