@@ -17,6 +17,7 @@ import { World } from '../../../sim/world.ts'
 import { encodePeerMessage, encodeResource } from '../../../wire/grpc/peer-stream.ts'
 import { openExporter } from './exporter.ts'
 import { openImporter } from './importer.ts'
+import { REPLAY_MS } from './replay.ts'
 import { PeerStream, type Transport, type TransportEvents } from './stream.ts'
 
 const WINDOW_BYTES = 64 << 10
@@ -171,7 +172,7 @@ suite('a pair of peering streams', () => {
         }),
       )
     receive(encodeResource({ type: 'service', Name: 'web', Nodes: [instance('n1', 'web')] }).Value)
-    await run(100)
+    await run(REPLAY_MS + 100)
     // These wait for the first version's commit.
     for (let n = 0; n < 2; n++) receive(Buffer.from('0a00'.repeat(10_000), 'hex'))
     await run(100)

@@ -28,6 +28,7 @@ import {
 } from '../../../wire/grpc/peer-stream.ts'
 import type { Exporter } from './exporter.ts'
 import type { Importer, ImporterEvents } from './importer.ts'
+import { skippingReplay } from './replay.ts'
 
 /** Space for a response's nonce, name and type URLs. */
 const ENVELOPE_BYTES = 4 << 10
@@ -98,12 +99,14 @@ export class PeerStream implements TransportEvents {
     this.#deps = deps
     this.#scheduler = deps.host.scheduler
     this.#session = new PeerSession(deps.host.now(), deps.remoteId)
-    this.#driven = drive(this.#session, guardedTimers(deps.host, this.#fail), (effect) => this.#perform(effect))
+    const timers = guardedTimers(deps.host, this.#fail)
+    this.#driven = drive(this.#session, timers, (effect) => this.#perform(effect))
     this.#exporter = deps.openExporter(() => this.#scheduleExport())
-    this.#importer = deps.openImporter({
+    const importer = deps.openImporter({
       drained: () => this.#scheduleRead(),
       failed: (error) => this.abort({ cause: 'lost', message: `failed to store imported data: ${messageOf(error)}` }),
     })
+    this.#importer = skippingReplay(importer, timers)
   }
 
   message(bytes: Uint8Array): void {
