@@ -100,8 +100,10 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
     let timeoutMs: Millis = 0
     let reported: unknown
 
-    function choose(): ServerInfo | Promise<never> {
+    function choose(): ServerInfo | Promise<ServerInfo> {
       if (stopped) throw new ConsulError('shutting-down')
+      const joining = router.rejoin.joining()
+      if (joining !== undefined) return joining.then(choose)
       servers = router.responsive(config.datacenter)
       const leader = tries++ === 0 ? leaderRoute.serverFor(method, options, servers) : undefined
       const server = leader ?? servers[lacking] ?? servers[0]
@@ -173,6 +175,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
 
     /** Not retried, because the archive of a restore can be read only once. */
     async snapshot(request, archive) {
+      await router.rejoin.joining()
       const server = router.responsive(config.datacenter)[0]
       if (server === undefined) throw new ConsulError('no-servers')
       checkRateLimit()

@@ -7,6 +7,8 @@
  *
  * The servers mark an agent as failed long before it has marked all of them. So their silence counts as a partition too,
  * but holds only reads of health.
+ *
+ * An agent that changes to another cluster drops its servers before it has joined the new ones. Calls wait for that too.
  */
 import type { Instant, Millis } from '../../../base/text/units.ts'
 import { isServer } from '../../../core/gossip/pools.ts'
@@ -71,6 +73,8 @@ export class RejoinHold {
   #cutOff: 'failed' | 'silent' | undefined
   #check: { heardAt: Instant; cancel: Cancel } | undefined
   #endsAt: Instant | undefined
+  /** Set from a change of cluster until one of its servers is known. */
+  #change: { endsAt: Instant; joined: Cancellation } | undefined
 
   /** @param lan undefined on a server, which holds no calls */
   constructor(host: Pick<Host, 'now' | 'wake'>, lan: Pools['lan'] | undefined, servers: LocalServers) {
@@ -89,9 +93,24 @@ export class RejoinHold {
     return this.#outdated !== undefined
   }
 
-  onMember(event: MemberEventKind, { tags }: SerfMember): void {
-    if (event === 'failed' && isServer(tags)) this.onFailure()
-    if (event === 'join' && isServer(tags)) this.onContact()
+  onMember(event: MemberEventKind, { tags, foreign }: SerfMember): void {
+    if (this.#lan === undefined || !isServer(tags)) return
+    if (foreign === 'left-behind') {
+      this.#change = { endsAt: this.#host.now() + HOLD_MS, joined: this.#change?.joined ?? new Cancellation() }
+    }
+    if (event === 'failed') this.onFailure()
+    if (event === 'join') {
+      this.#endChange()
+      this.onContact()
+    }
+  }
+
+  /** @returns a promise to wait for, if the agent has no server only because it is changing its cluster */
+  joining(): Promise<void> | undefined {
+    if (this.#change === undefined) return undefined
+    const leftMs = this.#change.endsAt - this.#host.now()
+    if (leftMs <= 0 || this.#servers.addresses().length > 0) return undefined
+    return sleep(this.#host, leftMs, this.#change.joined)
   }
 
   /** A server has not responded, by RPC or in gossip. */
@@ -148,6 +167,12 @@ export class RejoinHold {
     this.#check?.cancel()
     this.#lan = this.#cutOff = undefined
     this.#release()
+    this.#endChange()
+  }
+
+  #endChange(): void {
+    this.#change?.joined.abort()
+    this.#change = undefined
   }
 
   #heardAt(): Instant {

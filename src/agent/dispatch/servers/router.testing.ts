@@ -28,7 +28,12 @@ export function routerTo(
 
 /** No hedging, no deadline, and no evidence of a leader. */
 export const PLAIN_ROUTING: Pick<Router, 'send' | 'whileQuorum' | 'monitor' | 'checkSilent' | 'rejoin'> = {
-  rejoin: { isCatalogOutdated: false, catalogUpdated: async () => {}, admitResult: () => true },
+  rejoin: {
+    isCatalogOutdated: false,
+    catalogUpdated: async () => {},
+    admitResult: () => true,
+    joining: () => undefined,
+  },
   checkSilent: () => false,
   send: (server, _method, _args, attempt) => attempt(server),
   whileQuorum: (_datacenter, _args, context, run) => run(context),

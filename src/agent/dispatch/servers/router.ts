@@ -59,7 +59,7 @@ export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
     context: CallContext,
     run: (context: CallContext) => Promise<R>,
   ): Promise<R>
-  readonly rejoin: Pick<RejoinHold, 'isCatalogOutdated' | 'catalogUpdated' | 'admitResult'>
+  readonly rejoin: Pick<RejoinHold, 'isCatalogOutdated' | 'catalogUpdated' | 'admitResult' | 'joining'>
   stop(): void
 }
 
