@@ -15,6 +15,7 @@ import {
   startAgentProcess,
 } from './process.ts'
 import { missingConsul } from './real-consul.ts'
+import { withinDeadline } from './until.ts'
 
 export type Kind = 'ours' | '1.8.7' | '1.16.4'
 
@@ -35,6 +36,8 @@ export const MANAGEMENT = '11111111-1111-1111-1111-111111111111'
 
 const WAIT_MS = 60_000
 const POLL_MS = 50
+/** For all requests but blocking queries: several hold timeouts, and less than the deadline of a file in the gate. */
+const RESPONSE_MS = 150_000
 
 const SETTINGS = {
   performance: { leave_drain_time: '100ms', rpc_hold_timeout: '30s' },
@@ -211,7 +214,10 @@ export function secured(): Secured {
         agent,
         request: (method, path, body, token = MANAGEMENT) => {
           const text = body === undefined || typeof body === 'string' ? body : JSON.stringify(body)
-          return agent.http(method, path, text as string | undefined, token === '' ? {} : { 'X-Consul-Token': token })
+          const headers: Record<string, string> = token === '' ? {} : { 'X-Consul-Token': token }
+          const response = agent.http(method, path, text as string | undefined, headers)
+          if (/[?&](index|hash)=/.test(path)) return response
+          return withinDeadline(`${name}: ${method} ${path}`, RESPONSE_MS, response, () => agent.output().slice(-3000))
         },
         async must(method, path, body, token) {
           const response = await handle.request(method, path, body, token)

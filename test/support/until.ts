@@ -10,6 +10,14 @@ export function pollPauseMs(waitedMs: number, minMs: number): number {
   return Math.max(minMs, Math.min(waitedMs * OVERSHOOT, PAUSE_MS_MAX))
 }
 
+/** Turns a step of the harness that hangs into an error which names it. The step itself goes on. */
+export function withinDeadline<T>(what: string, ms: number, step: Promise<T>, diagnostics = () => ''): Promise<T> {
+  return new Promise((done, fail) => {
+    const timer = setTimeout(() => fail(new Error(`timed out waiting for: ${what}\n${diagnostics()}`)), ms).unref()
+    step.then(done, fail).finally(() => clearTimeout(timer))
+  })
+}
+
 /** Resolves once the condition is true. An error counts as false. */
 export type Until = (what: string, condition: () => Promise<boolean>) => Promise<void>
 

@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto'
 import { makeTestCa, type TestCa } from '../certificates.ts'
 import { type Secured, secured } from '../secured.ts'
+import { withinDeadline } from '../until.ts'
 import { type App, type Echo, type HttpOptions, http, startApp, tcp } from './apps.ts'
 import { type Datacenter, type DatacenterOptions, type MeshAgent, startDatacenter, tokenKnown } from './datacenter.ts'
 import { type Envoy, type EnvoyOptions, freePort, startEnvoy } from './proxy.ts'
@@ -110,6 +111,8 @@ export interface Mesh extends Datacenter, Pick<Secured, 'until' | 'folder'> {
   stop(): Promise<void>
 }
 
+/** Longer than a request's timeout, and than the search for leaks. */
+const STOP_MS = 120_000
 const GATEWAY_RULES = 'service_prefix "" { policy = "read" }\nnode_prefix "" { policy = "read" }'
 
 export async function startMesh({ secondary, ...options }: MeshOptions = {}): Promise<Mesh> {
@@ -280,8 +283,10 @@ function makeMesh(cluster: Secured, ca: TestCa, primary: Datacenter): Mesh {
     async stop() {
       stopped.abort(new Error('the mesh has stopped'))
       const results: PromiseSettledResult<unknown>[] = []
-      for (const group of [traffic, envoys, apps, [cluster]])
-        results.push(...(await Promise.allSettled(group.map((each) => each.stop()))))
+      for (const [name, group] of Object.entries({ traffic, envoys, apps, agents: [cluster] })) {
+        const stops = group.map((each) => withinDeadline<unknown>(`the mesh's ${name} to stop`, STOP_MS, each.stop()))
+        results.push(...(await Promise.allSettled(stops)))
+      }
       for (const result of results) if (result.status === 'rejected') throw result.reason
     },
   }
