@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { PeerResource } from '../../../model/peering/peer-stream.ts'
 import { instance } from '../../../sim/peering/commands.ts'
 import { importingCluster, list, service } from './importer.testing.ts'
-import { HELD_BYTES_MAX, REPLAY_MS, skippingReplay } from './replay.ts'
+import { HELD_BYTES_MAX, HOLD_MS_MAX, REPLAY_MS, skippingReplay } from './replay.ts'
 
 const web = (status: 'passing' | 'critical' = 'passing') => service('web', instance('n1', 'web', status))
 
@@ -39,6 +39,18 @@ test('a change from before the stream is imported after the pause, and later one
   assert.deepEqual(imports(), [])
   await receive(web(), 100)
   assert.deepEqual(imports(), ['n1/web web passing'])
+})
+
+test('the pause goes on while further services arrive, up to its limit', async () => {
+  const { receive, imports, world } = await reopened()
+  const endsAt = world.now + HOLD_MS_MAX
+  await receive(service('web'), REPLAY_MS / 2)
+  for (let n = 0; world.now < endsAt; n++) {
+    assert.deepEqual(imports(), ['n1/web web passing'])
+    await receive(service(`s${n}`), REPLAY_MS / 2)
+  }
+  await receive(service('last'), 100)
+  assert.deepEqual(imports(), [])
 })
 
 test('a held service does not return after a list that lacks it', async () => {

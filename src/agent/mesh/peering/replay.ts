@@ -3,7 +3,7 @@
  * from a snapshot that it caches for 10 s, and then replays the changes since. An importer that followed would remove
  * instances, or bring back their earlier health, until the replay has caught up.
  */
-import type { Millis } from '../../../base/text/units.ts'
+import type { Instant, Millis } from '../../../base/text/units.ts'
 import type { Reply } from '../../../core/peering/import.ts'
 import { ROW_BYTES } from '../../../core/peering/import-rules.ts'
 import { fold } from '../../../core/store/engine/tables.ts'
@@ -13,6 +13,7 @@ import type { Importer } from './importer.ts'
 
 /** The exporter replays from memory, and waits for no acknowledgement. */
 export const REPLAY_MS: Millis = 250
+export const HOLD_MS_MAX: Millis = 5_000
 export const HELD_BYTES_MAX = 8 << 20
 
 interface Held {
@@ -23,13 +24,21 @@ interface Held {
   skipped: Reply[]
 }
 
-/** Holds services for `REPLAY_MS` from the first one, and then passes on the newest version of each. */
+/** Holds services until no further one has appeared for `REPLAY_MS`, and then passes on the newest version of each. */
 export function skippingReplay(importer: Importer, host: Pick<Host, 'now' | 'wake'>): Importer {
   /** By lower-case name. */
   const held = new Map<string, Held>()
   let receivedBytes = 0
   let hasEnded = false
+  let startedAt: Instant | undefined
   let cancel: Cancel | undefined
+
+  function prolong(): void {
+    const now = host.now()
+    startedAt ??= now
+    cancel?.()
+    cancel = host.wake(Math.min(now + REPLAY_MS, startedAt + HOLD_MS_MAX), end)
+  }
 
   function end(): void {
     hasEnded = true
@@ -49,10 +58,10 @@ export function skippingReplay(importer: Importer, host: Pick<Host, 'now' | 'wak
       // A list removes the services that it lacks, so none of them may follow it.
       if (resource.type === 'service-list' && held.size > 0) end()
       if (hasEnded || resource.type !== 'service') return importer.accept(resource, bytes, reply)
-      cancel ??= host.wake(host.now() + REPLAY_MS, end)
       const key = fold(resource.Name)
       const earlier = held.get(key)
-      earlier?.skipped.push(earlier.reply)
+      if (earlier === undefined) prolong()
+      else earlier.skipped.push(earlier.reply)
       held.set(key, { resource, bytes, reply, skipped: earlier?.skipped ?? [] })
       receivedBytes += bytes + ROW_BYTES
       if (receivedBytes >= HELD_BYTES_MAX) end()
